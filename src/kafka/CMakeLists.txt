@@ -1,4 +1,6 @@
 queen_add_module(kafka
+  access.cc
+  acls.cc
   call.cc
   cluster_admin.cc
   fetch.cc
@@ -36,7 +38,7 @@ queen_add_module(kafka
   protocol/request_memory.cc)
 target_link_libraries(queen_kafka
   PUBLIC queen_api_common queen_broker queen_config queen_crypto queen_record_batch
-  PRIVATE re2::re2)
+  PRIVATE OpenSSL::Crypto re2::re2)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(kafka

@@ -37,17 +37,17 @@ Code retriable_code(const Api& api, ErrorCode cause) {
 Code forbidden_code(const Api& api) {
   if (api.target == Target::group_coordinator) return Code::group_authorization_failed;
   if (api.target == Target::transaction_coordinator) return Code::transactional_id_authorization_failed;
-  constexpr std::array kOfCluster{
-      InitProducerIdRequest::kApi.key,   ListGroupsRequest::kApi.key,
-      ListTransactionsRequest::kApi.key, DescribeLogDirsRequest::kApi.key,
-      DescribeQuorumRequest::kApi.key,   ListPartitionReassignmentsRequest::kApi.key};
-  return std::ranges::count(kOfCluster, api.info.key) > 0 ? Code::cluster_authorization_failed
-                                                          : Code::topic_authorization_failed;
+  constexpr std::array kOfCluster{InitProducerIdRequest::kApi.key, ListGroupsRequest::kApi.key,
+                                  ListTransactionsRequest::kApi.key};
+  return api.touches.cluster || std::ranges::count(kOfCluster, api.info.key) > 0
+             ? Code::cluster_authorization_failed
+             : Code::topic_authorization_failed;
 }
 
 Code code_for(const Api& api, ErrorCode cause) {
   const int status = http_status(cause);
-  if (cause == ErrorCode::forbidden || cause == ErrorCode::cluster_suspended || status == 401)
+  if (cause == ErrorCode::forbidden || cause == ErrorCode::scope_denied ||
+      cause == ErrorCode::cluster_suspended || status == 401)
     return forbidden_code(api);
   if (cause == ErrorCode::encryption_required || status == 403) return Code::policy_violation;
   if (cause == ErrorCode::too_large || cause == ErrorCode::payload_too_large) return Code::message_too_large;
@@ -148,6 +148,8 @@ void Call::post(Executor::Work work) const {
 
 Task<RequestResult<machine::Outcome>> Call::submit(machine::Command complete) const {
   if (!memory.ok()) co_return memory_error(*this, memory.refusal());
+  if (api.permission.operation != auth::Operation::read)
+    if (auto undecided = check_decided()) co_return *std::move(undecided);
   // The command, its effects, the planner's overlay, the entry, the log's buffer and the store. Produce
   // checks each of its batches instead.
   constexpr std::uint64_t kRowCopies = 6;

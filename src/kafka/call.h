@@ -5,6 +5,8 @@
 
 #include "api/request_policy.h"
 #include "auth/access.h"
+#include "broker/query/state/topic_reads.h"
+#include "kafka/access.h"
 #include "kafka/context.h"
 #include "kafka/protocol/messages.h"
 
@@ -35,6 +37,7 @@ struct Api {
   ApiInfo info;
   auth::Permission permission;
   Target target;
+  Touches touches;
   // Decodes the request, runs the handler and encodes the response.
   Task<void> (*run)(Call& call, Codec& in, Codec& out);
 };
@@ -83,12 +86,14 @@ struct Call {
   std::string tenant{};
   std::shared_ptr<const http::Principal> principal{};  // null without authentication
   std::uint64_t term = 0;                              // in which this node leads; 0 for Target::any_node
+  auth::Rights rights{};                               // of the sender, when it was admitted
 
   struct Client {
     std::string id{};
     std::string address{}, local_address{};  // its IP address, and the one that it has connected to
     std::uint64_t connection = 0;            // unique in this process
-    // Stopped, on the connection's thread, when it closes or the node shuts down. A long wait must then end.
+    // Stopped, on the connection's thread, when it closes or the node shuts down, and for a consumer's
+    // request when `rights` are out of date. A long wait must then end.
     std::stop_token closed{};
   } client{};
 
@@ -103,10 +108,34 @@ struct Call {
     UniqueFunction<void()> undelivered{};  // runs if the response is not written to the socket
   } report{};
 
+  mutable struct Decisions {
+    auth::Rights::Matches last{};
+    bool any = false, audited = false;
+  } decisions{};
+
   broker::Broker& broker() const { return context.broker; }
   const broker::StateReads& state() const { return broker().queries().state(); }
   // Returns the authenticated sender as at most 255 bytes of UTF-8. Empty without authentication.
   std::string producer() const;
+
+  // Decide by the sender's grants. Without an action, they use the one that the API declares in its Touches.
+  // allows() is for listings. require() fails with Kafka's code for that kind of resource, and writes the
+  // first refusal of a request to the audit log.
+  bool allows(Action action, const Resource& resource) const;
+  bool allows(const Resource& resource) const;
+  Reply<void> require(Action action, const Resource& resource) const;
+  Reply<void> require(const Resource& resource) const;
+  // Find a topic that the request names, and require the declared action on all its partitions, or on the
+  // given part. `group` is the one whose offsets or leases it concerns. Errors: topic_authorization_failed
+  // (for a name, whether or not it exists), unknown_topic_or_partition, unknown_topic_id.
+  Reply<broker::Topic> topic(std::string_view name, std::optional<std::string_view> group = {}) const;
+  Reply<broker::Topic> topic(const Uuid& id, std::optional<std::string_view> group = {},
+                             Names partition = Names::every()) const;
+  Reply<broker::Topic> topic(const Resource& part) const;
+  // Returns the value of such a field (KIP-430), which is "unknown" unless the sender has grants.
+  std::int32_t authorized_operations(bool asked, const Resource& resource) const;
+  // Returns an error if the sender has grants and nothing has been decided by them.
+  std::optional<RequestError> check_decided() const;
 
   // Null unless the client has logged in with an API key.
   const api::RequestPolicy* policy() const;
@@ -158,6 +187,12 @@ struct Call {
   // Returns where clients reach the tenant's leader, or nullopt if that is not known.
   Task<std::optional<NodeAddress>> leader() const;
 };
+
+// Returns the error for one partition of a result of Call::topic(), or none.
+inline Code check_partition(const Reply<broker::Topic>& topic, std::int32_t partition) {
+  if (!topic) return topic.error().code;
+  return topic->has_partition(partition) ? Code::none : Code::unknown_topic_or_partition;
+}
 
 // Paces a loop on threads that all tenants share: after a millisecond, it lets other work run.
 class Turns {
@@ -246,6 +281,24 @@ void encode(Call& call, const Request& request, std::size_t request_bytes,
   out(*response);
 }
 
+// Decides what applies to the whole request; see Touches. A null group id needs every group.
+template <class Request>
+Reply<void> require_whole(const Call& call, const Request& request) {
+  Reply<void> allowed;
+  if (const auto action = call.api.touches.cluster) allowed = call.require(*action, Resource::cluster());
+  Names transactional_id = Names::some(), group = Names::some();
+  if constexpr (requires { request.transactional_id; }) transactional_id = request.transactional_id;
+  if constexpr (requires { request.v3_and_below_transactional_id; })
+    transactional_id = request.v3_and_below_transactional_id;
+  if constexpr (requires { request.group_id; }) group = request.group_id;
+  if constexpr (std::is_same_v<Request, OffsetFetchRequest>)
+    if (!request.groups.empty()) group = Names::some();  // its later versions have a list instead
+  if (allowed && transactional_id.form == Names::Form::one)
+    allowed = call.require(Resource::transactional_id(transactional_id));
+  if (allowed && group.form != Names::Form::some) allowed = call.require(Resource::kafka_group(group));
+  return allowed;
+}
+
 template <auto kHandler, class Request>
 Task<void> run_handler(Call& call, Codec& in, Codec& out) {
   Turns turns(call);
@@ -261,9 +314,12 @@ Task<void> run_handler(Call& call, Codec& in, Codec& out) {
   const std::size_t request_bytes = call.memory.used_bytes();
   call.memory.charge(*working_bytes);
 
-  const Reply<void> admitted = co_await call.host.admit();
+  Reply<void> admitted = co_await call.host.admit();
+  if (admitted && call.rights.restricted()) admitted = require_whole(call, request);
   Reply<typename Request::Response> response = admitted ? Failure{} : admitted.error();
   if (admitted) response = co_await kHandler(call, request);
+  if (response && call.memory.response_bytes() > 0)
+    if (const auto undecided = call.check_decided()) response = call.failure(*undecided);
   if (call.large || call.memory.response_bytes() > kSmallResponseBytesMax) {
     turns.end_turn();
     std::ignore = co_await turns.next();
@@ -275,9 +331,9 @@ Task<void> run_handler(Call& call, Codec& in, Codec& out) {
 // Declares a handler, `Task<Reply<XResponse>> handler(Call&, const XRequest&)`. A Failure that it returns
 // applies to every topic, partition or group of the request. For Metadata it closes the connection.
 template <auto kHandler>
-Api serve(auth::Permission permission, Target target) {
+Api serve(auth::Permission permission, Target target, Touches touches) {
   using Request = decltype(detail::request_of(kHandler));
-  return {Request::kApi, permission, target, detail::run_handler<kHandler, Request>};
+  return {Request::kApi, permission, target, touches, detail::run_handler<kHandler, Request>};
 }
 
 // Together, these are all APIs but those of the login.
@@ -287,6 +343,7 @@ std::vector<Api> fetch_apis();
 std::vector<Api> list_offsets_apis();
 std::vector<Api> topic_apis();
 std::vector<Api> config_apis();
+std::vector<Api> acl_apis();
 std::vector<Api> transaction_apis();
 std::vector<Api> producer_admin_apis();
 std::vector<Api> cluster_admin_apis();

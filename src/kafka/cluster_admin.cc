@@ -120,9 +120,10 @@ Task<Reply<ListPartitionReassignmentsResponse>> list_reassignments(Call&,
 }  // namespace cluster_admin
 
 std::vector<Api> cluster_admin_apis() {
-  return {serve<cluster_admin::describe_log_dirs>(kRead, Target::any_node),
-          serve<cluster_admin::describe_quorum>(kAnyClient, Target::any_node),
-          serve<cluster_admin::list_reassignments>(kAnyClient, Target::any_node)};
+  return {
+      serve<cluster_admin::describe_log_dirs>(kRead, Target::any_node, {.cluster = Action::describe}),
+      serve<cluster_admin::describe_quorum>(kAnyClient, Target::any_node, {.cluster = Action::describe}),
+      serve<cluster_admin::list_reassignments>(kAnyClient, Target::any_node, {.cluster = Action::describe})};
 }
 
 }  // namespace queen::kafka

@@ -4,7 +4,9 @@
 #include <atomic>
 #include <memory>
 
+#include "api/access_rules.h"
 #include "api/deadlines.h"
+#include "auth/audit.h"
 #include "base/async/fair_pool.h"
 #include "base/log.h"
 #include "broker/broker.h"
@@ -32,7 +34,9 @@ struct Context {
   const Settings& settings;
   const crypto::PayloadCipher* cipher;  // null = no key
   std::shared_ptr<ResponseBudget> responses;
+  api::AccessRules& rules;
   Logger log;
+  auth::AuditLog audit{log, clock};
   api::Deadlines deadlines{executor};
   OffsetCommitWatch offset_commits{deadlines};
   qlog::CompressorPool compressors{};

@@ -54,19 +54,16 @@ class FetchJob {
   Task<Reply<void>> resolve_partitions() {
     constexpr std::int16_t kTopicIdsFrom = 13;
     const bool by_id = call_.version >= kTopicIdsFrom;
-    const broker::TopicReads topics(call_.state(), call_.tenant);
     PartitionCheck check_readable(call_);
     for (std::size_t t = 0; t < request_.topics.size(); ++t) {
       if (const auto turn = co_await turns_.next(); !turn) co_return turn;
       const auto& asked = request_.topics[t];
-      const auto topic = by_id ? topics.find(asked.topic_id) : topics.find(asked.topic);
+      const auto topic = by_id ? call_.topic(asked.topic_id) : call_.topic(asked.topic);
       for (std::size_t p = 0; p < asked.partitions.size(); ++p) {
         if (const auto turn = co_await turns_.next(); !turn) co_return turn;
         const auto& partition = asked.partitions[p];
         auto& result = response_.responses[t].partitions[p];
-        const Code code = by_id && !topic
-                              ? Code::unknown_topic_id
-                              : check_readable(topic, partition.partition, partition.current_leader_epoch);
+        const Code code = check_readable(topic, partition.partition, partition.current_leader_epoch);
         if (code != Code::none) {
           fail(result, code);
           continue;
@@ -251,7 +248,7 @@ Task<Reply<FetchResponse>> fetch(Call& call, const FetchRequest& request) {
 }  // namespace
 
 std::vector<Api> fetch_apis() {
-  return {serve<fetch>(kFetch, Target::partition_leader)};
+  return {serve<fetch>(kFetch, Target::partition_leader, {.topic = Action::fetch})};
 }
 
 }  // namespace queen::kafka

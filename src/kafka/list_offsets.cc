@@ -40,7 +40,7 @@ Task<Reply<ListOffsetsResponse>> list_offsets(Call& call, const ListOffsetsReque
   ListOffsetsResponse response;
   for (const auto& [name, partitions] : request.topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    const auto topic = call.topic(name);
     auto& results = response.topics.add(call.memory, {name}).partitions;
     for (const auto& asked : partitions) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
@@ -73,7 +73,7 @@ Task<Reply<OffsetForLeaderEpochResponse>> offset_for_leader_epoch(
   OffsetForLeaderEpochResponse response;
   for (const auto& [name, partitions] : request.topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    const auto topic = call.topic(name);
     auto& results = response.topics.add(call.memory, {name}).partitions;
     for (const auto& asked : partitions) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
@@ -93,8 +93,9 @@ Task<Reply<OffsetForLeaderEpochResponse>> offset_for_leader_epoch(
 }  // namespace
 
 std::vector<Api> list_offsets_apis() {
-  return {serve<list_offsets>(kReadAnyScope, Target::partition_leader),
-          serve<offset_for_leader_epoch>(kReadAnyScope, Target::partition_leader)};
+  return {
+      serve<list_offsets>(kReadAnyScope, Target::partition_leader, {.topic = Action::describe}),
+      serve<offset_for_leader_epoch>(kReadAnyScope, Target::partition_leader, {.topic = Action::describe})};
 }
 
 }  // namespace queen::kafka

@@ -9,9 +9,12 @@ namespace {
 
 using TopicMetadata = metadata_response::MetadataResponseTopic;
 
-TopicMetadata metadata_of(Call& call, const broker::Topic& topic, const ClusterView& cluster) {
+TopicMetadata metadata_of(Call& call, const MetadataRequest& request, const broker::Topic& topic,
+                          const ClusterView& cluster) {
   constexpr std::uint64_t kPartitionBytes = 256;
   TopicMetadata out{Code::none, topic.name, topic.id, topic.is_internal()};
+  out.topic_authorized_operations =
+      call.authorized_operations(request.include_topic_authorized_operations, Resource::queue(topic.name));
   // Unlike a failure of the whole request, this one leaves the connection open.
   const auto count = static_cast<std::size_t>(topic.partitions);
   if (const Refusal refusal = call.memory.expect(kPartitionBytes * count); refusal != Refusal::none) {
@@ -37,18 +40,18 @@ class TopicFinder {
     constexpr int kCreationsMax = 100;  // the client asks again for the others
     const bool by_id = asked.topic_id != Uuid() && asked.name.value_or("").empty();
     const std::string name = asked.name.value_or("");
-    const broker::TopicReads topics(call_.state(), call_.tenant);
-    if (auto topic = by_id ? topics.find(asked.topic_id) : topics.find(name)) co_return *std::move(topic);
-    if (!by_id && !machine::is_topic_name(name)) co_return Failure{Code::invalid_topic_exception};
-    if (by_id) co_return Failure{Code::unknown_topic_id};
+    auto found = by_id ? call_.topic(asked.topic_id, {}, Names::some()) : call_.topic(any_part_of(name));
+    if (found || found.error().code != Code::unknown_topic_or_partition) co_return found;
+    if (!machine::is_topic_name(name)) co_return Failure{Code::invalid_topic_exception};
     if (!may_create_) {
       const Reply<void> allowed = co_await call_.host.authorize(kProduce.growing());
       may_create_ = allowed.has_value();
     }
     if (!*may_create_) co_return Failure{Code::unknown_topic_or_partition};
+    if (const auto allowed = require_creation(call_, name); !allowed) co_return allowed.error();
     if (++creations_ > kCreationsMax) co_return Failure{Code::leader_not_available};
     const Reply<void> created = co_await create_default_topic(call_, name);
-    if (auto topic = topics.find(name)) co_return *std::move(topic);
+    if (auto topic = call_.topic(any_part_of(name))) co_return topic;
     co_return created ? Failure{Code::leader_not_available} : created.error();
   }
 
@@ -64,6 +67,8 @@ Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& reques
   const ClusterView cluster = co_await call.context.nodes->view(call.client.local_address);
   if (cluster.nodes.empty()) co_return Failure{Code::leader_not_available};  // on a removed node
   MetadataResponse response{.cluster_id = cluster.id, .controller_id = cluster.leader};
+  response.cluster_authorized_operations =
+      call.authorized_operations(request.include_cluster_authorized_operations, Resource::cluster());
   for (const NodeAddress& node : cluster.nodes) response.brokers.push_back({node.id, node.host, node.port});
 
   Turns turns(call);
@@ -74,7 +79,8 @@ Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& reques
     const std::vector<broker::Topic> topics = co_await all_topics(call);
     for (const broker::Topic& topic : topics) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-      response.topics.add(call.memory, metadata_of(call, topic, cluster));
+      if (call.allows(any_part_of(topic.name)))
+        response.topics.add(call.memory, metadata_of(call, request, topic, cluster));
     }
     co_return response;
   }
@@ -88,7 +94,7 @@ Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& reques
     if (!topic) {
       response.topics.add(call.memory, {call.report.error = topic.error().code, asked.name, asked.topic_id});
     } else if (listed.insert(topic->id).second) {
-      response.topics.add(call.memory, metadata_of(call, *topic, cluster));
+      response.topics.add(call.memory, metadata_of(call, request, *topic, cluster));
     }
   }
   co_return response;
@@ -100,6 +106,8 @@ Task<Reply<DescribeClusterResponse>> describe_cluster(Call& call, const Describe
                       "Queen has no controller endpoints; use bootstrap.servers"};
   const ClusterView cluster = co_await call.context.nodes->view(call.client.local_address);
   DescribeClusterResponse response{.cluster_id = cluster.id, .controller_id = cluster.leader};
+  response.cluster_authorized_operations =
+      call.authorized_operations(request.include_cluster_authorized_operations, Resource::cluster());
   for (const NodeAddress& node : cluster.nodes) response.brokers.push_back({node.id, node.host, node.port});
   co_return response;
 }
@@ -107,8 +115,8 @@ Task<Reply<DescribeClusterResponse>> describe_cluster(Call& call, const Describe
 }  // namespace
 
 std::vector<Api> metadata_apis() {
-  return {serve<metadata>(kAnyClient, Target::any_node),
-          serve<describe_cluster>(kAnyClient, Target::any_node)};
+  return {serve<metadata>(kAnyClient, Target::any_node, {.topic = Action::describe}),
+          serve<describe_cluster>(kAnyClient, Target::any_node, kNoResource)};
 }
 
 }  // namespace queen::kafka

@@ -12,6 +12,7 @@
 #include "base/time_units.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
+#include "machine/model/producer_id.h"
 
 namespace queen::kafka {
 namespace {
@@ -96,7 +97,7 @@ class ProduceJob {
     for (std::size_t t = 0; t < request_.topic_data.size(); ++t) {
       const auto& partitions = request_.topic_data[t].partition_data;
       std::ignore = co_await turns_.next();
-      const auto topic = broker::TopicReads(call_.state(), call_.tenant).find(request_.topic_data[t].name);
+      const auto topic = call_.topic(any_part_of(request_.topic_data[t].name));
       for (std::size_t p = 0; p < partitions.size(); ++p) {
         if (p > 0) std::ignore = co_await turns_.next();
         while (!decode(topic, partitions[p].records, response_.responses[t].partition_responses[p])) {
@@ -134,9 +135,9 @@ class ProduceJob {
   enum class Decoded : bool { yes, needs_parsers };
 
   // Gives an invalid batch its error. Returns false, with no effect, if it is too much for this thread.
-  bool decode(const std::optional<broker::Topic>& topic, BytesView bytes, ProduceResult& result) {
-    if (!topic || !topic->has_partition(result.index)) {
-      set_result(result, {Code::unknown_topic_or_partition}, -1);
+  bool decode(const Reply<broker::Topic>& topic, BytesView bytes, ProduceResult& result) {
+    if (const Code code = check_partition(topic, result.index); code != Code::none) {
+      set_result(result, topic ? Failure{code} : topic.error(), -1);
       return true;
     }
     const Reply<Decoded> decoded = decode_batch(*topic, bytes, result);
@@ -210,8 +211,28 @@ class ProduceJob {
     } else {
       read_items(*batch, records, out);
     }
+    if (const auto allowed = require_partitions(topic, out); !allowed) {
+      batches_.pop_back();
+      return allowed.error();
+    }
     call_.context.compression.received(topic.id, batch->compression);
     return Decoded::yes;
+  }
+
+  Reply<void> require_partitions(const broker::Topic& topic, const DecodedBatch& batch) const {
+    const machine::ProduceBatch& head = batch.head;
+    if (call_.allows(Resource::messages(head.topic))) return {};
+    // The first batch turns a queue into a numbered topic, for all its partitions.
+    if (!topic.declared) return call_.require(Resource::messages(head.topic));
+    if (!head.keyed) return call_.require(Resource::messages(head.topic, batch.number));
+    for (const broker::PushItem& item : batch.items)
+      if (auto allowed = call_.require(Resource::messages(head.topic, item.partition)); !allowed)
+        return allowed;
+    // All keys of a Kafka partition share its sequence numbers, and a plain id may be another sender's.
+    if (head.producer.id >= 0 && !head.transactional && !machine::ProducerId{head.producer.id}.is_secret())
+      return Failure{Code::topic_authorization_failed,
+                     "this producer id was issued to a sender without grants; create a new producer"};
+    return {};
   }
 
   bool keeps_batches(const broker::Topic& topic) const {
@@ -375,7 +396,10 @@ class ProduceJob {
   ProduceResponse respond(const machine::ProduceOutcome& outcome) {
     for (std::size_t i = 0; i < submitted_.size(); ++i) {
       const machine::KafkaOutcome& batch = outcome.batches.at(i);
-      set_result(*submitted_[i].first, {static_cast<Code>(batch.code), batch.error}, batch.offset);
+      Failure result{static_cast<Code>(batch.code), batch.error};
+      if (batch.code == machine::KafkaCode::not_enough_replicas && call_.rights.restricted())
+        result.message = api::kQueueFullWithoutNames;
+      set_result(*submitted_[i].first, result, batch.offset);
       if (batch.ok()) call_.report.records += submitted_[i].second;
       submitted_[i].first->log_append_time_ms = batch.append_time_ms;
     }
@@ -415,7 +439,8 @@ Task<Reply<ProduceResponse>> produce(Call& call, const ProduceRequest& request) 
 }  // namespace
 
 std::vector<Api> produce_apis() {
-  return {serve<produce>(kProduce.growing(), Target::partition_leader)};
+  return {serve<produce>(kProduce.growing(), Target::partition_leader,
+                         {.transactional_id = Action::write, .topic = Action::produce})};
 }
 
 }  // namespace queen::kafka

@@ -75,11 +75,11 @@ Task<Reply<DescribeProducersResponse>> describe_producers(Call& call,
   Turns turns(call);
   for (auto& results : response->topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(results.name);
+    const auto topic = call.topic(results.name);
     for (auto& result : results.partitions) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-      if (!topic || !topic->has_partition(result.partition_index))
-        call.report.error = result.error_code = Code::unknown_topic_or_partition;
+      if (const Code code = check_partition(topic, result.partition_index); code != Code::none)
+        call.report.error = result.error_code = code;
       else if (!asked.try_emplace({topic->id, result.partition_index}, Asked{&result, topic->keyed}).second)
         call.report.error = result.error_code = Code::invalid_request;
     }
@@ -134,6 +134,7 @@ Task<Reply<ListTransactionsResponse>> list_transactions(Call& call, const ListTr
 
   const std::int64_t now_us = call.context.clock.wall_us();
   const auto add_matching = [&](const store::TransactorKey& key, const store::TransactorRow& row) {
+    if (!call.allows(Resource::transactional_id(key.transactional_id))) return;
     if (!states.empty() && !states.contains(state_name(row))) return;
     if (!producers.empty() && !producers.contains(row.producer.id)) return;
     if (request.duration_filter >= 0 &&
@@ -156,6 +157,7 @@ Task<Reply<void>> describe_open(Call& call, Turns& turns, const store::Transacto
   result.transaction_start_time_ms = open.began_at / kMsUs;
   describe_transactions_response::TopicData* last = nullptr;
   const auto add_partition = [&](const std::string& topic, std::int64_t partition) {
+    if (!call.allows(any_part_of(topic))) return;
     if (last == nullptr || last->topic != topic) last = &result.topics.add(call.memory, {topic});
     if (call.memory.charge(2 * sizeof(std::int32_t)))
       last->partitions.push_back(static_cast<std::int32_t>(partition));
@@ -177,6 +179,10 @@ Task<Reply<DescribeTransactionsResponse>> describe_transactions(Call& call,
   for (const std::string& id : request.transactional_ids) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     if (!described.insert(id).second) continue;
+    if (const auto allowed = call.require(Resource::transactional_id(id)); !allowed) {
+      call.report_result(response.transaction_states.add(call.memory, {Code::none, id}), allowed);
+      continue;
+    }
     const auto row = broker::TopicReads(call.state(), call.tenant).transactor(id);
     if (!row) {
       response.transaction_states.add(call.memory, {Code::transactional_id_not_found, id});
@@ -195,9 +201,12 @@ Task<Reply<DescribeTransactionsResponse>> describe_transactions(Call& call,
 }  // namespace producer_admin
 
 std::vector<Api> producer_admin_apis() {
-  return {serve<producer_admin::describe_producers>(kRead, Target::any_node),
-          serve<producer_admin::list_transactions>(kRead, Target::any_node),
-          serve<producer_admin::describe_transactions>(kRead, Target::transaction_coordinator)};
+  return {serve<producer_admin::describe_producers>(kRead, Target::any_node, {.topic = Action::fetch}),
+          serve<producer_admin::list_transactions>(kRead, Target::any_node,
+                                                   {.transactional_id = Action::describe}),
+          serve<producer_admin::describe_transactions>(
+              kRead, Target::transaction_coordinator,
+              {.transactional_id = Action::describe, .topic = Action::describe})};
 }
 
 }  // namespace queen::kafka

@@ -9,9 +9,10 @@ namespace {
 
 std::vector<Api> all_apis() {
   std::vector<Api> all;
-  for (const auto family : {produce_apis, fetch_apis, list_offsets_apis, metadata_apis, membership_apis,
-                            offset_apis, group_admin_apis, share_apis, share_offset_apis, transaction_apis,
-                            producer_admin_apis, cluster_admin_apis, topic_apis, config_apis, login_apis})
+  for (const auto family :
+       {produce_apis, fetch_apis, list_offsets_apis, metadata_apis, membership_apis, offset_apis,
+        group_admin_apis, share_apis, share_offset_apis, transaction_apis, producer_admin_apis,
+        cluster_admin_apis, topic_apis, config_apis, acl_apis, login_apis})
     std::ranges::copy(family(), std::back_inserter(all));
   std::ranges::sort(all, {}, [](const Api& api) { return api.info.key; });
   return all;
@@ -24,7 +25,7 @@ class RunningService final : public Service {
     for (broker::Broker* broker : parts.brokers) {
       Context& context = *state_.contexts.emplace_back(
           new Context{*broker, parts.executor, parts.executor.clock(), parts.random, parts.settings,
-                      parts.cipher, parts.responses, parts.log});
+                      parts.cipher, parts.responses, *parts.rules, parts.log});
       context.parsers = parts.parsers;
       context.request_bytes_max = parts.request_bytes_max;
       context.nodes = std::make_shared<NodeDirectory>(context);

@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "api/access_rules.h"
 #include "api/admission.h"
 #include "base/async/fair_pool.h"
 #include "base/ids.h"
@@ -12,9 +13,6 @@
 #include "http/frames.h"
 #include "kafka/settings.h"
 
-namespace queen::broker {
-class Broker;
-}
 namespace queen::crypto {
 class PayloadCipher;
 }
@@ -39,6 +37,7 @@ struct ServiceParts {
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();
   std::uint64_t request_bytes_max = 64 << 20;  // also after decompression
   FairPool* parsers = nullptr;                 // decodes large requests, if set
+  std::shared_ptr<api::AccessRules> rules = std::make_shared<api::AccessRules>();  // of all ports
 };
 
 // Thread-safe. Stop the brokers and all executors before destroying it, and destroy the brokers after it.

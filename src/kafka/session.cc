@@ -67,9 +67,9 @@ Task<RequestResult<api::Admission>> ask_authenticator(ClientSession& session, st
 }  // namespace
 
 std::vector<Api> login_apis() {
-  return {serve<api_versions>(kAnyClient, Target::any_node),
-          serve<sasl_handshake>(kAnyClient, Target::any_node),
-          serve<sasl_authenticate>(kAnyClient, Target::any_node)};
+  return {serve<api_versions>(kAnyClient, Target::any_node, kNoResource),
+          serve<sasl_handshake>(kAnyClient, Target::any_node, kNoResource),
+          serve<sasl_authenticate>(kAnyClient, Target::any_node, kNoResource)};
 }
 
 ClientSession::ClientSession(ServiceState& state, Transport& transport, Executor& runs_on, Call::Client peer)
@@ -79,13 +79,17 @@ ClientSession::ClientSession(ServiceState& state, Transport& transport, Executor
 }
 
 void ClientSession::expect_login() {
-  const auto check = [weak = weak_from_this()] {
+  check_later(30 * kSecondUs, [weak = weak_from_this()] {
     const auto self = weak.lock();
     if (self && self->needs_login()) self->fail("the client has not logged in within 30 s");
-  };
-  login_timer_ = service.context_of(login.tenant)
-                     .deadlines.add(executor.clock().mono_us() + 30 * kSecondUs,
-                                    [&on = executor, check] { on.post(check); });
+  });
+}
+
+void ClientSession::check_later(std::int64_t delay_us, Executor::Work check) {
+  if (transport_ == nullptr) return;
+  auto post = [&on = executor, work = std::move(check)]() mutable { on.post(std::move(work)); };
+  timer_ =
+      service.context_of(login.tenant).deadlines.add(executor.clock().mono_us() + delay_us, std::move(post));
 }
 
 bool ClientSession::accepts(std::uint32_t bytes) {
@@ -114,7 +118,7 @@ void ClientSession::drain() {
 void ClientSession::disconnect() {
   if (std::exchange(transport_, nullptr) == nullptr) return;
   --service.metrics.connections;
-  login_timer_.reset();
+  timer_.reset();
   std::erase_if(waiting_,
                 [](const RequestFrame& frame) { return api_key_of(frame) != ProduceRequest::kApi.key; });
   drain();
@@ -307,8 +311,33 @@ Task<Reply<void>> Exchange::admit() {
   call.principal = admission_.principal;
   if (!memory.ok()) co_return call.check_memory();
   const Reply<void> ready = co_await check_node();
+  if (ready && call.principal) load_rights();
   if (ready && (call.large || call.api.target == Target::group_coordinator)) co_await resume_on(call);
   co_return ready;
+}
+
+void Exchange::load_rights() {
+  call.rights = call.context.rules.rights_of(call.broker(), call.tenant, call.principal.get(),
+                                             call.context.clock.mono_us());
+  if (call.api.permission.operation != auth::Operation::delivery) return;
+  std::stop_source outdated;
+  on_close_.emplace(session->client.closed, [outdated]() mutable { outdated.request_stop(); });
+  call.client.closed = outdated.get_token();
+  watch_rights(outdated);
+}
+
+// A fetch or a join that ends early is repeated by its client, and is then decided with the new rights.
+void Exchange::watch_rights(std::stop_source outdated) {
+  session->check_later(
+      api::AccessRules::kRecheckUs, [this, weak = weak_from_this(), source = std::move(outdated)]() mutable {
+        const auto alive = weak.lock();
+        if (!alive) return;
+        const auto unchanged = call.context.rules.unchanged(
+            call.rights, call.broker(), call.tenant, call.principal.get(), call.context.clock.mono_us());
+        if (!unchanged) return session->close();
+        if (*unchanged) return watch_rights(source);
+        source.request_stop();
+      });
 }
 
 // The credential is checked for every request, so that expiry and revocation apply to open connections.
@@ -316,7 +345,8 @@ Task<Reply<api::Admission>> Exchange::ask(auth::Permission permission) {
   if (!session->service.parts.authenticator) co_return api::Admission();
   auto admission = co_await ask_authenticator(*session, session->login.credential, permission);
   if (admission) co_return *std::move(admission);
-  if (admission.error().code == ErrorCode::unauthorized) session->close();
+  const ErrorCode code = admission.error().code;
+  if (code == ErrorCode::unauthorized || code == ErrorCode::client_blocked) session->close();
   co_return call.failure(admission.error());
 }
 
@@ -351,7 +381,9 @@ Task<Reply<void>> Exchange::check_node() {
   if (std::cmp_greater_equal(ready_term, call.term)) co_return {};
   const Reply<void> caught_up = co_await call.catch_up_or_close();
   if (!caught_up) co_return caught_up;
+  context.rules.invalidate();
   context.ready_term = static_cast<std::int64_t>(call.term);
+  if (call.principal) co_await resume_on(executor());  // for load_rights()
   co_return {};
 }
 

@@ -48,6 +48,8 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
   bool needs_login() const { return service.parts.authenticator && login.actor.empty(); }
   // Closes the connection unless it logs in within 30 s. Call it once, after construction.
   void expect_login();
+  // Runs `check` on the executor after `delay_us`, unless the connection closes or this is called again.
+  void check_later(std::int64_t delay_us, Executor::Work check);
   // Checks a SASL message. Returns how long the login lasts, in milliseconds, or 0 if it does not end. After
   // an error, the connection closes once the response is written.
   Task<Reply<std::int64_t>> log_in(BytesView message);
@@ -81,7 +83,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
 
   Transport* transport_;  // null once it is closed
   std::stop_source closed_;
-  api::Deadlines::Timer login_timer_;
+  api::Deadlines::Timer timer_;
   std::deque<RequestFrame> waiting_;
   std::deque<Slot> running_;
   std::size_t unwritten_ = 0;
@@ -89,7 +91,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
 };
 
 // One request that has started. Use it on the session's executor, unless Call::Host says otherwise.
-class Exchange final : public Call::Host {
+class Exchange final : public Call::Host, public std::enable_shared_from_this<Exchange> {
  public:
   Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame received);
 
@@ -113,9 +115,12 @@ class Exchange final : public Call::Host {
  private:
   Task<Reply<api::Admission>> ask(auth::Permission permission);
   Task<Reply<void>> check_node();
+  void load_rights();
+  void watch_rights(std::stop_source outdated);
   Logger audit_log() const;
 
   api::Admission admission_;
+  std::optional<std::stop_callback<UniqueFunction<void()>>> on_close_;
   const std::string actor_;  // only for an audited API
   std::set<std::string> audited_changes_;
   const std::int64_t started_us_;

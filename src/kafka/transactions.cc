@@ -1,10 +1,12 @@
 // InitProducerId and the transaction APIs (KIP-98, KIP-360, KIP-447). All their state is replicated; see
 // docs/internals/kafka-producers.md.
 #include <fmt/format.h>
+#include <openssl/rand.h>
 
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
 #include "kafka/groups/coordinator.h"
+#include "machine/model/producer_id.h"
 
 namespace queen::kafka {
 namespace {
@@ -44,6 +46,9 @@ Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProdu
   if (id && (id->empty() || id->size() > kIdBytesMax))
     co_return Failure{Code::invalid_request,
                       fmt::format("transactional.id has {} bytes; use 1 to {}", id->size(), kIdBytesMax)};
+  if (!id && !call.allows(any_part_of(Names::some())))
+    if (const auto allowed = call.require(Action::idempotent_write, Resource::cluster()); !allowed)
+      co_return allowed.error();
   // Any node issues a plain id. A forwarded request with a transactional id could arrive after its own retry,
   // and fence it.
   if (id) {
@@ -57,8 +62,14 @@ Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProdu
                           id.value_or(""),
                           {request.producer_id, request.producer_epoch},
                           request.transaction_timeout_ms};
-  const auto producer = co_await run_producer_step(call, std::move(command), 4);
+  auto producer = co_await run_producer_step(call, std::move(command), 4);
   if (!producer) co_return producer.error();
+  if (!id && call.rights.restricted()) {
+    std::uint64_t random = 0;
+    if (RAND_bytes(reinterpret_cast<unsigned char*>(&random), sizeof random) != 1)
+      co_return call.failure({ErrorCode::retry, "the system has no random bytes for a producer id"});
+    producer->id = machine::ProducerId::secret(producer->id, random).value;
+  }
   co_return InitProducerIdResponse{.producer_id = producer->id, .producer_epoch = producer->epoch};
 }
 
@@ -71,12 +82,12 @@ Task<Reply<AddPartitionsToTxnResponse>> add_partitions_to_txn(Call& call,
   Turns turns(call);
   for (const auto& asked : request.v3_and_below_topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(asked.name);
+    const auto topic = call.topic(any_part_of(asked.name));
     auto& partitions = results.add(call.memory, {asked.name}).results_by_partition;
     for (const std::int32_t partition : asked.partitions) {
-      const bool exists = topic && topic->has_partition(partition);
-      partitions.add(call.memory, {partition, exists ? Code::none : Code::unknown_topic_or_partition});
-      if (!exists) code = Code::operation_not_attempted;
+      const Code own = check_partition(topic, partition);
+      partitions.add(call.memory, {partition, own});
+      if (own != Code::none) code = Code::operation_not_attempted;
     }
   }
   if (!call.memory.ok()) co_return call.check_memory().error();
@@ -115,14 +126,14 @@ Task<Reply<EndTxnResponse>> end_txn(Call& call, const EndTxnRequest& request) {
 // Adds the valid offsets of one topic to `command`.
 auto add_staged_offsets(const Call& call, const txn_offset_commit_request::TxnOffsetCommitRequestTopic& asked,
                         ProducerCommand& command) {
-  const auto topic = broker::TopicReads(call.state(), call.tenant).find(asked.name);
+  const auto topic = call.topic(asked.name, command.group);
   txn_offset_commit_response::TxnOffsetCommitResponseTopic result{asked.name};
   std::vector<store::StagedOffset> offsets;
   for (const auto& partition : asked.partitions) {
     store::StagedOffset offset{partition.partition_index, partition.committed_offset,
                                partition.committed_metadata.value_or("")};
-    Code code = check_offset(offset.offset, offset.metadata);
-    if (!topic || !topic->has_partition(offset.partition)) code = Code::unknown_topic_or_partition;
+    Code code = check_partition(topic, offset.partition);
+    if (code == Code::none) code = check_offset(offset.offset, offset.metadata);
     if (topic && (topic->keyed || topic->is_internal())) code = Code::invalid_topic_exception;
     result.partitions.add(call.memory, {offset.partition, code});
     if (code == Code::none) offsets.push_back(std::move(offset));
@@ -143,26 +154,31 @@ Task<Reply<TxnOffsetCommitResponse>> txn_offset_commit(Call& call, const TxnOffs
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     response.topics.add(call.memory, add_staged_offsets(call, topic, command));
   }
-  if (const Code code = check_transactional_commit(call, request); code != Code::none)
-    co_return Failure{code};
   if (!call.memory.charge(command.estimated_bytes())) co_return call.check_memory().error();
+  if (const Code code = check_transactional_commit(call, request); code != Code::none)
+    co_return failed_commit(call, std::move(response), code);
   api::RequestSummary summary{.consumes = true};
   for (const store::StagedRow& row : command.offsets)
     for (const store::StagedOffset& offset : row.offsets) summary.add_row(offset.metadata.size());
   if (const auto allowed = call.check_policy(summary); !allowed) co_return allowed.error();
   const auto staged = co_await run_producer_step(call, std::move(command), INT16_MAX);
-  if (!staged) co_return staged.error();
+  if (!staged) co_return failed_commit(call, std::move(response), staged.error().code);
   co_return response;
 }
 
 }  // namespace
 
 std::vector<Api> transaction_apis() {
-  return {serve<init_producer_id>(kProduce, Target::any_node),
-          serve<add_partitions_to_txn>(kProduce, Target::transaction_coordinator),
-          serve<add_offsets_to_txn>(kProduce, Target::transaction_coordinator),
-          serve<end_txn>(kProduce, Target::transaction_coordinator),
-          serve<txn_offset_commit>(kConsume, Target::group_coordinator)};
+  return {serve<init_producer_id>(kProduce, Target::any_node,
+                                  {.transactional_id = Action::write, .topic = Action::produce}),
+          serve<add_partitions_to_txn>(kProduce, Target::transaction_coordinator,
+                                       {.transactional_id = Action::write, .topic = Action::produce}),
+          serve<add_offsets_to_txn>(kProduce, Target::transaction_coordinator,
+                                    {.transactional_id = Action::write, .group = Action::consume}),
+          serve<end_txn>(kProduce, Target::transaction_coordinator, {.transactional_id = Action::write}),
+          serve<txn_offset_commit>(
+              kConsume, Target::group_coordinator,
+              {.transactional_id = Action::write, .group = Action::consume, .topic = Action::consume})};
 }
 
 }  // namespace queen::kafka

@@ -129,7 +129,8 @@ Reply<void> AssignedGroup::update(Member& member, const Heartbeat& in) {
 
   const std::int64_t now_us = clock_.mono_us();
   member.expires_at_us = now_us + in.session_ms * kMsUs;
-  if (request.subscribed_topic_names || request.subscribed_topic_regex || now_us >= member.refresh_at_us) {
+  if (request.subscribed_topic_names || request.subscribed_topic_regex || in.restricted ||
+      now_us >= member.refresh_at_us) {
     auto topics = in.find_topics(profile.subscription);
     if (!topics) return topics.error();
     outdated_ |= member.topics != *topics;

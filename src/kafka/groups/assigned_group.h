@@ -47,6 +47,7 @@ class AssignedGroup {
     FunctionRef<Reply<SubscribedTopics>(const TopicSubscription&)> find_topics;
     std::int32_t session_ms, interval_ms;
     MemberClient client{};
+    bool restricted = false;  // the sender has grants, so it may not see the topics that were found before
   };
   // A member whose subscription is refused is removed.
   Reply<ConsumerGroupHeartbeatResponse> heartbeat(const Heartbeat& in);

@@ -25,7 +25,8 @@ class Coordinator {
     // acknowledgement for another node or an earlier process does not match a delivery of this one.
     std::int64_t next_delivery;
     std::map<std::string, Group> groups{};
-    std::map<std::pair<std::string, std::string>, ShareSession> sessions{};  // by group and member
+    // By group, member and sender, because others in the group can learn a member id.
+    std::map<std::array<std::string, 3>, ShareSession> sessions{};
   };
 
   explicit Coordinator(Context& context) : context_(context) {}
@@ -69,6 +70,14 @@ bool has_too_many_offsets(const Call& call, const auto& request) {
   if (count > kOffsetsMax)
     call.warn(fmt::format("the request has {} offsets and the limit is {}; split it", count, kOffsetsMax));
   return count > kOffsetsMax;
+}
+// Fails the response to a commit. As in Kafka, the refusal of a topic takes precedence.
+auto failed_commit(Call& call, auto response, Code code) {
+  for (auto& topic : response.topics)
+    for (auto& partition : topic.partitions)
+      if (partition.error_code != Code::topic_authorization_failed) partition.error_code = code;
+  call.report.error = code;
+  return response;
 }
 // Checks that the sender may commit for the group (KIP-447). Call it on Context::executor, and submit the
 // command before waiting for anything, with Command::leader_term set, so that no rebalance comes between.

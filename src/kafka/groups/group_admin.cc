@@ -66,6 +66,8 @@ Task<Reply<ListGroupsResponse>> list(Call& call, const ListGroupsRequest& reques
   }
   for (const std::string& id : ids) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+    if (!call.allows(Action::describe, Resource::cluster()) && !call.allows(Resource::kafka_group(id)))
+      continue;
     Listed group = summarize(call, stored, id);
     if (!group.group_type.empty() && has_state(group.group_state) && has_type(group.group_type))
       out.groups.add(call.memory, std::move(group));
@@ -73,27 +75,48 @@ Task<Reply<ListGroupsResponse>> list(Call& call, const ListGroupsRequest& reques
   co_return out;
 }
 
+// As in Kafka, the assignments of a classic group are opaque.
+bool hides_topic(const Call&, const describe_groups_response::DescribedGroup&) {
+  return false;
+}
+
+bool hides_topic(const Call& call, const consumer_group_describe_response::DescribedGroup& group) {
+  if (!call.rights.restricted()) return false;
+  std::set<std::string_view> topics;
+  for (const auto& member : group.members)
+    for (const auto* assignment : {&member.assignment, &member.target_assignment})
+      for (const auto& topic : assignment->topic_partitions) topics.insert(topic.topic_name);
+  return std::ranges::any_of(topics, [&](std::string_view name) { return !call.require(any_part_of(name)); });
+}
+
 // Describes the groups that are of `type`, whose members a `Group` holds. `convert` makes an element of the
 // response of each description.
-template <class Response, class Group, class Convert>
-Task<Reply<Response>> describe(Call& call, const std::vector<std::string>& names, std::string_view type,
-                               Convert convert) {
+template <class Group, class Request, class Convert>
+Task<Reply<typename Request::Response>> describe(Call& call, const Request& request,
+                                                 const std::vector<std::string>& names, std::string_view type,
+                                                 Convert convert) {
   const auto ids = co_await distinct(call, names);
   if (!ids) co_return ids.error();
   Stored stored;
   if (type != "consumer") stored = co_await stored_groups(call);
-  Response out;
+  typename Request::Response out;
   Turns turns(call, Turns::On::coordinator);
   for (const std::string* id : *ids) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     decltype(std::declval<Group>().describe()) described{.group_state = "Empty"};
-    if (summarize(call, stored, *id).group_type != type)
+    if (const auto allowed = call.require(Resource::kafka_group(*id)); !allowed)
+      call.report_result(described = {}, allowed);
+    else if (summarize(call, stored, *id).group_type != type)
       described = {.error_code = Code::group_id_not_found,
                    .error_message = call.memory.explain(fmt::format("there is no {} group {}", type, *id)),
                    .group_state = "Dead"};
     else if (const auto* group = call.context.coordinator->find<Group>(call, *id))
       described = group->describe();
+    if (hides_topic(call, described)) described = {.error_code = Code::topic_authorization_failed};
     described.group_id = *id;
+    described.authorized_operations = call.authorized_operations(
+        request.include_authorized_operations && described.error_code == Code::none,
+        Resource::kafka_group(*id));
     out.groups.add(call.memory, convert(std::move(described)));
   }
   co_return out;
@@ -102,16 +125,16 @@ Task<Reply<Response>> describe(Call& call, const std::vector<std::string>& names
 Task<Reply<DescribeGroupsResponse>> describe_classic(Call& call, const DescribeGroupsRequest& request) {
   const auto convert = [version = call.version](describe_groups_response::DescribedGroup group) {
     if (group.group_state == "Empty") group.protocol_type = "consumer";
-    if (version < 6) group.error_code = Code::none;  // KIP-1043
+    if (version < 6 && group.error_code == Code::group_id_not_found)
+      group.error_code = Code::none;  // KIP-1043
     return group;
   };
-  return describe<DescribeGroupsResponse, ClassicGroup>(call, request.groups, "classic", convert);
+  return describe<ClassicGroup>(call, request, request.groups, "classic", convert);
 }
 
 Task<Reply<ConsumerGroupDescribeResponse>> describe_consumer(Call& call,
                                                              const ConsumerGroupDescribeRequest& request) {
-  return describe<ConsumerGroupDescribeResponse, AssignedGroup>(call, request.group_ids, "consumer",
-                                                                std::identity());
+  return describe<AssignedGroup>(call, request, request.group_ids, "consumer", std::identity());
 }
 
 share_group_describe_response::Member share_member(const consumer_group_describe_response::Member& member) {
@@ -128,10 +151,11 @@ Task<Reply<ShareGroupDescribeResponse>> describe_share(Call& call, const ShareGr
     share_group_describe_response::DescribedGroup out{
         group.error_code,  group.error_message,    group.group_id,     group.group_state,
         group.group_epoch, group.assignment_epoch, group.assignor_name};
+    out.authorized_operations = group.authorized_operations;
     for (const auto& member : group.members) out.members.push_back(share_member(member));
     return out;
   };
-  return describe<ShareGroupDescribeResponse, AssignedGroup>(call, request.group_ids, "share", convert);
+  return describe<AssignedGroup>(call, request, request.group_ids, "share", convert);
 }
 
 // Groups of the same name that HTTP consumers have registered on other queues stay.
@@ -157,7 +181,7 @@ Task<Reply<DeleteGroupsResponse>> delete_groups(Call& call, const DeleteGroupsRe
   for (const std::string* id : *ids) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     call.report_resource(*id);
-    out.results.add(call.memory, {*id});
+    call.report_result(out.results.add(call.memory, {*id}), call.require(Resource::kafka_group(*id)));
   }
   // A deposed leader does not know the members.
   const auto current = co_await call.catch_up();
@@ -165,6 +189,7 @@ Task<Reply<DeleteGroupsResponse>> delete_groups(Call& call, const DeleteGroupsRe
   const Stored stored = co_await stored_groups(call);
   if (!call.memory.ok()) co_return call.check_memory().error();
   for (auto& result : out.results) {
+    if (result.error_code != Code::none) continue;
     const Reply<void> turn = co_await turns.next();
     call.report_result(result, turn);
     if (turn) result.error_code = co_await delete_one(call, stored, result.group_id);
@@ -177,11 +202,14 @@ Task<Reply<DeleteGroupsResponse>> delete_groups(Call& call, const DeleteGroupsRe
 }  // namespace group_admin
 
 std::vector<Api> group_admin_apis() {
-  return {serve<group_admin::list>(kRead, Target::any_node),
-          serve<group_admin::describe_classic>(kRead, Target::group_coordinator),
-          serve<group_admin::describe_consumer>(kRead, Target::group_coordinator),
-          serve<group_admin::describe_share>(kRead, Target::group_coordinator),
-          serve<group_admin::delete_groups>(kAdminister, Target::group_coordinator)};
+  return {
+      serve<group_admin::list>(kRead, Target::any_node, {.group = Action::describe}),
+      serve<group_admin::describe_classic>(kRead, Target::group_coordinator, {.group = Action::describe}),
+      serve<group_admin::describe_consumer>(kRead, Target::group_coordinator,
+                                            {.group = Action::describe, .topic = Action::describe}),
+      serve<group_admin::describe_share>(kRead, Target::group_coordinator,
+                                         {.group = Action::describe, .topic = Action::describe}),
+      serve<group_admin::delete_groups>(kAdminister, Target::group_coordinator, {.group = Action::delete_})};
 }
 
 }  // namespace queen::kafka

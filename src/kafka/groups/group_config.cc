@@ -109,7 +109,8 @@ Reply<std::map<std::string, machine::ConfigureCommand>> take_group_limits(const 
     for (auto at = change.values.lower_bound(prefix);
          at != change.values.end() && at->first.starts_with(prefix); at = change.values.erase(at)) {
       const std::string name = at->first.substr(prefix.size());
-      const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+      const auto topic = call.topic(name, group);
+      if (!topic && topic.error().code == Code::topic_authorization_failed) return topic.error();
       if ((!topic || topic->is_internal()) && !at->second) continue;
       if (!topic || topic->is_internal())
         return Failure{Code::invalid_config,
@@ -157,6 +158,7 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
   out.reserve(std::size(kGroupConfigs));
   for (const GroupConfig& config : kGroupConfigs) out.push_back(read_group_config(call, group, config));
   for (const auto& limits : broker::TopicReads(call.state(), call.tenant).group_limits(group)) {
+    if (!call.allows(offsets_in(limits.first, group))) continue;
     store::QueueRow row;
     machine::each_group_option(limits.second, row, [&](const auto& option, const auto& own, auto& value) {
       if (!own) return;

@@ -16,6 +16,11 @@ namespace {
 Task<Reply<FindCoordinatorResponse>> find_coordinator(Call& call, const FindCoordinatorRequest& request) {
   if (request.key_type != 0 && request.key_type != 1)
     co_return Failure{Code::invalid_request, "KeyType must be 0 (group) or 1 (transaction)"};
+  const auto require = [&](const std::string& key) {
+    return call.require(request.key_type == 0 ? Resource::kafka_group(key) : Resource::transactional_id(key));
+  };
+  if (call.version < 4)
+    if (const auto allowed = require(request.key); !allowed) co_return allowed.error();
   const auto current = co_await call.catch_up_or_close();
   if (!current) co_return current.error();
   const auto leader = co_await call.leader();
@@ -25,7 +30,10 @@ Task<Reply<FindCoordinatorResponse>> find_coordinator(Call& call, const FindCoor
   Turns turns(call);
   for (const std::string& key : request.coordinator_keys) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    out.coordinators.add(call.memory, {key, node.id, node.host, node.port, code});
+    if (const auto allowed = require(key))
+      out.coordinators.add(call.memory, {key, node.id, node.host, node.port, code});
+    else
+      call.report_result(out.coordinators.add(call.memory, {key, -1, "", -1}), allowed);
   }
   co_return out;
 }
@@ -36,7 +44,7 @@ MemberClient client_of(const Call& call) {
 
 // Lists the sender among the active consumers of the queue. A share consumer is listed by its pops.
 void record_consumer(const Call& call, const std::string& group, const std::string& topic) {
-  if (!machine::is_topic_name(topic)) return;
+  if (!machine::is_topic_name(topic) || !call.allows(Action::consume, offsets_in(topic, group))) return;
   call.broker().admin().consumers().heartbeat(call.tenant, topic, group, consumer_of(call));
 }
 
@@ -45,7 +53,8 @@ Reply<void> check_kind(const Call& call, const std::string& group, const std::st
                        Sharing sharing) {
   const auto kind = broker::OffsetReads(call.state(), call.tenant).kind(group, topic);
   const bool commits = kind == store::GroupKind::kafka;
-  if (!kind || commits == (sharing == Sharing::exclusive)) return {};
+  if (!kind || commits == (sharing == Sharing::exclusive) || !call.allows(offsets_in(topic, group)))
+    return {};
   const std::string reason =
       fmt::format("group {} {} {}; use another group.id, or delete the group", group,
                   commits ? "has committed offsets for" : "leases the messages of", topic);
@@ -136,7 +145,8 @@ Task<Reply<std::vector<broker::Topic>>> matching_topics(Call& call, const std::s
   co_return out;
 }
 
-// `topics` are those that match the subscription's regex.
+// `topics` are those that match the subscription's regex. A member loses those that it may no longer
+// describe.
 Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
                                     const TopicSubscription& subscription, Sharing sharing,
                                     std::vector<broker::Topic> topics) {
@@ -146,6 +156,7 @@ Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
     if (auto topic = reads.find(name)) topics.push_back(*std::move(topic));
   SubscribedTopics out;
   for (const broker::Topic& topic : topics) {
+    if (!call.allows(any_part_of(topic.name))) continue;
     if (topic.keyed && !shared)
       return Failure{
           Code::invalid_request,
@@ -177,6 +188,9 @@ Reply<ConsumerGroupHeartbeatResponse> assigned_heartbeat(const Call& call,
   if (const auto valid = check_group_id(id); !valid)
     return Failure{Code::invalid_request, valid.error().message};
   if (const auto valid = check_subscription(request, sharing); !valid) return valid.error();
+  if (request.subscribed_topic_names)
+    for (const std::string& name : *request.subscribed_topic_names)
+      if (const auto allowed = call.require(any_part_of(name)); !allowed) return allowed.error();
   AssignedGroup* group = call.context.coordinator->open_assigned(call, id, sharing);
   if (group == nullptr)
     return Failure{
@@ -189,7 +203,8 @@ Reply<ConsumerGroupHeartbeatResponse> assigned_heartbeat(const Call& call,
   };
   auto response = group->heartbeat(
       {request, find, group_config_number(call, id, shared ? kShareSessionMs : kConsumerSessionMs),
-       group_config_number(call, id, shared ? kShareHeartbeatMs : kConsumerHeartbeatMs), client_of(call)});
+       group_config_number(call, id, shared ? kShareHeartbeatMs : kConsumerHeartbeatMs), client_of(call),
+       call.rights.restricted()});
   call.context.coordinator->drop_if_unused(call, id);
   return response;
 }
@@ -238,13 +253,16 @@ broker::ConsumerView consumer_of(const Call& call) {
 }
 
 std::vector<Api> membership_apis() {
-  return {serve<membership::find_coordinator>(kAnyClient, Target::any_node),
-          serve<membership::join_group>(kConsume, Target::group_coordinator),
-          serve<membership::sync_group>(kConsume, Target::group_coordinator),
-          serve<membership::heartbeat>(kConsume, Target::group_coordinator),
-          serve<membership::leave_group>(kConsume, Target::group_coordinator),
-          serve<membership::consumer_heartbeat>(kConsume, Target::group_coordinator),
-          serve<membership::share_heartbeat>(kConsume, Target::group_coordinator)};
+  constexpr Touches kMember{.group = Action::consume, .topic = Action::describe};
+  return {
+      serve<membership::find_coordinator>(kAnyClient, Target::any_node,
+                                          {.transactional_id = Action::describe, .group = Action::describe}),
+      serve<membership::join_group>(kConsume, Target::group_coordinator, kMember),
+      serve<membership::sync_group>(kConsume, Target::group_coordinator, kMember),
+      serve<membership::heartbeat>(kConsume, Target::group_coordinator, kMember),
+      serve<membership::leave_group>(kConsume, Target::group_coordinator, kMember),
+      serve<membership::consumer_heartbeat>(kConsume, Target::group_coordinator, kMember),
+      serve<membership::share_heartbeat>(kConsume, Target::group_coordinator, kMember)};
 }
 
 }  // namespace queen::kafka

@@ -13,23 +13,19 @@ constexpr std::int16_t kTopicIdsVersion = 10;
 
 // A topic that a request names.
 struct NamedTopic {
-  NamedTopic(const Call& call, const std::string& name, const Uuid& id = {})
-      : by_id(call.version >= kTopicIdsVersion) {
-    const broker::TopicReads reads(call.state(), call.tenant);
-    found = by_id ? reads.find(id) : reads.find(name);
-  }
+  NamedTopic(const Call& call, const std::string& group, const std::string& name, const Uuid& id = {})
+      : found(call.version >= kTopicIdsVersion ? call.topic(id, group) : call.topic(name, group)) {}
 
   // Checks that the group can have an offset in the partition.
   Code check(const Call& call, const std::string& group, std::int32_t partition) const {
-    if (!found) return by_id ? Code::unknown_topic_id : Code::unknown_topic_or_partition;
+    if (!found) return found.error().code;
     if (found->keyed || found->is_internal()) return Code::invalid_topic_exception;
     if (call.tenant.size() + found->name.size() + group.size() > api::kNameBudgetBytes)
       return Code::invalid_group_id;
-    return found->has_partition(partition) ? Code::none : Code::unknown_topic_or_partition;
+    return check_partition(found, partition);
   }
 
-  bool by_id;
-  std::optional<broker::Topic> found;
+  Reply<broker::Topic> found;
 };
 
 Code check_member(const Coordinator::Group* group, const MemberClaim& claim,
@@ -82,7 +78,7 @@ Task<Reply<OffsetCommitResponse>> commit(Call& call, const OffsetCommitRequest& 
   Turns turns(call, Turns::On::coordinator);
   for (const auto& asked : request.topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const NamedTopic topic(call, asked.name, asked.topic_id);
+    const NamedTopic topic(call, request.group_id, asked.name, asked.topic_id);
     auto& results = out.topics.add(call.memory, {asked.name, asked.topic_id}).partitions;
     for (const auto& [number, offset, leader_epoch, metadata] : asked.partitions) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
@@ -99,10 +95,11 @@ Task<Reply<OffsetCommitResponse>> commit(Call& call, const OffsetCommitRequest& 
   const Coordinator::Group* group = call.context.coordinator->find(call, request.group_id);
   const MemberClaim claim{request.member_id, request.group_instance_id,
                           request.generation_id_or_member_epoch};
-  if (const Code code = check_member(group, claim, partitions); code != Code::none) co_return Failure{code};
+  if (const Code code = check_member(group, claim, partitions); code != Code::none)
+    co_return failed_commit(call, std::move(out), code);
   if (const auto* classic = std::get_if<ClassicGroup>(group);
       classic != nullptr && classic->awaits_assignment())
-    co_return Failure{Code::rebalance_in_progress};
+    co_return failed_commit(call, std::move(out), Code::rebalance_in_progress);
   if (const auto allowed = check_plan(call, command.positions); !allowed) co_return allowed.error();
   const auto written = co_await write_positions(call, std::move(command));
   if (!written) co_return written.error();
@@ -131,7 +128,7 @@ struct OffsetFetcher {
     } else if (const auto found = stored->find(group); found != stored->end()) {
       for (const std::string& name : found->second.topics) {
         const auto topic = topics.find(name);
-        if (!topic || topic->keyed) continue;
+        if (!topic || topic->keyed || !call.allows(offsets_in(name, group))) continue;
         offset_fetch_request::OffsetFetchRequestTopics all{name, topic->id};
         all.partition_indexes.resize(static_cast<std::size_t>(topic->partitions));
         std::iota(all.partition_indexes.begin(), all.partition_indexes.end(), 0);
@@ -150,11 +147,12 @@ struct OffsetFetcher {
     Result result{asked.name};
     Uuid id;
     if constexpr (requires { result.topic_id; }) id = result.topic_id = asked.topic_id;
-    const NamedTopic topic(call, asked.name, id);
+    const NamedTopic topic(call, group, asked.name, id);
     const bool valid = topic.found && check_group_id(group).has_value();
     for (const std::int32_t number : asked.partition_indexes) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn;
-      Code code = topic.by_id && !topic.found ? Code::unknown_topic_id : Code::none;
+      Code code = topic.found ? Code::none : topic.found.error().code;
+      if (code == Code::unknown_topic_or_partition) code = Code::none;
       if (topic.found && pending.contains({topic.found->name, number})) code = Code::unstable_offset_commit;
       broker::OffsetReads::Committed committed;
       if (code == Code::none && valid)
@@ -181,7 +179,11 @@ Task<Reply<OffsetFetchResponse>> fetch(Call& call, const OffsetFetchRequest& req
   for (const auto& group : request.groups) {
     if (!read || !seen.insert(group.group_id).second) continue;
     auto& result = out.groups.add(call.memory, {group.group_id});
-    read = co_await fetcher.read(group.group_id, group.topics, result.topics);
+    call.report_result(result, call.require(Resource::kafka_group(group.group_id)));
+    if (result.error_code == Code::none)
+      read = co_await fetcher.read(group.group_id, group.topics, result.topics);
+    else
+      read = co_await fetcher.turns.next();
   }
   if (!read) co_return read.error();
   co_return out;
@@ -202,7 +204,7 @@ Task<Reply<OffsetDeleteResponse>> remove(Call& call, const OffsetDeleteRequest& 
   OffsetDeleteResponse out;
   machine::TransactionCommand command;
   for (const auto& asked : request.topics) {
-    const NamedTopic topic(call, asked.name);
+    const NamedTopic topic(call, request.group_id, asked.name);
     const bool in_use = topic.found && subscribes(group, *topic.found);
     auto& results = out.topics.add(call.memory, {asked.name}).partitions;
     for (const auto& [number] : asked.partitions) {
@@ -234,7 +236,7 @@ Code check_transactional_commit(Call& call, const TxnOffsetCommitRequest& reques
   if (claim.anonymous()) return Code::none;  // before KIP-447, only the producer's epoch fences
   std::vector<TopicPartition> partitions;
   for (const auto& asked : request.topics)
-    if (const auto topic = broker::TopicReads(call.state(), call.tenant).find(asked.name))
+    if (const auto topic = call.topic(asked.name, request.group_id))
       for (const auto& partition : asked.partitions)
         partitions.push_back({topic->id, partition.partition_index});
   const Code code =
@@ -245,9 +247,12 @@ Code check_transactional_commit(Call& call, const TxnOffsetCommitRequest& reques
 std::vector<Api> offset_apis() {
   constexpr auth::Permission kReadOffsets{auth::Access::read_only, auth::Scope::consume,
                                           auth::Operation::read};
-  return {serve<group_offsets::commit>(kConsume, Target::group_coordinator),
-          serve<group_offsets::fetch>(kReadOffsets, Target::group_coordinator),
-          serve<group_offsets::remove>(kAdminister, Target::group_coordinator)};
+  return {serve<group_offsets::commit>(kConsume, Target::group_coordinator,
+                                       {.group = Action::consume, .topic = Action::consume}),
+          serve<group_offsets::fetch>(kReadOffsets, Target::group_coordinator,
+                                      {.group = Action::describe, .topic = Action::describe}),
+          serve<group_offsets::remove>(kAdminister, Target::group_coordinator,
+                                       {.group = Action::delete_, .topic = Action::fetch})};
 }
 
 }  // namespace queen::kafka

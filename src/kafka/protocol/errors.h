@@ -57,6 +57,7 @@ enum class Code : std::int16_t {
   invalid_transaction_timeout = 50,
   concurrent_transactions = 51,
   transactional_id_authorization_failed = 53,
+  security_disabled = 54,
   operation_not_attempted = 55,
   kafka_storage_error = 56,
   sasl_authentication_failed = 58,

@@ -23,6 +23,7 @@ APIS = dict(
     DescribeCluster=2, ConsumerGroupHeartbeat=1, ConsumerGroupDescribe=1, ShareGroupHeartbeat=1, ShareGroupDescribe=1, ShareFetch=2,
     ShareAcknowledge=2, DescribeShareGroupOffsets=1, AlterShareGroupOffsets=0, DeleteShareGroupOffsets=0,
     DescribeLogDirs=5, ListPartitionReassignments=0, DescribeQuorum=2, DescribeProducers=0, DescribeTransactions=0, ListTransactions=2,
+    DescribeAcls=3, CreateAcls=3, DeleteAcls=3,
 )
 # Structures that clients embed in the bytes of a message.
 EMBEDDED = dict(ConsumerProtocolSubscription=3)

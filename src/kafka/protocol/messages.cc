@@ -2211,6 +2211,139 @@ ListTransactionsResponse rejection([[maybe_unused]] const ListTransactionsReques
   return out0;
 }
 
+void visit(Codec& codec, DescribeAclsRequest& m) {
+  codec(m.resource_type_filter);
+  codec(m.resource_name_filter, 1);
+  codec(m.pattern_type_filter);
+  codec(m.principal_filter, 1);
+  codec(m.host_filter, 1);
+  codec(m.operation);
+  codec(m.permission_type);
+  codec.tagged_fields();
+}
+namespace describe_acls_response {
+void visit(Codec& codec, AclDescription& m) {
+  codec(m.principal);
+  codec(m.host);
+  codec(m.operation);
+  codec(m.permission_type);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DescribeAclsResource& m) {
+  codec(m.resource_type);
+  codec(m.resource_name);
+  codec(m.pattern_type);
+  codec(m.acls);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DescribeAclsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.error_code);
+  codec(m.error_message, 1);
+  codec(m.resources);
+  codec.tagged_fields();
+}
+DescribeAclsResponse rejection([[maybe_unused]] const DescribeAclsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DescribeAclsResponse out0;
+  out0.error_code = failure.code;
+  out0.error_message = memory.explain(failure.message);
+  return out0;
+}
+
+namespace create_acls_request {
+void visit(Codec& codec, AclCreation& m) {
+  codec(m.resource_type);
+  codec(m.resource_name);
+  codec(m.resource_pattern_type);
+  codec(m.principal);
+  codec(m.host);
+  codec(m.operation);
+  codec(m.permission_type);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, CreateAclsRequest& m) {
+  codec(m.creations);
+  codec.tagged_fields();
+}
+namespace create_acls_response {
+void visit(Codec& codec, AclCreationResult& m) {
+  codec(m.error_code);
+  codec(m.error_message, 1);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, CreateAclsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.results);
+  codec.tagged_fields();
+}
+CreateAclsResponse rejection([[maybe_unused]] const CreateAclsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  CreateAclsResponse out0;
+  out0.results.reserve(memory, in0.creations.size());
+  for ([[maybe_unused]] const auto& in1 : in0.creations) {
+    create_acls_response::AclCreationResult out1;
+    out1.error_code = failure.code;
+    out1.error_message = memory.explain(failure.message);
+    out0.results.add(memory, std::move(out1));
+  }
+  return out0;
+}
+
+namespace delete_acls_request {
+void visit(Codec& codec, DeleteAclsFilter& m) {
+  codec(m.resource_type_filter);
+  codec(m.resource_name_filter, 1);
+  codec(m.pattern_type_filter);
+  codec(m.principal_filter, 1);
+  codec(m.host_filter, 1);
+  codec(m.operation);
+  codec(m.permission_type);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DeleteAclsRequest& m) {
+  codec(m.filters);
+  codec.tagged_fields();
+}
+namespace delete_acls_response {
+void visit(Codec& codec, DeleteAclsMatchingAcl& m) {
+  codec(m.error_code);
+  codec(m.error_message, 1);
+  codec(m.resource_type);
+  codec(m.resource_name);
+  codec(m.pattern_type);
+  codec(m.principal);
+  codec(m.host);
+  codec(m.operation);
+  codec(m.permission_type);
+  codec.tagged_fields();
+}
+void visit(Codec& codec, DeleteAclsFilterResult& m) {
+  codec(m.error_code);
+  codec(m.error_message, 1);
+  codec(m.matching_acls);
+  codec.tagged_fields();
+}
+}
+void visit(Codec& codec, DeleteAclsResponse& m) {
+  codec(m.throttle_time_ms);
+  codec(m.filter_results);
+  codec.tagged_fields();
+}
+DeleteAclsResponse rejection([[maybe_unused]] const DeleteAclsRequest& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory) {
+  DeleteAclsResponse out0;
+  out0.filter_results.reserve(memory, in0.filters.size());
+  for ([[maybe_unused]] const auto& in1 : in0.filters) {
+    delete_acls_response::DeleteAclsFilterResult out1;
+    out1.error_code = failure.code;
+    out1.error_message = memory.explain(failure.message);
+    out0.filter_results.add(memory, std::move(out1));
+  }
+  return out0;
+}
+
 namespace consumer_protocol_subscription {
 void visit(Codec& codec, TopicPartition& m) {
   if (codec.version >= 1) codec(m.topic);

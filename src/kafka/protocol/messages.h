@@ -1847,6 +1847,120 @@ struct ListTransactionsRequest {
 void visit(Codec& codec, ListTransactionsRequest& m);
 ListTransactionsResponse rejection(const ListTransactionsRequest& in0, const Failure& failure, RequestMemory& memory);
 
+namespace describe_acls_response {
+struct AclDescription {
+  std::string principal{};
+  std::string host{};
+  std::int8_t operation{};
+  std::int8_t permission_type{};
+};
+void visit(Codec& codec, AclDescription& m);
+struct DescribeAclsResource {
+  std::int8_t resource_type{};
+  std::string resource_name{};
+  std::int8_t pattern_type{3};
+  ResponseArray<AclDescription> acls{};
+};
+void visit(Codec& codec, DescribeAclsResource& m);
+}
+struct DescribeAclsResponse {
+  std::int32_t throttle_time_ms{};
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  ResponseArray<describe_acls_response::DescribeAclsResource> resources{};
+};
+void visit(Codec& codec, DescribeAclsResponse& m);
+struct DescribeAclsRequest {
+  static constexpr ApiInfo kApi{"DescribeAcls", 29, 1, 3, 2};
+  using Response = DescribeAclsResponse;
+  std::int8_t resource_type_filter{};
+  std::optional<std::string> resource_name_filter{};
+  std::int8_t pattern_type_filter{3};
+  std::optional<std::string> principal_filter{};
+  std::optional<std::string> host_filter{};
+  std::int8_t operation{};
+  std::int8_t permission_type{};
+};
+void visit(Codec& codec, DescribeAclsRequest& m);
+DescribeAclsResponse rejection(const DescribeAclsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace create_acls_response {
+struct AclCreationResult {
+  Code error_code{};
+  std::optional<std::string> error_message{};
+};
+void visit(Codec& codec, AclCreationResult& m);
+}
+struct CreateAclsResponse {
+  std::int32_t throttle_time_ms{};
+  ResponseArray<create_acls_response::AclCreationResult> results{};
+};
+void visit(Codec& codec, CreateAclsResponse& m);
+namespace create_acls_request {
+struct AclCreation {
+  std::int8_t resource_type{};
+  std::string resource_name{};
+  std::int8_t resource_pattern_type{3};
+  std::string principal{};
+  std::string host{};
+  std::int8_t operation{};
+  std::int8_t permission_type{};
+};
+void visit(Codec& codec, AclCreation& m);
+}
+struct CreateAclsRequest {
+  static constexpr ApiInfo kApi{"CreateAcls", 30, 1, 3, 2};
+  using Response = CreateAclsResponse;
+  std::vector<create_acls_request::AclCreation> creations{};
+};
+void visit(Codec& codec, CreateAclsRequest& m);
+CreateAclsResponse rejection(const CreateAclsRequest& in0, const Failure& failure, RequestMemory& memory);
+
+namespace delete_acls_response {
+struct DeleteAclsMatchingAcl {
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  std::int8_t resource_type{};
+  std::string resource_name{};
+  std::int8_t pattern_type{3};
+  std::string principal{};
+  std::string host{};
+  std::int8_t operation{};
+  std::int8_t permission_type{};
+};
+void visit(Codec& codec, DeleteAclsMatchingAcl& m);
+struct DeleteAclsFilterResult {
+  Code error_code{};
+  std::optional<std::string> error_message{};
+  ResponseArray<DeleteAclsMatchingAcl> matching_acls{};
+};
+void visit(Codec& codec, DeleteAclsFilterResult& m);
+}
+struct DeleteAclsResponse {
+  std::int32_t throttle_time_ms{};
+  ResponseArray<delete_acls_response::DeleteAclsFilterResult> filter_results{};
+};
+void visit(Codec& codec, DeleteAclsResponse& m);
+namespace delete_acls_request {
+struct DeleteAclsFilter {
+  std::int8_t resource_type_filter{};
+  std::optional<std::string> resource_name_filter{};
+  std::int8_t pattern_type_filter{3};
+  std::optional<std::string> principal_filter{};
+  std::optional<std::string> host_filter{};
+  std::int8_t operation{};
+  std::int8_t permission_type{};
+};
+void visit(Codec& codec, DeleteAclsFilter& m);
+}
+struct DeleteAclsRequest {
+  static constexpr ApiInfo kApi{"DeleteAcls", 31, 1, 3, 2};
+  using Response = DeleteAclsResponse;
+  std::vector<delete_acls_request::DeleteAclsFilter> filters{};
+};
+void visit(Codec& codec, DeleteAclsRequest& m);
+DeleteAclsResponse rejection(const DeleteAclsRequest& in0, const Failure& failure, RequestMemory& memory);
+
 namespace consumer_protocol_subscription {
 struct TopicPartition {
   std::string topic{};  // version >= 1

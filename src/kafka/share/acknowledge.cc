@@ -85,10 +85,16 @@ std::vector<AckedDelivery> take(ShareCall& share,
                                 const std::vector<share_acknowledge_request::AcknowledgeTopic>& topics) {
   std::vector<AckedDelivery> out;
   for (const auto& [topic, partitions] : topics) {
+    const auto found =
+        share.call.rights.restricted() ? share.call.topic(topic, share.group) : Reply<broker::Topic>();
     for (const auto& [number, batches] : partitions) {
       const bool repeated = share.results.contains({topic, number});
       share.result({topic, number});
       if (batches.empty()) continue;
+      if (!found) {
+        fail(share, {topic, number}, found.error());
+        continue;
+      }
       const bool valid = number == 0 && !repeated;
       const Code code = valid ? share.session()->take(topic, batches, share.call.context.clock.mono_us(), out)
                               : Code::invalid_request;
@@ -118,7 +124,7 @@ Task<void> ShareCall::acknowledge(const std::vector<share_acknowledge_request::A
   std::vector<Delivery> abandoned;
   if (epoch == ShareSession::kCloseEpoch) {
     abandoned = session()->remaining();
-    call.context.coordinator->tenant(call).sessions.erase({group, member});
+    call.context.coordinator->tenant(call).sessions.erase({group, member, call.producer()});
   }
   std::vector<Task<void>> writes;
   writes.reserve(renewed.size());

@@ -58,8 +58,8 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
   api::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
   std::vector<Source> out;
   for (const Uuid& id : share.session()->next_topics()) {
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(id);
-    if (!topic) fail(share, id, {Code::unknown_topic_id, "the topic has been deleted"});
+    const auto topic = call.topic(id, share.group);
+    if (!topic) fail(share, id, topic.error());
     if (!topic || topic->is_internal()) continue;
     command.queue = topic->name;
     command.queue_uuid = id;

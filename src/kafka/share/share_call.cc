@@ -12,8 +12,9 @@ Reply<void> begin(const ShareCall& share, std::int32_t epoch) {
   if (share.member.empty() || share.member.size() > kMemberIdBytesMax)
     return Failure{Code::invalid_request, fmt::format("MemberId must have 1 to {} bytes", kMemberIdBytesMax)};
   Coordinator::Tenant& tenant = share.call.context.coordinator->tenant(share.call);
-  const auto [at, is_new] = tenant.sessions.try_emplace(
-      {share.group, share.member}, share.call.context.coordinator->memory_for(tenant, share.group));
+  const auto [at, is_new] =
+      tenant.sessions.try_emplace({share.group, share.member, share.call.producer()},
+                                  share.call.context.coordinator->memory_for(tenant, share.group));
   const Code code = at->second.begin(epoch, share.call.context.clock.mono_us());
   if (code == Code::none) return {};
   if (is_new) tenant.sessions.erase(at);
@@ -92,7 +93,7 @@ Task<Reply<ShareAcknowledgeResponse>> acknowledge(Call& call, const ShareAcknowl
 
 ShareSession* ShareCall::session() const {
   auto& sessions = call.context.coordinator->tenant(call).sessions;
-  const auto found = sessions.find({group, member});
+  const auto found = sessions.find({group, member, call.producer()});
   return found != sessions.end() ? &found->second : nullptr;
 }
 
@@ -104,8 +105,10 @@ share_fetch_response::PartitionData& ShareCall::result(TopicPartition partition)
 }
 
 std::vector<Api> share_apis() {
-  return {serve<share_handlers::fetch>(kConsume, Target::any_node),
-          serve<share_handlers::acknowledge>(kConsume, Target::any_node)};
+  return {serve<share_handlers::fetch>(kConsume, Target::any_node,
+                                       {.group = Action::consume, .topic = Action::consume}),
+          serve<share_handlers::acknowledge>(kConsume, Target::any_node,
+                                             {.group = Action::consume, .topic = Action::consume})};
 }
 
 }  // namespace queen::kafka

@@ -58,7 +58,9 @@ Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, c
 Task<Reply<void>> describe_topic(Call& call, Turns& turns, const std::string& group, const std::string& name,
                                  const std::vector<std::int32_t>* asked, ResponseArray<DescribedTopic>& out) {
   if (const auto turn = co_await turns.next(); !turn) co_return turn;
-  const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+  if (asked == nullptr && !call.allows(offsets_in(name, group))) co_return Reply<void>();
+  const auto topic = call.topic(name, group);
+  const bool refused = !topic && topic.error().code == Code::topic_authorization_failed;
   Reply<std::vector<Progress>> read;
   if (topic) read = co_await progress_in(call, turns, group, *topic);
   if (!read) co_return read.error();
@@ -70,7 +72,8 @@ Task<Reply<void>> describe_topic(Call& call, Turns& turns, const std::string& gr
     const std::int32_t number = asked != nullptr ? (*asked)[i] : static_cast<std::int32_t>(i);
     const bool known = number >= 0 && number < std::ssize(*read);
     const Progress progress = known ? (*read)[static_cast<std::size_t>(number)] : Progress{-1, -1};
-    results.add(call.memory, {number, progress.start, -1, progress.lag});
+    results.add(call.memory,
+                {number, progress.start, -1, progress.lag, refused ? topic.error().code : Code::none});
   }
   co_return Reply<void>();
 }
@@ -87,6 +90,7 @@ Task<Reply<DescribeShareGroupOffsetsResponse>> describe(Call& call,
     if (!groups.insert(group).second) continue;
     auto& result = out.groups.add(call.memory, {group});
     call.report_result(result, check_group_id(group));
+    call.report_result(result, call.require(Resource::kafka_group(group)));
     const auto found = stored.find(group);
     if (result.error_code != Code::none || (!topics && found == stored.end())) continue;
     std::set<std::string_view> seen;  // each takes a scan
@@ -133,9 +137,8 @@ bool has_only_numbers(const Call& call, const broker::Topic& topic) {
   return numbers;
 }
 
-Reply<void> check_alterable(const Call& call, const std::string& group,
-                            const std::optional<broker::Topic>& topic) {
-  if (!topic) return Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
+Reply<void> check_alterable(const Call& call, const std::string& group, const Reply<broker::Topic>& topic) {
+  if (!topic) return topic.error();
   if (topic->is_internal()) return Failure{Code::invalid_topic_exception, "the topic is internal"};
   if (!api::names_fit(call.tenant, topic->name, {}, group))
     return Failure{Code::invalid_group_id, api::name_too_long().error};
@@ -181,7 +184,7 @@ Task<Reply<AlterShareGroupOffsetsResponse>> alter(Call& call, const AlterShareGr
   Turns turns(call, Turns::On::coordinator);
   for (const auto& [name, partitions] : request.topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
+    const auto topic = call.topic(name, group);
     const Reply<void> alterable = check_alterable(call, group, topic);
     registers |= alterable && !broker::OffsetReads(call.state(), call.tenant).kind(group, name);
     auto& results = out.responses.add(call.memory, {name, topic ? topic->id : Uuid{}}).partitions;
@@ -237,17 +240,16 @@ Task<Reply<DeleteShareGroupOffsetsResponse>> remove(Call& call,
   if (!topics) co_return topics.error();
   if (topics->empty())
     co_return Failure{Code::group_id_not_found, fmt::format("there is no share group {}", request.group_id)};
-  const Reply<void> unknown =
-      Failure{Code::unknown_topic_or_partition, "the group has no offsets in this topic"};
+  const Failure unknown{Code::unknown_topic_or_partition, "the group has no offsets in this topic"};
   std::set<std::string_view> left(topics->begin(), topics->end());
   DeleteShareGroupOffsetsResponse out;
   Turns turns(call, Turns::On::coordinator);
   for (const auto& [name] : request.topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const auto topic =
-        left.erase(name) > 0 ? broker::TopicReads(call.state(), call.tenant).find(name) : std::nullopt;
+    auto topic = call.topic(name, request.group_id);
+    if (topic && left.erase(name) == 0) topic = unknown;
     auto& result = out.responses.add(call.memory, {name, topic ? topic->id : Uuid{}});
-    if (!topic) call.report_result(result, unknown);
+    call.report_result(result, topic);
   }
   if (!call.memory.ok()) co_return call.check_memory().error();
   for (auto& result : out.responses) {
@@ -262,9 +264,12 @@ Task<Reply<DeleteShareGroupOffsetsResponse>> remove(Call& call,
 }  // namespace share_offsets
 
 std::vector<Api> share_offset_apis() {
-  return {serve<share_offsets::describe>(kRead, Target::group_coordinator),
-          serve<share_offsets::alter>(kConfigure, Target::group_coordinator),
-          serve<share_offsets::remove>(kAdminister, Target::group_coordinator)};
+  return {serve<share_offsets::describe>(kRead, Target::group_coordinator,
+                                         {.group = Action::describe, .topic = Action::describe}),
+          serve<share_offsets::alter>(kConfigure, Target::group_coordinator,
+                                      {.group = Action::consume, .topic = Action::consume}),
+          serve<share_offsets::remove>(kAdminister, Target::group_coordinator,
+                                       {.group = Action::delete_, .topic = Action::fetch})};
 }
 
 }  // namespace queen::kafka

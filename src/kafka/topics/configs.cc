@@ -32,7 +32,20 @@ std::vector<ConfigEntry> describe_broker_configs(const Call& call) {
           entry("transaction.max.timeout.ms", machine::ProducerCommand::kTimeoutMsMax)};
 }
 
+// The configs of a broker need the same action, on the cluster.
+Reply<void> require_configs(const Call& call, std::int8_t type, const std::string& name) {
+  if (type == kTopicResource) return call.require(Resource::queue(name));
+  if (type == kGroupResource) return call.require(Resource::kafka_group(name));
+  return call.require(call.api.touches.topic, Resource::cluster());
+}
+
 Reply<std::vector<ConfigEntry>> configs_of(const Call& call, std::int8_t type, const std::string& name) {
+  if (type == kTopicResource) {
+    const auto topic = call.topic(name);
+    if (!topic) return topic.error();
+    return describe_topic_configs(call, *topic);
+  }
+  if (const auto allowed = require_configs(call, type, name); !allowed) return allowed.error();
   std::vector<ConfigEntry> entries;
   if (type == kBrokerResource) return name.empty() ? entries : describe_broker_configs(call);
   if (type == kGroupResource) {
@@ -41,11 +54,7 @@ Reply<std::vector<ConfigEntry>> configs_of(const Call& call, std::int8_t type, c
           {std::string(one.name), std::string(one.value), false, one.is_default ? kFromDefault : kFromGroup});
     return entries;
   }
-  if (type != kTopicResource)
-    return Failure{Code::invalid_request, "only topics, groups and brokers have configs"};
-  const auto topic = broker::TopicReads(call.state(), call.tenant).find(name);
-  if (!topic) return Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
-  return describe_topic_configs(call, *topic);
+  return Failure{Code::invalid_request, "only topics, groups and brokers have configs"};
 }
 
 Task<Reply<DescribeConfigsResponse>> describe_configs(Call& call, const DescribeConfigsRequest& request) {
@@ -136,7 +145,8 @@ Task<Reply<typename Request::Response>> alter_configs(Call& call, const Request&
     const auto& resource = request.resources[i];
     auto& result = response->responses[i];
     const Reply<void> turn = co_await turns.next();
-    call.report_result(result, turn);
+    call.report_result(result,
+                       turn ? require_configs(call, resource.resource_type, resource.resource_name) : turn);
     if (result.error_code != Code::none) continue;
     auto values = values_of(call, resource);
     if (resource.resource_type != kTopicResource && resource.resource_type != kGroupResource)
@@ -182,9 +192,13 @@ std::vector<ConfigEntry> describe_topic_configs(const Call& call, const broker::
 }
 
 std::vector<Api> config_apis() {
-  return {serve<describe_configs>(kReadAnyScope, Target::any_node),
-          serve<alter_configs<AlterConfigsRequest>>(kConfigure, Target::any_node),
-          serve<alter_configs<IncrementalAlterConfigsRequest>>(kConfigure, Target::any_node)};
+  return {
+      serve<describe_configs>(kReadAnyScope, Target::any_node,
+                              {.group = Action::describe_configs, .topic = Action::describe_configs}),
+      serve<alter_configs<AlterConfigsRequest>>(
+          kConfigure, Target::any_node, {.group = Action::alter_configs, .topic = Action::alter_configs}),
+      serve<alter_configs<IncrementalAlterConfigsRequest>>(
+          kConfigure, Target::any_node, {.group = Action::alter_configs, .topic = Action::alter_configs})};
 }
 
 }  // namespace queen::kafka

@@ -62,6 +62,11 @@ Task<Reply<std::int64_t>> submit_for_topic(Call& call, Command command) {
 
 TopicChange creation_of(const Call& call, const create_topics_request::CreatableTopic& topic,
                         bool validate_only) {
+  if (const auto allowed = require_creation(call, topic.name); !allowed) return allowed.error();
+  // Declaring an existing queue as a topic would change its options.
+  if (!call.allows(Action::alter_configs, Resource::queue(topic.name)) &&
+      broker::TopicReads(call.state(), call.tenant).find(topic.name))
+    return Failure{Code::topic_already_exists, fmt::format("Topic '{}' already exists.", topic.name)};
   if (!topic.assignments.empty()) return manual_assignment();
   const std::int16_t asked = topic.replication_factor, voters = replication_factor(call);
   if (asked != -1 && (asked < 1 || asked > voters))
@@ -107,8 +112,8 @@ Task<Reply<std::vector<TopicChange>>> change_each(Call& call, const Request& req
   Turns turns(call);
   for (std::size_t i = 0; i < results.size(); ++i) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    const Code code = results[i].error_code;
-    changes.push_back(code == Code::none ? change_of(request.topics[i]) : TopicChange(Failure{code}));
+    changes.push_back(change_of(request.topics[i]));
+    if (results[i].error_code != Code::none) changes.back() = Failure{results[i].error_code};
     if (changes.back()) set_aside += result_bytes;
   }
   if (!call.memory.charge(set_aside)) co_return call.check_memory().error();
@@ -123,6 +128,8 @@ Task<Reply<std::vector<TopicChange>>> change_each(Call& call, const Request& req
 
 Task<Reply<CreateTopicsResponse>> create_topics(Call& call, const CreateTopicsRequest& request) {
   constexpr std::size_t kConfigBytes = 256;
+  if (call.rights.restricted())
+    if (const auto current = co_await call.catch_up(); !current) co_return current.error();
   auto response = call.blank_response(request);
   if (!response) co_return response;
   const auto change_of = [&](const auto& topic) { return creation_of(call, topic, request.validate_only); };
@@ -141,6 +148,7 @@ Task<Reply<CreatePartitionsResponse>> create_partitions(Call& call, const Create
   auto response = call.blank_response(request);
   if (!response) co_return response;
   const auto change_of = [&](const auto& topic) -> TopicChange {
+    if (const auto allowed = call.require(Resource::queue(topic.name)); !allowed) return allowed.error();
     if (topic.assignments && !topic.assignments->empty()) return manual_assignment();
     return TopicCommand{topic.name, TopicCommand::Mode::alter, topic.count, {}, request.validate_only};
   };
@@ -153,14 +161,14 @@ using DeletionResult = delete_topics_response::DeletableTopicResult;
 
 // `result` has the name or the id. Returns it with both, or with an error.
 DeletionResult find_deletable(Call& call, DeletionResult result) {
-  const broker::TopicReads topics(call.state(), call.tenant);
-  const auto topic = result.name ? topics.find(*result.name) : topics.find(result.topic_id);
+  auto topic = result.name ? call.topic(*result.name) : call.topic(result.topic_id);
   if (topic && !topic->is_internal()) return {topic->name, topic->id};
-  const Reply<void> error =
-      topic ? Failure{Code::invalid_topic_exception, "an internal topic cannot be deleted"}
-            : Failure{result.name ? Code::unknown_topic_or_partition : Code::unknown_topic_id,
-                      "the topic does not exist"};
-  call.report_result(result, error);
+  if (topic) topic = Failure{Code::invalid_topic_exception, "an internal topic cannot be deleted"};
+  // As in Kafka, whoever may describe a missing topic is told that it is missing.
+  if (result.name && call.allows(Action::describe, any_part_of(*result.name)) &&
+      !broker::TopicReads(call.state(), call.tenant).find(*result.name))
+    topic = Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
+  call.report_result(result, topic);
   return result;
 }
 
@@ -210,14 +218,14 @@ Task<Reply<DeleteRecordsResponse>> delete_records(Call& call, const DeleteRecord
   for (std::size_t t = 0; t < request.topics.size(); ++t) {
     const auto& topic = request.topics[t];
     std::ignore = co_await turns.next();  // submit_for_topic() fails for the same reasons
-    const auto found = broker::TopicReads(call.state(), call.tenant).find(topic.name);
+    const auto found = call.topic(topic.name);
     call.report_resource(topic.name);
     for (std::size_t p = 0; p < topic.partitions.size(); ++p) {
       std::ignore = co_await turns.next();
       const auto& partition = topic.partitions[p];
       Reply<std::int64_t> start = Failure{Code::invalid_request};
-      if (!found || !found->has_partition(partition.partition_index)) {
-        start = Failure{Code::unknown_topic_or_partition};
+      if (const Code code = check_partition(found, partition.partition_index); code != Code::none) {
+        start = Failure{code};
       } else if (named.emplace(topic.name, partition.partition_index).second) {
         const machine::DeleteRecordsCommand command{topic.name, partition.partition_index, partition.offset};
         start = co_await submit_for_topic(call, command);
@@ -232,6 +240,11 @@ Task<Reply<DeleteRecordsResponse>> delete_records(Call& call, const DeleteRecord
 }
 
 }  // namespace
+
+Reply<void> require_creation(const Call& call, std::string_view name) {
+  if (call.allows(Action::create, Resource::cluster())) return {};
+  return call.require(Action::create, Resource::queue(name));
+}
 
 std::int16_t replication_factor(const Call& call) {
   broker::ClusterService* cluster = call.broker().cluster();
@@ -287,10 +300,10 @@ Task<Reply<void>> create_default_topic(Call& call, std::string name) {
 }
 
 std::vector<Api> topic_apis() {
-  return {serve<create_topics>(kConfigure, Target::any_node),
-          serve<create_partitions>(kConfigure, Target::any_node),
-          serve<delete_topics>(kAdminister, Target::any_node),
-          serve<delete_records>(kAdminister, Target::any_node)};
+  return {serve<create_topics>(kConfigure, Target::any_node, {.topic = Action::create}),
+          serve<create_partitions>(kConfigure, Target::any_node, {.topic = Action::alter}),
+          serve<delete_topics>(kAdminister, Target::any_node, {.topic = Action::delete_}),
+          serve<delete_records>(kAdminister, Target::any_node, {.topic = Action::delete_})};
 }
 
 }  // namespace queen::kafka

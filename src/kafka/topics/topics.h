@@ -8,6 +8,9 @@
 
 namespace queen::kafka {
 
+// Requires `create` on the cluster or on the topic.
+Reply<void> require_creation(const Call& call, std::string_view name);
+
 // Creates a topic with the default number of partitions, unless it exists. Applies the tenant's plan.
 Task<Reply<void>> create_default_topic(Call& call, std::string name);
 

@@ -112,7 +112,9 @@ class Layout:
     def read_structure(self, stream: io.BytesIO, fields: list[Field]) -> dict:
         values = {field.name: [self.read_element(stream, field) for _ in range(self.read_length(stream, 4))] if field.is_array
                   else self.read_element(stream, field) for field in self.present(fields)}
-        assert not self.flexible or stream.read(1) == b"\0"
+        for _ in range(self.read_length(stream, 0) + 1 if self.flexible else 0):  # tagged fields, which Apache Kafka sends
+            self.read_length(stream, 0)
+            stream.read(self.read_length(stream, 0) + 1)
         return values
 
     def read_length(self, stream: io.BytesIO, width: int) -> int:

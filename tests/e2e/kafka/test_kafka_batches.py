@@ -11,7 +11,7 @@ import cramjam
 import pytest
 from aiokafka.record.default_records import DefaultRecordBatch
 from aiokafka.record.util import calc_crc32c
-from confluent_kafka import TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
 import history
@@ -88,7 +88,10 @@ def test_a_record_written_each_way_reads_the_same_everywhere(make_broker, bucket
 
     broker.push([{"queue": "orders", "partition": "0", "payload": payload, **content}])
     for codec in ("none", "gzip", "snappy", "lz4", "zstd"):
-        kafka.produce("orders", [record] * 2, {"compression.type": codec, "linger.ms": 1000, "batch.num.messages": 2})
+        producer = Producer({**kafka.options, "compression.type": codec, "linger.ms": 60_000, "batch.num.messages": 2})
+        for _ in range(2):
+            producer.produce("orders", **record)
+        wait_until(lambda: producer.poll(0.05) and len(producer) == 0)  # flush() ignores linger.ms, and may send each record alone
     producer = begin(kafka, "orders", options={"compression.type": "lz4"})
     producer.produce("orders", **record)
     producer.commit_transaction(60)

@@ -43,8 +43,9 @@ def record(key: bytes = b"", value: bytes = b"1") -> bytes:
     return bytes([2 * len(fields)]) + fields
 
 
-def batch(records: bytes, count: int = 1, attributes: int = 0) -> bytes:
-    covered = struct.pack(">hiqqqhii", attributes, count - 1, 1, 1, -1, -1, -1, count) + bytes(records)
+def batch(records: bytes, count: int = 1, attributes: int = 0, producer: tuple[int, int, int] = (-1, -1, -1)) -> bytes:
+    """`producer` is the id, the epoch and the first sequence number."""
+    covered = struct.pack(">hiqqqhii", attributes, count - 1, 1, 1, *producer, count) + bytes(records)
     return bytes(8) + sized(struct.pack(">ibI", -1, 2, calc_crc32c(covered)) + covered)
 
 

@@ -99,7 +99,8 @@ class State:
         metadata=b"\0\0\0\0\0\1\0\1t\0\0\0\0", assignment=b"a", mechanism=b"PLAIN", committed=True, include_synonyms=True, require_stable=True,
         configuration_keys=b"retention.ms", acknowledge_types=1, server_assignor=b"uniform", states_filter=b"Stable", types_filter=b"classic",
         subscribed_topic_regex=b"t.*", share_session_epoch=2, group_instance_id=None, instance_id=None, state_filters=b"Ongoing",
-        transactional_id_pattern=b"id.*")
+        transactional_id_pattern=b"id.*", principal=b"User:other", principal_filter=b"User:other", host=b"*", host_filter=b"*", operation=3,
+        permission_type=3, resource_pattern_type=3, pattern_type_filter=2, resource_type_filter=2)
 
     def __init__(self, connection: Connection, tenant, api: str):
         self.connection, self.key, self.api, self.id = connection, tenant.key, api, b"id%d" % next(self.numbers)
@@ -109,6 +110,8 @@ class State:
         hostile.create_topic(connection)
         self.topic_id = self.call("Metadata", 12, topics=[dict(name=hostile.TOPIC)])["topics"][0]["topic_id"]
         self.produce()
+        if api.endswith("Acls"):
+            self.call("CreateAcls", 1, creations=[self.CONSTANTS | dict(resource_name=hostile.TOPIC)])
 
     def produce(self) -> None:
         self.call("Produce", 8, acks=-1, topic_data=[dict(name=hostile.TOPIC, partition_data=[dict(records=batch(record()))])])

@@ -103,12 +103,12 @@ def poll(consumer: Consumer, count: int) -> list:
 
 
 @contextlib.contextmanager
-def apache_kafka(directory: pathlib.Path):
-    """Runs one broker, and yields its address."""
+def apache_kafka(directory: pathlib.Path, more: dict | None = None):
+    """Runs one broker with `more` settings, and yields its address."""
     port, controller, path = free_port(), free_port(), directory / "server.properties"
     settings = {"process.roles": "broker,controller", "node.id": 1, "controller.quorum.voters": f"1@127.0.0.1:{controller}",
                 "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}", "controller.listener.names": "CONTROLLER",
-                "log.dirs": directory / "logs", "group.initial.rebalance.delay.ms": 0}
+                "log.dirs": directory / "logs", "group.initial.rebalance.delay.ms": 0, **(more or {})}
     for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic"):
         settings |= {f"{topic}.{name}": 1 for name in ("replication.factor", "min.isr", "num.partitions")}
     path.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
