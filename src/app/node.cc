@@ -84,6 +84,7 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen_for_kafka(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
   if (auto status = open_brokers(std::move(request_stop)); !status) return status;
+  security_.discover_provider(brokers_.all().front()->admin().jobs());
   if (auto status = start_proxy(); !status) return status;
   start_sink();
   start_backups();
@@ -136,8 +137,9 @@ Status Node::start_proxy() {
     return brokers_.of_tenant(tenant);
   };
   const proxy::SinkSupport sinks{settings_.sink.has_value(), settings_.cipher.get()};
-  auto proxy = proxy::Proxy::start(*settings_.proxy,
-                                   {clock_, random_, *disk_, Logger(log_sink_, "proxy"), broker_of, sinks});
+  auto proxy =
+      proxy::Proxy::start(*settings_.proxy, {clock_, random_, *disk_, Logger(log_sink_, "proxy"), broker_of,
+                                             sinks, security_.provider(), settings_.api.rules});
   if (!proxy) return std::move(proxy).error();
   proxy_ = std::move(*proxy);
   return {};
@@ -226,8 +228,7 @@ Task<void> Node::watch_heap(Job& job) {
 api::Authenticator Node::authenticator() {
   if (!proxy_ && !security_.verifies_tokens()) return nullptr;
   return [this](std::string credential, auth::Permission permission) {
-    const bool is_key =
-        proxy_ && (credential.starts_with(auth::kApiKeyPrefix) || !security_.verifies_tokens());
+    const bool is_key = proxy_ && (auth::is_of_proxy(credential) || !security_.verifies_tokens());
     return is_key ? proxy_->admit(std::move(credential), permission)
                   : security_.admit(std::move(credential), permission);
   };
@@ -266,7 +267,8 @@ void Node::serve_kafka(const api::RaftGroups& groups) {
                                          .cipher = settings_.cipher.get(),
                                          .responses = settings_.api.responses,
                                          .request_bytes_max = settings_.http.body_bytes_max,
-                                         .parsers = &parsers_});
+                                         .parsers = &parsers_,
+                                         .rules = settings_.api.rules});
   kafka_.ready = true;
   log.info("listening", {{"port", kafka_.server->port()}});
 }
@@ -304,6 +306,7 @@ void Node::serve() {
   std::vector<api::Route> table = api::api_routes();
   std::ranges::move(catalog::routes(groups, sink_.get()), std::back_inserter(table));
   std::ranges::move(advice::routes(sink_.get()), std::back_inserter(table));
+  if (proxy_) table.push_back(proxy::client_token_route());
   api_ = api::add_routes(*routes, std::move(table), groups, clock_, random_, *api_timers_, parsers_, api,
                          Logger(log_sink_, "api"));
   ops::Extensions extensions;
@@ -321,10 +324,13 @@ void Node::serve() {
     if (auto text = security_.jwks_warning()) warnings.emplace_back("jwks", std::move(*text));
   };
   ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
-  dashboard::add_routes(*routes);
+  dashboard::add_routes(*routes, security_.provider());
   if (serves_broker_routes())
     security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name,
-                      jobs);
+                      jobs, [this](const auth::Identity& token) {
+                        return settings_.api.rules->rights_of(brokers_.of_tenant(kDefaultTenant),
+                                                              kDefaultTenant, &token, clock_.mono_us());
+                      });
   broker_routes_ = std::move(routes);
   serve_kafka(groups);
   if (proxy_) {

@@ -1,6 +1,5 @@
 #include "app/security.h"
 
-#include "auth/broker_guard.h"
 #include "config/address.h"
 
 namespace queen::app {
@@ -16,23 +15,31 @@ void Security::warn_if_open(const http::ServerSettings& listener) const {
               "or set QUEEN_BIND_ADDR=127.0.0.1"}});
 }
 
+void Security::discover_provider(Jobs& jobs) {
+  if (settings_.oidc)
+    provider_ =
+        std::make_unique<auth::OidcProvider>(*settings_.oidc, jobs, clock_, Logger(log_sink_, "auth"));
+}
+
 void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
-                       Jobs& jobs) {
+                       Jobs& jobs, decltype(auth::BrokerGuardParts::node_rights) node_rights) {
   const auto authentication = settings_.jwt ? auth::Authentication::on : auth::Authentication::off;
-  auth::add_identity_routes(routes, authentication, tenant_header, server_id);
+  auth::OidcProvider* of_people =
+      settings_.jwt && !settings_.jwt->tokens.claims.group_roles.empty() ? provider() : nullptr;
+  auth::add_identity_routes(routes, authentication, tenant_header, server_id, of_people);
   auth::BrokerGuardParts parts{routes.access, {}};
   if (settings_.jwt) {
-    start_verifier(*settings_.jwt, jobs);
+    start_verifier(*settings_.jwt, jobs, of_people);
     parts.skip_paths = settings_.jwt->skip_paths;
     parts.verifier = verifier_.get();
-    parts.jwks = jwks_.get();
+    parts.node_rights = std::move(node_rights);
   }
   const auth::AuditLog audit_log(Logger(log_sink_, "audit"), clock_);
   routes.set_guard(auth::with_browser_policy(settings_.browser, audit_log,
                                              auth::make_broker_guard(std::move(parts), audit_log)));
 }
 
-void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs) {
+void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs, auth::OidcProvider* of_people) {
   if (jwt.jwks) {
     jwks_ = std::make_unique<auth::Jwks>(
         jobs, std::make_unique<ThreadExecutor>("queen-jwks", clock_),
@@ -41,13 +48,14 @@ void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs) {
         },
         jwt.jwks_refresh_us, Logger(log_sink_, "auth"));
   }
-  verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_);
+  verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_, of_people);
 }
 
 Task<RequestResult<api::Admission>> Security::admit(std::string token, auth::Permission permission) const {
   auto verified = verifier_->verify(token);
   if (!verified && verified.error().code == Errc::not_found) {
-    co_await completion<void>([this](Completer<void> done) { jwks_->refresh(std::move(done)); });
+    co_await completion<void>(
+        [&](Completer<void> done) { verifier_->keys_for(token).refresh(std::move(done)); });
     verified = verifier_->verify(token);
   }
   if (!verified) co_return RequestError{ErrorCode::unauthorized, verified.error().what};
@@ -56,19 +64,22 @@ Task<RequestResult<api::Admission>> Security::admit(std::string token, auth::Per
     co_return RequestError{ErrorCode::forbidden, "the roles of the token do not allow this request"};
   if (permission.scope == auth::Scope::node && !identity.tenant.empty())
     co_return RequestError{ErrorCode::forbidden, "a token of one tenant may not inspect the node"};
-  api::Admission admission{*verified, "token:" + identity.subject};
+  api::Admission admission{*verified, identity.actor()};
   if (const auto seconds = identity.lifetime.expires)
     admission.expires_wall_us = static_cast<std::int64_t>(std::min(*seconds * 1e6, 1e18));
   co_return admission;
 }
 
 std::optional<std::string> Security::jwks_warning() const {
+  if (provider_ && provider_->keys().current()->keys.empty())
+    return "the node has no key from QUEEN_OIDC_ISSUER, so people cannot sign in there";
   if (!jwks_ || !jwks_->current()->keys.empty()) return std::nullopt;
   return "the node has no key from JWT_JWKS_URL, so the tokens of that issuer get 401";
 }
 
 void Security::stop() {
   if (jwks_) jwks_->stop();
+  if (provider_) provider_->keys().stop();
 }
 
 }  // namespace queen::app

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "api/admission.h"
+#include "auth/broker_guard.h"
 #include "auth/identity_routes.h"
 #include "auth/settings.h"
 #include "base/clock.h"
@@ -23,24 +24,28 @@ class Security {
 
   // Logs a warning if other machines can reach the listener and it requires no token.
   void warn_if_open(const http::ServerSettings& listener) const;
+  // Starts to fetch the keys of the OpenID provider, if there is one. Call it once, before the next two.
+  void discover_provider(Jobs& jobs);
+  auth::OidcProvider* provider() const { return provider_.get(); }  // may be null
   // Adds the identity routes, sets the guard and adds the job that fetches the JWKS. Call at most once.
   void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
-               Jobs& jobs);
+               Jobs& jobs, decltype(auth::BrokerGuardParts::node_rights) node_rights);
   // For another listener, after protect(). admit() requires verifies_tokens(); see api::Authenticator.
   bool verifies_tokens() const { return verifier_ != nullptr; }
   Task<RequestResult<api::Admission>> admit(std::string token, auth::Permission permission) const;
-  // Returns a warning for /health while the JWKS has no key. Thread-safe after protect().
+  // Returns a warning for /health while a JWKS has no key. Thread-safe after protect().
   std::optional<std::string> jwks_warning() const;
   // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.
   void stop();
 
  private:
-  void start_verifier(const auth::JwtSettings& jwt, Jobs& jobs);
+  void start_verifier(const auth::JwtSettings& jwt, Jobs& jobs, auth::OidcProvider* of_people);
 
   const auth::Settings& settings_;
   Clock& clock_;
   LogSink& log_sink_;
   std::unique_ptr<auth::Jwks> jwks_;
+  std::unique_ptr<auth::OidcProvider> provider_;
   std::unique_ptr<auth::TokenVerifier> verifier_;
 };
 

@@ -218,6 +218,12 @@ void read_access(Reader& in, NodeSettings& out) {
   out.security = auth::read_settings(in, out.api.node_name);
   out.proxy = proxy::read_settings(in, out.http.port, out.broker.directory);
   if (out.proxy) out.proxy->control.cell_id = out.api.cell_id;
+  const bool has_group_roles = (out.security.jwt && !out.security.jwt->tokens.claims.group_roles.empty()) ||
+                               (out.proxy && !out.proxy->users.group_roles.empty());
+  if (has_group_roles != out.security.oidc.has_value())
+    in.fail(
+        "single sign-on needs QUEEN_OIDC_ISSUER, and QUEEN_OIDC_ROLES or the proxy with "
+        "QUEEN_PROXY_OIDC_ROLES");
   if (!out.security.jwt) return;
   if (out.api.tenancy_header && out.security.jwt->tokens.claims.tenant_claim.empty())
     in.warn(in["JWT_TENANT_CLAIM"], "unset, so any token may name any tenant in x-queen-tenant");

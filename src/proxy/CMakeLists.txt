@@ -4,6 +4,7 @@ queen_add_module(proxy
   route.cc
   settings.cc
   control/clusters.cc
+  control/keys.cc
   control/provisioning.cc
   control/sinks.cc
   control/tenants.cc
@@ -13,9 +14,11 @@ queen_add_module(proxy
   directory/stored_rows.cc
   gateway/caller.cc
   gateway/client_address.cc
+  gateway/client_tokens.cc
   gateway/cluster_limiter.cc
   gateway/gateway.cc
   gateway/node_limiter.cc
+  gateway/token_route.cc
   usage/meter.cc
   usage/usage_rows.cc
   users/console.cc

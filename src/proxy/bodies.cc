@@ -5,6 +5,9 @@
 #include <set>
 
 #include "api/names.h"
+#include "broker/broker.h"
+#include "broker/proxy_tenant.h"
+#include "machine/model/data_version.h"
 #include "wire/client_forms.h"
 
 namespace queen::proxy {
@@ -26,11 +29,26 @@ bool Text::read(const JsonValue& json) {
   return !empty() && size() <= 256;
 }
 
+bool ClientSubject::read(const JsonValue& json) {
+  return Text::read(json) && size() <= 128 && is_utf8(*this) &&
+         std::ranges::none_of(*this, [](unsigned char c) { return c < ' ' || c == 0x7f; });
+}
+
 bool Scopes::read(const JsonValue& json) {
   if (wire::read<std::vector<Scope>>(json, *this)) return false;
   std::ranges::sort(*this);
   erase(std::unique(begin(), end()), end());
   return !empty();
+}
+
+RequestResult<auth::SharedGrants> parse_grants(const wire::Omitted<auth::GrantsJson>& json,
+                                               std::string_view name) {
+  if (!json) return auth::SharedGrants();
+  return auth::Grants::parse(json->text, name);
+}
+
+LogField grants_field(const auth::SharedGrants& grants) {
+  return {"grants", grants ? wire::to_json(grants->list()) : "null"};
 }
 
 Result<Overrides> parse_overrides(const JsonValue& json) {
@@ -68,19 +86,36 @@ std::optional<http::Response> read_body(std::string_view body, const wire::Shape
   return std::nullopt;
 }
 
+KeySummary key_summary(const ApiKey& key) {
+  KeySummary out{key.id, key.name, key.scopes, key.created_at_us, std::nullopt, key.revoked_at_us};
+  if (key.policy) out.grants = key.policy->grants;
+  return out;
+}
+
 std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& cluster_id) {
   const KeyUses uses = proxy.meter.key_uses(cluster_id);
   std::vector<KeySummary> keys;
   for (const Ref<ApiKey>& key : proxy.context.directory().keys_of(cluster_id)) {
-    keys.push_back({key->id, key->name, key->scopes, key->created_at_us, std::nullopt, key->revoked_at_us});
+    keys.push_back(key_summary(*key));
     if (const auto used = uses.find(key->id); used != uses.end()) keys.back().last_used_at = used->second;
   }
   return keys;
 }
 
+std::optional<http::Response> set_grants(const Context& context, ApiKey& key, auth::SharedGrants grants) {
+  if (!grants) return std::nullopt;
+  const broker::StateReads& state = context.broker_of(broker::kProxyTenant).queries().state();
+  if (const auto old = state.require_data_version("a key with grants", machine::kAccessRulesVersion))
+    return api::error_response(*old);
+  if (!key.policy) key.policy.emplace().token_secret = auth::hash_api_key(auth::generate_api_key());
+  key.policy->grants.parsed = std::move(grants);
+  return std::nullopt;
+}
+
 http::Response decide_revocation(const Context& context, Changes& changes, ApiKey key) {
   const bool already_revoked = key.revoked_at_us.has_value();
   key.revoked_at_us = context.clock.wall_us();
+  if (key.policy) key.policy->blocked.clear();
   if (!already_revoked) changes.put.emplace_back(std::move(key));
   return json_response(200, KeyRevoked{true, already_revoked});
 }

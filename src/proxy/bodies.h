@@ -25,6 +25,10 @@ struct KeyHash : Text {
     return Text::read(json) && size() == 64 && hex_decode(assign(lower_ascii(*this)));
   }
 };
+struct ClientSubject : Text {
+  static constexpr std::string_view kExpected = "a string of 1 to 128 bytes without control characters";
+  bool read(const JsonValue& json);
+};
 
 // Sorted and distinct.
 struct Scopes : std::vector<Scope> {
@@ -35,6 +39,15 @@ struct Scopes : std::vector<Scope> {
 
 inline constexpr wire::Rule kRoleField =
     wire::field("role").expected("one of viewer, consumer, producer, admin");
+
+// A null may be a list that the client has failed to build, so it does not stand for no restriction.
+inline constexpr wire::Rule kGrantsField = wire::field("grants").not_null();
+
+// Returns null if the field is absent. Errors: those of auth::Grants::parse().
+RequestResult<auth::SharedGrants> parse_grants(const wire::Omitted<auth::GrantsJson>& json,
+                                               std::string_view name = "grants");
+// For the audit log. `grants` may be null.
+LogField grants_field(const auth::SharedGrants& grants);
 
 // Accepts an object of limits, or null for none. Errors: invalid.
 Result<Overrides> parse_overrides(const JsonValue& json);
@@ -81,10 +94,15 @@ struct KeySummary {
   wire::Instant created_at;
   std::optional<wire::Instant> last_used_at{}, revoked_at{};
   wire::Omitted<std::string> key{};  // only in the response that creates it
+  wire::Omitted<StoredGrants> grants{};
 };
-BOOST_DESCRIBE_STRUCT(KeySummary, (), (id, name, scopes, created_at, last_used_at, revoked_at, key))
+BOOST_DESCRIBE_STRUCT(KeySummary, (), (id, name, scopes, created_at, last_used_at, revoked_at, key, grants))
 
+KeySummary key_summary(const ApiKey& key);
 std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& cluster_id);
+// For use inside DirectoryStore::update(). Does nothing if `grants` is null. Returns an error while the data
+// version admits nodes that would ignore them.
+std::optional<http::Response> set_grants(const Context& context, ApiKey& key, auth::SharedGrants grants);
 // For use inside DirectoryStore::update(). Succeeds if the key is already revoked.
 http::Response decide_revocation(const Context& context, Changes& changes, ApiKey key);
 

@@ -14,7 +14,12 @@
 #include "base/log.h"
 #include "http/server.h"
 #include "proxy/directory/store.h"
+#include "proxy/gateway/client_tokens.h"
 #include "proxy/settings.h"
+
+namespace queen::api {
+class AccessRules;
+}
 
 namespace queen::broker {
 class Broker;
@@ -34,6 +39,8 @@ struct Context {
   std::atomic<bool> seeded{false};  // set by seed_directory()
   bool stopping = false;            // only on the executor; a job that sees it finishes its work and returns
   const auth::AuditLog audit{log, clock};
+  const ClientTokenReader client_tokens{};
+  std::shared_ptr<api::AccessRules> rules{};  // shared with the other ports
 
   const Directory& directory() const { return store->directory(); }
   std::string new_id() const { return make_uuid_v7(clock.wall_us(), random).str(); }

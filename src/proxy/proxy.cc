@@ -31,6 +31,9 @@ Task<http::Response> respond(Services& proxy, const Route& route, const http::Re
     const Status current = co_await proxy.context.store->catch_up();
     if (!current) co_return unavailable_response(current.error());
   }
+  if (route.in_cluster()) {
+    if (auto refusal = co_await check_rules(proxy.context, route, request)) co_return *std::move(refusal);
+  }
   Task<http::Response> handler = route.handle(proxy, request);
   co_return co_await handler;
 }
@@ -57,14 +60,22 @@ class RunningProxy final : public Proxy {
       : executor_("queen-proxy", parts.clock),
         context_{std::move(settings), executor_, parts.clock, parts.random, parts.log, parts.broker_of} {
     context_.store = make_directory_store(context_, make_proxy_kv(context_));
+    context_.rules = parts.rules;
   }
   ~RunningProxy() override { stop(); }
 
   Status start_tasks(const ProxyParts& parts) {
-    auto sessions = make_sessions(context_.settings.users, context_.directory(), context_.clock);
+    auth::TokenSettings of_people;
+    of_people.claims.group_roles = context_.settings.users.group_roles;
+    if (!of_people.claims.group_roles.empty())
+      id_tokens_ = std::make_unique<auth::TokenVerifier>(std::move(of_people), nullptr, context_.clock,
+                                                         parts.provider);
+    auto sessions =
+        make_sessions(context_.settings.users, context_.directory(), context_.clock, id_tokens_.get());
     if (!sessions) return std::move(sessions).error();
     sessions_ = std::move(*sessions);
-    services_.reset(new Services{context_, *sessions_, meter_, limiter_, parts.sinks});
+    services_.reset(new Services{context_, *sessions_, meter_, limiter_, parts.sinks,
+                                 id_tokens_ ? parts.provider : nullptr});
     gateway_.emplace(*services_);
     if (!context_.settings.separate_tenants)
       context_.log.warn("clusters_share_data", {{"cause", "QUEEN_PROXY_TENANT_HEADER is false"}});
@@ -85,8 +96,8 @@ class RunningProxy final : public Proxy {
     services_->broker_routes = std::move(broker_routes);
     add_broker_routes();
     add_probe_routes();
-    for (const auto family : {provisioning_routes(), tenant_routes(), cluster_routes(), sink_routes(),
-                              login_routes(), console_routes()})
+    for (const auto family : {provisioning_routes(), tenant_routes(), cluster_routes(), key_routes(),
+                              sink_routes(), login_routes(), console_routes()})
       for (const Route& route : family) add(route);
     for (int method = 0; method <= static_cast<int>(http::Method::other); ++method)
       add({static_cast<http::Method>(method), "/api/cp/*path", Audience::control_plane, no_control_route});
@@ -147,7 +158,21 @@ class RunningProxy final : public Proxy {
     routes_->add(method, pattern, std::move(handler));
   }
 
+  // Returns the provider's keys if they lack that of the request's ID token, or else null.
+  auth::Jwks* keys_to_refresh(const http::Request& head) const {
+    const std::string_view bearer = id_tokens_ ? auth::bearer_credential(head.headers) : "";
+    if (bearer.empty() || auth::is_of_proxy(bearer)) return nullptr;
+    const auto person = id_tokens_->verify(bearer);
+    return !person && person.error().code == Errc::not_found ? &id_tokens_->keys_for(bearer) : nullptr;
+  }
+
   http::Verdict guard(http::Request& head, bool retried) {
+    // A request waits only once, so the directory catches up too.
+    if (auth::Jwks* keys = retried ? nullptr : keys_to_refresh(head))
+      return {.wait = [this, keys](UniqueFunction<void()> retry) {
+        keys->refresh(
+            [this, retry = std::move(retry)]() mutable { context_.store->catch_up_then(std::move(retry)); });
+      }};
     const auto found = guards_.find({head.method, head.route});
     return found != guards_.end() ? found->second(head, retried) : gateway_->guard(nullptr, head, retried);
   }
@@ -191,8 +216,7 @@ class RunningProxy final : public Proxy {
   }
 
   void add(const Route& route) {
-    const bool in_cluster = route.audience == Audience::member || route.audience == Audience::admin;
-    std::atomic<int>& running = handlers_running_[in_cluster ? Audience::user : route.audience];
+    std::atomic<int>& running = handlers_running_[route.in_cluster() ? Audience::user : route.audience];
     const auto handler = [this, route, &running](http::Request request, http::Responder responder) {
       if (++running > kHandlersRunningMax) {
         --running;
@@ -216,6 +240,7 @@ class RunningProxy final : public Proxy {
   Meter meter_{*usage_, context_.clock, fmt::format("{:016x}", context_.random.next()),
                context_.settings.usage.keep_days};
   NodeLimiter limiter_{context_, meter_};
+  std::unique_ptr<auth::TokenVerifier> id_tokens_;  // null without single sign-on
   std::unique_ptr<Sessions> sessions_;
   std::unique_ptr<Services> services_;
   // These three get their entries in make_routes(). The listener shares the routes.

@@ -10,7 +10,14 @@
 #include "proxy/route.h"
 #include "sink/control_plane.h"
 
+namespace queen::api {
+struct Route;
+}
+
 namespace queen::proxy {
+
+// Returns POST /api/v1/tokens, which a node with a proxy adds to the routes of its broker.
+api::Route client_token_route();
 
 // The references must outlive the proxy, and the brokers its stop().
 struct ProxyParts {
@@ -20,6 +27,8 @@ struct ProxyParts {
   Logger log;
   std::function<broker::Broker&(std::string_view tenant)> broker_of;  // thread-safe
   SinkSupport sinks;
+  auth::OidcProvider* provider;  // may be null; must outlive the last request
+  std::shared_ptr<api::AccessRules> rules;
 };
 
 // Destroy it after the servers and the brokers have stopped, because responses refer to it.
@@ -35,7 +44,7 @@ class Proxy {
   // the last response.
   virtual std::shared_ptr<const http::Routes> make_routes(
       std::shared_ptr<const auth::RouteTable> broker_routes, auth::BrowserSettings browser) = 0;
-  // Admits a request with an API key on another listener; see api::Authenticator.
+  // Admits a request with an API key or a client token on another listener; see api::Authenticator.
   virtual Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const = 0;
   // Returns metric families in the Prometheus text format. Thread-safe.
   virtual std::string metrics_text() const = 0;

@@ -1,7 +1,9 @@
 #include "proxy/route.h"
 
+#include "api/access_rules.h"
 #include "auth/bearer.h"
 #include "base/time_units.h"
+#include "broker/proxy_tenant.h"
 
 namespace queen::proxy {
 namespace {
@@ -40,7 +42,7 @@ http::Verdict admit_user(const Services& proxy, http::Request& head, bool retrie
   }
   if (!session) return {.rejection = session_required_response()};
   auto principal = std::make_shared<SignedIn>();
-  principal->subject = "user:" + session->user->email;
+  principal->subject = session->actor();
   principal->session = std::move(*session);
   head.principal = std::move(principal);
   return {};
@@ -88,6 +90,29 @@ http::Verdict guard_route(Services& proxy, const Route& route, http::Request& he
     verdict.filter = proxy.context.audit.call(head, actor);
   }
   return verdict;
+}
+
+Task<std::optional<http::Response>> check_rules(Context& context, const Route& route,
+                                                const http::Request& request) {
+  const SignedIn& sender = signed_in(request);
+  const std::string tenant = broker_tenant_of(context.settings, *sender.account);
+  broker::Broker& group = context.broker_of(tenant);
+  // The guard has found the directory fresh, which says nothing about another Raft group.
+  if (&group != &context.broker_of(broker::kProxyTenant)) {
+    const auto current = co_await catch_up_with_tenant(context, tenant);
+    if (!current) co_return error_response(ErrorCode::unavailable, "the access rules cannot be read; retry");
+  }
+  const auto member = Caller{sender.account, nullptr, sender.session, sender.role}.principal();
+  // Changing rules cannot lift the grants of an ID token, so a new key must not either.
+  if (route.options.on_cluster == auth::Action::alter && member.rights.restricted())
+    co_return error_response(ErrorCode::scope_denied, "a token with grants cannot manage keys or members");
+  const auth::Rights rights = context.rules->rights_of(group, tenant, &member, context.clock.mono_us());
+  auth::Decision decision(rights);
+  decision.require(route.options.on_cluster, auth::Resource::cluster());
+  if (!decision.refusal()) co_return std::nullopt;
+  context.audit.refusal(tenant, sender.subject, request.peer_address, route.pattern,
+                        decision.refusal()->error);
+  co_return api::error_response(*decision.refusal());
 }
 
 std::optional<http::Response> check_control_token(const Context& context, const http::Request& head) {

@@ -28,6 +28,7 @@ struct Services {
   Meter& meter;
   NodeLimiter& limiter;
   SinkSupport sinks;
+  const auth::OidcProvider* provider;                       // null unless people sign in there
   std::shared_ptr<const auth::RouteTable> broker_routes{};  // their guard is not consulted
   Passwords passwords{context.executor};
   Passwords control_passwords{context.executor};  // separate, so that logins cannot fill its queue
@@ -43,6 +44,9 @@ struct RouteOptions {
   bool needs_service = false;  // a user is refused during a suspension
   bool needs_sinks = false;    // 404 `s3_unavailable` unless the node runs sinks
   bool only_reads = false;     // audited like a GET
+  // What a member who is restricted by rules needs on the cluster. A new key or member has no rules, so the
+  // default is what it takes to change rules.
+  auth::Action on_cluster = auth::Action::alter;
 };
 
 struct Route {
@@ -51,17 +55,23 @@ struct Route {
   Audience audience;
   Task<http::Response> (*handle)(Services& proxy, const http::Request& request);
   RouteOptions options{};
+
+  bool in_cluster() const { return audience == Audience::member || audience == Audience::admin; }
 };
 
 std::span<const Route> provisioning_routes();
 std::span<const Route> tenant_routes();
 std::span<const Route> cluster_routes();
+std::span<const Route> key_routes();
 std::span<const Route> sink_routes();
 std::span<const Route> login_routes();
 std::span<const Route> console_routes();
 
 // Checks the route's audience, limits the body and attaches the audit filter. See http::Guard.
 http::Verdict guard_route(Services& proxy, const Route& route, http::Request& head, bool retried);
+// Decides RouteOptions::on_cluster for a route that is in_cluster(). Returns 403 `scope_denied` or 503.
+Task<std::optional<http::Response>> check_rules(Context& context, const Route& route,
+                                                const http::Request& request);
 // Returns 404 if no token is configured, and 401 unless the request has it in `x-queen-cp-token`.
 std::optional<http::Response> check_control_token(const Context& context, const http::Request& head);
 

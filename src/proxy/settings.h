@@ -37,9 +37,9 @@ struct UsageSettings {
 };
 
 struct ControlSettings {
-  std::string token;                 // empty: the control plane's routes do not exist
-  std::string cell_id;               // QUEEN_CELL_ID
-  std::int64_t poll_us = 1'000'000;  // how often a node looks for changes to the directory
+  std::string token;               // empty: the control plane's routes do not exist
+  std::string cell_id;             // QUEEN_CELL_ID
+  std::int64_t poll_us = 500'000;  // how often a node looks for changes to the directory
   // The tenant that is created at startup; none if `bootstrap_tenant` is empty.
   std::string bootstrap_tenant, bootstrap_plan = "dev", bootstrap_email = "admin@localhost";
   std::string bootstrap_password, bootstrap_api_key;

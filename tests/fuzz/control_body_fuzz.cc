@@ -19,8 +19,11 @@ struct EveryField {
   std::optional<AccountStatus> status;
   std::optional<Slug> slug;
   JsonValue overrides;
+  std::optional<ClientSubject> sub;
+  std::optional<KeyPolicy> policy;
 };
-BOOST_DESCRIBE_STRUCT(EveryField, (), (name, id, email, key_hash, role, scopes, status, slug, overrides))
+BOOST_DESCRIBE_STRUCT(EveryField, (),
+                      (name, id, email, key_hash, role, scopes, status, slug, overrides, sub, policy))
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   EveryField body;

@@ -15,6 +15,11 @@ http::Response deleting_response(std::string_view kind, std::string_view slug);
 // Returns 409 `system_tenant` unless the cluster has a broker tenant of its own.
 std::optional<http::Response> check_own_tenant(const Context& context, const Cluster& cluster);
 
+// Returns a logger for the details of a change.
+inline Logger control_audit_log(const Context& context) {
+  return context.log.with_target("audit").with_field({"actor", "control-plane"});
+}
+
 // Calls a route of the broker for a broker tenant. `target` is the path and the query.
 Task<http::Response> call_broker(Services& proxy, std::string tenant, http::Method method, std::string target,
                                  std::string body = {});

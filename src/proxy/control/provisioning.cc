@@ -74,6 +74,9 @@ class Draft {
     if (!found) return add(std::move(wanted));
     if (found->cluster_id != cluster.id) conflict("the key belongs to another cluster; generate a new one");
     if (found->revoked_at_us) conflict("the key has been revoked; generate a new one");
+    if (wanted.policy &&
+        (!found->policy || found->policy->grants.parsed->list() != wanted.policy->grants.parsed->list()))
+      conflict(fmt::format("the key exists with other grants; use PUT /api/cp/keys/{}/policy", found->id));
     return {*found};
   }
 
@@ -269,32 +272,35 @@ Task<http::Response> create_cluster(Services& proxy, const http::Request&, NewCl
 
 struct NewKey {
   static constexpr bool kSnakeCase = true, kAllRequired = true;
+  static constexpr std::array kFields{kGrantsField};
   Uuid cluster_id;
   Text name;
   KeyHash key_hash;
   Scopes scopes;
+  wire::Omitted<auth::GrantsJson> grants;
 };
-BOOST_DESCRIBE_STRUCT(NewKey, (), (cluster_id, name, key_hash, scopes))
+BOOST_DESCRIBE_STRUCT(NewKey, (), (cluster_id, name, key_hash, scopes, grants))
 
 Task<http::Response> create_key(Services& proxy, const http::Request&, NewKey in) {
-  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
-    const auto account = directory.account(in.cluster_id.str());
-    if (!account) return unknown_cluster_response(in.cluster_id.str());
-    if (account->status == AccountStatus::deleting)
-      return deleting_response("cluster", account->cluster->slug);
-    Draft draft(proxy.context, changes);
-    const auto key = draft.key(*account->cluster, wanted_key(in.name, in.key_hash, in.scopes));
-    return draft.finish(field_response(key.created ? 201 : 200, "id", key.row.id));
-  });
-}
-
-Task<http::Response> revoke_key(Services& proxy, const http::Request& request) {
-  co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
-    const auto found = directory.key(lower_ascii(request.params[0]));
-    // The parameter is not quoted, in case it is a key and not an id.
-    if (!found) return error_response(ErrorCode::key_unknown, "there is no key with this id");
-    return decide_revocation(proxy.context, changes, *found);
-  });
+  const auto grants = parse_grants(in.grants);
+  if (!grants) co_return invalid_request(grants.error().error);
+  std::string id;
+  http::Response response =
+      co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
+        const auto account = directory.account(in.cluster_id.str());
+        if (!account) return unknown_cluster_response(in.cluster_id.str());
+        if (account->status == AccountStatus::deleting)
+          return deleting_response("cluster", account->cluster->slug);
+        ApiKey wanted = wanted_key(in.name, in.key_hash, in.scopes);
+        if (auto refusal = set_grants(proxy.context, wanted, *grants)) return *std::move(refusal);
+        Draft draft(proxy.context, changes);
+        const auto key = draft.key(*account->cluster, std::move(wanted));
+        id = key.row.id;
+        return draft.finish(field_response(key.created ? 201 : 200, "id", id));
+      });
+  if (response.status == 201)
+    control_audit_log(proxy.context).info("key_created", {{"key", id}, grants_field(*grants)});
+  co_return response;
 }
 
 struct UserChanged {
@@ -403,7 +409,6 @@ std::span<const Route> provisioning_routes() {
       {post, "/api/cp/tenants", control_plane, with_body<create_tenant>},
       {post, "/api/cp/clusters", control_plane, with_body<create_cluster>},
       {post, "/api/cp/keys", control_plane, with_body<create_key>},
-      {del, "/api/cp/keys/:id", control_plane, revoke_key},
       {put, "/api/cp/users/:email/password", control_plane, with_body<set_password>},
       {del, "/api/cp/users/:email", control_plane, delete_user},
   };

@@ -3,8 +3,18 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "wire/json.h"
 
 namespace queen::proxy {
+
+bool StoredGrants::read(const JsonValue& json) {
+  parsed = auth::Grants::parse(json.text).value_or(StoredGrants().parsed);
+  return true;
+}
+
+void StoredGrants::write(JsonWriter& out) const {
+  wire::write(out, parsed->list());
+}
 
 std::vector<Plan> initial_plans() {
   constexpr std::int64_t kKiB = 1 << 10, kMiB = 1 << 20, kGiB = 1 << 30, kDay = 86'400;

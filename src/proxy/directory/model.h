@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "auth/access.h"
+#include "auth/grants.h"
 
 namespace queen::proxy {
 
@@ -106,15 +107,35 @@ struct Member {
 };
 BOOST_DESCRIBE_STRUCT(Member, (), (cluster_id, user_id, role))
 
+// Grants that are parsed when their row is loaded. Those that this build cannot read allow nothing. The row
+// stays, because provisioning would create a missing key again without grants.
+struct StoredGrants {
+  static constexpr std::string_view kSchema = R"("type":"array")", kExpected = "an array of grants";
+  bool read(const JsonValue& json);
+  void write(JsonWriter& out) const;
+  auth::SharedGrants parsed = auth::Grants::make({}).value();  // never null
+};
+
+// What a key has once it has been given grants. It is never taken away.
+struct KeyPolicy {
+  static constexpr bool kSnakeCase = true, kAllRequired = true;
+  StoredGrants grants;
+  std::string token_secret;  // signs the key's client tokens; random, and in no response or log
+  std::map<std::string, std::int64_t> blocked;  // since when, by the subject of client tokens
+};
+BOOST_DESCRIBE_STRUCT(KeyPolicy, (), (grants, token_secret, blocked))
+
 struct ApiKey {
+  static constexpr std::array kFields{wire::field("policy").not_null()};
   static constexpr bool kSnakeCase = true, kAllRequired = true;
   std::string id, cluster_id, name;
   std::string hash;  // SHA-256 of the key, in lower-case hex; unique
   std::vector<Scope> scopes;
   std::int64_t created_at_us = 0;
   std::optional<std::int64_t> revoked_at_us;
+  wire::Omitted<KeyPolicy> policy{};
 };
-BOOST_DESCRIBE_STRUCT(ApiKey, (), (id, cluster_id, name, hash, scopes, created_at_us, revoked_at_us))
+BOOST_DESCRIBE_STRUCT(ApiKey, (), (id, cluster_id, name, hash, scopes, created_at_us, revoked_at_us, policy))
 
 using DirectoryRow = std::variant<Plan, Tenant, Cluster, User, Member, ApiKey>;
 

@@ -31,7 +31,8 @@ Error outcome_unknown_error() {
 
 class BrokerKv final : public ProxyKv {
  public:
-  explicit BrokerKv(Context& context) : context_(context), broker_(context.broker_of(tenant_)) {}
+  BrokerKv(Context& context, std::string_view tenant)
+      : tenant_(tenant), context_(context), broker_(context.broker_of(tenant_)) {}
 
   Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
     machine::Command command;
@@ -63,7 +64,7 @@ class BrokerKv final : public ProxyKv {
     return return_to(context_.executor, broker_.writes().submit(std::move(command)));
   }
 
-  const std::string tenant_{broker::kProxyTenant};
+  const std::string tenant_;
   Context& context_;
   broker::Broker& broker_;
 };
@@ -248,7 +249,12 @@ machine::KvOp kv_op(machine::KvKind kind, std::string_view ns, std::string key, 
 }
 
 std::unique_ptr<ProxyKv> make_proxy_kv(Context& context) {
-  return std::make_unique<BrokerKv>(context);
+  return std::make_unique<BrokerKv>(context, broker::kProxyTenant);
+}
+
+Task<RequestResult<void>> catch_up_with_tenant(Context& context, std::string tenant) {
+  BrokerKv kv(context, tenant);
+  co_return co_await kv.barrier();
 }
 
 std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv) {

@@ -75,4 +75,7 @@ struct Context;
 std::unique_ptr<ProxyKv> make_proxy_kv(Context& context);
 std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv);
 
+// Like ProxyKv::barrier(), for the Raft group of a broker tenant.
+Task<RequestResult<void>> catch_up_with_tenant(Context& context, std::string tenant);
+
 }  // namespace queen::proxy

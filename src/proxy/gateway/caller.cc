@@ -10,6 +10,11 @@ namespace {
 
 using CallerResult = tl::expected<Caller, http::Response>;
 
+constexpr const char* kUnknownKey = "unknown or revoked API key";
+constexpr const char* kBadClientToken = "the client token is invalid or has expired, or its key was revoked";
+constexpr const char* kBadSession = "the session is invalid or has expired";
+constexpr const char* kNotAMember = "you are not a member of this cluster";
+
 CallerResult caller_error(ErrorCode code, std::string_view text) {
   http::Response response = error_response(code, text);
   if (response.status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
@@ -30,8 +35,8 @@ Ref<Account> account_of_host(const Context& context, std::string_view host) {
 }
 
 CallerResult caller_with_key(const Context& context, const http::Request& head, std::string_view text) {
-  std::optional<Caller> caller = caller_of_key(context, text);
-  if (!caller) return caller_error(ErrorCode::unauthorized, kUnknownKey);
+  auto caller = caller_of_key(context, text);
+  if (!caller) return caller_error(caller.error().code, caller.error().error);
   if (const std::string host = auth::host_name_of(head.headers.get("host")); !is_shared_host(context, host)) {
     const Ref<Account> named = account_of_host(context, host);
     if (!named) return no_cluster_for_host();
@@ -49,7 +54,7 @@ CallerResult caller_with_session(const Context& context, const http::Request& he
     account = directory.account_by_slug(named);
     if (!account) account = directory.account(named);
   } else if (is_shared_host(context, host)) {
-    const auto memberships = directory.memberships_of(session.user->id);
+    const auto memberships = memberships_of(directory, session);
     if (memberships.size() != 1)
       return caller_error(ErrorCode::cluster_unknown, "name a cluster in the x-queen-act-cluster header");
     account = directory.account(memberships.front()->cluster_id);
@@ -58,26 +63,57 @@ CallerResult caller_with_session(const Context& context, const http::Request& he
     if (!account) return no_cluster_for_host();
   }
   const auto role = account ? role_in(directory, session, account->cluster->id) : std::nullopt;
-  if (!role) return caller_error(ErrorCode::forbidden, "you are not a member of this cluster");
+  if (!role) return caller_error(ErrorCode::forbidden, kNotAMember);
   return Caller{std::move(account), nullptr, std::move(session), *role};
 }
 
 CallerResult identify_caller(const Context& context, const Sessions& sessions, const http::Request& head) {
   if (auto stale = check_directory_fresh(context)) return tl::unexpected(*std::move(stale));
   const std::string_view bearer = auth::bearer_credential(head.headers);
-  if (bearer.starts_with(auth::kApiKeyPrefix)) return caller_with_key(context, head, bearer);
+  if (auth::is_of_proxy(bearer)) return caller_with_key(context, head, bearer);
   auto session = sessions.of_request(head);
-  if (!session) return caller_error(ErrorCode::unauthorized, "the session is invalid or has expired");
+  if (!session) return caller_error(ErrorCode::unauthorized, kBadSession);
   return caller_with_session(context, head, *std::move(session));
+}
+
+RequestResult<Caller> holder_of(const Context& context, Ref<ApiKey> key, std::optional<ClientToken> token) {
+  Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
+  if (!account || (token && (!key->policy || token->expires_at_us <= context.clock.wall_us())))
+    return RequestError{ErrorCode::unauthorized, token ? kBadClientToken : kUnknownKey};
+  if (auto blocked = token ? check_not_blocked(*key->policy, token->subject) : std::nullopt)
+    return *std::move(blocked);
+  return Caller{std::move(account), std::move(key), std::nullopt, Role::viewer, std::move(token)};
 }
 
 }  // namespace
 
-std::optional<Caller> caller_of_key(const Context& context, std::string_view text) {
-  Ref<ApiKey> key = context.directory().key_by_hash(auth::hash_api_key(text));
-  Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
-  if (!account) return std::nullopt;
-  return Caller{std::move(account), std::move(key), std::nullopt};
+RequestResult<Caller> caller_of_key(const Context& context, std::string_view text) {
+  const Directory& directory = context.directory();
+  if (!text.starts_with(auth::kClientTokenPrefix))
+    return holder_of(context, directory.key_by_hash(auth::hash_api_key(text)), std::nullopt);
+  auto token = context.client_tokens.read(text, directory, context.clock);
+  if (!token) return RequestError{ErrorCode::unauthorized, kBadClientToken};
+  Ref<ApiKey> key = directory.key(token->key_id);
+  return holder_of(context, std::move(key), std::move(token));
+}
+
+RequestResult<Caller> current_caller(const Context& context, const Caller& caller) {
+  const Directory& directory = context.directory();
+  if (caller.key) return holder_of(context, directory.key(caller.key->id), caller.token);
+  const Session& session = *caller.session;
+  if (session.person) return caller;  // the directory has nothing about them
+  const Ref<User> user = directory.user(session.user->id);
+  if (!user || user->logged_out.contains(session.id) || user->password_hash != session.user->password_hash ||
+      user->session_generation != session.user->session_generation)
+    return RequestError{ErrorCode::unauthorized, kBadSession};
+  const auto role = role_in(directory, session, caller.account->cluster->id);
+  if (!role) return RequestError{ErrorCode::forbidden, kNotAMember};
+  return Caller{caller.account, nullptr, session, *role};
+}
+
+std::optional<RequestError> check_not_blocked(const KeyPolicy& policy, const std::string& subject) {
+  if (!policy.blocked.contains(subject)) return std::nullopt;
+  return RequestError{ErrorCode::client_blocked, "the operator has blocked this client"};
 }
 
 std::optional<http::Response> check_directory_loaded(const Context& context) {
@@ -96,7 +132,29 @@ http::Response cluster_suspended() {
 }
 
 std::string Caller::actor() const {
-  return key ? "key:" + key->id : "user:" + session->user->email;
+  if (token) return fmt::format("key:{}/{}", key->id, token->subject);
+  return key ? "key:" + key->id : session->actor();
+}
+
+auth::Rights Caller::rights() const {
+  if (session && session->person) return session->person->rights;
+  auth::Rights out;
+  if (key && key->policy) out.from(auth::GrantSource::credential) = key->policy->grants.parsed;
+  if (token) out.from(auth::GrantSource::allow) = token->allow;
+  return out;
+}
+
+CallerPrincipal Caller::principal() const {
+  CallerPrincipal out;
+  if (key)
+    out.name = "key:" + key->id;
+  else if (!session->is_operator)
+    out.name = session->person ? session->person->subject : actor();
+  if (session && session->person) out.subject = session->person->subject;
+  if (token) out.subject = token->subject;
+  out.rights = rights();
+  out.admin = may(auth::Scope::queue_admin) && !out.rights.restricted();
+  return out;
 }
 
 bool Caller::may(auth::Scope scope) const {

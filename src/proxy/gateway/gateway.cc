@@ -47,8 +47,10 @@ TenantRequest::TenantRequest(const Services& services, const auth::RouteAccess& 
       route_(route),
       caller_(std::move(caller)),
       entry_(services.limiter.entry_of(account())) {
+  CallerPrincipal sender = caller_.principal();
+  rule_subject_ = std::move(sender.name);
+  auth::Principal::operator=(sender);
   tenant = broker_tenant_of(services.context.settings, account());
-  admin = caller_.may(auth::Scope::queue_admin);
   decompressed_bytes_max = services.context.settings.gateway.body_bytes_max;
   list_elements_max = static_cast<std::size_t>(
       account().limits.max_batch_items.value_or(services.context.settings.gateway.batch_items_max));
@@ -79,12 +81,16 @@ void TenantRequest::forward(const http::Handler& handler, http::Request request,
       });
 }
 
-// The body may have taken long to arrive, and nothing may be written after a purge has begun.
+// The body may have taken long to arrive, and nothing may be written after a purge or a revocation.
 void TenantRequest::check_again_and_run(const http::Handler& handler, http::Request request,
                                         http::Responder responder) const {
   if (auto stale = check_directory_fresh(services_.context)) return responder.send(*std::move(stale));
   if (is_suspended(services_.context.directory().account(account().cluster->id)))
     return responder.send(cluster_suspended());
+  const auto now = current_rights();
+  if (!now) return responder.send(api::error_response(now.error()));
+  if (*now != rights)
+    return responder.send(error_response(ErrorCode::retry, "the key's grants have changed; retry"));
   body_bytes_ = std::ssize(request.body);
   if (route_.method == http::Method::del && route_.pattern == "/api/v1/resources/queues/:queue")
     deleted_queue_ = request.params.at(0);
@@ -148,6 +154,30 @@ std::shared_ptr<void> TenantRequest::meter(const api::Usage& usage) const {
   entry_->unsent_bytes += usage.response_bytes;
   return {entry_.get(),
           [entry = entry_, bytes = usage.response_bytes](void*) { entry->unsent_bytes -= bytes; }};
+}
+
+RequestResult<auth::Rights> TenantRequest::current_rights() const {
+  const auto now = current_caller(services_.context, caller_);
+  if (!now) return now.error();
+  if (!now->may(permission().scope))
+    return RequestError{ErrorCode::forbidden, std::string(requirement_of(permission().scope))};
+  return now->rights();
+}
+
+std::shared_ptr<const auth::Principal> TenantRequest::find_other(std::string_view name) const {
+  const Directory& directory = services_.context.directory();
+  const std::string_view id = name.substr(name.find(':') + 1), cluster_id = account().cluster->id;
+  const Ref<ApiKey> key = name.starts_with("key:") ? directory.key(id) : nullptr;
+  if (key && key->cluster_id == cluster_id) {
+    auto holder = std::make_shared<CallerPrincipal>(Caller{caller_.account, key, std::nullopt}.principal());
+    if (key->revoked_at_us) holder->rights.from(auth::GrantSource::credential) = StoredGrants().parsed;
+    return holder;
+  }
+  Session session;
+  session.user = name.starts_with("user:") ? directory.user_by_email(id) : nullptr;
+  const auto role = session.user ? directory.role(cluster_id, session.user->id) : std::nullopt;
+  if (!role) return nullptr;
+  return std::make_shared<CallerPrincipal>(Caller{caller_.account, nullptr, session, *role}.principal());
 }
 
 std::optional<http::Response> TenantRequest::check_feature(Feature feature) const {
@@ -271,19 +301,20 @@ http::Verdict Gateway::decide(const auth::RouteAccess& route, http::Request& hea
 
 Task<RequestResult<api::Admission>> Gateway::admit(std::string key, auth::Permission permission) const {
   const Context& context = services_.context;
-  std::optional<Caller> caller = caller_of_key(context, key);
+  auto caller = caller_of_key(context, key);
   // The key may have just been created or revoked on another node.
   if (!caller || check_directory_fresh(context)) {
     co_await completion<void>([&](Completer<void> done) { context.store->catch_up_then(std::move(done)); });
     if (const auto stale = check_directory_fresh(context)) co_return api::error_of_rejection(*stale);
     caller = caller_of_key(context, key);
   }
-  if (!caller) co_return RequestError{ErrorCode::unauthorized, std::string(kUnknownKey)};
+  if (!caller) co_return caller.error();
   const auto request = std::make_shared<const TenantRequest>(
       services_, auth::RouteAccess{http::Method::other, "", permission}, *caller);
   if (const auto rejection = request->check_head()) co_return api::error_of_rejection(*rejection);
   co_await request->measure();
-  co_return api::Admission{request, caller->actor(), std::nullopt,
+  co_return api::Admission{request, caller->actor(),
+                           caller->token ? std::optional(caller->token->expires_at_us) : std::nullopt,
                            std::bind_front(&TenantRequest::meter, request)};
 }
 

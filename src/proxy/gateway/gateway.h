@@ -25,6 +25,14 @@ class TenantRequest final : public api::RequestPolicy {
   Task<void> measure() const;
   std::shared_ptr<void> meter(const api::Usage& usage) const;
 
+  // These may be called at any time.
+  const Caller& caller() const { return caller_; }
+  std::string actor() const override { return caller_.actor(); }
+  std::string_view rule_subject() const override { return rule_subject_; }
+  RequestResult<auth::Rights> current_rights() const override;
+  // Finds the keys and members of the same cluster. A revoked key has an empty list of grants.
+  std::shared_ptr<const auth::Principal> find_other(std::string_view name) const override;
+
  private:
   void check_again_and_run(const http::Handler& handler, http::Request request,
                            http::Responder responder) const;
@@ -43,6 +51,7 @@ class TenantRequest final : public api::RequestPolicy {
   const auth::RouteAccess route_;  // a copy, because a response may outlive the route table
   const Caller caller_;
   const std::shared_ptr<NodeLimiter::Entry> entry_;
+  std::string rule_subject_;
   // These are mutable because http::Request shares its principal as const.
   mutable std::int64_t body_bytes_ = 0;
   mutable std::optional<std::string> deleted_queue_;

@@ -244,6 +244,18 @@ TEST_F(DirectoryStoreTest, AnUnreadableRowGrantsNothing) {
   EXPECT_TRUE(late.directory().key("k"));
 }
 
+TEST_F(DirectoryStoreTest, UnreadableGrantsAllowNothing) {
+  one.overwrite("px.directory", "key/k",
+                R"({"id":"k","cluster_id":"c","name":"n","hash":"h","scopes":["admin"],"created_at_us":7,
+                    "policy":{"grants":[{"queue":"*","ops":["all"],"except":"a"}],
+                              "token_secret":"s","blocked":{}}})");
+  Node late(broker.broker());
+  ASSERT_TRUE(late.catch_up());
+  const Ref<ApiKey> key = late.directory().key("k");
+  ASSERT_TRUE(key && key->policy);
+  EXPECT_TRUE(key->policy->grants.parsed->list().empty());
+}
+
 TEST_F(DirectoryStoreTest, AnUnknownLayoutGrantsNothingAndIsNotWritten) {
   one.overwrite("px.meta", "layout", "2");
   EXPECT_EQ(other.put({key_row("new")}), 503);

@@ -42,7 +42,7 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
   const auto store = make_usage_store(context);
   Meter meter(*store, clock, "writer", 1);
   NodeLimiter limiter(context, meter);
-  const Services services{context, sessions, meter, limiter, {}};
+  const Services services{context, sessions, meter, limiter, {}, {}};
   const auth::RouteAccess route{http::Method::post,
                                 "/api/v1/transaction",
                                 {auth::Access::read_write, auth::Scope::produce, Operation::txn}};

@@ -124,30 +124,36 @@ bool make_space_for_key(const Context& context, const std::string& cluster_id, C
 
 struct NewConsoleKey {
   static constexpr bool kAllRequired = true;
+  static constexpr std::array kFields{kGrantsField};
   Text name;
   Scopes scopes;
+  wire::Omitted<auth::GrantsJson> grants;
 };
-BOOST_DESCRIBE_STRUCT(NewConsoleKey, (), (name, scopes))
+BOOST_DESCRIBE_STRUCT(NewConsoleKey, (), (name, scopes, grants))
 
 Task<http::Response> create_console_key(Services& proxy, const http::Request& request, NewConsoleKey in) {
+  const auto grants = parse_grants(in.grants);
+  if (!grants) co_return invalid_request(grants.error().error);
   const std::string secret = auth::generate_api_key();
-  const ApiKey key{.id = proxy.context.new_id(),
-                   .cluster_id = signed_in(request).account->cluster->id,
-                   .name = in.name,
-                   .hash = auth::hash_api_key(secret),
-                   .scopes = in.scopes,
-                   .created_at_us = proxy.context.clock.wall_us(),
-                   .revoked_at_us = std::nullopt};
+  ApiKey key{.id = proxy.context.new_id(),
+             .cluster_id = signed_in(request).account->cluster->id,
+             .name = in.name,
+             .hash = auth::hash_api_key(secret),
+             .scopes = in.scopes,
+             .created_at_us = proxy.context.clock.wall_us(),
+             .revoked_at_us = std::nullopt};
   http::Response response = co_await update_as_admin(proxy, request, [&](const Directory&, Changes& changes) {
+    if (auto refusal = set_grants(proxy.context, key, *grants)) return *std::move(refusal);
     if (!make_space_for_key(proxy.context, key.cluster_id, changes))
       return error_response(ErrorCode::conflict,
                             fmt::format("a cluster may have {} API keys; revoke one", kKeysPerClusterMax));
     changes.put.emplace_back(key);
-    KeySummary created{key.id, key.name, key.scopes, key.created_at_us};
+    KeySummary created = key_summary(key);
     created.key = secret;
     return json_response(201, created);
   });
-  if (response.status == 201) audit_log(proxy, request).info("key_created", {{"key", key.id}});
+  if (response.status == 201)
+    audit_log(proxy, request).info("key_created", {{"key", key.id}, grants_field(*grants)});
   co_return response;
 }
 
@@ -310,8 +316,12 @@ std::span<const Route> console_routes() {
   using enum http::Method;
   using enum Audience;
   static constexpr Route kRoutes[] = {
-      {get, "/api/console/overview", member, get_console_overview},
-      {get, "/api/console/usage", member, get_console_usage, {.needs_service = true}},
+      {get, "/api/console/overview", member, get_console_overview, {.on_cluster = auth::Action::read}},
+      {get,
+       "/api/console/usage",
+       member,
+       get_console_usage,
+       {.needs_service = true, .on_cluster = auth::Action::read}},
       {get, "/api/console/keys", admin, list_console_keys, {.caught_up = true}},
       {post, "/api/console/keys", admin, with_body<create_console_key>, {.needs_service = true}},
       {del, "/api/console/keys/:id", admin, revoke_console_key},

@@ -75,9 +75,9 @@ Task<http::Response> log_out(Services& proxy, const http::Request& request) {
     co_return ok_with_cookie(proxy, request, {});
   std::string actor;
   http::Response response = co_await proxy.context.store->update([&](const Directory&, Changes& changes) {
-    if (const auto session = proxy.sessions.of_request(request)) {
+    if (const auto session = proxy.sessions.of_request(request); session && !session->person) {
       User user = *session->user;
-      actor = "user:" + user.email;
+      actor = session->actor();
       record_logout(user, *session, proxy.context.clock.wall_us());
       changes.put.emplace_back(std::move(user));
     }
@@ -94,6 +94,8 @@ struct PasswordChange {
 BOOST_DESCRIBE_STRUCT(PasswordChange, (), (current_password, new_password))
 
 Task<http::Response> change_own_password(Services& proxy, const http::Request& request, PasswordChange in) {
+  if (signed_in(request).session.person)
+    co_return error_response(ErrorCode::forbidden, "change your password at the OpenID provider");
   if (const Status valid = check_new_password("new_password", in.new_password); !valid)
     co_return invalid_request(valid.error().what);
 
@@ -149,7 +151,7 @@ BOOST_DESCRIBE_STRUCT(UserIdentity, (),
 std::vector<Ref<Account>> accounts_open_to(const Directory& directory, const Session& session) {
   if (session.is_operator) return directory.accounts();
   std::vector<Ref<Account>> accounts;
-  for (const Ref<Member>& member : directory.memberships_of(session.user->id))
+  for (const Ref<Member>& member : memberships_of(directory, session))
     if (Ref<Account> account = directory.account(member->cluster_id)) accounts.push_back(std::move(account));
   return accounts;
 }
@@ -188,7 +190,7 @@ Task<http::Response> get_access(Services& proxy, const http::Request& request) {
   using auth::Credential;
   constexpr auto kProxy = auth::Listener::proxy;
   if (session_credential(request, proxy.context.settings.users).empty())
-    co_return auth::access_response(kProxy, Credential::missing, "", "", {});
+    co_return auth::access_response(kProxy, Credential::missing, "", "", {}, proxy.provider);
   auto caller = resolve_caller(proxy.context, proxy.sessions, request, /*retried=*/true);
   // The credential may have just been created on another node.
   if (!caller) {
@@ -198,12 +200,14 @@ Task<http::Response> get_access(Services& proxy, const http::Request& request) {
   }
   const std::string tenant = caller ? broker_tenant_of(proxy.context.settings, *caller->account) : "";
   if (caller && caller->key)
-    co_return auth::access_response(kProxy, Credential::token, caller->key->name, tenant,
-                                    capabilities_of(*caller));
+    co_return auth::access_response(kProxy, Credential::token,
+                                    caller->token ? caller->token->subject : caller->key->name, tenant,
+                                    capabilities_of(*caller), proxy.provider);
   const auto session = proxy.sessions.of_request(request);
   if (!session) co_return caller ? session_required_response() : *std::move(caller.error().rejection);
-  co_return auth::access_response(kProxy, Credential::session, session->user->email, tenant,
-                                  caller ? capabilities_of(*caller) : auth::Capabilities{});
+  co_return auth::access_response(kProxy, Credential::session,
+                                  session->person ? session->person->subject : session->user->email, tenant,
+                                  caller ? capabilities_of(*caller) : auth::Capabilities{}, proxy.provider);
 }
 
 struct ShortToken {
@@ -215,6 +219,8 @@ BOOST_DESCRIBE_STRUCT(ShortToken, (), (token, expires_in))
 
 Task<http::Response> get_session_token(Services& proxy, const http::Request& request) {
   const Session& session = signed_in(request).session;
+  if (session.person)
+    co_return error_response(ErrorCode::forbidden, "after single sign-on, use the ID token itself");
   if (session.from_short_token)
     co_return error_response(ErrorCode::forbidden,
                              "a session token cannot be renewed with itself; send the cookie");

@@ -84,8 +84,12 @@ class JwtSessions final : public Sessions {
  public:
   // `jwk` must be that of the Ed25519 key in `settings`, if there is one.
   JwtSessions(UserSettings settings, std::optional<boost::json::object> jwk, const Directory& directory,
-              Clock& clock)
-      : settings_(std::move(settings)), jwk_(std::move(jwk)), directory_(directory), clock_(clock) {
+              Clock& clock, auth::TokenVerifier* id_tokens)
+      : settings_(std::move(settings)),
+        jwk_(std::move(jwk)),
+        directory_(directory),
+        clock_(clock),
+        id_tokens_(id_tokens) {
     verifier_.with_issuer(settings_.issuer).issued_at_leeway(kClockSkewSecondsMax);
     if (!settings_.audience.empty()) verifier_.with_audience(settings_.audience);
     if (jwk_) {
@@ -96,6 +100,9 @@ class JwtSessions final : public Sessions {
   }
 
   std::optional<Session> of_request(const http::Request& head) const override {
+    // Never from a cookie, which a neighbouring host could have set.
+    if (const auto bearer = auth::bearer_credential(head.headers); id_tokens_ != nullptr && !bearer.empty())
+      if (auto person = id_tokens_->verify(bearer)) return session_of(*std::move(person));
     const std::string_view token = session_credential(head, settings_);
     if (token.empty() || token.size() > kSessionTokenBytesMax) return std::nullopt;
     try {
@@ -129,6 +136,27 @@ class JwtSessions final : public Sessions {
   }
 
  private:
+  Session session_of(std::shared_ptr<const auth::Identity> person) const {
+    const auto user = std::make_shared<User>();
+    Session session{.id = {}, .user = user, .person = std::move(person)};
+    user->id = session.person->subject;
+    for (const std::string& role : session.person->group_roles) {
+      // Grants cannot limit what an operator reads of the node.
+      if (role == kOperatorRole)
+        session.is_operator = settings_.operator_enabled && !session.person->rights.restricted();
+      const auto in_cluster = parse_cluster_role(role);
+      const Ref<Account> account = in_cluster ? directory_.account_by_slug(in_cluster->first) : nullptr;
+      if (!account || std::ranges::count(session.memberships, account->cluster->id, &Member::cluster_id) > 0)
+        continue;
+      if (session.memberships.empty()) user->tenant_id = account->tenant->id;  // whose console rate applies
+      session.memberships.push_back(
+          std::make_shared<Member>(Member{account->cluster->id, user->id, in_cluster->second}));
+    }
+    if (session.memberships.empty())
+      user->tenant_id = user->id;  // strangers must not use up an operator's rate
+    return session;
+  }
+
   SessionToken sign(const Session& session, std::int64_t lifetime_us) const {
     const jwt::date now = SessionClock{clock_}.now();
     auto token = jwt::create<SessionJson>();
@@ -168,6 +196,7 @@ class JwtSessions final : public Sessions {
   const std::optional<boost::json::object> jwk_;
   const Directory& directory_;
   Clock& clock_;
+  auth::TokenVerifier* const id_tokens_;
   std::optional<jwt::algorithm::ed25519> ed25519_;
   jwt::verifier<SessionClock, SessionJson> verifier_{SessionClock{clock_}};
 };
@@ -181,7 +210,7 @@ bool is_navigation(const http::Headers& headers) {
 }  // namespace
 
 Result<std::unique_ptr<Sessions>> make_sessions(const UserSettings& settings, const Directory& directory,
-                                                Clock& clock) {
+                                                Clock& clock, auth::TokenVerifier* id_tokens) {
   if (sodium_init() < 0) return Error{Errc::unavailable, "libsodium failed to initialise"};
   std::optional<boost::json::object> jwk;
   if (!settings.jwt_ed25519_pem.empty()) {
@@ -189,7 +218,7 @@ Result<std::unique_ptr<Sessions>> make_sessions(const UserSettings& settings, co
     if (!parsed) return std::move(parsed).error();
     jwk = std::move(*parsed);
   }
-  return std::make_unique<JwtSessions>(settings, std::move(jwk), directory, clock);
+  return std::make_unique<JwtSessions>(settings, std::move(jwk), directory, clock, id_tokens);
 }
 
 void record_logout(User& user, const Session& session, std::int64_t now_us) {
@@ -201,8 +230,15 @@ void record_logout(User& user, const Session& session, std::int64_t now_us) {
   ++user.session_generation;
 }
 
+std::vector<Ref<Member>> memberships_of(const Directory& directory, const Session& session) {
+  return session.person ? session.memberships : directory.memberships_of(session.user->id);
+}
+
 std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id) {
-  return session.is_operator ? Role::admin : directory.role(cluster_id, session.user->id);
+  if (session.is_operator) return Role::admin;
+  if (!session.person) return directory.role(cluster_id, session.user->id);
+  const auto found = std::ranges::find(session.memberships, cluster_id, &Member::cluster_id);
+  return found == session.memberships.end() ? std::nullopt : std::optional((*found)->role);
 }
 
 std::string_view find_cookie(std::string_view header, std::string_view name) {

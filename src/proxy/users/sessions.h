@@ -1,5 +1,5 @@
 // Authenticates people by their session token, a JWT (RFC 7519) that any node can verify. Browsers send it as
-// a cookie (RFC 6265).
+// a cookie (RFC 6265). Those who sign in at the OpenID provider send its ID token instead; see auth/oidc.h.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "auth/token_verifier.h"
 #include "base/clock.h"
 #include "base/result.h"
 #include "http/server.h"
@@ -22,6 +23,12 @@ struct Session {
   bool is_operator = false;  // admin of every cluster, and may read the node's own status
   std::int64_t expires_at_us = 0;
   bool from_short_token = false;  // the request carried a token from GET /auth/session-token
+  // Set for an ID token. Then `user` and `memberships` are made from the token, and must not be stored.
+  std::shared_ptr<const auth::Identity> person{};
+  std::vector<Ref<Member>> memberships{};
+
+  // Returns `user:<email>` or `token:<issuer>#<sub>`, for the audit log.
+  std::string actor() const { return person ? person->actor() : "user:" + user->email; }
 };
 
 struct SessionToken {
@@ -48,9 +55,10 @@ class Sessions {
   virtual std::string jwks() const = 0;
 };
 
-// `directory` and `clock` must outlive the result. Fails with Errc::invalid if the key cannot be used.
+// `directory`, `clock` and `id_tokens`, which may be null, must outlive the result. Fails with Errc::invalid
+// if the key cannot be used.
 Result<std::unique_ptr<Sessions>> make_sessions(const UserSettings& settings, const Directory& directory,
-                                                Clock& clock);
+                                                Clock& clock, auth::TokenVerifier* id_tokens = nullptr);
 
 inline constexpr std::size_t kLogoutsPerUserMax = 32;
 
@@ -58,6 +66,8 @@ inline constexpr std::size_t kLogoutsPerUserMax = 32;
 // kLogoutsPerUserMax logged-out sessions have yet to expire, it ends all sessions of the user instead.
 void record_logout(User& user, const Session& session, std::int64_t now_us);
 
+// Returns the clusters in which the session's user has a role of their own.
+std::vector<Ref<Member>> memberships_of(const Directory& directory, const Session& session);
 // Returns the role of the session's user in a cluster, or nullopt if the user may not use the cluster.
 std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id);
 

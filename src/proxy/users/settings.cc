@@ -3,9 +3,9 @@
 #include <boost/url/parse.hpp>
 #include <boost/url/url.hpp>
 
+#include "auth/settings.h"
 #include "base/text.h"
 #include "config/reader.h"
-#include "proxy/directory/model.h"
 
 namespace queen::proxy {
 namespace {
@@ -69,7 +69,30 @@ void read_operators(config::Reader& in, UserSettings& out) {
   }
 }
 
+void read_group_roles(config::Reader& in, UserSettings& out) {
+  in.section("Single sign-on");
+  const auto& setting =
+      in.text("QUEEN_PROXY_OIDC_ROLES",
+              "Roles of people on the proxy's port, by group, such as billing=acme/admin,sre=operator. The "
+              "first that a person has in a cluster counts.");
+  const auto is_role = [](std::string_view role) {
+    return role == kOperatorRole || parse_cluster_role(role);
+  };
+  out.group_roles = auth::parse_group_roles(
+      in, setting, is_role,
+      "operator, or a cluster's slug followed by /viewer, /consumer, /producer or /admin");
+}
+
 }  // namespace
+
+std::optional<std::pair<std::string_view, Role>> parse_cluster_role(std::string_view text) {
+  const std::size_t slash = text.find('/');
+  Role role{};
+  if (slash == text.npos || !is_slug(text.substr(0, slash)) ||
+      !boost::describe::enum_from_string(text.substr(slash + 1), role))
+    return std::nullopt;
+  return std::pair(text.substr(0, slash), role);
+}
 
 UserSettings read_user_settings(config::Reader& in) {
   UserSettings out;
@@ -89,6 +112,7 @@ UserSettings read_user_settings(config::Reader& in) {
              "First wait after the free failures. It doubles with each further failure.");
   in.integer(out.throttle.backoff_us_max, "QUEEN_LOGIN_LOCKOUT_S", {1, 86'400, config::kSecondsAsUs},
              "Longest wait.");
+  read_group_roles(in, out);
   return out;
 }
 

@@ -6,7 +6,9 @@
 #include <set>
 #include <string>
 
+#include "auth/claims.h"
 #include "base/time_units.h"
+#include "proxy/directory/model.h"
 
 namespace queen::config {
 class Reader;
@@ -30,9 +32,14 @@ struct UserSettings {
   std::string cookie_domain;  // empty: the cookie belongs to one host
   std::string public_origin;  // such as `https://queen.example`; may be empty
   bool operator_enabled = false;
-  std::set<std::string> operators;  // emails, in lower case
+  std::set<std::string> operators;           // emails, in lower case
+  std::vector<auth::GroupRole> group_roles;  // each role is `<cluster slug>/<role>` or kOperatorRole
   ThrottleSettings throttle;
 };
+
+inline constexpr std::string_view kOperatorRole = "operator";
+// Splits `<cluster slug>/<role>`. The slug borrows from `text`.
+std::optional<std::pair<std::string_view, Role>> parse_cluster_role(std::string_view text);
 
 UserSettings read_user_settings(config::Reader& in);
 

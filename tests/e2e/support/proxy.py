@@ -114,7 +114,7 @@ class TenantClient(Broker):
         """The same credential on another node."""
         return TenantClient(proxy, self.slug, self.key, self.ids)
 
-    def with_new_key(self, scopes: list[str] = ALL_SCOPES) -> "TenantClient":
+    def with_new_key(self, scopes: list[str] = ALL_SCOPES, **fields) -> "TenantClient":
         key = new_key()
-        body = {"cluster_id": self.ids["cluster_id"], "name": "+".join(scopes), "key_hash": key_hash(key), "scopes": scopes}
+        body = {"cluster_id": self.ids["cluster_id"], "name": "+".join(scopes), "key_hash": key_hash(key), "scopes": scopes, **fields}
         return TenantClient(self.proxy, self.slug, key, {**self.ids, "key_id": self.proxy.cp_ok("POST", "/keys", body)["id"]})

@@ -20,10 +20,10 @@ CLASSES = {
     "operator": r"GET /(status|status/buffers|raft/.*|analytics/((system|worker)-metrics|queue-parked-replicas))",
     "produce": r"POST /(push|transaction)",
     "consume": r"GET /pop/.*|POST /(ack.*|lease/.*|fetch.*|partitions/changed|consumer-groups/positions)",
-    "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)",
+    "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)|POST /tokens|\w+ /access/self",
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
     "read": r"GET /(advice|erasures|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
-    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) /lake/.*",
+    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) /lake/.*|\w+ /access/.*",
 }
 SCOPE_MAY = {"read": {"read", "state read"}, "consume": {"consume", "state read", "state write"},
              "produce": {"produce", "state read", "state write"}, "admin": {"admin", "read", "state read"}}
@@ -117,7 +117,7 @@ def succeed(client, method: str, path: str, body=None):
 def populate(tenant) -> dict[str, str]:
     """Stores SECRET in every kind of state, and returns the value of each path parameter."""
     ids = {"queue": "q", "partition": "p", "group": "g", "ns": "n", "key": "k", "timerKey": "t", "name": "named", "transactionId": "dead",
-           "namespace": "queen", "table": "q", "path": "namespaces"}
+           "namespace": "queen", "table": "q", "path": "namespaces", "subject": "s"}
     tenant.push([{"queue": "q", "partition": "p", "transactionId": name, "payload": SECRET} for name in ("dead", "leased")]
                 + [{"queue": SECRET, "payload": 1}])
     tenant.ack_all(tenant.pop("q", consumerGroup="g", subscriptionMode="all", batch=1), "g", "dlq")
@@ -135,6 +135,7 @@ def populate(tenant) -> dict[str, str]:
     succeed(tenant, "POST", "/api/v1/traces", {"transactionId": "dead", "partitionId": ids["partitionId"], "traceNames": ["named"],
                                                "data": {"text": SECRET}})
     succeed(tenant, "POST", "/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": SECRET}]})
+    succeed(tenant, "PUT", "/api/v1/access/rules/s", {"grants": [{"queue": SECRET, "ops": ["read"]}]})
     return ids
 
 
@@ -169,6 +170,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/ephemeral/configure": {"queue": "q", "options": {"maxLength": 5}}, "/ephemeral/reset": {"queue": "q"},
         "/lake/queues/{queue}/columns": {"columns": []}, "/lake/queues/{queue}/retention": {"retentionSeconds": 1}, "/iceberg/v1/{path}": {},
         "/iceberg/v1/namespaces/{namespace}/tables/{table}/metrics": {},
+        "/access/rules/{subject}": {"grants": []}, "/access/check": {"subject": "s", "op": "read", "queue": "q"}, "/access/self": {"checks": []},
         "/streams/v1/queries": {"name": "s", "source_queue": "q", "config_hash": "other", "reset": True},
         "/streams/v1/state/get": stream, "/streams/v1/state/partitions": {"query_id": ids["queryId"]},
         "/streams/v1/claim": {"query_id": ids["queryId"], "partition_ids": [ids["partitionId"]]},
@@ -180,7 +182,7 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
     """Calls every route that a tenant may call, reads first, and returns the bodies of the responses."""
     texts = {}
     for method, path in sorted(routes, key=lambda route: (route[0] != "GET" or "/pop" in route[1], route[0] == "DELETE")):
-        if class_of(method, path) in ("blocked", "operator"):
+        if class_of(method, path) in ("blocked", "operator") or path == "/api/v1/tokens":  # it takes no id, and needs a key with grants
             continue
         body = bodies(ids)[path.removeprefix("/api/v1")] if method in ("POST", "PUT") else None
         query = {"queue": "q", "consumerGroup": "g"} if re.search("/pop|/dlq(-signatures)?$", path) else None
@@ -199,7 +201,7 @@ def state_of(tenant, ids: dict[str, str]) -> list:
         return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$|^segments$", name)}
 
     reads = ["/resources/queues", "/resources/queues/q", "/resources/queues/q/pauses", "/resources/queues/q/limits", "/resources/queues/q/holds", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
-             "/timers/q/t", "/traces/{partitionId}/dead", "/ephemeral/queues"]
+             "/timers/q/t", "/traces/{partitionId}/dead", "/ephemeral/queues", "/access/rules"]
     responses = [tenant.get("/api/v1" + path.format(**ids)) for path in reads]
     responses += [tenant.post(path, bodies(ids)[path.removeprefix("/api/v1")]) for path in ("/api/v1/locks", "/streams/v1/state/get")]
     return [(response.status_code, json.loads(response.text, object_hook=without_ages)) for response in responses]
