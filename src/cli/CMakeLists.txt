@@ -7,6 +7,7 @@ queen_add_module(cli_framework
   framework/interrupt.cc
   framework/invocation.cc
   framework/json_view.cc
+  framework/login.cc
   framework/output.cc
   framework/progress.cc
   framework/table.cc
@@ -49,6 +50,7 @@ target_link_libraries(queen_cli
 # The commands that call a server, and the tree of all commands.
 queen_add_module(cli_commands
   command_tree.cc
+  commands/access.cc
   commands/ack_batch.cc
   commands/apply.cc
   commands/bench.cc
@@ -65,6 +67,7 @@ queen_add_module(cli_commands
   commands/doctor/doctor.cc
   commands/doctor/node.cc
   commands/kv.cc
+  commands/login.cc
   commands/messages.cc
   commands/push/batch.cc
   commands/push/push.cc

@@ -23,11 +23,13 @@ const std::vector<Group>& command_tree() {
       debug_commands(),
       {.name = "", .commands = {bench_command()}},
       cluster_commands(),
+      access_commands(),
       tenant_commands(),
       s3_commands(),
       with_lake_maintenance(lake_commands()),
       backup_commands(),
       data_commands(),
+      login_commands(),
       config_commands(),
       {.name = "", .commands = {completion_command(), docs_command()}},
   };

@@ -24,12 +24,14 @@ Group lake_commands();
 Group with_lake_maintenance(Group group);
 Group data_commands();
 Group backup_commands();  // backup, verify-backup, restore
+Group access_commands();
 Group tenant_commands();
 Group cluster_commands();
 Group status_commands();  // status, ping, version
 Command doctor_command();
 Command bench_command();
 Group debug_commands();
+Group login_commands();  // login, logout
 Group config_commands();
 Command completion_command();
 Command docs_command();

@@ -12,6 +12,8 @@ namespace {
 constexpr Option kTenantArgument{"TENANT", Type::text, "The tenant's slug"};
 constexpr Option kClusterArgument{"CLUSTER", Type::text,
                                   "The cluster's slug, which is by default the tenant's"};
+constexpr Option kKeyIdOption{"ID", Type::text, "The id that tenant keys shows"};
+constexpr std::string_view kBlocksPath = "/api/cp/keys/{ID}/blocks";
 constexpr std::string_view kBucketPath = "/api/cp/clusters/{CLUSTER}/s3";
 constexpr std::string_view kTenantStatusPath = "/api/cp/tenants/{TENANT}/status";
 
@@ -139,18 +141,21 @@ std::vector<Command> key_and_bucket_commands() {
                                    {"SCOPES", "scopes"},
                                    {"CREATED", "created_at"},
                                    {"LAST-USED", "last_used_at"},
-                                   {"REVOKED", "revoked_at"}}}})},
+                                   {"REVOKED", "revoked_at"},
+                                   {"GRANTS", "grants"}}}})},
           {.name = "create-key",
            .summary = "Create an API key and print it once",
            .options = {kClusterArgument,
                        {"--name!", Type::text, "What the key is for", "name"},
-                       {"--scope!", Type::list, "produce, consume, read or admin; may be repeated"}},
+                       {"--scope!", Type::list, "produce, consume, read or admin; may be repeated"},
+                       {"--grants", Type::json, "What it may reach, as an array; by default everything",
+                        "grants"}},
            .examples = {"queenctl tenant create-key acme --name worker --scope consume --scope read"},
            .run = create_key,
            .details = "The key is generated here. The server receives only its hash."},
           {.name = "revoke-key",
            .summary = "Revoke an API key",
-           .options = {{"ID", Type::text, "The id that tenant keys shows"}, kYesOption},
+           .options = {kKeyIdOption, kYesOption},
            .examples = {"queenctl tenant revoke-key $id --yes"},
            .run = calls({.method = "DELETE",
                          .path = "/api/cp/keys/{ID}",
@@ -172,6 +177,44 @@ std::vector<Command> key_and_bucket_commands() {
                          .confirm = "Remove the sink of {CLUSTER}",
                          .found = "removed",
                          .done = "Removed the sink of {CLUSTER}"})}};
+}
+
+std::vector<Command> key_policy_commands() {
+  return {
+      {.name = "set-grants",
+       .summary = "Replace the grants of an API key, and so those of its client tokens",
+       .options = {kKeyIdOption, {"--grants!", Type::json, "An array; [] allows nothing", "grants"}},
+       .examples = {R"(queenctl tenant set-grants $id --grants '[{"queue":"orders","ops":["produce"]}]')"},
+       .run = calls({.method = "PUT",
+                     .path = "/api/cp/keys/{ID}/policy",
+                     .retry = Retry::idempotent,
+                     .done = "Set the grants of {ID}"})},
+      {.name = "mint-token",
+       .summary = "Mint a client token; --token must be an API key that has grants",
+       .options = {{"SUB", Type::text, "The client's subject", "sub"},
+                   {"--ttl", Type::seconds, "How long it is valid; by default an hour", "ttlSeconds"},
+                   {"--allow", Type::json, "Grants that narrow those of the key", "allow"}},
+       .examples = {"queenctl tenant mint-token dev-1 --ttl 24h"},
+       .run = calls({.method = "POST", .path = "/api/v1/tokens", .retry = Retry::idempotent})},
+      {.name = "blocks",
+       .summary = "List the blocked clients of an API key",
+       .options = {kKeyIdOption},
+       .examples = {"queenctl tenant blocks $id"},
+       .run = calls({.path = kBlocksPath, .view = {"blocks", {{"SUB", "sub"}, {"SINCE", "created_at"}}}})},
+      {.name = "block",
+       .summary = "Refuse the tokens of one client of an API key",
+       .options = {kKeyIdOption, {"SUB", Type::text, "The client's subject", "sub"}},
+       .examples = {"queenctl tenant block $id dev-1"},
+       .run = calls(
+           {.method = "POST", .path = kBlocksPath, .retry = Retry::idempotent, .done = "Blocked {SUB}"})},
+      {.name = "unblock",
+       .summary = "Accept a client's unexpired tokens again",
+       .options = {kKeyIdOption, {"SUB", Type::text, "The client's subject"}},
+       .examples = {"queenctl tenant unblock $id dev-1"},
+       .run = calls({.method = "DELETE",
+                     .path = "/api/cp/keys/{ID}/blocks/{SUB}",
+                     .found = "existed",
+                     .done = "Unblocked {SUB}"})}};
 }
 
 }  // namespace
@@ -234,6 +277,7 @@ Group tenant_commands() {
            .examples = {"queenctl tenant usage acme"},
            .run = show_usage}}};
   for (Command& command : key_and_bucket_commands()) group.commands.push_back(std::move(command));
+  for (Command& command : key_policy_commands()) group.commands.push_back(std::move(command));
   return group;
 }
 

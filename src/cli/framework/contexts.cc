@@ -49,6 +49,10 @@ Expected<Contexts> Contexts::load(const std::string& path) {
 
 Status Contexts::save(const std::string& path) const {
   const std::string json = to_json(Secrets::shown);
+  return write_private_file(path, json_to_yaml(JsonView(json)) + "\n");
+}
+
+Status write_private_file(const std::string& path, const std::string& text) {
   std::error_code error;
   const std::filesystem::path target =
       std::filesystem::weakly_canonical(std::filesystem::absolute(path, error), error);
@@ -56,7 +60,7 @@ Status Contexts::save(const std::string& path) const {
   const auto disk = disk::make_posix_disk();
   const mode_t previous = umask(077);
   Status saved = disk->make_dirs(target.parent_path());
-  if (saved) saved = disk::replace_file(*disk, target, json_to_yaml(JsonView(json)) + "\n");
+  if (saved) saved = disk::replace_file(*disk, target, text);
   umask(previous);
   if (!saved) return Error{Errc::invalid, saved.error().what};
   return {};

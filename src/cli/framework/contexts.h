@@ -25,13 +25,17 @@ inline constexpr std::array<ContextField, 6> kContextFields = {{{"server", "QUEE
 // Values by ContextField::key.
 using ContextValues = std::map<std::string, std::string, std::less<>>;
 
+// Replaces a file atomically and durably, with mode 0600. Creates its directory with mode 0700. Errors:
+// invalid.
+Status write_private_file(const std::string& path, const std::string& text);
+
 struct Contexts {
   std::string current;  // empty: none
   std::map<std::string, ContextValues, std::less<>> by_name;
 
   // A missing file has no contexts. Errors: Exit::user (unreadable or malformed).
   static Expected<Contexts> load(const std::string& path);
-  // Replaces the file atomically and durably, with mode 0600. Creates its directory with mode 0700.
+  // See write_private_file().
   Status save(const std::string& path) const;
 
   // Errors: not_found, listing the names.

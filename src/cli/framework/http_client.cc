@@ -14,6 +14,7 @@
 #include "base/trust_store.h"
 #include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
+#include "cli/framework/login.h"
 
 namespace queen::cli {
 namespace {
@@ -24,7 +25,7 @@ constexpr std::int64_t kBackoffMsMin = 50, kBackoffMsMax = 2'000;
 
 using HeaderList = std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)>;
 
-HeaderList request_headers(const Endpoint& endpoint, const Request& request) {
+HeaderList request_headers(const Endpoint& endpoint, const std::string& token, const Request& request) {
   HeaderList list(nullptr, curl_slist_free_all);
   const auto add = [&list](const std::string& line) {
     curl_slist* head = curl_slist_append(list.get(), line.c_str());
@@ -37,7 +38,7 @@ HeaderList request_headers(const Endpoint& endpoint, const Request& request) {
     if (!endpoint.cp_token.empty()) add("x-queen-cp-token: " + endpoint.cp_token);
     return list;
   }
-  if (!endpoint.token.empty()) add("Authorization: Bearer " + endpoint.token);
+  if (!token.empty()) add("Authorization: Bearer " + token);
   if (!endpoint.tenant.empty()) add("x-queen-tenant: " + endpoint.tenant);
   return list;
 }
@@ -109,7 +110,10 @@ class HttpClient::Transfer {
   }
 
   Expected<Response> attempt(const Request& request) {
-    const HeaderList headers = request_headers(endpoint_, request);
+    if (const Status saved = login_ ? login_->renew_if_due(endpoint_) : Status(); !saved)
+      return saved.error();
+    const HeaderList headers =
+        request_headers(endpoint_, login_ ? login_->id_token : endpoint_.token, request);
     const std::string url = endpoint_.url + request.path;
     set(CURLOPT_URL, url.c_str());
     set(CURLOPT_HTTPHEADER, headers.get());
@@ -187,6 +191,7 @@ class HttpClient::Transfer {
   }
 
   const Endpoint& endpoint_;
+  std::optional<Login> login_ = endpoint_.token.empty() ? Login::load(endpoint_) : std::nullopt;
   std::array<char, CURL_ERROR_SIZE> error_{};
   std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> easy_{curl_easy_init(), curl_easy_cleanup};
   bool reached_ = false;    // some request of this client was sent
@@ -264,7 +269,8 @@ Outcome failure_of(const Response& response) {
   const std::string code = body["code"].text();
   message += fmt::format(" (HTTP {}{}{})", response.status, code.empty() ? "" : " ", code);
   if (response.status == 401)
-    return {Exit::auth, message + "; set a valid --token, or --cp-token for the tenant commands"};
+    return {Exit::auth,
+            message + "; run queenctl login or set a valid --token, or --cp-token for the tenant commands"};
   // The proxy also uses 403 for the limits of a plan, which another credential would not lift.
   const bool limit = code.find("quota") != std::string::npos || code == "feature_gated" ||
                      code == "push_blocked" || code == "cluster_suspended";

@@ -19,6 +19,7 @@ struct Endpoint {
   std::string ca_file = {};   // empty: the system's CA certificates
   bool insecure = false;      // do not verify the certificate
   std::string cp_token = {};  // sent to the control plane's routes instead of `token`
+  std::string logins = {};    // a directory; without `token`, the Login for `url` in it is used
 };
 
 enum class Retry : std::uint8_t {

@@ -6,6 +6,7 @@
 #include <array>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 
 #include "base/text.h"
 #include "cli/framework/contexts.h"
@@ -101,7 +102,8 @@ Expected<Endpoint> Invocation::endpoint() const {
                              .tenant = value("tenant"),
                              .ca_file = value("ca-file"),
                              .insecure = value("insecure") == "true",
-                             .cp_token = value("cp-token")});
+                             .cp_token = value("cp-token"),
+                             .logins = std::filesystem::path(config_path()).replace_filename("logins")});
   if (!endpoint) return endpoint.error();
   return *std::move(endpoint);
 }

@@ -9,6 +9,7 @@
 #include "base/time_units.h"
 #include "cli/commands/doctor/report.h"
 #include "cli/framework/json_view.h"
+#include "cli/framework/login.h"
 
 namespace queen::cli::doctor {
 namespace {
@@ -128,8 +129,9 @@ void check_access(HttpClient& client, Report& report) {
         {Level::skipped, "authentication", fmt::format("an anonymous read got status {}", status)});
   } else if (const long own = status_with(client); own == 401) {
     report.push_back({Level::failure, "authentication",
-                      endpoint.token.empty() ? "required, and no token is set" : "the token is rejected",
-                      "Set a valid token with --token, QUEEN_TOKEN or a context."});
+                      endpoint.token.empty() && !Login::load(endpoint) ? "required, and no token is set"
+                                                                       : "the token is rejected",
+                      "Set a valid token with --token, QUEEN_TOKEN or a context, or run queenctl login."});
   } else if (own == 421) {
     report.push_back({Level::failure, "authentication",
                       "the key is valid, but the host name selects no cluster",
