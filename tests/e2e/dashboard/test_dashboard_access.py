@@ -127,9 +127,11 @@ def test_a_tenant_signs_in_with_a_password_and_manages_its_keys(visit, proxy, ac
     assert tab.accessibility_findings() == []
     tab.button("Create key").click()
     tab.dialog.get_by_label("Name").fill("reports")
+    tab.dialog.get_by_label("Grants").fill('[{"queue": "inv*", "ops": ["read"]}]')
     tab.confirm("Create key", "Created the key reports")
     key = tab.dialog.locator("pre").text_content()
     tab.button("Done").click()
+    expect(tab.row("reports")).to_contain_text("inv*")
 
     reader = visit(url).open("queues")
     reader.button("API key").click()

@@ -1,4 +1,5 @@
 import { request } from './http';
+import type { OidcClient } from './oidc';
 
 export interface Capabilities {
   read: boolean;
@@ -14,6 +15,7 @@ export interface Access {
   credential: 'missing' | 'not_needed' | 'token' | 'session';
   subject: string;
   can: Capabilities;
+  oidc?: OidcClient;
 }
 
 /** A tenant's isolated set of queues. It is not a Raft cluster. */

@@ -1,4 +1,5 @@
 // The proxy's console, which acts on the selected cluster and needs a session.
+import type { Grant } from './access';
 import { path, request } from './http';
 
 export const SCOPES = ['read', 'produce', 'consume', 'admin'];
@@ -26,6 +27,8 @@ export interface ApiKey {
   id: string;
   name: string;
   scopes: string[];
+  /** Absent if the key reaches every name. */
+  grants?: Grant[];
   created_at: string;
   last_used_at: string | null;
   revoked_at: string | null;
@@ -39,7 +42,7 @@ export const getUsage = (signal: AbortSignal, hours: number) =>
 
 export const getApiKeys = (signal: AbortSignal) => request<ApiKey[]>('GET', 'api/console/keys', { signal });
 
-export const createApiKey = (name: string, scopes: string[]) =>
-  request<{ key: string }>('POST', 'api/console/keys', { body: { name, scopes } });
+export const createApiKey = (name: string, scopes: string[], grants?: Grant[]) =>
+  request<{ key: string }>('POST', 'api/console/keys', { body: { name, scopes, grants } });
 
 export const revokeApiKey = (id: string) => request('DELETE', path`api/console/keys/${id}`);

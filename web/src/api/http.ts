@@ -21,7 +21,7 @@ export interface RequestOptions {
 const TIMEOUT_MS = 30_000;
 
 /** Set by the session. */
-export const credentials = { token: '', cluster: '', onRejected: () => {} };
+export const credentials = { token: '', cluster: '', renew: async () => {}, onRejected: () => {} };
 
 /** A tag that percent-encodes each value as one path segment. */
 export function path(parts: TemplateStringsArray, ...values: string[]): string {
@@ -61,6 +61,7 @@ export async function requestText(method: string, route: string, options: Reques
   if (route.split('/').some((segment) => segment === '.' || segment === '..'))
     throw new ApiError(400, 'A browser cannot address the names . and .. in a URL. Use queenctl for this.');
   const { query, body, signal } = options;
+  await credentials.renew();
   const timeout = AbortSignal.timeout(TIMEOUT_MS);
   let response: Response;
   let text: string;

@@ -1,9 +1,10 @@
 <script lang="ts">
   import { getNodeAdvice } from '../api/advice';
   import { notice } from '../lib/notices.svelte';
-  import { FAST_MS, poll } from '../lib/poll.svelte';
+  import { FAST_MS, poll, SLOW_MS } from '../lib/poll.svelte';
   import { href, route } from '../lib/route.svelte';
   import { session } from '../lib/session.svelte';
+  import Access from '../pages/access/Access.svelte';
   import Api from '../pages/api/Api.svelte';
   import Cluster from '../pages/cluster/Cluster.svelte';
   import DeadLetters from '../pages/dead-letters/DeadLetters.svelte';
@@ -27,6 +28,7 @@
   const partition = $derived(route.param('partition'));
   const nodeAdvice = poll(async (signal) => (session.can.readNodes ? getNodeAdvice(signal) : null), FAST_MS);
   const faults = $derived(nodeAdvice.data?.advice.filter(({ severity }) => severity === 'failure') ?? []);
+  poll((signal) => session.reloadRights(signal), SLOW_MS);
 
   let main: HTMLElement;
   let lastPlace: string | undefined;
@@ -76,6 +78,8 @@
       <Cluster {nodeAdvice} />
     {:else if page === 'state'}
       <State />
+    {:else if page === 'access'}
+      <Access />
     {:else if page === 'tenants'}
       <Tenants />
     {:else if page === 'api'}

@@ -9,6 +9,7 @@
     ['lake', 'Lake'],
     ['cluster', 'Cluster'],
     ['state', 'State'],
+    ['access', 'Access'],
     ['tenants', 'Tenants'],
     ['api', 'API reference'],
   ];

@@ -1,4 +1,6 @@
 <script lang="ts">
+  import { messageOf } from '../api/http';
+  import { beginSignIn } from '../api/oidc';
   import { session } from '../lib/session.svelte';
   import Alert from '../ui/Alert.svelte';
   import Field from '../ui/Field.svelte';
@@ -7,6 +9,7 @@
   import Brand from './Brand.svelte';
 
   const onProxy = $derived(session.access?.listener === 'proxy');
+  const oidc = $derived(session.access?.oidc);
   let withPassword = $state(true);
   let email = $state('');
   let password = $state('');
@@ -19,6 +22,14 @@
   <Brand />
   <h1>Sign in</h1>
   {#if session.error}<Alert>{session.error}</Alert>{/if}
+  {#if oidc}
+    <button
+      class="solid"
+      onclick={() => beginSignIn(oidc).catch((error) => (session.error = messageOf(error)))}
+    >
+      Single sign-on
+    </button>
+  {/if}
   {#if onProxy}
     <Segments
       label="Sign in with"

@@ -11,7 +11,7 @@
     label: string;
     title: string;
     /** Makes the change and returns the confirmation to show. */
-    run: () => Promise<string>;
+    run: (form: FormData) => Promise<string>;
     kind?: 'plain' | 'solid' | 'danger';
     disabled?: boolean;
     /** Text that must be typed to enable the action. */
@@ -38,8 +38,8 @@
     onopen?.();
   }
 
-  async function submit(close: () => void) {
-    const confirmation = await whilePaused(run);
+  async function submit(form: FormData, close: () => void) {
+    const confirmation = await whilePaused(() => run(form));
     close();
     notify(confirmation);
   }
@@ -54,7 +54,7 @@
         action={label}
         destructive={kind === 'danger'}
         disabled={typed !== confirmWith}
-        submit={() => submit(close)}
+        submit={(form) => submit(form, close)}
         cancel={close}
       >
         {@render content()}

@@ -4,7 +4,7 @@
   import type { Polled } from '../lib/poll.svelte';
   import Alert from './Alert.svelte';
 
-  let { from, children }: { from: Polled<T>; children: Snippet<[T]> } = $props();
+  let { from, children }: { from: Polled<T | undefined>; children: Snippet<[T]> } = $props();
 </script>
 
 {#if from.error}

@@ -20,13 +20,13 @@
 <Dialog title="Dead letter" drawer {onclose}>
   {#snippet children(close)}
     <div class="row">
-      {#if session.can.configure}<Redrive
+      {#if session.may('configure', { queue })}<Redrive
           label="Redrive"
           {queue}
           ids={[deadLetter.id]}
           onstarted={close}
         />{/if}
-      {#if session.can.remove}
+      {#if session.may('remove', { queue })}
         <Action label="Delete" title="Delete this dead letter?" kind="danger" run={() => remove(close)}>
           <p>Dead letters of the same message in other groups are deleted too. This cannot be undone.</p>
         </Action>

@@ -58,7 +58,7 @@
 <Page title={queue} parent={{ title: 'Dead letters', href: href('dead-letters') }}>
   {#snippet actions()}
     <a href={href('queues', { queue })}>Show the queue</a>
-    {#if session.can.remove && errors.data?.rowsNow}
+    {#if session.may('remove', { queue }) && errors.data?.rowsNow}
       <Action
         label="Purge"
         title="Purge the dead letters of {queue}?"
@@ -72,7 +72,7 @@
         </p>
       </Action>
     {/if}
-    {#if session.can.configure && errors.data?.rowsNow}<Redrive
+    {#if session.may('configure', { queue }) && errors.data?.rowsNow}<Redrive
         label={signature ? 'Redrive this error' : 'Redrive all'}
         {queue}
         {signature}
@@ -85,7 +85,7 @@
   <Card title="Messages" note={signature ? `With the error “${signature}”` : 'Newest first'} flush>
     {#snippet actions()}
       {#if signature}<a href={route.with({ error: '', offset: '' })}>Show all</a>{/if}
-      {#if session.can.configure && shownIds.length}
+      {#if session.may('configure', { queue }) && shownIds.length}
         {const all = $derived(selected.length === shownIds.length)}
         <button onclick={() => check(shownIds, !all)}>{all ? 'Select none' : 'Select page'}</button>
         {#if selected.length}<Redrive
@@ -101,7 +101,7 @@
         <Table rows={messages} columns={COLUMNS} key={(row) => row.id}>
           {#snippet cells(row)}
             <td>
-              {#if session.can.configure}
+              {#if session.may('configure', { queue })}
                 <input
                   type="checkbox"
                   aria-label="Select {row.transactionId}"

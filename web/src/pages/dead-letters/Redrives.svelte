@@ -77,7 +77,7 @@
               />
             </td>
             <td class="numeric">
-              {#if isRunning(job) && session.can.configure}
+              {#if isRunning(job) && session.may('configure', { queue })}
                 <Action label="Stop" title="Stop this redrive?" run={() => stop(job.id)}>
                   <p>What it has redriven is still delivered. The rest remain dead letters.</p>
                 </Action>

@@ -38,8 +38,8 @@
       </a>
     {/if}
     {#if queues.data?.length && !kafka}<Pause {queue} {group} />{/if}
-    {#if backlog && session.can.configure}<Seek {queue} {group} {kafka} />{/if}
-    {#if backlog && session.can.remove}<DeleteGroup
+    {#if backlog && session.may('configure', { queue, group })}<Seek {queue} {group} {kafka} />{/if}
+    {#if backlog && session.may('remove', { queue, group })}<DeleteGroup
         {queue}
         {group}
         ondeleted={() => route.go(href('groups'))}
@@ -66,7 +66,7 @@
         />
         <LagHistory {queue} {group} />
         <Consumers {queue} {group} {kafka} />
-        {#if !kafka}<Limits {queue} {group} />{/if}
+        {#if !kafka && session.may('read', { queue })}<Limits {queue} {group} />{/if}
       {:else if found.every(({ counts }) => counts)}
         <Empty title="This group does not exist">It may have been deleted.</Empty>
       {/if}

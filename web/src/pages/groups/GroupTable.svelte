@@ -58,8 +58,12 @@
         </a>{:else}{UNKNOWN}{/if}
     </td>
     <td class="numeric">
-      {#if session.can.configure}<Seek group={name} {queue} kafka={group.kind === 'kafka'} />{/if}
-      {#if session.can.remove}<DeleteGroup group={name} {queue} />{/if}
+      {#if session.may('configure', { queue, group: name })}<Seek
+          group={name}
+          {queue}
+          kafka={group.kind === 'kafka'}
+        />{/if}
+      {#if session.may('remove', { queue, group: name })}<DeleteGroup group={name} {queue} />{/if}
     </td>
   {/snippet}
   {#snippet empty()}<Empty title="No consumer groups">A group is created by its first pop.</Empty>{/snippet}

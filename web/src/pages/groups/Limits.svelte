@@ -16,6 +16,7 @@
       title="Limits"
       note="An empty limit is the queue's, and 0 is no limit"
       owner={groupName(group)}
+      resource={{ queue, group }}
       schema="GroupOptionChanges"
       {stored}
       write={(changes) => setGroupLimits(queue, group, changes)}

@@ -34,7 +34,7 @@
     them, start a new lake with <code>earliest</code>.
   </Alert>
 {/if}
-{#if (hasLoss || queue.recordsSkipped > 0) && session.can.remove}
+{#if (hasLoss || queue.recordsSkipped > 0) && session.may('remove', { queue: name })}
   <div class="row">
     <Action label="Acknowledge loss" title="Acknowledge the loss of {name}?" run={acknowledge}>
       <p>This clears the warning. The records remain missing from the lake.</p>

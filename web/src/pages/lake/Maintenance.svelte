@@ -25,7 +25,7 @@
 
 <Card title="Maintenance" note="Compaction, expiry and deletion">
   {#snippet actions()}
-    {#if maintenance && session.can.remove}
+    {#if maintenance && session.may('remove', { queue: name })}
       <Action label="Compact" title="Compact {name} now?" run={compact}>
         <p>This also merges the small files of the current hour or day. The rows do not change.</p>
       </Action>

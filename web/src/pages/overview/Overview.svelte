@@ -3,6 +3,7 @@
   import { FAST_MS, poll, type Polled } from '../../lib/poll.svelte';
   import { pollQueues, sum } from '../../lib/queues';
   import { href } from '../../lib/route.svelte';
+  import { session } from '../../lib/session.svelte';
   import Alert from '../../ui/Alert.svelte';
   import Card from '../../ui/Card.svelte';
   import Loaded from '../../ui/Loaded.svelte';
@@ -39,7 +40,10 @@
   <Problems {problems} total={sum(sources, ({ data }) => data?.total)} />
   {#if allChecked && !problems.length}
     <Alert tone="good">
-      <strong>Nothing needs attention.</strong> No group is stuck or lagging, and there are no dead letters.
+      <strong>Nothing needs attention.</strong>
+      {session.rights?.own.restricted
+        ? 'This covers the queues of which you may read every partition and group.'
+        : 'No group is stuck or lagging, and there are no dead letters.'}
     </Alert>
   {/if}
   <Loaded from={queues}>

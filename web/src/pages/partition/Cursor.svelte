@@ -76,7 +76,10 @@
     {#if head?.transactionId}<button onclick={() => (openedId = head.transactionId)}>
         Show message
       </button>{/if}
-    {#if session.can.configure}<Controls {partition} {cursor} />{/if}
+    {#if session.may( 'configure', { queue: partition.queue, partition: partition.name, group: cursor.name } )}<Controls
+        {partition}
+        {cursor}
+      />{/if}
   </div>
 </Card>
 

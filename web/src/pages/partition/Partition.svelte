@@ -19,7 +19,11 @@
   let { queue, name }: { queue: string; name: string } = $props();
 
   const group = $derived(route.param('group'));
-  const detail = poll((signal) => getPartition(signal, queue, name, group), FAST_MS);
+  const readable = $derived(session.may('read', { queue, partition: name, group: group || undefined }));
+  const detail = poll(
+    async (signal) => (readable ? getPartition(signal, queue, name, group) : undefined),
+    FAST_MS,
+  );
   const erased = poll((signal) => getErasures(signal, queue, name), FAST_MS);
   const parent = $derived({ title: queue, href: href('queues', { queue, tab: 'partitions' }) });
 
@@ -41,13 +45,13 @@
     {#if group}<a href={route.with({ group: '' })}>Show all groups</a>{/if}
     {#if detail.data?.messages.deadLetter}<a href={href('dead-letters', { queue })}>Dead letters</a>{/if}
     {#if detail.data}<Pause {queue} partition={name} />{/if}
-    {#if detail.data && session.can.remove}
+    {#if detail.data && session.may('remove', { queue, partition: name })}
       <DeleteMessages label="Delete partition" title="Delete {name}?" confirmWith={name} run={remove}>
         <p>This deletes its messages, dead letters and group positions. It cannot be undone.</p>
       </DeleteMessages>
     {/if}
     <!-- The lake can hold the records of a partition that no longer exists. -->
-    {#if session.can.remove}
+    {#if session.may('remove', { queue, partition: name })}
       <DeleteMessages
         label="Erase"
         title="Erase {name}?"
@@ -66,33 +70,38 @@
   {/snippet}
   {#if erased.error && !detail.error}<Alert>Could not load the status of erasures: {erased.error}</Alert>{/if}
   {#each erased.data?.erasures ?? [] as erasure}<Receipt {erasure} />{/each}
-  <Loaded from={detail}>
-    {#snippet children(partition)}
-      {const { pending, processing, deadLetter, total } = $derived(partition.messages)}
-      <Stats
-        stats={[
-          { label: 'Pending', value: count(pending), note: `and ${count(processing)} leased` },
-          { label: 'Dead letters', value: count(deadLetter), tone: deadLetter > 0 && 'warn' },
-          {
-            label: 'Next offset',
-            value: count(partition.highWatermark),
-            note: `retained from ${count(partition.logStartOffset)}`,
-          },
-          { label: 'Retained', value: bytes(partition.retainedBytes), note: plural(total, 'message') },
-        ]}
-      />
-      {#each partition.groups as cursor (cursor.name)}
-        <Cursor {partition} {cursor} />
-      {:else}
-        <Empty title="No consumer groups">A group is created by its first pop.</Empty>
-      {/each}
-      {#if partition.groupsTruncated}
-        <Alert tone="warn">
-          Only {plural(partition.groups.length, 'group')} are shown. For another, add <code>&group=NAME</code> to
-          the address.
-        </Alert>
-      {/if}
-      <Messages {queue} partition={name} />
-    {/snippet}
-  </Loaded>
+  {#if !readable}
+    <p class="muted">Your grants do not cover {group ? 'this group' : 'all groups'} of this partition.</p>
+    <Messages {queue} partition={name} />
+  {:else}
+    <Loaded from={detail}>
+      {#snippet children(partition)}
+        {const { pending, processing, deadLetter, total } = $derived(partition.messages)}
+        <Stats
+          stats={[
+            { label: 'Pending', value: count(pending), note: `and ${count(processing)} leased` },
+            { label: 'Dead letters', value: count(deadLetter), tone: deadLetter > 0 && 'warn' },
+            {
+              label: 'Next offset',
+              value: count(partition.highWatermark),
+              note: `retained from ${count(partition.logStartOffset)}`,
+            },
+            { label: 'Retained', value: bytes(partition.retainedBytes), note: plural(total, 'message') },
+          ]}
+        />
+        {#each partition.groups as cursor (cursor.name)}
+          <Cursor {partition} {cursor} />
+        {:else}
+          <Empty title="No consumer groups">A group is created by its first pop.</Empty>
+        {/each}
+        {#if partition.groupsTruncated}
+          <Alert tone="warn">
+            Only {plural(partition.groups.length, 'group')} are shown. For another, add
+            <code>&group=NAME</code> to the address.
+          </Alert>
+        {/if}
+        <Messages {queue} partition={name} />
+      {/snippet}
+    </Loaded>
+  {/if}
 </Page>

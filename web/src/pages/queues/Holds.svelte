@@ -54,7 +54,7 @@
           <td class="wide" title={hold.error}>{hold.error}</td>
           <td class="numeric">{count(hold.messages)}</td>
           <td class="numeric">
-            {#if session.can.configure}
+            {#if session.may('configure', { queue, partition, group: hold.consumerGroup })}
               <Action label="Release" title="Release {partition}?" run={() => release(hold)}>
                 <p>
                   {hold.retained
@@ -63,7 +63,7 @@
                 </p>
               </Action>
             {/if}
-            {#if session.can.configure && hold.retained}
+            {#if session.may('configure', { queue, partition, group: hold.consumerGroup }) && hold.retained}
               <Action
                 label="Dead-letter"
                 title="Dead-letter {message}?"

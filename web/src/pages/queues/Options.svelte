@@ -1,5 +1,6 @@
 <!-- The form for the options of a queue, or for the limits of a group. -->
 <script lang="ts">
+  import type { Resource } from '../../api/access';
   import { describeOptions, type Options, type OptionsSchema, type RateLimit } from '../../api/options';
   import { poll } from '../../lib/poll.svelte';
   import { session } from '../../lib/session.svelte';
@@ -14,11 +15,12 @@
     title: string;
     note?: string;
     owner: string;
+    resource: Resource;
     schema: OptionsSchema;
     stored: Options;
     write: (changes: Options) => Promise<unknown>;
   }
-  let { title, note, owner, schema, stored, write }: Props = $props();
+  let { title, note, owner, resource, schema, stored, write }: Props = $props();
 
   const RATE_PARTS = ['messages', 'seconds', 'burst'] as const;
   const described = poll((signal) => describeOptions(signal, schema), Infinity);
@@ -43,7 +45,7 @@
 
 <Card {title} {note}>
   {#snippet actions()}
-    {#if session.can.configure}
+    {#if session.may('configure', resource)}
       <button disabled={!edited.length} onclick={() => (edits = {})}>Discard</button>
       <Action
         label="Save"
@@ -68,7 +70,7 @@
   <Loaded from={described}>
     {#snippet children(options)}
       {#each new Set(options.map(({ category }) => category)) as section (section)}
-        <fieldset disabled={!session.can.configure}>
+        <fieldset disabled={!session.may('configure', resource)}>
           <legend>{section}</legend>
           <div class="fields">
             {#each options.filter(({ category }) => category === section) as { name, type, hint, enum: choices } (name)}

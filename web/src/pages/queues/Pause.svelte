@@ -8,7 +8,9 @@
 
   let target: PauseTarget = $props();
 
-  const pausedAt = poll((signal) => getPausedAt(signal, target), FAST_MS);
+  // Only the pauses of a whole queue can be read. Without them, both changes are offered.
+  const readable = $derived(session.may('read', { queue: target.queue }));
+  const pausedAt = poll(async (signal) => (readable ? getPausedAt(signal, target) : null), FAST_MS);
   const name = $derived(target.group ? groupName(target.group) : (target.partition ?? target.queue));
 
   async function run(change: 'pause' | 'resume') {
@@ -18,11 +20,12 @@
 </script>
 
 {#if pausedAt.data}<Badge text="Paused since {time(pausedAt.data)}" tone="warn" />{/if}
-{#if session.can.configure && pausedAt.data}
+{#if session.may('configure', target) && (pausedAt.data || !readable)}
   <Action label="Resume" title="Resume {name}?" kind="solid" run={() => run('resume')}>
     <p>Delivery continues where it stopped, unless another pause applies.</p>
   </Action>
-{:else if session.can.configure}
+{/if}
+{#if session.may('configure', target) && !pausedAt.data}
   <Action label="Pause" title="Pause {name}?" run={() => run('pause')}>
     <p>
       {target.group ? `The group receives nothing from ${target.queue}` : 'No group receives its messages'}

@@ -26,14 +26,14 @@
 
   let { name }: { name: string } = $props();
 
-  const TABS = {
+  const tabs = $derived({
     activity: 'Activity',
     partitions: 'Partitions',
-    holds: 'Holds',
+    ...(session.may('read', { queue: name }) && { holds: 'Holds' }),
     messages: 'Messages',
     search: 'Search',
     options: 'Options',
-  };
+  });
   const queues = pollQueues(() => name);
   const queue = $derived(queues.data?.[0]);
   const tab = $derived(route.param('tab') || 'activity');
@@ -67,7 +67,7 @@
     <CountsAge queues={queues.data} />
     {#if queue?.deadLetters}<a href={href('dead-letters', { queue: name })}>Dead letters</a>{/if}
     {#if queue}<Pause queue={name} />{/if}
-    {#if queue && session.can.remove}
+    {#if queue && session.may('remove', { queue: name })}
       <DeleteMessages label="Purge" title="Purge {name}?" confirmWith={name} run={purge}>
         <p>
           This deletes all its messages, consumed or not. Options, groups, timers and dead letters stay. It
@@ -78,13 +78,13 @@
         <p>This deletes its messages, dead letters and group positions. It cannot be undone.</p>
       </Action>
     {/if}
-    {#if queue && session.can.push}<Push queue={name} />{/if}
+    {#if queue && session.may('push', { queue: name }, 'partition')}<Push queue={name} />{/if}
   {/snippet}
   <Loaded from={queues}>
     {#snippet children(found)}
       {#if queue}
         <QueueStats queues={found} />
-        <Tabs tabs={TABS} current={tab} link={(next) => href('queues', { queue: name, tab: next })} />
+        <Tabs {tabs} current={tab} link={(next) => href('queues', { queue: name, tab: next })} />
         {#if tab === 'partitions'}
           <Partitions queue={name} />
         {:else if tab === 'holds'}
@@ -97,6 +97,7 @@
           <Options
             title="Options"
             owner={name}
+            resource={{ queue: name }}
             schema="OptionChanges"
             stored={{ ...queue.options, namespace: queue.namespace ?? '', task: queue.task ?? '' }}
             write={(changes) => configureQueue(name, changes)}
@@ -107,7 +108,9 @@
           <Card title="Consumer groups" flush><GroupTable groups={groupsOf(found)} /></Card>
         {/if}
       {:else}
-        <Empty title="This queue does not exist">It may have been deleted.</Empty>
+        <Empty title="This queue does not exist">
+          It may have been deleted{session.rights?.own.restricted ? ', or your grants may hide it' : ''}.
+        </Empty>
       {/if}
     {/snippet}
   </Loaded>

@@ -3,6 +3,7 @@
   import type { Queue } from '../../api/queues';
   import { bytes, count, rate } from '../../lib/format';
   import { href } from '../../lib/route.svelte';
+  import { session } from '../../lib/session.svelte';
   import Badge from '../../ui/Badge.svelte';
   import Code from '../../ui/Code.svelte';
   import Empty from '../../ui/Empty.svelte';
@@ -49,8 +50,14 @@
     <td class="numeric">{bytes(retainedBytes)}</td>
   {/snippet}
   {#snippet empty()}
-    <Empty title="No queues yet">A queue is created by its first push.</Empty>
-    <div><Code label="Push a message" text={FIRST_PUSH} /></div>
+    {#if session.rights?.own.restricted}
+      <Empty title="No queues to show">
+        A queue appears here if <a href={href('access')}>your grants</a> let you read it.
+      </Empty>
+    {:else}
+      <Empty title="No queues yet">A queue is created by its first push.</Empty>
+      <div><Code label="Push a message" text={FIRST_PUSH} /></div>
+    {/if}
   {/snippet}
 </Table>
 

@@ -30,7 +30,7 @@
 <Page title="Queues">
   {#snippet actions()}
     <CountsAge queues={queues.data} />
-    {#if session.can.configure}
+    {#if session.may('configure', {}, 'queue')}
       <Action label="Create queue" title="Create a queue" kind="solid" run={create}>
         <Field label="Name"><input required bind:value={name} /></Field>
       </Action>

@@ -45,7 +45,7 @@
         <td>{time(row.updatedAt)}</td>
         <td>{expiry(row)}</td>
         <td class="numeric">
-          {#if session.can.writeState}
+          {#if session.may('writeState', { kv: namespace, key: row.key })}
             <Action label="Delete" title="Delete {row.key}?" kind="danger" run={() => remove(row.key)}>
               <p>This deletes the key from the namespace {namespace}. It cannot be undone.</p>
             </Action>

@@ -17,8 +17,8 @@
     current={tab}
     link={(next) => href('state', { tab: next })}
   />
-  {#if tab === 'locks' && !session.can.remove}
-    <Empty title="Listing locks needs the role admin">
+  {#if tab === 'locks' && (!session.can.remove || session.rights?.own.restricted)}
+    <Empty title="Listing locks needs the role admin, without grants">
       Clients read one lock with <code>POST /api/v1/locks</code>.
     </Empty>
   {:else if tab === 'locks'}<Locks />{:else if tab === 'timers'}<Timers />{:else}<Keys />{/if}

@@ -25,8 +25,9 @@
   // The names are only suggestions, because a timer's queue need not exist yet.
   const queues = poll(getQueues, Infinity);
   const queue = $derived(route.param('queue'));
+  const readable = $derived(queue && session.may('read', { timers: queue }, 'key'));
   const page = poll(
-    async (signal) => (queue ? getTimers(signal, queue, route.param('after')) : null),
+    async (signal) => (readable ? getTimers(signal, queue, route.param('after')) : null),
     FAST_MS,
   );
 
@@ -51,7 +52,7 @@
             <td class="numeric">{count(attempts)}</td>
             <td>{lastError ?? UNKNOWN}</td>
             <td class="numeric">
-              {#if session.can.writeState}
+              {#if session.may('writeState', { timers: queue, key: timerKey })}
                 <Action
                   label="Delete"
                   title="Delete the timer {timerKey}?"
@@ -68,6 +69,8 @@
             </Empty>{/snippet}
         </Table>
         <CursorPager next={loaded.nextAfter} />
+      {:else if queue}
+        <Empty title="No grant lets you read these timers" />
       {:else}
         <Empty title="Enter a queue">Timers are listed by the queue that they push to.</Empty>
       {/if}

@@ -3,6 +3,7 @@
   import { getLake } from '../../api/lake';
   import { bytes, count } from '../../lib/format';
   import { poll, SLOW_MS } from '../../lib/poll.svelte';
+  import { session } from '../../lib/session.svelte';
   import Alert from '../../ui/Alert.svelte';
   import Loaded from '../../ui/Loaded.svelte';
   import Stats from '../../ui/Stats.svelte';
@@ -12,6 +13,8 @@
 
   const account = poll(getAccount, SLOW_MS);
   const lake = poll(getLake, SLOW_MS);
+  const own = $derived(session.rights?.own);
+  const limitedByGrants = $derived(own?.restricted && (!own.editRules || own.grants.credential));
 
   const limit = (value: number | null) => (value === null ? 'Unlimited' : count(value));
   const outOf = (value: number | null, format: (value: number) => string) =>
@@ -46,7 +49,7 @@
         { label: 'Queue limit', value: limit(limits.max_queues) },
       ]}
     />
-    {#if role === 'admin'}<ApiKeys />{/if}
+    {#if role === 'admin' && !limitedByGrants}<ApiKeys />{/if}
   {/snippet}
 </Loaded>
 <div class="columns">

@@ -12,16 +12,19 @@
   import Field from '../../ui/Field.svelte';
   import Loaded from '../../ui/Loaded.svelte';
   import Table from '../../ui/Table.svelte';
+  import { grantText } from '../access/grants';
 
-  const COLUMNS = ['Name', 'Scopes', 'Created', 'Last used', ''].map((title) => ({ title }));
+  const COLUMNS = ['Name', 'Scopes', 'Grants', 'Created', 'Last used', ''].map((title) => ({ title }));
+  const EXAMPLE = '[{"queue": "orders.*", "ops": ["produce"]}]';
   const keys = poll(getApiKeys, SLOW_MS);
 
   let name = $state('');
   let scopes = $state(['read']);
+  let grants = $state('');
   let secret = $state('');
 
   async function create() {
-    secret = (await createApiKey(name, scopes)).key;
+    secret = (await createApiKey(name, scopes, grants.trim() ? JSON.parse(grants) : undefined)).key;
     return `Created the key ${name}.`;
   }
 
@@ -41,6 +44,9 @@
           <label><input type="checkbox" value={scope} bind:group={scopes} /> {scope}</label>
         {/each}
       </fieldset>
+      <Field label="Grants" hint="A JSON array. Without it, the scopes cover every queue.">
+        <textarea rows="3" spellcheck="false" placeholder={EXAMPLE} bind:value={grants}></textarea>
+      </Field>
     </Action>
   {/snippet}
   <Loaded from={keys}>
@@ -49,6 +55,13 @@
         {#snippet cells(key)}
           <td>{key.name}</td>
           <td>{key.scopes.join(', ')}</td>
+          <td>
+            {#each key.grants ?? [] as grant, index (index)}
+              <div>{grantText(grant)}</div>
+            {:else}
+              {key.grants ? 'Nothing' : 'Everything'}
+            {/each}
+          </td>
           <td>{time(key.created_at)}</td>
           <td>{time(key.last_used_at)}</td>
           <td class="numeric">

@@ -10,7 +10,11 @@
 <Page title="Tenants" subtitle={session.cluster && `Plan, usage and keys of the cluster ${session.cluster}`}>
   {#if session.access?.credential === 'session'}
     {#if session.clusters.length > 1}<ClusterList />{/if}
-    <Account />
+    {#if session.may('read', { cluster: '*' })}
+      <Account />
+    {:else}
+      <Empty title="Plan and usage need a grant to read the cluster" />
+    {/if}
   {:else}
     <Card title="Plans, usage and keys">
       {#if session.access?.listener === 'proxy'}
