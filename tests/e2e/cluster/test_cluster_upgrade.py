@@ -18,6 +18,7 @@ from kafka_support import Kafka, bootstrap_of, kafka_env
 from lake import LakeLocation
 from replicas import check_replicas_equal
 from test_lake_verify import ctl as lake_ctl
+from tokens import HMAC_SETTINGS, call, token
 from waiting import wait_until
 
 QUEUES = ["a", "b", "c"]
@@ -191,3 +192,23 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         assert node.terminate() == 0
         node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing
     check_replicas_equal(cluster.start(), upgraded=True)
+
+
+@pytest.mark.full
+def test_access_rules_are_refused_while_a_node_would_ignore_them(make_cluster):
+    def put_rules(node) -> requests.Response:
+        return call(node, token(role="admin", sub="root"), "PUT", "/api/v1/access/rules/worker", json={"grants": []})
+
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    cluster = make_cluster(**HMAC_SETTINGS, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
+    for node in cluster:
+        node.binary = BASELINE / "queen"
+    for node in cluster.start():
+        assert node.terminate() == 0
+        node.binary = BINARY
+        node.start()
+        if node is not cluster[3]:
+            assert wait_until(lambda: put_rules(node), lambda response: response.ok or "data version 16" in response.text).status_code == 503
+    wait_until(lambda: put_rules(cluster[1]).ok, explain=cluster.log_tails)
+    for node in cluster:
+        wait_until(lambda: call(node, token(role="read-write", sub="worker"), path="/api/v1/pop/queue/a").status_code == 403)

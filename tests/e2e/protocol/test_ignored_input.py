@@ -20,6 +20,7 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
         for method in methods:
             response = broker.session.request(method, broker.url(path + "?typo=1"), json={**bodies.get(path, {}), "typo": 1})
             controls = method == "post" and path.endswith(("/pause", "/resume", "/release", "/skip", "/dead-letter", "/limits", "{queue}/purge", "/redrives", "/erasure"))
+            controls = controls or (method, path) == ("put", "/api/v1/access/rules/{subject}")
             if controls or path in ("/api/v1/transaction", "/streams/v1/cycle") or (method == "delete" and not path.startswith(("/api/v1/kv/", "/iceberg/"))):
                 assert response.status_code == 400 and "typo" in response.json()["error"], (method, path)
                 continue

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from node_load import LIMIT_MIB, REQUEST_MIB_MAX, lift_rate_limits, small_node
+from openapi_values import Schemas, operations_of
 
 MIB = 1 << 20
 BODY_BYTES_MAX, HEAD_BYTES_MAX = 16 * MIB, 60_000
@@ -29,7 +30,6 @@ STEP_MS_MAX, CPU_MS_MAX = 200, 6000  # of the connections' thread, and of all th
 TOTAL_BYTES = [BODY_BYTES_MAX - 2000, 8 * MIB - 20_000, 5 * MIB - 20_000, 3 * MIB]
 STRING_BYTES = [*TOTAL_BYTES, MIB - 2000, HEAD_BYTES_MAX, 4000, 400]
 ELEMENT_COUNTS = [10_000, 5000, 1000, 256, 64]
-EXCLUSIVE_FIELDS = {"key", "offset", "namespace"}  # where they are optional, they rule out other fields
 SHARDS = 8
 
 
@@ -74,35 +74,7 @@ class Place:
     repeatable: bool = False
 
 
-class Generator:
-    def __init__(self, document: dict, known: dict):
-        self.schemas, self.known = document["components"]["schemas"], known
-
-    def alternatives(self, schema: dict) -> list[dict]:
-        if "$ref" in schema:
-            return self.alternatives(self.schemas[schema["$ref"].rpartition("/")[2]])
-        if choices := schema.get("anyOf") or schema.get("oneOf"):
-            return [one for choice in choices for one in self.alternatives(choice)]
-        types = schema.get("type", "any")
-        return [{**schema, "type": one} for one in ([types] if isinstance(types, str) else types) if one != "null"]
-
-    def plain(self, schema: dict, name: str = ""):
-        """A small valid value. An object has its required fields, and those that name stored data, or else its first array."""
-        schema = self.alternatives(schema)[0]
-        if "const" in schema or "enum" in schema:
-            return schema.get("const") or schema["enum"][0]
-        if name in self.known:
-            return self.known[name]
-        if schema["type"] == "object":
-            fields = schema.get("properties", {})
-            chosen = [field for field in fields if field in schema.get("required", []) or field in self.known.keys() - EXCLUSIVE_FIELDS]
-            chosen = chosen or [field for field in fields if fields[field].get("type") == "array"][:1]
-            return {field: self.plain(fields[field], field) for field in chosen}
-        if schema["type"] == "array":
-            return [self.plain(schema.get("items", {}))]
-        text = {"uuid": str(uuid.UUID(int=1)), "date-time": "2020-01-01T00:00:00Z"}.get(schema.get("format"), "k")
-        return {"integer": max(schema.get("minimum", 1), 1), "number": 1, "boolean": True}.get(schema["type"], text)
-
+class Generator(Schemas):
     def places(self, schema: dict, name: str, build: Callable[..., str], repeatable: bool = False) -> Iterator[Place]:
         for one in self.alternatives(schema):
             if "const" in one or "enum" in one or one["type"] == "boolean":
@@ -206,8 +178,7 @@ def sweep(work, select: Callable[[list], list], only: str | None = None) -> None
             tenant = lift_rate_limits(node.proxy.provision("sweep", plan="pro"))  # which has every feature, and higher limits
             document = node.broker.get("/openapi.json").json()
             generator = Generator(document, prepare(tenant))
-            operations = operations or select([(method.upper(), path, operation) for path, methods in document["paths"].items()
-                                               for method, operation in methods.items()])
+            operations = operations or select(operations_of(document))
             while operations:
                 method, path, operation = operations.pop(0)
                 found, accepted = inflate(node, tenant, generator, method, path, operation, only)

@@ -10,10 +10,10 @@ from tokens import HMAC_SETTINGS, call, token
 # The first match of "METHOD path" wins, and everything else is read-write.
 LEVELS = [
     ("public", r"(GET|HEAD) /(health|metrics|metrics/prometheus)|GET /auth/login|POST /auth/logout"),
-    ("admin", r"\w+ /api/v1/(system/.*|stats/refresh|ephemeral/_.*|resources/(quota|tenant|queues/x/purge))"),
+    ("admin", r"\w+ /api/v1/(system/.*|access/(rules.*|check)|stats/refresh|ephemeral/_.*|resources/(quota|tenant|queues/x/purge))"),
     ("admin", r"DELETE /api/v1/(consumer-groups/.*|resources/queues/.*|dlq|ephemeral/queue/.*|lake/.*)"),
     ("admin", r"POST .*/erasure|(POST|PUT|DELETE) /api/v1/lake/queues/x/(compact|repair|continue|retention|table)"),
-    ("read-only", r"(GET|HEAD) /(status|openapi.json)"),
+    ("read-only", r"(GET|HEAD) /(status|openapi.json)|\w+ /api/v1/access/self"),
     ("read-only", r"GET /api/v1/(status|advice|erasures|analytics|resources|messages|consumer-groups|dlq|redrives|traces|kv|timers|ephemeral/queues|raft)(/.*)?"),
     ("read-only", r"POST /api/v1/(fetch|fetch/offsets|partitions/changed|resources/kv/list|consumer-groups/positions)"),
     ("read-only", r"POST /streams/v1/state/(get|partitions)"),
