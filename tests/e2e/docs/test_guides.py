@@ -16,7 +16,8 @@ BOTH_LANGUAGES = {"getting-started.md": 5, "guides/consuming.md": 7, "guides/tra
 TOURS = {"bash": {**BOTH_LANGUAGES, "reference/streams.md": 6, "guides/controls.md": 5, "guides/queenctl.md": 7, "guides/pacing.md": 3},
          "python": {**BOTH_LANGUAGES, "guides/streams.md": 1}}
 # These start their own nodes.
-OWN_NODE = {"guides/encryption.md": 6, "guides/securing-a-node.md": 3, "operations/verify-a-directory.md": 1, "operations/backup.md": 5}
+OWN_NODE = {"guides/encryption.md": 6, "guides/securing-a-node.md": 3, "operations/verify-a-directory.md": 1, "operations/backup.md": 5,
+            "guides/least-privilege.md": 5}
 WITH_BUCKET = {"guides/onboarding-a-tenant.md": 6, "operations/verify-a-lake.md": 4, "operations/restore-from-the-lake.md": 4}
 
 
