@@ -1,4 +1,4 @@
-queen_add_module(compression decompress.cc)
+queen_add_module(compression decompress.cc gzip.cc)
 target_link_libraries(queen_compression
   PUBLIC queen_base
   PRIVATE PkgConfig::lz4 Snappy::snappy ZLIB::ZLIB zstd::libzstd)

@@ -5,6 +5,8 @@
 #include <charconv>
 #include <utility>
 
+#include "compression/decompress.h"
+#include "compression/gzip.h"
 #include "s3/digests.h"
 
 namespace queen::iceberg {
@@ -14,6 +16,7 @@ constexpr std::string_view kMetadataExtension = ".metadata.json";
 
 std::string_view extension_of(FileKind kind) {
   if (kind == FileKind::metadata) return kMetadataExtension;
+  if (kind == FileKind::gzip_metadata) return ".gz.metadata.json";  // readers choose the codec by this name
   return kind == FileKind::manifest_list ? ".list.avro" : ".manifest.avro";
 }
 
@@ -31,7 +34,8 @@ std::string content_hash(BytesView content) {
 }  // namespace
 
 std::string location_of(std::string_view bucket, std::string_view key) {
-  return fmt::format("s3://{}/{}", bucket, key);
+  // Not a `file:` URL, in which a reader may decode the percent signs of a key.
+  return fmt::format("{}{}/{}", bucket.starts_with('/') ? "" : "s3://", bucket, key);
 }
 
 std::optional<std::string> key_of(std::string_view location, std::string_view bucket) {
@@ -41,6 +45,8 @@ std::optional<std::string> key_of(std::string_view location, std::string_view bu
 }
 
 File make_file(std::string_view table, std::uint64_t snapshot, FileKind kind, Bytes content) {
+  constexpr int kGzipLevel = 6;
+  if (kind == FileKind::gzip_metadata) content = compression::gzip(content, kGzipLevel);
   std::string location =
       fmt::format("{}/metadata/{:010}-{}{}", table, snapshot, content_hash(content), extension_of(kind));
   return {std::move(location), std::move(content)};
@@ -59,6 +65,15 @@ std::optional<std::uint64_t> snapshot_of(std::string_view location) {
 
 bool matches_name(std::string_view location, BytesView content) {
   return last_segment(location).find("-" + content_hash(content) + ".") != std::string_view::npos;
+}
+
+Result<Bytes> metadata_json(BytesView content, std::uint64_t bytes_max) {
+  if (!content.starts_with("\x1f\x8b")) return Bytes(content);
+  auto json =
+      compression::Decompressor().decompress(compression::Format::gzip, content, {.output_bytes = bytes_max});
+  if (json) return json;
+  return Error{Errc::corrupt, fmt::format("it cannot be decompressed within the size limit of {} bytes: {}",
+                                          bytes_max, json.error().what)};
 }
 
 std::string version_hint_of(std::string_view table) {

@@ -191,7 +191,7 @@ void SnapshotBuilder::expire_snapshots() {
   earlier.erase(earlier.begin(), earlier.lower_bound(snapshots.front().schema_id / kRevisionSchemaId));
 }
 
-Result<SnapshotBuilder::Finished> SnapshotBuilder::finish() && {
+Result<SnapshotBuilder::Finished> SnapshotBuilder::finish(FileKind metadata_kind) && {
   INVARIANT(pending_.empty(), "snapshot {} has files that are in no manifest", snapshot_.id);
   TableMetadata& metadata = table_.metadata;
   auto content = encode_manifest_list(metadata, snapshot_, table_.manifests);
@@ -201,7 +201,7 @@ Result<SnapshotBuilder::Finished> SnapshotBuilder::finish() && {
   snapshot_.schema_id = metadata.schema_id();
   metadata.snapshots.push_back(snapshot_);
   expire_snapshots();
-  File file = make_file(metadata.location, snapshot_.id, FileKind::metadata, encode(metadata));
+  File file = make_file(metadata.location, snapshot_.id, metadata_kind, encode(metadata));
   return Finished{std::move(table_), std::move(list), std::move(file)};
 }
 

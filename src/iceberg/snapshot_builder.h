@@ -78,7 +78,7 @@ class SnapshotBuilder {
     File manifest_list, metadata;
   };
   // Requires that no file is pending. Errors: invalid.
-  Result<Finished> finish() &&;
+  Result<Finished> finish(FileKind metadata_kind) &&;
 
  private:
   struct NextManifest {

@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "iceberg/file_names.h"
 #include "wire/json.h"
 
 namespace queen::iceberg {
@@ -225,8 +226,10 @@ std::string encode(const TableMetadata& metadata) {
   return out;
 }
 
-Result<TableMetadata> parse_table_metadata(std::string_view json) {
-  auto in = wire::from_json<StoredMetadata>(json, "the table metadata");
+Result<TableMetadata> parse_table_metadata(BytesView content, std::uint64_t bytes_max) {
+  const auto json = metadata_json(content, bytes_max);
+  if (!json) return json.error();
+  auto in = wire::from_json<StoredMetadata>(*json, "the table metadata");
   if (!in) return in.error();
   if (in->format_version != 2) return corrupt_metadata("has a format-version other than 2");
   const auto partitioning = partitioning_of(in->default_spec_id);

@@ -14,7 +14,7 @@
 
 namespace queen::iceberg {
 
-// Every commit writes all snapshots again, at about 600 bytes each.
+// Every commit writes all snapshots again, at about 600 bytes each before compression.
 inline constexpr std::size_t kSnapshotsMax = 10'000;
 // No metadata file, manifest list or manifest is larger.
 inline constexpr std::uint64_t kFileBytesMax = 32ULL << 20;
@@ -62,7 +62,8 @@ struct TableMetadata {
 
 // Requires a snapshot.
 std::string encode(const TableMetadata& metadata);
-// Parses untrusted JSON that encode() wrote. Errors: corrupt, naming the field.
-Result<TableMetadata> parse_table_metadata(std::string_view json);
+// Parses untrusted JSON that encode() wrote, or its gzip, of up to `bytes_max` once decompressed. Errors:
+// corrupt, naming the field.
+Result<TableMetadata> parse_table_metadata(BytesView content, std::uint64_t bytes_max = kFileBytesMax);
 
 }  // namespace queen::iceberg

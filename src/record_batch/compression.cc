@@ -2,30 +2,12 @@
 
 #include <lz4frame.h>
 #include <snappy.h>
-#include <zlib.h>
 #include <zstd.h>
 
-#include <memory>
+#include "compression/gzip.h"
 
 namespace queen::record_batch {
 namespace {
-
-constexpr int kGzipWindowBits = 16 + MAX_WBITS;
-
-// Returns the size of the result, or SIZE_MAX if it does not fit.
-std::size_t compress_gzip(BytesView input, Bytes& out) {
-  constexpr int kMemoryLevel = 8;
-  z_stream stream{};
-  if (deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, kGzipWindowBits, kMemoryLevel, Z_DEFAULT_STRATEGY) !=
-      Z_OK)
-    throw std::bad_alloc();
-  const std::unique_ptr<z_stream, decltype(&deflateEnd)> owner(&stream, deflateEnd);
-  stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
-  stream.avail_in = static_cast<uInt>(input.size());
-  stream.next_out = reinterpret_cast<Bytef*>(out.data());
-  stream.avail_out = static_cast<uInt>(out.size());
-  return deflate(&stream, Z_FINISH) == Z_STREAM_END ? stream.total_out : SIZE_MAX;
-}
 
 // The Java client requires independent blocks and no dictionary, and takes an empty block for the end.
 bool is_portable_lz4(ByteReader in) {
@@ -69,8 +51,8 @@ std::optional<Bytes> compress(Compression compression, BytesView input) {
   Bytes out;
   std::size_t size = SIZE_MAX;  // the error codes of lz4 and zstd are close to this
   if (compression == Compression::gzip) {
-    out.resize(input.size());
-    size = compress_gzip(input, out);
+    out = queen::compression::gzip(input, 1);
+    size = out.size();
   } else if (compression == Compression::snappy) {
     size = snappy::Compress(input.data(), input.size(), &out);
   } else if (compression == Compression::lz4) {

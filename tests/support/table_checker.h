@@ -37,7 +37,7 @@ class TableChecker {
   TableChecker(FindObject find, std::string bucket) : find_(std::move(find)), bucket_(std::move(bucket)) {}
 
   TableReport check(const sink::Committed& pointer, Snapshots which) && {
-    auto metadata = read(pointer.table, iceberg::parse_table_metadata);
+    auto metadata = read(pointer.table, +[](BytesView file) { return iceberg::parse_table_metadata(file); });
     if (!metadata) return report_;
     report_.metadata = *metadata;
     read_windows(pointer);

@@ -32,7 +32,7 @@ struct TableInMemory {
       for (const std::string& input : builder.merge_inputs()) inputs.push_back(files.at(input));
       store(builder.write_manifest(inputs).value());
     }
-    SnapshotBuilder::Finished finished = std::move(builder).finish().value();
+    SnapshotBuilder::Finished finished = std::move(builder).finish(metadata_kind).value();
     table = std::move(finished.table);
     metadata_location = finished.metadata.location;
     store(std::move(finished.manifest_list));
@@ -45,6 +45,7 @@ struct TableInMemory {
 
   std::string location = "s3://lake/table";
   std::int64_t snapshot_age_us = 0;
+  FileKind metadata_kind = FileKind::gzip_metadata;
   Table table;
   std::string metadata_location;
   std::map<std::string, Bytes> files;  // by location

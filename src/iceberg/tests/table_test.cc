@@ -20,8 +20,8 @@ DataFile sample_file(std::uint64_t number) {
           .columns = {{1, 40, 3, 0, Bytes("a\0\xff", 3), ""}, {5, 0, 3, 3, std::nullopt, std::nullopt}}};
 }
 
-void append(TableInMemory& memory, std::size_t files = 1) {
-  const std::int64_t ts = kStartUs + static_cast<std::int64_t>(memory.table.snapshot_id()) * kHourUs;
+void append(TableInMemory& memory, std::size_t files = 1, std::int64_t window_us = kHourUs) {
+  const std::int64_t ts = kStartUs + static_cast<std::int64_t>(memory.table.snapshot_id()) * window_us;
   SnapshotBuilder builder = memory.begin(ts + 1);
   for (std::size_t i = 0; i < files; ++i) builder.add_file(sample_file(i), ts, ts);
   memory.commit(std::move(builder));
@@ -54,9 +54,29 @@ TEST(IcebergTable, FilesDecodeToWhatWasWritten) {
               ElementsAre(expected));
 }
 
+TEST(IcebergTable, MetadataIsDecompressedWithinALimit) {
+  TableInMemory memory;
+  append(memory);
+  const Bytes& file = memory.files.at(memory.metadata_location);
+  const std::string json = encode(memory.table.metadata);
+  EXPECT_EQ(metadata_json(file, json.size()).value(), json);
+  EXPECT_EQ(parse_table_metadata(file, json.size() - 1).error().code, Errc::corrupt);
+}
+
+// With the sink's defaults, a queue that is never idle has a window every five minutes.
+TEST(IcebergTable, TheFirstDayOfAQuietQueueWritesLessThan5MB) {
+  TableInMemory memory;
+  memory.location = "s3://lake/queen/_queen/tenant=00000000-0000-0000-0000-000000000001/queue=orders/iceberg";
+  memory.snapshot_age_us = 24 * kHourUs;
+  for (std::int64_t window = 0; window < 288; ++window) append(memory, 1, kHourUs / 12);
+  EXPECT_EQ(memory.table.metadata.snapshots.size(), 288U);
+  EXPECT_LT(memory.bytes_written, 5'000'000U);
+}
+
 // The name holds the hash of the metadata, which holds the hashes of all other files.
 TEST(IcebergTable, BytesAreStable) {
   TableInMemory memory;
+  memory.metadata_kind = FileKind::metadata;
   append(memory);
   EXPECT_EQ(memory.metadata_location,
             "s3://lake/table/metadata/0000000001-15ef579d16bfded488e99001d45f4fca.metadata.json");
@@ -145,7 +165,7 @@ TEST(IcebergTable, OldSnapshotsAndTheirSchemasAreDropped) {
   EXPECT_EQ(snapshots.front().id, 2U);
   EXPECT_EQ(snapshots.back().total.records, 3U);
   EXPECT_EQ(snapshots.back().timestamp_ms, kStartUs / 1000 + 101) << "rounded up, and strictly increasing";
-  EXPECT_THAT(memory.files.at(memory.metadata_location), ::testing::Not(HasSubstr(R"("schema-id":0)")));
+  EXPECT_THAT(encode(memory.table.metadata), ::testing::Not(HasSubstr(R"("schema-id":0)")));
 }
 
 TEST(IcebergTable, FileThatSpansPartitionsGetsACoarserSpec) {
@@ -161,7 +181,7 @@ TEST(IcebergTable, FieldIdsNeverChangeTheirMeaning) {
   EXPECT_TRUE(builder.add_fields({{"a", ""}, {"b", ""}}));
   EXPECT_TRUE(builder.add_fields({{"a", ""}}));
   EXPECT_FALSE(builder.add_fields({{"a", ""}, {"b", "", lake::ColumnType::int64}, {"c", ""}}));
-  EXPECT_EQ(std::move(builder).finish()->table.metadata.fields.size(), 2U);
+  EXPECT_EQ(std::move(builder).finish(FileKind::metadata)->table.metadata.fields.size(), 2U);
 }
 
 TEST(IcebergTable, MergeRejectsAnotherManifest) {
