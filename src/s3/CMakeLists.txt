@@ -1,9 +1,12 @@
 queen_add_module(s3
   client.cc
   digests.cc
+  directory.cc
+  http_client.cc
   link_local.cc
   request_limiter.cc
   detail/call.cc
+  detail/call_queue.cc
   detail/errors.cc
   detail/objects.cc
   detail/sdk.cc
@@ -11,7 +14,7 @@ queen_add_module(s3
   detail/upload.cc
   detail/xml.cc)
 target_link_libraries(queen_s3
-  PUBLIC queen_base
+  PUBLIC queen_base queen_disk
   PRIVATE aws-cpp-sdk-s3 aws-cpp-sdk-core CURL::libcurl OpenSSL::Crypto)
 
 if(BUILD_TESTING)
@@ -19,7 +22,9 @@ if(BUILD_TESTING)
     tests/client_fault_test.cc
     tests/client_multipart_test.cc
     tests/client_wire_test.cc
+    tests/directory_test.cc
     tests/errors_test.cc
+    tests/http_client_test.cc
     tests/memory_store_test.cc
     tests/recording_server.cc
     tests/request_limiter_test.cc

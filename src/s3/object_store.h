@@ -121,7 +121,8 @@ struct Attempt {
 struct BucketSettings {
   std::string endpoint;  // http(s)://host[:port], no path
   std::string region;
-  std::string bucket;
+  std::string
+      bucket;  // its name, or the absolute path of a directory (directory.h), which needs no other field
   CredentialSource credentials = CredentialSource::keys;  // an untrusted endpoint always uses `keys`
   std::string access_key;
   std::string secret_key;
@@ -132,6 +133,8 @@ struct BucketSettings {
   // For an endpoint that a tenant chose. The client then ignores the proxy variables, does not connect to the
   // addresses of link_local.h, and quotes only the S3 error code of a response body in its errors.
   bool untrusted_endpoint = false;
+
+  bool is_directory() const { return bucket.starts_with('/'); }
 };
 
 struct ClientSettings : BucketSettings {

@@ -9,13 +9,11 @@
 #include <string>
 #include <tl/expected.hpp>
 
+#include "s3/detail/call_queue.h"
 #include "s3/detail/errors.h"
 #include "s3/detail/sdk.h"
 
 namespace queen::s3 {
-
-template <class T>
-using CallResult = tl::expected<T, S3Error>;
 
 // What the calls of one client share. It outlives them.
 struct CallContext {
