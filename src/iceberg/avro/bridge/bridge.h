@@ -20,5 +20,8 @@ struct AvroOutput {
 
 AvroOutput queen_avro_encode(AvroInput header, AvroInput records);
 AvroOutput queen_avro_decode(AvroInput file, std::size_t output_bytes_max);
+// `texts` is a JSON array of schemas as strings; each may use the names of earlier ones. Returns a JSON array
+// of the AvroType of schema/detail/avro.cc. The first is a record with a field for each schema.
+AvroOutput queen_avro_type_table(AvroInput texts);
 void queen_avro_free(AvroOutput output);
 }

@@ -1,8 +1,9 @@
-//! A C interface to Avro object container files. `bridge.h` documents each function.
+//! A C interface to Avro object container files and schemas. `bridge.h` documents each function.
 
 #![deny(unsafe_op_in_unsafe_fn)]
 
 mod json;
+mod type_table;
 
 use std::collections::BTreeMap;
 use std::panic::{catch_unwind, UnwindSafe};
@@ -111,6 +112,11 @@ pub extern "C" fn queen_avro_encode(header: AvroInput, records: AvroInput) -> Av
 #[no_mangle]
 pub extern "C" fn queen_avro_decode(file: AvroInput, output_bytes_max: usize) -> AvroOutput {
     to_output(|| decode(file.bytes(), output_bytes_max))
+}
+
+#[no_mangle]
+pub extern "C" fn queen_avro_type_table(texts: AvroInput) -> AvroOutput {
+    to_output(|| type_table::of(texts.bytes()))
 }
 
 /// # Safety

@@ -1,0 +1,21 @@
+queen_add_module(schema
+  decoder.cc
+  document.cc
+  registry.cc
+  sample.cc
+  detail/avro.cc
+  detail/json_schema.cc
+  detail/output.cc
+  detail/proposal.cc
+  detail/proto_files.cc
+  detail/protobuf.cc)
+target_link_libraries(queen_schema
+  PUBLIC queen_lake queen_s3
+  PRIVATE queen_rust queen_wire Boost::json Boost::url protobuf::libprotobuf)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(schema
+    tests/decoder_test.cc
+    tests/registry_test.cc)
+  target_link_libraries(schema_tests PRIVATE Boost::json protobuf::libprotobuf)
+endif()
