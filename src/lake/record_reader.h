@@ -22,6 +22,7 @@ struct ReadRecord {
   std::string transaction_id;
   std::int64_t ts = 0;                 // µs
   std::optional<std::string> payload;  // JSON text or an extended payload; unset for null
+  std::string decoded = {};            // as in Record
 
   // Borrows `payload`.
   MessageContent content() const { return payload ? MessageContent::of(*payload) : MessageContent(); }

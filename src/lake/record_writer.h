@@ -51,6 +51,8 @@ struct Record {  // views borrowed until push() returns
   std::int64_t ts = 0;       // µs
   std::string_view payload;  // as in base/message_content.h: JSON text, empty for null, or extended
   Identity identity = {};    // stored only with IdentityColumns::yes
+  // The JSON of a binary value, or empty. Parquet stores it as the `payload`; JSONL ignores it.
+  std::string_view decoded = {};
 };
 
 // Returns whether `payload` has more than a JSON value and the header of a replay. Without message columns,

@@ -240,12 +240,13 @@ class GroupCursor final : public RowCursor {
     record_.offset = static_cast<std::uint64_t>(offset);
     record_.transaction_id = std::get<BytesView>(fixed_[kTransactionIdFieldId - 1].next());
     record_.ts = std::get<std::int64_t>(fixed_[kTsFieldId - 1].next());
+    record_.decoded = {};
     record_.payload = read_payload();
     if (!identity_.empty())
       record_.identity = {bytes_or_empty(identity_[0].next()), bytes_or_empty(identity_[1].next()),
                           bytes_or_empty(identity_[2].next()), bytes_or_empty(identity_[3].next())};
     credit_.add_row(record_.partition.size() + record_.transaction_id.size() + record_.payload.size() +
-                    record_.identity.producer.size());
+                    record_.identity.producer.size() + record_.decoded.size());
     return &record_;
   }
 
@@ -254,7 +255,7 @@ class GroupCursor final : public RowCursor {
     MessageContent content{.value = bytes_or_empty(payload)};
     if (headers_) {
       if (const auto* value = std::get_if<BytesView>(&message_[kValueLeaf].next())) {
-        if (!is_null(payload)) throw parquet::ParquetException("a record has both payload and _value");
+        record_.decoded = content.value;
         content = {.value = *value, .binary = true};
       }
       if (const auto* key = std::get_if<BytesView>(&message_[kKeyLeaf].next())) content.key = *key;
@@ -350,9 +351,12 @@ class ParquetReader final : public RecordReader {
       const auto row = cursor_->next();
       if (!row) return row.error();
       if (const Record* record = *row)
-        return ReadRecord{std::string(record->partition), record->offset, std::string(record->transaction_id),
+        return ReadRecord{std::string(record->partition),
+                          record->offset,
+                          std::string(record->transaction_id),
                           record->ts,
-                          record->payload.empty() ? std::nullopt : std::optional(Bytes(record->payload))};
+                          record->payload.empty() ? std::nullopt : std::optional(Bytes(record->payload)),
+                          std::string(record->decoded)};
     }
     return std::nullopt;
   }

@@ -426,7 +426,7 @@ class ParquetWriter final : public RecordWriter {
 
  private:
   void fill_row(const Record& record, const MessageContent& content) {
-    const BytesView payload = content.binary ? BytesView() : content.value;
+    const BytesView payload = content.binary ? record.decoded : content.value;
     row_[kPartitionFieldId - 1] = record.partition;
     row_[kOffsetFieldId - 1] = static_cast<std::int64_t>(record.offset);
     row_[kTransactionIdFieldId - 1] = record.transaction_id;
@@ -446,13 +446,13 @@ class ParquetWriter final : public RecordWriter {
     leaves[kValueLeaf] = content.binary ? Cell(content.value) : Cell();
     leaves[kTimestampLeaf] = content.timestamp_ms ? Cell(*content.timestamp_ms * kMsUs) : Cell();
     leaves[kHeaderNameLeaf] = leaves[kHeaderValueLeaf] = content.headers.encoded;
-    if (content.binary) ++binary_values_;
+    if (content.binary && payload.empty()) ++binary_values_;
   }
 
   static Status check_sizes(const Record& record) {
     if (record.offset > static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max()))
       return invalid_record(record, "exceeds the maximum Parquet offset (2^63 - 1)");
-    for (const BytesView text : {record.partition, record.transaction_id, record.payload})
+    for (const BytesView text : {record.partition, record.transaction_id, record.payload, record.decoded})
       if (text.size() > kValueBytesMax)
         return invalid_record(
             record, fmt::format("has a value of {} bytes; the limit is {}", text.size(), kValueBytesMax));
