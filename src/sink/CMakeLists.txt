@@ -2,6 +2,7 @@ queen_add_module(sink
   broker_adapter.cc
   broker_port.cc
   control_plane.cc
+  directory_binding.cc
   sink.cc
   tenant_lake.cc
   commit/bucket_calls.cc
@@ -17,6 +18,9 @@ queen_add_module(sink
   compaction/selection.cc
   config/settings.cc
   config/tenant_document.cc
+  decoding/schema_lookup.cc
+  decoding/tenant_schemas.cc
+  decoding/value_decoder.cc
   erasure/erase_job.cc
   erasure/erasure_log.cc
   format/checkpoint.cc
@@ -55,6 +59,8 @@ queen_add_module(sink
   runtime/sink_context.cc
   runtime/sink_unit.cc
   table/adoption.cc
+  table/glue_api.cc
+  table/glue_publisher.cc
   table/table_store.cc
   table/table_writer.cc
   table/window_files.cc
@@ -67,7 +73,7 @@ queen_add_module(sink
   window/window_close.cc
   window/window_engine.cc)
 target_link_libraries(queen_sink
-  PUBLIC queen_crypto queen_config queen_broker queen_iceberg queen_json queen_lake queen_s3 queen_wire
+  PUBLIC queen_crypto queen_config queen_broker queen_iceberg queen_json queen_lake queen_s3 queen_schema queen_wire
   PRIVATE queen_compression simdjson::simdjson zstd::libzstd)
 if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
   # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.
@@ -90,6 +96,7 @@ if(BUILD_TESTING)
     tests/task_bucket_test.cc
     tests/task_columns_test.cc
     tests/task_crash_test.cc
+    tests/task_decoding_test.cc
     tests/task_lake_checker_test.cc
     tests/task_layouts_test.cc
     tests/task_maintenance_test.cc

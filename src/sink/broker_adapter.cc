@@ -150,6 +150,15 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return history != nullptr && history->enabled(tenant_, queue);
   }
 
+  std::optional<std::string> why_no_decoding() const override {
+    const auto old =
+        broker_.queries().state().require_data_version("a schema registry", machine::kSchemaDecodingVersion);
+    return old ? std::optional(old->error) : std::nullopt;
+  }
+
+  // Both came with the same data version.
+  bool reads_gzip_metadata() const override { return !why_no_decoding(); }
+
   void list_queues(CallDone<std::vector<std::string>> done) override {
     broker_.queries().post([&broker = broker_, tenant = tenant_, done = std::move(done)]() mutable {
       std::vector<std::string> names;

@@ -127,6 +127,10 @@ class BrokerPort {
   virtual ErasurePort* erasures() { return nullptr; }
   // Returns at once whether the queue has this option in the applied state.
   virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
+  // Returns at once why the data version of the cluster does not allow decoded values yet.
+  virtual std::optional<std::string> why_no_decoding() const { return std::nullopt; }
+  // Returns at once whether every node can read compressed table metadata.
+  virtual bool reads_gzip_metadata() const { return true; }
 };
 
 }  // namespace queen::sink

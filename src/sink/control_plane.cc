@@ -16,9 +16,11 @@ struct SinkRowDocument {
   JsonValue config;
   std::string secret_key_sealed;
   std::int64_t updated_at_us = 0;
+  wire::Omitted<std::string> registry_password_sealed{};
 };
 BOOST_DESCRIBE_STRUCT(SinkRowDocument, (),
-                      (cluster_id, broker_tenant, enabled, config, secret_key_sealed, updated_at_us))
+                      (cluster_id, broker_tenant, enabled, config, secret_key_sealed, updated_at_us,
+                       registry_password_sealed))
 
 class KvControlPlane final : public ControlPlanePort {
  public:
@@ -60,13 +62,21 @@ Result<StoredSink> parse_sink_row(std::string_view json) {
     return Error{Errc::corrupt, "the sink row has no field config that is an object"};
   if (in->broker_tenant.empty() || in->cluster_id.empty())
     return Error{Errc::corrupt, "the sink row names no cluster or no tenant"};
-  return StoredSink{in->cluster_id,           in->broker_tenant,     in->enabled,
-                    simdjson::minify(config), in->secret_key_sealed, in->updated_at_us};
+  return StoredSink{in->cluster_id,
+                    in->broker_tenant,
+                    in->enabled,
+                    simdjson::minify(config),
+                    in->secret_key_sealed,
+                    in->updated_at_us,
+                    in->registry_password_sealed.value_or("")};
 }
 
 std::string encode_sink_row(const StoredSink& sink) {
-  return wire::to_json(SinkRowDocument{sink.cluster_id, sink.tenant, sink.enabled, wire::raw(sink.config),
-                                       sink.encrypted_secret_key, sink.updated_at_us});
+  SinkRowDocument out{sink.cluster_id,           sink.tenant,       sink.enabled, wire::raw(sink.config),
+                      sink.encrypted_secret_key, sink.updated_at_us};
+  if (!sink.encrypted_registry_password.empty())
+    out.registry_password_sealed = sink.encrypted_registry_password;
+  return wire::to_json(out);
 }
 
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,

@@ -38,6 +38,7 @@ struct StoredSink {
   std::string config;                // one JSON object: see tenant_document.h
   std::string encrypted_secret_key;  // envelope of crypto::PayloadCipher
   std::int64_t updated_at_us = 0;
+  std::string encrypted_registry_password = {};  // empty without a registryUser
 };
 // Errors: corrupt. The message names the field but never its value.
 Result<StoredSink> parse_sink_row(std::string_view json);

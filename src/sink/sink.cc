@@ -255,13 +255,21 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
         Errc::invalid,
         "QUEEN_ENCRYPTION_KEY is not set on this node; it is needed to decrypt the sink's secret key"};
   auto secret = cipher_->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_secret_key);
-  if (!secret)
+  std::optional<Bytes> password = Bytes();
+  if (!sink.encrypted_registry_password.empty())
+    password =
+        cipher_->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_registry_password);
+  if (!secret || !password)
     return Error{Errc::invalid,
                  "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};
   register_transient_secret(*secret);  // here too, because an invalid document never reaches the S3 client
-  auto settings = read_tenant_document(
-      {.tenant = sink.tenant, .config = sink.config, .secret_key = std::string(*secret)});
+  if (!password->empty()) register_transient_secret(*password);
+  auto settings = read_tenant_document({.tenant = sink.tenant,
+                                        .config = sink.config,
+                                        .secret_key = std::string(*secret),
+                                        .registry_password = *password});
   crypto::wipe(*secret);
+  crypto::wipe(*password);
   return settings;
 }
 
@@ -282,9 +290,11 @@ class Manager final : public SinkManager {
                .shared = shared_,
                .crash = std::move(parts.crash),
                .broker = std::move(parts.broker),
-               .store = std::move(parts.store)},
+               .store = std::move(parts.store),
+               .glue = std::move(parts.glue)},
         units_(executor) {
     shared_.job = parts.job;
+    parts_.registry = std::move(parts.registry);
     if (parts_.builders.empty()) parts_.builders.push_back(&executor);
     if (!parts_.crash) parts_.crash = [](CrashPoint) { std::abort(); };
     if (settings_.environment) {

@@ -14,12 +14,17 @@
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/unique_function.h"
+#include "s3/http_client.h"
 #include "s3/object_store.h"
 #include "sink/broker_port.h"
 #include "sink/config/settings.h"
 
 namespace queen::crypto {
 class PayloadCipher;
+}
+
+namespace queen::schema {
+class Registry;
 }
 
 namespace queen::sink {
@@ -34,6 +39,10 @@ struct SinkParts {
   // `store` is also called, on any thread, for the readers of a lake.
   std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
   std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
+  // Needed only by a sink with a Glue database.
+  std::function<std::unique_ptr<s3::HttpClient>(s3::HttpSettings)> glue;
+  // Creates the client of a sink that has a schema registry.
+  std::function<std::unique_ptr<schema::Registry>(const UnitSettings&)> registry;
   // NodeSettings::threads executors that encode objects. If empty, the sink's executor is used.
   std::vector<Executor*> builders;
   Pacer* pacer = nullptr;  // of the node; without one, compaction is never slowed

@@ -11,13 +11,14 @@ constexpr std::uint64_t kReadBytesMin = 2 * kMiB, kReadBytesMax = 64 * kMiB;
 }  // namespace
 
 TenantLake::TenantLake(std::string tenant, UnitSettings settings, const NodeSettings& node,
-                       MakeStore make_store)
+                       MakeStore make_store, std::shared_ptr<TenantSchemas> schemas)
     : tenant_(std::move(tenant)),
       settings_(std::move(settings)),
       client_(client_settings(settings_, node)),
       read_bytes_max_(
           std::clamp(client_.download_bytes_max / kReaderRequestsMax, kReadBytesMin, kReadBytesMax)),
-      make_store_(std::move(make_store)) {
+      make_store_(std::move(make_store)),
+      schemas_(std::move(schemas)) {
   client_.requests_in_flight_max = kReaderRequestsMax;
   client_.retry_unit_us = 50'000;
 }

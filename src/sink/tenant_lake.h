@@ -8,6 +8,7 @@
 
 #include "s3/object_store.h"
 #include "sink/config/settings.h"
+#include "sink/decoding/tenant_schemas.h"
 #include "sink/format/layout.h"
 #include "sink/monitoring/status.h"
 
@@ -21,7 +22,8 @@ class TenantLake {
   // Readers may not load a larger object.
   static constexpr std::uint64_t kObjectBytesMax = 8 * kMiB;
 
-  TenantLake(std::string tenant, UnitSettings settings, const NodeSettings& node, MakeStore make_store);
+  TenantLake(std::string tenant, UnitSettings settings, const NodeSettings& node, MakeStore make_store,
+             std::shared_ptr<TenantSchemas> schemas = nullptr);
 
   // They include the credentials.
   const UnitSettings& settings() const { return settings_; }
@@ -32,6 +34,8 @@ class TenantLake {
   // A client for readers, created on first use. It is not the sink's, so a reader neither waits for uploads
   // nor affects the sink's status, and it retries for a shorter time.
   s3::ObjectStore& store();
+  // Requires a registry in the settings.
+  TenantSchemas& schemas() const { return *schemas_; }
 
  private:
   const std::string tenant_;
@@ -39,6 +43,7 @@ class TenantLake {
   s3::ClientSettings client_;
   const std::uint64_t read_bytes_max_;
   const MakeStore make_store_;
+  const std::shared_ptr<TenantSchemas> schemas_;  // shared with the sink
   std::once_flag created_;
   std::unique_ptr<s3::ObjectStore> store_;
 };

@@ -21,6 +21,14 @@ constexpr std::size_t kPartitionsPerLock = 256;
 // A healthy sink holds messages over a limit until its window closes, which is not worth reporting.
 constexpr std::int64_t kLimitsHoldReportedUs = 10 * kMinuteUs;
 
+// Returns whether a sink that mirrors the queue has a `hold:` row (docs/formats/bucket.md).
+bool sink_asks_for_hold(const store::View& view, const store::Queue& queue) {
+  return std::ranges::any_of(machine::sinks_mirroring(view, queue.tenant, queue.name),
+                             [&](const std::string& sink) {
+                               return machine::sink_row(view, queue.tenant, "hold:" + sink).has_value();
+                             });
+}
+
 }  // namespace
 
 // A queue's retention policy, cached for one step.
@@ -151,6 +159,12 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& v
   policy.without_hold = machine::cutoffs_without_hold(*queue.row, policy.now_us, settings_.txn_window_min_us);
   policy.sink = queue.row->retention_sink_hold;
   if (end) policy.sink_progress = machine::SinkProgress{policy.sink, *end};
+  if (policy.cutoffs.furthest() != Cutoffs::kNever && sink_asks_for_hold(view, queue)) {
+    const machine::LimitsHold hold = machine::limits_hold(view, queue, policy.now_us);
+    policy.cutoffs.all = std::min(policy.cutoffs.all, hold.from_us);
+    policy.cutoffs.completed = std::min(policy.cutoffs.completed, hold.from_us);
+    if (policy.sink.empty()) policy.sink = hold.sink;
+  }
   if (policy.cutoffs.completed != Cutoffs::kNever) policy.groups = machine::registered_groups(view, queue);
   policy.limits = machine::RetentionLimits(*queue.row);
   if (policy.limits.any()) policy.limits_hold = machine::limits_hold(view, queue, policy.now_us);

@@ -22,7 +22,7 @@ constexpr std::int64_t kKeyActivationUs = 10 * kSecondUs;
 
 struct SinkRequest {
   std::string config;  // one JSON object
-  std::optional<std::string> secret_key;
+  std::optional<std::string> secret_key, registry_password;
   bool enabled = true;
 };
 
@@ -57,11 +57,14 @@ Result<SinkRequest> parse_sink_request(std::string_view body) {
   if (!root.is_object()) return Error{Errc::invalid, "the body must be a JSON object"};
   boost::json::object& fields = root.get_object();
   SinkRequest out;
-  if (const auto secret = take_field(fields, "secretKey"); !secret.is_null()) {
-    out.secret_key = secret.is_string() ? trim(secret.get_string()) : "";
-    if (out.secret_key->empty() || out.secret_key->size() > kSecretKeyBytesMax)
+  for (const auto& [name, member] :
+       {std::pair{"secretKey", &out.secret_key}, {"registryPassword", &out.registry_password}}) {
+    const auto secret = take_field(fields, name);
+    if (secret.is_null()) continue;
+    const std::string& text = member->emplace(secret.is_string() ? trim(secret.get_string()) : "");
+    if (text.empty() || text.size() > kSecretKeyBytesMax)
       return Error{Errc::invalid,
-                   fmt::format("secretKey must be a string of 1 to {} bytes", kSecretKeyBytesMax)};
+                   fmt::format("{} must be a string of 1 to {} bytes", name, kSecretKeyBytesMax)};
   }
   if (const auto enabled = take_field(fields, "enabled"); !enabled.is_null()) {
     if (!enabled.is_bool()) return Error{Errc::invalid, "enabled must be true or false"};
@@ -105,7 +108,8 @@ SinkDetails details_of(std::string_view slug, const sink::StoredSink& row) {
 // who does not know it could have requests signed with it sent to a server of their choice.
 bool keeps_credentials(const sink::StoredSink& stored, const sink::UnitSettings& wanted) {
   const auto before = sink::check_tenant_document(stored.tenant, stored.config);
-  return before && before->endpoint == wanted.endpoint && before->access_key == wanted.access_key;
+  return before && before->endpoint == wanted.endpoint && before->access_key == wanted.access_key &&
+         (wanted.glue.database.empty() || before->glue.endpoint == wanted.glue.endpoint);
 }
 
 sink::AccountStatus sink_status_of(AccountStatus status) {
@@ -170,13 +174,37 @@ Task<OrResponse<void>> activate_key(const Services& proxy) {
 }
 
 // Returns the stored secret, encrypted again if it has one of this node's old keys.
-std::string under_current_key(const Services& proxy, const sink::StoredSink& stored) {
+std::string under_current_key(const Services& proxy, const std::string& tenant, const std::string& before) {
   const crypto::PayloadCipher& cipher = *proxy.sinks.cipher;
-  const crypto::Binding binding{crypto::Purpose::sink_secret, stored.tenant};
-  const std::string& before = stored.encrypted_secret_key;
+  const crypto::Binding binding{crypto::Purpose::sink_secret, tenant};
   if (crypto::key_id_of(before) == cipher.current_key_id()) return before;
   const auto secret = cipher.decrypt(binding, before);
   return secret ? cipher.encrypt(binding, *secret) : before;
+}
+
+// The registry receives the password itself, so a stored one goes only to the server that it was given for.
+OrResponse<std::string> seal_registry_password(const Services& proxy, const std::string& tenant,
+                                               const SinkRequest& wanted,
+                                               const sink::RegistrySettings& registry,
+                                               const std::optional<sink::StoredSink>& stored) {
+  const broker::StateReads& state = proxy.context.broker_of(tenant).queries().state();
+  if (const auto old = state.require_data_version("registryUrl", machine::kSchemaDecodingVersion);
+      old && !registry.url.empty())
+    return refuse(old->code, old->error);
+  if (registry.user.empty() && wanted.registry_password)
+    return refuse(ErrorCode::invalid, "registryPassword requires registryUser");
+  if (registry.user.empty()) return std::string();
+  if (wanted.registry_password)
+    return proxy.sinks.cipher->encrypt({crypto::Purpose::sink_secret, tenant}, *wanted.registry_password);
+  const auto recipient = [](const sink::RegistrySettings& of) {
+    return std::tie(of.url, of.user, of.ca_pem);
+  };
+  const auto before =
+      stored ? sink::check_tenant_document(stored->tenant, stored->config) : sink::UnitSettings();
+  if (!before || recipient(before->registry) != recipient(registry))
+    return refuse(ErrorCode::invalid,
+                  "registryPassword is required when registryUrl, registryUser or registryCa changes");
+  return under_current_key(proxy, stored->tenant, stored->encrypted_registry_password);
 }
 
 // Returns `stored` itself if the request changes nothing. `key` is the result of activate_key().
@@ -200,14 +228,19 @@ OrResponse<sink::StoredSink> next_sink_row(const Services& proxy, const Account&
   if (!key) return tl::unexpected(key.error());
   if (!wanted.secret_key && !stored) return refuse(ErrorCode::invalid, "secretKey is required");
   if (!wanted.secret_key && !keeps_credentials(*stored, *settings))
-    return refuse(ErrorCode::invalid, "secretKey is required when endpoint or accessKey changes");
+    return refuse(ErrorCode::invalid,
+                  "secretKey is required when the URL of Glue, endpoint or accessKey changes");
 
   sink::StoredSink next{account.cluster->id, tenant, wanted.enabled, wanted.config, {}, 0};
   next.encrypted_secret_key =
       wanted.secret_key
           ? proxy.sinks.cipher->encrypt({crypto::Purpose::sink_secret, tenant}, *wanted.secret_key)
-          : under_current_key(proxy, *stored);
+          : under_current_key(proxy, stored->tenant, stored->encrypted_secret_key);
+  auto password = seal_registry_password(proxy, tenant, wanted, settings->registry, stored);
+  if (!password) return tl::unexpected(std::move(password.error()));
+  next.encrypted_registry_password = *std::move(password);
   if (stored && next.enabled == stored->enabled &&
+      next.encrypted_registry_password == stored->encrypted_registry_password &&
       next.encrypted_secret_key == stored->encrypted_secret_key &&
       boost::json::parse(next.config) == boost::json::parse(stored->config))
     return *stored;

@@ -17,6 +17,7 @@
 #include "lake/columns.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/stored_window.h"
+#include "sink/decoding/schema_lookup.h"
 #include "sink/erasure/erase_job.h"
 #include "sink/format/object_builder.h"
 #include "sink/runtime/on_builder.h"
@@ -73,6 +74,7 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
   OffsetRanges present;
   for (const auto& [partition, object] : kept) {
     add_object(manifest, object.entry);
+    if (manifest.decoding) manifest.decoding->undecoded += object.undecoded;
     append_ranges(present, object.offsets);
     if (!object.min_ts) continue;
     manifest.min_ts = std::min(manifest.min_ts.value_or(*object.min_ts), *object.min_ts);
@@ -164,6 +166,7 @@ void CommitSequence::restored(const Restored& restored) {
   lost_ = restored.lost;
   if (restored.point.committed) pointer_ = *restored.point.committed;
   context_.row.misfits = pointer_.total_misfits();
+  context_.row.undecoded = pointer_.decoding.undecoded;
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
@@ -320,6 +323,9 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
   WindowFormat format{.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
   if (format.kind.format == lake::Format::parquet) {
+    auto decoder = co_await choose_decoder(context_, lease_, *action.plan, format);
+    if (!decoder) co_return std::move(decoder.error());
+    decoder_ = std::move(*decoder);
     auto columns = co_await choose_columns(context_, lease_, pointer_.columns);
     if (!columns) co_return std::move(columns.error());
     format.columns = std::move(*columns);
@@ -357,23 +363,28 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
                                      lake::writer_string(format.kind, sink.version));
   if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
   if (action.redo) redo_records_ -= std::min(redo_records_, forget_erased(context_, manifest, redo_lost_));
+  // An object is exempt from the memory budget only if it occupies one of the node's shared slots, and what
+  // decoding has added to it never is.
+  const std::uint64_t exempt_bytes = upload.reserved_slot ? 0
+                                     : upload.decoder     ? action.plan->weight
+                                                          : UINT64_MAX;
   const bool merged = format.layout == Layout::merged;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
     if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
     const auto build = [&] {
-      auto object = build_object(*action.plan, index, upload.spec);
+      auto object =
+          build_object(*action.plan, index, upload.spec, upload.decoder ? &*upload.decoder : nullptr);
       if (index + 1 == count) action.plan.reset();  // freeing many partitions takes long too
       return object;
     };
     auto built = co_await on_builder(context_.sink, build);
     if (!built)
       co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
-    if (index + 1 == count) {
-      // An object is exempt from the memory budget only if it occupies one of the node's shared slots.
-      context_.report_memory(context_.row.buffered_bytes + (upload.reserved_slot ? built->entry.bytes : 0));
-    }
+    if (index + 1 == count)
+      context_.report_memory(context_.row.buffered_bytes + built->entry.bytes -
+                             std::min(built->entry.bytes, exempt_bytes));
     const std::string key = built->entry.key;
     auto stop =
         co_await put_object(context_, lease_, key, std::move(built->body), std::move(built->content_type));
@@ -382,6 +393,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
     for (std::size_t i = 0; i < built->misfits.size(); ++i) manifest.misfits[i] += built->misfits[i];
     if (index == 0 && maybe_crash(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
+  if (upload.decoder) manifest.decoding->undecoded += upload.decoder->undecoded();
   if (!merged)
     std::ranges::sort(manifest.objects, {},
                       [](const ManifestObject& object) { return std::string_view(object.run->partition); });
@@ -496,7 +508,12 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
     auto stop = check_redo_supported(*action.redo);
     if (!stop) stop = co_await wait_for_earlier_attempts(action);
     if (stop) co_return stop;
+    const WindowFormat format = *format_of(*action.redo);
+    auto decoder = co_await restore_decoder(context_, lease_, *action.plan, format);
+    if (!decoder) co_return std::move(decoder.error());
+    decoder_ = std::move(*decoder);
   }
+  upload.decoder = std::exchange(decoder_, std::nullopt);
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   upload.reserved_slot = slot.reserved;
   if (action.redo) {
@@ -528,6 +545,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   next.dropped = false;
   if (manifest.message_columns) next.message_columns = true;
   next.advance_columns(manifest.columns, manifest.misfits);
+  if (const auto& window = manifest.decoding)
+    next.decoding = {std::max(next.decoding.schema_row, window->schema_row),
+                     next.decoding.undecoded + window->undecoded};
   if (context_.sink.unit.table == TableFormat::iceberg) {
     auto table = co_await table_.append(pointer_, manifest);
     if (!table) co_return std::move(table.error());
@@ -598,6 +618,7 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
   if (lost) loss_count_stored(std::move(*lost));
   pointer_ = std::move(next);
   context_.row.misfits = pointer_.total_misfits();
+  context_.row.undecoded = pointer_.decoding.undecoded;
   co_return std::nullopt;
 }
 
@@ -635,9 +656,12 @@ void CommitSequence::committed(const EngineStatus& status) {
   row.bytes += done.bytes;
   const std::uint64_t misfits = std::reduce(done.misfits.begin(), done.misfits.end());
   if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
-  context_.sink.shared.metrics.count_window(
-      context_.sink.tenant, context_.queue, lake::parse_format(done.format).value_or(lake::Format::jsonl),
-      {.records = done.records, .bytes = done.bytes, .misfits = misfits});
+  context_.sink.shared.metrics.count_window(context_.sink.tenant, context_.queue,
+                                            lake::parse_format(done.format).value_or(lake::Format::jsonl),
+                                            {.records = done.records,
+                                             .bytes = done.bytes,
+                                             .misfits = misfits,
+                                             .undecoded = done.decoding ? done.decoding->undecoded : 0});
   const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;
   context_.log.info("window committed", {{"k", status.k},
                                          {"records", done.records},

@@ -11,6 +11,7 @@
 
 #include "sink/commit/restore.h"
 #include "sink/commit/stored_window.h"
+#include "sink/decoding/value_decoder.h"
 #include "sink/format/manifest.h"
 #include "sink/format/object_builder.h"
 #include "sink/runtime/sink_context.h"
@@ -77,6 +78,7 @@ class CommitSequence {
     // `merged`.
     std::map<std::string, StoredObject> kept;
     bool reserved_slot = false;
+    std::optional<ValueDecoder> decoder;
   };
   bool repeats_objects(const UploadAction& action) const;
   Task<std::optional<RunStop>> wait_for_earlier_attempts(const UploadAction& action);
@@ -103,7 +105,8 @@ class CommitSequence {
   std::optional<Finished> finished_;
   Committed pointer_;  // as stored; `k` is 0 if there is none
   LossCount lost_;
-  WindowFormat format_;  // of the intent that this run wrote last
+  WindowFormat format_;                  // of the intent that this run wrote last
+  std::optional<ValueDecoder> decoder_;  // of that intent, until its upload
   TableWriter table_{context_, lease_};
   std::int64_t restored_at_us_ = 0;  // monotonic
   OffsetRanges redo_lost_;           // the lost ranges in the intent of the window being redone

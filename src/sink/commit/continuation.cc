@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "iceberg/file_names.h"
 #include "sink/commit/stored_window.h"
+#include "sink/decoding/schema_lookup.h"
 #include "sink/format/live_files.h"
 
 namespace queen::sink {
@@ -169,6 +170,9 @@ class Continuation {
           *key, "it has no manifest, and is not of the next window with the current settings; remove it");
     WindowFormat format{unit().kind, unit().layout};
     if (format.kind.format == lake::Format::parquet) format.columns = pointer_.columns;
+    if (unit().decodes(context_.queue) && pointer_.decoding.schema_row > 0)
+      format.decoding = Decoding{context_.sink.schemas->source(), pointer_.decoding.schema_row,
+                                 json_bytes_max(context_.sink.node)};
     unfinished_ = make_intent(bounds, format, lake::writer_string(format.kind, context_.sink.version));
     unfinished_->details = {unit().bucket, context_.path.prefix, std::string(name_of(unit().align)), 0, {},
                             true};

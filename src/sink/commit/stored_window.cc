@@ -20,6 +20,8 @@ constexpr std::uint64_t kStoredObjectBytesMax = 16ULL << 30;
 // Objects are decoded on threads that all tenants share, so the decoded size is limited too: to four times
 // QUEEN_S3_MEMORY_MB, which no window reaches.
 constexpr std::uint64_t kDecodedPerMemoryByte = 16;
+// The JSON of binary values may be many times the size of its window, so it counts for less.
+constexpr std::uint64_t kJsonPerDecodedByte = 32;
 
 std::uint64_t range_bytes(std::string_view partition) {
   return sizeof(OffsetRange) + partition.size();
@@ -56,6 +58,8 @@ class ObjectDecoder {
     if (out_.offsets.size() > ranges) held_bytes_ += range_bytes(record.partition);
     decoded_bytes_ += sizeof(record.offset) + sizeof(record.ts) + record.partition.size() +
                       record.transaction_id.size() + (record.payload ? record.payload->size() : 0);
+    decoded_bytes_ += record.decoded.size() / kJsonPerDecodedByte;
+    if (record.content().binary && record.decoded.empty()) ++out_.undecoded;
     if (held_bytes_ > memory_bytes_max_ || decoded_bytes_ / kDecodedPerMemoryByte > memory_bytes_max_)
       return Error{Errc::corrupt, fmt::format("its records exceed the size limit{}", kSizeLimitRemedy)};
     if (record.payload && is_extended_payload(*record.payload)) out_.message_columns = true;

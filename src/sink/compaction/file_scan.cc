@@ -47,6 +47,7 @@ void RecordDigest::add(const lake::Record& record) {
   const auto& [message_id, trace_id, producer, incarnation] = record.identity;
   for (const BytesView field : {message_id, trace_id, producer, incarnation})
     chain = field.empty() ? chain + 1 : xxh3_64(field, chain);
+  if (!record.decoded.empty()) chain ^= xxh3_64(record.decoded);
   add(RecordDigest{1, chain});
 }
 

@@ -10,8 +10,8 @@ bool Merge::Head::operator>(const Head& other) const {
   return order != 0 ? order > 0 : input > other.input;
 }
 
-Merge::Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops)
-    : inputs_(inputs), limits_(limits), drops_(std::move(drops)) {}
+Merge::Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops, ValueDecoder* decoder)
+    : inputs_(inputs), limits_(limits), drops_(std::move(drops)), decoder_(decoder) {}
 
 Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_bytes) {
   for (std::uint64_t bytes = 0; bytes < step_bytes;) {
@@ -23,7 +23,11 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
       continue;
     }
     if (output.records() > 0 && output.encoded_bytes() >= limits_.output_bytes) return Step::output_full;
-    const lake::Record& record = *std::exchange(current_.record, nullptr);
+    lake::Record record = *std::exchange(current_.record, nullptr);
+    if (decoder_ != nullptr && record.decoded.empty()) {
+      fill(record);
+      bytes += decoder_->wasted_bytes();
+    }
     bytes += step_bytes_of(record);
     if (drops_ && drops_(record))
       dropped_.add(record);
@@ -31,6 +35,16 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
       return std::move(status).error();
   }
   return Step::paused;
+}
+
+void Merge::fill(lake::Record& record) {
+  const std::string_view json = decoder_->decode(record, 0);  // Limits::output_bytes bounds the object
+  if (json.empty()) return;
+  RecordDigest before, after;
+  before.add(record);
+  record.decoded = json;
+  after.add(record);
+  filled_.hash += after.hash - before.hash;
 }
 
 Status Merge::read_current() {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "sink/compaction/file_scan.h"
+#include "sink/decoding/value_decoder.h"
 
 namespace queen::sink {
 
@@ -27,8 +28,9 @@ class Merge {
     std::uint64_t input_memory_bytes = UINT64_MAX;
   };
 
-  // `inputs` are opened, and outlive the merge. `drops` may be empty.
-  Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops);
+  // `inputs` are opened, and outlive the merge. `drops` may be empty. A `decoder` outlives it too, and is
+  // given the records that have no decoded value.
+  Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops, ValueDecoder* decoder = nullptr);
 
   // Handles about `step_bytes` of records.
   // Errors: those of FileScan and of `output`, which rejects the records of input() if they are out of order.
@@ -37,6 +39,8 @@ class Merge {
   std::size_t input() const { return current_.input; }
   std::uint64_t input_memory_bytes() const { return memory_bytes_; }
   const RecordDigest& dropped() const { return dropped_; }
+  // What the decoder has added to the digest of the records.
+  const RecordDigest& filled() const { return filled_; }
 
  private:
   struct Head {
@@ -45,22 +49,25 @@ class Merge {
     std::uint64_t memory_bytes = 0;
     bool operator>(const Head& other) const;
   };
+  void fill(lake::Record& record);
   Status read_current();
   bool choose_current();
 
   std::deque<FileScan>& inputs_;
   const Limits limits_;
   const RecordFilter drops_;
+  ValueDecoder* const decoder_;
   Head current_;             // has the next record to write, or must be read
   std::vector<Head> heap_;   // the other inputs that have started and not ended
   std::size_t started_ = 1;  // inputs
   std::uint64_t memory_bytes_ = 0;
-  RecordDigest dropped_;
+  RecordDigest dropped_, filled_;
 };
 
 // What a record counts towards the size of a step.
 inline std::uint64_t step_bytes_of(const lake::Record& record) {
-  return 64 + record.partition.size() + record.transaction_id.size() + record.payload.size();
+  return 64 + record.partition.size() + record.transaction_id.size() + record.payload.size() +
+         record.decoded.size();
 }
 
 }  // namespace queen::sink

@@ -8,6 +8,7 @@
 #include "sink/commit/bucket_calls.h"
 #include "sink/compaction/merge.h"
 #include "sink/compaction/selection.h"
+#include "sink/decoding/schema_lookup.h"
 #include "sink/runtime/on_builder.h"
 
 namespace queen::sink {
@@ -23,6 +24,7 @@ constexpr std::int64_t kDownloadBytesPerCpuUs = 100;  // a cautious estimate, wi
 constexpr std::int64_t kIdleWindows = 12;
 // Added to LiveFile::columns_hash if the file was rewritten for reads beyond retention.
 constexpr std::uint32_t kLookupHashIncrement = 1;
+constexpr int kRewriteMissesMax = 1024;  // see look_up_schemas()
 
 // An output is built in memory.
 std::uint64_t compacted_file_bytes(const SinkContext& sink) {
@@ -33,6 +35,20 @@ std::uint64_t stored_bytes_of(FileRun files) {
   std::uint64_t bytes = 0;
   for (const LiveFile& file : files) bytes += file.object.bytes;
   return bytes;
+}
+
+// What one registry could not decode says nothing about another.
+std::optional<std::uint32_t> decoded_through(const LiveFile& file, std::string_view source) {
+  return file.decoded_source.empty() || file.decoded_source == source ? file.decoded_through : std::nullopt;
+}
+
+bool may_lack_decoded_values(const LiveFile& file) {
+  bool null_payloads = false, binary_values = false;
+  for (const lake::ColumnStatistics& column : file.object.statistics) {
+    if (column.field_id == lake::kPayloadFieldId) null_payloads = column.null_count > 0;
+    if (column.field_id == lake::kValueFieldId) binary_values = column.null_count < column.value_count;
+  }
+  return null_payloads && binary_values;
 }
 
 // Returns whether the scan, which has its whole object, has ended.
@@ -50,6 +66,7 @@ struct RewriteFailure {
   RunStop stop;
   std::optional<std::size_t> damaged_input = {};
   bool out_of_memory = false;  // fewer inputs may fit
+  bool again = false;          // with new schemas, or without decoding for the reason in `stop`
 };
 
 // One attempt to replace consecutive files. A failed one can leave outputs in the bucket for the sweep.
@@ -58,7 +75,11 @@ class Rewrite {
   using Failure = std::optional<RewriteFailure>;
 
   Rewrite(Draft& draft, FileRun inputs, RecordFilter drops)
-      : draft_(draft), sink_(draft.context.sink), inputs_(inputs), drops_(std::move(drops)) {}
+      : draft_(draft), sink_(draft.context.sink), inputs_(inputs), drops_(std::move(drops)) {
+    if (draft.decodes && !drops_)
+      decoder_.emplace(sink_.schemas->compiled(sink_.schemas->source()), json_bytes_max(sink_.node),
+                       ValueDecoder::kUnlimitedCredit);
+  }
   Rewrite(const Rewrite&) = delete;
   ~Rewrite() { draft_.context.report_memory(0); }
 
@@ -68,6 +89,7 @@ class Rewrite {
     if (!failure) failure = co_await merge_inputs();
     if (!failure) failure = check_inputs();
     if (failure || unchanged()) co_return failure;
+    for (LiveFile& file : outputs_) mark_decoded(file);
     std::vector<LiveFile> removed(inputs_.begin(), inputs_.end());
     auto replaced = co_await draft_.replace(std::move(removed), std::move(outputs_));
     if (!replaced) co_return RewriteFailure{std::move(replaced.error())};
@@ -197,12 +219,39 @@ class Rewrite {
          .expected_bytes = output_memory_bytes() + output_memory_bytes() / 4});
   }
 
+  // Only the merge shows which ids the files have, so it is repeated if that leads to new schemas.
+  Task<Failure> look_up_unknown_ids() {
+    if (!decoder_ || decoder_->unknown_ids().empty()) co_return std::nullopt;
+    auto found =
+        co_await look_up_schemas(draft_.context, draft_.lease, decoder_->unknown_ids(), kRewriteMissesMax,
+                                 draft_.context.mirroring->schedule.schema_refused_since_us);
+    if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
+    if (found && found->empty()) co_return std::nullopt;
+    draft_.decodes = found.has_value();
+    co_return RewriteFailure{.stop = found ? RunStop() : std::move(found.error()), .again = true};
+  }
+
+  void mark_decoded(LiveFile& output) const {
+    output.decoded_through = LiveFile::kAllSchemas;
+    if (decoder_) {
+      if (!decoder_->unknown_ids().empty()) output.decoded_through = draft_.pointer.decoding.schema_row;
+      if (decoder_->undecoded() > 0) output.decoded_source = sink_.schemas->source();
+      return;
+    }
+    output.decoded_source = std::ranges::max_element(inputs_, {}, &LiveFile::decoded_source)->decoded_source;
+    for (const LiveFile& input : inputs_)
+      output.decoded_through =
+          std::min(output.decoded_through, decoded_through(input, output.decoded_source));
+  }
+
   Task<Failure> merge_inputs() {
     Merge::Limits limits;
+    // Decoded values can make a file much larger.
+    if (decoder_) limits.output_bytes = 2 * compacted_file_bytes(sink_);
     // Splitting a single file would only make a small one.
     if (inputs_.size() > 1) limits.output_bytes = compacted_file_bytes(sink_);
     if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
-    Merge merge(scans_, limits, drops_);
+    Merge merge(scans_, limits, drops_, decoder_ ? &*decoder_ : nullptr);
     std::unique_ptr<lake::RecordWriter> output;
     while (true) {
       if (!output) output = make_output();
@@ -219,6 +268,9 @@ class Rewrite {
         failure = co_await store(std::exchange(output, nullptr));
       if (failure) co_return failure;
     }
+    filled_ = merge.filled();
+    const Failure again = co_await look_up_unknown_ids();
+    if (again) co_return again;
     if (output->records() == 0 || unchanged()) co_return std::nullopt;
     co_return co_await store(std::move(output));
   }
@@ -263,7 +315,7 @@ class Rewrite {
   }
 
   Failure check_inputs() {
-    RecordDigest read, accounted = written_;
+    RecordDigest read = filled_, accounted = written_;
     for (std::size_t i = 0; i < inputs_.size(); ++i) {
       const ManifestObject& object = inputs_[i].object;
       if (scans_[i].finish_sha256() != object.sha256 || scans_[i].digest().count != object.records)
@@ -284,7 +336,8 @@ class Rewrite {
   const RecordFilter drops_;
   std::deque<FileScan> scans_;  // of `inputs_`
   std::vector<LiveFile> outputs_;
-  RecordDigest written_, dropped_;
+  std::optional<ValueDecoder> decoder_;
+  RecordDigest written_, dropped_, filled_;
   std::uint64_t step_bytes_ = kLongStepBytes;
   std::int64_t next_step_at_us_ = 0;  // monotonic
 };
@@ -295,8 +348,12 @@ CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool close
       std::max(kIdleWindows * sink.unit.max_window_us, 2 * sink.node.maintenance_interval_us);
   // Other files may be from before the option was set, with row groups that are too large for a lookup.
   const auto has_old_columns =
-      [hash = hash_of(draft.pointer.columns),
+      [&draft, hash = hash_of(draft.pointer.columns),
        lookups = sink.calls.reads_beyond_retention(draft.context.queue)](const LiveFile& file) {
+        if (draft.decodes &&
+            decoded_through(file, draft.context.sink.schemas->source()) < draft.pointer.decoding.schema_row &&
+            may_lack_decoded_values(file))
+          return true;
         if (file.columns_hash == hash + kLookupHashIncrement) return false;
         return file.columns_hash != hash || (lookups && file.object.bytes > kMiB);
       };
@@ -322,6 +379,9 @@ Task<JobResult<std::string>> compact_group(Draft& draft, std::span<const LiveFil
     auto failure = co_await rewrite.run();
     if (!failure) {
       runs.push_back(run.subspan(rewrite.inputs_taken()));
+    } else if (failure->again) {
+      if (!draft.decodes) damage = std::move(failure->stop.why);
+      runs.push_back(run);
     } else if (failure->out_of_memory) {
       const std::size_t half = (rewrite.inputs_taken() + 1) / 2;
       runs.insert(runs.end(), {run.subspan(half), run.first(half)});

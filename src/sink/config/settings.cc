@@ -2,10 +2,13 @@
 
 #include <fmt/ranges.h>
 
+#include <filesystem>
 #include <ranges>
 
+#include "base/strings.h"
 #include "base/text.h"
 #include "config/reader.h"
+#include "schema/registry.h"
 
 namespace queen::sink {
 namespace {
@@ -28,9 +31,10 @@ config::Choices<CrashPoint> crash_point_words() {
 void read_queues(Reader& in, const QueueList& list, UnitSettings& unit) {
   Setting& setting = in.text(
       "QUEEN_S3_QUEUES",
-      "The queues to copy to the bucket; the environment variable also enables the default tenant's sink.");
+      "The queues to copy to the bucket; the environment variable also enables the default tenant's sink.",
+      unit.all_queues ? "*" : "");
   setting.accepted = "comma list, or *";
-  if (!list) in.require(setting);
+  if (!list && !unit.all_queues) in.require(setting);
   unit.all_queues = !list && setting.value == "*";
   if (unit.all_queues) return;
   for (const std::string& item : list.value_or(config::list_items(setting.value))) {
@@ -52,8 +56,7 @@ std::pair<std::string_view, std::optional<std::string_view>> split_port(std::str
   return {authority.substr(0, colon), authority.substr(colon + 1)};
 }
 
-void read_endpoint(Reader& in, UnitSettings& unit) {
-  const Setting& setting = in.require(in.text("QUEEN_S3_ENDPOINT", "The URL of the object store."));
+void parse_endpoint(Reader& in, const Setting& setting, std::string_view path_remedy, std::string& endpoint) {
   std::string_view authority = setting.value;
   if (authority.find('@') != authority.npos)  // not quoted, because it may contain a password
     return in.fail("{} contains @: write the host without a user name or password", in.label(setting.name));
@@ -62,13 +65,18 @@ void read_endpoint(Reader& in, UnitSettings& unit) {
     return in.reject(setting, "has no scheme: write http:// or https:// before the host");
   authority.remove_prefix(scheme.size());
   if (authority.ends_with('/')) authority.remove_suffix(1);
-  if (authority.find_first_of("/?#") != authority.npos)
-    in.reject(setting, "carries a path: set the path within the bucket with {}", in.label("QUEEN_S3_PREFIX"));
+  if (authority.find_first_of("/?#") != authority.npos) in.reject(setting, "carries a path: {}", path_remedy);
   const auto [host, port] = split_port(authority);
   if (host.empty() || host.find_first_of(" \t") != host.npos) in.reject(setting, "has no host");
   if (port && !config::parse_number(*port, 1, 65'535))
     in.reject(setting, "has an invalid port: use 1..=65535");
-  unit.endpoint = scheme + std::string(authority);
+  endpoint = scheme + std::string(authority);
+}
+
+void read_endpoint(Reader& in, UnitSettings& unit) {
+  const Setting& setting = in.require(in.text("QUEEN_S3_ENDPOINT", "The URL of the object store."));
+  parse_endpoint(in, setting, "set the path within the bucket with " + in.label("QUEEN_S3_PREFIX"),
+                 unit.endpoint);
 }
 
 void read_credentials(Reader& in, UnitSettings& unit) {
@@ -107,10 +115,51 @@ void read_prefix(Reader& in, UnitSettings& unit) {
     if (segment.size() > kSegmentBytesMax)
       in.fail("{} has a segment of {} bytes: use at most {}", label, segment.size(), kSegmentBytesMax);
   }
+  if (unit.is_directory() && prefix.starts_with('.'))
+    in.reject(setting, "must not start with a dot in a directory");
   unit.prefix = prefix;
 }
 
-void read_destination(Reader& in, UnitSettings& unit) {
+// Returns the defaults of the sink. A tenant's document is never read with this.
+UnitSettings read_directory(Reader& in) {
+  constexpr std::size_t kPathBytesMax = 512;
+  const Setting& setting = in.text(
+      "QUEEN_LAKE_DIR", "Mirrors every queue into Iceberg tables in this directory, on a single node.");
+  UnitSettings unit;
+  if (!setting.is_set()) return unit;
+  std::error_code error;
+  std::string path = std::filesystem::absolute(setting.value, error);
+  if (!error) path = std::filesystem::weakly_canonical(path, error);
+  if (error) in.reject(setting, "cannot be resolved: {}", error.message());
+  if (path.ends_with('/')) path.pop_back();
+  if (path.empty()) in.reject(setting, "is the root directory: choose an empty one");
+  // The path becomes part of each location in a table.
+  if (path.size() > kPathBytesMax || path.find_first_of("?#*[\\") != path.npos || !is_utf8(path) ||
+      std::ranges::any_of(path, [](unsigned char c) { return c < ' '; }))
+    in.reject(setting,
+              "is {}, which readers cannot open: use at most {} bytes of printable UTF-8 without ? # * [ \\",
+              path, kPathBytesMax);
+  unit.bucket = path;
+  unit.all_queues = true;
+  unit.kind.format = lake::Format::parquet;
+  unit.table = TableFormat::iceberg;
+  unit.maintenance = true;
+  unit.start = StartFrom::earliest;
+  unit.max_window_us = 5 * kSecondUs;
+  return unit;
+}
+
+// Calls `kRead`, whose settings are errors for a directory.
+template <void (*kRead)(Reader&, UnitSettings&)>
+void unless_directory(Reader& in, UnitSettings& unit) {
+  UnitSettings unused;
+  const bool directory = unit.is_directory();
+  for (const Setting& setting : in.only_if(!directory, [&] { kRead(in, directory ? unused : unit); }))
+    in.fail("{} needs a bucket, but --lake (QUEEN_LAKE_DIR) names a directory: unset one of them",
+            setting.name);
+}
+
+void read_bucket(Reader& in, UnitSettings& unit) {
   read_endpoint(in, unit);
   in.require(in.text(unit.region, "QUEEN_S3_REGION", "The region that requests are signed for."));
   const Setting& bucket = in.require(in.text(unit.bucket, "QUEEN_S3_BUCKET", "The destination bucket."));
@@ -118,9 +167,13 @@ void read_destination(Reader& in, UnitSettings& unit) {
     in.reject(bucket, "is not a bucket name: set the path within the bucket with {}",
               in.label("QUEEN_S3_PREFIX"));
   read_credentials(in, unit);
-  read_prefix(in, unit);
   in.boolean(unit.path_style, "QUEEN_S3_PATH_STYLE",
              "Puts the bucket into the path of the URL instead of the host name.");
+}
+
+void read_destination(Reader& in, UnitSettings& unit) {
+  unless_directory<read_bucket>(in, unit);
+  read_prefix(in, unit);
 }
 
 void read_sse(Reader& in, UnitSettings& unit) {
@@ -195,6 +248,71 @@ void read_table(Reader& in, UnitSettings& unit) {
               in.label("QUEEN_S3_PREFIX"), unit.prefix);
 }
 
+void read_decoded_queues(Reader& in, UnitSettings& unit) {
+  Setting& queues = in.text("QUEEN_S3_DECODE_QUEUES", "The queues whose values the sink decodes.", "*");
+  queues.accepted = "comma list, or *";
+  if (queues.value == "*") return;
+  unit.registry.queues = config::list_items(queues.value);
+  if (unit.registry.queues.empty()) in.reject(queues, "names no queue");
+  for (const std::string& name : unit.registry.queues) {
+    if (name == "*") in.reject(queues, "holds a *, which must stand alone");
+    if (!unit.mirrors(name)) in.reject(queues, "names {}: add it to {}", name, in.label("QUEEN_S3_QUEUES"));
+  }
+}
+
+void read_registry(Reader& in, UnitSettings& unit) {
+  RegistrySettings& registry = unit.registry;
+  const Setting& url = in.text(registry.url, "QUEEN_S3_REGISTRY_URL",
+                               "The schema registry with which Avro, Protobuf and JSON Schema values are "
+                               "decoded; requires the format parquet.");
+  const std::string label = in.label(url.name);
+  const auto ignored = in.only_if(url.is_set(), [&] {
+    if (const Status valid = schema::check_registry_url(registry.url, false); !valid)
+      in.fail("{} {}", label, valid.error().what);
+    while (registry.url.ends_with('/')) registry.url.pop_back();
+    if (unit.kind.format != lake::Format::parquet)
+      in.fail("{} requires Parquet: set {}=parquet", label, in.label("QUEEN_S3_FORMAT"));
+    Setting& user = in.text(registry.user, "QUEEN_S3_REGISTRY_USER", "The user or API key of the registry.");
+    registry.password = trim(in.secret("QUEEN_S3_REGISTRY_PASSWORD", "The password of that user."));
+    if (registry.user.empty() != registry.password.empty())
+      in.fail("set both {} and {}, or neither", in.label(user.name), in.label("QUEEN_S3_REGISTRY_PASSWORD"));
+    // Not secret, but read like a key, so that it can be given as a file and stays out of the startup log.
+    registry.ca_pem = trim(in.secret("QUEEN_S3_REGISTRY_CA",
+                                     "Certificates to trust for the registry, as PEM.", Setting::Type::key));
+    if (!registry.ca_pem.empty() && registry.ca_pem.find("-----BEGIN CERTIFICATE-----") == std::string::npos)
+      in.fail("{} has no certificate: give the PEM text itself", in.label("QUEEN_S3_REGISTRY_CA"));
+    read_decoded_queues(in, unit);
+  });
+  for (const Setting& setting : ignored) in.fail("{} is set but {} is not", in.label(setting.name), label);
+}
+
+void read_glue(Reader& in, UnitSettings& unit) {
+  GlueSettings& glue = unit.glue;
+  const Setting& database =
+      in.text(glue.database, "QUEEN_S3_GLUE_DATABASE",
+              "The AWS Glue database in which to list the tables; requires the table iceberg.");
+  const std::string label = in.label(database.name);
+  const auto ignored = in.only_if(database.is_set(), [&] {
+    if (glue.database.size() > 255 || !is_alphanumeric_or(glue.database, "_-") ||
+        lower_ascii(glue.database) != glue.database)
+      in.reject(database, "is not a database name: use 1..=255 characters of a-z 0-9 _ -");
+    if (unit.is_directory()) in.reject(database, "requires a bucket: Glue's readers cannot open a directory");
+    if (unit.table != TableFormat::iceberg)
+      in.reject(database, "requires {}=iceberg", in.label("QUEEN_S3_TABLE"));
+    if (!is_alphanumeric_or(unit.region, "-"))
+      in.reject(database, "requires an AWS region in {}", in.label("QUEEN_S3_REGION"));
+    glue.endpoint = fmt::format("https://glue.{}.amazonaws.com", unit.region);
+    const Setting& endpoint =
+        in.text("QUEEN_S3_GLUE_ENDPOINT", "The URL of Glue. Defaults to that of AWS in the bucket's region.");
+    if (endpoint.is_set()) parse_endpoint(in, endpoint, "remove it", glue.endpoint);
+    in.integer(glue.wait_us, "QUEEN_S3_GLUE_WAIT_MS", {0, 604'800'000, kMsAsUs},
+               "How much longer maintenance keeps the files of a table whose entry in Glue is behind, in "
+               "milliseconds.");
+  });
+  if (!database.is_set()) glue = {};
+  for (const Setting& setting : ignored) in.fail("{} is set but {} is not", in.label(setting.name), label);
+}
+
 void read_sink_name(Reader& in, UnitSettings& unit) {
   const Setting& name =
       in.text("QUEEN_S3_SINK", "The name of the sink, which scopes its KV documents.", unit.sink);
@@ -240,11 +358,11 @@ std::string_view name_of(CrashPoint point) {
   return "never";
 }
 
-UnitSettings read_unit_settings(Reader& in, const QueueList& queues) {
+UnitSettings read_unit_settings(Reader& in, const QueueList& queues, UnitSettings unit) {
   using enum StartFrom;
-  UnitSettings unit;
   read_queues(in, queues, unit);
-  for (const auto read : {read_destination, read_sse, read_format, read_align, read_table}) read(in, unit);
+  for (const auto read : {read_destination, unless_directory<read_sse>, read_format, read_align, read_table})
+    read(in, unit);
   in.choice(unit.start, "QUEEN_S3_START",
             {"a start",
              {{"latest", latest},
@@ -260,17 +378,18 @@ UnitSettings read_unit_settings(Reader& in, const QueueList& queues) {
   in.integer(unit.max_window_us, "QUEEN_S3_MAX_WINDOW_MS", {100, 86'400'000, kMsAsUs},
              "The maximum time that a window stays open, in milliseconds on the broker's clock.");
   read_sink_name(in, unit);
+  read_registry(in, unit);
+  read_glue(in, unit);
   return unit;
 }
 
 UnitSettings read_lake_location(Reader& in) {
-  UnitSettings unit;
+  UnitSettings unit = read_directory(in);
   for (const auto read : {read_destination, read_align, read_sink_name}) read(in, unit);
   return unit;
 }
 
-NodeSettings read_node_settings(Reader& in, const SettingsContext& context) {
-  NodeSettings node;
+NodeSettings read_node_settings(Reader& in, const SettingsContext& context, NodeSettings node) {
   if (context.cores >= 8) node.threads = 2;
   in.integer(node.threads, "QUEEN_S3_THREADS", {1, 64},
              "Threads that build objects, shared by the sinks of every tenant. With 8 or more cores, the "
@@ -320,12 +439,19 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
     if (!in.other(name).empty()) standalone.append(standalone.empty() ? "" : ", ").append(name);
   if (!standalone.empty()) in.warn({.name = standalone}, "ignored: the sink uses the broker's port and log");
   SinkSettings out;
-  const bool has_queues = !in.other("QUEEN_S3_QUEUES").empty();
-  for (const Setting& ignored : in.only_if(has_queues, [&] { out.environment = read_unit_settings(in); }))
+  const UnitSettings defaults = read_directory(in);
+  if (defaults.is_directory()) {
+    out.node.discovery_interval_us = 250 * kMsUs;
+    out.node.safe_guard_us = 0;
+    out.node.lease_ttl_us = 9 * kSecondUs;  // on an idle node, only its refresh advances a window's time
+  }
+  const bool has_queues = defaults.all_queues || !in.other("QUEEN_S3_QUEUES").empty();
+  for (const Setting& ignored :
+       in.only_if(has_queues, [&] { out.environment = read_unit_settings(in, {}, defaults); }))
     in.fail("{} is set but QUEEN_S3_QUEUES is not: QUEEN_S3_QUEUES turns the sink of the environment on",
             ignored.name);
   if (!has_queues) out.environment.reset();
-  out.node = read_node_settings(in, context);
+  out.node = read_node_settings(in, context, out.node);
   return out;
 }
 
@@ -347,6 +473,8 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
                      start_text(unit.start));
   if (unit.table != TableFormat::none) out += fmt::format(" table={}", name_of(unit.table));
   if (unit.maintenance) out += " maintenance=true";
+  if (!unit.glue.database.empty()) out += fmt::format(" glue={}/{}", unit.glue.endpoint, unit.glue.database);
+  if (!unit.registry.url.empty()) out += " registry=" + unit.registry.url;
   out += fmt::format(
       " checkpoint_every={} memory_mb={} fetch_concurrency={} discovery_interval_ms={} safe_guard_ms={} "
       "lease_ttl_ms={} multipart_threshold_mb={} crash_at={}",
@@ -369,6 +497,15 @@ s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings&
   static_cast<s3::BucketSettings&>(out) = unit;
   out.multipart_threshold_bytes = node.multipart_threshold_bytes;
   out.download_bytes_max = download_bytes_max(unit, node);
+  return out;
+}
+
+s3::HttpSettings registry_client_settings(const UnitSettings& unit) {
+  s3::HttpSettings out;
+  out.untrusted_endpoint = unit.untrusted_endpoint;
+  out.ca_pem = unit.registry.ca_pem;
+  out.user = unit.registry.user;
+  out.password = unit.registry.password;
   return out;
 }
 

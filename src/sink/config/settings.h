@@ -10,6 +10,7 @@
 
 #include "base/result.h"
 #include "lake/record_writer.h"
+#include "s3/http_client.h"
 #include "s3/object_store.h"
 #include "sink/format/layout.h"
 #include "sink/window/window_engine.h"
@@ -39,6 +40,18 @@ constexpr std::string_view name_of(TableFormat table) {
   return table == TableFormat::iceberg ? "iceberg" : "none";
 }
 
+// The schema registry with which a sink decodes values. There is none if `url` is empty.
+struct RegistrySettings {
+  std::string url, user, password, ca_pem;
+  std::vector<std::string> queues;  // empty means all
+};
+
+// The AWS Glue database in which a sink lists its tables. There is none if `database` is empty.
+struct GlueSettings {
+  std::string database, endpoint;
+  std::int64_t wait_us = 21'600'000'000;  // the longest that a sweep waits for Glue
+};
+
 // Settings of one sink: source queues, destination and format.
 struct UnitSettings : s3::BucketSettings {
   bool all_queues = false;          // `*`; then `queues` is empty
@@ -50,12 +63,18 @@ struct UnitSettings : s3::BucketSettings {
   TableFormat table = TableFormat::none;  // `iceberg` only with Parquet
   bool maintenance = false;               // only with `iceberg`
   int snapshot_days = 1;
+  GlueSettings glue;  // only with `iceberg`
   StartFrom start = StartFrom::latest;
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;
   std::string sink = "default";
+  RegistrySettings registry;  // only with Parquet
 
   bool mirrors(const std::string& queue) const { return all_queues || std::ranges::count(queues, queue) > 0; }
+  bool decodes(const std::string& queue) const {
+    return !registry.url.empty() && mirrors(queue) &&
+           (registry.queues.empty() || std::ranges::count(registry.queues, queue) > 0);
+  }
 };
 
 // Settings shared by all sinks of a node.
@@ -78,7 +97,7 @@ struct NodeSettings {
 };
 
 struct SinkSettings {
-  std::optional<UnitSettings> environment;  // the default tenant's sink; unset without QUEEN_S3_QUEUES
+  std::optional<UnitSettings> environment;  // the default tenant's sink, if any
   NodeSettings node;
 };
 
@@ -90,12 +109,13 @@ struct SettingsContext {
   std::uint64_t memory_bytes = UINT64_MAX;  // the memory limit of the process
 };
 
-// The results of these functions are valid only if `in` has no error afterwards.
+// The results of these functions are valid only if `in` has no error afterwards. `node` and `unit` hold the
+// defaults.
 SinkSettings read_settings(config::Reader& in, const SettingsContext& context);
-NodeSettings read_node_settings(config::Reader& in, const SettingsContext& context);
+NodeSettings read_node_settings(config::Reader& in, const SettingsContext& context, NodeSettings node = {});
 // `queues` replaces QUEEN_S3_QUEUES, and its names may contain commas.
 using QueueList = std::optional<std::vector<std::string>>;
-UnitSettings read_unit_settings(config::Reader& in, const QueueList& queues = {});
+UnitSettings read_unit_settings(config::Reader& in, const QueueList& queues = {}, UnitSettings unit = {});
 // Reads only what a reader of the lake needs: the bucket, its credentials, the prefix, `align` and `sink`.
 UnitSettings read_lake_location(config::Reader& in);
 
@@ -116,5 +136,6 @@ std::int64_t delete_grace_us(const NodeSettings& node);
 
 // Returns the S3 client settings for `unit`.
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node);
+s3::HttpSettings registry_client_settings(const UnitSettings& unit);
 
 }  // namespace queen::sink

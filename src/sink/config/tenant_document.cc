@@ -1,6 +1,6 @@
 #include "sink/config/tenant_document.h"
 
-#include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <simdjson.h>
 
 #include <algorithm>
@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "config/reader.h"
 #include "s3/link_local.h"
+#include "schema/registry.h"
 
 namespace queen::sink {
 namespace {
@@ -90,7 +91,9 @@ class Document {
     return fmt::format("{} is not a field of a tenant's sink: use {}", quoted(std::string(field)), fields);
   }
 
-  Result<UnitSettings> read(std::string secret_key) && {
+  Result<UnitSettings> read(std::string secret_key, std::string registry_password) && {
+    if (!trim(variables_["QUEEN_S3_REGISTRY_USER"]).empty())
+      variables_.emplace("QUEEN_S3_REGISTRY_PASSWORD", std::move(registry_password));
     variables_.emplace(kSecretVariable, std::move(secret_key));
     config::Reader in({.file = std::move(variables_)}, field_of);
     UnitSettings unit = read_unit_settings(in, queues_);
@@ -106,7 +109,14 @@ class Document {
       return std::nullopt;
     }
     const std::string field = field_of(setting.name);
-    if (field == "queues") return add_queues(value);
+    if (field == "queues") return read_names(field, value, queues_.emplace());
+    if (field == "decodeQueues") {
+      std::vector<std::string> names;
+      if (auto why = read_names(field, value, names)) return why;
+      variable = fmt::to_string(fmt::join(names, ","));
+      if (!names.empty() && config::list_items(variable).size() == names.size()) return std::nullopt;
+      return "decodeQueues must list names that are not blank and have no comma, or be *";
+    }
     variable = simdjson::minify(value);
     std::string_view wanted = "a string";
     if (setting.type == config::Setting::Type::integer) {
@@ -121,16 +131,16 @@ class Document {
     return fmt::format("{}={} is not {}", field, sink::quoted(variable), wanted);
   }
 
-  std::optional<std::string> add_queues(const element& value) {
+  static std::optional<std::string> read_names(std::string_view field, const element& value,
+                                               std::vector<std::string>& names) {
     simdjson::dom::array list;
     if (value.get(list) != simdjson::SUCCESS)
-      return fmt::format("queues={} is not a list of queues", quoted(simdjson::minify(value)));
-    queues_.emplace();
+      return fmt::format("{}={} is not a list of queues", field, quoted(simdjson::minify(value)));
     for (const element item : list) {
       std::string_view name;
       if (item.get(name) != simdjson::SUCCESS)
-        return fmt::format("queues holds {}, which is not a queue name", quoted(simdjson::minify(item)));
-      queues_->emplace_back(name);
+        return fmt::format("{} holds {}, which is not a queue name", field, quoted(simdjson::minify(item)));
+      names.emplace_back(name);
     }
     return std::nullopt;
   }
@@ -144,17 +154,24 @@ Error invalid_document(std::string message) {
   return Error{Errc::invalid, std::move(message)};
 }
 
-// These fields become part of the host and the headers of each request, so a tenant could use them to send it
-// elsewhere or to add lines to it.
-Status check_destination(const UnitSettings& unit) {
-  std::string_view host = endpoint_host(unit.endpoint);
+Status check_endpoint_host(const std::string& field, std::string_view endpoint) {
+  std::string_view host = endpoint_host(endpoint);
   const bool ipv6 = host.starts_with('[') && host.ends_with(']');
   if (ipv6) host = host.substr(1, host.size() - 2);
   if (!is_alphanumeric_or(host, ipv6 ? ":." : "._-"))
-    return invalid_document("endpoint has an invalid host: use a DNS name in ASCII or an IP address");
+    return invalid_document(field + " has an invalid host: use a DNS name in ASCII or an IP address");
   if (host.ends_with('.')) host.remove_suffix(1);
   if (s3::is_link_local_or_metadata(std::string(host)))
-    return invalid_document("endpoint is a link-local or cloud metadata address, which is not allowed");
+    return invalid_document(field + " is a link-local or cloud metadata address, which is not allowed");
+  return {};
+}
+
+// These fields become part of the host and the headers of each request, so a tenant could use them to send it
+// elsewhere or to add lines to it.
+Status check_destination(const UnitSettings& unit) {
+  if (Status status = check_endpoint_host("endpoint", unit.endpoint); !status) return status;
+  if (!unit.glue.database.empty())
+    if (Status status = check_endpoint_host("glueEndpoint", unit.glue.endpoint); !status) return status;
   if (!is_alphanumeric_or(unit.bucket, "._-") || unit.bucket.starts_with('.'))
     return invalid_document("bucket must consist of A-Z a-z 0-9 . _ - and not start with a dot");
   const auto visible = [](char c) { return c > ' ' && c <= '~'; };
@@ -166,6 +183,9 @@ Status check_destination(const UnitSettings& unit) {
   const auto is_control = [](char c) { return std::iscntrl(static_cast<unsigned char>(c)) != 0; };
   if (std::ranges::any_of(unit.prefix, is_control))
     return invalid_document("prefix must not contain control characters");
+  if (const Status valid = schema::check_registry_url(unit.registry.url, true);
+      !unit.registry.url.empty() && !valid)
+    return invalid_document("registryUrl " + valid.error().what);
   return {};
 }
 
@@ -191,7 +211,7 @@ Result<UnitSettings> read_tenant_document(TenantDocument document) {
   for (const auto& field : fields) {
     if (auto why = source.add_field(field.key, field.value)) return invalid_document(std::move(*why));
   }
-  auto unit = std::move(source).read(std::move(document.secret_key));
+  auto unit = std::move(source).read(std::move(document.secret_key), std::move(document.registry_password));
   if (!unit) return unit;
   if (Status status = check_destination(*unit); !status) return std::move(status).error();
   unit->untrusted_endpoint = true;
@@ -199,7 +219,8 @@ Result<UnitSettings> read_tenant_document(TenantDocument document) {
 }
 
 Result<UnitSettings> check_tenant_document(std::string_view tenant, std::string_view config) {
-  return read_tenant_document({.tenant = tenant, .config = config, .secret_key = "unknown yet"});
+  return read_tenant_document(
+      {.tenant = tenant, .config = config, .secret_key = "unknown yet", .registry_password = "unknown yet"});
 }
 
 }  // namespace queen::sink

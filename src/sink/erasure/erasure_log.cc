@@ -48,8 +48,9 @@ class ErasureSync {
   }
 
   Task<bool> load() {
-    // The generator is not cryptographic, and the bucket shows some of its output.
-    const std::string seed = fmt::format("{} {}", sink_.random.next(), sink_.executor.clock().mono_us());
+    // The seed must be secret itself, because a directory or a role has no secret key.
+    const std::uint64_t first = sink_.random.secret();
+    const std::string seed = fmt::format("{} {}", first, sink_.random.secret());
     const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed), sink_.unit.bucket,
                                     folder_};
     machine::KvOp put = kv_put(key_, wire::to_json(fresh), std::nullopt);

@@ -39,10 +39,11 @@ struct IntentDocument {
   std::vector<IntentRange> offsets{};
   wire::Omitted<bool> other_writer{}, identity_columns{};
   wire::Omitted<JsonValue> columns{};
+  wire::Omitted<Decoding> decoding{};
 };
 BOOST_DESCRIBE_STRUCT(IntentDocument, (),
                       (k, t_start, t_end, format, compression, layout, writer, bucket, prefix, align, records,
-                       offsets, other_writer, identity_columns, columns))
+                       offsets, other_writer, identity_columns, columns, decoding))
 
 struct PointerDocument {
   static constexpr bool kAllRequired = true;
@@ -61,10 +62,12 @@ struct PointerDocument {
   wire::Omitted<std::uint64_t> continued_k{};
   wire::Omitted<std::vector<AbandonedSpan>> abandoned{};
   wire::Omitted<std::vector<std::uint64_t>> misfits{};
+  wire::Omitted<DecodingResult> decoding{};
 };
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
                       (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns,
-                       inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits))
+                       inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits,
+                       decoding))
 
 struct CountedRange {
   static constexpr bool kAllRequired = true;
@@ -129,7 +132,8 @@ Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::
                 std::move(writer),
                 {},
                 columns_or_empty(format.columns),
-                format.identity_columns};
+                format.identity_columns,
+                format.decoding};
 }
 
 Result<WindowFormat> format_of(const Intent& intent) {
@@ -145,7 +149,8 @@ Result<WindowFormat> format_of(const Intent& intent) {
   if (!parse_align(intent.details.align)) return unsupported("align", intent.details.align);
   auto columns = intent.columns.empty() ? lake::Columns() : lake::parse_columns(intent.columns);
   if (!columns) return Error{Errc::invalid, "this build cannot write the columns: " + columns.error().what};
-  return WindowFormat{{*format, *codec}, *layout, *std::move(columns), false, intent.identity_columns};
+  return WindowFormat{{*format, *codec},       *layout,        *std::move(columns), false,
+                      intent.identity_columns, intent.decoding};
 }
 
 std::string encode(const LeaseRow& row) {
@@ -158,7 +163,8 @@ Result<LeaseRow> parse_lease_row(std::string_view json) {
 
 std::string encode(const Intent& intent) {
   constexpr std::size_t kOffsetsBytesMax = 16 << 10;
-  const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns] = intent;
+  const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns, decoding] =
+      intent;
   IntentDocument out{bounds.k, bounds.t_start, bounds.t_end,   format,        compression,    layout,
                      writer,   details.bucket, details.prefix, details.align, details.records};
   std::size_t bytes = 0;
@@ -171,6 +177,7 @@ std::string encode(const Intent& intent) {
   }
   if (details.other_writer) out.other_writer = true;
   if (identity_columns) out.identity_columns = true;
+  if (decoding) out.decoding = *decoding;
   return stored_form(out, columns);
 }
 
@@ -188,6 +195,7 @@ Result<Intent> parse_intent(std::string_view json) {
     if (created_at) out.details.lost_ranges = out.details.offsets.size();
   }
   out.identity_columns = in->identity_columns.has_value();
+  if (in->decoding) out.decoding = *in->decoding;
   if (in->columns) out.columns = in->columns->text;
   return out;
 }
@@ -227,6 +235,7 @@ std::string encode(const Committed& committed) {
     out.abandoned = committed.abandoned;
   }
   if (!committed.misfits.empty()) out.misfits = committed.misfits;
+  if (committed.decoding != DecodingResult()) out.decoding = committed.decoding;
   return stored_form(out, columns_or_empty(committed.columns));
 }
 
@@ -259,7 +268,8 @@ Result<Committed> parse_committed(std::string_view json) {
                    in->dropped.value_or(false),
                    in->continued_k.value_or(0),
                    in->abandoned.value_or(std::vector<AbandonedSpan>()),
-                   in->misfits.value_or(std::vector<std::uint64_t>())};
+                   in->misfits.value_or(std::vector<std::uint64_t>()),
+                   in->decoding.value_or(DecodingResult())};
 }
 
 std::string encode(const MaintenanceIntent& intent) {

@@ -91,6 +91,25 @@ Result<MaintenanceState> parse_maintenance_state(std::string_view json);
 std::string encode_maintained(std::uint64_t k);
 Result<std::uint64_t> parse_maintained(std::string_view json);
 
+// With the stored schemas, this determines the JSON of a window's binary values.
+struct Decoding {
+  static constexpr bool kAllRequired = true;
+  std::string source;            // TenantSchemas::source()
+  std::uint32_t schema_row = 0;  // the highest that the window uses; later rows are ignored
+  std::uint64_t json_bytes_max = 0;
+  bool operator==(const Decoding&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(Decoding, (), (source, schema_row, json_bytes_max))
+
+// The outcome of decoding one window, or all of a queue.
+struct DecodingResult {
+  static constexpr bool kAllRequired = true;
+  std::uint32_t schema_row = 0;  // the highest that was used
+  std::uint64_t undecoded = 0;   // binary values that got a NULL payload
+  bool operator==(const DecodingResult&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(DecodingResult, (), (schema_row, undecoded))
+
 // The window being committed. The format fields are strings, so that an intent from another build can be
 // parsed and its unsupported values reported.
 struct Intent {
@@ -99,6 +118,7 @@ struct Intent {
   IntentDetails details = {};
   std::string columns = {};  // the typed columns as JSON; empty if there are none
   bool identity_columns = false;
+  std::optional<Decoding> decoding = {};
   bool operator==(const Intent&) const = default;
 };
 
@@ -108,6 +128,7 @@ struct WindowFormat {
   lake::Columns columns = {};
   bool message_columns = false;  // not in the intent: it follows from the commit pointer and the records
   bool identity_columns = false;
+  std::optional<Decoding> decoding = {};
 };
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer);
 // Returns the format that a redo must use, regardless of the current settings. Errors: invalid, naming the
@@ -144,6 +165,7 @@ struct Committed {
   // For each of `columns`, the values that did not fit since its pointer, type or unit last changed. Empty if
   // all are 0.
   std::vector<std::uint64_t> misfits = {};
+  DecodingResult decoding = {};
 
   // Takes the columns of the next window, unless they cannot follow these, and adds its misfits.
   void advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits);

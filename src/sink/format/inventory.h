@@ -20,6 +20,10 @@ struct LiveFile {
   ManifestObject object;
   std::int64_t min_ts = 0, max_ts = 0;  // µs, inclusive; no record is outside them
   std::uint32_t columns_hash = 0;       // hash_of() the typed columns that it was written with
+  // Set if decoding its values again is useless until the queue uses a higher schema row than this.
+  std::optional<std::uint32_t> decoded_through = {};
+  std::string decoded_source = {};  // the registry for which that holds; empty for any
+  static constexpr std::uint32_t kAllSchemas = INT32_MAX;
   // JSONL objects are in the lake, but not in its table.
   bool parquet() const { return object.key.ends_with(".parquet"); }
   bool operator==(const LiveFile&) const = default;

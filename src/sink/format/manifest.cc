@@ -53,8 +53,11 @@ struct LiveFileEntry {
   ObjectEntry object;
   std::int64_t min_ts = 0, max_ts = 0;
   std::uint32_t columns_hash = 0;
+  Omitted<std::uint32_t> decoded_through{};
+  Omitted<std::string> decoded_source{};
 };
-BOOST_DESCRIBE_STRUCT(LiveFileEntry, (), (object, min_ts, max_ts, columns_hash))
+BOOST_DESCRIBE_STRUCT(LiveFileEntry, (),
+                      (object, min_ts, max_ts, columns_hash, decoded_through, decoded_source))
 
 struct PageDocument {
   static constexpr bool kAllRequired = true;
@@ -85,11 +88,12 @@ struct ManifestDocument {
   Omitted<Operation> operation{};
   Omitted<std::string> inventory{};
   Omitted<std::vector<AbandonedSpan>> abandoned{};
+  Omitted<DecodingResult> decoding{};
 };
 BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
                       (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
                        bytes, partitions, min_ts, max_ts, lost, columns, misfits, message_columns, previous,
-                       writer, committed_at, operation, inventory, abandoned))
+                       writer, committed_at, operation, inventory, abandoned, decoding))
 
 Error corrupt_manifest(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -198,6 +202,7 @@ std::string encode(const Manifest& manifest) {
   if (manifest.operation != Operation::append) out.operation = manifest.operation;
   if (!manifest.inventory.empty()) out.inventory = manifest.inventory;
   if (!manifest.abandoned.empty()) out.abandoned = manifest.abandoned;
+  if (manifest.decoding) out.decoding = *manifest.decoding;
   const std::string columns = lake::encode_columns(manifest.columns);
   if (manifest.columns != lake::Columns()) {
     out.columns = wire::raw(columns);
@@ -245,6 +250,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
   out.operation = in->operation.value_or(Operation::append);
   out.inventory = in->inventory.value_or("");
   if (in->abandoned) out.abandoned = *in->abandoned;
+  if (in->decoding) out.decoding = *in->decoding;
   if (!in->lost) return out;
   if (auto status = from_lost_entries(*in->lost, out.lost); !status) return status.error();
   return out;
@@ -304,15 +310,20 @@ FilePage page_of(const Manifest& window) {
   const std::int64_t min_ts = window.min_ts.value_or(window.bounds.t_start);
   const std::int64_t max_ts = window.max_ts.value_or(window.bounds.t_end);
   const std::uint32_t columns_hash = hash_of(window.columns);
+  std::optional<std::uint32_t> decoded_through;
+  if (window.decoding && window.decoding->undecoded == 0) decoded_through = LiveFile::kAllSchemas;
   for (const ManifestObject& object : window.objects)
-    if (object.records > 0) page.files.push_back({object, min_ts, max_ts, columns_hash});
+    if (object.records > 0) page.files.push_back({object, min_ts, max_ts, columns_hash, decoded_through});
   return page;
 }
 
 std::string encode(const FilePage& page) {
   PageDocument out{{}, to_lost_entries(page.lost)};
-  for (const LiveFile& file : page.files)
-    out.files.push_back({to_object_entry(file.object), file.min_ts, file.max_ts, file.columns_hash});
+  for (const LiveFile& file : page.files) {
+    out.files.push_back(
+        {to_object_entry(file.object), file.min_ts, file.max_ts, file.columns_hash, {file.decoded_through}});
+    if (!file.decoded_source.empty()) out.files.back().decoded_source = file.decoded_source;
+  }
   return wire::to_json(out);
 }
 
@@ -322,7 +333,12 @@ Result<FilePage> parse_page(std::string_view key, std::string_view json) {
   FilePage out;
   for (LiveFileEntry& entry : in->files) {
     if (!is_data_key_of(key, entry.object.key)) return foreign_key(entry.object.key);
-    out.files.push_back({{}, entry.min_ts, entry.max_ts, entry.columns_hash});
+    out.files.push_back({{},
+                         entry.min_ts,
+                         entry.max_ts,
+                         entry.columns_hash,
+                         entry.decoded_through,
+                         entry.decoded_source.value_or("")});
     if (auto status = from_object_entry(std::move(entry.object), out.files.back().object); !status)
       return status.error();
   }

@@ -46,6 +46,7 @@ struct Manifest {
   Operation operation = Operation::append;
   std::string inventory = {};  // key of the root that applies from this window on; empty if there is none
   std::vector<AbandonedSpan> abandoned = {};  // as in the commit pointer
+  std::optional<DecodingResult> decoding = {};
   bool operator==(const Manifest&) const = default;
 };
 

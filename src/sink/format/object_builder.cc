@@ -4,15 +4,17 @@
 
 #include "base/invariant.h"
 #include "s3/digests.h"
+#include "sink/decoding/value_decoder.h"
 
 namespace queen::sink {
 namespace {
 
-Status push_all(lake::RecordWriter& writer, const PlannedPartition& partition) {
+Status push_all(lake::RecordWriter& writer, const PlannedPartition& partition, ValueDecoder* decoder) {
   for (const RecordView record : partition.records) {
-    auto status = writer.push(
-        {partition.name, record.offset, record.transaction_id, record.ts, record.payload, record.identity});
-    if (!status) return status;
+    lake::Record row{partition.name, record.offset,  record.transaction_id,
+                     record.ts,      record.payload, record.identity};
+    if (decoder != nullptr) row.decoded = decoder->decode(row, writer.encoded_bytes());
+    if (auto status = writer.push(row); !status) return status;
   }
   return {};
 }
@@ -35,18 +37,23 @@ bool needs_message_columns(const WindowPlan& plan) {
   return false;
 }
 
-Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec) {
+Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec,
+                                 ValueDecoder* decoder) {
   const auto& [format, path, align, product_version] = spec;
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
-  const auto writer = lake::make_writer(format.kind, {path.queue, path.tenant, product_version},
-                                        format.columns, lake::MessageColumns{format.message_columns},
-                                        {lake::IdentityColumns{format.identity_columns}});
+  lake::WriterOptions options{lake::IdentityColumns{format.identity_columns}};
+  // The decoder sees the object grow only by whole row groups.
+  if (format.decoding) options.row_group_bytes = format.decoding->json_bytes_max;
+  const auto writer =
+      lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns,
+                        lake::MessageColumns{format.message_columns}, options);
   const bool merged = format.layout == Layout::merged;
   const std::size_t first = merged ? 0 : index;
   const std::size_t end = merged ? plan.partitions.size() : index + 1;
   for (std::size_t i = first; i < end; ++i)
-    if (auto status = push_all(*writer, plan.partitions[i]); !status) return std::move(status).error();
+    if (auto status = push_all(*writer, plan.partitions[i], decoder); !status)
+      return std::move(status).error();
   const std::uint64_t records = writer->records();
   auto bytes = writer->finish();
   if (!bytes) return std::move(bytes).error();
@@ -105,6 +112,7 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
   manifest.lost = plan.lost;
   manifest.columns = format.columns;
   manifest.message_columns = format.message_columns;
+  if (format.decoding) manifest.decoding = DecodingResult{format.decoding->schema_row};
   manifest.misfits.resize(format.columns.size());
   manifest.writer = std::move(writer);
   return manifest;

@@ -14,6 +14,8 @@
 
 namespace queen::sink {
 
+class ValueDecoder;
+
 // Runs `work` and converts an exception, typically std::bad_alloc, to `unavailable`, so that it fails one
 // queue rather than the process.
 template <class Work>
@@ -46,8 +48,10 @@ struct ObjectSpec {
   std::string product_version;  // embedded in Parquet metadata
 };
 // Builds object `index` (less than object_count(), in partition name order). CPU-bound; does no I/O. Errors:
-// invalid, naming the partition and offset that the writer rejected.
-Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec);
+// invalid, naming the partition and offset that the writer rejected. All objects of a decoded window share
+// one `decoder`.
+Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec,
+                                 ValueDecoder* decoder = nullptr);
 // Sets the statistics of a Parquet object from its footer. Errors: corrupt.
 Status add_statistics(ManifestObject& entry, BytesView object);
 // Fills in the fields that come from the plan, so that the plan can be freed early. The caller then calls

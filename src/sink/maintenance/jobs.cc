@@ -151,7 +151,7 @@ Task<JobResult<void>> remove_missing_files(Draft& draft) {
 
 Task<JobResult<void>> compact_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
   const std::uint32_t columns_hash =
-      hash_of(draft.pointer.columns) +
+      hash_of(draft.pointer.columns) + (draft.decodes ? 2 * (draft.pointer.decoding.schema_row + 1) : 0) +
       (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0);
   if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash) schedule.compacted_before = 0;
   PartitionScan scan(draft, policy.compact_before);

@@ -162,12 +162,24 @@ class Maintainer::Pass {
                     static_cast<std::int64_t>(files / kFilesPerStep) * kStepUs);
   }
 
+  // Readers of Glue get the grace period too, from when it is seen to have reached the mark. Erasures depend
+  // on the sweep, so the wait is limited, and it counts from the stored mark so that a new owner does not
+  // renew it.
+  bool waits_for_glue() {
+    if (job_.sink.glue == nullptr) return false;
+    const std::uint64_t reached_k = owner_.context_.glue_k >= state_.marked_k ? state_.marked_k : 0;
+    if (std::exchange(schedule_.glue_marked_k, reached_k) != reached_k) schedule_.glue_reached_at = from_.now;
+    if (reached_k != 0 && from_.now - schedule_.glue_reached_at >= delete_grace_us(job_.sink.node))
+      return false;
+    return from_.now - sweep_delay_us() - job_.sink.unit.glue.wait_us < state_.marked_at;
+  }
+
   Task<void> mark_and_sweep() {
     const Committed& pointer = from_.pointer;
     const bool changed = pointer.table != state_.table || pointer.inventory != state_.inventory;
     if (state_.marked_k == 0 && !changed) co_return;
     if (state_.marked_k != 0) {
-      if (from_.now - sweep_delay_us() < state_.marked_at) co_return;
+      if (waits_for_glue() || from_.now - sweep_delay_us() < state_.marked_at) co_return;
       // The runs of a deleted queue are too short for TableWriter to write the hint a second time.
       if (owner_.context_.absent && !pointer.dropped) {
         TableStore store(job_, owner_.lease_);

@@ -86,6 +86,9 @@ void write_windows(MetricsPage& out, const Counters& counters) {
   out.family("queen_s3_column_misfits_total", Type::Counter,
              "Values that did not fit the type of their column and were stored as NULL.");
   counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.misfits; });
+  out.family("queen_s3_undecoded_values_total", Type::Counter,
+             "Binary values of a decoded queue that were stored with a NULL payload.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.undecoded; });
   out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     out.histogram(tenant_labels(tenant), kWindowRecordBounds, totals.window_records.counts,
@@ -125,6 +128,10 @@ void write_maintenance(MetricsPage& out, const SinkQueues& running) {
              "Files of the table that were not found in the bucket, up to 10.");
   gauge_of_queues(out, running,
                   [](const QueueRow& row) { return row.table ? row.missing_files.size() : Count(); });
+  out.family("queen_s3_glue_failing", Type::Gauge,
+             "1 if the last attempt to update the table in Glue failed.");
+  gauge_of_queues(out, running,
+                  [](const QueueRow& row) { return row.glue ? Count(!row.glue->error.empty()) : Count(); });
   const auto family = [&](const char* name, Type type, const char* help, auto value) {
     out.family(name, type, help);
     gauge_of_queues(out, running, [&](const QueueRow& row) {
@@ -175,6 +182,7 @@ void MetricRegistry::count_window(const std::string& tenant, const std::string& 
   ++counted.windows;
   counted.records += window.records;
   counted.misfits += window.misfits;
+  counted.undecoded += window.undecoded;
   counted.bytes[std::string(lake::name_of(format))] += window.bytes;
   totals.window_records.observe(kWindowRecordBounds, window.records);
   totals.window_bytes.observe(kWindowByteBounds, window.bytes);

@@ -34,7 +34,8 @@ inline constexpr std::array<std::uint64_t, 8> kWindowByteBounds = {
     1ULL << 20, 4ULL << 20, 16ULL << 20, 64ULL << 20, 128ULL << 20, 256ULL << 20, 512ULL << 20, 1ULL << 30};
 
 struct QueueCounters {
-  std::uint64_t windows = 0, records = 0, lost = 0, misfits = 0, fetch_ok = 0, fetch_failed = 0;
+  std::uint64_t windows = 0, records = 0, lost = 0, misfits = 0, undecoded = 0, fetch_ok = 0,
+                fetch_failed = 0;
   std::map<std::string, std::uint64_t> bytes;  // by format
 };
 struct TenantCounters {
@@ -46,7 +47,7 @@ struct TenantCounters {
 };
 
 struct CommittedWindow {
-  std::uint64_t records = 0, bytes = 0, misfits = 0;
+  std::uint64_t records = 0, bytes = 0, misfits = 0, undecoded = 0;
 };
 
 // Counters survive sink restarts and reconfiguration. Thread-safe.

@@ -27,7 +27,13 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
   out.add("recordsLost", row.records_lost).add("recordsSkipped", row.records_skipped);
   out.raw("table", row.table ? table_json(*row.table) : "null");
   out.add("misfits", row.misfits).text_or_null("columnsWarning", row.columns_warning);
+  out.add("undecoded", row.undecoded);
   if (!row.missing_files.empty()) out.text("missingFile", row.missing_files.front());
+  if (row.glue) {
+    JsonObject glue;
+    glue.text("table", row.glue->table).add("snapshot", row.glue->snapshot);
+    out.raw("glue", glue.text_or_null("error", row.glue->error).str());
+  }
   if (row.maintenance) out.text_or_null("maintenanceError", row.maintenance->error);
   std::string error = "null";
   if (row.last_error) {

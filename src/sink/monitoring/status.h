@@ -35,6 +35,13 @@ struct TableStatus {
   bool snapshots_capped = false;  // their number, not their age, decides which are kept
 };
 
+// A table's entry in Glue, as the queue's owner last saw it.
+struct GlueStatus {
+  std::string table;           // `<database>.<name>`
+  std::uint64_t snapshot = 0;  // as of the last successful attempt; 0 if there is none
+  std::string error = {};      // of the last attempt
+};
+
 // The maintenance of a queue, as its owner last saw it.
 struct MaintenanceStatus {
   bool running = false;
@@ -62,12 +69,14 @@ struct QueueRow {
   std::optional<LastError> last_error;
   std::uint64_t records_skipped = 0;             // older than the starting point of `latest`
   std::string key_segment;                       // `queue=…`, to match requests to the queue
-  bool failing = false;                          // the last run failed, and no retry has succeeded yet
+  bool failing = false;                          // a run or a schema lookup failed, and no retry succeeded
   std::optional<bool> healthy;                   // in snapshots, for a queue that runs or failed on this node
   std::optional<TableStatus> table;              // unset if it is turned off, or there is no window yet
+  std::optional<GlueStatus> glue;                // likewise
   std::optional<MaintenanceStatus> maintenance;  // unset if it is turned off
   std::vector<std::string> missing_files;        // keys of some files of the table that are not in the bucket
   std::uint64_t misfits = 0;                     // the sum of Committed::misfits
+  std::uint64_t undecoded = 0;                   // of Committed::decoding
   std::string columns_warning;                   // why the queue's columns document is ignored
 };
 

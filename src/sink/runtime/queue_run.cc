@@ -9,6 +9,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/tombstones.h"
+#include "sink/decoding/schema_lookup.h"
 #include "sink/erasure/erase_job.h"
 
 namespace queen::sink {
@@ -27,6 +28,9 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   EngineSettings out;
   out.trim_erased = [&context](OffsetRange& range) { return trim_erased(context, range); };
   out.target_bytes = sink.unit.target_bytes;
+  // The records of a decoded window and its object fit in the budget together.
+  if (sink.unit.decodes(context.queue))
+    out.target_bytes = std::min(out.target_bytes, sink.node.memory_bytes / (1 + kDecodedObjectGrowth));
   out.max_window_us = sink.unit.max_window_us;
   out.guard_us = sink.node.safe_guard_us;
   out.align = sink.unit.align;
@@ -63,8 +67,8 @@ std::string retriable_entry_error(const FetchResponse& response) {
 
 }  // namespace
 
-QueueRun::QueueRun(QueueContext& context, Lease& lease)
-    : context_(context), lease_(lease), sequence_(context, lease) {}
+QueueRun::QueueRun(QueueContext& context, Lease& lease, GluePublisher& glue)
+    : context_(context), lease_(lease), glue_(glue), sequence_(context, lease) {}
 
 Task<RunStop> QueueRun::run() {
   std::optional<RunStop> stop = co_await start();
@@ -84,6 +88,10 @@ Task<RunStop> QueueRun::run() {
       co_return RunStop{QueueState::drained, ""};
     }
     stop = co_await step();
+    if (stop && stop->awaited_schemas) {
+      co_await free_records();
+      co_return co_await await_schemas(context_, lease_, *stop);
+    }
     if (!stop) stop = cannot_read_;
     if (!stop) {
       // Before publish(): the status must not show a starting point that is not stored.
@@ -97,11 +105,21 @@ Task<RunStop> QueueRun::run() {
       if (!stop && !engine_->redo())
         stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
       if (!stop) stop = co_await maintain();
+      if (!stop && !engine_->redo()) glue_.follow(sequence_.pointer());
     }
     publish();
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};
   }
   co_return std::move(*stop);
+}
+
+// The window has no intent, so the next run reads its records again.
+Task<void> QueueRun::free_records() {
+  std::unique_ptr<WindowEngine> engine = std::move(engine_);  // watch() reads engine_ meanwhile
+  co_await run_long([&] { engine.reset(); });
+  context_.row.buffered_bytes = 0;
+  context_.report_memory(0);
+  context_.set_checkpoint_bytes(0);
 }
 
 Task<void> QueueRun::watch(Signal& end) {

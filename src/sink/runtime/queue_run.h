@@ -1,5 +1,5 @@
 // One run of a queue on the node that holds its lease. It restores the queue's state, then executes the
-// window engine's actions. Only the QueueContext survives between runs.
+// window engine's actions. Only the QueueContext and the GluePublisher survive between runs.
 #pragma once
 
 #include <cstdint>
@@ -12,14 +12,15 @@
 #include "sink/commit/loss_check.h"
 #include "sink/maintenance/maintainer.h"
 #include "sink/runtime/sink_context.h"
+#include "sink/table/glue_publisher.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink {
 
 class QueueRun {
  public:
-  // `context` and `lease` outlive the run.
-  QueueRun(QueueContext& context, Lease& lease);
+  // The arguments outlive the run.
+  QueueRun(QueueContext& context, Lease& lease, GluePublisher& glue);
   // Runs until the lease is lost, the queue is missing or drained, or a step fails permanently.
   Task<RunStop> run();
   // Runs concurrently with run() until `end` is set. Keeps the lag current during long steps, and aborts the
@@ -52,6 +53,7 @@ class QueueRun {
   Task<std::optional<RunStop>> record_baseline();
   Task<CallOutcome<ChangedPage>> read_page(ChangedRequest request);
   Task<void> delete_tombstones();
+  Task<void> free_records();
   Task<void> finish_drain();
   void begin_drain();
   void publish();
@@ -60,6 +62,7 @@ class QueueRun {
 
   QueueContext& context_;
   Lease& lease_;
+  GluePublisher& glue_;
   RecoveryPermit recovery_;  // from reading a window back from the bucket until its commit
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;

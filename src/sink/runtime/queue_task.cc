@@ -47,14 +47,15 @@ Task<void> QueueTask::run() {
     RunStop stop;
     try {
       co_await ownership_loop();
-      co_return;
+      break;
     } catch (const std::exception& thrown) {
       stop = stop_from_exception(thrown);
     }
     reset_run_state();
     const Next next = co_await on_run_ended(std::move(stop));
-    if (next == Next::end) co_return;
+    if (next == Next::end) break;
   }
+  co_await glue_.stop();
 }
 
 Task<void> QueueTask::ownership_loop() {
@@ -195,6 +196,7 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   row.buffered_bytes = row.partitions = 0;
   row.redo = false;
   row.table.reset();
+  row.glue.reset();
   row.missing_files.clear();
   row.columns_warning.clear();
   sink.board.health_forget(context_.queue);
@@ -228,7 +230,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   Signal end(sink.executor);
   TaskGroup background(sink.executor);
   background.start(refresh_lease_loop(context_, lease, end));
-  QueueRun run(context_, lease);
+  QueueRun run(context_, lease, glue_);
   background.start(run.watch(end));
   // An exception fails only this run, which is retried after a minute.
   RunStop stop;
@@ -292,11 +294,12 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
     context_.row.last_error = LastError{.at_us = sink.executor.clock().wall_us(), .message = stop.why};
   context_.set_state(stop.state);
   if (stop.state == QueueState::drained) co_return Next::end;
+  if (stop.state == QueueState::claiming) co_return Next::again;
   if (stop.state != QueueState::missing) missing_logged_ = false;
   if (stop.state == QueueState::missing) {
     if (!missing_logged_) context_.log.info("queue_missing", {{"retry_ms", 5000}});
     missing_logged_ = true;
-    if (stop.idle && context_.now_us() > keep_until_us_) co_return Next::end;
+    if (stop.idle && !glue_.busy() && context_.now_us() > keep_until_us_) co_return Next::end;
     co_return co_await wait_before_retry(kMissingWaitUs);
   }
   if (stop.state == QueueState::fenced) {

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "sink/runtime/sink_context.h"
+#include "sink/table/glue_publisher.h"
 
 namespace queen::sink {
 
@@ -50,6 +51,7 @@ class QueueTask {
   void reset_run_state();
 
   QueueContext context_;
+  GluePublisher glue_{context_};
   ClaimOrder::Ticket node_ticket_;  // held from the start of a claim until release
   std::optional<std::int64_t> handed_off_at_us_;
   std::int64_t keep_until_us_ = INT64_MAX;

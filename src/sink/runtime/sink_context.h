@@ -14,7 +14,9 @@
 #include "base/async/semaphore.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "s3/http_client.h"
 #include "sink/config/settings.h"
+#include "sink/decoding/tenant_schemas.h"
 #include "sink/monitoring/metrics.h"
 #include "sink/monitoring/status.h"
 #include "sink/ownership/lease.h"
@@ -70,6 +72,7 @@ struct SinkContext {
   Logger log;
   BrokerCalls& calls;
   StoreCalls& store;
+  s3::HttpClient* glue = nullptr;  // null without a Glue database
   SinkNode& shared;
   StatusBoard& board;
   std::function<void(CrashPoint)> crash;  // aborts the process, but may return in tests
@@ -84,12 +87,18 @@ struct SinkContext {
   AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
   // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};
+  AsyncSemaphore glue_attempts{executor, 4};  // as many as the client runs at once
   // Held while a queue has the files of windows in memory to add them to its table.
   AsyncSemaphore adoptions{executor, 4};
   AsyncSemaphore maintenance{executor, 1};  // held during a pass of a queue's maintenance
   AsyncSemaphore recoveries{executor, 1};   // see acquire_recovery_permit()
   std::uint64_t checkpoint_bytes = 0;       // the sum of QueueContext::checkpoint_bytes
   std::int64_t started_at_us = executor.clock().wall_us();
+  // Shared with TenantLake. It has a registry if `unit` does.
+  std::shared_ptr<TenantSchemas> schemas = std::make_shared<TenantSchemas>(executor.clock());
+  AsyncSemaphore schema_writes{executor, 1};                      // concurrent ones would only conflict
+  std::map<schema::SchemaId, std::string> unusable_schemas = {};  // with the reason
+  std::int64_t unusable_schemas_until_us = 0;                     // monotonic
 
   // Runs `work`, whose time grows with `partitions`. If they are many it runs on a builder, because this
   // executor also refreshes every lease.
@@ -113,6 +122,7 @@ struct RunStop {
   std::string why;
   bool bucket_ahead = false;
   bool idle = false;  // the queue is missing, and its lake needs no work now
+  std::optional<std::vector<schema::SchemaId>> awaited_schemas = {};  // see choose_decoder()
 };
 
 // Where the maintenance of a queue has got to on this node. Losing it only repeats reads.
@@ -122,8 +132,11 @@ struct MaintenanceSchedule {
   std::int64_t compacted_before = 0;            // log time
   std::uint32_t columns_hash = 0;               // that `compacted_before` holds for
   std::uint64_t files_checked = 0;
+  std::optional<std::int64_t> schema_refused_since_us = {};  // see look_up_schemas()
   std::size_t next_job = 0;
-  std::uint64_t idle_k = 0;  // MaintenanceState::idle_k, if the last pass found it valid
+  std::uint64_t idle_k = 0;          // MaintenanceState::idle_k, if the last pass found it valid
+  std::uint64_t glue_marked_k = 0;   // the mark that Glue has reached
+  std::int64_t glue_reached_at = 0;  // log time
   enum class Rebuild : std::uint8_t { no, due, failed } rebuild = Rebuild::no;  // for an erasure
 };
 
@@ -152,8 +165,10 @@ struct QueueContext {
   std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
   std::uint64_t checkpoint_bytes = 0;   // restored positions whose partitions have not been discovered
   std::string hinted_table;             // the metadata file that this task last wrote a version hint for
+  std::uint64_t glue_k = 0;             // as far as this task knows, Glue names no older snapshot
   bool maintenance_wanted = false;      // makes the next pass of maintenance start now
   MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
+  std::optional<std::int64_t> schema_refused_since_us;  // see look_up_schemas()
   // Set in the context of maintenance, which has its own interrupt, but no status.
   QueueContext* mirroring = nullptr;
   std::uint64_t job_bytes = 0;  // what that context last reported; a job ends by reporting 0

@@ -24,6 +24,14 @@ std::string attempt_error(const UnitSettings& settings, const s3::Attempt& attem
   return format_error(fmt::format("{} {}", attempt.op, attempt.key), *attempt.error);
 }
 
+s3::HttpSettings glue_client_settings(const UnitSettings& settings) {
+  s3::HttpSettings out;
+  out.untrusted_endpoint = settings.untrusted_endpoint;
+  out.aws_service = "glue";
+  out.aws = static_cast<const s3::BucketSettings&>(settings);
+  return out;
+}
+
 Logger scope_of(const Logger& log, const std::string& tenant) {
   return tenant == kDefaultTenant ? log : log.with_field({"tenant", tenant});
 }
@@ -36,6 +44,7 @@ struct SinkSupervisor::Instance {
            StatusBoard& board, const Logger& log)
       : broker(parts.broker(owner.tenant)),
         store(parts.store(observed_client(parts, owner, settings, board))),
+        glue(settings.glue.database.empty() ? nullptr : parts.glue(glue_client_settings(settings))),
         calls(*broker, parts.executor),
         requests(*store, parts.executor),
         sink{.unit = settings,
@@ -48,6 +57,7 @@ struct SinkSupervisor::Instance {
              .log = log,
              .calls = calls,
              .store = requests,
+             .glue = glue.get(),
              .shared = parts.shared,
              .board = board,
              .crash = parts.crash,
@@ -68,6 +78,7 @@ struct SinkSupervisor::Instance {
 
   std::unique_ptr<BrokerPort> broker;
   std::unique_ptr<s3::ObjectStore> store;
+  std::unique_ptr<s3::HttpClient> glue;
   BrokerCalls calls;
   StoreCalls requests;
   SinkContext sink;
@@ -85,7 +96,10 @@ SinkSupervisor::SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Re
   state_.cluster = owner_.cluster;
   if (settings) {
     settings_ = std::move(*settings);
-    lake_ = std::make_shared<TenantLake>(owner_.tenant, *settings_, parts.node, parts.store);
+    const std::string& url = settings_->registry.url;
+    schemas_ = std::make_shared<TenantSchemas>(parts.executor.clock(), url,
+                                               url.empty() ? nullptr : parts.registry(*settings_));
+    lake_ = std::make_shared<TenantLake>(owner_.tenant, *settings_, parts.node, parts.store, schemas_);
   } else {
     state_.error = truncate_error(settings.error().what);
     state_.phase = "error";
@@ -109,6 +123,7 @@ Task<std::string> SinkSupervisor::run_once() {
   std::string why;
   try {
     instance_ = std::make_unique<Instance>(parts_, owner_, *settings_, board_, log_);
+    instance_->sink.schemas = schemas_;
     co_await instance_->unit.run(owner_.registration);
     why = instance_->unit.failure();
   } catch (const std::exception& thrown) {

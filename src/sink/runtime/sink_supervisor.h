@@ -26,6 +26,8 @@ struct SupervisorParts {
   std::function<void(CrashPoint)> crash;
   std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
   std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
+  std::function<std::unique_ptr<s3::HttpClient>(s3::HttpSettings)> glue;
+  std::function<std::unique_ptr<schema::Registry>(const UnitSettings&)> registry = {};
 };
 
 struct UnitOwner {
@@ -64,7 +66,8 @@ class SinkSupervisor {
   UnitOwner owner_;
   Logger log_;
   std::optional<UnitSettings> settings_;
-  std::shared_ptr<TenantLake> lake_;  // shared with the requests that read it
+  std::shared_ptr<TenantSchemas> schemas_;  // shared with `lake_`
+  std::shared_ptr<TenantLake> lake_;        // shared with the requests that read it
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;

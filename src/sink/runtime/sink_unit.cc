@@ -28,6 +28,7 @@ std::int64_t queue_list_interval_us(const NodeSettings& node) {
 }  // namespace
 
 std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error) {
+  if (unit.is_directory()) return error.message;
   return fmt::format(
       "the bucket {} at {} is not accessible: {}. The sink needs s3:PutObject, s3:GetObject and "
       "s3:ListBucket on {}/*; QUEEN_S3_PATH_STYLE=true is usually required for a gateway",
@@ -115,6 +116,7 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   std::vector<std::string> keys;
   std::vector<machine::KvOp> batch;
   if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
+  if (unit.is_directory()) keys.push_back("hold:" + unit.sink);  // read by the retention scanner
   if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
   for (const std::string& key : keys) {

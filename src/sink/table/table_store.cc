@@ -26,6 +26,14 @@ tl::unexpected<TableError> table_failed(const Error& error) {
       TableError{{QueueState::failed, "Iceberg table: " + error.what}, error.code == Errc::corrupt});
 }
 
+iceberg::FileKind metadata_kind(const SinkContext& sink) {
+  return sink.calls.reads_gzip_metadata() ? iceberg::FileKind::gzip_metadata : iceberg::FileKind::metadata;
+}
+
+const char* metadata_content_type(iceberg::FileKind kind) {
+  return kind == iceberg::FileKind::metadata ? "application/json" : "application/gzip";
+}
+
 }  // namespace
 
 Task<TableResult<Bytes>> TableStore::download(std::string location) {
@@ -53,7 +61,8 @@ Task<TableResult<void>> TableStore::upload(iceberg::File file, std::string conte
 Task<TableResult<StoredTable>> TableStore::load(std::string location, Listed listed) {
   const auto json = co_await download(location);
   if (!json) co_return tl::unexpected(json.error());
-  auto metadata = iceberg::parse_table_metadata(*json);
+  auto metadata = iceberg::parse_table_metadata(
+      *json, std::min(iceberg::kFileBytesMax, download_bytes_max(context_.sink.unit, context_.sink.node)));
   if (!metadata) co_return table_damaged(location, metadata.error().what);
   const std::string list_location =
       (listed == Listed::oldest ? metadata->snapshots.front() : metadata->snapshots.back()).manifest_list;
@@ -161,12 +170,13 @@ Task<TableResult<void>> TableStore::write_manifests(iceberg::SnapshotBuilder& bu
 Task<TableResult<StoredTable>> TableStore::write_snapshot(iceberg::SnapshotBuilder& builder) {
   auto written = co_await write_manifests(builder);
   if (!written) co_return tl::unexpected(std::move(written.error()));
-  const auto finish = [&builder] { return std::move(builder).finish(); };
+  const iceberg::FileKind kind = metadata_kind(context_.sink);
+  const auto finish = [&builder, kind] { return std::move(builder).finish(kind); };
   auto finished = co_await on_builder(context_.sink, finish);
   if (!finished) co_return table_failed(finished.error());
   StoredTable stored{std::move(finished->table), finished->metadata.location};
   written = co_await upload(std::move(finished->manifest_list), kAvroContentType);
-  if (written) written = co_await upload(std::move(finished->metadata), "application/json");
+  if (written) written = co_await upload(std::move(finished->metadata), metadata_content_type(kind));
   if (!written) co_return tl::unexpected(std::move(written.error()));
   co_return stored;
 }
@@ -191,10 +201,11 @@ Task<TableResult<StoredTable>> TableStore::write_moved(iceberg::Table table, std
   if (!content) co_return table_failed(content.error());
   iceberg::File list = iceberg::make_file(location, current.id, manifest_list, *std::move(content));
   current.manifest_list = list.location;
-  iceberg::File file = iceberg::make_file(location, current.id, metadata, iceberg::encode(table.metadata));
+  const iceberg::FileKind kind = metadata_kind(context_.sink);
+  iceberg::File file = iceberg::make_file(location, current.id, kind, iceberg::encode(table.metadata));
   StoredTable stored{std::move(table), file.location};
   auto written = co_await upload(std::move(list), kAvroContentType);
-  if (written) written = co_await upload(std::move(file), "application/json");
+  if (written) written = co_await upload(std::move(file), metadata_content_type(kind));
   if (!written) co_return tl::unexpected(std::move(written.error()));
   co_return stored;
 }

@@ -83,10 +83,16 @@ TEST(SinkSettings, EveryNumberIsRangeChecked) {
     if (setting.type != config::Setting::Type::integer) continue;
     const std::string name(setting.name), range = setting.accepted;
     const std::int64_t min = std::stoll(range), max = std::stoll(range.substr(range.find("..") + 2));
-    for (const std::int64_t good : {min, max}) EXPECT_TRUE(read(with(name, std::to_string(good)))) << name;
+    const auto set_to = [&](const std::string& value) {
+      Env env = with(name, value);
+      env.insert(
+          {{"QUEEN_S3_FORMAT", "parquet"}, {"QUEEN_S3_TABLE", "iceberg"}, {"QUEEN_S3_GLUE_DATABASE", "d"}});
+      return env;
+    };
+    for (const std::int64_t good : {min, max}) EXPECT_TRUE(read(set_to(std::to_string(good)))) << name;
     for (const std::string& bad : {std::to_string(min - 1), std::to_string(max + 1), std::string("x1")})
-      EXPECT_THAT(error_for(with(name, bad)), AllOf(StartsWith(fmt::format("{}={} is ", name, bad)),
-                                                    HasSubstr(fmt::format("{}..={}", min, max))));
+      EXPECT_THAT(error_for(set_to(bad)), AllOf(StartsWith(fmt::format("{}={} is ", name, bad)),
+                                                HasSubstr(fmt::format("{}..={}", min, max))));
   }
 }
 

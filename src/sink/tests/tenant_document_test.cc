@@ -74,6 +74,23 @@ TEST(TenantDocument, RefusesFieldsThatRedirectOrExtendARequest) {
   EXPECT_EQ(client_settings(*unit, {}).download_bytes_max, 128 * kMiB);
 }
 
+TEST(TenantDocument, GlueNeedsATableAndAnAllowedEndpoint) {
+  Fields valid = with("glueDatabase", R"("lake")");
+  valid.insert({{"format", R"("parquet")"}, {"table", R"("iceberg")"}});
+  EXPECT_EQ(read(text_of(valid)).value().glue.endpoint, "https://glue.us-east-1.amazonaws.com");
+  for (const auto& [field, text, error] :
+       {std::tuple{"table", "none", "requires table=iceberg"},
+        {"glueDatabase", "Lake", "is not a database name"},
+        {"region", "example.com/", "requires an AWS region"},
+        {"glueEndpoint", "http://0xa9fea9fe", "glueEndpoint is a link-local"},
+        {"glueEndpoint", "http://glue/admin", "carries a path"}}) {
+    Fields fields = valid;
+    fields[field] = json_string(text);
+    EXPECT_THAT(error_for(text_of(fields)), HasSubstr(error));
+  }
+  EXPECT_THAT(error_for(text_of(with("glueWaitMs", "1"))), HasSubstr("glueDatabase is not"));
+}
+
 TEST(TenantDocument, EveryFieldMatchesItsVariable) {
   const std::map<std::string, std::string> texts = {
       {"queues", "a, b"},          {"endpoint", "HTTPS://s3.example:8443/"},
@@ -86,7 +103,8 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
       {"start", "beginning"},      {"targetMb", "7"},
       {"maxWindowMs", "1000"},     {"sink", "blue"},
       {"table", "Iceberg"},        {"maintenance", "true"},
-      {"snapshotDays", "7"}};
+      {"glueDatabase", "lake"},    {"glueEndpoint", "http://glue"},
+      {"glueWaitMs", "5"},         {"snapshotDays", "7"}};
   std::map<std::string, std::string, std::less<>> variables = {{"QUEEN_S3_SECRET_KEY", "hush-hush"}};
   Fields fields;
   for (const auto& [field, text] : texts) {
@@ -96,9 +114,10 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
     fields[field] = json_string(text);
   }
   // Tenants can set every setting of a sink but the three of its credentials, so a new one needs a review.
+  // The five of the registry are in the test TenantRegistry.
   config::Reader declared;
   read_unit_settings(declared);
-  EXPECT_EQ(declared.settings().size(), texts.size() + 3);
+  EXPECT_EQ(declared.settings().size(), texts.size() + 3 + 5);
   const auto got = read(text_of(fields));
   ASSERT_TRUE(got) << got.error().what;
   const UnitSettings expected = from_environment(variables);
@@ -158,6 +177,7 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"endpoint", "\"minio\"", "endpoint=minio has no scheme"},
         Bad{"endpoint", "\"http://h/p\"", "carries a path: set the path within the bucket with prefix"},
         Bad{"endpoint", "7", "endpoint=7 is not a string"}, Bad{"bucket", "\"a/b\"", "is not a bucket name"},
+        Bad{"bucket", "\"/tmp\"", "is not a bucket name"}, Bad{"lakeDir", "\"/tmp\"", "is not a field"},
         Bad{"prefix", "\"a/../b\"", "segment \"..\""}, Bad{"sink", "\"a:b\"", "different prefix values"},
         Bad{"pathStyle", "7", "pathStyle=7 is not a boolean"},
         Bad{"pathStyle", "\"maybe\"", "pathStyle=maybe is not a boolean"},
@@ -198,7 +218,7 @@ TEST(TenantDocument, UnknownFieldErrorListsValidFields) {
   EXPECT_THAT(
       error_for(R"({"x":1})"),
       HasSubstr(
-          "use queues, endpoint, region, bucket, accessKey, prefix, pathStyle, sse, sseKmsKeyId, format, "
+          "use queues, endpoint, region, bucket, accessKey, pathStyle, prefix, sse, sseKmsKeyId, format, "
           "compression, parquetCodec, layout, align, table, snapshotDays, maintenance, start, targetMb, "
           "maxWindowMs, sink"));
 }
@@ -228,6 +248,33 @@ TEST(TenantDocument, CheckAndReadReturnTheSameErrors) {
     EXPECT_EQ(check_tenant_document("t-1", config).error().what, error_for(config));
   }
   EXPECT_EQ(check_tenant_document("", "{}").error().what, "the tenant is empty");
+}
+
+TEST(TenantRegistry, IsReadWithItsPasswordBesideTheDocument) {
+  Fields fields = with("registryUrl", R"("https://registry/api/")");
+  EXPECT_THAT(error_for(text_of(fields)), HasSubstr("registryUrl requires Parquet"));
+  fields["format"] = R"("parquet")";
+  fields["queues"] = R"("orders,other")";
+  fields["decodeQueues"] = R"(["orders"])";
+  fields["registryUser"] = R"("ada")";
+  const UnitSettings unit = read_tenant_document({"t-1", text_of(fields), "key", "password"}).value();
+  EXPECT_EQ(unit.registry.url, "https://registry/api");
+  EXPECT_EQ(registry_client_settings(unit).password, "password");
+  EXPECT_TRUE(registry_client_settings(unit).untrusted_endpoint);
+  EXPECT_TRUE(unit.decodes("orders"));
+  EXPECT_FALSE(unit.decodes("other"));
+  fields.erase("registryUser");
+  for (const auto& [field, json] : {std::pair{"registryUrl", R"("http://169.254.169.254")"},
+                                    {"registryUrl", "null"},
+                                    {"registryUser", R"("ada")"},
+                                    {"registryPassword", R"("x")"},
+                                    {"registryCa", R"("/etc/passwd")"},
+                                    {"decodeQueues", "[]"},
+                                    {"decodeQueues", R"("unmirrored")"}}) {
+    Fields wrong = fields;
+    wrong[field] = json;
+    EXPECT_THAT(error_for(text_of(wrong)), HasSubstr(field));
+  }
 }
 
 }  // namespace

@@ -153,7 +153,7 @@ Action WindowEngine::State::commit_step() {
   awaiting_completion = true;
   if (phase == EngineState::intent) {
     INVARIANT(!redo, "a redo replaces the intent of window {}", closing.k);
-    IntentAction intent{closing, plan->records, plan->lost, plan->lost.size()};
+    IntentAction intent{closing, plan->records, plan->lost, plan->lost.size(), plan.get()};
     append_ranges(intent.offsets, offsets_of(*plan));
     return intent;
   }

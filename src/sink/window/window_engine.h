@@ -75,6 +75,7 @@ struct IntentAction {  // on_intent_written; never for a redo
   std::uint64_t records = 0;
   OffsetRanges offsets = {};  // lost ranges, then those of the records
   std::size_t lost_ranges = 0;
+  const WindowPlan* plan = nullptr;  // valid until the completion
 };
 struct UploadAction {                      // on_uploaded, or adopt_finished if a redo finds its manifest
   std::shared_ptr<const WindowPlan> plan;  // the engine keeps no reference

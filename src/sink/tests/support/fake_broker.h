@@ -28,6 +28,7 @@ class FakeBroker final : public BrokerPort {
   std::map<std::string, FakeLog> queues;
   std::map<std::string, KvRow> rows;  // expired ones stay until written
   int fail_reads = 0, fail_kv = 0, fail_lists = 0;
+  std::optional<std::string> no_decoding;
   int reject_kv = 0;          // calls to fail with a non-retriable status
   int drop_kv_responses = 0;  // calls to apply, but report as failed
   std::int64_t latency_us = 0, kv_latency_us = 0;
@@ -113,6 +114,7 @@ class FakeBroker final : public BrokerPort {
   }
 
   bool reads_beyond_retention(const std::string&) const override { return has_history; }
+  std::optional<std::string> why_no_decoding() const override { return no_decoding; }
   void list_queues(CallDone<std::vector<std::string>> done) override {
     auto respond = [this, done = std::move(done)]() mutable {
       if (take(fail_lists)) return done(down());

@@ -89,6 +89,7 @@ class Node {
     EXPECT_TRUE(env_.run_until([this] { return ended_; })) << "the task does not end";
   }
   void report_to(Job& job) { shared_.job = &job; }
+  void use(std::shared_ptr<TenantSchemas> schemas) { sink_.schemas = std::move(schemas); }
   QueueTask& task() { return *task_; }
   bool ended() const { return ended_; }
   int crashes() const { return crashes_; }

@@ -1,0 +1,322 @@
+#include "sink/decoding/schema_lookup.h"
+
+#include <algorithm>
+
+#include "base/message_content.h"
+#include "config/reader.h"
+#include "sink/commit/bucket_calls.h"
+#include "sink/runtime/on_builder.h"
+#include "wire/json.h"
+
+namespace queen::sink {
+namespace {
+
+// The namespace is exempt from quotas, so these limit a tenant's rows.
+constexpr std::uint32_t kSchemaRowsMax = 4096;
+constexpr std::uint64_t kSchemaBytesMax = 16 * kMiB;
+constexpr std::uint64_t kDecoderBytesPerSchemaByte = 4;
+constexpr const char* kSchemaTotalsKey = "schema:totals";
+
+constexpr int kWindowMissesMax = 48;
+// A slow registry gets fewer lookups.
+constexpr int kSlowMissesMax = 6;
+constexpr std::int64_t kSlowLookupsUs = 10 * kSecondUs;
+// How long a registry that answers for other ids may fail for one, before that id counts as unknown.
+constexpr std::int64_t kRefusalPatienceUs = 60 * kSecondUs;
+constexpr schema::SchemaId kProbeSchemaId = INT32_MAX;
+constexpr std::size_t kUnusableSchemasMax = 4096, kReasonBytesMax = 400;
+constexpr std::int64_t kUnusableSchemasUs = 600 * kSecondUs;
+
+struct SchemaTotals {
+  static constexpr bool kAllRequired = true;
+  std::uint32_t rows = 0;
+  std::uint64_t bytes = 0;
+};
+BOOST_DESCRIBE_STRUCT(SchemaTotals, (), (rows, bytes))
+
+using FoundSchemas = tl::expected<StoredSchemas, RunStop>;
+
+std::uint32_t highest_row(const StoredSchemas& schemas) {
+  std::uint32_t highest = 0;
+  for (const auto& [id, stored] : schemas) highest = std::max(highest, stored.row);
+  return highest;
+}
+
+// One attempt. Each step does nothing once `stop_` is set.
+class SchemaLookup {
+ public:
+  SchemaLookup(QueueContext& context, Lease& lease, const SchemaIdCounts& ids, std::string source)
+      : context_(context), lease_(lease), ids_(ids), source_(std::move(source)) {}
+
+  // Returns the same for every call after the row `row_max` was stored.
+  Task<FoundSchemas> stored(std::uint32_t row_max) {
+    co_await load();
+    if (stop_) co_return tl::unexpected(*stop_);
+    std::erase_if(found_, [&](const auto& entry) { return entry.second.row > row_max; });
+    co_return found_;
+  }
+
+  Task<FoundSchemas> stored_or_fetched(int misses_max, std::optional<std::int64_t>& refused_since_us) {
+    if (auto why = sink_.calls.why_no_decoding()) {
+      fail(*std::move(why));
+      stop_->awaited_schemas.emplace();
+    }
+    if (context_.now_us() >= sink_.unusable_schemas_until_us) sink_.unusable_schemas.clear();
+    co_await load();
+    refused_since_us_ = refused_since_us.value_or(context_.now_us());
+    co_await fetch_missing(misses_max);
+    refused_since_us = refused_ ? std::optional(refused_since_us_) : std::nullopt;
+    // Another owner may have stored one of the missing ids with a lower number, and a redo would find it.
+    co_return co_await stored(highest_row(found_));
+  }
+
+ private:
+  void fail(std::string why) { stop_ = RunStop{QueueState::failed, std::move(why)}; }
+  void fail(const CallError& error) { fail(format_error("kv schemas", error)); }
+  void report_unusable(schema::SchemaId id, std::string_view why) {
+    context_.record_error("schema_unusable", fmt::format("values of schema {} are not decoded: {}", id,
+                                                         to_valid_utf8(why.substr(0, kReasonBytesMax))));
+  }
+
+  // For reasons that another fetch would not change.
+  void remember_unusable(schema::SchemaId id, std::string_view why) {
+    if (sink_.unusable_schemas.empty())
+      sink_.unusable_schemas_until_us = context_.now_us() + kUnusableSchemasUs;
+    if (sink_.unusable_schemas.size() < kUnusableSchemasMax)
+      sink_.unusable_schemas[id] = why.substr(0, kReasonBytesMax);
+    report_unusable(id, why);
+  }
+
+  // Lists the rows, of which there are far fewer than there may be ids.
+  Task<void> load() {
+    for (const auto& entry : sink_.schemas->compiled(source_))
+      if (ids_.contains(entry.first)) found_.insert(entry);
+    machine::KvOp list = kv_list(schema_prefix(source_));
+    list.keys_only = true;
+    list.limit = 1000;
+    for (bool more = true; more && !stop_ && found_.size() < ids_.size();) {
+      const auto page = co_await sink_.calls.kv_one(list);
+      if (!page) co_return fail(page.error());
+      for (const machine::KvFound& listed : page->rows) {
+        list.after = listed.key;
+        const auto id = static_cast<schema::SchemaId>(
+            config::parse_number(listed.key.substr(list.prefix.size()), 0, INT32_MAX).value_or(UINT32_MAX));
+        if (!ids_.contains(id) || found_.contains(id)) continue;
+        const auto read = co_await sink_.calls.kv_one(kv_get(listed.key));
+        if (!read) co_return fail(read.error());
+        if (read->row) co_await add(id, read->row->value);
+      }
+      more = page->truncated && !page->rows.empty();
+    }
+  }
+
+  Task<void> add(schema::SchemaId id, const std::string& row) {
+    const auto compile = [&] { return Result<StoredSchema>(sink_.schemas->add(source_, id, row)); };
+    const auto added = co_await on_builder(sink_, compile);
+    if (!added) co_return fail(added.error().what);
+    found_[id] = *added;
+  }
+
+  // Arbitrary bytes can look like ids. A real id is usually frequent or low, and no producer can crowd it out
+  // of the random choice in every window.
+  Task<void> fetch_missing(int misses_max) {
+    std::vector<std::pair<schema::SchemaId, std::uint64_t>> lowest, frequent;
+    const auto sort = [&] {
+      std::ranges::copy_if(ids_, std::back_inserter(lowest),
+                           [&](const auto& entry) { return !found_.contains(entry.first); });
+      frequent = lowest;
+      std::ranges::stable_sort(frequent, std::greater(), [](const auto& entry) { return entry.second; });
+    };
+    co_await sink_.run_for_partitions(ids_.size(), sort);
+    const std::int64_t slow_at_us = context_.now_us() + kSlowLookupsUs;
+    std::set<schema::SchemaId> missed;
+    for (std::size_t i = 0; i < lowest.size(); ++i) {
+      const std::array turn{frequent[i].first, lowest[i].first,
+                            lowest[sink_.random.next() % lowest.size()].first};
+      for (const schema::SchemaId id : turn) {
+        if (stop_ || std::ssize(missed) >= (context_.now_us() < slow_at_us ? misses_max : kSlowMissesMax))
+          co_return;
+        if (found_.contains(id) || missed.contains(id)) continue;
+        co_await fetch(id);
+        if (stop_ && stop_->state == QueueState::failed) stop_->awaited_schemas.emplace(1, id);
+        if (!found_.contains(id)) missed.insert(id);
+      }
+    }
+  }
+
+  Task<void> fetch(schema::SchemaId id) {
+    if (const auto known = sink_.unusable_schemas.find(id); known != sink_.unusable_schemas.end())
+      co_return report_unusable(id, known->second);
+    const auto document = co_await ask(id);
+    if (document) co_return co_await store(id, *document);
+    const Error& error = document.error();
+    if (stop_ || error.code == Errc::not_found) co_return;
+    if (error.code != Errc::unavailable) co_return remember_unusable(id, error.what);
+    const auto probe = co_await ask(kProbeSchemaId);
+    if (stop_) co_return;
+    refused_ = probe || probe.error().code != Errc::unavailable;
+    if (!refused_ || context_.now_us() < refused_since_us_ + kRefusalPatienceUs)
+      co_return fail(fmt::format("waiting for schema {} of the schema registry: {}", id, error.what));
+    report_unusable(id, error.what);
+  }
+
+  // A drain still commits its window if the registry is quick.
+  Task<Result<schema::Document>> ask(schema::SchemaId id) {
+    std::stop_source cancel;
+    Signal answered(sink_.executor);
+    Result<schema::Document> answer;
+    sink_.schemas->registry().fetch(id, cancel.get_token(), [&](Result<schema::Document> result) {
+      answer = std::move(result);
+      sink_.executor.post([&answered] { answered.set(); });
+    });
+    while (true) {
+      const bool done = co_await answered.wait_for(kSecondUs);
+      if (done && lease_.lost()) stop_ = lost_lease();
+      if (done) co_return answer;
+      if (!stop_) stop_ = interrupted(context_, lease_);
+      if (stop_) cancel.request_stop();
+    }
+  }
+
+  // The row and the totals change together, on condition that neither has changed. So this needs no lease,
+  // and may be repeated after a write whose result is unknown.
+  Task<void> store(schema::SchemaId id, const schema::Document& document) {
+    const auto measure = [&]() -> Result<std::uint64_t> {
+      const auto decoder = schema::compile(document);
+      if (!decoder) return decoder.error();
+      return std::max<std::uint64_t>(schema::encode_document(document).size(),
+                                     (*decoder)->memory_bytes() / kDecoderBytesPerSchemaByte);
+    };
+    const auto bytes = co_await on_builder(sink_, measure);
+    if (!bytes && bytes.error().code == Errc::unavailable) co_return fail(bytes.error().what);
+    if (!bytes) co_return remember_unusable(id, bytes.error().what);
+    const std::string key = schema_key(source_, id);
+    const AsyncSemaphore::Permit permit = co_await sink_.schema_writes.acquire();
+    while (!lease_.lost()) {  // each round stores a row, here or on another node
+      std::vector<machine::KvOp> reads{kv_get(key), kv_get(kSchemaTotalsKey)};
+      const auto read = co_await sink_.calls.kv(std::move(reads));
+      if (!read) co_return fail(read.error());
+      if (const auto& row = read->ops.at(0).row) co_return co_await add(id, row->value);
+      const auto& old = read->ops.at(1).row;
+      auto totals = old ? wire::from_json<SchemaTotals>(old->value, kSchemaTotalsKey) : SchemaTotals();
+      if (!totals) co_return fail(totals.error().what);
+      totals->bytes += *bytes;
+      if (++totals->rows > kSchemaRowsMax || totals->bytes > kSchemaBytesMax)
+        co_return remember_unusable(id, fmt::format("a tenant stores at most {} schemas or {} MiB; see "
+                                                    "\"Stored schemas\" in docs/reference/schemas.md",
+                                                    kSchemaRowsMax, kSchemaBytesMax / kMiB));
+      std::vector<machine::KvOp> writes{
+          kv_put_required(key, encode_schema_row(totals->rows, document), std::nullopt, 0),
+          kv_put_required(kSchemaTotalsKey, wire::to_json(*totals), std::nullopt, old ? old->version : 0)};
+      const auto written = co_await sink_.calls.kv(std::move(writes));
+      if (!written && !written.error().retriable) co_return report_unusable(id, written.error().text);
+      if (!written) co_return fail(written.error());
+    }
+    stop_ = lost_lease();
+  }
+
+  QueueContext& context_;
+  SinkContext& sink_ = context_.sink;
+  Lease& lease_;
+  const SchemaIdCounts& ids_;
+  const std::string source_;
+  StoredSchemas found_;
+  bool refused_ = false;               // the registry failed for an id, and answered the probe
+  std::int64_t refused_since_us_ = 0;  // monotonic
+  std::optional<RunStop> stop_;
+};
+
+// Returns nullopt if the window has no binary value.
+std::optional<SchemaIdCounts> count_schema_ids(const WindowPlan& plan) {
+  std::optional<SchemaIdCounts> ids;
+  for (const PlannedPartition& partition : plan.partitions)
+    for (const RecordView record : partition.records) {
+      const MessageContent content = MessageContent::of(record.payload);
+      if (!content.binary) continue;
+      if (!ids) ids.emplace();
+      if (const auto id = schema::framed_id(content.value)) ids->add(*id);
+    }
+  return ids;
+}
+
+Task<std::optional<RunStop>> pause_for_schemas(QueueContext& context, Lease& lease, const std::string& why) {
+  context.row.failing = true;
+  context.record_error("schemas_unavailable", why);
+  co_await context.interrupt.pause(kSecondUs + random_delay_us(context.sink.random, 2 * kSecondUs));
+  co_return interrupted(context, lease);
+}
+
+// Repeats `find` with the ids of the window. Returns nullopt as count_schema_ids() does.
+Task<std::optional<FoundSchemas>> wait_for_schemas(
+    QueueContext& context, Lease& lease, const WindowPlan& plan,
+    std::function<Task<FoundSchemas>(const SchemaIdCounts&)> find) {
+  std::optional<SchemaIdCounts> ids;
+  const auto count = [&] { ids = count_schema_ids(plan); };
+  co_await context.sink.run_for_partitions(plan.records, count);
+  while (ids) {
+    FoundSchemas found = co_await find(*ids);
+    if (found || found.error().state != QueueState::failed) co_return found;
+    // Records are kept while they delay no other queue, because the log may lose them meanwhile.
+    const MemoryBudget& memory = context.sink.shared.memory;
+    if (found.error().awaited_schemas && memory.total() > memory.limit() / 4) co_return found;
+    const auto stop = co_await pause_for_schemas(context, lease, found.error().why);
+    if (stop) co_return FoundSchemas(tl::unexpected(*stop));
+  }
+  co_return std::nullopt;
+}
+
+}  // namespace
+
+std::uint64_t json_bytes_max(const NodeSettings& node) {
+  return std::clamp<std::uint64_t>(std::min(node.memory_bytes / 16, node.read_cache_bytes / 8), 64 << 10,
+                                   schema::kJsonBytesMax);
+}
+
+Task<FoundSchemas> look_up_schemas(QueueContext& context, Lease& lease, const SchemaIdCounts& ids,
+                                   int misses_max, std::optional<std::int64_t>& refused_since_us) {
+  SchemaLookup lookup(context, lease, ids, context.sink.schemas->source());
+  co_return co_await lookup.stored_or_fetched(misses_max, refused_since_us);
+}
+
+Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
+                                   WindowFormat& format) {
+  const SinkContext& sink = context.sink;
+  if (!sink.unit.decodes(context.queue)) co_return std::nullopt;
+  const auto find = [&](const SchemaIdCounts& ids) {
+    return look_up_schemas(context, lease, ids, kWindowMissesMax, context.schema_refused_since_us);
+  };
+  auto found = co_await wait_for_schemas(context, lease, plan, find);
+  if (!found) co_return std::nullopt;
+  if (!*found) co_return tl::unexpected(std::move(found->error()));
+  format.decoding = Decoding{sink.schemas->source(), highest_row(**found), json_bytes_max(sink.node)};
+  co_return ValueDecoder(std::move(**found), format.decoding->json_bytes_max);
+}
+
+Task<WindowDecoder> restore_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
+                                    const WindowFormat& format) {
+  if (!format.decoding) co_return std::nullopt;
+  const auto find = [&](const SchemaIdCounts& ids) -> Task<FoundSchemas> {
+    SchemaLookup lookup(context, lease, ids, format.decoding->source);
+    co_return co_await lookup.stored(format.decoding->schema_row);
+  };
+  auto found = co_await wait_for_schemas(context, lease, plan, find);
+  if (!found) co_return std::nullopt;
+  if (!*found) co_return tl::unexpected(std::move(found->error()));
+  context.log.info("redo_decodes", {{"k", plan.bounds.k}, {"schemas", (*found)->size()}});
+  co_return ValueDecoder(std::move(**found), format.decoding->json_bytes_max);
+}
+
+Task<RunStop> await_schemas(QueueContext& context, Lease& lease, const RunStop& stop) {
+  SchemaIdCounts ids;
+  for (const schema::SchemaId id : *stop.awaited_schemas) ids.add(id);
+  FoundSchemas found = tl::unexpected(stop);
+  while (!found && found.error().state == QueueState::failed) {
+    const auto ended = co_await pause_for_schemas(context, lease, found.error().why);
+    if (ended) co_return *ended;
+    found = co_await look_up_schemas(context, lease, ids, kWindowMissesMax, context.schema_refused_since_us);
+  }
+  if (!found) co_return found.error();
+  co_return RunStop{QueueState::claiming, ""};
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,22 @@
+// Binds a sink to its lake directory. Commit pointers do not say where their windows are, so in another
+// directory they would continue a table that lacks the earlier rows.
+#pragma once
+
+#include "base/ids.h"
+#include "disk/disk.h"
+#include "sink/broker_port.h"
+#include "sink/config/settings.h"
+
+namespace queen::broker {
+class StateReads;
+}
+
+namespace queen::sink {
+
+// Checks that the claimed directory of `unit` is the sink's lake, and records it if it is the first or has
+// moved. `state` and `port` belong to the recovered broker of `tenant`. Blocks; call it before the sink
+// starts. Errors: conflict (another lake, or an outdated copy); unavailable; those of the disk.
+Status bind_directory(const UnitSettings& unit, std::string_view tenant, const broker::StateReads& state,
+                      BrokerPort& port, disk::Disk& disk, Random& random);
+
+}  // namespace queen::sink

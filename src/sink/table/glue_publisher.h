@@ -1,0 +1,51 @@
+// Points a table in AWS Glue at a queue's committed metadata (docs/guides/glue.md), in the background, so
+// that no commit waits for Glue.
+//
+// An attempt reads the entry, then the commit pointer, and then updates the entry if its version is
+// unchanged. In that order it cannot move the entry back, so it needs no lease and may outlast the run that
+// started it. Creation and deletion have no version, so the owner checks the entry again once late requests
+// have ended.
+#pragma once
+
+#include <stop_token>
+
+#include "sink/runtime/sink_context.h"
+#include "sink/table/glue_api.h"
+
+namespace queen::sink {
+
+// Used on the sink's executor. Does nothing if the sink has no Glue database. Await stop() before destroying
+// it.
+class GluePublisher {
+ public:
+  // `context` outlives it.
+  explicit GluePublisher(QueueContext& context);
+
+  // The owner calls it after each step. Starts an attempt if one is due.
+  void follow(const Committed& pointer);
+  // Returns whether an attempt is running, or attempts have been failing for less than GlueSettings::wait_us.
+  bool busy() const;
+  // Gives a running attempt a second to end, and then cancels it.
+  Task<void> stop();
+
+ private:
+  Task<void> run();
+  Task<Status> attempt();
+  Task<Result<Committed>> read_pointer();
+  Task<Result<std::string>> call(const char* action, std::string body);
+  void finish_attempt(const Status& result, std::int64_t began_us);
+
+  QueueContext& context_;
+  const GlueTable table_;
+  std::pair<std::uint64_t, std::string> wanted_;  // `k` and `table` of the last pointer given to follow()
+  bool changed_ = false;                          // since the last attempt began
+  Backoff backoff_;
+  // Monotonic times.
+  std::int64_t due_us_ = 0, late_requests_end_us_ = 0;
+  std::optional<std::int64_t> failing_since_us_;
+  std::stop_source stop_;
+  Signal ended_;
+  TaskGroup attempts_;
+};
+
+}  // namespace queen::sink
