@@ -44,6 +44,7 @@ namespace queen::api {
 
 struct Context;
 struct Route;
+class ValueDecoder;
 
 struct ApiSettings {
   std::int64_t default_timeout_ms = 30'000;  // clamped to 1..60,000
@@ -64,6 +65,7 @@ struct ApiSettings {
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
   const crypto::PayloadCipher* cipher = nullptr;    // outlives the routes; null = no key
   broker::Backups* backups = nullptr;               // outlives the routes; null = no backups
+  std::shared_ptr<const ValueDecoder> decoder;      // shared by the Raft groups; null = no sink
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.
   std::uint64_t fetch_bytes_max = 64ULL << 20;

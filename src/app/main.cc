@@ -254,6 +254,7 @@ int main(int argc, char** argv) {
   cli.add_flag("--check-config", options.check_only,
                "Check the settings, print their effective values without secrets, and exit.");
   app::add_override(cli, options, "--data-dir", defaults["QUEEN_RAFT_DIR"])->type_name("DIR");
+  app::add_override(cli, options, "--lake", defaults["QUEEN_LAKE_DIR"])->type_name("DIR");
   app::add_override(cli, options, "--port", defaults["PORT"])->type_name("PORT")->check(app::check_port);
   app::add_override(cli, options, "--bind", defaults["QUEEN_BIND_ADDR"])->type_name("ADDRESS");
   // CLI11 would reflow the settings if they were its footer, so they are printed here.

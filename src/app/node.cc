@@ -15,9 +15,12 @@
 #include "catalog/catalog.h"
 #include "dashboard/dashboard.h"
 #include "ops/ops.h"
+#include "s3/directory.h"
 #include "s3/object_store.h"
 #include "s3/request_limiter.h"
+#include "schema/registry.h"
 #include "sink/broker_adapter.h"
+#include "sink/directory_binding.h"
 #include "sink/history/reader.h"
 
 namespace queen::app {
@@ -57,6 +60,16 @@ void warn_of_missing_key(const api::RaftGroups& groups, const crypto::PayloadCip
   }
 }
 
+// Returns a shell command that opens DuckDB on the node's catalog.
+std::string duckdb_command(const NodeSettings& settings, int port) {
+  std::string host = settings.http.bind_address;
+  if (host == "0.0.0.0" || host == "::") host = "localhost";
+  if (host.find(':') != host.npos && !host.starts_with('[')) host = "[" + host + "]";
+  return fmt::format("duckdb -cmd \"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{}://{}:{}/iceberg', {})\"",
+                     settings.http.tls ? "https" : "http", host, port,
+                     settings.security.jwt ? "TOKEN '$QUEEN_TOKEN'" : "AUTHORIZATION_TYPE 'none'");
+}
+
 }  // namespace
 
 Node::Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log)
@@ -83,7 +96,9 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen(); !status) return status;
   if (auto status = listen_for_kafka(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
+  if (auto status = claim_lake_directory(); !status) return status;
   if (auto status = open_brokers(std::move(request_stop)); !status) return status;
+  if (auto status = bind_lake_directory(); !status) return status;
   security_.discover_provider(brokers_.all().front()->admin().jobs());
   if (auto status = start_proxy(); !status) return status;
   start_sink();
@@ -131,6 +146,26 @@ Status Node::open_brokers(std::function<void()> request_stop) {
   return {};
 }
 
+Status Node::claim_lake_directory() {
+  if (!settings_.sink || !settings_.sink->environment || !settings_.sink->environment->is_directory())
+    return {};
+  auto lock = s3::claim_directory(*disk_, settings_.sink->environment->bucket);
+  if (!lock) return Error{lock.error().code, "--lake (QUEEN_LAKE_DIR): " + lock.error().what};
+  lake_lock_ = *std::move(lock);
+  return {};
+}
+
+Status Node::bind_lake_directory() {
+  if (!lake_lock_) return {};
+  const std::string tenant(kDefaultTenant);
+  broker::Broker& owner = brokers_.of_tenant(tenant);
+  const auto port = sink::make_broker_port(owner, tenant, clock_, random_, nullptr);
+  const Status bound = sink::bind_directory(*settings_.sink->environment, tenant, owner.queries().state(),
+                                            *port, *disk_, random_);
+  if (!bound) return Error{bound.error().code, "--lake (QUEEN_LAKE_DIR): " + bound.error().what};
+  return {};
+}
+
 Status Node::start_proxy() {
   if (!settings_.proxy) return {};
   const auto broker_of = [this](std::string_view tenant) -> broker::Broker& {
@@ -174,8 +209,22 @@ void Node::start_sink() {
   parts.store = [this, log, cap](s3::ClientSettings client) {
     client.ca_file = settings_.ca_file;
     client.node_limiter = cap;
+    if (client.is_directory()) return s3::make_directory_store(std::move(client), *disk_);
     return s3::make_s3_client(std::move(client), clock_, random_, log);
   };
+  parts.registry = [this, cap](const sink::UnitSettings& unit) {
+    s3::HttpSettings http = sink::registry_client_settings(unit);
+    http.ca_file = settings_.ca_file;
+    http.node_limiter = cap;
+    return schema::make_registry(unit.registry.url, s3::make_http_client(std::move(http)));
+  };
+  // With its own limiter, so that requests that hang take no slot from an upload.
+  parts.glue =
+      [this, limiter = std::make_shared<s3::RequestLimiter>(s3::kNodeRequestsMax)](s3::HttpSettings client) {
+        client.ca_file = settings_.ca_file;
+        client.node_limiter = limiter;
+        return s3::make_http_client(std::move(client));
+      };
   const auto registered = std::make_shared<Event>();  // the sink may call back after the wait has ended
   parts.on_registered = [registered] { registered->set(); };
   if (proxy_) {
@@ -301,6 +350,7 @@ void Node::serve() {
   api::ApiSettings api = settings_.api;
   api.version = kVersion;
   api.port = server_->port();
+  if (sink_) api.decoder = catalog::value_decoder(*sink_);
   const api::RaftGroups groups{
       brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
   std::vector<api::Route> table = api::api_routes();
@@ -344,6 +394,10 @@ void Node::serve() {
   boot_.info("ready", {{"address", settings_.http.bind_address},
                        {"port", server_->port()},
                        {"directory", settings_.broker.directory}});
+  // Not a field, whose quotes would be escaped.
+  if (lake_lock_ && serves_broker_routes() &&
+      settings_.sink->environment->table == sink::TableFormat::iceberg)
+    boot_.info("query the tables lake.queen.QUEUE with: " + duckdb_command(settings_, server_->port()));
 }
 
 void Node::stop() {

@@ -39,6 +39,8 @@ class Node {
  private:
   Status listen();
   Status open_brokers(std::function<void()> request_stop);
+  Status claim_lake_directory();
+  Status bind_lake_directory();
   Status start_proxy();
   void start_sink();
   void start_backups();
@@ -65,7 +67,8 @@ class Node {
   SystemProcessProbe process_;
   HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};
   std::unique_ptr<disk::Disk> disk_;
-  std::unique_ptr<proxy::Proxy> proxy_;  // destroyed after everything that may hold a tenant's request
+  std::unique_ptr<disk::FileLock> lake_lock_;  // null unless the lake is a directory
+  std::unique_ptr<proxy::Proxy> proxy_;        // destroyed after everything that may hold a tenant's request
   std::unique_ptr<sink::BrokerPort> sink_rows_port_;
   std::unique_ptr<sink::ControlPlanePort> sink_rows_;  // the sinks of the proxy's tenants
   std::unique_ptr<http::Server> proxy_server_;         // null unless the proxy has a port of its own

@@ -245,10 +245,25 @@ void derive_request_limits(NodeSettings& out) {
   if (out.proxy) out.proxy->gateway.response_budget_bytes = out.api.responses->bytes_max();
 }
 
-// Returns true if the reader's error is that of a setting of the sink.
+void check_lake_directory(Reader& in, const NodeSettings& node) {
+  const Setting& setting = in["QUEEN_LAKE_DIR"];
+  if (node.broker.raft)
+    in.reject(setting, "is for a single node, but QUEEN_RAFT_REPLICATOR is raft: give a cluster a bucket");
+  std::error_code ignored;  // the boot reports a directory that cannot be read
+  const std::string lake = node.sink->environment->bucket + "/";
+  const std::string data =
+      std::filesystem::weakly_canonical(std::filesystem::absolute(node.broker.directory, ignored), ignored) /
+      "";
+  if (!data.empty() && (lake.starts_with(data) || data.starts_with(lake)))
+    in.reject(setting, "overlaps the data directory {}: choose a place beside it", data);
+  if (node.cipher) in.warn(setting, "the lake holds the payloads of encrypted queues as plaintext");
+}
+
+// Returns true if the reader's error is that of a setting that QUEEN_S3_EMBEDDED has turned on.
 bool read_sink(Reader& in, unsigned cores, NodeSettings& out) {
   in.section("S3 sink");
-  bool enabled = false;
+  const bool has_directory = !in.other("QUEEN_LAKE_DIR").empty();
+  bool enabled = has_directory;
   const Setting& embedded = in.boolean(enabled, "QUEEN_S3_EMBEDDED", "Starts the S3 sink on this node.");
   const sink::SettingsContext context{out.api.node_id.value, cores, out.api.node_name,
                                       out.broker.memory.limit_bytes};
@@ -259,7 +274,8 @@ bool read_sink(Reader& in, unsigned cores, NodeSettings& out) {
     out.sink.reset();
   else if (!out.proxy && !out.sink->environment)
     in.warn(embedded, "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3");
-  return was_valid && !in.status();
+  if (enabled && has_directory && in.status()) check_lake_directory(in, out);
+  return !has_directory && was_valid && !in.status();
 }
 
 void read_fault_injection(Reader& in, NodeSettings& out) {

@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "api/decoding.h"
 #include "broker/query/state/kv_reads.h"
 #include "catalog/lake.h"
 #include "catalog/node_report.h"
@@ -18,7 +19,44 @@ struct Sinks {
   std::shared_ptr<ObjectReader> objects = std::make_shared<ObjectReader>();  // shared with the reads
 };
 
+class SinkDecoder : public api::ValueDecoder {
+ public:
+  explicit SinkDecoder(const sink::SinkManager& sinks) : sinks_(sinks) {}
+
+  bool applies(const Request& request, const std::string& queue, BytesView value) const override {
+    return lake_for(request, queue, value) != nullptr;
+  }
+
+  api::DecodedFields decode(const Request& request, const std::string& queue,
+                            BytesView value) const override {
+    using enum api::DecodeError;
+    const auto lake = lake_for(request, queue, value);
+    if (!lake) return {};
+    if (value.size() > kBytesMax) return {.decode_error = too_large};
+    const auto decoder =
+        lake->schemas().find(request.broker().queries().state(), request.tenant, *schema::framed_id(value));
+    if (!decoder) return {.decode_error = unknown_schema};
+    api::DecodedJson json;
+    const schema::Decoded result = decoder->decode(value, json.text, kBytesMax);
+    if (result == schema::Decoded::ok) return {.decoded = std::move(json)};
+    return {.decode_error = result == schema::Decoded::damaged ? damaged : too_large};
+  }
+
+ private:
+  std::shared_ptr<sink::TenantLake> lake_for(const Request& request, const std::string& queue,
+                                             BytesView value) const {
+    auto lake = schema::framed_id(value) ? sinks_.lake(request.tenant) : nullptr;
+    return lake && lake->settings().decodes(queue) ? lake : nullptr;
+  }
+
+  const sink::SinkManager& sinks_;
+};
+
 }  // namespace
+
+std::shared_ptr<const api::ValueDecoder> value_decoder(const sink::SinkManager& sinks) {
+  return std::make_shared<SinkDecoder>(sinks);
+}
 
 std::any route_state(const sink::SinkManager* sinks) {
   return Sinks{sinks};

@@ -13,6 +13,9 @@ namespace queen::catalog {
 // nodes. `sinks` is null if the node runs none; otherwise it must exist until the brokers have stopped.
 std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkManager* sinks);
 
+// Returns the ApiSettings::decoder that uses the schemas of these sinks, which live as long as for routes().
+std::shared_ptr<const api::ValueDecoder> value_decoder(const sink::SinkManager& sinks);
+
 // Returns the body of GET /api/v1/lake. The request's route must have route_state() as its state. Ends on any
 // thread. Errors: overloaded.
 Task<RequestResult<std::string>> status_json(api::Request& request);

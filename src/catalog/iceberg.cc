@@ -75,7 +75,7 @@ BOOST_DESCRIBE_STRUCT(CatalogConfig, (), (defaults, overrides, endpoints))
 Reply<CatalogConfig> get_config(Request& request) {
   const auto lake = find_namespace(request, kNamespace);
   if (!lake && lake.error().code != kNoSuchNamespace) return lake.error();
-  if (!lake) return CatalogConfig();
+  if (!lake || lake->settings().is_directory()) return CatalogConfig();
   const sink::UnitSettings& settings = lake->settings();
   // These are defaults and not part of a table's configuration, so that a client that reaches the bucket at
   // another address can override them. Java and PyIceberg have different names for two of them.
@@ -199,12 +199,15 @@ Reply<IcebergTables> list_tables(Request& request) {
 }
 
 // The text is copied into the response, so it must be one object.
-Result<std::string> check_metadata(const std::string& key, Bytes object) {
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the signature of ObjectReader::Read::convert
+Result<std::string> check_metadata(const std::string& key, Bytes object, std::uint64_t bytes_max) {
   if (!iceberg::matches_name(key, object))
     return Error{Errc::corrupt, "it does not have the checksum in its name"};
-  const auto value = api::body_value(object);
+  auto json = iceberg::metadata_json(object, bytes_max);
+  if (!json) return json;
+  const auto value = api::body_value(*json);
   if (!value || value->kind != JsonKind::object) return Error{Errc::corrupt, "it is not a JSON object"};
-  return object;
+  return json;
 }
 
 struct TableQuery {

@@ -39,6 +39,8 @@ class Lake {
   const sink::UnitSettings& settings() const { return lake_->settings(); }
   bool has_tables() const { return settings().table == sink::TableFormat::iceberg; }
   sink::LakePath path(const std::string& queue) const { return lake_->path(queue); }
+  // Requires a registry in the settings.
+  sink::TenantSchemas& schemas() const { return lake_->schemas(); }
 
   // Sets `read.lake` and calls ObjectReader::read(). It may continue on a thread of the S3 client, which
   // cannot destroy itself, so this object releases the lake and must not be used again. Errors:

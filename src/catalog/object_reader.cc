@@ -41,11 +41,9 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
       waiting_ = missing.size();
     }
     set_deadline(read);
-    const std::uint64_t bytes_max =
-        std::min(sink::TenantLake::kObjectBytesMax, memory_bytes_max_ / sink::kJsonCopies);
     for (const std::size_t index : missing) {
       const std::string& key = read.keys[index];
-      read.lake->store().get(key, bytes_max,
+      read.lake->store().get(key, bytes_max(),
                              [self = shared_from_this(), index, key](s3::Outcome<std::optional<Bytes>> got) {
                                self->on_response(index, key, std::move(got));
                              });
@@ -62,12 +60,16 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
     timer_ = deadlines_.add(deadlines_.now_us() + kTimeoutUs, std::move(expire));
   }
 
+  std::uint64_t bytes_max() const {
+    return std::min(sink::TenantLake::kObjectBytesMax, memory_bytes_max_ / sink::kJsonCopies);
+  }
+
   Object object_of(const std::string& key, s3::Outcome<std::optional<Bytes>> got) {
     if (got.error) return Error{Errc::corrupt, got.error->message};
     if (!*got.value) return Error{Errc::not_found, "the object is not in the bucket"};
     if (auto fits = sink::check_json_limit(**got.value, memory_bytes_max_); !fits)
       return std::move(fits).error();
-    auto text = convert_(key, std::move(**got.value));
+    auto text = convert_(key, std::move(**got.value), bytes_max());
     if (!text) return std::move(text).error();
     constexpr std::uint64_t kEntryBytes = 256;
     const std::uint64_t cost = text->capacity() + scope_.size() + key.size() + kEntryBytes;

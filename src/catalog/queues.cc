@@ -1,9 +1,13 @@
 // The routes under /api/v1/lake/queues: windows, typed columns, lost records and the signatures of erasures
 // (docs/reference/lake.md).
+#include "api/routes/browse.h"
 #include "auth/bearer.h"
+#include "broker/query/stats/resources.h"
 #include "catalog/lake.h"
+#include "catalog/suggestions.h"
 #include "lake/columns.h"
 #include "machine/model/erasures.h"
+#include "schema/sample.h"
 #include "sink/format/erasure_record.h"
 #include "sink/format/manifest.h"
 #include "sink/runtime/calls.h"
@@ -34,7 +38,8 @@ BOOST_DESCRIBE_STRUCT(LakeWindow, (),
                        lost, operation))
 
 // NOLINTNEXTLINE(performance-unnecessary-value-param): the signature of ObjectReader::Read::convert
-Result<std::string> summarize_manifest(const std::string& /*key*/, Bytes object) {
+Result<std::string> summarize_manifest(const std::string& /*key*/, Bytes object,
+                                       std::uint64_t /*bytes_max*/) {
   const auto manifest = sink::parse_manifest(object);
   if (!manifest) return manifest.error();
   if (!lake::parse_format(manifest->format)) return Error{Errc::corrupt, "the format is unknown"};
@@ -142,15 +147,20 @@ sink::Committed committed_or_empty(const Lake& lake, const std::string& queue) {
   return lake.pointer(queue).value_or(std::nullopt).value_or(CommitPointer()).committed;
 }
 
-Reply<LakeColumns> columns_reply(const std::string& queue, VersionedColumns stored, sink::Committed pointer) {
+// Clients do not deal with revisions and ids.
+std::string shown_columns(lake::Columns columns) {
+  columns.revision = 0;
+  for (lake::Column& column : columns) column.id = 0;
+  return lake::encode_columns(columns);
+}
+
+Reply<LakeColumns> columns_reply(const std::string& queue, const VersionedColumns& stored,
+                                 sink::Committed pointer) {
   pointer.advance_columns(stored.columns, {});
   MisfitCounts counts;
   for (std::size_t i = 0; i < pointer.columns.size(); ++i)
     counts[pointer.columns[i].name] = pointer.misfits.empty() ? 0 : pointer.misfits[i];
-  // Clients do not deal with revisions and ids.
-  stored.columns.revision = 0;
-  for (lake::Column& column : stored.columns) column.id = 0;
-  const std::string name = json_string(to_valid_utf8(queue)), columns = lake::encode_columns(stored.columns),
+  const std::string name = json_string(to_valid_utf8(queue)), columns = shown_columns(stored.columns),
                     misfits = wire::to_json(counts);
   return LakeColumns{{wire::raw(name)}, stored.version, {wire::raw(columns)}, {wire::raw(misfits)}};
 }
@@ -197,6 +207,12 @@ std::optional<RequestError> check_mirrors(const Lake& lake, const std::string& q
                                   api::quoted_excerpt(to_valid_utf8(queue)), remedy)};
 }
 
+std::optional<RequestError> check_takes_columns(const Lake& lake, const std::string& queue) {
+  if (lake.settings().kind.format != lake::Format::parquet)
+    return RequestError{ErrorCode::lake_not_parquet, "typed columns need a sink whose format is parquet"};
+  return check_mirrors(lake, queue);
+}
+
 RequestResult<lake::Columns> change_columns(const VersionedColumns& stored, const VersionedColumns& wanted) {
   if (wanted.version && wanted.version != stored.version)
     return RequestError{ErrorCode::columns_conflict,
@@ -227,9 +243,7 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
-  if (lake->settings().kind.format != lake::Format::parquet)
-    co_return RequestError{ErrorCode::lake_not_parquet, "typed columns need a sink whose format is parquet"};
-  if (const auto error = check_mirrors(*lake, queue)) co_return *error;
+  if (const auto error = check_takes_columns(*lake, queue)) co_return *error;
   const sink::Committed pointer = committed_or_empty(*lake, queue);
   const VersionedColumns stored = stored_columns(*lake, queue, pointer);
   const auto next = change_columns(stored, *wanted);
@@ -248,6 +262,76 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
     co_return RequestError{ErrorCode::columns_conflict,
                            "another request has changed the columns; read them again"};
   co_return columns_reply(queue, {*next, outcome->ops[0].row->version}, pointer);
+}
+
+struct ColumnCandidates {
+  std::vector<lake::Column> columns;
+  std::size_t sampled = 0, unknown_schemas = 0;
+};
+
+// The newest schema comes first, so a field that has been widened gets its current type.
+ColumnCandidates candidates_of(const Request& request, const Lake& lake, const broker::MessagesView& newest) {
+  constexpr std::size_t kSchemasMax = 8;
+  const bool decodes = lake.settings().decodes(request.param("queue"));
+  ColumnCandidates out;
+  std::set<schema::SchemaId> seen;
+  std::vector<std::string_view> json;
+  for (const broker::MessageView& message : newest.messages) {
+    if (!message.payload_available) continue;
+    ++out.sampled;
+    const MessageContent content = MessageContent::of(message.payload);
+    if (!content.binary && !content.is_null()) json.push_back(content.value);
+    const auto id = decodes ? schema::framed_id(content.value) : std::nullopt;
+    if (!id || seen.size() - out.unknown_schemas == kSchemasMax || !seen.insert(*id).second) continue;
+    if (const auto decoder = lake.schemas().find(request.broker().queries().state(), request.tenant, *id))
+      std::ranges::move(decoder->columns(content.value), std::back_inserter(out.columns));
+    else
+      ++out.unknown_schemas;
+  }
+  std::ranges::move(schema::columns_of_json(json), std::back_inserter(out.columns));
+  return out;
+}
+
+struct SuggestedColumns {
+  static constexpr std::array kFields{
+      field("columns", "The current ones."), field("suggested", "Append any of these to `columns`."),
+      field("at_limit", "With all of these, there is no room for another column."),
+      field("sampled", "The messages that were read."),
+      field("unknown_schemas",
+            "Schemas that this node lacks. It looks them up, so a later request may suggest more.")};
+  std::string queue;
+  std::uint64_t version;
+  wire::Deferred<std::vector<LakeColumn>> columns, suggested;
+  bool at_limit;
+  std::size_t sampled, unknown_schemas;
+};
+BOOST_DESCRIBE_STRUCT(SuggestedColumns, (),
+                      (queue, version, columns, suggested, at_limit, sampled, unknown_schemas))
+
+Task<Reply<SuggestedColumns>> suggest_columns(Request& request) {
+  const std::string& queue = request.param("queue");
+  broker::MessageQuery sample;
+  sample.queue = queue;
+  sample.to_us = INT64_MAX;
+  sample.limit = 200;
+  sample.payload_bytes_max = 4 << 20;
+  const auto read = [&](const broker::Resume& resume) -> Task<Reply<SuggestedColumns>> {
+    const auto newest =
+        co_await request.broker().admin().resources().messages(request.tenant, sample, resume);
+    if (!newest) co_return newest.error();
+    const auto lake = Lake::of(request);
+    if (!lake) co_return lake.error();
+    if (const auto error = check_takes_columns(*lake, queue)) co_return *error;
+    const VersionedColumns stored = stored_columns(*lake, queue, committed_or_empty(*lake, queue));
+    const ColumnCandidates candidates = candidates_of(request, *lake, *newest);
+    const Suggestion found = suggest(stored.columns, candidates.columns);
+    const std::string current = shown_columns(stored.columns), added = shown_columns(found.columns);
+    const SuggestedColumns out{to_valid_utf8(queue),      *stored.version, {wire::raw(current)},
+                               {wire::raw(added)},        found.at_limit,  candidates.sampled,
+                               candidates.unknown_schemas};
+    co_return out;
+  };
+  co_return co_await api::read_in_turn<SuggestedColumns>(request, read);
 }
 
 // Returns the queue's unacknowledged records of this kind, and adds the write that acknowledges them.
@@ -359,6 +443,13 @@ std::vector<api::Route> queue_routes() {
           .consistent()
           .describe("getLakeColumns", "Show a queue's typed columns", "Returns those of the next window.")
           .responds(404, kNoSink),
+      route<suggest_columns>(get, "/api/v1/lake/queues/:queue/suggested-columns", api::kRead,
+                             api::kMessagesInPath, bounded)
+          .consistent()
+          .describe("suggestLakeColumns", "Propose typed columns",
+                    "Takes them from the schemas or the JSON of the newest 200 messages. It changes nothing.")
+          .responds(404, kNoSink)
+          .responds(409, "The sink does not write Parquet."),
       route<put_columns>(put, "/api/v1/lake/queues/:queue/columns", api::kConfigure, kManagesQueue, scan)
           .consistent()
           .body<LakeColumns>()

@@ -18,6 +18,7 @@ std::optional<std::string> unless_empty(const std::string& text) {
 }
 
 void report_table(const sink::QueueRow& row, QueueReport& out) {
+  if (row.glue && out.table_error.empty()) out.table_error = to_valid_utf8(row.glue->error);
   if (const auto& table = row.table; table && table->snapshots > 0)
     out.contents = TableContents{table->rows,
                                  table->files,
@@ -160,12 +161,14 @@ struct LakeQueue {
   std::optional<TableMaintenance> maintenance{};
   std::uint32_t retention_seconds = 0;
   Omitted<std::vector<AbandonedRecords>> abandoned{};
-  Omitted<bool> lacks_compacted{};
+  Omitted<bool> lacks_compacted{}, message_columns{};
+  Omitted<std::uint64_t> undecoded{};
 };
 BOOST_DESCRIBE_STRUCT(LakeQueue, (),
                       (name, state, healthy, owner_node, lag_seconds, last_window, records_lost,
                        records_skipped, loss_unknown, misfits, table_error, location, last_error, contents,
-                       maintenance, retention_seconds, abandoned, lacks_compacted))
+                       maintenance, retention_seconds, abandoned, lacks_compacted, message_columns,
+                       undecoded))
 
 // The log cleaner waits for a sink's commit pointer, so only a base that is older has records that it missed.
 bool lacks_compacted(const Request& request, const Lake& lake, const std::string& name) {
@@ -186,6 +189,8 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   // The commit pointer is replicated, so the last window is known even while the queue has no owner.
   if (const auto pointer = lake.pointer(name).value_or(std::nullopt)) {
     out.last_window = {pointer->committed.k, pointer->committed.t_end};
+    if (lake.settings().decodes(name)) out.undecoded = pointer->committed.decoding.undecoded;
+    if (pointer->committed.message_columns) out.message_columns = true;
     if (!pointer->committed.abandoned.empty()) out.abandoned.emplace();
     for (const auto& span : pointer->committed.abandoned) out.abandoned->push_back({span.from, span.to});
   }
@@ -216,6 +221,7 @@ struct LakeCatalog {
 };
 BOOST_DESCRIBE_STRUCT(LakeCatalog, (), (path, namespace_))
 
+// For a directory, `name` is its absolute path, and `endpoint` and `region` are empty.
 struct LakeBucket {
   std::string_view name, endpoint, region, prefix;
   bool path_style;

@@ -1,4 +1,7 @@
 // Shows stored messages with their state in the consumer groups, without consuming them.
+#include "api/routes/browse.h"
+
+#include "api/decoding.h"
 #include "api/resources.h"
 #include "api/routes/views.h"
 #include "broker/query/browse/message_search.h"
@@ -7,29 +10,6 @@
 
 namespace queen::api::browse_routes {
 namespace {
-
-// Runs `read` in the tenant's turn. It may not wait for the lake there, which would delay the tenant's other
-// scans. If it needs the lake, it starts again in a second queue, where it holds no memory until its turn.
-template <class Page, class Read>
-Task<Reply<Page>> read_in_turn(Request& request, const Read& read) {
-  Context& context = *request.context;
-  broker::Resume resume;
-  auto end_turn = co_await request.take_turn(*context.scans);
-  if (!end_turn) co_return end_turn.error();
-  Reply<Page> reply = co_await read(resume);
-  (*end_turn)();
-  if (reply || reply.error().code != ErrorCode::lake_unavailable) co_return reply;
-
-  end_turn = co_await request.take_turn(*context.lake_scans);
-  if (!end_turn) co_return end_turn.error();
-  resume.post = [&](UniqueFunction<void()> work) {
-    context.scans->post(request.tenant, nullptr, std::move(work));
-  };
-  co_await resume_on(resume);
-  reply = co_await read(resume);
-  (*end_turn)();
-  co_return reply;
-}
 
 std::string_view mode_name(const broker::ModeView& mode) {
   if (mode.groups > 0) return mode.queue_mode ? "hybrid" : "bus";
@@ -51,14 +31,16 @@ MessageContent content_of(const broker::MessageView& message) {
 
 struct MessageIds {
   const broker::MessageView& source;
+  PageDecoder& decoder;
   std::optional<Uuid> id = source.id;
   std::optional<std::string_view> transaction_id =
       only_if<std::string_view>(id.has_value(), source.transaction_id);
   wire::ContentFields content = wire::ContentFields::of(content_of(source));
-  static constexpr std::array kFields{field("content").flatten(),
+  DecodedFields decoding = decoder.decode(source.queue->name, content_of(source));
+  static constexpr std::array kFields{field("content").flatten(), field("decoding").flatten(),
                                       field("id", "Both ids are null if the record is corrupt.")};
 };
-BOOST_DESCRIBE_STRUCT(MessageIds, (), (id, transaction_id, content))
+BOOST_DESCRIBE_STRUCT(MessageIds, (), (id, transaction_id, content, decoding))
 
 struct BrowseQuery : PageQuery<200> {
   std::optional<std::string> queue, partition, namespace_, task;
@@ -133,7 +115,8 @@ Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) 
     const auto page = co_await request.broker().admin().resources().messages(request.tenant, query, resume);
     if (!page) co_return page.error();
     MessagePage out{{}, page->messages.size(), {in.limit, in.offset}, {page->mode}};
-    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
+    PageDecoder decoder(request);
+    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
     co_return out;
   };
   co_return co_await read_in_turn<MessagePage>(request, read);
@@ -151,7 +134,7 @@ struct SearchParameters {
       field("key", "The key of the message.").allow_empty(),
       field("header", "The name of a header. Case matters."),
       field("header_value", "The value of that header. Defaults to any.").allow_empty(),
-      field("pointer", "A JSON pointer (RFC 6901) into the payload.")
+      field("pointer", "A JSON pointer (RFC 6901) into the payload, or into `decoded`.")
           .allow_empty()
           .range(0, kPointerBytesMax),
       field("value",
@@ -172,13 +155,16 @@ struct SearchResults {
   std::optional<std::string> next{};
   Decimal progress = page.progress;
   std::uint64_t scanned = page.scanned, unreadable = page.unreadable;
+  Omitted<std::uint64_t> undecoded{};
   static constexpr std::array kFields{
       field("next", "The `cursor` that continues the search on any node, or null at its end."),
       field("progress", "An estimate for the whole search, from 0 to 1."),
       field("scanned", "The messages that this request examined."),
-      field("unreadable", "The messages that it skipped because they are damaged on this node.")};
+      field("unreadable", "The messages that it skipped because they are damaged on this node."),
+      field("undecoded",
+            "The values that `pointer` could not be tried on, because decoding failed. Absent if 0.")};
 };
-BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unreadable))
+BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unreadable, undecoded))
 
 Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) {
   broker::SearchQuery query{.tenant = request.tenant,
@@ -205,12 +191,22 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
   if (in.cursor && !query.cursor) co_return bad_request("cursor must be the next of an earlier response");
   if (query.from_us > query.to_us) co_return bad_request("from must not be after to");
 
+  std::uint64_t undecoded = 0;
+  if (request.settings().decoder)
+    query.decode = [&](BytesView value) {
+      DecodedFields fields = request.settings().decoder->decode(request, query.queue, value);
+      if (fields.decode_error) ++undecoded;
+      return std::move(fields.decoded).value_or(DecodedJson()).text;
+    };
   const auto read = [&](const broker::Resume& resume) -> Task<Reply<SearchResults>> {
+    undecoded = 0;
     query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
     const auto page = co_await request.broker().admin().resources().search(query, resume);
     if (!page) co_return page.error();
     SearchResults out{*page};
-    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message}});
+    out.undecoded = only_if(undecoded > 0, undecoded);
+    PageDecoder decoder(request);
+    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
     if (page->next) out.next = page->next->text();
     co_return out;
   };
@@ -258,7 +254,8 @@ Task<Reply<MessageDetail>> get_message(Request& request) {
         resume);
     if (!found) co_return found.error();
     if (!*found) co_return not_found("Message not found");
-    const MessageDetail out{{(*found)->message}, **found};
+    PageDecoder decoder(request);
+    const MessageDetail out{{(*found)->message, decoder}, **found};
     co_return out;
   };
   co_return co_await read_in_turn<MessageDetail>(request, read);

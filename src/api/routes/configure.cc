@@ -283,12 +283,14 @@ std::vector<Route> routes() {
                                bounded)
           .consistent()
           .describe("listGroupLimits", "List the groups with limits of their own",
-                    "A null stands for the queue's limit."),
+                    "A null stands for the queue's limit.")
+          .responds(404, "No such queue."),
       route<set_group_limits>(post, "/api/v1/consumer-groups/:group/queues/:queue/limits", kConfigure,
                               in_path(Action::manage), bounded)
           .unknown_names(UnknownName::reject)
           .describe("setGroupLimits", "Set a group's limits on a queue",
                     "Changes the given limits. A null inherits the queue's. The group need not exist.")
+          .responds(404, "No such queue.")
           .responds(409, "It is a Kafka consumer group, or too many groups have limits."),
       route<delete_queue>(del, "/api/v1/resources/queues/:queue", kAdminister, in_path(Action::manage),
                           bounded)

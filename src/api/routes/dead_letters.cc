@@ -1,6 +1,7 @@
 // Lists, summarizes, deletes and replays dead letters.
 #include "broker/query/browse/dead_letters.h"
 
+#include "api/decoding.h"
 #include "api/resources.h"
 #include "api/routes/views.h"
 #include "crypto/envelope.h"
@@ -51,14 +52,15 @@ struct DeadLetter {
   std::string_view error_message = source.row.error;
   std::uint32_t retry_count = source.row.retry_count;
   Instant failed_at = created_at;
+  DecodedFields decoding{};
   static constexpr std::array kFields{
-      field("offset", "-1 for a timer."), field("content").flatten(),
+      field("offset", "-1 for a timer."), field("content").flatten(), field("decoding").flatten(),
       field("payload_available", "Present, as false, if this node lacks the encryption key.")};
 };
 BOOST_DESCRIBE_STRUCT(DeadLetter, (),
                       (id, queue, partition, partition_id, created_at, consumer_group, offset, message_id,
-                       payload_available, transaction_id, data, payload, content, error_message, retry_count,
-                       failed_at))
+                       payload_available, transaction_id, data, payload, content, decoding, error_message,
+                       retry_count, failed_at))
 struct DeadLetterPage {
   std::vector<DeadLetter> messages;
   std::uint64_t total;
@@ -75,7 +77,11 @@ Reply<DeadLetterPage> list(Request& request, Query<ListQuery> in) {
   const auto page = dead_letters(request).page(request.tenant, filter, in.range(request));
   for (const broker::DeadLetter& one : page.dead_letters)
     if (one.key_error && in.queue) return *one.key_error;
-  return DeadLetterPage{views_of<DeadLetter>(page.dead_letters), page.total, {in.limit, in.offset}};
+  DeadLetterPage out{views_of<DeadLetter>(page.dead_letters), page.total, {in.limit, in.offset}};
+  PageDecoder decoder(request);
+  for (DeadLetter& one : out.messages)
+    one.decoding = decoder.decode(one.source.queue, MessageContent::of(one.source.row.payload));
+  return out;
 }
 
 struct SignaturesQuery {

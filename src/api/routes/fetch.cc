@@ -1,4 +1,5 @@
 // Reads without a lease: records by offset, offsets by time, and the partitions that have changed.
+#include "api/decoding.h"
 #include "api/route.h"
 #include "base/time_units.h"
 
@@ -57,15 +58,17 @@ struct FetchRequest {
   std::int64_t max_wait_ms = 0;
   std::uint64_t min_bytes = 1;
   std::optional<std::uint64_t> max_bytes;
-  bool local_only = false;
+  bool local_only = false, decode = false;
   std::vector<FetchEntry> entries;
   static constexpr std::array kFields{
       field("max_wait_ms", "How long to wait for minBytes.").literal().clamp(0, 30'000),
       field("min_bytes").literal().clamp(0),
       field("max_bytes", "Of all payloads.").literal().range(1).expected("an integer of at least 1"),
-      field("local_only", "Ignores the queue option `readBeyondRetention`."), kEntries};
+      field("local_only", "Ignores the queue option `readBeyondRetention`."),
+      field("decode", "Adds `decoded` to values with a schema. The response may then have fewer records."),
+      kEntries};
 };
-BOOST_DESCRIBE_STRUCT(FetchRequest, (), (max_wait_ms, min_bytes, max_bytes, local_only, entries))
+BOOST_DESCRIBE_STRUCT(FetchRequest, (), (max_wait_ms, min_bytes, max_bytes, local_only, decode, entries))
 
 struct Record {
   std::uint64_t offset;
@@ -73,9 +76,10 @@ struct Record {
   JsonValue payload;
   Instant ts;
   Omitted<wire::ContentFields> content{};
-  static constexpr std::array kFields{field("content").flatten()};
+  Omitted<DecodedFields> decoding{};
+  static constexpr std::array kFields{field("content").flatten(), field("decoding").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(Record, (), (offset, transaction_id, payload, ts, content))
+BOOST_DESCRIBE_STRUCT(Record, (), (offset, transaction_id, payload, ts, content, decoding))
 
 Record record_of(const broker::Message& message) {
   const MessageContent content = MessageContent::of(message.payload);
@@ -106,6 +110,7 @@ BOOST_DESCRIBE_STRUCT(FetchResponse, (), (entries))
 struct FetchPlan {
   std::vector<broker::FetchEntry> entries;
   broker::FetchLimits limits;
+  bool decode = false;
 };
 using Results = broker::FetchResults;
 
@@ -145,21 +150,27 @@ bool is_satisfied(const Results& results, std::uint64_t bytes_min) {
   return bytes >= bytes_min;
 }
 
-http::Response render_fetch(const FetchPlan& plan, const Results& results) {
+http::Response render_fetch(const Request& request, const FetchPlan& plan, const Results& results) {
+  PageDecoder decoder(request);
   FetchResponse body;
   std::size_t bytes = 64, count = 0;
   for (const broker::FetchEntryResponse& result : results) {
     const broker::FetchEntry& entry = plan.entries[body.entries.size()];
     std::vector<Record> records;
     records.reserve(result.messages.messages.size());
-    for (const broker::Message& message : result.messages.messages) records.push_back(record_of(message));
+    for (const broker::Message& message : result.messages.messages) {
+      if (decoder.is_full()) break;
+      records.push_back(record_of(message));
+      if (plan.decode)
+        records.back().decoding = decoder.decode(entry.queue, MessageContent::of(message.payload));
+    }
     bytes += result.rendered_bytes();
     count += records.size();
     body.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), std::move(records),
                             result.high_watermark, result.first_readable, unless_empty(result.detail)});
   }
   std::string text;
-  text.reserve(bytes);  // growing by doubling would take up to three times as much
+  text.reserve(bytes + decoder.bytes());  // growing by doubling would take up to three times as much
   JsonWriter out(text);
   wire::write(out, body);
   return text_response(200, std::move(text), count);
@@ -168,7 +179,7 @@ http::Response render_fetch(const FetchPlan& plan, const Results& results) {
 // Reads once. Returns nullopt if there are fewer than `bytes_min` bytes of payloads.
 Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan& plan,
                                               std::uint64_t bytes_min) {
-  if (plan.entries.size() > kInlineEntriesMax)
+  if (plan.decode || plan.entries.size() > kInlineEntriesMax)
     if (const auto turn = co_await request.next_step(); !turn) co_return error_response(turn.error());
   ResponseBudget& budget = *request.settings().responses;
   const std::uint64_t allowance = std::min(request.settings().fetch_bytes_max, budget.allowance());
@@ -180,7 +191,7 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
   if (!results) co_return error_response(results.error());
   if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) co_return std::nullopt;
   if (!withhold_large_records(budget, *results)) co_return error_response(response_budget_error());
-  http::Response response = render_fetch(plan, *results);
+  http::Response response = render_fetch(request, plan, *results);
   response.undelivered =
       std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
   co_return response;
@@ -223,7 +234,8 @@ Task<Reply<FetchResponse>> fetch(Request& request, Body<FetchRequest> in) {
                   .response_bytes_max = request.decompressed_limit(128ULL << 20),
                   .log_only = in.local_only,
                   .budget = request.settings().responses.get(),
-                  .clock = &request.context->clock}};
+                  .clock = &request.context->clock},
+                 in.decode && request.settings().decoder};
   for (FetchEntry& entry : std::exchange(in.entries, {}))
     plan.entries.push_back(
         {std::move(entry.queue), std::move(entry.partition.text), entry.offset, entry.max_bytes});

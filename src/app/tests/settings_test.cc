@@ -71,6 +71,20 @@ TEST(NodeSettings, AnErrorInAnySettingDoesNotStopTheOthersFromBeingDeclared) {
   }
 }
 
+TEST(NodeSettings, ALakeDirectoryTurnsOnASinkWhoseDefaultsCanBeChanged) {
+  const auto settings = read({{"QUEEN_LAKE_DIR", "/absent/x/../data-lake/"},
+                              {"QUEEN_RAFT_DIR", "/absent/data"},
+                              {"QUEEN_S3_MAX_WINDOW_MS", "700"},
+                              {"QUEEN_S3_REGISTRY_URL", "http://registry"}});
+  ASSERT_TRUE(settings) << settings.error().what;
+  const sink::UnitSettings& unit = settings->sink.value().environment.value();
+  EXPECT_EQ(unit.bucket, "/absent/data-lake");
+  EXPECT_EQ(unit.start, sink::StartFrom::earliest);
+  EXPECT_EQ(unit.max_window_us, 700'000);
+  EXPECT_TRUE(unit.maintenance);
+  EXPECT_TRUE(unit.decodes("any"));
+}
+
 TEST(NodeSettings, ErrorsNameVariableAndValue) {
   const std::vector<std::pair<Environment, std::string>> cases = {
       {{{"QUEEN_BIND_ADDR", "0.0.0.0:7000"}}, "QUEEN_BIND_ADDR=0.0.0.0:7000"},

@@ -10,7 +10,7 @@ namespace {
 
 using Objects = Result<std::vector<ObjectReader::Object>>;
 
-Result<std::string> reject_empty(const std::string& /*key*/, Bytes object) {
+Result<std::string> reject_empty(const std::string& /*key*/, Bytes object, std::uint64_t /*bytes_max*/) {
   if (object.empty()) return Error{Errc::corrupt, "empty"};
   return object;
 }

@@ -10,7 +10,7 @@ COLUMN = {"name": "total", "pointer": "/total", "type": "decimal(9,2)"}
 
 
 def without_metadata(text: str) -> str:
-    return re.sub(r'-\w+(\.metadata\.json","metadata":)\{.*\}(,"config")', r"-#\1{...}\2", text)
+    return re.sub(r'-\w+(\.gz\.metadata\.json","metadata":)\{.*\}(,"config")', r"-#\1{...}\2", text)
 
 
 def call_every_route(api) -> None:

@@ -128,11 +128,11 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
       key_error = text.error();
       return false;
     }
-    // The limit of a read does not bound the work on payloads that are compressed singly.
+    // The limit of a read does not bound the work on payloads that are compressed singly, or decoded.
     const bool expanded = text->size() > message.payload.size();
     message.payload = *text;
-    add_if_match(message);
-    return !is_full() && !(expanded && must_stop());
+    const bool decoded = add_if_match(message);
+    return !is_full() && !((expanded || decoded) && must_stop());
   };
   const Reader::ScanRange range{static_cast<std::uint64_t>(at_.offset), static_cast<std::uint64_t>(end),
                                 kReadBytes};
@@ -145,13 +145,16 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
   co_return RequestResult<void>();
 }
 
-void MessageSearch::add_if_match(const Message& decrypted) {
-  if (!matches_content(decrypted.payload)) return;
-  if (auto view = describe_(at_.pid, decrypted)) page_.messages.push_back(*std::move(view));
-  payload_bytes_ += decrypted.payload.size();
+bool MessageSearch::add_if_match(const Message& decrypted) {
+  std::optional<std::string> decoded;
+  if (matches_content(decrypted.payload, decoded)) {
+    if (auto view = describe_(at_.pid, decrypted)) page_.messages.push_back(*std::move(view));
+    payload_bytes_ += decrypted.payload.size() + (decoded ? decoded->size() : 0);
+  }
+  return decoded.has_value();
 }
 
-bool MessageSearch::matches_content(BytesView payload) const {
+bool MessageSearch::matches_content(BytesView payload, std::optional<std::string>& decoded) const {
   const MessageContent content = MessageContent::of(payload);
   const auto is_wanted = [this](const MessageHeader& header) {
     return header.name == query_.header && (!query_.header_value || header.value == query_.header_value);
@@ -159,7 +162,9 @@ bool MessageSearch::matches_content(BytesView payload) const {
   if (query_.key && content.key != query_.key) return false;
   if (query_.header && std::ranges::none_of(content.headers, is_wanted)) return false;
   if (!query_.pointer) return true;
-  const auto found = content.binary ? std::nullopt : value_at_pointer(content.json(), *query_.pointer);
+  if (content.binary && !query_.decode) return false;
+  if (content.binary) decoded = query_.decode(content.value);
+  const auto found = value_at_pointer(decoded ? std::string_view(*decoded) : content.json(), *query_.pointer);
   return found && (!query_.value || matches_value(*found));
 }
 

@@ -2,6 +2,7 @@
 // in short steps. All its state is in a cursor that the client holds, with which any node can continue.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,6 +37,8 @@ struct SearchQuery {
   std::optional<std::string> key, header, header_value;
   std::optional<std::vector<std::string>> pointer;  // from parse_json_pointer()
   std::optional<std::string> value;  // at `pointer`: the text of a string, or a number, true, false or null
+  // Returns the JSON that `pointer` applies to for a binary value, or an empty string. May be null.
+  std::function<std::string(BytesView value)> decode{};
 
   std::optional<SearchCursor> cursor;
   // A step ends once it has reached one of these.
@@ -85,8 +88,10 @@ class MessageSearch {
   Task<RequestResult<void>> search_partition(const store::Partition& row);
   Task<RequestResult<std::int64_t>> offset_at(const store::Partition& row, std::int64_t time_us) const;
   Task<RequestResult<void>> read_next(std::int64_t end);
-  void add_if_match(const Message& decrypted);
-  bool matches_content(BytesView payload) const;
+  // Returns whether it has called SearchQuery::decode.
+  bool add_if_match(const Message& decrypted);
+  // Sets `decoded` if it needs the JSON of a binary value.
+  bool matches_content(BytesView payload, std::optional<std::string>& decoded) const;
   bool matches_value(const JsonValue& found) const;
   Task<void> pace();
   bool is_full() const;

@@ -1,0 +1,53 @@
+#include "catalog/suggestions.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "schema/sample.h"
+
+namespace queen::catalog::suggestions_test {
+namespace {
+
+using schema::columns_of_json;
+
+std::string suggested(const std::vector<std::string_view>& sample, const lake::Columns& current = {}) {
+  std::string out;
+  for (const lake::Column& column : suggest(current, columns_of_json(sample)).columns)
+    out += fmt::format("{} {} {};", column.name, column.pointer, lake::type_name(column));
+  return out;
+}
+
+TEST(Suggestions, ATypeFitsEverySampledValue) {
+  EXPECT_EQ(suggested({"1", "null", "-2"}), "value  long;");
+  EXPECT_EQ(suggested({"1", "2.0"}), "value  double;");
+  EXPECT_EQ(suggested({"1", "18446744073709551615"}), "value  string;");
+  EXPECT_EQ(suggested({"true", "1"}), "value  string;");
+  EXPECT_EQ(suggested({R"("2026-03-29T01:30:00Z")"}), "value  timestamp;");
+  EXPECT_EQ(suggested({R"("2026-03-29T01:30:00Z")", R"("2026-03-29")"}), "value  string;");
+}
+
+TEST(Suggestions, OuterFieldsComeFirstAndArraysAndRareFieldsAreLeftOut) {
+  std::vector<std::string_view> sample(20, R"({"a":{"b":1},"c":[1],"d":{},"z":true,"e":null,"y":""})");
+  sample.emplace_back(R"({"rare":1})");
+  EXPECT_EQ(suggested(sample), "z /z boolean;y /y string;a_b /a/b long;");
+}
+
+TEST(Suggestions, NamesAreValidAndDifferFromThoseInUse) {
+  EXPECT_EQ(suggested({R"({"ts":1,"ID":1,"a/~b":1,"7":1,"é":1,"old":1})"}, {{"id", "/old"}}),
+            "ts_2 /ts long;ID_2 /ID long;a__b /a~1~0b long;value7 /7 long;value /é long;");
+}
+
+TEST(Suggestions, StayWithinTheLimits) {
+  std::string wide = "{", deep = "1";
+  for (int i = 0; i < 5000; ++i) wide += fmt::format(R"("{:x<70}":1,)", i);
+  wide.back() = '}';
+  const Suggestion found = suggest({{"old", "/old"}}, columns_of_json(std::vector<std::string_view>{wide}));
+  EXPECT_TRUE(lake::validate_columns(found.columns));
+  EXPECT_EQ(found.columns.size(), 63U);
+  EXPECT_TRUE(found.at_limit);
+  for (std::size_t i = 0; i <= lake::kPointerDepthMax; ++i) deep = fmt::format(R"({{"a":{}}})", deep);
+  EXPECT_EQ(suggested({deep, fmt::format(R"({{"{:x>256}":1}})", 0)}), "");
+}
+
+}  // namespace
+}  // namespace queen::catalog::suggestions_test
