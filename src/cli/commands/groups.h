@@ -7,6 +7,9 @@
 
 namespace queen::cli {
 
+// How a command waits for a node that looks up a schema.
+inline constexpr int kSchemaWaitsMax = 10, kSchemaWaitMs = 200;
+
 Command push_command();
 Group consume_commands();  // pop, ack, tx
 Group lease_commands();    // in consume.cc

@@ -167,7 +167,7 @@ Group messages_commands() {
                                    {"PARTITION-ID", "partitionId"},
                                    {"TRANSACTION-ID", "transactionId"},
                                    {"STATUS", "status"},
-                                   {"DATA", "data"}}}})},
+                                   {.title = "DATA", .path = "decoded", .otherwise = "data"}}}})},
           search_command(),
           {.name = "get",
            .summary = "Show a message and its state in every group",

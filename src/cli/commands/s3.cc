@@ -1,6 +1,7 @@
 // `queenctl s3`: the sink as a running node reports it.
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
+#include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
 #include "json/writer.h"
 
@@ -21,10 +22,11 @@ Outcome show_sink(Invocation& in) {
     in.out().result(*body, "No sink is configured");
     return Exit::nothing;
   }
+  std::string place = sink["bucket.name"].text() + "/" + sink["bucket.prefix"].text();
+  if (!place.starts_with('/')) place = fmt::format("s3://{} at {}", place, sink["bucket.endpoint"].text());
   if (in.out().format() == Format::table)
-    in.out().note(fmt::format("Sink {} is {}: {} in s3://{}/{} at {}", sink["sink"].text(),
-                              sink["phase"].text(), sink["format"].text(), sink["bucket.name"].text(),
-                              sink["bucket.prefix"].text(), sink["bucket.endpoint"].text()));
+    in.out().note(fmt::format("Sink {} is {}: {} in {}", sink["sink"].text(), sink["phase"].text(),
+                              sink["format"].text(), place));
   in.out().document(*body, {"queues",
                             {{"QUEUE", "name"},
                              {"STATE", "state"},
@@ -91,6 +93,59 @@ Outcome edit_columns(Invocation& in) {
     if (edit == ColumnEdit::add) out.raw(given);
     out.close(']').close('}');
   });
+}
+
+// A node looks up a new schema after it has responded.
+Expected<std::string> fetch_suggestions(Invocation& in) {
+  for (int waits = 0;; ++waits) {
+    auto body = fetch_json(in, {.path = "/api/v1/lake/queues/{QUEUE}/suggested-columns"});
+    if (!body || JsonView(*body)["unknownSchemas"].is_nothing() || waits == kSchemaWaitsMax) return body;
+    sleep_ms(kSchemaWaitMs);
+  }
+}
+
+Outcome suggest_columns(Invocation& in) {
+  const auto body = fetch_suggestions(in);
+  if (!body) return body.error();
+  const JsonView found(*body);
+  const bool none = found["suggested"].is_nothing();
+  if (const std::int64_t unknown = found["unknownSchemas"].integer(); unknown > 0) {
+    const std::string problem = fmt::format(
+        "the registry has not supplied {} of the messages' schemas; see `queenctl s3 status`", unknown);
+    if (none) return {Exit::server, problem};
+    in.out().note(problem);
+  }
+  if (found["atLimit"].is_true()) {
+    const std::string problem =
+        "the table has no room for further columns; `queenctl s3 drop-column` makes room";
+    if (none) return {Exit::user, problem};
+    in.out().note(problem);
+  }
+  if (none) {
+    in.out().result(*body, fmt::format("No new field in {} messages", found["sampled"].integer()));
+    return Exit::nothing;
+  }
+  if (!in.flag("apply")) {
+    in.out().document(*body, {"suggested", columns_view().columns});
+    if (in.out().format() == Format::table) in.out().note("To add these columns, repeat this with --apply");
+    return {};
+  }
+  std::vector<std::string> all;
+  for (const char* list : {"columns", "suggested"})
+    for (const JsonView column : found[list].elements()) all.emplace_back(column.json());
+  return run_call(in, {.method = "PUT", .path = kColumnsPath, .view = columns_view()}, [&](Request& request) {
+    add_field(request.body, "version", found["version"].json());
+    add_field(request.body, "columns", json_array(all));
+  });
+}
+
+Command suggest_columns_command() {
+  return {.name = "suggest-columns",
+          .summary = "Propose typed columns from the schemas or the JSON of the newest messages",
+          .options = {kQueueArgument, {"--apply", Type::flag, "Add them"}},
+          .examples = {"queenctl s3 suggest-columns orders", "queenctl s3 suggest-columns orders --apply"},
+          .run = suggest_columns,
+          .details = "Existing columns never change. The status is 4 if there is nothing to add."};
 }
 
 constexpr Option kTimeUnitOption{
@@ -170,6 +225,7 @@ Group s3_commands() {
                     .options = {kQueueArgument},
                     .examples = {"queenctl s3 columns orders"},
                     .run = show_columns},
+                   suggest_columns_command(),
                    add_column_command(),
                    alter_column_command(),
                    {.name = "drop-column",

@@ -5,6 +5,7 @@
 #include "base/text.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
+#include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
 #include "cli/framework/progress.h"
 
@@ -13,7 +14,7 @@ namespace {
 
 struct SearchResult {
   std::vector<std::string> rows;  // empty with NDJSON, which is printed as it arrives
-  std::int64_t matches = 0, scanned = 0, unreadable = 0;
+  std::int64_t matches = 0, scanned = 0, unreadable = 0, undecoded = 0;
   std::string cursor;  // empty at the start and at the end
 };
 
@@ -40,8 +41,13 @@ Outcome follow_search(Invocation& in, SearchResult& result) {
   const ApiCall call{.path = "/api/v1/resources/queues/{QUEUE}/search", .retry = Retry::idempotent};
   const bool streams = in.out().format() == Format::ndjson;
   Progress bar(in.out(), "Searching", Unit::none);
+  int schema_waits = 0;
   do {
-    const auto body = fetch_json(in, call, amend);
+    auto body = fetch_json(in, call, amend);
+    while (body && !JsonView(*body)["undecoded"].is_null() && schema_waits++ < kSchemaWaitsMax) {
+      sleep_ms(kSchemaWaitMs);
+      body = fetch_json(in, call, amend);
+    }
     if (!body) return body.error();
     const JsonView page(*body);
     for (const JsonView row : page["messages"].elements()) {
@@ -54,6 +60,7 @@ Outcome follow_search(Invocation& in, SearchResult& result) {
     result.cursor = page["next"].text();
     result.scanned += page["scanned"].integer();
     result.unreadable += page["unreadable"].integer();
+    result.undecoded += page["undecoded"].integer();
     const double estimate = static_cast<double>(result.scanned) / std::max(page["progress"].number(), 1e-6);
     if (!streams)
       bar.update(static_cast<std::uint64_t>(result.scanned), static_cast<std::uint64_t>(estimate));
@@ -76,12 +83,16 @@ Outcome search_messages(Invocation& in) {
         {"OFFSET", "offset"},
         {"TRANSACTION-ID", "transactionId"},
         {"STATUS", "status"},
-        {"DATA", "data"}}});
+        {.title = "DATA", .path = "decoded", .otherwise = "data"}}});
   if (!result.cursor.empty()) in.out().note("To search the rest, add --cursor " + result.cursor);
   if (!outcome.ok()) return outcome;
   if (result.unreadable > 0)
     return {Exit::server,
             fmt::format("{} messages are damaged on this node and were not searched", result.unreadable)};
+  if (result.undecoded > 0)
+    return {Exit::server,
+            fmt::format("{} values could not be decoded and were not searched; `queenctl tail` shows why",
+                        result.undecoded)};
   return result.matches > 0 ? Exit::ok : Exit::nothing;
 }
 

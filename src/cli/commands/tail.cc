@@ -16,11 +16,12 @@ constexpr std::int64_t kTailPollMs = 250, kTailLastDefault = 10;
 constexpr std::int64_t kFetchBytesPerRequest = 4 << 20;
 constexpr std::size_t kPartitionsPerFetch = 100;
 
-// Returns the record's key, headers, timestamp and binary value, each after a comma.
+// Returns the record's key, headers, timestamp, and binary and decoded value, each after a comma.
 std::string content_fields_of(JsonView record) {
   std::string out;
   for (const auto& [name, value] : record.fields())
-    if (std::ranges::count(wire::kFieldNames<wire::ContentInput>, name) > 0)
+    if (std::ranges::count(wire::kFieldNames<wire::ContentInput>, name) > 0 || name == "decoded" ||
+        name == "decodeError")
       out += fmt::format(R"(,"{}":{})", name, value.json());
   return out;
 }
@@ -47,6 +48,7 @@ class Tail {
       after = entries[0]["next"].json();
     } while (after != "null" && !done());
     since_ = safe_time;
+    schema_waits_ = 0;
     return {};
   }
 
@@ -89,14 +91,16 @@ class Tail {
     }
   }
 
-  // Sends one entry for each range, and passes each its result. `fields_of` adds to an entry.
+  // Sends one entry for each range, and passes each its result. `options` starts the body, and `fields_of`
+  // adds to an entry.
   template <class FieldsOf, class Use>
-  Outcome for_entries(std::string path, std::span<Range> ranges, const FieldsOf& fields_of, const Use& use) {
+  Outcome for_entries(std::string path, std::string_view options, std::span<Range> ranges,
+                      const FieldsOf& fields_of, const Use& use) {
     std::string entries;
     for (const Range& range : ranges)
       entries += fmt::format(R"({}{{"queue":{},"partition":{},{}}})", entries.empty() ? "" : ",", queue_json_,
                              range.partition_json, fields_of(range));
-    const auto body = post(std::move(path), R"({"entries":[)" + entries + "]}");
+    const auto body = post(std::move(path), fmt::format(R"({{{}"entries":[{}]}})", options, entries));
     if (!body) return body.error();
     const auto results = JsonView(*body)["entries"].elements();
     if (results.size() != ranges.size()) return {Exit::server, "the response lacks an entry"};
@@ -107,7 +111,7 @@ class Tail {
   Outcome skip_to_time(std::span<Range> ranges) {
     const std::string timestamp = R"("timestamp":)" + json_string(in_.text("from").value_or(""));
     return for_entries(
-        "/api/v1/fetch/offsets", ranges, [&](const Range&) { return std::string(timestamp); },
+        "/api/v1/fetch/offsets", "", ranges, [&](const Range&) { return std::string(timestamp); },
         [](Range& range, JsonView result) {
           *range.next = result[result["offset"].is_null() ? "highWatermark" : "offset"].integer();
         });
@@ -115,8 +119,12 @@ class Tail {
 
   Outcome fetch(std::span<Range> ranges) {
     const std::int64_t bytes = kFetchBytesPerRequest / std::ssize(ranges);
+    if (std::exchange(needs_schema_, false)) {
+      ++schema_waits_;
+      sleep_ms(kSchemaWaitMs);
+    }
     return for_entries(
-        "/api/v1/fetch", ranges,
+        "/api/v1/fetch", R"("decode":true,)", ranges,
         [&](const Range& range) { return fmt::format(R"("offset":{},"maxBytes":{})", *range.next, bytes); },
         [this](Range& range, JsonView result) { print(range, result); });
   }
@@ -124,13 +132,17 @@ class Tail {
   void print(Range& range, JsonView result) {
     for (const JsonView record : result["records"].elements()) {
       if (printed_ == limit_) return;
+      if (schema_waits_ < kSchemaWaitsMax && record["decodeError"].text() == "unknown_schema") {
+        needs_schema_ = true;
+        return;
+      }
       *range.next = record["offset"].integer() + 1;
       ++printed_;
       if (payloads_only_) {
-        if (record["payload"].is_null() && !record["payloadBase64"].is_null() &&
-            !std::exchange(noted_binary_, true))
+        const JsonView value = record[record["decoded"].is_null() ? "payload" : "decoded"];
+        if (value.is_null() && !record["payloadBase64"].is_null() && !std::exchange(noted_binary_, true))
           in_.out().note("binary values are printed as null; omit --payloads to see them");
-        in_.out().record(record["payload"].json());
+        in_.out().record(value.json());
         continue;
       }
       in_.out().record(
@@ -154,6 +166,8 @@ class Tail {
   std::unordered_map<std::string, std::int64_t> next_offsets_;  // one for each partition of the queue, by id
   std::int64_t printed_ = 0;
   bool noted_binary_ = false;
+  bool needs_schema_ = false;  // the last fetch stopped at a record whose schema the node is looking up
+  int schema_waits_ = 0;       // in this poll
 };
 
 Outcome run_tail(Invocation& in) {
@@ -183,7 +197,7 @@ Command tail_command() {
                       {"--from", Type::time, "Start at this time, or at the beginning"},
                       {"-p,--partition", Type::text, "Only this partition"},
                       {"-n,--limit", Type::integer, "End after this many messages"},
-                      {"--payloads", Type::flag, "Print only the payloads"}},
+                      {"--payloads", Type::flag, "Print only the payloads, decoded if they have a schema"}},
           .examples = {"queenctl tail orders --follow",
                        "queenctl tail orders --from '15m ago' --partition cust-7",
                        "queenctl tail orders --from beginning --payloads > orders.ndjson"},

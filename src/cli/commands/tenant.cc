@@ -18,13 +18,21 @@ constexpr std::string_view kBucketPath = "/api/cp/clusters/{CLUSTER}/s3";
 constexpr std::string_view kTenantStatusPath = "/api/cp/tenants/{TENANT}/status";
 
 // Secrets come from files, to keep them out of the process list.
-Outcome run_with_secret(Invocation& in, const ApiCall& call, std::string_view option,
-                        std::string_view field) {
-  const auto path = in.text(option);
-  if (!path) return run_call(in, call);
-  const auto secret = read_secret(*path);
-  if (!secret) return secret.error();
-  return run_call(in, call, [&](Request& request) { add_field(request.body, field, json_string(*secret)); });
+struct FieldFromFile {
+  std::string_view option, field;
+};
+Outcome run_with_files(Invocation& in, const ApiCall& call, std::initializer_list<FieldFromFile> files) {
+  std::vector<std::pair<std::string_view, std::string>> fields;
+  for (const auto& [option, field] : files) {
+    const auto path = in.text(option);
+    if (!path) continue;
+    const auto secret = read_secret(*path);
+    if (!secret) return secret.error();
+    fields.emplace_back(field, json_string(*secret));
+  }
+  return run_call(in, call, [&](Request& request) {
+    for (const auto& [field, value] : fields) add_field(request.body, field, value);
+  });
 }
 
 // Some routes take only the id.
@@ -35,8 +43,8 @@ Expected<std::string> cluster_id_of(Invocation& in) {
 }
 
 Outcome create_tenant(Invocation& in) {
-  return run_with_secret(in, {.method = "POST", .path = "/api/cp/bootstrap", .found = "api_key"},
-                         "password-file", "password");
+  return run_with_files(in, {.method = "POST", .path = "/api/cp/bootstrap", .found = "api_key"},
+                        {{"password-file", "password"}});
 }
 
 Outcome delete_tenant(Invocation& in) {
@@ -95,8 +103,10 @@ Outcome create_key(Invocation& in) {
 }
 
 Outcome set_bucket(Invocation& in) {
-  return run_with_secret(in, {.method = "PUT", .path = kBucketPath, .retry = Retry::idempotent},
-                         "secret-key-file", "secretKey");
+  return run_with_files(in, {.method = "PUT", .path = kBucketPath, .retry = Retry::idempotent},
+                        {{"secret-key-file", "secretKey"},
+                         {"registry-password-file", "registryPassword"},
+                         {"registry-ca-file", "registryCa"}});
 }
 
 Command set_bucket_command() {
@@ -118,6 +128,14 @@ Command set_bucket_command() {
                   {"--start", Type::text, "earliest or latest", "start"},
                   {"--align", Type::text, "hour, day or none", "align"},
                   {"--max-window", Type::duration, "The longest window", "maxWindowMs"},
+                  {"--registry-url", Type::text, "A schema registry to decode values with; needs parquet",
+                   "registryUrl"},
+                  {"--registry-user", Type::text, "The user or API key of the registry", "registryUser"},
+                  {"--registry-password-file", Type::file,
+                   "Its password, - for stdin; needed at first and for a new URL, user or CA"},
+                  {"--registry-ca-file", Type::file, "Certificates to trust for the registry, as PEM"},
+                  {"--decode-queues", Type::text, "The queues to decode, separated by commas; all by default",
+                   "decodeQueues"},
                   {"--enabled", Type::flag, "--enabled=false stops the sink and keeps its settings",
                    "enabled"}},
       .examples =

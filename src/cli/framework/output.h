@@ -22,8 +22,9 @@ enum class Color : std::uint8_t { bold = 1, faint = 2, red = 31, green = 32, yel
 
 struct Column {
   std::string_view title;
-  std::string_view path;   // of the value in a row, such as `messages.pending`
-  Unit unit = Unit::none;  // a number is shown as `1.5 GiB` or `3m 20s`
+  std::string_view path;            // of the value in a row, such as `messages.pending`
+  Unit unit = Unit::none;           // a number is shown as `1.5 GiB` or `3m 20s`
+  std::string_view otherwise = {};  // the path to use if there is no value at `path`
 };
 
 // Which part of a JSON document is shown as a table, and printed line by line as NDJSON.

@@ -56,7 +56,8 @@ std::vector<std::string> table_lines(const std::vector<JsonView>& rows, const st
     std::vector<std::string> cells = {std::string(column.title)};
     bool numeric = false;
     for (const JsonView row : rows) {
-      const JsonView value = row[column.path];
+      JsonView value = row[column.path];
+      if (value.is_null() && !column.otherwise.empty()) value = row[column.otherwise];
       numeric = numeric || value.kind() == JsonKind::number;
       cells.push_back(cell_text(value, column.unit));
     }

@@ -19,7 +19,52 @@ Error unavailable(const s3::S3Error& error) {
   return Error{Errc::unavailable, error.message};
 }
 
+std::string_view prefix_of(std::string_view key) {
+  constexpr std::string_view kSidecar = "/_queen";
+  std::string_view prefix = key.substr(0, key.rfind("/tenant="));
+  // A prefix may itself end with that name.
+  const bool is_data = key.find("/dt=", prefix.size()) != key.npos || key.ends_with("/maintained");
+  if (!is_data && prefix.ends_with(kSidecar)) prefix.remove_suffix(kSidecar.size());
+  return prefix;
+}
+
+// The prefix that a window was written under, if its manifest shows it.
+std::optional<std::string> written_under(std::string_view json) {
+  const auto manifest = sink::parse_manifest(json);
+  if (!manifest) return std::nullopt;
+  if (!manifest->objects.empty()) return std::string(prefix_of(manifest->objects.front().key));
+  if (manifest->operation == sink::Operation::append || manifest->inventory.empty()) return std::nullopt;
+  return std::string(prefix_of(manifest->inventory));
+}
+
 }  // namespace
+
+std::string with_prefix(std::string_view key, std::string_view prefix) {
+  return fmt::format("{}{}", prefix, key.substr(prefix_of(key).size()));
+}
+
+Result<LakeBucket> LakeBucket::open(s3::ObjectStore& store, sink::LakePath path) {
+  LakeBucket bucket(store, std::move(path));
+  const std::string folder = sink::queue_prefixes(bucket.path_).back() + "windows/";
+  std::vector<std::uint64_t> windows;
+  const Status listed = bucket.each_key(folder, [&](const std::string& key, const s3::ObjectDetails&) {
+    if (const auto k = window_of_manifest_key(key, folder)) windows.push_back(*k);
+    return Status();
+  });
+  if (!listed) return listed.error();
+  std::optional<std::string> prefix;
+  for (; !prefix && !windows.empty(); windows.pop_back()) {
+    const auto json = bucket.get(sink::manifest_key(bucket.path_, windows.back()), kWindowManifestBytesMax);
+    if (!json && json.error().code != Errc::corrupt) return json.error();
+    if (json && *json) prefix = written_under(**json);
+  }
+  bucket.is_copy_ = prefix && *prefix != bucket.path_.prefix;
+  return bucket;
+}
+
+std::string LakeBucket::resolve(std::string_view key) const {
+  return is_copy_ && !key.empty() ? with_prefix(key, path_.prefix) : std::string(key);
+}
 
 sink::LakePath LakeBucket::path_of(std::uint64_t k) const {
   sink::LakePath path = path_;
@@ -29,8 +74,8 @@ sink::LakePath LakeBucket::path_of(std::uint64_t k) const {
 }
 
 Result<std::optional<Bytes>> LakeBucket::get(const std::string& key, std::uint64_t bytes_max) {
-  auto outcome =
-      wait_for<std::optional<Bytes>>([&](auto done) { store_.get(key, bytes_max, std::move(done)); });
+  auto outcome = wait_for<std::optional<Bytes>>(
+      [&](auto done) { store_.get(resolve(key), bytes_max, std::move(done)); });
   if (outcome.ok()) return *std::move(outcome.value);
   if (outcome.error->failure == s3::Failure::body)
     return Error{Errc::corrupt, "object is larger than " + std::to_string(bytes_max) + " bytes"};
@@ -45,8 +90,12 @@ Result<std::optional<sink::Manifest>> LakeBucket::manifest_at(const std::string&
   auto bytes = get(key, kWindowManifestBytesMax);
   if (!bytes) return std::move(bytes).error();
   if (!*bytes) return std::optional<sink::Manifest>();
-  auto manifest = sink::parse_manifest_at(key, **bytes);
+  const auto origin = is_copy_ ? written_under(**bytes) : std::nullopt;
+  auto manifest = sink::parse_manifest_at(origin ? with_prefix(key, *origin) : key, **bytes);
   if (!manifest) return std::move(manifest).error();
+  // The inventory keeps its key, by which a restore that began on the original resumes on a copy.
+  for (sink::ManifestObject& object : manifest->objects) object.key = resolve(object.key);
+  manifest->previous = resolve(manifest->previous);
   return std::optional(*std::move(manifest));
 }
 

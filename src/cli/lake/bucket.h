@@ -24,8 +24,13 @@ inline constexpr std::uint64_t kObjectBytesMax = 6ULL << 30;
 class LakeBucket {
  public:
   // `store` must outlive this object and must run its callbacks on another thread.
-  LakeBucket(s3::ObjectStore& store, sink::LakePath path) : store_(store), path_(std::move(path)) {}
+  static Result<LakeBucket> open(s3::ObjectStore& store, sink::LakePath path);
 
+  // Whether the newest window was written under another prefix. Nothing outside path() is read then.
+  bool is_copy() const { return is_copy_; }
+  // Where the object is that the lake or its broker calls `key`. get() applies this, and so does manifest()
+  // to the keys of objects and manifests.
+  std::string resolve(std::string_view key) const;
   const sink::LakePath& path() const { return path_; }
   // Where window `k` is: path(), unless set_prefixes() says otherwise.
   sink::LakePath path_of(std::uint64_t k) const;
@@ -49,10 +54,16 @@ class LakeBucket {
                            const std::function<bool(const lake::ReadRecord&)>& each);
 
  private:
+  LakeBucket(s3::ObjectStore& store, sink::LakePath path) : store_(store), path_(std::move(path)) {}
+
   s3::ObjectStore& store_;
   sink::LakePath path_;
   std::map<std::uint64_t, std::string> prefixes_;
+  bool is_copy_ = false;
 };
+
+// Replaces what precedes `/[_queen/]tenant=` in a key or location, or all of it if it has no tenant.
+std::string with_prefix(std::string_view key, std::string_view prefix);
 
 // Extracts `k` from `<folder><k>.json`. Returns nullopt for other keys.
 std::optional<std::uint64_t> window_of_manifest_key(std::string_view key, std::string_view folder);

@@ -74,9 +74,10 @@ Outcome run_lake_verify(Invocation& in, const LakeSettings& settings, const Lake
   const auto log = broker_to_compare(in, settings);
   if (!log) return lake_failure(log.error());
   const LakeConnection lake(settings);
-  LakeBucket bucket(*lake.store, settings.path);
+  auto bucket = LakeBucket::open(*lake.store, settings.path);
+  if (!bucket) return lake_failure(bucket.error());
   const auto report =
-      verify_lake(bucket, {settings.sink, settings.align, log->get(), settings.client.bucket, range.from});
+      verify_lake(*bucket, {settings.sink, settings.align, log->get(), settings.client.bucket, range.from});
   if (!report) return {Exit::unusable, report.error().what};
   in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
   return report->findings.any() ? Exit::damaged : Exit::ok;
@@ -84,12 +85,13 @@ Outcome run_lake_verify(Invocation& in, const LakeSettings& settings, const Lake
 
 Outcome run_lake_show(Invocation& in, const LakeSettings& settings, const LakeTimeRange& range) {
   const LakeConnection lake(settings);
-  LakeBucket bucket(*lake.store, settings.path);
+  auto bucket = LakeBucket::open(*lake.store, settings.path);
+  if (!bucket) return lake_failure(bucket.error());
   const auto print = [&in](const std::string& line) { return in.out().line(line); };
   const auto done =
       in.command().name == "ls"
-          ? list_windows(bucket, range, in.wants_json() ? ListFormat::json : ListFormat::plain, print)
-          : print_records(bucket, range, in.text("partition"), print);
+          ? list_windows(*bucket, range, in.wants_json() ? ListFormat::json : ListFormat::plain, print)
+          : print_records(*bucket, range, in.text("partition"), print);
   return done || in.out().write_errno() != 0 ? Outcome() : lake_failure(done.error());
 }
 
@@ -111,8 +113,9 @@ Outcome run_lake_restore(Invocation& in, const LakeSettings& settings, const Lak
   if (!target) return lake_failure(target.error());
   HttpClient client(*target);
   const LakeConnection lake(settings);
-  LakeBucket bucket(*lake.store, settings.path);
-  const auto report = restore_lake(bucket, client, options, in.out());
+  auto bucket = LakeBucket::open(*lake.store, settings.path);
+  if (!bucket) return lake_failure(bucket.error());
+  const auto report = restore_lake(*bucket, client, options, in.out());
   if (!report) return report.error();
   in.out().line(in.wants_json() ? report->as_json() : report->as_text());
   return {};
@@ -120,7 +123,8 @@ Outcome run_lake_restore(Invocation& in, const LakeSettings& settings, const Lak
 
 Outcome run_lake_gc(Invocation& in, const LakeSettings& settings, const LakeTimeRange&) {
   LakeConnection lake(settings);
-  LakeBucket bucket(*lake.store, settings.path);
+  auto bucket = LakeBucket::open(*lake.store, settings.path);
+  if (!bucket) return lake_failure(bucket.error());
   const std::int64_t now_us = lake.clock.wall_us();
   const std::int64_t grace_us = std::min(in.integer("grace").value_or(0), now_us / 1000) * 1000;
   std::optional<Progress> bar(std::in_place, in.out(), "gc", Unit::none);
@@ -135,7 +139,7 @@ Outcome run_lake_gc(Invocation& in, const LakeSettings& settings, const LakeTime
     bar->update(++files, std::nullopt);
     return {};
   };
-  const Status found = find_unreferenced({bucket, settings.client.bucket}, now_us - grace_us, collect);
+  const Status found = find_unreferenced({*bucket, settings.client.bucket}, now_us - grace_us, collect);
   bar.reset();
   if (!found) return lake_failure(found.error());
   const bool dry_run = !in.flag("delete");

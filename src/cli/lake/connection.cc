@@ -2,12 +2,14 @@
 
 #include "base/ids.h"
 #include "config/reader.h"
+#include "s3/directory.h"
 #include "sink/config/settings.h"
 
 namespace queen::cli {
 
 std::vector<Option> bucket_options() {
   return {
+      {"--lake", Type::text, "The directory of queen --lake, in place of a bucket (QUEEN_LAKE_DIR)"},
       {"--endpoint", Type::text, "http(s)://host[:port] of the store (QUEEN_S3_ENDPOINT)"},
       {"--region", Type::text, "The region that requests are signed for (QUEEN_S3_REGION)"},
       {"--bucket", Type::text, "The bucket (QUEEN_S3_BUCKET)"},
@@ -31,13 +33,10 @@ Result<LakeSettings> lake_settings(config::Sources sources, std::string tenant, 
 // The secret key has no option, to keep it out of the process list.
 Result<LakeSettings> read_lake_settings(const Invocation& in) {
   const auto text = [&in](std::string_view key) { return in.text(key).value_or(""); };
-  config::Variables flags{{"QUEEN_S3_ENDPOINT", text("endpoint")},
-                          {"QUEEN_S3_REGION", text("region")},
-                          {"QUEEN_S3_BUCKET", text("bucket")},
-                          {"QUEEN_S3_PREFIX", text("prefix")},
-                          {"QUEEN_S3_ACCESS_KEY", text("access-key")},
-                          {"QUEEN_S3_SINK", text("sink")},
-                          {"QUEEN_S3_ALIGN", text("align")}};
+  config::Variables flags{{"QUEEN_LAKE_DIR", text("lake")},    {"QUEEN_S3_ENDPOINT", text("endpoint")},
+                          {"QUEEN_S3_REGION", text("region")}, {"QUEEN_S3_BUCKET", text("bucket")},
+                          {"QUEEN_S3_PREFIX", text("prefix")}, {"QUEEN_S3_ACCESS_KEY", text("access-key")},
+                          {"QUEEN_S3_SINK", text("sink")},     {"QUEEN_S3_ALIGN", text("align")}};
   if (in.flag("path-style")) flags["QUEEN_S3_PATH_STYLE"] = "true";
   return lake_settings({std::move(flags), config::process_environment()},
                        in.text("tenant").value_or(std::string(kDefaultTenant)), text("QUEUE"));
@@ -48,6 +47,8 @@ Outcome lake_failure(const Error& error) {
 }
 
 LakeConnection::LakeConnection(const LakeSettings& settings)
-    : store(s3::make_s3_client(settings.client, clock, random, Logger(null_log(), "s3"))) {}
+    : store(settings.client.is_directory()
+                ? s3::make_directory_store(settings.client, *disk)
+                : s3::make_s3_client(settings.client, clock, random, Logger(null_log(), "s3"))) {}
 
 }  // namespace queen::cli

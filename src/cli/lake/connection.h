@@ -7,12 +7,13 @@
 
 #include "cli/framework/invocation.h"
 #include "config/sources.h"
+#include "disk/disk.h"
 #include "s3/object_store.h"
 #include "sink/format/layout.h"
 
 namespace queen::cli {
 
-// --endpoint, --region, --bucket, --prefix, --access-key and --path-style.
+// --lake, --endpoint, --region, --bucket, --prefix, --access-key and --path-style.
 std::vector<Option> bucket_options();
 
 struct LakeSettings {
@@ -37,6 +38,7 @@ struct LakeConnection {
 
   SystemClock clock;
   SystemRandom random;
+  std::unique_ptr<disk::Disk> disk = disk::make_posix_disk();
   std::unique_ptr<s3::ObjectStore> store;
 };
 

@@ -480,7 +480,7 @@ class LakeVerification {
     TableRoots roots{hinted ? *hinted : std::nullopt, std::nullopt};
     if (options_.log != nullptr) {
       if (auto loaded = load_broker_state(); !loaded) return loaded;
-      roots.committed = pointer_ ? pointer_->table : "";
+      roots.committed = pointer_ ? files.resolve(pointer_->table) : "";
       if (pointer_ && pointer_->dropped) roots.hinted.reset();  // it stays for the grace period
     }
     auto table = check_table(files, roots, report_.findings);
@@ -656,7 +656,7 @@ class LakeVerification {
     if (!pointer_ || !last_ || last_->bounds.k != pointer_->k) return;
     if (pointer_->t_end != last_->bounds.t_end || pointer_->records != last_->records ||
         pointer_->bytes != last_->bytes ||
-        pointer_->manifest != sink::manifest_key(bucket_.path_of(pointer_->k), pointer_->k))
+        bucket_.resolve(pointer_->manifest) != sink::manifest_key(bucket_.path_of(pointer_->k), pointer_->k))
       add_finding("pointer", pointer_->k, "the broker's commit pointer does not match the manifest");
   }
 

@@ -62,6 +62,7 @@ Result<SummarizedWindows> read_summarized(LakeBucket& bucket, const std::string&
       if (file->max_ts >= range.from && file->min_ts < range.to) all.files.push_back(std::move(*file));
   }
   std::ranges::reverse(all.files);
+  for (sink::LiveFile& file : all.files) file.object.key = bucket.resolve(file.object.key);
   return SummarizedWindows{key, live.inventory(), std::move(all)};
 }
 

@@ -35,7 +35,10 @@ std::string bucket_remedy(const s3::S3Error& error, s3::CredentialSource source,
 }  // namespace
 
 void check_bucket(const Invocation& in, Report& report) {
-  if (!in.has("bucket") && environment_variable("QUEEN_S3_BUCKET").value_or("").empty())
+  const auto given = [&in](const char* option, const char* variable) {
+    return in.has(option) || !environment_variable(variable).value_or("").empty();
+  };
+  if (!given("bucket", "QUEEN_S3_BUCKET") && !given("lake", "QUEEN_LAKE_DIR"))
     return report.push_back(
         {Level::skipped, "bucket", "set the node's QUEEN_S3_* variables or --bucket to check it"});
   auto settings = read_lake_settings(in);
@@ -56,6 +59,10 @@ void check_bucket(const Invocation& in, Report& report) {
   };
   const auto listed =
       wait_for<s3::Listing>([&](auto done) { lake.store->list(prefix, "", 1, std::move(done)); });
+  if (settings->client.is_directory())  // only the broker may write there
+    return report.push_back(listed.ok() ? Finding{Level::ok, "bucket", bucket + " is readable"}
+                                        : Finding{Level::failure, "bucket", listed.error->message,
+                                                  "Correct --lake, or run this as the broker's user."});
   record("bucket LIST", listed, "s3:ListBucket", bucket);
   if (!listed.ok() && listed.error->s3_code != "AccessDenied")
     return;  // the others would fail in the same way

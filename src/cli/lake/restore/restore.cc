@@ -307,6 +307,8 @@ Expected<LakeRestoreReport> restore_lake(LakeBucket& bucket, HttpClient& client,
   auto windows = LakeWindows::find(bucket);
   if (!windows) return lake_failure(windows.error());
   if (hinted && *hinted) windows->expect(iceberg::snapshot_of(**hinted).value_or(0));
+  if (bucket.is_copy())
+    out.note("This lake is a copy from another prefix; erasures since it was copied are not applied");
   for (const auto& [k, prefix] : windows->prefixes())
     if (prefix != bucket.path().prefix)
       out.note(

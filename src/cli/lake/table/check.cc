@@ -189,6 +189,10 @@ class TableCheck {
       else if (const char* difference = difference_of(entry.mapped(), manifest, object))
         add_finding("table", manifest.bounds.k, object.key, fmt::format("the table has {}", difference));
     }
+    // A sink looks for the objects of a copy under their old keys, and declares their windows omitted.
+    if (!found && files_.bucket().is_copy() && !absent.empty() && absent.front().ends_with(".parquet"))
+      add_finding("table", manifest.bounds.k, absent.front(),
+                  "not in the table; a sink cannot continue a copy under another prefix");
     if (!found) return absent.empty();
     for (const std::string& key : absent) add_finding("table", manifest.bounds.k, key, "not in the table");
     if (!lake::check_evolution(iceberg::fields_of(manifest.columns), table.fields))

@@ -28,6 +28,11 @@ bool TableFiles::is_in_bucket(std::string_view location) const {
   return iceberg::key_of(location, name_).has_value();
 }
 
+std::string TableFiles::resolve(const std::string& location) const {
+  if (bucket_.is_copy() && !location.empty()) return location_of(bucket_.resolve(location));
+  return location.starts_with(origin_) ? location_of(location.substr(origin_.size())) : location;
+}
+
 std::string TableFiles::hint_key() const {
   return iceberg::version_hint_of(sink::table_key(bucket_.path()));
 }
@@ -58,8 +63,17 @@ Result<iceberg::TableMetadata> TableFiles::metadata(const std::string& location)
   const auto content = read(location);
   if (!content) return content.error();
   auto table = named(location, iceberg::parse_table_metadata(*content));
-  if (table && table->snapshots.back().id != iceberg::snapshot_of(location))
+  if (!table) return table;
+  if (table->snapshots.back().id != iceberg::snapshot_of(location))
     return corrupt_file(location, "the current snapshot is not the one in its name");
+  const std::string folder = location.substr(0, location.rfind("/metadata/"));
+  const std::string key = iceberg::key_of(folder, name_).value_or("");
+  if (table->location.ends_with("/" + key))
+    origin_ = table->location.substr(0, table->location.size() - key.size());
+  if (resolve(table->location) != folder)
+    return corrupt_file(location, "was copied from " + table->location + " without the queue's windows");
+  for (iceberg::Snapshot& snapshot : table->snapshots)
+    snapshot.manifest_list = resolve(snapshot.manifest_list);
   return table;
 }
 
@@ -67,7 +81,10 @@ Result<std::vector<iceberg::ManifestFile>> TableFiles::manifest_list(
     const iceberg::Snapshot& snapshot) const {
   const auto content = read(snapshot.manifest_list);
   if (!content) return content.error();
-  return named(snapshot.manifest_list, iceberg::decode_manifest_list(*content));
+  auto manifests = named(snapshot.manifest_list, iceberg::decode_manifest_list(*content));
+  if (!manifests) return manifests;
+  for (iceberg::ManifestFile& listed : *manifests) listed.location = resolve(listed.location);
+  return manifests;
 }
 
 Result<std::vector<iceberg::DataFile>> TableFiles::manifest(const iceberg::ManifestFile& listed) const {
@@ -80,6 +97,7 @@ Result<std::vector<iceberg::DataFile>> TableFiles::manifest(const iceberg::Manif
   for (const iceberg::DataFile& file : *files)
     if (file.partition < listed.partition_min || file.partition > listed.partition_max)
       return corrupt_file(listed.location, "a partition value is outside the bounds in the manifest list");
+  for (iceberg::DataFile& file : *files) file.location = resolve(file.location);
   return files;
 }
 

@@ -21,6 +21,9 @@ class TableFiles {
   LakeBucket& bucket() const { return bucket_; }
   std::string location_of(std::string_view key) const;
   bool is_in_bucket(std::string_view location) const;
+  // Where the file is that the table calls `location`; they differ in a copy of the lake. The results below
+  // have resolved locations.
+  std::string resolve(const std::string& location) const;
   std::string hint_key() const;
 
   // The location of the metadata file that the version hint names; nullopt if there is no hint.
@@ -35,6 +38,8 @@ class TableFiles {
 
   LakeBucket& bucket_;
   std::string name_;
+  // The bucket or directory in which the last metadata() was written, as the start of a location.
+  mutable std::string origin_ = location_of("");
 };
 
 }  // namespace queen::cli

@@ -76,7 +76,11 @@ class UnreferencedSearch {
     const std::uint64_t marked_k = sink::parse_maintained(marker->value_or("")).value_or(0);
     sink::Garbage garbage(bucket.path());
     garbage.keep_from_inventory(live->key, live->inventory);
-    for (const sink::LiveFile& file : live->content.files) garbage.keep(file.object.key);
+    // The copy of a live object stays too, whatever prefix the inventory names.
+    const auto keep = [&](const std::string& key) { garbage.keep(with_prefix(key, bucket.path().prefix)); };
+    keep(live->key);
+    std::ranges::for_each(sink::keys_of(live->inventory), keep);
+    for (const sink::LiveFile& file : live->content.files) keep(file.object.key);
     for (const std::string& folder : garbage.folders()) {
       auto listed = bucket.each_key(folder, [&](const std::string& key, const s3::ObjectDetails& details) {
         const bool covered = window_of_manifest_key(key, folder) <= marked_k;
