@@ -5,9 +5,11 @@ import re
 import pytest
 from playwright.sync_api import expect
 
+import lake_query
 import shop
 from iceberg_readers import ICEBERG
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from test_decoded_views import ADA, ORDER, UNKNOWN_ID, guide_query, push
 from waiting import wait_until
 
 pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
@@ -96,3 +98,42 @@ def test_a_partition_of_a_numbered_topic_is_erased_only_after_a_second_confirmat
     tab.page.get_by_label("Erase the whole partition").check()
     tab.confirm("Erase", "Erasing 0")
     expect(tab.card("Erasure")).to_contain_text("1 message")
+
+
+@pytest.mark.full
+def test_the_query_for_a_directory_runs_as_it_is_shown(visit, make_broker, work):
+    node = make_broker(QUEEN_LAKE_DIR=str(work / "lake")).start()
+    shop.push_orders(node, "orders", 4)
+    node.wait_sink("orders", lambda row: row["records"] == 4)
+    tab = visit(node.url("/")).open("lake")
+    expect(tab.card("Bucket")).to_contain_text(re.compile(rf"Location\s*{work}/lake/queen\s*Files"))
+    query = tab.open("lake", queue="orders").card("Query").locator("pre").first.text_content()
+    assert "SECRET" not in query and len(lake_query.with_extensions().sql(query)) == 4
+
+
+@pytest.mark.full
+def test_avro_values_are_shown_and_found_and_become_columns(visit, make_broker, bucket, registry):
+    node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings).start()
+    tab = visit(node.url("/")).open("lake", queue="orders")
+    latest = tab.card("Query").locator("pre").last
+    expect(latest).to_have_text(guide_query("partition"))
+    push(node, registry.avro("orders", ORDER).encode(ADA), UNKNOWN_ID, key="ada")
+    expect(latest).to_have_text(guide_query("key"))
+    tab.button("Partition", tab.card("Query")).click()
+    expect(latest).to_have_text("\n".join(guide_query("partition").splitlines()[:-1] + guide_query("key").splitlines()[-1:]))
+
+    tab.button("Add columns").click()
+    tab.dialog.get_by_label("/name").uncheck()
+    expect(tab.dialog).to_contain_text("has not supplied 1 schema")
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+    tab.confirm("Add columns", "Added 1 column")
+    expect(tab.card("Typed columns").get_by_role("cell")).to_have_text(["total", "long", "/total", "0"])
+
+    tab.open("queues", queue="orders", tab="search", pointer="/name", value="ada")
+    expect(tab.main).to_contain_text(re.compile(f"1 value could not be decoded.*1 found.*{ADA['total']}", re.S))
+    tab.open("queues", queue="orders", tab="messages").row("(binary, 6 B)").get_by_role("button").click()
+    expect(tab.dialog).to_contain_text("has not supplied its schema")
+    tab.page.keyboard.press("Escape")
+    node.ack_all(node.pop("orders", batch=1), status="dlq")
+    tab.open("dead-letters", queue="orders").card("Messages").get_by_role("cell").get_by_role("button").click()
+    expect(tab.dialog.locator("pre")).to_contain_text([f'"total": {ADA["total"]}', "06 61 64 61"])

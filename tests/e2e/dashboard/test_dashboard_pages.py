@@ -72,7 +72,7 @@ def test_every_page_shows_its_data_is_accessible_and_fits_a_phone(tab, node):
 
 def test_the_query_of_the_lake_page_runs_in_duckdb(tab, node, s3):
     wait_until(lambda: node.get("/iceberg/v1/namespaces/queen/tables/payments").ok, interval=0.2)
-    query = tab.open("lake", queue="payments").card("Query").locator("pre").text_content()
+    query = tab.open("lake", queue="payments").card("Query").locator("pre").first.text_content()
     query = query.replace("<key>", s3.settings["QUEEN_S3_ACCESS_KEY"]).replace("<secret>", s3.settings["QUEEN_S3_SECRET_KEY"])
     wait_until(lambda: len(lake_query.with_extensions().sql(query)), lambda rows: rows == 12, interval=1)
 

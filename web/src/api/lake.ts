@@ -36,6 +36,8 @@ export interface LakeQueue {
   /** Null if it is off. */
   maintenance: Maintenance | null;
   retentionSeconds: number;
+  /** The lake has `_key` and `_value`. */
+  messageColumns?: true;
 }
 
 export interface Bucket {
@@ -76,8 +78,16 @@ export interface LakeWindow {
   operation?: string;
 }
 
+export type TypedColumn = { name: string; pointer: string; type: string; unit?: string };
+
+export interface Suggestions extends Record<'version' | 'sampled' | 'unknownSchemas', number> {
+  columns: TypedColumn[];
+  suggested: TypedColumn[];
+  atLimit: boolean;
+}
+
 export interface TypedColumns {
-  columns: { name: string; pointer: string; type: string; unit?: string }[];
+  columns: TypedColumn[];
   misfits: Record<string, number>;
 }
 
@@ -92,6 +102,12 @@ export const getWindows = (signal: AbortSignal, queue: string, before: string) =
 
 export const getColumns = (signal: AbortSignal, queue: string) =>
   request<TypedColumns>('GET', path`api/v1/lake/queues/${queue}/columns`, { signal });
+
+export const getSuggestions = (signal: AbortSignal, queue: string) =>
+  request<Suggestions>('GET', path`api/v1/lake/queues/${queue}/suggested-columns`, { signal });
+
+export const setColumns = (queue: string, version: number, columns: TypedColumn[]) =>
+  request('PUT', path`api/v1/lake/queues/${queue}/columns`, { body: { version, columns } });
 
 export const setRetention = (queue: string, retentionSeconds: number) =>
   request('PUT', path`api/v1/lake/queues/${queue}/retention`, { body: { retentionSeconds } });

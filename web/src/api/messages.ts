@@ -14,6 +14,9 @@ export interface Content {
   /** JSON text, as the producer wrote it. */
   payload: string;
   payloadBase64?: string;
+  /** The JSON text of a binary value that has a schema. */
+  decoded?: string;
+  decodeError?: 'unknown_schema' | 'damaged' | 'too_large' | 'page_full';
   payloadAvailable?: boolean;
   key?: string;
   keyBase64?: string;
@@ -44,8 +47,8 @@ export type MessageFilter = {
   limit: number;
 };
 
-/** The broker sends each payload under both names. */
-export const PAYLOAD_FIELDS = ['payload', 'data'];
+/** The broker sends each payload under the first two names. */
+export const PAYLOAD_FIELDS = ['payload', 'data', 'decoded'];
 
 /** Returns the newest first. */
 export async function getMessages(signal: AbortSignal, filter: MessageFilter): Promise<Message[]> {
@@ -71,6 +74,7 @@ interface SearchStep {
   progress: number;
   scanned: number;
   unreadable: number;
+  undecoded?: number;
 }
 
 export async function searchMessages(

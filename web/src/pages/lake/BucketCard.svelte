@@ -19,8 +19,8 @@
   {#if lake.bucket}
     <Facts
       facts={{
-        Location: `s3://${lake.bucket.name}/${lake.bucket.prefix}`,
-        Endpoint: `${lake.bucket.endpoint} (${lake.bucket.region})`,
+        Location: `${lake.bucket.endpoint ? 's3://' : ''}${lake.bucket.name}/${lake.bucket.prefix}`,
+        ...(lake.bucket.endpoint && { Endpoint: `${lake.bucket.endpoint} (${lake.bucket.region})` }),
         Files: `${lake.format === 'parquet' ? 'Parquet' : 'JSON Lines'}, ${lake.compression}`,
         Table: lake.catalog ? 'Iceberg' : 'None',
       }}
@@ -33,7 +33,8 @@
       {#if session.access?.listener === 'proxy'}
         The operator sets one up with <code>PUT /api/cp/clusters/:slug/s3</code>.
       {:else}
-        Set <code>QUEEN_S3_EMBEDDED=true</code> and the bucket's settings on every node.
+        Set <code>QUEEN_S3_EMBEDDED=true</code> and the bucket's settings on every node, or start a single
+        node with <code>--lake DIR</code>.
       {/if}
     </Empty>
   {/if}

@@ -2,10 +2,13 @@
   import { getColumns } from '../../api/lake';
   import { count } from '../../lib/format';
   import { poll, SLOW_MS } from '../../lib/poll.svelte';
+  import { session } from '../../lib/session.svelte';
+  import Action from '../../ui/Action.svelte';
   import Card from '../../ui/Card.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Loaded from '../../ui/Loaded.svelte';
   import Table from '../../ui/Table.svelte';
+  import SuggestedColumns from './SuggestedColumns.svelte';
 
   let { queue }: { queue: string } = $props();
 
@@ -16,6 +19,7 @@
     { title: 'Misfits', numeric: true },
   ];
   const typed = poll((signal) => getColumns(signal, queue), SLOW_MS);
+  let suggestions = $state<SuggestedColumns>();
 </script>
 
 <Card
@@ -23,6 +27,13 @@
   note="A misfit is a value that could not be converted, and is stored as NULL"
   flush
 >
+  {#snippet actions()}
+    {#if session.may('configure', { queue })}
+      <Action label="Add columns" title="Add typed columns to {queue}" run={(form) => suggestions!.add(form)}>
+        <SuggestedColumns {queue} bind:this={suggestions} />
+      </Action>
+    {/if}
+  {/snippet}
   <Loaded from={typed}>
     {#snippet children({ columns, misfits })}
       <Table rows={columns} columns={COLUMNS} key={(column) => column.name} pageRows={16}>
@@ -34,9 +45,7 @@
           <td class={['numeric', misfit && 'warn toned']}>{count(misfit)}</td>
         {/snippet}
         {#snippet empty()}<Empty title="No typed columns">
-            Every row has partition, offset, transaction_id, ts and payload. Add more with <code>
-              queenctl s3 add-column
-            </code>.
+            Every row has partition, offset, transaction_id, ts and payload.
           </Empty>{/snippet}
       </Table>
     {/snippet}

@@ -7,11 +7,12 @@
   import Card from '../../ui/Card.svelte';
   import Code from '../../ui/Code.svelte';
   import Facts from '../../ui/Facts.svelte';
+  import Segments from '../../ui/Segments.svelte';
   import Stats from '../../ui/Stats.svelte';
   import Columns from './Columns.svelte';
   import Erasures from './Erasures.svelte';
   import Maintenance from './Maintenance.svelte';
-  import { duckdbQuery } from './query';
+  import { duckdbQuery, latestStateQuery } from './query';
   import { statusOf } from './status';
   import Windows from './Windows.svelte';
 
@@ -20,6 +21,7 @@
 
   const status = $derived(statusOf(queue));
   const hasLoss = $derived(queue.recordsLost > 0 || queue.lossUnknown);
+  let byKey = $state(true);
 
   async function acknowledge() {
     await acknowledgeLoss(name);
@@ -93,6 +95,22 @@
     }}
   />
   <Code label="DuckDB" text={duckdbQuery(lake, queue, session.access?.credential !== 'not_needed')} />
+  {#if lake.format === 'parquet'}
+    <Code label="The latest state" text={latestStateQuery(lake, queue, byKey)}>
+      {#snippet actions()}
+        {#if queue.messageColumns}
+          <Segments
+            label="Entity"
+            choices={[
+              [true, 'Key'],
+              [false, 'Partition'],
+            ]}
+            bind:value={byKey}
+          />
+        {/if}
+      {/snippet}
+    </Code>
+  {/if}
 </Card>
 <Maintenance {queue} />
 {#if lake.format === 'parquet'}<Columns queue={name} />{/if}

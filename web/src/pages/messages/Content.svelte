@@ -2,6 +2,7 @@
 <script lang="ts">
   import type { Content, Header } from '../../api/messages';
   import { base64Bytes, bytes, time } from '../../lib/format';
+  import Alert from '../../ui/Alert.svelte';
   import Code from '../../ui/Code.svelte';
   import Empty from '../../ui/Empty.svelte';
   import Facts from '../../ui/Facts.svelte';
@@ -15,6 +16,12 @@
       Array.from(decode(base64), (byte) => byte.toString(16).padStart(2, '0')).join(' '),
     Text: (base64: string) => new TextDecoder().decode(decode(base64)),
     Base64: (base64: string) => base64,
+  };
+  const NOT_DECODED = {
+    unknown_schema: 'the registry has not supplied its schema',
+    damaged: 'it does not match its schema',
+    too_large: 'it is too large to show',
+    page_full: 'the values before it filled the page. Search for its id to see it',
   };
   let format = $state<keyof typeof FORMATS>('Hex');
 
@@ -51,6 +58,11 @@
     It is damaged, too large, or encrypted with a key that this node lacks.
   </Empty>
 {:else if payloadBase64 !== undefined}
+  {#if content.decoded !== undefined}
+    <Json label="Decoded value" json={content.decoded} />
+  {:else if content.decodeError}
+    <Alert tone="warn">The value is not decoded, because {NOT_DECODED[content.decodeError]}.</Alert>
+  {/if}
   <Code label="Payload, {bytes(base64Bytes(payloadBase64))}" text={FORMATS[format](payloadBase64)}>
     {#snippet actions()}
       <Segments

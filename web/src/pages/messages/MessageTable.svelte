@@ -20,8 +20,9 @@
   ];
   let opened = $state.raw<Message>();
 
-  function preview({ payload, payloadBase64, payloadAvailable }: Message): string {
+  function preview({ payload, payloadBase64, payloadAvailable, decoded }: Message): string {
     if (!payloadAvailable) return UNKNOWN;
+    if (decoded !== undefined) return excerpt(decoded);
     return payloadBase64 === undefined ? excerpt(payload) : `(binary, ${bytes(base64Bytes(payloadBase64))})`;
   }
 </script>

@@ -20,6 +20,7 @@
   let progress = $state(0);
   let scanned = $state(0);
   let unreadable = $state(0);
+  let undecoded = $state(0);
   let error = $state('');
   let running = $state.raw<AbortController>();
 
@@ -33,6 +34,7 @@
         [rows, cursor, progress] = [[...rows, ...step.messages], step.next, step.progress];
         scanned += step.scanned;
         unreadable += step.unreadable;
+        undecoded += step.undecoded ?? 0;
       }
     } catch (cause) {
       if (!signal.aborted) error = messageOf(cause);
@@ -50,6 +52,11 @@
 
 {#if error}<Alert>{error}</Alert>{/if}
 {#if unreadable}<Alert tone="warn">{plural(unreadable, 'message')} could not be read.</Alert>{/if}
+{#if undecoded}
+  <Alert tone="warn">
+    {plural(undecoded, 'value')} could not be decoded. If the schema is new, search again.
+  </Alert>
+{/if}
 <Card title="Results" note="{count(rows.length)} found in {plural(scanned, 'message')}" flush>
   {#snippet actions()}
     <Meter share={progress} text="{Math.floor(progress * 100)}% searched" />
