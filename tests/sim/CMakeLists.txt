@@ -32,6 +32,7 @@ add_library(sim_lifecycle OBJECT
 target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
 
 add_library(sim_mixed OBJECT
+  mixed/access.cc
   mixed/actors.cc
   mixed/auditor.cc
   mixed/compaction.cc
@@ -67,6 +68,7 @@ add_executable(sim
   runtime/log_time.cc
   runtime/network.cc
   runtime/node.cc
+  runtime/registry.cc
   runtime/sink_settings.cc
   runtime/trace.cc
   workloads/admin.cc

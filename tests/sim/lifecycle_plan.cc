@@ -113,6 +113,14 @@ bool disks_return(const HistoryPlan& plan) {
          });
 }
 
+bool draw_registry(HistoryPlan& plan) {
+  Rng rng(plan.seed, "registry");
+  if (!plan.lake.sink || !rng.chance(25)) return false;
+  plan.lake.sink->environment->registry.url = "http://registry";
+  plan.node.registry_seed = rng.next();
+  return true;
+}
+
 HistoryPlan make_lifecycle_plan(std::uint64_t seed) {
   Rng rng(seed, "lifecycle");
   LifecyclePlan lifecycle = draw_lifecycle(rng);
@@ -121,6 +129,7 @@ HistoryPlan make_lifecycle_plan(std::uint64_t seed) {
   HistoryPlan plan = maintained_lake_plan(rng, seed % 32 == 0 ? Nodes::cluster : Nodes::one, active_us);
   plan.seed = seed;
   lifecycle.disks_return = disks_return(plan);
+  lifecycle.avro = draw_registry(plan);
   plan.lake.lifecycle = std::move(lifecycle);
   return plan;
 }

@@ -154,11 +154,14 @@ bool print_lifecycle_coverage(const RunReport& report) {
   const SinkScenarioCounts& sink = report.sink_scenarios;
   const bool covered = report.histories < kCoverageHistoriesMin ||
                        std::min({sink.compacted, sink.expired, sink.erased, sink.swept, sink.table_adopted,
-                                 sink.read_from_lake}) > 0;
+                                 sink.read_from_lake, sink.waited_for_schemas, sink.redo_decoded,
+                                 sink.decoded_late, sink.erased_decoded}) > 0;
   std::printf(
       "  files were compacted in %lu, expired in %lu, erased in %lu and deleted in %lu;\n"
-      "  %lu rebuilt a maintained table, and %lu fetched from the bucket%s\n",
+      "  %lu rebuilt a maintained table, and %lu fetched from the bucket;\n"
+      "  with schemas, %lu waited, %lu redid a window, %lu filled older rows and %lu erased%s\n",
       sink.compacted, sink.expired, sink.erased, sink.swept, sink.table_adopted, sink.read_from_lake,
+      sink.waited_for_schemas, sink.redo_decoded, sink.decoded_late, sink.erased_decoded,
       covered ? "" : ": NOT COVERED");
   return covered;
 }

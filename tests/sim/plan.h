@@ -97,6 +97,8 @@ LakePlan lake_plan(Rng& rng, MessagesPlan& messages);
 HistoryPlan maintained_lake_plan(Rng& rng, Nodes nodes, std::int64_t active_us);
 // Returns whether a disk may come back with what was erased while it was away.
 bool disks_return(const HistoryPlan& plan);
+// Gives the sinks of some seeds a schema registry, and returns whether it did.
+bool draw_registry(HistoryPlan& plan);
 
 // Turns the Iceberg table on for most sinks that write Parquet.
 void draw_table(std::uint64_t seed, sink::UnitSettings& unit);

@@ -13,6 +13,7 @@ struct SinkScenarioCounts {
   std::uint64_t with_table = 0, table_adopted = 0;
   std::uint64_t before_baseline = 0;  // see LakeCheckResult
   std::uint64_t compacted = 0, expired = 0, erased = 0, swept = 0, read_from_lake = 0;
+  std::uint64_t waited_for_schemas = 0, redo_decoded = 0, decoded_late = 0, erased_decoded = 0;
 
   void operator+=(const SinkScenarioCounts& other) {
     queue_deleted += other.queue_deleted;
@@ -30,6 +31,10 @@ struct SinkScenarioCounts {
     erased += other.erased;
     swept += other.swept;
     read_from_lake += other.read_from_lake;
+    waited_for_schemas += other.waited_for_schemas;
+    redo_decoded += other.redo_decoded;
+    decoded_late += other.decoded_late;
+    erased_decoded += other.erased_decoded;
   }
 };
 

@@ -126,15 +126,19 @@ Bytes produce_frame(const Turn& turn, const Ids& ids, const store::Producer& pro
   kafka::BatchWriter writer(records, -1, {producer.id, producer.epoch, 0, transaction.has_value()});
   for (std::int64_t i = 0; const std::string& id : ids) {
     const Bytes payload = payload_of(id);
-    MessageContent content{.value = payload, .key = turn.where.partition};
+    MessageContent content = MessageContent::of(payload);
+    content.key = turn.where.partition;
     const std::uint64_t number = turn.rng().below(4);
     const std::string key = std::to_string(number);
     Bytes headers;
     if (!turn.keyed()) {
       const bool tombstone = turn.rng().chance(15);
       turn.model().keyed(id, number, tombstone);
-      if (tombstone) append_header(headers, {"id", payload});
-      content = {.value = tombstone ? BytesView() : BytesView(payload), .key = key, .headers = {headers}};
+      if (tombstone) {
+        append_header(headers, {"id", content.value});
+        content = {.headers = {headers}};
+      }
+      content.key = key;
     }
     writer.add(i++, 0, content);
   }

@@ -60,6 +60,9 @@ std::span<const Actor> actors();
 // Those that set the options of paced delivery, or reach their limits. They need MixedPlan::has_limits.
 std::span<const Actor> limit_actors();
 
+// Changes access rules for a few seconds, as a client of its own, and checks its earlier changes.
+Task<void> edit_rules(Stage& stage);
+
 // For the start and the end of a history. The first two repeat their requests until they succeed.
 Task<void> create_queue(Turn turn);
 Task<void> redrive_all(Turn turn);

@@ -243,7 +243,8 @@ void Auditor::check_receipt(SimNode& node, const PartitionName& where, const sto
   for (const auto& [key, body] : harness_.bucket.objects()) {
     search(key, *body);
     search(key, decoded(key).bounds);
-    for (const lake::ReadRecord& record : decoded(key).records) search(key, record.payload.value_or(""));
+    for (const lake::ReadRecord& record : decoded(key).records)
+      search(key, record.payload.value_or("") + record.decoded);
   }
 }
 

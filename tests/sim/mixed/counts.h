@@ -38,6 +38,7 @@ enum class MixedEvent : std::uint8_t {
   pass_abandoned,
   base_refused,
   table_expired,
+  decoded,
   lost,
   rows_evicted,
   trim,
@@ -68,6 +69,7 @@ enum class MixedEvent : std::uint8_t {
   hold_ended,
   dead_letter_over_count,
   dead_letter_expired,
+  rule_changed,
 };
 // In the order of MixedEvent.
 inline constexpr std::array kMixedEventNames = {"messages stored",
@@ -101,6 +103,7 @@ inline constexpr std::array kMixedEventNames = {"messages stored",
                                                 "passes abandoned",
                                                 "pops refused because of a base",
                                                 "expiries of a table",
+                                                "decoded rows in snapshots",
                                                 "messages removed before they were mirrored",
                                                 "evictions of append rows of retained messages",
                                                 "DeleteRecords that removed something",
@@ -130,8 +133,9 @@ inline constexpr std::array kMixedEventNames = {"messages stored",
                                                 "partitions held",
                                                 "holds ended by an operator",
                                                 "dead letters removed by their count",
-                                                "dead letters removed by their age"};
-static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::dead_letter_expired) + 1);
+                                                "dead letters removed by their age",
+                                                "changes of access rules"};
+static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::rule_changed) + 1);
 
 struct MixedCounts {
   std::array<std::uint64_t, kMixedEventNames.size()> of{};

@@ -4,11 +4,12 @@
 
 #include "base/strings.h"
 #include "qlog/format/record.h"
+#include "sim/runtime/registry.h"
 
 namespace queen::sim {
 namespace {
 
-// An id is this prefix, the number of its record, `*` and the padding of its payload.
+// An id is this prefix, the number of its record, perhaps kAvroMark, `*` and the padding of its payload.
 constexpr std::string_view kIdPrefix = "msg-";
 constexpr std::size_t kIdDigits = 4;
 constexpr const char* kErasedRule = "an erased message is not returned";
@@ -25,6 +26,7 @@ bool lacks_history(const std::vector<RetentionRules>& rules) {
 
 MixedModel::MixedModel(Harness& harness, const MixedPlan& plan)
     : harness_(&harness), state_(empty_state(plan)) {
+  avro_ = plan.avro;
   for (const MixedPlan::Queue& queue : plan.queues)
     for (const std::string& partition : queue.partitions) partitions_[{queue.name, partition}];
 }
@@ -49,7 +51,9 @@ MixedModel MixedModel::restored(const MixedModel& began, std::size_t requests) c
 }
 
 std::string MixedModel::sending(const PartitionName& where, Record::Kind kind, std::size_t padding) {
-  const std::string id = fmt::format("{}{:0{}}*{}", kIdPrefix, records_.size(), kIdDigits, padding);
+  const bool avro = avro_ && kind != Record::Kind::trace && records_.size() % 4 != 0;
+  const std::string id =
+      fmt::format("{}{:0{}}{}*{}", kIdPrefix, records_.size(), kIdDigits, avro ? kAvroMark : "", padding);
   records_.push_back({id, where, kind, log_time_us()});
   return id;
 }
@@ -119,7 +123,7 @@ MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_
   }
   const std::size_t at = value.find(kIdPrefix);
   const Record* found = at == value.npos ? nullptr : find_record(value.substr(at));
-  if (found == nullptr || found->where != where || value != payload_of(found->id) ||
+  if (found == nullptr || found->where != where || value != MessageContent::of(payload_of(found->id)).value ||
       found->tombstone != content.value.empty()) {
     harness_->trace.violate("payloads are as sent", "{}: {:.80}", name_of(where, offset), value);
     return nullptr;
@@ -510,6 +514,11 @@ void MixedModel::check_table(const std::string& name, const std::vector<const la
     if (std::ranges::any_of(queue.pointer.abandoned, has_row)) continue;
     const auto offset = static_cast<std::int64_t>(row->offset);
     identify({name, row->partition}, offset, row->payload.value_or(""));
+    // A window that is finished after a restore has only the schemas of the backup.
+    if (!has_right_json(*row) || (lacks_json(*row) && !restored_))
+      harness_->trace.violate("a row has the JSON of its value", "{}: {:.80}",
+                              name_of({name, row->partition}, offset), row->decoded);
+    if (!row->decoded.empty()) count(MixedEvent::decoded);
     if (!present.emplace(row->partition, offset).second)
       harness_->trace.violate(kRule, "{} is there twice", name_of({name, row->partition}, offset));
   }

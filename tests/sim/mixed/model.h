@@ -173,6 +173,7 @@ class MixedModel {
 
   Harness* harness_;
   NodeState state_;
+  bool avro_ = false;
   bool restored_ = false;
   // In check_queue(): the dead letters that the queue's bounds have removed, less those that were missed. The
   // LimitChecker sees which they are.

@@ -220,6 +220,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
 
   if (plan.cluster) draw_damaged_tails(seed, plan);
   if (Rng limits(seed, "mixed limits"); limits.chance(50)) add_limits(limits, mixed);
+  mixed.avro = draw_registry(plan);
   mixed.disks_return = disks_return(plan);
   mixed.disks_rot =
       plan.cluster && std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {

@@ -29,6 +29,7 @@ struct MixedPlan {
   bool has_limits = false;    // a script uses limit_actors()
   bool disks_return = false;  // see the function of this name
   bool disks_rot = false;     // a backup may have damage that its node has not noticed
+  bool avro = false;          // most values are Avro, and the sink decodes them
 
   // These number the steps of all scripts, and then those of `after_restore`.
   std::size_t steps() const;

@@ -67,6 +67,8 @@ class MixedRun {
     for (const std::string& queue : mirrored_)
       while (!state().queues.at(queue).mirrored) co_await client_.sleep(kDrainPollUs / 4);
     for (const MixedPlan::Script& script : stage_.plan.scripts) stage_.tasks.start(run(script));
+    if (stage_.harness.seed % 8 == 2)
+      for (int i = 0; i < 3; ++i) stage_.tasks.start(edit_rules(stage_));
     co_await audit();
   }
 

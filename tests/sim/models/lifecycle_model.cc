@@ -2,10 +2,13 @@
 
 #include <algorithm>
 
+#include "sim/runtime/registry.h"
+
 namespace queen::sim {
 
-std::string LifecycleModel::next_id(const std::string& partition) {
-  return offsets_.try_emplace(fmt::format("{}-message-{:04}", partition, offsets_.size())).first->first;
+std::string LifecycleModel::next_id(const std::string& partition, bool avro) {
+  const std::string id = fmt::format("{}-message-{:04}{}", partition, offsets_.size(), avro ? kAvroMark : "");
+  return offsets_.try_emplace(id).first->first;
 }
 
 void LifecycleModel::learn(const RowId& row, const Record& record) {

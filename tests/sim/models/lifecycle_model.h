@@ -20,7 +20,7 @@ class LifecycleModel {
   LifecycleModel(const Scheduler& scheduler, Trace& trace) : scheduler_(scheduler), trace_(trace) {}
 
   // Returns a new transaction id, which must be pushed at most once.
-  std::string next_id(const std::string& partition);
+  std::string next_id(const std::string& partition, bool avro);
   // The broker acknowledged `id` between these log times.
   void stored(const RowId& row, const std::string& id, std::int64_t before_us, std::int64_t after_us);
   void seen(const std::string& partition, const LogRecord& record);

@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/message_content.h"
 #include "base/strings.h"
+#include "sim/runtime/registry.h"
 
 namespace queen::sim {
 namespace {
@@ -18,6 +19,8 @@ std::string payload_of(std::string_view transaction_id) {
   const auto chosen = to_number<std::size_t>(transaction_id.substr(transaction_id.rfind('*') + 1));
   const bool sized = chosen && transaction_id.find('*') != std::string_view::npos;
   const std::size_t pad = sized ? *chosen : draw % 16 == 0 ? draw / 16 % 3000 : draw / 16 % 60;
+  if (transaction_id.find(kAvroMark) != std::string_view::npos)
+    return avro_payload(transaction_id, std::string(pad, 'p'));
   std::string json = fmt::format(R"({{"id":"{}","n": {}.50,"pad":"{}"}})", transaction_id, draw % 1000,
                                  std::string(pad, static_cast<char>('a' + draw % 26)));
   if (sized || draw >> 61 != 0) return json;

@@ -4,6 +4,7 @@
 #include "broker/cluster_service.h"
 #include "broker/history/history.h"
 #include "broker/query/state/state_reads.h"
+#include "sim/runtime/registry.h"
 #include "sink/broker_adapter.h"
 #include "sink/history/reader.h"
 
@@ -100,6 +101,9 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
   };
   parts.store = [this](const s3::ClientSettings&) {
     return make_bucket_client(env_.scheduler, env_.bucket, env_.network, alive_);
+  };
+  parts.registry = [this, seed = plan.registry_seed](const sink::UnitSettings&) {
+    return make_registry_client(env_.scheduler, env_.network, seed, alive_);
   };
   if (plan.tenant_sinks) {
     instance.proxy =

@@ -29,9 +29,10 @@ struct NodePlan {
   int sinks = 1;              // instances that share the queues, as if on several nodes
   bool tenant_sinks = false;  // also run the sinks defined by the control plane
   const crypto::PayloadCipher* cipher = nullptr;
-  std::uint64_t weights = 0;    // seeds the lane speeds
-  bool lmdb = false;            // checkpoint to a real LMDB file, not the simulated disk
-  std::int64_t request_us = 0;  // the deadline of client requests; 0 = none
+  std::uint64_t weights = 0;        // seeds the lane speeds
+  bool lmdb = false;                // checkpoint to a real LMDB file, not the simulated disk
+  std::int64_t request_us = 0;      // the deadline of client requests; 0 = none
+  std::uint64_t registry_seed = 0;  // see make_registry_client()
 };
 
 // The effect of a crash on unsynced data. With `none` only the process dies, and the data stays unsynced.

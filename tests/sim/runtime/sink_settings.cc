@@ -82,6 +82,7 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out["QUEEN_S3_START"] = unit.start == sink::StartFrom::earliest ? "earliest" : "now";
   out["QUEEN_S3_MAX_WINDOW_MS"] = std::to_string(unit.max_window_us / kUsPerMs);
   out["QUEEN_S3_SINK"] = unit.sink;
+  out["QUEEN_S3_REGISTRY_URL"] = unit.registry.url;
   return out;
 }
 
@@ -100,7 +101,7 @@ bool same(const sink::UnitSettings& one, const sink::UnitSettings& other) {
          one.sse_kms_key_id == other.sse_kms_key_id && one.kind.format == other.kind.format &&
          one.kind.codec == other.kind.codec && one.layout == other.layout && one.align == other.align &&
          one.table == other.table && one.start == other.start && one.max_window_us == other.max_window_us &&
-         one.sink == other.sink;
+         one.sink == other.sink && one.registry.url == other.registry.url;
 }
 
 bool same(const sink::NodeSettings& one, const sink::NodeSettings& other) {

@@ -68,7 +68,8 @@ class LifecycleWorkload final : public Workload {
     std::vector<std::vector<std::string>> ids;
     for (const std::string& partition : chosen) {
       ids.emplace_back();
-      for (auto left = rng().between(1, 3); left > 0; --left) ids.back().push_back(model_.next_id(partition));
+      for (auto left = rng().between(1, 3); left > 0; --left)
+        ids.back().push_back(model_.next_id(partition, plan_.avro));
       body.batches.push_back(batch_of(*client_, {kLifecycleQueue, partition}, ids.back(), nullptr));
     }
     Client::Start<Pushed> start = [command = command_of(*client_, std::move(body))](

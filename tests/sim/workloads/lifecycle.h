@@ -17,6 +17,7 @@ struct LifecyclePlan {
   std::uint32_t table_retention_seconds = 1;
   bool beyond_retention = false;  // the log keeps messages for a second
   bool disks_return = false;      // a disk may come back with what was erased while it was away
+  bool avro = false;              // the values are Avro, and the sink decodes them
 };
 
 std::unique_ptr<Workload> make_lifecycle(Harness& harness, LifecyclePlan plan,

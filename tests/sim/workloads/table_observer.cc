@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "iceberg/file_names.h"
+#include "sim/runtime/registry.h"
 #include "sim/workloads/table_objects.h"
 #include "sink/format/live_files.h"
 
@@ -11,6 +12,10 @@ namespace queen::sim {
 
 TableObserver::TableObserver(Harness& harness, LifecycleModel& model, const sink::SinkSettings& settings)
     : harness_(harness), model_(model), settings_(settings) {
+  harness_.trace.on_line = [this](std::string_view event, std::span<const LogField>) {
+    if (event == "schemas_unavailable") harness_.sink_scenarios.waited_for_schemas = 1;
+    if (event == "redo_decodes") harness_.sink_scenarios.redo_decoded = 1;
+  };
   harness_.bucket.on_put = std::bind_front(&TableObserver::on_put, this);
   harness_.bucket.on_remove = std::bind_front(&TableObserver::on_remove, this);
   for (SimNode* node : harness_.clients.nodes())
@@ -18,6 +23,7 @@ TableObserver::TableObserver(Harness& harness, LifecycleModel& model, const sink
 }
 
 TableObserver::~TableObserver() {
+  harness_.trace.on_line = nullptr;
   harness_.bucket.on_put = nullptr;
   harness_.bucket.on_remove = nullptr;
   for (SimNode* node : harness_.clients.nodes()) node->sink_port().on_kv_row = nullptr;
@@ -44,7 +50,14 @@ const TableObserver::Decoded& TableObserver::decoded(const std::string& key) {
     model_.seen(record.partition,
                 {record.offset, record.ts, record.transaction_id, record.payload.value_or("")});
     out.rows.emplace_back(record.partition, record.offset);
-    out.text += record.transaction_id;
+    out.text += record.transaction_id + record.decoded;
+    if (!has_right_json(record) || lacks_json(record))
+      harness_.trace.violate("a row has the JSON of its value", "{}: {:.80}", record.transaction_id,
+                             record.decoded);
+    if (record.decoded.empty())
+      without_json_.insert(out.rows.back());
+    else if (without_json_.contains(out.rows.back()))
+      harness_.sink_scenarios.decoded_late = 1;
   }
   return out;
 }
@@ -123,6 +136,7 @@ void TableObserver::on_commit(const iceberg::TableMetadata& table) {
     (current.operation == "replace"  ? counts.compacted
      : current.operation == "delete" ? counts.expired
                                      : counts.erased) = 1;
+  if (counts.erased > 0 && pointer_.decoding.schema_row > 0) counts.erased_decoded = 1;
   model_.committed({current.id,
                     current.parent_id == 0 ? "" : current.operation,
                     pointer_.t_end,

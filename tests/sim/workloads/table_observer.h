@@ -51,6 +51,7 @@ class TableObserver {
   Keys tables_;                           // locations of all committed metadata
   std::map<std::string, Bytes> written_;  // also the deleted objects
   std::map<std::string, Decoded> decoded_;
+  std::set<RowId> without_json_;  // in some file
   // Virtual times until which readers may use an object; INT64_MAX while the table refers to it.
   std::map<std::string, std::int64_t> needed_until_us_;
 };
