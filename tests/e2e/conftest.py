@@ -10,7 +10,10 @@ import pytest
 import waiting
 from follower import new_broker
 from harness import Broker, Bucket
+from lake_directory import LakeDirectory
+from ports import free_port
 from requirements import SKIP_PREFIX
+from schema_registry import SchemaRegistry
 from stopped_clock import StoppedClock, build_clock_library
 
 # All servers of the tests are local, whatever proxy the environment names.
@@ -134,6 +137,12 @@ def broker(make_broker, shared_brokers, request):
     return make_broker().start()
 
 
+@pytest.fixture
+def registry():
+    with SchemaRegistry(free_port()) as made:
+        yield made
+
+
 @pytest.fixture(scope="session")
 def bucket_servers():
     """The S3 servers of the session by kind, each started when a test first asks for it."""
@@ -152,6 +161,9 @@ def bucket_servers():
 @pytest.fixture
 def bucket(bucket_servers, request):
     """An empty bucket. The server is MinIO unless the test is parametrized with another, as by `s3_servers.on_both`."""
+    if getattr(request, "param", None) == "directory":
+        yield LakeDirectory(request.getfixturevalue("work") / "lake")
+        return
     with bucket_servers(getattr(request, "param", "minio")).new_bucket() as made:
         yield made
 

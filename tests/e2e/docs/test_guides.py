@@ -11,7 +11,7 @@ from guides import Reader, steps
 from ports import free_port
 
 # Each page has the number of outputs that it shows. These use the node of the tutorial, one after the other.
-BOTH_LANGUAGES = {"getting-started.md": 5, "guides/consuming.md": 7, "guides/transactions.md": 3, "guides/kv.md": 8, "guides/timers.md": 3,
+BOTH_LANGUAGES = {"getting-started.md": 6, "guides/consuming.md": 7, "guides/transactions.md": 3, "guides/kv.md": 8, "guides/timers.md": 3,
                   "guides/ephemeral.md": 3, "guides/redrive.md": 1, "guides/message-content.md": 2}
 TOURS = {"bash": {**BOTH_LANGUAGES, "reference/streams.md": 6, "guides/controls.md": 5, "guides/queenctl.md": 7, "guides/pacing.md": 3},
          "python": {**BOTH_LANGUAGES, "guides/streams.md": 1}}
@@ -90,5 +90,6 @@ def test_no_lease_or_key_expires_if_each_step_takes_ten_minutes(work, clock, lan
     settings = shlex.join(f"{name}={value}" for name, value in clock.settings.items())
     with Reader(free_port(), work, language) as reader, ticking(clock) as advance:
         reader.substitutions["queen --bind"] = f"{settings} queen --bind"
+        reader.use_cluster_ports()
         reader.pause = lambda: advance(600)
         assert {page: reader.follow(page) for page in pages} == pages

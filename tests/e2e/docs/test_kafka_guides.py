@@ -1,5 +1,6 @@
 """Runs the examples of docs/guides/kafka.md and kafka-to-duckdb.md."""
 
+import json
 import re
 import subprocess
 import sys
@@ -8,10 +9,11 @@ import pytest
 
 import lake_query
 from guides import Reader
-from harness import ROOT
+from harness import ROOT, Broker
 from iceberg_readers import wait_committed
 from kafka_support import bootstrap_of, kafka_env
 from sink_settings import FAST
+from waiting import wait_until
 
 GUIDES = ROOT / "docs/guides"
 
@@ -33,6 +35,25 @@ def test_the_kafka_guide_lists_every_api_with_its_version():
     table = (GUIDES / "kafka.md").read_text().split("## What is supported")[1].split("\n## ")[0]
     offered = re.findall(r'kApi\{"(\w+)", \d+, \d+, (\d+)', (ROOT / "src/kafka/protocol/messages.h").read_text())
     assert sorted(re.findall(r"\b([A-Z]\w+) (\d+)", table)) == sorted(offered)
+
+
+@pytest.mark.full
+@pytest.mark.long
+@pytest.mark.parametrize("pauses", [False, True])
+def test_an_avro_topic_is_queried_by_typed_columns_in_five_commands(registry, work, pauses):
+    broker, script = Broker(work / "data", **kafka_env()), blocks("kafka-to-duckdb.md", "bash avro").replace("\\\n", "")
+    for shown, real in {"http://localhost:8081": registry.direct_url, "localhost:9092": bootstrap_of(broker), "http://localhost:6632": broker.url("")}.items():
+        script = script.replace(shown, real)
+    start, produce, suggest, compact, query = re.findall(r".*<<'END'\n(?s:.*?)\nEND|.+", script)
+    with Reader(broker.port, work) as reader:
+        reader.shell.run(f"QUEEN_KAFKA_PORT={broker.settings['QUEEN_KAFKA_PORT']} {start} >{broker.log_path} 2>&1 &")
+        wait_until(broker.is_healthy, explain=broker.log_tail)
+        reader.shell.run(produce)
+        if pauses:  # the rows are written before they have columns
+            wait_committed(broker, "sales", 3)
+        assert reader.shell.run(f"{suggest} && {compact} && echo done").endswith("done\n")
+        expected = json.loads(blocks("kafka-to-duckdb.md", "json avro"))
+        wait_until(lambda: json.loads(reader.shell.run(query) or "[]"), expected.__eq__, interval=2, explain=broker.log_tail)
 
 
 @pytest.mark.xdist_group("readers")

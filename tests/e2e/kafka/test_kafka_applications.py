@@ -2,9 +2,11 @@
 
 import collections
 import contextlib
+import decimal
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -14,6 +16,7 @@ import requests
 from confluent_kafka import KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from backups import queenctl
 from cluster import Cluster
 from compacted import read_to_end, set_configs
 from harness import ROOT, new_session
@@ -142,19 +145,19 @@ def test_streams_restores_nothing_after_a_clean_restart(kafka, tmp_path):
 
 @pytest.fixture
 def postgres():
-    """Its port, and a function that runs SQL."""
+    """Its port, and a function that runs SQL and returns its output."""
     require(POSTGRES.exists(), "PostgreSQL (scripts/setup full, as root)")
     port, user = free_port(), "nobody" if os.geteuid() == 0 else None  # it refuses to run as root
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o777)
         programs = pathlib.Path(shutil.copytree(POSTGRES.parents[3], f"{directory}/usr", symlinks=True), *POSTGRES.parts[-4:])
 
-        def run(program: str, *arguments: str) -> None:
-            subprocess.run([programs / program, *arguments], user=user, cwd=directory, env={"PGDATA": "data"}, check=True)
+        def run(program: str, *arguments: str, stdout=None) -> bytes | None:
+            return subprocess.run([programs / program, *arguments], user=user, cwd=directory, env={"PGDATA": "data"}, check=True, stdout=stdout).stdout
 
         run("initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-sync")
         run("pg_ctl", "start", "-o", f"-p {port} -k {directory} -c wal_level=logical -c fsync=off -c jit=off")
-        yield port, lambda sql: run("psql", f"postgresql://postgres@127.0.0.1:{port}", "--command", sql)
+        yield port, lambda sql: run("psql", f"postgresql://postgres@127.0.0.1:{port}", "-At", "--command", sql, stdout=subprocess.PIPE)
         run("pg_ctl", "stop", "--mode=immediate")
 
 
@@ -170,12 +173,12 @@ def connect_worker(kafka: Kafka, url: str, directory: pathlib.Path):
     return application(directory, "org.apache.kafka.connect.cli.ConnectDistributed", path)
 
 
-def put_connector(url: str, port: int, batch: int = 10) -> bool:
+def put_connector(url: str, port: int, batch: int = 10, more: dict | None = None) -> bool:
     with contextlib.suppress(requests.ConnectionError):
         return new_session().put(f"{url}/connectors/shop/config", timeout=120, json={
             "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
             "database.hostname": "127.0.0.1", "database.port": port, "database.user": "postgres", "database.dbname": "postgres",
-            "exactly.once.support": "required", "tombstones.on.delete": False, "max.batch.size": batch}).ok
+            "exactly.once.support": "required", "tombstones.on.delete": False, "max.batch.size": batch, **(more or {})}).ok
 
 
 def change_of(event) -> tuple:
@@ -208,6 +211,44 @@ def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postg
         rows = wait_until(lambda one=reader: one.rows(CHANGES, ["offset", "_key", "payload"]) if one.tables() else [],
                           lambda found: len(found) >= len(seen), interval=1)
         assert rows == [(one.offset(), one.key(), one.value().decode()) for one in seen]
+
+
+@pytest.mark.parametrize("partitions, config", [(3, {}), (1, {"queen.partitioning": "key"})], ids=["numbered", "keyed"])
+def test_the_latest_state_of_debeziums_changes_equals_the_table(make_broker, bucket, postgres, tmp_path, partitions, config):
+    broker = make_broker(**kafka_env(), **bucket.settings(CHANGES, **ICEBERG)).start()
+    kafka, (port, sql), url = Kafka(bootstrap_of(broker)), postgres, f"http://127.0.0.1:{free_port()}"
+    kafka.topic(partitions, config, CHANGES)
+    [latest] = re.findall(r"^```sql latest-by-key\n(.*?);\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S)
+    reader, columns = DuckDb(broker.url(""), broker.settings), []
+
+    def add_column(name: str, kind: str) -> None:
+        columns.append(name)
+        queenctl("s3", "add-column", CHANGES, name, f"/after/{name}", kind, "--server", broker.url(""))
+
+    def wait_equal() -> None:
+        select = f"SELECT {', '.join(columns)} FROM"
+        table = [tuple(json.loads(row, parse_float=decimal.Decimal).values())
+                 for row in sql(f"SELECT row_to_json(one) FROM ({select} orders ORDER BY id) one").splitlines()]
+        query = f"{select} ({latest.replace('orders', CHANGES)}) ORDER BY id"
+        wait_until(lambda: reader.tables() and set(columns) <= set(reader.connection.sql(f'FROM lake.queen."{CHANGES}"').columns)
+                   and reader.connection.execute(query).fetchall(), lambda rows: rows == table, seconds=180, interval=1, explain=log)
+        assert len(table) > 50
+
+    for name, kind in (("id", "long"), ("customer", "string"), ("total", "decimal(10,2)")):
+        add_column(name, kind)
+    sql("""CREATE TABLE orders (id bigint PRIMARY KEY, customer text, total numeric(10, 2));
+           INSERT INTO orders SELECT n, 'c' || n, n / 4.0 FROM generate_series(0, 99) n""")
+    with connect_worker(kafka, url, tmp_path) as log:
+        wait_until(lambda: put_connector(url, port, 500, {"tombstones.on.delete": True, "decimal.handling.mode": "string"}), seconds=180, interval=1, explain=log)
+        wait_equal()
+        sql("""INSERT INTO orders SELECT n, NULL, 1 FROM generate_series(100, 199) n; UPDATE orders SET total = total + 0.01 WHERE id % 2 = 0;
+               UPDATE orders SET total = -total WHERE id % 4 = 0; DELETE FROM orders WHERE id % 3 = 0; INSERT INTO orders VALUES (3, 'again', 3);
+               UPDATE orders SET id = 9007199254740993 WHERE id = 1""")
+        wait_equal()
+        add_column("note", "string")
+        sql("""ALTER TABLE orders ADD note text; UPDATE orders SET note = 'gift ' || id WHERE id % 5 = 0; DELETE FROM orders WHERE id % 7 = 0;
+               INSERT INTO orders VALUES (0, 'last', 0, 'new')""")
+        wait_equal()
 
 
 def test_connect_restarts_from_cleaned_topics(queen_kafka, postgres, tmp_path):

@@ -11,6 +11,7 @@ import pytest
 from certificates import Authority
 from harness import ROOT, Broker
 from iceberg_readers import PyIceberg, wait_committed
+from lake_directory import assert_each_record_is_read_once_after_a_kill
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -68,6 +69,13 @@ def test_every_component_is_listed_and_comes_with_a_licence_text(unpacked, relea
                             for path in sorted(release.glob("*.cdx.json")))
     assert in_archive == set(rows)
     assert {name for name, _ in in_image ^ in_archive} == {"ca-certificates", "sysroot_linux-64"}
+
+
+@pytest.mark.on_disk
+def test_the_archive_alone_makes_a_lake(unpacked, make_broker, work):
+    node = make_broker(QUEEN_LAKE_DIR=str(work / "lake"), PATH="", LD_LIBRARY_PATH="")
+    node.binary = unpacked / "bin/queen"
+    assert_each_record_is_read_once_after_a_kill(node, ["orders"])
 
 
 class ChrootedBroker(Broker):

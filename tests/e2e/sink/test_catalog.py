@@ -2,6 +2,8 @@
 
 import concurrent.futures
 import contextlib
+import gzip
+import hashlib
 import json
 
 import pytest
@@ -117,7 +119,7 @@ def test_pages_list_every_table_once(node):
 def test_a_load_returns_the_metadata_file_and_its_etag_changes_with_a_commit(node, store):
     before = node.get(f"{TABLES}/b")
     key = before.json()["metadata-location"].removeprefix(f"s3://{store.name}/")
-    assert before.json()["metadata"] == json.loads(store.get(key))
+    assert before.json()["metadata"] == json.loads(gzip.decompress(store.get(key)))
     condition = {"If-None-Match": before.headers["ETag"]}
     assert call(node, "GET", f"{TABLES}/b", headers=condition).status_code == 304
     node.push([{"queue": "b", "payload": 2}])
@@ -148,6 +150,14 @@ def test_a_missing_or_damaged_metadata_file_is_an_error_and_not_a_missing_table(
         store.client.put_object(Bucket=store.name, Key=key, Body=b"{}")
         response = node.get(f"{TABLES}/damaged")
         assert iceberg_error(response) == (503, "ServiceUnavailableException") and "checksum" in response.text
+
+
+def test_metadata_that_decompresses_beyond_the_limit_is_refused(node, store):
+    body = gzip.compress(b"{%s}" % (b" " * (8 << 20)))
+    key = f"{LakeLocation('large').side}iceberg/metadata/0000000003-{hashlib.sha256(body).hexdigest()[:32]}.gz.metadata.json"
+    store.client.put_object(Bucket=store.name, Key=key, Body=body)
+    with pointer_with(node, "large", table=f"s3://{store.name}/{key}"):
+        assert "size limit" in node.get(f"{TABLES}/large").text[:1000]
 
 
 def test_windows_are_listed_newest_first_in_pages(node, store):

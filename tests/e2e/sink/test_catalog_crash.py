@@ -4,6 +4,7 @@ import pytest
 
 from iceberg_readers import ICEBERG, PollingReader, wait_committed
 from lake import PushRecorder
+from s3_servers import on_directory_and
 from test_sink_crash import RetryingPusher, push_until_the_abort
 
 pytestmark = pytest.mark.xdist_group("readers")
@@ -13,6 +14,7 @@ POINTS = ["after_intent", "mid_upload", "after_upload", "before_commit", "after_
 
 @pytest.mark.full
 @pytest.mark.long
+@on_directory_and("minio")
 def test_a_reader_sees_only_whole_windows_and_each_record_once(make_broker, bucket):
     broker, pushed = make_broker(**bucket.settings("crash", **ICEBERG)), PushRecorder("crash")
     pusher = RetryingPusher(pushed)

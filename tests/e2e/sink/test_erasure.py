@@ -1,6 +1,7 @@
 """Erasure from the lake, and what a broker that is restored from a backup does with its bucket."""
 import contextlib
 import datetime
+import gzip
 import io
 import json
 import re
@@ -18,6 +19,7 @@ from erasures import ONE_OF_EACH, erase, files_of, marker_of, populate, wait_era
 from harness import ROOT
 from iceberg_readers import PyIceberg
 from s3_proxy import DelayRequest, Proxy
+from s3_servers import on_directory_and
 from test_lake_maintenance import MAINTAINED, PLAIN, ROUTES, data_files, findings, wait_table
 from test_lake_verify import ctl
 from waiting import wait_until
@@ -37,6 +39,8 @@ def objects_of(bucket, partition: str, work) -> list[str]:
                 (work / "object").write_bytes(body)
                 with AvroFile(PyArrowFileIO().new_input(str(work / "object"))) as records:
                     decoded = list(records)
+            elif key.endswith(".gz.metadata.json"):
+                decoded = gzip.decompress(body)
             elif key.endswith(".zst"):
                 decoded = zstandard.ZstdDecompressor().decompressobj().decompress(body)
             if re.search(f"{marker}|{marker.encode().hex()}", f"{body} {decoded}"):
@@ -517,6 +521,7 @@ def test_continuing_counts_the_old_brokers_losses_and_refuses_a_queue_filled_fro
 
 
 @pytest.mark.full
+@on_directory_and("minio")
 def test_a_continued_lake_verifies_if_the_queue_was_recreated_after_the_backup(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)

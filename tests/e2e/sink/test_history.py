@@ -16,6 +16,7 @@ from harness import QUEENCTL, ROOT
 from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from s3_proxy import ErrorResponse, Fault, Proxy
+from s3_servers import on_directory_and
 from waiting import wait_until
 
 EXAMPLES = dict(re.findall(r"^```(\w+)\n(.*?)^```$", (ROOT / "docs/guides/history.md").read_text(), re.M | re.S))
@@ -41,6 +42,7 @@ def search(broker, **params) -> list[dict]:
     return page["messages"] + (search(broker, **{**params, "cursor": page["next"]}) if page["next"] else [])
 
 
+@on_directory_and("minio")
 def test_every_read_returns_the_same_after_retention(start):
     broker = start(QUEEN_ENCRYPTION_KEY="7" * 64)
     subprocess.run([QUEENCTL, *EXAMPLES["bash"].split()[1:], "--server", broker.url("")], check=True)

@@ -367,10 +367,12 @@ def test_no_reader_follows_a_manifest_to_an_object_outside_its_folder(broker, bu
     manifest = json.loads(bucket.get(PLACE.manifest_key(1)))
     manifest["objects"][0]["key"] = key
     bucket.client.put_object(Bucket=bucket.name, Key=PLACE.manifest_key(1), Body=json.dumps(manifest))
+    bucket.client.delete_object(Bucket=bucket.name, Key=PLACE.data + "w-0000000001-x.jsonl")
+    is_copy = folder.startswith("other/")  # whose object is sought beside its manifest, after the queue is created
     for command in (["cat", QUEUE], ["verify", QUEUE], arguments(broker)):
         done = ctl(bucket, *command)
-        assert done.returncode == 1 and "which is outside" in done.stdout + done.stderr and "confidential" not in done.stdout, done
-    assert broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
+        assert done.returncode == 1 and ("not found" if is_copy else "which is outside") in done.stdout + done.stderr and "confidential" not in done.stdout, done
+    assert stored(broker) == [] if is_copy else broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
 
 
 def test_previous_does_not_lead_to_the_lake_of_another_tenant(broker, bucket):

@@ -21,7 +21,7 @@ UNIT_FIELDS = ["tenant", "source", "cluster", "phase", "error", "restarts", "las
 BUCKET_FIELDS = ["reachable", "error", "checkedAt", "name", "endpoint", "region", "prefix"]
 ROW_FIELDS = ["name", "ownedHere", "heldBy", "state", "k", "tEnd", "completeThrough", "safeTime", "lagSeconds", "redo",
               "bufferedBytes", "partitions", "windowsCommitted", "records", "bytes", "recordsLost", "recordsSkipped", "table",
-              "misfits", "columnsWarning", "lastError"]
+              "misfits", "columnsWarning", "undecoded", "lastError"]
 MANIFEST_FIELDS = ["sink", "tenant", "queue", "k", "tStart", "tEnd", "format", "compression", "layout", "objects", "records",
                    "bytes", "partitions", "minTs", "maxTs", "lost", "writer", "committedAt"]
 ISO = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z")

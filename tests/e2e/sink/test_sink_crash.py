@@ -13,7 +13,7 @@ import requests
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from s3_proxy import DelayRequest, Proxy
-from s3_servers import alternate_servers, on_both
+from s3_servers import KINDS, alternate_servers, on_both, on_directory_and
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -98,7 +98,7 @@ def assert_unchanged(before: dict[str, bytes], after: dict[str, bytes]) -> None:
 @pytest.mark.sample(2)
 @alternate_servers("point,align", [
     ("after_intent", "none"), ("mid_upload", "none"), ("after_upload", "none"), ("before_commit", "none"), ("after_commit", "none"),
-    ("mid_upload", "hour"), ("before_commit", "hour")])
+    ("mid_upload", "hour"), ("before_commit", "hour")], also_directory=True)
 def test_each_crash_point_recovers_without_further_pushes(make_broker, bucket, point, align):
     broker = make_broker(**{**bucket.settings("crash"), **FAST, "QUEEN_S3_ALIGN": align, "QUEEN_S3_MAX_WINDOW_MS": "300"}).start()
     place, pushed = LakeLocation("crash", align=align), PushRecorder("crash")
@@ -124,7 +124,7 @@ def test_each_crash_point_recovers_without_further_pushes(make_broker, bucket, p
 
 
 @pytest.mark.sample(1)
-@on_both
+@on_directory_and(*KINDS)
 def test_a_redo_follows_the_intent_despite_changed_settings(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("crash"), **FAST, "QUEEN_S3_CRASH_AT": "mid_upload"}).start()
     place, pushed = LakeLocation("crash", align="none"), PushRecorder("crash")
@@ -223,7 +223,7 @@ def assert_no_leases(rows: dict) -> None:
 
 
 @pytest.mark.sample(1)
-@on_both
+@on_directory_and(*KINDS)
 def test_sigterm_commits_a_large_enough_window_and_releases_the_leases(make_broker, bucket):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
     broker = start_long_window(make_broker, {**bucket.settings("crash"), "QUEEN_S3_CHECKPOINT_EVERY": "2"}, pushed)
@@ -240,6 +240,7 @@ def test_sigterm_commits_a_large_enough_window_and_releases_the_leases(make_brok
     assert rows["s3:default:crash:committed"]["k"] == 2
 
 
+@on_directory_and("minio")
 def test_sigterm_leaves_a_young_small_window_to_the_next_run(make_broker, bucket):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
     broker = start_long_window(make_broker, bucket.settings("crash"), pushed)
@@ -309,6 +310,7 @@ def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothi
 
 @pytest.mark.full
 @pytest.mark.on_disk
+@on_directory_and("minio")
 def test_kill9_at_ten_random_moments_keeps_the_lake_correct(make_broker, bucket):
     seed = random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}")

@@ -84,7 +84,8 @@ class Reader(contextlib.ExitStack):
         self.pause = lambda: None  # is called before each step
         self.substitutions = {"/tmp/": f"{directory}/", "localhost:6632": f"127.0.0.1:{port}"}  # by regular expression
         environment = {name: value for name, value in os.environ.items() if not name.startswith("QUEEN_")}
-        environment.update(PATH=f"{BINARY.parent}:{QUEENCTL.parent}:{os.environ['PATH']}", HOME=str(directory), PORT=str(port),
+        environment.update(PATH=f"{BINARY.parent}:{QUEENCTL.parent}:{ROOT}/tests/e2e/support/bin:{os.environ['PATH']}",
+                           HOME=str(directory), PORT=str(port),
                            QUEEN_SERVER=f"http://127.0.0.1:{port}", QUEEN_RAFT_DISK_HIGH_PCT="100")
         self.shell, self.python = Terminal(["bash"], f"echo {END}", cwd=directory, env=environment), None
         self.callback(self.shell.close)

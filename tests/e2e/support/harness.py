@@ -250,6 +250,9 @@ class Bucket:
                 "QUEEN_S3_ACCESS_KEY": self.server_info["accessKey"], "QUEEN_S3_SECRET_KEY": self.server_info["secretKey"],
                 "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_START": "earliest", **more}
 
+    def location(self, key: str) -> str:
+        return f"s3://{self.name}/{key}"
+
     def keys(self, prefix: str = "") -> list[str]:
         found: list[str] = []
         for page in self.client.get_paginator("list_objects_v2").paginate(Bucket=self.name, Prefix=prefix):

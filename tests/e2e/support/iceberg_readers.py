@@ -24,6 +24,8 @@ TABLES = "/iceberg/v1/namespaces/queen/tables"
 
 
 def keys_of(settings: dict[str, str]) -> dict[str, str]:
+    if "QUEEN_LAKE_DIR" in settings:
+        return {}
     return {"s3.access-key-id": settings["QUEEN_S3_ACCESS_KEY"], "s3.secret-access-key": settings["QUEEN_S3_SECRET_KEY"]}
 
 
@@ -142,12 +144,12 @@ class PollingReader:
         folder = f"{self.place.side}iceberg/metadata/"
         with contextlib.suppress(self.bucket.client.exceptions.NoSuchKey):
             hint = self.bucket.get(folder + "version-hint.text").decode()
-            self.read(f"s3://{self.bucket.name}/{folder}{hint.removesuffix('.metadata.json')}.metadata.json")
+            self.read(self.bucket.location(f"{folder}{hint.removesuffix('.metadata.json')}.metadata.json"))
 
     def read(self, location: str) -> None:
         if location not in self.reads:
             settings = self.bucket.settings("")
-            table = static_table(location, {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
+            table = static_table(location, {**keys_of(settings), "s3.endpoint": settings.get("QUEEN_S3_ENDPOINT", ""), "s3.region": "us-east-1"})
             self.reads[location] = table.metadata.current_snapshot_id, scanned(table.scan(), ["partition", "offset", "transaction_id"])
 
     def wait_polled(self) -> None:

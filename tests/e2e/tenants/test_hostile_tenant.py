@@ -179,6 +179,15 @@ def test_the_requests_and_logins_of_a_tenant_have_a_rate(proxy):
     assert log_in(neighbour).get(KEYS).ok
 
 
+def test_a_stored_secret_signs_no_request_for_a_new_glue_endpoint(proxy):
+    path = f"/clusters/{new_tenant(proxy).slug}/s3"
+    sink = {"endpoint": "http://127.0.0.1:9", "region": "r", "bucket": "b", "accessKey": "a", "enabled": False, "queues": "a",
+            "format": "parquet", "table": "iceberg", "glueDatabase": "one"}
+    other = {"glueEndpoint": "http://127.0.0.1:9"}
+    changes = [{"secretKey": "s"}, {"glueDatabase": "two"}, other, {**other, "secretKey": "s"}]
+    assert [proxy.cp("PUT", path, {**sink, **change}).status_code for change in changes] == [200, 200, 400, 200]
+
+
 def test_a_sink_is_limited_by_the_plan_and_its_state_is_hidden(proxy):
     tenant = new_tenant(proxy, max_queues=2)
     sink = {"endpoint": "http://127.0.0.1:9", "region": "r", "bucket": "b", "accessKey": "a", "secretKey": "s", "enabled": False, "queues": "a,b"}
