@@ -24,13 +24,14 @@ import tempfile
 import time
 
 import sink_maintenance
+import sink_schemas
 from push import load
 from report import names_from
-from servers import BUILD, check_goals, run_program
+from servers import BUILD, check_goals, free_port, run_program
 from sink_support import PUSH, Store, committed, cpu_seconds, metric, payloads_of, push_texts, wait_for
 from storage import MIB, Node, push_partitions
 
-PARTS = ("mirroring", "windows", "compaction", "history")
+PARTS = ("mirroring", "windows", "compaction", "history", "schemas")
 # Format, codec and number of typed columns.
 KINDS = (("jsonl", "zstd", 0), ("jsonl", "gzip", 0), ("jsonl", "none", 0), ("parquet", "zstd", 0), ("parquet", "snappy", 0), ("parquet", "zstd", 5))
 
@@ -59,11 +60,11 @@ def table_growth() -> float:
     return result["old"]["bytes_per_commit"] / result["young"]["bytes_per_commit"]
 
 
-def push_backlog(directory: pathlib.Path, text: pathlib.Path, records: int) -> dict:
-    """Fills a log and returns the memory use of an idle node restarted on it."""
-    node = Node(directory)
+def push_backlog(directory: pathlib.Path, fill, **settings: str) -> dict:
+    """Calls `fill` with a node, and returns the memory use of an idle node restarted on its log."""
+    node = Node(directory, **settings)
     try:
-        push_texts(node, text, records)
+        fill(node)
         node.stop(signal.SIGTERM)
         node = Node(directory)
         time.sleep(2)
@@ -73,7 +74,7 @@ def push_backlog(directory: pathlib.Path, text: pathlib.Path, records: int) -> d
 
 
 def backlog(store: Store, records: int, file_format: str, settings: dict[str, str], directory: pathlib.Path, idle_memory: dict) -> dict:
-    prefix = f"backlog-{file_format}"
+    prefix = f"{directory.name}-{file_format}"
     # A new sink name, so that this run does not resume from the previous run's commit pointers.
     node = Node(directory, **store.settings(prefix, QUEEN_S3_SINK=file_format, QUEEN_S3_FORMAT=file_format, QUEEN_S3_MAX_WINDOW_MS="2000", **settings))
     peak = {name: 0 for name in idle_memory}
@@ -94,7 +95,7 @@ def backlog(store: Store, records: int, file_format: str, settings: dict[str, st
     finally:
         node.stop(signal.SIGTERM)
     sizes = store.object_bytes(prefix)
-    return {"seconds": seconds, "sink_cpu": sink_cpu, "cpu": cpu, "objects": len(sizes), "largest": max(sizes),
+    return {"prefix": prefix, "seconds": seconds, "sink_cpu": sink_cpu, "cpu": cpu, "objects": len(sizes), "largest": max(sizes),
             "bytes": sum(sizes), **{name: peak[name] - idle_memory[name] for name in idle_memory}}
 
 
@@ -145,8 +146,8 @@ def latency(work: pathlib.Path, store: Store, seconds: float) -> float:
     return statistics.median(on) / statistics.median(off)
 
 
-def show_backlog(file_format: str, records: int, result: dict) -> None:
-    print(f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {256 * records / MIB / result['seconds']:.0f} MiB/s of payload; "
+def show_backlog(file_format: str, records: int, result: dict, payload_bytes: float = 256) -> None:
+    print(f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {payload_bytes * records / MIB / result['seconds']:.0f} MiB/s of payload; "
           f"CPU per record {1e6 * result['sink_cpu'] / records:.2f} µs in the sink's threads, {1e6 * result['cpu'] / records:.2f} µs in the process; "
           f"{result['objects']} objects, the largest {result['largest'] / MIB:.1f} MiB; RSS grew by {result['VmRSS'] / MIB:.0f} MiB "
           f"(anonymous {result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})")
@@ -157,7 +158,7 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
     growth = table_growth()
     directory = work / "backlog"
     records = options.records // PUSH * PUSH
-    idle_memory = push_backlog(directory, work / "records.jsonl", records)
+    idle_memory = push_backlog(directory, lambda node: push_texts(node, work / "records.jsonl", records))
     print(f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
           f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})")
     limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb)}
@@ -180,6 +181,25 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
     ]
 
 
+def schemas(work: pathlib.Path, store: Store, options: argparse.Namespace) -> list:
+    records, results = options.records // 4, {}
+    print(f"\nSchemas: {records:,} orders, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}")
+    limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb), "QUEEN_S3_TABLE": "iceberg"}
+    with sink_schemas.SchemaRegistry(free_port()) as registry:
+        for name, values in sink_schemas.values_by_encoding(registry, records).items():
+            port, directory = free_port(), work / name
+            idle_memory = push_backlog(directory, lambda _: sink_schemas.produce(port, values, records), QUEEN_KAFKA_EMBEDDED="true", QUEEN_KAFKA_PORT=str(port))
+            results[name] = backlog(store, records, "parquet", limits | ({} if name == "JSON" else registry.settings), directory, idle_memory)
+            show_backlog(name, records, results[name], statistics.mean(map(len, values)))
+            if sink_schemas.count_payloads(store.bodies(results[name]["prefix"])) != records:
+                raise SystemExit(f"not all {name} values were decoded")
+            shutil.rmtree(directory)
+    plain = results.pop("JSON")
+    return [goal for name, result in results.items() for goal in (
+        (f"{name} over JSON, records per second", plain["seconds"] / result["seconds"], ">=", 0.5),
+        (f"RSS grown, {name}, over budget", result["VmRSS"] / (options.memory_mb * MIB), "<=", 1.0))]
+
+
 def main() -> int:
     arguments = argparse.ArgumentParser()
     arguments.add_argument("--seconds", type=float, default=8, help="duration of each latency run")
@@ -194,17 +214,19 @@ def main() -> int:
     arguments.add_argument("--store", choices=("minio", "moto"), default="minio")
     arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
     options = arguments.parse_args()
-    print(__doc__ + sink_maintenance.__doc__)
+    print(__doc__ + sink_maintenance.__doc__ + sink_schemas.__doc__)
     work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     store = Store(options.store)
     try:
         print(f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}")
         text = work / "records.jsonl"
-        run_program("lake_bench", "jsonl", "none", 300_000, 1, text_file=text)
+        if set(options.only) != {"schemas"}:
+            run_program("lake_bench", "jsonl", "none", 300_000, 1, text_file=text)
         parts = {"mirroring": lambda: mirroring(work, store, options),
                  "windows": lambda: sink_maintenance.small_windows(work, store, payloads_of(text), options.windows),
                  "compaction": lambda: sink_maintenance.compaction(work, store, text, options.records // PUSH * PUSH),
-                 "history": lambda: sink_maintenance.history(work, store, payloads_of(text), options.entities)}
+                 "history": lambda: sink_maintenance.history(work, store, payloads_of(text), options.entities),
+                 "schemas": lambda: schemas(work, store, options)}
         missed = sum(check_goals(parts[name]()) for name in options.only)
     finally:
         store.close()

@@ -26,6 +26,8 @@ class Store:
         self.process = subprocess.Popen([sys.executable, ROOT / "scripts/s3_server.py", "lake", "--kind", kind],
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         self.about = json.loads(self.process.stdout.readline())
+        self.client = boto3.client("s3", endpoint_url=self.about["endpoint"], region_name="us-east-1", aws_access_key_id=self.about["accessKey"],
+                                   aws_secret_access_key=self.about["secretKey"], config=Config(s3={"addressing_style": "path"}))
 
     def close(self) -> None:
         self.process.stdin.close()
@@ -37,11 +39,15 @@ class Store:
                 "QUEEN_S3_ACCESS_KEY": self.about["accessKey"], "QUEEN_S3_SECRET_KEY": self.about["secretKey"],
                 "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_SAFE_GUARD_MS": "500", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "500", **more}
 
+    def data_objects(self, prefix: str) -> list[dict]:
+        pages = self.client.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=f"{prefix}/tenant=")
+        return [item for page in pages for item in page.get("Contents", [])]
+
     def object_bytes(self, prefix: str) -> list[int]:
-        client = boto3.client("s3", endpoint_url=self.about["endpoint"], region_name="us-east-1", aws_access_key_id=self.about["accessKey"],
-                              aws_secret_access_key=self.about["secretKey"], config=Config(s3={"addressing_style": "path"}))
-        pages = client.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=f"{prefix}/tenant=")
-        return [item["Size"] for page in pages for item in page.get("Contents", [])]
+        return [item["Size"] for item in self.data_objects(prefix)]
+
+    def bodies(self, prefix: str):
+        return (self.client.get_object(Bucket="lake", Key=item["Key"])["Body"].read() for item in self.data_objects(prefix))
 
 
 def call(node: Node, path: str, body: dict | str | None = None) -> bytes:
