@@ -37,7 +37,7 @@ class SimRegistryClient final : public schema::Registry {
   Result<schema::Document> answer(schema::SchemaId id) const {
     const std::int64_t now_us = scheduler_.now_us();
     if (now_us < kRegistryOutagesEndUs &&
-        Rng(seed_, fmt::format("outage {}", now_us / kRegistryOutageUs)).chance(10))
+        Rng(seed_, fmt::format("outage {}", now_us / kRegistryOutageUs)).chance(25))
       return Error{Errc::unavailable, "no response"};
     const std::int64_t registered_us = Rng(seed_, fmt::format("schema {}", id)).between(0, kRegistrationsUs);
     if (id >= kUnregisteredSchema || (id > kLastEarlySchema && now_us < registered_us))

@@ -149,6 +149,12 @@ void TableObserver::on_put(const std::string& key, const Bytes& body) {
   if (key.ends_with("/version-hint.text") &&
       std::ranges::none_of(tables_, [&](const auto& table) { return table.find(body) != table.npos; }))
     harness_.trace.violate("the hint names a committed table", "{}", body);
+  // The faults of a plan seldom hit an upload. Here the lease ends, and schemas are registered before the
+  // redo.
+  if (!settings_.environment->registry.url.empty() && sink::window_of_key(key) == 1 + harness_.seed % 3 &&
+      !written_.contains(key))
+    for (SimNode* node : harness_.clients.nodes())
+      for (const std::size_t number : {0U, 1U}) node->freeze_sink(number, settings_.node.lease_ttl_us);
   const Bytes& first = written_.try_emplace(key, body).first->second;
   if (first == body || key.ends_with("/version-hint.text") || key.ends_with("/maintained") ||
       key.find("/checkpoint/") != key.npos)
