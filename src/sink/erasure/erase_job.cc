@@ -1,5 +1,7 @@
 #include "sink/erasure/erase_job.h"
 
+#include <ranges>
+
 #include "broker/query/state/erasure_reads.h"
 #include "sink/compaction/rewrite.h"
 #include "store/schema/tables.h"
