@@ -85,9 +85,9 @@ class Pattern {
     if (is_prefix_) head_.remove_suffix(1);
     const std::size_t at = head_.find(kSubject);
     has_subject_ = at != std::string_view::npos;
-    if (!has_subject_) return;
-    tail_ = head_.substr(at + kSubject.size());
+    if (has_subject_) tail_ = head_.substr(at + kSubject.size());
     head_ = head_.substr(0, at);
+    if (!head_.empty()) head_end_ = head_.back();
   }
 
   // Returns the rule that it breaks, or an empty text.
@@ -100,6 +100,11 @@ class Pattern {
     if (has_subject_ && is_prefix_ && tail_.empty())
       return "needs a separator between {sub} and *, or the subject dev-1 would match dev-12";
     return {};
+  }
+
+  // A quick test that spares most grants of a long list the comparison. Names tend to differ at their end.
+  bool may_cover(const Names& names) const {
+    return head_.empty() || names.text.size() < head_.size() || names.text[head_.size() - 1] == head_end_;
   }
 
   bool covers(const Names& names, std::string_view subject) const {
@@ -118,6 +123,7 @@ class Pattern {
   }
 
  private:
+  char head_end_ = 0;
   std::string_view head_, tail_;  // before and after `{sub}`
   bool has_subject_ = false, is_prefix_ = false;
 };
@@ -213,8 +219,9 @@ struct Grants::Matcher {
     if (resource.kind == ResourceKind::kafka_group && joins_group)
       return (action == Action::consume || action == Action::describe) &&
              group.covers(resource.name, subject);
-    return resource.kind == kind && (included & set_of(action)) != 0 && name.covers(resource.name, subject) &&
-           part.covers(resource.part, subject) && group.covers(resource.group, subject);
+    return resource.kind == kind && name.may_cover(resource.name) && (included & set_of(action)) != 0 &&
+           name.covers(resource.name, subject) && part.covers(resource.part, subject) &&
+           group.covers(resource.group, subject);
   }
 
   ResourceKind kind;

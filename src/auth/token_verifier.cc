@@ -1,12 +1,13 @@
 #include "auth/token_verifier.h"
 
+#include <crc32c/crc32c.h>
 #include <jwt-cpp/traits/boost-json/traits.h>
 
 #include <algorithm>
+#include <bit>
 #include <optional>
 
 #include "auth/json_fields.h"
-#include "base/hash.h"
 
 namespace queen::auth {
 namespace {
@@ -77,10 +78,12 @@ bool is_for_provider(const DecodedToken& token, const TokenSettings& settings, c
 }  // namespace
 
 // SHA-256 of a token with many grants would cost more than the rest of its request. The signature is the
-// secret part, and whoever has it has the token, so a checksum is enough for the claims.
+// secret part, and whoever has it has the token, so a checksum is enough for the claims: a collision only
+// finds the identity that was signed.
 Digest TokenCache::key_of(std::string_view token) {
   Digest key = digest_of(token.substr(token.rfind('.') + 1));
-  const auto checksum = xxh3_128(token).canonical;
+  const auto checksum =
+      std::bit_cast<std::array<unsigned char, 4>>(crc32c::Crc32c(token.data(), token.size()));
   std::ranges::copy(checksum, key.end() - checksum.size());
   return key;
 }

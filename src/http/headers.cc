@@ -21,12 +21,12 @@ void Headers::add(std::string_view name, std::string_view value) {
   if (fields_.empty()) fields_.reserve(kInitialFieldBytes);
   const FieldSizes sizes{static_cast<std::uint32_t>(name.size()), static_cast<std::uint32_t>(value.size())};
   const std::size_t start = fields_.size();
-  fields_.resize(start + sizeof sizes + name.size() + value.size());
+  fields_.resize(start + sizeof sizes + name.size());
   char* out = fields_.data() + start;
   std::memcpy(out, &sizes, sizeof sizes);
-  out = std::transform(name.begin(), name.end(), out + sizeof sizes,
-                       [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
-  value.copy(out, value.size());
+  std::transform(name.begin(), name.end(), out + sizeof sizes,
+                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+  fields_.append(value);
 }
 
 std::optional<std::string_view> Headers::find(std::string_view name) const {

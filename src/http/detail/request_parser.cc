@@ -50,13 +50,16 @@ void append_list_item(std::string& list, std::string_view separator, std::string
 
 // Blocks of a fixed size, without an early exit, let the compiler vectorize it.
 bool is_printable_ascii(std::string_view text) {
-  constexpr std::size_t kBlockBytes = 128;
-  unsigned char highest = 0;
-  const auto add = [&highest](char c) { highest = std::max(highest, static_cast<unsigned char>(c - ' ')); };
-  for (; text.size() >= kBlockBytes; text.remove_prefix(kBlockBytes))
-    for (std::size_t i = 0; i < kBlockBytes; ++i) add(text[i]);
-  std::ranges::for_each(text, add);
-  return highest <= '~' - ' ';
+  const auto rank = [](char c) { return static_cast<unsigned char>(c - ' '); };
+  std::array<unsigned char, 16> highest{};
+  for (; text.size() >= 4 * highest.size(); text.remove_prefix(4 * highest.size()))
+    for (std::size_t i = 0; i < highest.size(); ++i) {
+      const auto at = [&](std::size_t part) { return rank(text[part * highest.size() + i]); };
+      const unsigned char front = std::max(at(0), at(1)), back = std::max(at(2), at(3)), before = highest[i];
+      highest[i] = std::max(before, std::max(front, back));
+    }
+  for (const char c : text) highest[0] = std::max(highest[0], rank(c));
+  return std::ranges::max(highest) <= rank('~');
 }
 
 struct LongCredential {
@@ -68,18 +71,20 @@ std::optional<LongCredential> find_long_credential(std::string_view bytes) {
   constexpr std::string_view kName = "authorization: ", kLineEnd = "\r\n";
   constexpr std::size_t kLongBytes = 1024;
   if (bytes.size() < kLongBytes) return std::nullopt;
-  const std::size_t end = bytes.find("\r\n\r\n");
-  if (end < kLongBytes || end == std::string_view::npos) return std::nullopt;
-  const std::string_view head = bytes.substr(0, end + 2 * kLineEnd.size());
-  for (std::size_t at = head.find(kLineEnd); at < end; at = head.find(kLineEnd, at + 1)) {
-    if (!beast::iequals(head.substr(at + kLineEnd.size(), kName.size()), kName)) continue;
-    const std::size_t from = at + kLineEnd.size() + kName.size(), to = head.find(kLineEnd, from);
-    const std::string_view value = head.substr(from, to - from);
-    const char next = head[to + kLineEnd.size()];  // white space would continue the value
+  for (std::size_t at = bytes.find(kLineEnd); at != std::string_view::npos;
+       at = bytes.find(kLineEnd, at + 1)) {
+    const std::string_view line = bytes.substr(at + kLineEnd.size());
+    if (line.starts_with(kLineEnd)) break;
+    if (!beast::iequals(line.substr(0, kName.size()), kName)) continue;
+    const std::size_t from = at + kLineEnd.size() + kName.size(), to = bytes.find(kLineEnd, from);
+    const std::size_t end = bytes.find("\r\n\r\n", to);
+    if (end == std::string_view::npos) break;
+    const std::string_view value = bytes.substr(from, to - from);
+    const char next = bytes[to + kLineEnd.size()];  // white space would continue the value
     if (value.size() < kLongBytes || value.starts_with(' ') || value.ends_with(' ') || next == ' ' ||
         next == '\t' || !is_printable_ascii(value))
       break;
-    return LongCredential{head.substr(0, from), value, head.substr(to)};
+    return LongCredential{bytes.substr(0, from), value, bytes.substr(to, end + 2 * kLineEnd.size() - to)};
   }
   return std::nullopt;
 }
