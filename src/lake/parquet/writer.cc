@@ -94,15 +94,24 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
   return builder.build();
 }
 
+// Decoded rows hold each value twice, so they get zstd's fastest search for matches.
+enum class Effort : bool { normal, low };
+
 std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStream> file,
                                                       const parquet::WriterProperties& properties,
-                                                      parquet::ColumnChunkMetaDataBuilder& metadata) {
+                                                      parquet::ColumnChunkMetaDataBuilder& metadata,
+                                                      Effort effort) {
   arrow::util::ZstdCodecOptions options;  // Snappy ignores them
   for (const auto& [name, value] : kZstdParameters)
     options.compression_context_params.emplace_back(name, value);
   // On pages this small, smaller match tables compress as well and stay in the processor's cache.
   options.compression_context_params.emplace_back(ZSTD_c_hashLog, 15);
   options.compression_context_params.emplace_back(ZSTD_c_chainLog, 14);
+  if (effort == Effort::low) {
+    options.compression_context_params.emplace_back(ZSTD_c_strategy, ZSTD_fast);
+    options.compression_context_params.emplace_back(ZSTD_c_hashLog, 13);
+    options.compression_context_params.emplace_back(ZSTD_c_minMatch, 7);
+  }
   // The pages are buffered, compressed, until the chunk is closed.
   return parquet::PageWriter::Open(std::move(file), properties.compression(metadata.descr()->path()),
                                    &metadata, /*row_group_ordinal=*/-1,
@@ -145,10 +154,10 @@ struct StringBatch {
 class ChunkWriter {
  public:
   ChunkWriter(std::shared_ptr<BytesStream> file, const parquet::WriterProperties& properties,
-              parquet::ColumnChunkMetaDataBuilder& metadata)
+              parquet::ColumnChunkMetaDataBuilder& metadata, Effort effort)
       : metadata_(metadata),
         writer_(parquet::ColumnWriter::Make(
-            &metadata, make_page_writer(std::move(file), properties, metadata), &properties)) {}
+            &metadata, make_page_writer(std::move(file), properties, metadata, effort), &properties)) {}
 
   void write(const ColumnCells& cells) {
     if (is_header_leaf()) return encode_headers(cells);
@@ -268,7 +277,7 @@ class FileEncoder {
         throw parquet::ParquetException("an object has at most ", kRowGroupsMax, " row groups");
       group_ = metadata_->AppendRowGroup();
       for (std::size_t i = 0; i < columns; ++i)
-        chunks_.emplace_back(file_, *properties_, *group_->NextColumnChunk());
+        chunks_.emplace_back(file_, *properties_, *group_->NextColumnChunk(), effort_);
     }
     for (std::size_t i = 0; i < columns; ++i) chunks_[i].write({cells, i, columns});
     group_rows_ += static_cast<std::int64_t>(cells.size() / columns);
@@ -284,6 +293,8 @@ class FileEncoder {
     std::exchange(group_, nullptr)->Finish(bytes, closed_groups_++);
   }
 
+  // Applies to the row groups that are opened afterwards.
+  void set_effort(Effort effort) { effort_ = effort; }
   int closed_groups() const { return closed_groups_; }
   std::uint64_t bytes() const { return file_->size(); }
 
@@ -312,6 +323,7 @@ class FileEncoder {
   std::deque<ChunkWriter> chunks_;
   std::int64_t group_rows_ = 0;
   std::int16_t closed_groups_ = 0;
+  Effort effort_ = Effort::normal;
 };
 
 constexpr std::size_t kFixedColumns = std::size(kFixedColumnNames);
@@ -351,6 +363,7 @@ class Batcher {
       if (auto* text = std::get_if<BytesView>(&cell)) *text = copy_of(*text);
   }
 
+  void set_effort(Effort effort) { file_.set_effort(effort); }
   std::uint64_t encoded_bytes() const { return file_.bytes(); }
 
   Bytes finish() {
@@ -400,6 +413,7 @@ class ParquetWriter final : public RecordWriter {
     if (auto fits = check_sizes(record); !fits) return fits;
     auto added = catch_parquet(Errc::unavailable, [&] {
       fill_row(record, *content);
+      if (!record.decoded.empty()) batcher_.set_effort(Effort::low);
       batcher_.add(row_);
       return Status();
     });

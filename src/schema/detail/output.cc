@@ -39,7 +39,15 @@ bool Output::accepts(std::string_view string) {
   return has_room(bytes);
 }
 
+// Most strings are short and plain. For them, the general checks and appends would cost more than the copy.
 bool Output::utf8(std::string_view bytes) {
+  const auto is_plain = [](unsigned char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
+  if (char quoted[64]; bytes.size() + 2 <= sizeof quoted && std::ranges::all_of(bytes, is_plain)) {
+    quoted[0] = quoted[bytes.size() + 1] = '"';
+    bytes.copy(quoted + 1, bytes.size());
+    raw({quoted, bytes.size() + 2});
+    return has_room();
+  }
   if (!accepts(bytes)) return false;
   text(bytes);
   return true;
