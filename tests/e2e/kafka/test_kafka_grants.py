@@ -112,8 +112,9 @@ def test_no_api_reads_changes_or_reveals_what_is_not_granted(connect, grants):
 def test_a_shared_group_or_transactional_id_does_not_lead_to_a_topic(connect, grants):
     # These tell a device only that its topic exists.
     harmless = {"Metadata", "AddPartitionsToTxn", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat", "ConsumerGroupDescribe", "ShareGroupDescribe"}
-    intruder = connect(grants=grants + EVERY_GROUP_AND_ID)  # with the owner's subject, so that it reaches the share session
     for layout, state, request in owners_requests(connect()):
+        # A new connection, because the node closes one whose AddOffsetsToTxn no TxnOffsetCommit follows.
+        intruder = connect(grants=grants + EVERY_GROUP_AND_ID)  # with the owner's subject, so that it reaches the share session
         case, before = (layout.api.name, layout.version), topic_state(state)
         response = call(intruder, *case, **request)
         assert response is not None and topic_state(state) == before, case
