@@ -129,7 +129,7 @@ class SampleLake {
 
  public:
   s3::MemoryObjectStore store{executor_};
-  LakeBucket bucket{store, kPath};
+  LakeBucket bucket = LakeBucket::open(store, kPath).value();
 };
 
 // A fake broker log that returns at most two records per fetch.
