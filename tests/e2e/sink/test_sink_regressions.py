@@ -446,7 +446,7 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
     assert broker.terminate() == 0
     wait_row(broker.start(), k=2, state="filling")
     assert_reported()
-    assert Ctl(broker.url("")).json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "lossUnknown": True}
+    assert Ctl(broker.url("")).json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "recordsSkipped": 0, "lossUnknown": True}
     wait_until(lambda: sink_status(broker)["ok"])
 
 
@@ -475,7 +475,7 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
     broker.kill9()
     wait_row(broker.start(), k=2)
     assert_reported(7)
-    assert queenctl.json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 7, "lossUnknown": False}
+    assert queenctl.json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 7, "recordsSkipped": 0, "lossUnknown": False}
     assert_reported(0)
     assert queenctl.json("s3", "ack-loss", "q")["recordsLost"] == 0
 
