@@ -8,6 +8,7 @@ queen_add_module(sink
   commit/bucket_calls.cc
   commit/commit_sequence.cc
   commit/continuation.cc
+  commit/last_window.cc
   commit/loss_check.cc
   commit/restore.cc
   commit/stored_window.cc

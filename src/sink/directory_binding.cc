@@ -5,12 +5,8 @@
 #include <future>
 
 #include "broker/query/state/state_reads.h"
-#include "disk/paths.h"
 #include "machine/model/mirrors.h"
-#include "machine/model/sink_keys.h"
-#include "sink/format/documents.h"
 #include "sink/runtime/calls.h"
-#include "store/schema/tables.h"
 #include "wire/json.h"
 
 namespace queen::sink {
@@ -22,25 +18,6 @@ struct DirectoryDocument {
   std::string id, path;
 };
 BOOST_DESCRIBE_STRUCT(DirectoryDocument, (), (id, path))
-
-// Returns the key of a committed manifest that the directory has not reached, or nothing. After the restore
-// of a backup, maintenance may have left only later ones.
-std::string unreached_manifest(const UnitSettings& unit, std::string_view tenant, const store::View& view,
-                               disk::Disk& disk) {
-  std::string unreached;
-  const Bytes prefix = store::kKv.prefix(tenant, machine::kSinkNamespace) + "s3:" + unit.sink + ":";
-  store::kKv.each(view, prefix, [&](const store::Stored<store::KvKey, store::KvRow>& entry) {
-    if (!entry.encoded_key.ends_with(":committed")) return true;
-    const auto pointer = parse_committed(entry.row().value);
-    if (!pointer || pointer->dropped) return true;
-    const std::string path = unit.bucket + "/" + pointer->manifest, folder = disk::parent_directory(path);
-    for (const disk::DirEntry& file : disk.list(folder).value_or(std::vector<disk::DirEntry>()))
-      if (folder + "/" + file.name >= path) return true;
-    unreached = pointer->manifest;
-    return false;
-  });
-  return unreached;
-}
 
 Status write_and_wait(BrokerPort& port, machine::KvOp op) {
   const auto promise = std::make_shared<std::promise<CallOutcome<machine::KvOutcome>>>();
@@ -66,15 +43,13 @@ Status bind_directory(const UnitSettings& unit, std::string_view tenant, const b
     const auto bound = wire::from_json<DirectoryDocument>(row->value, key);
     if (!bound) return bound.error();
     if (bound->id == here.id && bound->path == here.path) return {};
-    const std::string lacks = bound->id == here.id
-                                  ? unreached_manifest(unit, tenant, *state.rows().read(), disk)
-                                  : fmt::format("the id {} in .queen/id", bound->id);
-    if (!lacks.empty())
+    if (bound->id != here.id)
       return Error{Errc::conflict,
-                   fmt::format("{} is not the lake that this data directory last wrote at {}: it lacks {}. "
+                   fmt::format("{} is not the lake that this data directory last wrote at {}: it lacks the "
+                               "id {} in .queen/id. "
                                "Correct the path or mount the volume. To start a new lake, set QUEEN_S3_SINK "
                                "to a new name; see docs/guides/lake-directory.md",
-                               here.path, bound->path, lacks)};
+                               here.path, bound->path, bound->id)};
   } else if (here.id.empty()) {
     // The file comes first: after a crash between the two writes, the next start adopts it.
     here.id = fmt::format("{:016x}", random.next());

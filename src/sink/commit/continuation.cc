@@ -69,7 +69,7 @@ class Continuation {
     if (stop && stop->state != QueueState::failed) co_return stop;
     if (stop) {
       ops_.clear();
-      stop->bucket_ahead = true;  // so that the next request is noticed at once
+      stop->continuable = true;  // so that the next request is noticed at once
     }
     // A request that fails is used up too, so that the queue's status shows why.
     ops_.push_back(kv_delete(continue_key(unit().sink, context_.queue), std::nullopt));

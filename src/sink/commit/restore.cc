@@ -11,6 +11,7 @@
 #include "base/text.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/continuation.h"
+#include "sink/commit/last_window.h"
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/json_limit.h"
@@ -170,19 +171,6 @@ void resolve_redo_path(QueueContext& context, const RestorePoint& point) {
     context.redo_path.prefix = intent->details.prefix;
   context.row.key_segment = queue_segment(context.path);
   context.publish();
-}
-
-// Maintenance may have deleted window `k`. Returns the key that shows it, or an empty one. The marker is read
-// last, because it is written before anything is deleted.
-Task<tl::expected<std::string, RunStop>> find_later_marker(QueueContext& context, Lease& lease,
-                                                           std::uint64_t k) {
-  constexpr std::uint64_t kMarkerBytesMax = 1024;
-  const std::string key = maintained_key(context.path);
-  const auto text = co_await get_object(context, lease, key, kMarkerBytesMax);
-  if (!text) co_return tl::unexpected(text.error());
-  const Result<std::uint64_t> reached = *text ? parse_maintained(**text) : Result<std::uint64_t>(0);
-  if (!reached) co_return tl::unexpected(cannot_read(key, reached.error().what));
-  co_return *reached >= k ? key : std::string();
 }
 
 // A manifest or data object that neither the pointer nor the intent explains was written from a later state
@@ -352,6 +340,20 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
   }
 }
 
+// `queenctl lake continue` applies to a bucket that is ahead, and otherwise to one that is behind.
+Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& lease, const Restored& stored,
+                                                 std::uint64_t unexplained_k) {
+  const Committed pointer = stored.point.committed.value_or(Committed());
+  const auto lacks = co_await lacks_last_window(context, lease, pointer);
+  if (!lacks) co_return lacks.error();
+  if (*lacks) {
+    const auto ahead = co_await check_bucket_not_ahead(context, lease, unexplained_k, pointer.t_end);
+    if (!ahead) co_return co_await accept_missing_window(context, lease, pointer);
+    if (!ahead->continuable) co_return ahead;
+  }
+  co_return co_await continue_lake(context, lease, stored);
+}
+
 }  // namespace
 
 std::string baseline_pages_prefix(const QueueContext& context) {
@@ -380,7 +382,8 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
   };
   const auto listed = co_await each_page(context, lease, prefix, first, visit);
   if (!listed || stop) co_return tl::unexpected(stop ? *stop : listed.error());
-  if (maintained || *listed == Listed::unavailable) co_return co_await find_later_marker(context, lease, k);
+  if (maintained || *listed == Listed::unavailable)
+    co_return co_await find_later_marker(context, lease, context.path, k);
   co_return later;
 }
 
@@ -401,9 +404,13 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
   if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
   load_loss_count(context, *rows, out);
+  const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
+  // A pending intent explains one more manifest, under its own prefix.
+  const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
+  const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
   if (std::ranges::count(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key) >
       0) {
-    auto failure = co_await continue_lake(context, lease, out);
+    auto failure = co_await continue_on_request(context, lease, out, unexplained_k);
     if (failure) co_return tl::unexpected(std::move(*failure));
     co_return co_await restore(context, lease);
   }
@@ -413,10 +420,6 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)
     stop = co_await load_baseline_pages(context, lease, *out.baseline);
   if (stop) co_return tl::unexpected(std::move(*stop));
-  const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
-  // A pending intent explains one more manifest, under its own prefix.
-  const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
-  const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
   // A queue that does not exist starts a run every few seconds.
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
@@ -427,6 +430,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
     out.point.checkpoint.reset();
   const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
   if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
+  if (!checked && !stop && committed_k > 0)
+    stop = co_await check_bucket_not_behind(context, lease, *out.point.committed);
   if (stop) co_return tl::unexpected(std::move(*stop));
   context.absent_manifest_k = unexplained_k;
   // The lake is this queue's only store of old messages, so it must not skip any.

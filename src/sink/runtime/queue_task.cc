@@ -307,7 +307,7 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
     co_return co_await wait_before_retry(sink.node.lease_ttl_us);
   }
   context_.log.error("queue_failed", {{"reason", stop.why}, {"retry_ms", 60000}});
-  if (!stop.bucket_ahead) co_return co_await wait_before_retry(kFailedWaitUs);
+  if (!stop.continuable) co_return co_await wait_before_retry(kFailedWaitUs);
   drop_hand_off();
   co_await wait_for_continuation(context_, kFailedWaitUs);
   co_return co_await wait_before_retry(0);

@@ -120,8 +120,8 @@ struct SinkContext {
 struct RunStop {
   QueueState state = QueueState::failed;
   std::string why;
-  bool bucket_ahead = false;
-  bool idle = false;  // the queue is missing, and its lake needs no work now
+  bool continuable = false;  // the bucket is ahead or behind, which `queenctl lake continue` resolves
+  bool idle = false;         // the queue is missing, and its lake needs no work now
   std::optional<std::vector<schema::SchemaId>> awaited_schemas = {};  // see choose_decoder()
 };
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "sink/commit/last_window.h"
 #include "sink/table/window_files.h"
 
 namespace queen::sink {
@@ -49,16 +50,22 @@ void TableWriter::start_new_table() {
       make_uuid_v7(context_.sink.executor.clock().wall_us(), context_.sink.random).str();
 }
 
-void TableWriter::discard_damaged(const TableError& error) {
+// In an older copy of the lake the table only seems damaged, and a new one would omit committed windows.
+Task<std::optional<RunStop>> TableWriter::discard_damaged(const Committed& pointer, const TableError& error) {
+  auto stop = co_await check_bucket_not_behind(context_, lease_, pointer);
+  if (stop) co_return stop;
   context_.record_error("table_replaced", error.stop.why + "; a new table adopts the windows in the bucket");
   start_new_table();
+  co_return std::nullopt;
 }
 
 void TableWriter::set_table(StoredTable stored) {
   const std::uint64_t omitted = stored.table.metadata.windows_omitted;
-  if (stored_ && omitted > stored_->table.metadata.windows_omitted)
-    context_.log.warn("table_omits_windows",
-                      {{"windows", omitted}, {"reason", "they are JSONL, or no longer in the bucket"}});
+  if (omitted > (stored_ ? stored_->table.metadata.windows_omitted : 0))
+    context_.record_error("table_omits_windows",
+                          fmt::format("the table omits {} of the committed windows: they are JSONL, or could "
+                                      "not be found in the bucket",
+                                      omitted));
   stored_ = std::move(stored);
   hint_due_us_ = INT64_MIN;
   // A late request of this owner can put back an older hint too, whose metadata the sweep would delete.
@@ -96,7 +103,8 @@ Task<TableResult<void>> TableWriter::load(const Committed& pointer) {
   if (loaded) {
     set_table(std::move(*loaded));
   } else {
-    discard_damaged(loaded.error());
+    auto stop = co_await discard_damaged(pointer, loaded.error());
+    if (stop) co_return tl::unexpected(TableError{std::move(*stop)});
   }
   co_return TableResult<void>();
 }
@@ -123,7 +131,8 @@ Task<tl::expected<std::string, RunStop>> TableWriter::append(const Committed& po
   if (written) {
     set_table(std::move(*written));
   } else {
-    discard_damaged(written.error());
+    auto stop = co_await discard_damaged(pointer, written.error());
+    if (stop) co_return tl::unexpected(std::move(*stop));
   }
   co_return stored_->location;
 }
@@ -172,8 +181,12 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
   error_.clear();
   if (!done) {
     TableError& error = done.error();
-    if (error.stop.state == QueueState::fenced) co_return tl::unexpected(std::move(error.stop));
-    if (error.damaged) discard_damaged(error);
+    if (error.damaged) {
+      auto stop = co_await discard_damaged(pointer, error);
+      if (stop) error.stop = std::move(*stop);
+    }
+    if (error.stop.state == QueueState::fenced || error.stop.continuable)
+      co_return tl::unexpected(std::move(error.stop));
     // An interrupt has no message. The run goes on, because it may have a window to commit.
     error_ = error.stop.why;
     if (!error_.empty()) context_.log.error("table_behind", {{"reason", error_}, {"retry_ms", 60000}});

@@ -42,7 +42,7 @@ class TableWriter {
   std::string table_location() const;
   bool is_under_other_prefix() const;
   void start_new_table();
-  void discard_damaged(const TableError& error);
+  Task<std::optional<RunStop>> discard_damaged(const Committed& pointer, const TableError& error);
   void set_table(StoredTable stored);
   iceberg::SnapshotBuilder begin_snapshot(std::uint64_t k, std::int64_t end_us, std::string inventory,
                                           Operation operation = Operation::append) const;

@@ -218,6 +218,42 @@ TEST(QueueTable, AnotherBucketGetsANewTableOfItsOwnWindows) {
   EXPECT_EQ(table.metadata.windows_omitted, 2U);
 }
 
+TEST(QueueTable, AnotherBucketIsStillAcceptedAfterACrashInItsFirstWindow) {
+  TableEnv env;
+  UnitSettings earlier = table_unit();
+  earlier.bucket = "earlier";
+  env.run_windows(2, earlier);
+  for (const auto& [key, body] : env.store.objects()) env.store.erase(key);
+  env.crash_at(CrashPoint::after_upload);
+  const Node node(env, quick_node(), table_unit());
+  EXPECT_TRUE(env.wait_for_snapshot(3));
+}
+
+TEST(QueueTable, IsNotReplacedWhileTheLastWindowIsMissing) {
+  for (const bool put_back : {true, false}) {
+    TableEnv env;
+    const Node node(env, quick_node(), table_unit());
+    env.commit_windows(7);
+    const Committed before = env.pointer();
+    const auto objects = env.store.objects();
+    for (const auto& [key, body] : objects) env.store.erase(key);
+    env.push();  // the eighth window merges manifests
+    ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }));
+    EXPECT_THAT(node.row().last_error->message, HasSubstr("it lacks lake/" + before.manifest));
+    env.run_for(150 * kSecond);
+    EXPECT_EQ(env.pointer(), before);
+    EXPECT_FALSE(node.snapshot().health.ok);
+    if (put_back) {
+      for (const auto& [key, body] : objects) env.store.insert(key, body);
+    } else {
+      env.broker.force_put(continue_key("default", kQueue), "null");
+    }
+    env.run_for(90 * kSecond);
+    EXPECT_EQ(records_of(env.check_table()), put_back ? 16U : 2U);
+    EXPECT_TRUE(node.snapshot().health.ok);
+  }
+}
+
 TEST(QueueTable, IsRebuiltIfAFileIsMissingOrDamaged) {
   for (const int damage : {0, 1, 2}) {
     TableEnv env;

@@ -97,10 +97,10 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
     [erasures] = wait_until(lambda: [request for request in proxy.requests if "/erasures/" in request.path])
     proxy.requests.remove(erasures)
     # The other requests are the probe, the checkpoint list, the newest checkpoint, the next manifest, the list of later objects,
-    # and the last manifest, whose path is compared with the alignment.
-    assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET", "GET"]
+    # and the last manifest, which must exist and whose path is compared with the alignment.
+    assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET", "HEAD", "GET"]
     assert [("list-type" in request.path, "/checkpoint/" in request.path, "/windows/" in request.path)
-            for request in proxy.requests][2:] == [(False, True, False), (False, False, True), (True, False, False), (False, False, True)]
+            for request in proxy.requests][2:] == [(False, True, False), (False, False, True), (True, False, False), *[(False, False, True)] * 2]
     proxy.stop()
 
 

@@ -158,27 +158,25 @@ def test_a_sink_continues_only_its_own_lake(make_broker, lake, work):
         assert rows(broker, "partition") == [("ada",)] * count
         assert broker.terminate() == 0
 
-    def assert_refused(path, earlier, lacks: str, **more: str) -> None:
+    def assert_refused(path, earlier, **more: str) -> None:
         assert broker.spawn(QUEEN_LAKE_DIR=str(path), **more).wait_exit() == 1
-        assert f"{path} is not the lake that this data directory last wrote at {earlier}: it lacks {lacks}" in broker.log()
+        assert f"{path} is not the lake that this data directory last wrote at {earlier}: it lacks the id" in broker.log()
 
     broker = make_broker(**lake.settings("*", **ICEBERG))
     broker.start().kill9()
-    assert_refused(work / "typo", lake.path, "the id")
+    assert_refused(work / "typo", lake.path)
     mirror(lake.path, 1)
-    shutil.copytree(lake.path, work / "outdated")
     mirror(lake.path, 2)
-    assert_refused(work / "outdated", lake.path, "queen/")
     lake.path.rename(work / "moved")
-    assert_refused(lake.path, lake.path, "the id")
+    assert_refused(lake.path, lake.path)
     mirror(work / "moved", 3)
     mirror(work / "new", 4, QUEEN_S3_SINK="new")
-    assert_refused(work / "new", work / "moved", "the id")
+    assert_refused(work / "new", work / "moved")
 
     queenctl("backup", work / "backup.tar", "--server", broker.start(QUEEN_LAKE_DIR=str(work / "moved")).url(""))
     broker.terminate()
     queenctl("restore", work / "backup.tar", work / "restored")
-    assert_refused(work / "typo", work / "moved", "the id", QUEEN_RAFT_DIR=str(work / "restored"))
+    assert_refused(work / "typo", work / "moved", QUEEN_RAFT_DIR=str(work / "restored"))
     broker.start(QUEEN_LAKE_DIR=str(work / "moved"), QUEEN_RAFT_DIR=str(work / "restored"))
 
 
@@ -201,7 +199,8 @@ def test_verify_reports_the_table_of_a_sink_on_a_renamed_prefix(make_broker, lak
     wait_rows(broker, 1)
     broker.terminate()
     (lake.path / "queen").rename(lake.path / "other")
-    broker.start(QUEEN_S3_PREFIX="other")
+    broker.start(QUEEN_S3_PREFIX="other").wait_sink("orders", lambda row: "the lake is behind" in str(row["lastError"]))
+    queenctl("lake", "continue", "orders", "--yes", "--server", broker.url(""))
     command = [QUEENCTL, "lake", "verify", "orders", "--lake", lake.path, "--prefix", "other"]
     done = wait_until(lambda: subprocess.run(command, capture_output=True, text=True), lambda done: "1 windows omitted" in done.stdout, interval=0.2)
     assert done.returncode == 1 and "cannot continue a copy" in done.stdout

@@ -1,0 +1,94 @@
+"""A lake that was replaced by an older copy of itself."""
+
+import shutil
+
+import pytest
+
+from backups import queenctl
+from iceberg_readers import ICEBERG
+from lake import LakeLocation
+from lake_directory import LakeDirectory
+from sink_settings import FAST
+from test_erasure import push, rows, wait_rows
+from test_lake_copies import copy
+from test_lake_maintenance import MAINTAINED
+from waiting import wait_until
+
+pytestmark = [pytest.mark.full, pytest.mark.xdist_group("readers")]
+
+
+@pytest.fixture(params=["bucket", "directory"])
+def store(request, work):
+    return request.getfixturevalue("bucket") if request.param == "bucket" else LakeDirectory(work / "lake")
+
+
+def mirror(broker, store, message: str) -> dict[str, bytes]:
+    """Runs the broker for one window, and returns the lake."""
+    push(broker.start(), "ada", message)
+    broker.wait_sink("orders", lambda row: row["records"] == 1)
+    assert broker.terminate() == 0
+    return store.objects()
+
+
+def replace(store, objects: dict[str, bytes]) -> None:
+    if isinstance(store, LakeDirectory):
+        shutil.rmtree(store.path / "queen")
+    else:
+        store.clear()
+    copy(objects, store, "queen")
+
+
+def status(broker) -> dict:
+    return broker.get("/api/v1/lake").json()["queues"][0]
+
+
+def wait_behind(broker) -> str:
+    message = broker.wait_sink("orders", lambda row: row["state"] == "failed")["lastError"]["message"]
+    assert "the lake is behind" in message and status(broker)["healthy"] is False
+    return message
+
+
+@pytest.mark.parametrize("settings", [FAST, ICEBERG], ids=["jsonl", "iceberg"])
+def test_the_queue_and_its_retention_wait_for_the_current_lake(make_broker, store, settings):
+    broker = make_broker(**store.settings("orders", **settings), RETENTION_INTERVAL="50")
+    older, current = mirror(broker, store, "1"), mirror(broker, store, "2")
+    replace(store, older)
+    push(broker.start(), "ada", "3")
+    options = {"retentionEnabled": True, "retentionSeconds": 1, "retentionSinkHold": "default"}
+    assert broker.post("/api/v1/configure", {"queue": "orders", "options": options}).ok
+    assert LakeLocation("orders").manifest_key(2) in wait_behind(broker)
+    broker.wait_sink("orders", lambda row: row["lagSeconds"] > 2)
+    assert broker.terminate() == 0 and store.objects() == older
+
+    replace(store, current)
+    assert broker.start().wait_sink("orders", lambda row: row["records"] == 1)["recordsLost"] == 0
+    if settings is ICEBERG:
+        assert rows(broker, "transaction_id") == [("1",), ("2",), ("3",)]
+
+
+@pytest.mark.parametrize("settings", [ICEBERG, MAINTAINED], ids=["plain", "maintained"])
+def test_an_operator_gives_up_the_earlier_windows(make_broker, store, settings):
+    broker = make_broker(**store.settings("orders", **settings))
+    older, _ = mirror(broker, store, "1"), mirror(broker, store, "2")
+    replace(store, older)
+    wait_behind(broker.start())
+    queenctl("lake", "continue", "orders", "--yes", "--server", broker.url(""))
+    broker.wait_sink("orders", lambda row: row["table"] and row["table"]["windowsOmitted"] > 0)
+    assert broker.terminate() == 0
+
+    broker.start()
+    wait_until(lambda: broker.get("/api/v1/lake").text, lambda text: "the table omits" in text)
+    push(broker, "ada", "3")
+    broker.wait_sink("orders", lambda row: row["records"] == 1)
+    assert ("3",) in rows(broker, "transaction_id") and status(broker)["healthy"]
+
+
+def test_an_older_copy_elsewhere_stops_the_queue_until_it_is_mirrored_again(make_broker, store, module_bucket, work):
+    broker = make_broker(**store.settings("orders", **ICEBERG))
+    older, _ = mirror(broker, store, "1"), mirror(broker, store, "2")
+    other = LakeDirectory(shutil.copytree(store.path, work / "other")) if isinstance(store, LakeDirectory) else module_bucket
+    replace(other, older)
+    moved = other.settings("orders", **ICEBERG)
+    wait_behind(broker.start(**moved))
+    assert broker.terminate() == 0
+    wait_rows(broker.start(**{**moved, "QUEEN_S3_SINK": "again", "QUEEN_S3_PREFIX": "again"}), 2)
