@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <array>
+
 #include "http/detail/error_responses.h"
 #include "http/detail/response_head.h"
 
@@ -10,6 +12,7 @@ namespace queen::http::detail {
 namespace {
 
 constexpr std::size_t kReadBytesMin = 1U << 10;
+constexpr std::size_t kLongHeadBytes = 2U << 10;
 // The read buffer is released after this much inactivity.
 constexpr std::int64_t kKeepBufferUs = 5'000'000;
 // A body up to this size is copied behind its head, and waits for the end of the turn.
@@ -52,19 +55,39 @@ void Connection::start_read() {
 void Connection::receive() {
   scheduled_ = false;
   if (state_ == State::closed || !reading_ || !stream_.may_read()) return;
+  if (state_ == State::idle && buffer_.size() == 0 && parser_.head_bytes() >= kLongHeadBytes)
+    return receive_long_head();
   const std::span<char> body = state_ == State::receiving ? parser_.body_buffer() : std::span<char>{};
-  const auto [bytes, input] =
-      stream_.read_some(body.empty() ? buffer_.prepare(kReadBytesMin, kReadBytes) : body);
-  if (input != Received::Input::open) return on_input_closed(input);
+  const std::size_t bytes = read(body.empty() ? buffer_.prepare(kReadBytesMin, kReadBytes) : body);
   if (bytes == 0) return;
-  reading_ = false;
-  active_us_ = worker_.now_us();
   if (state_ == State::receiving && parser_.state() == ParseState::body) note_body_progress(bytes);
   if (body.empty()) {
     buffer_.commit(bytes);
   } else {
     parser_.commit_body(bytes);
   }
+}
+
+// A client that has sent a long head, usually for its token, will do so again. In the buffers of many
+// connections such heads would fill the CPU's cache, so they are parsed at once, from the same stack memory.
+void Connection::receive_long_head() {
+  alignas(64) std::array<char, kReadBytes> space;
+  std::string_view input(space.data(), read(space));
+  if (input.empty()) return;
+  begin_request();
+  input.remove_prefix(parser_.feed_head(input));
+  buffer_.commit(input.copy(buffer_.prepare(input.size(), kReadBytes).data(), input.size()));
+  if (parser_.state() != ParseState::head) receive_head();  // while the token is in the cache
+}
+
+// Returns 0 if there is no input, in which case the connection may have closed.
+std::size_t Connection::read(std::span<char> space) {
+  const auto [bytes, input] = stream_.read_some(space);
+  if (input != Received::Input::open) return on_input_closed(input), 0;
+  if (bytes == 0) return 0;
+  reading_ = false;
+  active_us_ = worker_.now_us();
+  return bytes;
 }
 
 void Connection::process() {
@@ -110,15 +133,20 @@ bool Connection::notify_disconnect(Responder::Impl& impl) {
   return true;
 }
 
+void Connection::begin_request() {
+  state_ = State::receiving;
+  routed_ = false;
+  slot->note_busy(active_us_);
+  parser_.reset(worker_.spare().take_request());
+  deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
+}
+
 void Connection::parse() {
   if (state_ == State::idle) {
     if (buffer_.size() == 0) return peer_closed_ ? close() : start_read();
-    state_ = State::receiving;
-    slot->note_busy(active_us_);
-    parser_.reset(worker_.spare().take_request());
-    deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
+    begin_request();
   }
-  if (parser_.state() == ParseState::head && !receive_head()) return;
+  if (!routed_ && !receive_head()) return;
   if (parser_.state() == ParseState::body) buffer_.consume(parser_.feed(buffer_.view()));
   if (parser_.state() == ParseState::failed)
     return reject_body(plain_text_response(parser_.failure().status, parser_.failure().text));
@@ -134,8 +162,9 @@ bool Connection::receive_head() {
   if (worker_.shared().certificate && !stream_.encrypted())
     return reject_body(plain_text_response(400, "plain HTTP was sent to an HTTPS port; use https://\n")),
            false;
-  buffer_.consume(parser_.feed_head(buffer_.view()));
+  if (parser_.state() == ParseState::head) buffer_.consume(parser_.feed_head(buffer_.view()));
   if (parser_.state() == ParseState::head || parser_.state() == ParseState::failed) return true;
+  routed_ = true;
   match_route();
   if (!ask_guard(Retried::no)) return false;
   if (parser_.state() == ParseState::body) restart_body_deadlines();

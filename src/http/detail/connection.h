@@ -56,7 +56,10 @@ class Connection final : public WorkerConnection, public std::enable_shared_from
 
   void schedule();
   void start_read();
+  void receive_long_head();
+  std::size_t read(std::span<char> space);
   void on_input_closed(Received::Input how);
+  void begin_request();
   void parse();
   bool receive_head();
   void restart_body_deadlines();
@@ -89,6 +92,7 @@ class Connection final : public WorkerConnection, public std::enable_shared_from
   State state_ = State::idle;
   bool scheduled_ = false;  // for the next turn
   bool reading_ = false;    // input is wanted
+  bool routed_ = false;     // the guard has been shown the current request
   bool keep_alive_ = true;
   bool peer_closed_ = false;
   bool evicted_ = false;

@@ -89,6 +89,8 @@ class RequestParser {
 
   // The request so far.
   Request& head() { return request_; }
+  // The bytes of its head that were consumed. Valid until reset().
+  std::size_t head_bytes() const { return head_bytes_; }
   // Applies to the current request only. Call between feed_head() and feed().
   void lower_body_limit(std::uint64_t bytes_max);
   // Use instead of feed() after feed_head() to drop the body. The state is then done if `bytes` contains all

@@ -58,6 +58,24 @@ TEST_F(HttpGuard, SeesTheHeadAndNoBody) {
   EXPECT_THAT(client.receive().body, HasSubstr("}|||127.0.0.1|false||"));
 }
 
+TEST_F(HttpGuard, SeesEveryRequestThatFollowsALongHead) {
+  start_guarded([](Request& head, bool) {
+    return Verdict{.filter = appending(std::string(head.headers.get("authorization")))};
+  });
+  Client client = this->client();
+  char letter = 'a';
+  // The larger sizes take several reads.
+  for (const std::size_t token_bytes : {6000U, 20'000U, 3000U})
+    for (const std::size_t body_bytes : {2U, 0U, 20'000U}) {
+      const std::string token(token_bytes, letter++), body(body_bytes, '.');
+      client.send(fmt::format("POST /echo HTTP/1.1\r\nAuthorization: {}\r\nContent-Length: {}\r\n\r\n{}",
+                              token, body_bytes, body));
+      EXPECT_EQ(client.receive().body, body + token);
+    }
+  client.send(get("/empty") + "not HTTP\r\n\r\n");
+  for (const int status : {204, 400}) EXPECT_EQ(client.receive().status, status);
+}
+
 TEST_F(HttpGuard, RepeatedAuthorizationOrHostGets400) {
   start();
   for (const std::string name : {"Authorization", "Host"}) {
