@@ -43,6 +43,7 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
   };
   PartitionScan scan(store_, tenant, entry.queue);
   scan.start_at(Pid{after + 1});
+  scan.skip_older_than(entry.since_us);
   scan.run(visit);
   if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
   return out;

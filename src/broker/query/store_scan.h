@@ -72,13 +72,15 @@ class PartitionScan {
 
   // The first partition is at or above `from`.
   void start_at(Pid from) { from_ = from; }
+  // Lets the scan of a queue pass over partitions that were last written before this time.
+  void skip_older_than(std::optional<std::int64_t> us) { since_us_ = us; }
 
   // As RowScan::step(), with `visit(pid, partition)`.
   template <class Visit>
   bool step(const Visit& visit) {
     const auto view = store_.read();
     for (std::size_t scanned = 0;; ++scanned) {
-      const auto pid = queue_ ? view->next_partition(*queue_, from_) : view->next_pid(from_);
+      const auto pid = next(*view);
       if (!pid || scanned == kPartitionsPerStep) return pid.has_value();
       from_ = Pid{pid->value + 1};
       if (const auto partition = view->partition(*pid);
@@ -92,8 +94,14 @@ class PartitionScan {
   }
 
  private:
+  std::optional<Pid> next(const store::Store& rows) const {
+    if (!queue_) return rows.next_pid(from_);
+    return since_us_ ? rows.next_written(*queue_, from_, *since_us_) : rows.next_partition(*queue_, from_);
+  }
+
   const store::SharedStore& store_;
   std::optional<store::QueueId> queue_;
+  std::optional<std::int64_t> since_us_;
   Pid from_;
 };
 

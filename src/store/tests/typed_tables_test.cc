@@ -415,6 +415,33 @@ TEST(TypedLeases, CountingThemIsBoundedAndChargedAndNeverFallsShort) {
   EXPECT_THAT(count_and_work(20'999), ::testing::ElementsAre(1U, 1U));
 }
 
+TEST(TypedQueue, ASearchForWritesVisitsOnlyTheirBlocks) {
+  constexpr std::int64_t kLaterUs = 10'000'000;
+  Store store;
+  populate(store, 20'000);
+  const auto write = [&](Pid pid, std::int64_t at_us) {
+    Partition row = store.partition(pid).value();
+    row.last_write_at = at_us;
+    store.put_partition(pid, row);
+  };
+  const auto visits = [&](std::int64_t since_us) {
+    int count = 0;
+    for (Pid from; const auto pid = store.next_written(kQueue, from, since_us); from = {pid->value + 1})
+      ++count;
+    return count;
+  };
+  EXPECT_EQ(visits(kLaterUs), 0);
+  write({100}, 2 * kLaterUs);
+  write({101}, kLaterUs);
+  write({19'000}, kLaterUs);
+  EXPECT_THAT(store.check_indexes(), IsEmpty());
+  EXPECT_EQ(visits(INT64_MIN), 20'000);
+  EXPECT_EQ(visits(kLaterUs), 128);
+  EXPECT_EQ(visits(2 * kLaterUs), 64);
+  for (Pid pid{64}; pid.value < 128; ++pid.value) store.erase_partition(pid);
+  EXPECT_EQ(visits(2 * kLaterUs), 0);
+}
+
 TEST(TypedQueue, ACorruptCopyOfItsRowIsFoundByVerification) {
   Store store;
   populate(store, 1);

@@ -58,6 +58,8 @@ class IndexCheck {
     OfQueue& queue = queues_[slot.row.queue];
     queue.pids.insert(pid.value);
     ++queue.partitions;
+    expect(tables_.next_written(slot.row.queue, pid, slot.row.last_write_at) == pid,
+           "partition {} is not found by the time of its last write", pid.value);
     expect(tables_.find_partition(slot.row.queue, slot.name) == pid, "partition {} is not found by its name",
            pid.value);
   }

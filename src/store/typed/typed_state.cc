@@ -159,6 +159,7 @@ std::int64_t TypedRows::add_partition(Pid pid, PartitionSlot& slot, std::string_
   slot.name = std::string(name);
   slot.checksum = checksum_of(pid, owner.queue, slot);
   owner.pids.insert(pid.value);
+  owner.write_times.note(pid, row.last_write_at);
   owner.partition_names.insert(table_hash(name), pid.value);
   return resize(Keyspace::partitions, 1, charged_partition_bytes(name));
 }
@@ -167,6 +168,7 @@ std::int64_t TypedRows::erase_partition(Pid pid, PartitionSlot& slot) {
   QueueSlot& owner = *queue(slot.row.queue);
   const std::string name = std::exchange(slot.name, {});
   owner.pids.erase(pid.value);
+  owner.write_times.erased(owner.pids, pid);
   owner.partition_names.erase(table_hash(name), pid.value);
   slot.row = {};
   return resize(Keyspace::partitions, -1, -charged_partition_bytes(name));

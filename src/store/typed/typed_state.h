@@ -12,6 +12,7 @@
 #include "store/typed/id_array.h"
 #include "store/typed/pid_schedule.h"
 #include "store/typed/typed_tables.h"
+#include "store/typed/write_times.h"
 
 namespace queen::store::detail {
 
@@ -93,6 +94,7 @@ struct QueueSlot {
   std::uint64_t checksum = 0;  // of the counters
   bool dirty = false;
   IdSet pids;
+  WriteTimes write_times;
   NameIndex partition_names;
   std::vector<GroupSlot*> registered;
   std::optional<BacklogCounters> backlog;

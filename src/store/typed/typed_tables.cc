@@ -134,6 +134,12 @@ std::optional<Pid> TypedTables::next_partition(QueueId queue, Pid from) const {
   return id ? std::optional(Pid{*id}) : std::nullopt;
 }
 
+std::optional<Pid> TypedTables::next_written(QueueId queue, Pid from, std::int64_t since_us) const {
+  const QueueSlot* slot = typed_->rows.queue(queue);
+  const auto id = slot != nullptr ? slot->write_times.next(slot->pids, from, since_us) : std::nullopt;
+  return id ? std::optional(Pid{*id}) : std::nullopt;
+}
+
 std::optional<Pid> TypedTables::next_pid(Pid from) const {
   std::optional<Pid> found;
   typed_->rows.partitions.scan(from.value, [&](std::uint64_t id, const PartitionSlot&) {
@@ -299,7 +305,9 @@ void TypedTables::add_partition(Pid pid, std::string_view name, const Partition&
 
 void TypedTables::put_partition(Pid pid, const Partition& row) {
   PartitionSlot& slot = typed_->change(pid);
-  const QueueSlot& owner = *typed_->rows.queue(row.queue);
+  QueueSlot& owner = *typed_->rows.queue(row.queue);
+  if (detail::WriteTimes::rank_of(row.last_write_at) != detail::WriteTimes::rank_of(slot.row.last_write_at))
+    owner.write_times.note(pid, row.last_write_at);
   slot.row = row;
   slot.checksum = checksum_of(pid, owner.queue, slot);
   typed_->write_sum += slot.checksum;

@@ -67,6 +67,10 @@ class TypedTables : public View {
   // Like find_partition() for each name, but compares only hashes, so a pid may be wrong. The queue exists.
   void guess_pids(QueueId queue, std::span<const std::string_view> names, std::span<Pid> pids) const;
 
+  // Like next_partition(), but passes over most partitions whose `last_write_at` is before `since_us`: it
+  // returns at most 64 for each that was written since about a second before that.
+  std::optional<Pid> next_written(QueueId queue, Pid from, std::int64_t since_us) const;
+
   // Returns the rows of `partitions`, `cursors` or `txns` and what they are charged with, in constant time.
   TableSize typed_size(Keyspace keyspace) const;
 

@@ -1,0 +1,41 @@
+// Finds the partitions of a queue that were written since a time, without visiting the others.
+#pragma once
+
+#include "store/typed/id_array.h"
+#include "store/typed/pid_schedule.h"
+
+namespace queen::store::detail {
+
+// Keeps the time of the latest write for each block of 64 pids, to about a second. That takes less than a
+// byte for each of consecutive partitions, and most writes change nothing. `pids` are those of the queue.
+class WriteTimes {
+ public:
+  // Negated, because a PidSchedule finds the entries up to a time.
+  static std::int64_t rank_of(std::int64_t us) { return -(us >> 20); }
+
+  void note(Pid pid, std::int64_t at_us) {
+    if (rank_of(at_us) < blocks_.due_us(block_of(pid.value)))
+      blocks_.set(block_of(pid.value), rank_of(at_us));
+  }
+  // Call it when `pid` has left `pids`.
+  void erased(const IdSet& pids, Pid pid) {
+    const Pid block = block_of(pid.value);
+    const auto left = pids.next(block.value * kBlockPids);
+    if (!left || block_of(*left) != block) blocks_.set(block, kNever);
+  }
+  // See TypedTables::next_written().
+  std::optional<std::uint64_t> next(const IdSet& pids, Pid from, std::int64_t since_us) const {
+    const auto first = pids.next(from.value);
+    const auto block = first ? blocks_.next(block_of(*first), kPidEnd, rank_of(since_us)).pid : std::nullopt;
+    if (!block) return std::nullopt;
+    return *block == block_of(*first) ? first : pids.next(block->value * kBlockPids);
+  }
+
+ private:
+  static constexpr std::uint64_t kBlockPids = 64;
+  static Pid block_of(std::uint64_t pid) { return {pid / kBlockPids}; }
+
+  PidSchedule blocks_;
+};
+
+}  // namespace queen::store::detail
