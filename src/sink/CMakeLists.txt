@@ -69,6 +69,7 @@ queen_add_module(sink
   window/offset_range.cc
   window/partition.cc
   window/partition_table.cc
+  window/position_log.cc
   window/record_list.cc
   window/seek.cc
   window/window_close.cc
@@ -99,6 +100,7 @@ if(BUILD_TESTING)
     tests/task_crash_test.cc
     tests/task_decoding_test.cc
     tests/task_lake_checker_test.cc
+    tests/task_large_queue_test.cc
     tests/task_layouts_test.cc
     tests/task_maintenance_test.cc
     tests/task_manager_test.cc

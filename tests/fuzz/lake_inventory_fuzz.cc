@@ -1,4 +1,6 @@
-// The documents of maintenance. The key has the input's hash, as that of a forged object would.
+// Checkpoints and the documents of maintenance. The key has the input's hash, as a forged one would.
+#include <zstd.h>
+
 #include <cstddef>
 #include <cstdint>
 
@@ -7,10 +9,28 @@
 #include "s3/digests.h"
 #include "sink/format/erasure_record.h"
 #include "sink/format/inventory.h"
+#include "sink/window/position_log.h"
+
+namespace {
+
+void check_checkpoint(queen::BytesView json) {
+  queen::Bytes frame(ZSTD_compressBound(json.size()), '\0');
+  frame.resize(ZSTD_compress(frame.data(), frame.size(), json.data(), json.size(), 1));
+  auto checkpoint = queen::sink::decode_checkpoint(frame);
+  if (!checkpoint) return;
+  checkpoint->parts = {queen::sink::make_part(1, checkpoint->changes)};
+  queen::sink::detail::PositionLog log;
+  log.restore(*checkpoint);
+  log.add_to(*checkpoint, 1);
+  log.erase_restored();
+}
+
+}  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace queen::sink;
   const queen::BytesView input(reinterpret_cast<const char*>(data), size);
+  check_checkpoint(input);
   const LakePath path{"queen", "t", "q"};
   const auto key_of = [&](queen::BytesView json) {
     return maintenance_key(path, 1, queen::s3::sha256_hex(json), "json");

@@ -37,6 +37,9 @@ sink::SinkSettings sink_settings(Rng& rng, const MessagesPlan& messages) {
   out.node.checkpoint_every = rng.pick<std::uint64_t>({1, 2, 5});
   out.node.shutdown_grace_us = rng.pick({kSecondUs, 10 * kSecondUs});
   out.node.redo_wait_us = kBucketDelayUsMax + out.node.lease_ttl_us;
+  // Two thirds of the sinks treat a queue of two or three partitions as large.
+  if (out.node.fetch_concurrency <= 2)
+    out.node.named_partitions_max = static_cast<std::size_t>(out.node.fetch_concurrency);
   out.node.instance = "node-1@sim";
   return out;
 }

@@ -168,6 +168,7 @@ void CommitSequence::restored(const Restored& restored) {
   context_.row.misfits = pointer_.total_misfits();
   context_.row.undecoded = pointer_.decoding.undecoded;
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
+  context_.parts_from_k = restored.point.checkpoint ? restored.point.checkpoint->parts_from_k() : 0;
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
     redo_lost_.resize(intent->details.lost_ranges);
@@ -678,29 +679,41 @@ void CommitSequence::committed(const EngineStatus& status) {
 Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpoint) {
   INVARIANT(checkpoint.k <= pointer_.k, "a checkpoint of window {}, after the last commit {}", checkpoint.k,
             pointer_.k);
+  if (checkpoint_k_ == checkpoint.k) checkpoint_k_.reset();
+  const std::uint64_t k = checkpoint.k, parts_from_k = checkpoint.parts_from_k();
+  bool stored = true;
+  for (const CheckpointPart& part : checkpoint.parts) {
+    if (!stored || !part.changes) continue;
+    Checkpoint document{part.k, 0, {}, {}, *part.changes};
+    stored = co_await put_checkpoint(checkpoint_part_key(context_.path, part.k, part.hash.str()),
+                                     std::move(document));
+  }
+  if (stored) stored = co_await put_checkpoint(checkpoint_key(context_.path, k), std::move(checkpoint));
+  if (!stored) co_return lease_.lost() ? std::optional(lost_lease()) : std::nullopt;
+  checkpoint_k_ = k;
+  context_.parts_from_k = parts_from_k;
+  context_.row.checkpoint_age_windows = 0;
+  co_return std::nullopt;
+}
+
+Task<bool> CommitSequence::put_checkpoint(std::string key, Checkpoint checkpoint) {
   const std::uint64_t k = checkpoint.k;
-  const std::string key = checkpoint_key(context_.path, k);
   std::shared_ptr<const Bytes> body;
-  co_await context_.sink.run_for_partitions(checkpoint.positions.size(), [&] {
+  co_await context_.sink.run_for_partitions(checkpoint.positions.size() + checkpoint.changes.size(), [&] {
     body = std::make_shared<const Bytes>(encode_checkpoint(std::move(checkpoint)));
   });
-  for (int attempt = 1; attempt <= kCheckpointAttempts; ++attempt) {
-    if (lease_.lost()) co_return lost_lease();
+  for (int attempt = 1; attempt <= kCheckpointAttempts && !lease_.lost(); ++attempt) {
     s3::PutOptions options;
     options.content_type = kCheckpointContentType;
     auto put = co_await context_.sink.store.put(key, body, std::move(options));
-    if (put.ok()) {
-      checkpoint_k_ = k;
-      context_.row.checkpoint_age_windows = 0;
-      co_return std::nullopt;
-    }
+    if (put.ok()) co_return true;
     const bool last = attempt == kCheckpointAttempts;
     if (last)
       context_.log.warn("checkpoint_write_failed",
                         {{"k", k}, {"error", format_error("put " + key, *put.error)}});
     if (!last) co_await context_.interrupt.pause(attempt * kSecondUs, kSecondUs);
   }
-  co_return std::nullopt;
+  co_return false;
 }
 
 }  // namespace queen::sink

@@ -66,6 +66,7 @@ class CommitSequence {
   std::optional<RunStop> check_redo_supported(const Intent& intent) const;
 
  private:
+  Task<bool> put_checkpoint(std::string key, Checkpoint checkpoint);
   // An upload that is complete in the bucket.
   struct Finished {
     std::string key;  // of the manifest

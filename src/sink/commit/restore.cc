@@ -248,7 +248,9 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
 
 // A run keeps the position of a partition that does not exist, so all queues of a sink share one limit.
 Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
-  std::uint64_t bytes = 0;
+  std::uint64_t changes = checkpoint.changes.size();
+  for (const CheckpointPart& part : checkpoint.parts) changes += part.count;
+  std::uint64_t bytes = changes * detail::PositionLog::kEntryBytes;
   for (const CheckpointPosition& position : checkpoint.positions)
     bytes += detail::restored_bytes_of(position);
   if (context.sink.checkpoint_bytes + bytes > decoding_bytes_max(context.sink))
@@ -258,14 +260,9 @@ Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
   return {};
 }
 
-Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored) {
-  const std::uint64_t k_max = stored.point.committed->k;
-  CheckpointRetries retries;
-  retries.expired =
-      (stored.maintenance ? stored.maintenance->expired_before : stored.point.committed->expired_before) > 0;
-  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, k_max, retries);
-  if (!k || interrupted(context, lease)) co_return std::nullopt;
-  const std::string key = checkpoint_key(context.path, *k);
+Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lease, std::string key,
+                                               CheckpointRetries retries) {
+  if (interrupted(context, lease)) co_return std::nullopt;
   auto object = co_await context.sink.store.get(key, kCheckpointBytesMax);
   while (!object.ok()) {
     const bool again = co_await retries.wait(context, lease, *object.error);
@@ -286,10 +283,47 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   co_await context.sink.run_for_partitions((*object.value)->size() / kStoredPositionBytes, [&] {
     decoded = decode_checkpoint(**object.value, std::min(kCheckpointBytesMax, limit / kJsonCopies), limit);
   });
-  if (decoded && decoded->k > k_max)
-    decoded = Error{Errc::corrupt, "its window number is ahead of the commit pointer"};
-  const Status usable = decoded ? reserve_positions(context, *decoded) : Status(decoded.error());
-  if (usable) co_return std::move(*decoded);
+  if (decoded) co_return std::move(*decoded);
+  warn_checkpoint(context, key + ": " + decoded.error().what);
+  co_return std::nullopt;
+}
+
+// Returns whether the queue is deleted and has no tombstones. It starts a run every few seconds.
+Task<bool> needs_no_positions(QueueContext& context) {
+  ChangedRequest request;
+  request.limit = 1;
+  request.tombstones_of_sink = context.sink.unit.sink;
+  const auto page = co_await context.sink.calls.changed(context.queue, std::move(request));
+  co_return page && page->error == kErrorUnknown && page->tombstones.empty();
+}
+
+Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored) {
+  const Committed last = stored.point.committed.value_or(Committed());
+  CheckpointRetries retries;
+  retries.expired = (stored.maintenance ? stored.maintenance->expired_before : last.expired_before) > 0;
+  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, last.k, retries);
+  // After `lake continue`, its positions may be past offsets that the restored log has given to other
+  // records.
+  if (!k || (last.continued_k > 0 && *k <= last.continued_k)) co_return std::nullopt;
+  const std::string key = checkpoint_key(context.path, *k);
+  auto checkpoint = co_await get_checkpoint(context, lease, key, retries);
+  if (!checkpoint) co_return std::nullopt;
+  if (!checkpoint->parts.empty()) {
+    const bool unneeded = co_await needs_no_positions(context);
+    if (unneeded) co_return std::nullopt;
+  }
+  Status usable = Error{Errc::corrupt, "its window number is ahead of the commit pointer"};
+  if (checkpoint->k <= last.k) usable = reserve_positions(context, *checkpoint);
+  for (CheckpointPart& part : checkpoint->parts) {
+    if (!usable) break;
+    const std::string part_key = checkpoint_part_key(context.path, part.k, part.hash.str());
+    auto read = co_await get_checkpoint(context, lease, part_key, retries);
+    if (!read) co_return std::nullopt;
+    const CheckpointPart named = std::exchange(part, make_part(part.k, std::move(read->changes)));
+    if (part.hash != named.hash || part.count != named.count)
+      usable = Error{Errc::corrupt, part_key + " has other contents"};
+  }
+  if (usable) co_return checkpoint;
   warn_checkpoint(context, key + ": " + usable.error().what);
   co_return std::nullopt;
 }
@@ -424,10 +458,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
-  if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, out);
-  // Its positions may be past the offsets that the restored log has given to other records.
-  if (out.point.checkpoint && out.point.checkpoint->k <= out.point.committed->continued_k)
-    out.point.checkpoint.reset();
+  if (committed_k > 0 || (out.point.start && out.baseline))
+    out.point.checkpoint = co_await read_checkpoint(context, lease, out);
   const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
   if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
   if (!checked && !stop && committed_k > 0)

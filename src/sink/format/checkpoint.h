@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,10 +24,39 @@ struct CheckpointPosition {
   std::optional<Uuid> id;    // the partition incarnation, if known
   bool operator==(const CheckpointPosition&) const = default;
 };
+
+// Identifies an incarnation of a partition in a large queue, whose checkpoints have no names.
+Uuid position_key(std::string_view partition, const std::optional<Uuid>& id);
+
+struct PositionChange {
+  static constexpr bool kAllRequired = true;
+  Uuid key;
+  std::int64_t offset = 0;  // negative if the partition is gone
+  bool operator==(const PositionChange&) const = default;
+};
+using PositionChanges = std::vector<PositionChange>;
+
+// An object that checkpoints share. It is encoded as a checkpoint that has only changes.
+struct CheckpointPart {
+  std::uint64_t k = 0;      // of the checkpoint that added it
+  Uuid hash;                // of its changes, so that two owners never write different ones under one key
+  std::uint32_t count = 0;  // of its changes
+  // Set if the part has yet to be stored, or has been read. Shared with the engine until it is stored.
+  std::shared_ptr<const PositionChanges> changes;
+  bool operator==(const CheckpointPart&) const = default;
+};
+CheckpointPart make_part(std::uint64_t k, PositionChanges changes);
+
 struct Checkpoint {
   std::uint64_t k = 0;
   std::int64_t t_end = 0;  // µs
   std::vector<CheckpointPosition> positions;
+  // These apply in order, to the partitions that `positions` lacks.
+  std::vector<CheckpointPart> parts = {};
+  PositionChanges changes = {};
+
+  // Neither this checkpoint nor one that continues it has a part with a lower `k`.
+  std::uint64_t parts_from_k() const { return parts.empty() ? k : parts.front().k; }
   bool operator==(const Checkpoint&) const = default;
 };
 

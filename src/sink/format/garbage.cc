@@ -37,6 +37,10 @@ void Garbage::keep_from_inventory(const std::string& key, const Inventory& inven
     rules_.push_back({sidecar_ + "data/", "", "", inventory.first_generation, *generation + 1});
 }
 
+void Garbage::keep_from_checkpoint(std::uint64_t from_k) {
+  rules_.push_back({sidecar_ + "checkpoint/", "part-", ".json.zst", 0, from_k});
+}
+
 void Garbage::keep(std::string_view key) {
   kept_.insert(xxh3_64(key));
 }

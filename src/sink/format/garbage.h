@@ -24,6 +24,8 @@ class Garbage {
   void keep_from_snapshot(std::uint64_t oldest, std::uint64_t current);
   // Selects what the inventory stored at `key` has replaced. The caller must keep() the files of its pages.
   void keep_from_inventory(const std::string& key, const Inventory& inventory);
+  // Selects the parts of checkpoints before `from_k`.
+  void keep_from_checkpoint(std::uint64_t from_k);
   void keep(std::string_view key);
 
   // The prefixes to list.

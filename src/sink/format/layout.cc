@@ -165,6 +165,10 @@ std::string checkpoint_key(const LakePath& path, std::uint64_t k) {
   return fmt::format("{}{:010}.json.zst", checkpoint_prefix(path), k);
 }
 
+std::string checkpoint_part_key(const LakePath& path, std::uint64_t k, std::string_view hash) {
+  return fmt::format("{}part-{:010}-{}.json.zst", checkpoint_prefix(path), k, hash);
+}
+
 std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::string_view key) {
   const std::string prefix = checkpoint_prefix(path);
   constexpr std::string_view kSuffix = ".json.zst";

@@ -59,6 +59,7 @@ std::string queue_segment(const LakePath& path);
 std::string_view queue_segment_of(std::string_view key);
 std::string manifest_key(const LakePath& path, std::uint64_t k);
 std::string checkpoint_key(const LakePath& path, std::uint64_t k);
+std::string checkpoint_part_key(const LakePath& path, std::uint64_t k, std::string_view hash);
 // Returns the common prefix of the queue's checkpoint keys, ending in a slash.
 std::string checkpoint_prefix(const LakePath& path);
 // The root of the queue's Iceberg table, without a trailing slash.

@@ -34,8 +34,11 @@ class Sweep {
     if (request.mark.table.empty() && request.pointer.dropped)
       co_await remove(iceberg::version_hint_of(table_key(context_.path)));
     checkpoints_before_ = request.mark.marked_k;
-    std::vector<std::string> folders = garbage_.folders();
-    folders.push_back(checkpoint_prefix(context_.path));
+    const QueueContext& owner = *context_.mirroring;
+    const bool unused = request.mark.table.empty() && owner.absent;
+    garbage_.keep_from_checkpoint(
+        std::min(checkpoints_before_ + 1, unused ? UINT64_MAX : owner.parts_from_k));
+    const std::vector<std::string> folders = garbage_.folders();
     for (const std::string& folder : folders) co_await clear(folder);
     if (request.mark.table.empty() && !checkpoint_.empty()) co_await remove(checkpoint_);
     if (stop_) co_return tl::unexpected(TableError{*stop_});

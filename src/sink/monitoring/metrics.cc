@@ -109,7 +109,7 @@ void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& r
       out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "ok"}}), counted.fetch_ok);
     }
   });
-  out.family("queen_s3_discovery_partitions", Type::Gauge, "Partitions that the last complete sweep found.");
+  out.family("queen_s3_discovery_partitions", Type::Gauge, "Partitions known after the last discovery pass.");
   gauge_of_queues(out, running, [](const QueueRow& row) { return row.swept_partitions; });
   out.family("queen_s3_s3_requests_total", Type::Counter, "S3 request attempts; code 0 means no response.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {

@@ -64,7 +64,7 @@ struct QueueRow {
   std::uint64_t buffered_bytes = 0, partitions = 0;
   std::uint64_t windows_committed = 0, records = 0, bytes = 0;  // since the sink started here
   std::uint64_t records_lost = 0;                 // in snapshots: found by any node, and not acknowledged
-  std::optional<std::uint64_t> swept_partitions;  // count from the last complete full sweep
+  std::optional<std::uint64_t> swept_partitions;  // known after the last complete discovery pass
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
   std::uint64_t records_skipped = 0;             // older than the starting point of `latest`

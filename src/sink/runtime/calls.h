@@ -30,6 +30,8 @@ class BrokerCalls {
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
+  // Both came with the same data version.
+  bool reads_checkpoint_parts() const { return reads_gzip_metadata(); }
   Executor& executor() { return executor_; }
 
  private:

@@ -180,7 +180,11 @@ Task<std::optional<RunStop>> QueueRun::start() {
   baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
   const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
-  const std::size_t positions = restored->point.checkpoint ? restored->point.checkpoint->positions.size() : 0;
+  std::size_t positions = 0;
+  if (const auto& checkpoint = restored->point.checkpoint) {
+    positions = checkpoint->positions.size() + checkpoint->changes.size();
+    for (const CheckpointPart& part : checkpoint->parts) positions += part.count;
+  }
   std::optional<Committed> last = restored->point.committed;
   std::unique_ptr<WindowEngine> engine;  // watch() reads engine_ meanwhile
   co_await context_.sink.run_for_partitions(positions, [&] {
@@ -233,7 +237,7 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
   std::optional<Checkpoint> positions;
   if (removes && !sequence_.checkpointed()) co_await run_long([&] { positions = engine_->checkpoint(); });
   if (positions) {
-    auto ended = co_await sequence_.write_checkpoint(*std::move(positions));
+    auto ended = co_await write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
   // There is none while a loss waits for its window.
@@ -271,8 +275,19 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
   if (!baseline_due_ || !engine_->positions_known()) co_return std::nullopt;
   baseline_due_ = false;
   Baseline baseline;
-  co_await run_long([&] { baseline = engine_->baseline(loss_check_.mirrored_since()); });
-  if (baseline.empty()) co_return std::nullopt;
+  std::optional<Checkpoint> rest;
+  co_await run_long([&] {
+    baseline = engine_->baseline(loss_check_.mirrored_since());
+    rest = engine_->rest_of_baseline(loss_check_.mirrored_since());
+  });
+  if (baseline.empty() && !rest) co_return std::nullopt;
+  if (rest) {
+    auto stop = co_await write_checkpoint(*std::move(rest));
+    if (stop) co_return stop;
+    if (!sequence_.checkpointed())
+      co_return RunStop{QueueState::failed,
+                        "cannot write the first checkpoint; see checkpoint_write_failed in the log"};
+  }
   co_return co_await sequence_.write_baseline(std::move(baseline));
 }
 
@@ -412,8 +427,14 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   co_return std::nullopt;
 }
 
-Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint) {
+Task<std::optional<RunStop>> QueueRun::write_checkpoint(Checkpoint checkpoint) {
   auto stop = co_await sequence_.write_checkpoint(std::move(checkpoint));
+  if (sequence_.checkpointed()) engine_->on_checkpoint_stored();
+  co_return stop;
+}
+
+Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint) {
+  auto stop = co_await write_checkpoint(std::move(checkpoint));
   if (!stop) engine_->on_checkpoint_done();
   co_return stop;
 }
@@ -446,6 +467,8 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   auto page = co_await read_page(std::move(request));
   std::optional<std::int64_t> retry_after_us;
   if (page) {
+    if (context_.sink.calls.reads_checkpoint_parts())
+      engine_->limit_named_partitions(context_.sink.node.named_partitions_max);
     engine_->on_discovered(*page);
     last_safe_time_ = page->safe_time;
     if (page->error.empty()) {

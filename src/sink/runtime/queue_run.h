@@ -42,6 +42,7 @@ class QueueRun {
   Task<std::optional<RunStop>> perform_upload(UploadAction action);
   Task<std::optional<RunStop>> perform_commit(CommitAction action);
   Task<std::optional<RunStop>> perform_checkpoint(Checkpoint checkpoint);
+  Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
   Task<void> discover(ChangedRequest request);
   Task<void> seek(SeekAction action);
   Task<std::optional<FetchedEntry>> probe(FetchRequest request);

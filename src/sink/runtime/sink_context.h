@@ -164,6 +164,7 @@ struct QueueContext {
   std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
   std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
   std::uint64_t checkpoint_bytes = 0;   // restored positions whose partitions have not been discovered
+  std::uint64_t parts_from_k = 0;       // of the checkpoint that this run last read or wrote
   std::string hinted_table;             // the metadata file that this task last wrote a version hint for
   std::uint64_t glue_k = 0;             // as far as this task knows, Glue names no older snapshot
   bool maintenance_wanted = false;      // makes the next pass of maintenance start now

@@ -272,6 +272,15 @@ TEST(Checkpoint, BytesAreGoldenAndDoNotDependOnTheOrder) {
   EXPECT_EQ(decode_checkpoint(encode_checkpoint(sample_checkpoint())).value(), turned);
 }
 
+TEST(Checkpoint, WithPartsEncodesExactlyAsGoldenV2) {
+  const CheckpointPosition named = sample_checkpoint().positions.at(0);
+  const Uuid key = position_key(named.partition, named.id);
+  Checkpoint checkpoint{40, 7, {}, {make_part(20, {{key, 912}})}, {{key, -1}}};
+  checkpoint.parts[0].changes.reset();
+  EXPECT_EQ(hex_lower(encode_checkpoint(checkpoint)), golden("checkpoint-v2.hex"));
+  EXPECT_EQ(decode_checkpoint(encode_checkpoint(checkpoint)).value(), checkpoint);
+}
+
 TEST(Checkpoint, RejectsTruncatedTrailingAndOversizedData) {
   const Bytes object = encode_checkpoint(sample_checkpoint());
   for (std::size_t n = 0; n < object.size(); ++n)

@@ -306,7 +306,7 @@ TEST(Incarnation, LongerSuccessorIsReadFromItsStart) {
 // A discovery pass can report a new incarnation while a fetch of the old one is in flight.
 TEST(Incarnation, DiscardsAResponseFromAnOlderGeneration) {
   detail::PartitionTable table;
-  const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
+  const detail::PageContext page{kEpoch, 1, true, detail::kNever};
   ChangedRow row{"a", Uuid{}, 4, 0, kEpoch};
   table.merge(row, page);
   detail::Partition* a = table.fetch_candidates(2).at(0).second;
@@ -327,7 +327,7 @@ TEST(Incarnation, DiscardsAResponseFromAnOlderGeneration) {
 
 TEST(Incarnation, AnIdIsLearnedForAPartitionThatHadNone) {
   detail::PartitionTable table;
-  const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
+  const detail::PageContext page{kEpoch, 1, true, detail::kNever};
   ChangedRow row{"a", std::nullopt, 4, 0, kEpoch};
   table.merge(row, page);
   row.id = Uuid{};
@@ -339,7 +339,7 @@ TEST(Incarnation, AnIdIsLearnedForAPartitionThatHadNone) {
 // Buffered records of an older incarnation must not determine the checkpoint position.
 TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
   detail::PartitionTable table;
-  const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
+  const detail::PageContext page{kEpoch, 1, true, detail::kNever};
   ChangedRow row{"a", Uuid{}, 41, 40, kEpoch};
   table.merge(row, page);
   detail::Partition* a = table.fetch_candidates(2).at(0).second;

@@ -14,6 +14,7 @@ class Simulation {
  public:
   explicit Simulation(unsigned seed) : random_(seed), driver_(log_, settings(seed)) {
     log_.records_per_response = 1 + seed % 5;
+    driver_.named_partitions_max = 1 + seed % 11;
   }
 
   void run(int steps) {
@@ -32,8 +33,6 @@ class Simulation {
     out.checkpoint_every = 1 + seed % 4;
     out.discovery_page = 1 + seed % 4;
     out.fetch_entries_max = 1 + seed % 3;
-    out.full_sweep_every = 5;
-    out.prune_after_windows = 10;
     return out;
   }
   std::size_t below(std::size_t bound) { return random_() % bound; }

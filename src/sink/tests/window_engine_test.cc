@@ -232,7 +232,7 @@ TEST(WindowEngine, ACaughtUpPartitionIsNotReadAgainUntilDiscoveryNamesIt) {
   EXPECT_EQ(driver.fetches.size(), reads + 1);
 }
 
-TEST(WindowEngine, SweepsInFullFirstAndEveryThirtiethPass) {
+TEST(WindowEngine, ListsAllPartitionsOnlyUntilTheFirstWindow) {
   FakeLog log;
   for (int i = 0; i < 25; ++i) log.push("p" + std::to_string(i));
   auto settings = small_windows();
@@ -245,8 +245,8 @@ TEST(WindowEngine, SweepsInFullFirstAndEveryThirtiethPass) {
   ASSERT_GT(driver.passes.size(), 35U);
   std::optional<std::size_t> first_incremental;
   for (std::size_t i = 0; i < driver.passes.size(); ++i) {
-    if (i % 30 == 0) {
-      EXPECT_FALSE(driver.passes[i].since_us.has_value()) << i;
+    if (first_incremental) {
+      EXPECT_TRUE(driver.passes[i].since_us.has_value()) << i;
     }
     if (driver.passes[i].since_us && !first_incremental) first_incremental = i;
   }
@@ -384,23 +384,18 @@ TEST(WindowEngine, LagOfAnIdleQueueStaysSmallAndPendingRecordsHoldIt) {
   EXPECT_LE(driver.engine().status().lag_us.value(), 20 * kSecond);
 }
 
-TEST(WindowEngine, ForgetsAPartitionThatDiscoveryStoppedNaming) {
+TEST(WindowEngine, ForgetsARemovedPartitionOnceItsRecordsAreCommitted) {
   FakeLog log;
   log.push("gone");
   log.push("stays");
   Driver driver(log, small_windows());
   driver.settle();
   EXPECT_EQ(driver.engine().status().partitions, 2U);
-  log.forget("gone");
-  for (int i = 0; i < 59; ++i) {
-    log.push("stays");
-    driver.idle_for(66 * kSecond, 33 * kSecond);
-  }
+  log.remove("gone");
+  driver.idle(kSecond);
   EXPECT_EQ(driver.engine().status().partitions, 2U);
-  for (int i = 0; i < 10; ++i) {
-    log.push("stays");
-    driver.idle_for(66 * kSecond, 33 * kSecond);
-  }
+  driver.idle_for(66 * kSecond);
+  EXPECT_EQ(driver.all_shipped().size(), 2U);
   EXPECT_EQ(driver.engine().status().partitions, 1U);
 }
 

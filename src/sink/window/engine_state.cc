@@ -37,7 +37,6 @@ void DiscoveryPass::complete() {
   cadence_due = false;
   ++completed;
   last = {attempt, safe_time};
-  if (!since) swept = rows;
 }
 
 }  // namespace detail
@@ -53,7 +52,10 @@ void WindowEngine::State::restore(RestorePoint point) {
   if (!point.committed && settings.start == StartFrom::earliest) t_prev = kNever;
   if (!point.committed && settings.start == StartFrom::latest)
     t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
-  if (point.checkpoint && point.checkpoint->k <= k) table.restore_positions(*point.checkpoint);
+  if (!point.checkpoint || point.checkpoint->k > k) return;
+  // Checkpoint 0 is past the records that `latest` skipped, which a change to `earliest` mirrors after all.
+  if (point.checkpoint->k > 0 || point.checkpoint->t_end <= t_prev)
+    table.restore_positions(*point.checkpoint);
 }
 
 std::int64_t WindowEngine::State::filter() const {
@@ -178,13 +180,11 @@ void WindowEngine::State::committed() {
   // can cost far more than a window.
   const bool backlog = !redo && !deleted && table.weight() >= settings.target_bytes;
   pass.wanted = !backlog || pass.rows_to_amortize == 0;
-  if (!pass.wanted) ++windows_without_pass;
-  INVARIANT(windows_without_pass <= k, "{} of {} windows had no pass", windows_without_pass, k);
   redo.reset();
   closing_lost.clear();
   ceiling = kForever;
   if (draining) committed_in_drain = true;
-  if (pass.wanted) table.prune(k - windows_without_pass, settings.prune_after_windows);
+  if (pass.wanted) table.prune(closing.t_end);
   // Before the first pass the positions are empty; such a checkpoint would shadow an older useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
   // A checkpoint also must not skip past a loss that no committed window reports.
@@ -222,8 +222,8 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.rows += page.partitions.size();
   // A partition absent from the first pass was created during this run, so it needs no seek.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
-  const detail::PageContext context{page.safe_time, pass.attempt, k + 1 - windows_without_pass,
-                                    from_log_start, t_prev,       pass.completed == 0 && (k > 0 || redo)};
+  const detail::PageContext context{page.safe_time, pass.attempt, from_log_start, t_prev,
+                                    pass.completed == 0 && (k > 0 || redo)};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
   // Choose the starting point for `latest` after the merge, so that this page's partitions start at their
   // ends. It must follow every skipped record, and those may be at or after the page's safe time. Otherwise a
@@ -238,7 +238,9 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
     return;
   }
   table.merge_tombstones(page, *t_prev);
+  if (pass.completed == 0) table.forget_undiscovered();
   pass.complete();
+  pass.swept = table.size();
   pass.rows_to_amortize = pass.rows > settings.discovery_page ? pass.rows : 0;
   update_complete_through();
 }
@@ -305,9 +307,10 @@ void WindowEngine::State::schedule_discovery(std::vector<Action>& actions) {
   if (!pass.running) {
     const bool reading = !calls.empty() || !seeks.empty();
     if (!pass.wanted && (!pass.cadence_due || reading)) return;
-    const bool full = pass.completed % std::max<std::uint64_t>(settings.full_sweep_every, 1) == 0;
-    const bool all = full || !t_prev || *t_prev == kNever;
-    pass.begin(all ? std::nullopt : std::optional(saturating_sub(*t_prev, settings.discovery_slack_us)));
+    // The first pass gives every partition a position. Only a write can then give the sink more to do.
+    const bool all = pass.completed == 0 || !complete_through;
+    pass.begin(all ? std::nullopt
+                   : std::optional(saturating_sub(*complete_through, settings.discovery_slack_us)));
   }
   pass.page_in_flight = true;
   actions.emplace_back(DiscoverAction{{pass.since, pass.after, settings.discovery_page}});

@@ -91,8 +91,7 @@ struct WindowEngine::State {
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;
 
-  std::uint64_t k = 0;                     // last committed window
-  std::uint64_t windows_without_pass = 0;  // of this run; pruning ignores them
+  std::uint64_t k = 0;  // last committed window
   std::optional<std::int64_t> committed_end;
   std::optional<std::int64_t>
       t_prev;  // start of the open window; unset until `latest` has chosen a starting point

@@ -48,9 +48,9 @@ struct Partition {
   std::int64_t read_up_to = kNever;    // lower bound on the timestamps of unread records
   std::int64_t caught_up_at = kNever;  // safe time at which no unread record remained
   std::uint64_t first_seen_attempt = 0;
-  std::uint64_t last_seen_k = 0;
   std::uint32_t generation = 0;  // incremented on deletion, to invalidate in-flight reads
   bool position_pending = false;
+  bool removed = false;                     // its tombstone has been read
   bool replaying = false;                   // `next` may be below committed or skipped records
   bool from_checkpoint = false;             // the initial position came from a checkpoint
   bool in_flight = false;                   // a fetch or a seek

@@ -39,26 +39,14 @@ void PartitionTable::restore_positions(const Checkpoint& checkpoint) {
   for (const CheckpointPosition& position : checkpoint.positions)
     if (restored_.insert_or_assign(position.partition, position).second)
       restored_bytes_ += restored_bytes_of(position);
+  log_.restore(checkpoint);
 }
 
 void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
   auto [at, is_new] = partitions_.try_emplace(row.name);
   Partition& partition = at->second;
-  partition.last_seen_k = page.k;
   if (is_new) {
-    partition.name = row.name;
-    partition.created_at = row.created_at;
-    partition.last_write_at = row.last_write_at;
-    partition.id = row.id;
-    partition.last_offset = row.last_offset;
-    partition.log_start = row.log_start;
-    partition.first_seen_attempt = page.attempt;
-    set_position(partition, row, page);
-    if (!partition.from_checkpoint) {
-      partition.replaying = (page.inherited && !partition.caught_up()) || partition.position_pending;
-      if (page.t_prev && row.last_write_at >= *page.t_prev) check_trimmed(row);
-    }
-    count_skipped(partition);
+    if (!add_row(partition, row, page)) return void(partitions_.erase(at));
   } else if (other_incarnation(partition.id, row.id)) {
     begin_incarnation(partition, row, page);
   } else {
@@ -73,9 +61,39 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
   reorder(partition);
 }
 
-// Chooses the initial read position of a partition. The first rule that applies wins.
+// Returns false if the partition is idle, and its position has gone to the log instead.
+bool PartitionTable::add_row(Partition& partition, const ChangedRow& row, const PageContext& page) {
+  partition.name = row.name;
+  partition.created_at = row.created_at;
+  partition.last_write_at = row.last_write_at;
+  partition.id = row.id;
+  partition.last_offset = row.last_offset;
+  partition.log_start = row.log_start;
+  partition.first_seen_attempt = page.attempt;
+  const Uuid key = position_key(row.name, row.id);
+  const auto logged = log_.track(key);
+  const bool was_idle = logged && logged->use == Use::idle;
+  if (const auto named = take_restored(row); named || logged) {
+    partition.next = named ? *named : logged->offset;
+    partition.from_checkpoint = !was_idle;
+    partition.replaying = !was_idle && !partition.caught_up();
+    skip_trimmed(partition);
+  } else {
+    set_position(partition, row, page);
+    partition.replaying = (page.inherited && !partition.caught_up()) || partition.position_pending;
+    if (page.t_prev && row.last_write_at >= *page.t_prev) check_trimmed(row);
+  }
+  const bool idle = row.last_write_at < page.t_prev && (was_idle || partitions_.size() > rows_max_);
+  if (idle) {
+    partition.next = std::max(partition.next, after(row.last_offset));
+    log_.put(key, partition.next, Use::idle);
+  }
+  if (!was_idle) count_skipped(partition);
+  return !idle;
+}
+
+// Chooses the read position of a partition that has none. The first rule that applies wins.
 void PartitionTable::set_position(Partition& partition, const ChangedRow& row, const PageContext& page) {
-  if (position_from_checkpoint(partition, row)) return;
   if (page.from_log_start) {
     partition.next = row.log_start;
     return;
@@ -90,18 +108,13 @@ void PartitionTable::set_position(Partition& partition, const ChangedRow& row, c
   partition.position_pending = !cold && !empty;
 }
 
-bool PartitionTable::position_from_checkpoint(Partition& partition, const ChangedRow& row) {
+std::optional<std::uint64_t> PartitionTable::take_restored(const ChangedRow& row) {
   const auto found = restored_.find(row.name);
-  if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return false;
-  partition.next = found->second.offset;
-  partition.from_checkpoint = true;
+  if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return std::nullopt;
   INVARIANT(restored_bytes_ >= restored_bytes_of(found->second),
             "the position of {} exceeds the {} restored bytes", row.name, restored_bytes_);
   restored_bytes_ -= restored_bytes_of(found->second);
-  restored_.erase(found);
-  partition.replaying = !partition.caught_up();
-  skip_trimmed(partition);
-  return true;
+  return restored_.extract(found).mapped().offset;
 }
 
 void PartitionTable::count_skipped(const Partition& partition) {
@@ -128,8 +141,10 @@ void PartitionTable::drop_unread(std::int64_t safe_time) {
 void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
   mark_unread_lost(partition);
   replaced_[partition.id->str()] = after(partition.last_offset);
+  log_.erase(position_key(partition.name, partition.id));
   check_trimmed(row);
   partition.id = row.id;
+  partition.removed = false;
   partition.created_at = row.created_at;
   partition.last_write_at = row.last_write_at;
   partition.next = row.log_start;
@@ -397,26 +412,38 @@ void PartitionTable::keep_lost(std::vector<LostRange> lost) {
   lost_.insert(lost_.begin(), std::make_move_iterator(lost.begin()), std::make_move_iterator(lost.end()));
 }
 
-void PartitionTable::prune(std::uint64_t committed_k, std::uint64_t after_windows) {
-  if (oldest_seen_k_ + after_windows > committed_k) return;
-  oldest_seen_k_ = committed_k;
+void PartitionTable::prune(std::int64_t t_end) {
+  const bool large = partitions_.size() > rows_max_;
   for (auto at = partitions_.begin(); at != partitions_.end();) {
     Partition& partition = at->second;
-    const bool unseen = partition.last_seen_k + after_windows <= committed_k;
     const bool done = partition.caught_up() && partition.buffer.empty() && !partition.in_flight;
-    if (!unseen || !done) {
-      oldest_seen_k_ = std::min(oldest_seen_k_, partition.last_seen_k);
+    if (!done || partition.last_write_at >= t_end || !(large || partition.removed)) {
       ++at;
       continue;
+    }
+    const Uuid key = position_key(partition.name, partition.id);
+    if (partition.removed) {
+      log_.erase(key);
+    } else {
+      log_.put(key, partition.next, Use::idle);
     }
     open_.caught_up.erase(&partition);
     at = partitions_.erase(at);
   }
+  if (!large) return;
+  partitions_.rehash(0);
+  open_.caught_up.rehash(0);
 }
 
-Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const {
+std::optional<Checkpoint> PartitionTable::idle_positions(std::uint64_t k, std::int64_t t_end) {
+  if (log_.count(Use::idle) == 0) return std::nullopt;
   Checkpoint checkpoint{k, t_end, {}};
-  checkpoint.positions.reserve(partitions_.size());
+  log_.add_to(checkpoint, rows_max_);
+  return checkpoint;
+}
+
+Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) {
+  Checkpoint checkpoint{k, t_end, {}};
   for (const auto& [name, partition] : partitions_) {
     // Without a position the next owner seeks again, as this one would have.
     if (partition.position_pending) continue;
@@ -425,8 +452,13 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const 
     const auto own = partition.buffer.lower_bound(partition.incarnation_start);
     const bool waiting = own != partition.buffer.end();
     const std::uint64_t offset = waiting ? (*own).offset : partition.next;
-    checkpoint.positions.push_back({name, offset, partition.id});
+    if (partitions_.size() > rows_max_) {
+      log_.put(position_key(name, partition.id), offset, Use::tracked);
+    } else {
+      checkpoint.positions.push_back({name, offset, partition.id});
+    }
   }
+  log_.add_to(checkpoint, rows_max_);
   std::sort(checkpoint.positions.begin(), checkpoint.positions.end(),
             [](const auto& a, const auto& b) { return a.partition < b.partition; });
   return checkpoint;
@@ -448,8 +480,10 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
                     row.last_write_at};
   const auto tracked = partitions_.find(row.name);
   const auto restored = restored_.find(row.name);
+  const auto logged = log_.erase(position_key(row.name, row.id));
   if (tracked != partitions_.end() && tracked->second.id == row.id) {
     Partition& partition = tracked->second;
+    partition.removed = true;
     partition.last_offset = row.last_offset;
     partition.last_write_at = row.last_write_at;
     mark_unread_lost(partition);
@@ -459,10 +493,14 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
   } else if (const auto replaced = replaced_.find(row.id->str()); replaced != replaced_.end()) {
     range.from = replaced->second;
     if (range.from <= range.to) add_lost(std::move(range));
+  } else if (logged && logged->use == Use::idle) {
+    range.from = logged->offset;
+    if (range.from <= range.to) add_lost(std::move(range));
   } else if (row.last_write_at < t_prev) {
     skipped_ += range.count() - row.log_start;
-  } else if (restored != restored_.end() && restored->second.id == row.id) {
-    range.from = restored->second.offset;
+  } else if (const bool named = restored != restored_.end() && restored->second.id == row.id;
+             named || logged) {
+    range.from = named ? restored->second.offset : logged->offset;
     if (range.from <= range.to) add_unverified({range, range.from, true});
   } else {
     // Its last record, at least, belongs in the lake.

@@ -1,5 +1,6 @@
 // Tracks each discovered partition of a queue: its read position, its buffered records and its frontier, the
-// timestamp before which all its records have been read. Does no I/O.
+// timestamp before which all its records have been read. In a large queue, an idle partition has no row,
+// but only an entry in the PositionLog. Does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -14,6 +15,7 @@
 #include "sink/format/checkpoint.h"
 #include "sink/format/manifest.h"
 #include "sink/window/partition.h"
+#include "sink/window/position_log.h"
 #include "sink/window/window_plan.h"
 
 namespace queen::sink::detail {
@@ -22,7 +24,6 @@ namespace queen::sink::detail {
 struct PageContext {
   std::int64_t safe_time = 0;
   std::uint64_t attempt = 0;
-  std::uint64_t k = 0;                 // the window being filled
   bool from_log_start = false;         // applies to partitions without a checkpoint position
   std::optional<std::int64_t> t_prev;  // start of the open window, before this page
   bool inherited = false;              // an earlier run may have committed records of its partitions
@@ -50,7 +51,13 @@ class PartitionTable {
   PartitionTable(const PartitionTable&) = delete;
   PartitionTable& operator=(const PartitionTable&) = delete;
   void restore_positions(const Checkpoint& checkpoint);
-  std::uint64_t restored_bytes() const { return restored_bytes_; }
+  std::uint64_t restored_bytes() const {
+    return restored_bytes_ + log_.count(Use::restored) * PositionLog::kEntryBytes;
+  }
+  // Called after a pass over all partitions.
+  void forget_undiscovered() { log_.erase_restored(); }
+  // See WindowEngine::limit_named_partitions().
+  void limit_rows(std::size_t count) { rows_max_ = count; }
   void merge(const ChangedRow& row, const PageContext& page);
   // Called at the end of a pass. Records older than `t_prev` are already committed or skipped.
   void merge_tombstones(const ChangedPage& page, std::int64_t t_prev);
@@ -99,18 +106,26 @@ class PartitionTable {
   const OffsetRanges& verified_lost() const { return lost_; }
   // Records in the log that were below a partition's first position.
   std::uint64_t skipped() const { return skipped_; }
-  void prune(std::uint64_t committed_k, std::uint64_t after_windows);
-  Checkpoint positions(std::uint64_t k, std::int64_t t_end) const;
+  // Drops rows whose records are all before `t_end` and committed: those of removed partitions, and above the
+  // limit all of them.
+  void prune(std::int64_t t_end);
+  Checkpoint positions(std::uint64_t k, std::int64_t t_end);
+  // The same without the rows; nullopt if every partition has one.
+  std::optional<Checkpoint> idle_positions(std::uint64_t k, std::int64_t t_end);
+  void on_positions_stored() { log_.on_stored(); }
   Baseline baseline(std::int64_t created_before) const;
 
-  std::size_t size() const { return partitions_.size(); }
+  std::size_t size() const { return partitions_.size() + log_.count(Use::idle); }
   std::uint64_t weight() const { return weight_; }
 
  private:
+  using Use = PositionLog::Use;
+
   // Must follow every change of a partition's position or buffer.
   void reorder(Partition& partition);
+  bool add_row(Partition& partition, const ChangedRow& row, const PageContext& page);
   void set_position(Partition& partition, const ChangedRow& row, const PageContext& page);
-  bool position_from_checkpoint(Partition& partition, const ChangedRow& row);
+  std::optional<std::uint64_t> take_restored(const ChangedRow& row);
   void begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page);
   void merge_removed(const ChangedRow& row, std::int64_t safe_time, std::int64_t t_prev);
   void check_trimmed(const ChangedRow& row);
@@ -129,13 +144,14 @@ class PartitionTable {
   std::unordered_map<std::string, CheckpointPosition>
       restored_;  // consumed when discovery reports the partition
   std::uint64_t restored_bytes_ = 0;
+  PositionLog log_;
+  std::size_t rows_max_ = SIZE_MAX;
   struct {
     PartitionOrder seeking, reading, parked;   // with unread records, by frontier
     std::unordered_set<Partition*> caught_up;  // but perhaps not with the last pass
   } open_;
   PartitionOrder buffered_;                     // by their first buffered record
   mutable std::int64_t unfilled_cap_ = kNever;  // fills() is known to be false up to here
-  std::uint64_t oldest_seen_k_ = 0;             // at most the smallest last_seen_k
   std::vector<LostRange> lost_;
   std::vector<RemovedRange> unverified_lost_;
   // End offsets, by id, of the partitions replaced during this pass. Their tombstones arrive at its end.

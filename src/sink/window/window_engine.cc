@@ -77,18 +77,26 @@ bool WindowEngine::rereading() const {
                         s.table.queue_frontier(s.pass.last).value_or(detail::kForever) < *s.committed_end);
 }
 
-std::optional<Checkpoint> WindowEngine::checkpoint() const {
+std::optional<Checkpoint> WindowEngine::checkpoint() {
   INVARIANT(between_windows(), "a checkpoint during window {}", state_->k + 1);
-  const State& s = *state_;
+  State& s = *state_;
   if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
+  s.next_checkpoint.reset();  // it may refer to parts that this one replaces
   return s.table.positions(s.k, *s.committed_end);
+}
+
+void WindowEngine::on_checkpoint_stored() {
+  state_->table.on_positions_stored();
+}
+
+void WindowEngine::limit_named_partitions(std::size_t count) {
+  state_->table.limit_rows(count);
 }
 
 void WindowEngine::on_maintenance_committed() {
   State& s = *state_;
   INVARIANT(between_windows(), "a maintenance window was committed during window {}", s.k + 1);
   ++s.k;
-  ++s.windows_without_pass;
   if (s.settings.checkpoint_every != 0 && s.k % s.settings.checkpoint_every == 0)
     s.next_checkpoint = checkpoint();
 }
@@ -205,6 +213,9 @@ bool WindowEngine::positions_known() const {
 Baseline WindowEngine::baseline(std::int64_t created_before) const {
   INVARIANT(positions_known(), "a baseline before every partition has a position");
   return state_->table.baseline(created_before);
+}
+std::optional<Checkpoint> WindowEngine::rest_of_baseline(std::int64_t start) {
+  return state_->table.idle_positions(state_->k, start);
 }
 bool WindowEngine::buffers_removed_records() const {
   return state_->table.buffers_removed_records();

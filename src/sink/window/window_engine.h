@@ -41,9 +41,7 @@ struct EngineSettings {
   std::uint64_t fetch_call_bytes_max = 32ULL << 20;
   std::uint32_t discovery_page = 1000;
   std::int64_t discovery_slack_us = 2'000'000;
-  std::uint64_t full_sweep_every = 30;     // passes
-  std::uint64_t prune_after_windows = 60;  // at least 2 × full_sweep_every
-  std::uint64_t checkpoint_every = 20;     // windows; 0 = no checkpoints
+  std::uint64_t checkpoint_every = 20;  // windows; 0 = no checkpoints
   TrimErased trim_erased = {};
 };
 
@@ -106,8 +104,8 @@ struct EngineStatus {
   std::uint64_t buffered_weight = 0;              // records not yet in a closed window
   std::uint64_t closed_weight = 0;                // a closed window, until its upload is issued
   std::uint64_t checkpoint_bytes = 0;             // restored positions that no discovered partition has used
-  std::size_t partitions = 0;                     // tracked
-  std::optional<std::uint64_t> swept_partitions;  // rows of the last complete full sweep
+  std::size_t partitions = 0;                     // with a position
+  std::optional<std::uint64_t> swept_partitions;  // the same, after the last complete pass
 };
 
 class WindowEngine {
@@ -137,7 +135,12 @@ class WindowEngine {
   bool rereading() const;
   // The positions as of the last commit, unless they are before it or past a loss that no window has
   // reported. Requires between_windows() and a commit.
-  std::optional<Checkpoint> checkpoint() const;
+  std::optional<Checkpoint> checkpoint();
+  // The checkpoint that was last returned or issued is in the bucket, so later ones only refer to its parts.
+  void on_checkpoint_stored();
+  // From now on, once more than `count` partitions (at least 1) have a row, the idle ones keep only a
+  // position, and checkpoints have parts instead of names. Version 0.1 ignores those positions.
+  void limit_named_partitions(std::size_t count);
   void on_maintenance_committed();
 
   // Completion methods.
@@ -189,6 +192,9 @@ class WindowEngine {
   bool positions_known() const;
   // Returns the first uncommitted offset of each older partition. Requires positions_known().
   Baseline baseline(std::int64_t created_before) const;
+  // Returns the partitions that baseline() lacks because they have no row, if any, as the checkpoint of
+  // window 0. `start` is the starting point of `latest`.
+  std::optional<Checkpoint> rest_of_baseline(std::int64_t start);
   // Records known to be lost that no committed manifest names yet.
   std::uint64_t uncommitted_lost() const;
   OffsetRanges uncommitted_lost_ranges() const;

@@ -84,6 +84,9 @@ class FakeBroker final : public BrokerPort {
     executor_.post_after(latency_us, std::move(respond));
   }
 
+  bool upgraded = true;
+  bool reads_gzip_metadata() const override { return upgraded; }
+
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
     ++changed_calls;
     auto respond = [this, queue, request, done = std::move(done)]() mutable {

@@ -43,6 +43,8 @@ class FakeLog {
   bool exists = true;
   std::map<std::string, std::string> entry_errors;  // per partition
   std::uint64_t records_per_response = 10'000;
+  std::vector<Tombstone> tombstones;
+  mutable std::size_t rows_listed = 0, entries_fetched = 0;
 
   // Advances the safe time without adding records.
   void tick(std::int64_t us) { now += us; }
@@ -80,6 +82,16 @@ class FakeLog {
     partitions.erase(name);
     order.erase(std::find(order.begin(), order.end(), name));
   }
+  // The same with a tombstone.
+  void remove(const std::string& name) {
+    tombstones.push_back({"deleted:" + std::to_string(++now), "", {row_of(name)}});
+    forget(name);
+  }
+  ChangedRow row_of(const std::string& name) const {
+    const LogPartition& one = partitions.at(name);
+    return {name,          one.id,         static_cast<std::int64_t>(one.next) - 1,
+            one.log_start, one.written_at, one.created_at};
+  }
 
   ChangedPage changed(const ChangedRequest& request) const {
     ChangedPage page;
@@ -92,14 +104,17 @@ class FakeLog {
     for (; at < order.size() && page.partitions.size() < request.limit; ++at) {
       const LogPartition& partition = partitions.at(order[at]);
       if (request.since_us && partition.written_at < *request.since_us) continue;
-      page.partitions.push_back({order[at], partition.id, static_cast<std::int64_t>(partition.next) - 1,
-                                 partition.log_start, partition.written_at, partition.created_at});
+      page.partitions.push_back(row_of(order[at]));
+      ++rows_listed;
     }
     if (at < order.size()) page.next = std::to_string(at);
+    for (const Tombstone& tombstone : tombstones)
+      if (!page.next && tombstone.key > request.tombstones_after) page.tombstones.push_back(tombstone);
     return page;
   }
   FetchedEntry fetch(const FetchRequest& request) const {
     FetchedEntry entry;
+    ++entries_fetched;
     if (const auto error = entry_errors.find(request.partition); error != entry_errors.end()) {
       entry.error = error->second;
       return entry;
@@ -165,6 +180,7 @@ class Driver {
   void restart() {
     pending.clear();
     engine_ = std::make_unique<WindowEngine>(settings_, RestorePoint{committed, intent, checkpoint});
+    engine_->limit_named_partitions(named_partitions_max);
   }
   // Moves the engine's next actions into `pending`.
   std::size_t take() {
@@ -211,6 +227,8 @@ class Driver {
     for (const Shipped& window : windows) out.insert(out.end(), window.records.begin(), window.records.end());
     return out;
   }
+
+  std::size_t named_partitions_max = SIZE_MAX;  // from the next restart()
 
   // Durable state.
   std::optional<Committed> committed;
@@ -274,6 +292,9 @@ class Driver {
   }
   void run(CheckpointAction& a) {
     checkpoint = a.checkpoint;
+    for (CheckpointPart& part : checkpoint->parts)
+      part = parts_.try_emplace({part.k, part.hash}, part).first->second;
+    engine_->on_checkpoint_stored();
     engine_->on_checkpoint_done();
   }
   void run(IdleAction&) { engine_->on_idle_done(); }
@@ -281,6 +302,7 @@ class Driver {
   FakeLog& log_;
   EngineSettings settings_;
   std::unique_ptr<WindowEngine> engine_;
+  std::map<std::pair<std::uint64_t, Uuid>, CheckpointPart> parts_;
 };
 
 inline EngineSettings small_windows() {
