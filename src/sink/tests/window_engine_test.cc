@@ -256,6 +256,22 @@ TEST(WindowEngine, ListsAllPartitionsOnlyUntilTheFirstWindow) {
   EXPECT_GT(*first_incremental, 1U);
 }
 
+TEST(WindowEngine, CommitsWhilePartitionsAreCreatedFasterThanTheyAreRead) {
+  FakeLog log;
+  auto settings = small_windows();
+  settings.discovery_page = 2;
+  Driver driver(log, settings);
+  driver.settle();
+  for (int step = 0; step < 200; ++step) {
+    while (log.order.size() < 10 + 2 * log.entries_fetched && log.order.size() < 1000)
+      log.push("p" + std::to_string(log.order.size()));
+    log.tick(kSecond);
+    driver.take();
+    while (!driver.pending.empty()) driver.perform(0);
+  }
+  EXPECT_FALSE(driver.windows.empty());
+}
+
 TEST(WindowEngine, AnIdleWaitPrecedesACadencePass) {
   FakeLog log;
   log.push("a");

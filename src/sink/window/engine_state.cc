@@ -265,6 +265,8 @@ void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
 void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
   // Without a complete pass there is no horizon, and nothing could close.
   if (pass.completed == 0) return;
+  // With a fetch after every page, a pass would never end while partitions are created faster than read.
+  if (pass.running && !pass.after.empty()) return;
   const bool narrow = pace == ReadPace::narrow;
   const std::size_t calls_max = narrow ? 1 : settings.fetch_calls_max;
   const std::size_t entries_max =
