@@ -62,6 +62,7 @@ queen_add_module(broker
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
   pipeline/sequencer.cc
+  pipeline/step_meter.cc
   pipeline/stepped.cc
   pipeline/submitter.cc
   query/browse/dead_letters.cc
@@ -140,6 +141,7 @@ if(BUILD_TESTING)
     tests/request_metrics_test.cc
     tests/stalls_test.cc
     tests/state_sampler_test.cc
+    tests/step_meter_test.cc
     tests/retention_scanner_test.cc
     tests/sequencer_test.cc
     tests/sink_pointer_test.cc

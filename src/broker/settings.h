@@ -87,6 +87,7 @@ struct Settings {
   std::size_t batch_commands_max = 4096;
   std::uint64_t batch_bytes_max = 4ULL << 20;
   std::uint64_t batch_work_max = 32'768;  // rows read and written, after which a planning step ends
+  std::size_t index_step = 8'192;         // see store::View::index_step()
   std::size_t groups_per_queue_max = 1'000;
   std::size_t pipeline = 8;  // entries in flight
   // On a single node, commands that total less than this wait until no entry is in flight.

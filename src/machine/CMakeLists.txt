@@ -83,6 +83,7 @@ if(BUILD_TESTING)
     tests/controls_property_test.cc
     tests/controls_test.cc
     tests/holds_test.cc
+    tests/indexing_test.cc
     tests/partial_delivery_test.cc
     tests/partition_start_test.cc
     tests/decimal_test.cc

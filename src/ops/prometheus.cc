@@ -100,6 +100,10 @@ void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
             std::uint64_t{now.memory_pressure ? 1U : 0U});
   out.gauge("queen_write_stall_seconds", "How long writes have been waiting for a checkpoint to free memory.",
             static_cast<double>(now.stall_us) / 1e6);
+  out.family("queen_longest_step_cpu_seconds", Type::Gauge,
+             "CPU time of the longest step in the last 30 to 60 seconds. Other writes wait for a step.");
+  out.sample({{"stage", "plan"}}, static_cast<double>(now.plan_step_us) / 1e6);
+  out.sample({{"stage", "apply"}}, static_cast<double>(now.apply_step_us) / 1e6);
   out.family("queen_memory_bytes", Type::Gauge, "Anonymous memory of the process, and its limit.");
   out.sample({{"kind", "used"}}, now.memory_used_bytes);
   out.sample({{"kind", "limit"}}, now.memory_limit_bytes);
@@ -117,6 +121,10 @@ void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker
   out.counter("queen_log_syncs_total", "Group commits synced to disk.", now.syncs);
   out.counter("queen_log_sync_seconds_total", "Time spent in those syncs.",
               static_cast<double>(now.sync_us) / 1e6);
+  out.family("queen_stage_cpu_seconds_total", Type::Counter,
+             "Estimated CPU time of a stage of the write path, which can use one core.");
+  for (const auto& [name, us] : health.stage_cpu_us)
+    out.sample({{"stage", name.substr(name.find('-') + 1)}}, static_cast<double>(us) / 1e6);
   out.gauge("queen_log_damaged_files", "Log files with corrupt records.", health.damaged.size());
   out.gauge("queen_writes_stopped", "1 after a failure has stopped writes until a restart.",
             !health.stopped_cause.empty());

@@ -31,9 +31,10 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
 }
 
 void MemoryAccounts::add_partition(Pid pid, std::string_view tenant) {
-  if (tenant == kDefaultTenant) return;
+  if (tenant == kDefaultTenant || partitions_.find(pid.value) != nullptr) return;
   Accounts::value_type& owner = account(tenant);
-  if (partitions_.emplace(pid.value, Partition{&owner, 0}).second) ++owner.second.partitions;
+  partitions_[pid.value].owner = &owner;
+  ++owner.second.partitions;
 }
 
 MemoryAccounts::Accounts::value_type& MemoryAccounts::account(std::string_view tenant) {
@@ -53,16 +54,16 @@ void MemoryAccounts::charge(std::string_view tenant, std::int64_t bytes) {
 }
 
 void MemoryAccounts::charge(Pid pid, std::int64_t bytes) {
-  const auto found = partitions_.find(pid.value);
-  if (found == partitions_.end()) {
+  Partition* found = partitions_.find(pid.value);
+  if (found == nullptr) {
     default_bytes_ += bytes;
     return;
   }
-  Accounts::value_type& owner = *found->second.owner;
-  found->second.bytes += bytes;
-  if (found->second.bytes == 0) {
+  Accounts::value_type& owner = *found->owner;
+  found->bytes += bytes;
+  if (found->bytes == 0) {
     --owner.second.partitions;
-    partitions_.erase(found);
+    partitions_.erase(pid.value);
   }
   add(owner, bytes);
 }

@@ -1,7 +1,6 @@
 // Attributes every row of the store to a tenant. The sums are derived from the rows and are not persisted.
 #pragma once
 
-#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -9,6 +8,7 @@
 
 #include "base/table_hash.h"
 #include "store/store.h"
+#include "store/typed/id_array.h"
 
 namespace queen::store::detail {
 
@@ -44,7 +44,7 @@ class MemoryAccounts {
   std::int64_t default_bytes_ = 0;
   Accounts accounts_;  // of the other tenants
   // The partitions of the other tenants, by pid. One stays until its last row has been collected as garbage.
-  boost::unordered_flat_map<std::uint64_t, Partition> partitions_;
+  IdArray<Partition> partitions_;
 };
 
 }  // namespace queen::store::detail

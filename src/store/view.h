@@ -36,6 +36,10 @@ class View : public TypedView {
   // write must exist. store/typed/backlog.h computes the counters.
   virtual const BacklogCounters* backlog_counters(QueueId id) const = 0;
   virtual void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) = 0;
+
+  // Returns how many pairs of a partition and a group one write may visit to build ready sets or backlog
+  // counters. TypedTables::continue_indexing() does the rest.
+  virtual std::size_t index_step() const = 0;
 };
 
 }  // namespace queen::store

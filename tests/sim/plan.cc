@@ -387,6 +387,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   out.node.broker = broker_settings(rng);
   out.node.broker.memory.tenant_bytes_max = kTenantBytesMax;
   if (Rng(seed, "step work").chance(30)) out.node.broker.batch_work_max = 10;
+  if (Rng(seed, "index step").chance(30)) out.node.broker.index_step = 1;
   if (rng.chance(50)) out.node.weights = rng.next();
   out.drift_ppm = rng.pick<std::int64_t>({0, 0, -300, 300});
   out.encrypted = rng.chance(30);

@@ -32,8 +32,8 @@ struct ReadyPartitions {
 };
 
 // Counts the partitions that are ready for the group at log time `now_us` or soon after, or, if it has
-// limits, those that it may claim at once. All count if the group is not registered. Takes the store's read
-// lock.
+// limits, those that it may claim at once. All count if the group is not registered, or its ready set is
+// being built. Takes the store's read lock.
 ReadyPartitions ready_partitions(const store::SharedStore& store, const QueueName& name,
                                  std::string_view group_name, std::int64_t now_us, std::size_t limit) {
   const auto view = store.read();
@@ -52,6 +52,7 @@ ReadyPartitions ready_partitions(const store::SharedStore& store, const QueueNam
   const std::int64_t by_us = std::max(now_us + (out.paced ? 0 : 2 * kWakeStepUs), applied_us);
   for (Pid from; out.count < limit; ++out.count) {
     const store::NextDue next = view->next_ready(group->id, from, store::kPidEnd, by_us);
+    if (next.partial) return {limit, std::nullopt, out.paced};
     if (next.later_us < out.next_us.value_or(store::kNever)) out.next_us = next.later_us;
     if (!next.pid) break;
     from = Pid{next.pid->value + 1};
@@ -173,6 +174,13 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
       if (machine::detail::data_version(reader_.store().read()) >= machine::kPacedDeliveryVersion)
         body.unreadable_queues.assign(unreadable_queues.begin(), unreadable_queues.end());
       continue;
+    }
+    if (!wait && outcome.indexing && outcome.recheck_at) {
+      const PopWake why =
+          co_await waiters_.park(pop, waiters_.wakes(pop.name), mono_at(*outcome.recheck_at, kMarginUs));
+      body.cold = {};
+      if (why != PopWake::interrupted && why != PopWake::refused && may_claim(pop)) continue;
+      pass_wake_on(pop);
     }
     if (!wait || (!may_claim(pop) && !outcome.paced)) co_return empty_response(outcome);
     body.cold = {};

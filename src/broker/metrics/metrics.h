@@ -146,9 +146,10 @@ struct NodeGauges {
   bool storage_full = false;
   double disk_used_pct = 0, disk_high_pct = 0;  // of the volume, as last measured; writes stop at the second
   std::uint64_t disk_free_bytes = 0;
-  std::optional<std::int64_t> sample_age_us;  // since the pass of Metrics::state() began
-  std::uint64_t syncs = 0, sync_us = 0;       // of the logs, since startup
-  std::int64_t stall_us = 0;                  // how long writes have been waiting for a checkpoint
+  std::optional<std::int64_t> sample_age_us;         // since the pass of Metrics::state() began
+  std::uint64_t syncs = 0, sync_us = 0;              // of the logs, since startup
+  std::int64_t stall_us = 0;                         // how long writes have been waiting for a checkpoint
+  std::int64_t plan_step_us = 0, apply_step_us = 0;  // see StepMeter::longest_us()
   bool memory_pressure = false;
   std::uint64_t memory_used_bytes = 0, memory_limit_bytes = 0;  // of the process, as last measured
   std::uint64_t tenant_limit_bytes = 0;                         // see MemorySettings::tenant_bytes_max

@@ -161,6 +161,8 @@ NodeGauges Pipeline::gauges() const {
   out.syncs = logs.syncs;
   out.sync_us = logs.sync_us;
   out.stall_us = sequencer_.applier().stall_us();
+  out.plan_step_us = sequencer_.plan_steps().longest_us();
+  out.apply_step_us = sequencer_.apply_steps().longest_us();
   out.memory_pressure = memory_.closed();
   out.memory_used_bytes = memory_.used_bytes();
   out.memory_limit_bytes = node_.settings.memory.limit_bytes;

@@ -18,6 +18,7 @@ namespace {
 
 constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // the longest that a request can have
 constexpr std::int64_t kDeadlineSweepUs = 100'000;
+constexpr std::int64_t kIndexingPauseUs = 1'000;  // between steps; lets readers have the store
 
 RequestError deadline_error() {
   return {ErrorCode::timeout, "the deadline passed before the command was planned; nothing was done"};
@@ -63,6 +64,7 @@ void Sequencer::start(EntryIndex next, const replica::Factory& make_replicator) 
     checkpoint_if_due();
     apply_committed();
   });
+  store_.set_index_step(settings_.index_step);
   replicator_->start();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
@@ -240,6 +242,7 @@ void Sequencer::fail(std::vector<Waiter> waiters, const RequestError& error) {
 // would wait for a round trip.
 bool Sequencer::has_batch_to_plan() const {
   if (applier_.stalled() || queue_.empty() || in_flight_.size() >= settings_.pipeline) return false;
+  if (draining_) return in_flight_.empty();
   return in_flight_.empty() || settings_.raft ||
          queue_.size() >= std::min(settings_.batch_commands_max, settings_.command_queue_depth) ||
          queue_.bytes() >= std::min(settings_.pipelined_bytes_min, settings_.batch_bytes_max);
@@ -263,6 +266,7 @@ void Sequencer::run_planner() {
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
+    if (in_flight_.empty()) draining_ = false;
   }
   if (hooks_.planning(batch_)) {
     MutexLock lock(mutex_);
@@ -274,7 +278,9 @@ void Sequencer::run_planner() {
     discard_lost_entries();
   } else if (!batch_.empty()) {
     reach_point(settings_.crash_points, CrashPoint::batcher_drained);
+    plan_steps_.begin();
     plan(epoch);
+    plan_steps_.end();
   }
   clear_for_reuse(batch_);  // not under the lock: releasing a permit may submit another command
   MutexLock lock(mutex_);
@@ -428,10 +434,34 @@ void Sequencer::apply_committed() {
   } while (!committed_.empty() && !apply_is_stalled());
   planner_.applied(applied());
   replicator_->applied(applied());
+  schedule_indexing();
+}
+
+void Sequencer::schedule_indexing() {
+  if (!store_.indexing() || std::exchange(indexing_scheduled_, true)) return;
+  threads_.apply->post_after(kIndexingPauseUs, [this] { continue_indexing(); });
+}
+
+// Under steady writes the overlay would never drop its incomplete backlog counters, so it is emptied once.
+void Sequencer::continue_indexing() {
+  if (!stopped_cause().empty()) return;
+  bool counted = false;
+  {
+    const auto store_lock = store_.write_lock();
+    apply_steps_.begin();
+    counted = store_.continue_indexing();
+    apply_steps_.end();
+  }
+  indexing_scheduled_ = false;
+  schedule_indexing();
+  const MutexLock lock(mutex_);
+  draining_ = draining_ || counted;
 }
 
 bool Sequencer::apply_one(const replica::LogEntry& entry) {
+  apply_steps_.begin();
   const auto decoded = applier_.apply(entry);
+  apply_steps_.end();
   if (!decoded) {
     poison(decoded.error());
     fail_all({ErrorCode::outcome_unknown, "apply failed on this node"});

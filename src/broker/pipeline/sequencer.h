@@ -19,6 +19,7 @@
 #include "broker/pipeline/disk_watermark.h"
 #include "broker/pipeline/log_clock.h"
 #include "broker/pipeline/memory_watermark.h"
+#include "broker/pipeline/step_meter.h"
 #include "machine/plan/planner.h"
 #include "qlog/format/compressor_pool.h"
 #include "replica/replicator.h"
@@ -66,6 +67,9 @@ class Sequencer {
   replica::Cluster* cluster() { return replicator_->cluster(); }
   // Entries proposed and not yet applied.
   std::size_t in_flight() const;
+  // A step of apply is an entry, or a step of building the store's indexes.
+  const StepMeter& plan_steps() const { return plan_steps_; }
+  const StepMeter& apply_steps() const { return apply_steps_; }
 
  private:
   struct Waiter {
@@ -104,6 +108,8 @@ class Sequencer {
   void on_committed(const std::vector<replica::EntryPtr>& entries);
   void apply_committed();
   bool apply_one(const replica::LogEntry& entry);
+  void schedule_indexing();
+  void continue_indexing();
   void checkpoint_if_due();
   void tick_checkpoint();
   bool apply_is_stalled() const;
@@ -132,6 +138,8 @@ class Sequencer {
   std::uint64_t planned_epoch_ = 0;          // apply thread
   std::vector<Pending> batch_;               // apply thread; the commands of the running step
   std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
+  bool indexing_scheduled_ = false;          // apply thread
+  StepMeter plan_steps_{threads_.apply->clock()}, apply_steps_{threads_.apply->clock()};
   std::unique_ptr<replica::Replicator> replicator_;
 
   mutable Mutex mutex_;
@@ -142,6 +150,7 @@ class Sequencer {
   Errc lost_cause_ GUARDED_BY(mutex_) = Errc::full;
   bool stopping_ GUARDED_BY(mutex_) = false;
   bool planning_ GUARDED_BY(mutex_) = false;  // a planner step is running or scheduled
+  bool draining_ GUARDED_BY(mutex_) = false;  // nothing is planned while entries are in flight
   bool sweep_scheduled_ GUARDED_BY(mutex_) = false;
   std::string cause_ GUARDED_BY(mutex_);
 

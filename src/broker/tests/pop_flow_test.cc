@@ -9,7 +9,7 @@ namespace {
 
 class PopFlowTest : public testing::NodeContextFixture {
  protected:
-  void start_long_poll(std::stop_token cancelled = {}, bool commit_on_delivery = false) {
+  void start_long_poll(std::stop_token cancelled = {}, bool commit_on_delivery = false, bool wait = true) {
     machine::PopCommand body;
     body.commit_on_delivery = commit_on_delivery;
     body.queue = name_.queue;
@@ -17,7 +17,7 @@ class PopFlowTest : public testing::NodeContextFixture {
     machine::Command& command = commands_.emplace_back(internal_command(std::move(body), clock_, random_));
     command.deadline_mono_us = clock_.mono_us() + 60'000'000;
     const auto post = [this](UniqueFunction<void()> work) { timers().post(std::move(work)); };
-    start(flow_.pop(command, true, {std::move(cancelled), post}), [this](RequestResult<PopResponse> result) {
+    start(flow_.pop(command, wait, {std::move(cancelled), post}), [this](RequestResult<PopResponse> result) {
       if (result) response_ = *std::move(result);
     });
   }
@@ -97,6 +97,19 @@ TEST_F(PopFlowTest, APopThatIsCancelledDuringItsClaimDoesNotWait) {
   std::stop_source client;
   start_long_poll(client.get_token());
   client.request_stop();
+  respond(empty_);
+  EXPECT_EQ(flow_.waiting(), 0U);
+}
+
+TEST_F(PopFlowTest, APopWithoutWaitIsRepeatedWhileTheReadySetIsBuilt) {
+  start_long_poll({}, false, /*wait=*/false);
+  machine::PopOutcome outcome;
+  outcome.indexing = true;
+  outcome.recheck_at = clock_.wall_us() + 10'000;
+  respond(machine::Outcome{{}, {}, outcome});
+  EXPECT_EQ(submitted_.size(), 0U);
+  timers().run_for(20'000);
+  EXPECT_EQ(submitted_.size(), 1U);
   respond(empty_);
   EXPECT_EQ(flow_.waiting(), 0U);
 }

@@ -80,7 +80,7 @@ TEST_F(DueTimersTest, TimersOfAFullQueueAreNotReadAgainUntilItHasRoom) {
   run_effect(store_, machine::QueueUpsert{kOwner, "q", options});
   const auto set_backlog = [&](std::int64_t messages) {
     store_.put_backlog_counters(store_.find_queue(kOwner, "q")->id,
-                                store::BacklogCounters{.unregistered = messages});
+                                store::BacklogCounters{.unregistered = {messages}});
   };
   WaitingTimers waiting;
   const auto fire = [&] {

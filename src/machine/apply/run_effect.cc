@@ -47,7 +47,8 @@ Status run(const EffectContext& context, const QueueUpsert& effect) {
   const store::QueueId id = queue.id;
   context.view.put_queue(std::move(queue));
   if ((before.max_size > 0) != (effect.row.max_size > 0))
-    context.view.put_backlog_counters(id, store::count_backlog(context.view, *context.view.queue(id)));
+    context.view.put_backlog_counters(
+        id, store::count_backlog(context.view, *context.view.queue(id), context.view.index_step()));
   // Writing a partition updates the ready sets.
   for (const store::QueueRow* row : {&before, &effect.row})
     for (const store::PartitionPause& pause : row->pauses.partitions) {

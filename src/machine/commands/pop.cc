@@ -17,15 +17,25 @@ constexpr double kDrainSeconds = 0.2;
 constexpr double kBatchMin = 100;
 constexpr double kBatchMax = 1000;
 constexpr std::size_t kWorkersExpected = 64;  // among which autopilot divides maxConcurrency
+constexpr std::int64_t kIndexingRecheckUs = 10'000;
+
+// The queue may have more for the pop, which therefore neither ends empty nor turns to a lower priority.
+void wait_for_index(PopContext& pop) {
+  pop.budget.stopped_early = true;
+  pop.schedule_recheck(pop.cycle.now + kIndexingRecheckUs);
+  pop.out.indexing = pop.out.claims.empty() && data_version(pop.cycle.view) >= kSteppedIndexVersion;
+}
 
 // Visits the group's ready partitions round-robin, starting where the previous pop stopped.
 void collect(PopContext& pop, GroupHint& hint) {
   if (pop.target.paused()) return;
   const Pid start = hint.next_pid;
+  bool partial = false;
   for (auto [from, end] : {std::pair(start, store::kPidEnd), std::pair(Pid{}, start)}) {
     while (!pop.full()) {
       const store::NextDue ready = pop.cycle.view.next_ready(pop.target.group_id(), from, end, pop.cycle.now);
       pop.schedule_recheck(ready.later_us);
+      partial = ready.partial;
       if (!ready.pid) break;
       try_claim(pop, *ready.pid);
       from = Pid{ready.pid->value + 1};
@@ -34,6 +44,7 @@ void collect(PopContext& pop, GroupHint& hint) {
   }
   if (!pop.out.cold_reads.empty()) hint.next_pid = start;
   end_claims(pop);
+  if (partial) wait_for_index(pop);
 }
 
 // Claims the partitions for which cold data was loaded. They go first so that others cannot starve them.

@@ -139,7 +139,7 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
     row.subscription_ts = subscribe.from_us;
     if (row == *registered) continue;
     row.reg_index = row.reg_effect = 0;  // apply preserves the original values
-    // Applying this effect scans every partition of the queue, so change only one queue per command.
+    // Applying this effect takes a whole index_step(), so change only one queue per command.
     if (i + 1 < queues.size()) out.resume_from = queues[i + 1];
     cycle.emit(GroupUpsert{command.tenant, std::move(queues[i]), subscribe.group, std::move(row)});
     break;

@@ -9,7 +9,7 @@ namespace queen::machine {
 struct SeekCommand {
   static constexpr std::size_t kCommandId = 17;
   using Outcome = struct SeekOutcome;
-  static constexpr StopsAt kStopsAt = StopsAt::deadline;
+  static constexpr StopsAt kStopsAt = StopsAt::end;  // millions of partitions can outlast any deadline
   static constexpr std::size_t kOriginalFields = 7;
   static constexpr std::size_t kStep = 1'000;
   std::string queue, group;

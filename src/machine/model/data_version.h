@@ -24,6 +24,8 @@ inline constexpr std::uint32_t kPacedDeliveryVersion = 15;
 inline constexpr std::uint32_t kAccessRulesVersion = 16;
 // The sink decodes values with a schema registry. An older node could neither redo nor read such a window.
 inline constexpr std::uint32_t kSchemaDecodingVersion = 16;
+// The outcome of a pop says that a ready set is being built.
+inline constexpr std::uint32_t kSteppedIndexVersion = 16;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

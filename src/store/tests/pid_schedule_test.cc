@@ -12,7 +12,7 @@ class PidScheduleAndMap : public ::testing::Test {
  protected:
   static constexpr std::uint64_t kPids = 1'500;  // a dozen leaves
 
-  Pid any_pid() { return {random_() % kPids}; }
+  Pid any_pid() { return {random_() % kPids * spacing_}; }
   // Early times are rare, so that a search passes over whole leaves.
   std::int64_t any_time() {
     return static_cast<std::int64_t>(random_() % 50 == 0 ? random_() % 20 : 20 + random_() % 3);
@@ -48,6 +48,7 @@ class PidScheduleAndMap : public ::testing::Test {
     EXPECT_GT(found.later_us, now_us);
   }
 
+  std::uint64_t spacing_ = 1;
   PidSchedule schedule_;
   std::map<Pid, std::int64_t> map_;
   std::mt19937_64 random_{1};
@@ -67,6 +68,17 @@ TEST_F(PidScheduleAndMap, AgreeWhenFilledAndEmptiedInOrder) {
   for (std::uint64_t pid = 1; pid <= kPids; ++pid) set({pid}, kNever);
   for (std::uint64_t pid = kPids; pid > 0; --pid) set({pid}, any_time());
   for (std::uint64_t pid = kPids; pid > 0; --pid) set({pid}, kNever);
+}
+
+TEST_F(PidScheduleAndMap, AgreeAcrossSections) {
+  spacing_ = PidSchedule::kSectionPids / 4;
+  for (std::uint64_t step = 0; step < 3 * kPids; ++step) {
+    const Pid pid = any_pid();
+    set(pid, step % 3 == 0 ? any_time() : kNever);
+  }
+  for (std::size_t before = schedule_.size(); schedule_.drop_section(); before = schedule_.size())
+    EXPECT_LE(before - schedule_.size(), 4U);
+  EXPECT_EQ(schedule_.size(), 0U);
 }
 
 }  // namespace

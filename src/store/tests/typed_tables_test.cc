@@ -12,6 +12,7 @@
 #include "store/schema/tables.h"
 #include "store/tests/typed_model.h"
 #include "store/tests/typed_snapshot.h"
+#include "store/typed/typed_state.h"
 
 namespace queen::store::typed_tables_test {
 namespace {
@@ -391,6 +392,16 @@ TEST(TypedQueue, ANewDelayVisitsOnlyPartitionsWithUnreadMessages) {
   delayed.row->delayed_processing = 1;
   store.put_queue(delayed);
   EXPECT_EQ(store.next_ready(kGroup, {}, kPidEnd, 0).later_us, 1'000'000);
+}
+
+TEST(NameIndex, FindsEveryNameAfterItIsSplit) {
+  constexpr std::uint64_t kNames = 60'000;
+  detail::NameIndex index;
+  for (std::uint64_t id = 1; id <= kNames; ++id) index.insert(id * 7, id);
+  for (std::uint64_t id = 2; id <= kNames; id += 2) index.erase(id * 7, id);
+  EXPECT_EQ(index.size(), kNames / 2);
+  for (std::uint64_t id = 1; id <= kNames; ++id)
+    ASSERT_EQ(index.find(id * 7, [](std::uint64_t) { return true; }), id % 2 * id);
 }
 
 TEST(TypedLeases, CountingThemIsBoundedAndChargedAndNeverFallsShort) {

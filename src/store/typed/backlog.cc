@@ -32,25 +32,31 @@ std::int64_t unregistered_backlog(const View& view, Pid pid, const Partition& pa
   return most.value_or(counters.groups.empty() ? retained_from(partition, 0) : 0);
 }
 
-// Counts `unregistered` anew, and adds to the groups from the index `first` on.
-void count_partitions(const View& view, QueueId queue, BacklogCounters& counters, std::size_t first) {
-  counters.unregistered = 0;
-  each_pid(view, queue, {}, [&](Pid pid) {
-    const Partition partition = view.partition(pid).value();
-    counters.unregistered += unregistered_backlog(view, pid, partition, counters);
-    for (std::size_t i = first; i < counters.groups.size(); ++i)
-      counters.groups[i].second += registered_backlog(view, pid, partition, counters.groups[i].first);
-    return true;
-  });
-}
+constexpr BacklogCounters::Count kUncounted{0, Pid{}};
 
 }  // namespace
+
+void continue_count(const View& view, QueueId queue, BacklogCounters& counters, std::size_t visits) {
+  auto pid = view.next_partition(queue, counters.counted_end());
+  for (std::size_t done = 0; pid && done < visits; done += 1 + counters.groups.size()) {
+    const Partition partition = view.partition(*pid).value();
+    if (*pid >= counters.unregistered.end)
+      counters.unregistered.messages += unregistered_backlog(view, *pid, partition, counters);
+    for (auto& [id, count] : counters.groups)
+      if (*pid >= count.end) count.messages += registered_backlog(view, *pid, partition, id);
+    pid = view.next_partition(queue, Pid{pid->value + 1});
+  }
+  const Pid end = pid.value_or(kPidEnd);
+  counters.unregistered.end = std::max(counters.unregistered.end, end);
+  for (auto& [id, count] : counters.groups) count.end = std::max(count.end, end);
+}
 
 std::optional<BoundedBacklog> bounded_backlog(const View& view, QueueId queue) {
   const BacklogCounters* counters = view.backlog_counters(queue);
   if (counters == nullptr) return std::nullopt;
-  BoundedBacklog out{view.queue(queue)->row->max_size, counters->unregistered};
-  for (const auto& [id, messages] : counters->groups) {
+  BoundedBacklog out{view.queue(queue)->row->max_size, counters->unregistered.messages};
+  for (const auto& [id, count] : counters->groups) {
+    const std::int64_t messages = count.messages;
     if (messages < out.messages) continue;
     const Group* group = view.group(id);
     if (messages > out.messages || out.slowest == nullptr || group->name.view() < out.slowest->name.view())
@@ -69,15 +75,15 @@ std::optional<BoundedBacklog> bounded_backlog(const View& view, std::string_view
 }
 
 // A boot and `queenctl data verify` call this, so it passes over rows that do not decode.
-std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queue) {
+std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queue, std::size_t visits) {
   if (!queue.row || queue.row->max_size <= 0) return std::nullopt;
-  BacklogCounters out;
+  BacklogCounters out{.unregistered = kUncounted};
   for (const Bytes& key : kGroups.keys_of_queue(view, queue.tenant, queue.name))
     if (const Group* group = view.find_group(queue.id, kGroups.parse_last(key).value_or(""));
         group != nullptr && group->row)
-      out.groups.emplace_back(group->id, 0);
+      out.groups.emplace_back(group->id, kUncounted);
   std::sort(out.groups.begin(), out.groups.end());
-  count_partitions(view, queue.id, out, 0);
+  continue_count(view, queue.id, out, visits);
   view.scan(Keyspace::staged, kStaged.prefix(queue.tenant, ""), {}, [&](BytesView key, BytesView value) {
     if (staged_topic(value) != queue.name) return true;
     const auto name = kStaged.parse(key);
@@ -96,9 +102,9 @@ void recount_group(View& view, const Group& group) {
   groups.erase(
       std::remove_if(groups.begin(), groups.end(), [&](const auto& one) { return one.first == group.id; }),
       groups.end());
-  const std::size_t others = groups.size();
-  if (group.row) groups.emplace_back(group.id, 0);
-  count_partitions(view, group.queue, counters, others);
+  if (groups.empty() || view.cursor_count(group.id) > 0) counters.unregistered = kUncounted;
+  if (group.row) groups.emplace_back(group.id, kUncounted);
+  continue_count(view, group.queue, counters, view.index_step());
   std::sort(groups.begin(), groups.end());
   view.put_backlog_counters(group.queue, std::move(counters));
 }
@@ -116,7 +122,7 @@ std::int64_t counted_from_us(const View& view, Pid pid, const Partition& partiti
   const BacklogCounters* counters = view.backlog_counters(partition.queue);
   if (counters == nullptr || !partition.oldest_live_at) return kNever;
   std::int64_t from_us = kNever;
-  for (const auto& [id, messages] : counters->groups) {
+  for (const auto& [id, count] : counters->groups) {
     const std::int64_t since = subscription_start_us(*view.group(id)->row);
     if (since > *partition.oldest_live_at && !view.cursor(pid, id)) from_us = std::min(from_us, since);
   }
@@ -126,12 +132,21 @@ std::int64_t counted_from_us(const View& view, Pid pid, const Partition& partiti
 void BacklogUpdate::add(BacklogCounters& counters, int sign) const {
   const auto partition = view_.partition(pid_);
   if (!partition) return;
-  for (auto& [id, messages] : counters.groups) {
-    if (id == group_ || group_ == GroupId{})
-      messages += sign * registered_backlog(view_, pid_, *partition, id);
+  for (auto& [id, count] : counters.groups) {
+    if ((id == group_ || group_ == GroupId{}) && pid_ < count.end)
+      count.messages += sign * registered_backlog(view_, pid_, *partition, id);
     if (id == group_) return;
   }
-  counters.unregistered += sign * unregistered_backlog(view_, pid_, *partition, counters);
+  if (pid_ < counters.unregistered.end)
+    counters.unregistered.messages += sign * unregistered_backlog(view_, pid_, *partition, counters);
+}
+
+// An overlay must keep its own copy of incomplete counters even if they are unchanged. The store may count
+// this partition before it has the change.
+void BacklogUpdate::finish() {
+  add(*counters_, 1);
+  if (*counters_ != *view_.backlog_counters(queue_) || counters_->counted_end() != kPidEnd)
+    view_.put_backlog_counters(queue_, std::move(counters_));
 }
 
 }  // namespace queen::store

@@ -9,7 +9,8 @@
 
 namespace queen::store {
 
-// What is compared with maxSize. Counts are of messages.
+// What is compared with maxSize. Counts are of messages. They are too low while a large queue is being
+// counted.
 struct BoundedBacklog {
   std::int64_t max_size = 0;
   std::int64_t messages = 0;  // those of the slowest group, and the staged ones
@@ -25,10 +26,15 @@ std::optional<BoundedBacklog> bounded_backlog(const View& view, QueueId queue);
 std::optional<BoundedBacklog> bounded_backlog(const View& view, std::string_view tenant,
                                               std::string_view queue);
 
-// Counts from the rows, in a visit of each partition for each group. Returns nullopt without a maxSize.
-std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queue);
-// Call it after the group has been registered or deleted, or its subscription has changed. Visits each
-// partition.
+// Counts from the rows, as far as continue_count() gets. Returns nullopt without a maxSize.
+std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queue,
+                                             std::size_t visits = SIZE_MAX);
+// Counts at least one more partition, if any is left, and ends after `visits` pairs of a partition and a
+// count.
+void continue_count(const View& view, QueueId queue, BacklogCounters& counters,
+                    std::size_t visits = SIZE_MAX);
+// Call it after the group has been registered or deleted, or its subscription has changed. Takes one
+// View::index_step().
 void recount_group(View& view, const Group& group);
 // Adds the records of a row of `staged` (sign 1), or takes them away (sign -1).
 void count_staged(BacklogCounters& counters, const Queue& queue, std::int64_t producer_id,
@@ -47,16 +53,14 @@ class BacklogUpdate {
     if (const BacklogCounters* counters = view.backlog_counters(queue)) add(counters_.emplace(*counters), -1);
   }
   ~BacklogUpdate() {
-    if (!counters_) return;
-    add(*counters_, 1);
-    if (*counters_ != *view_.backlog_counters(queue_))
-      view_.put_backlog_counters(queue_, std::move(counters_));
+    if (counters_) finish();
   }
   BacklogUpdate(const BacklogUpdate&) = delete;
   BacklogUpdate& operator=(const BacklogUpdate&) = delete;
 
  private:
   void add(BacklogCounters& counters, int sign) const;
+  void finish();
 
   View& view_;
   const QueueId queue_;

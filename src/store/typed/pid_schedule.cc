@@ -18,30 +18,37 @@ auto entry_from(auto& entries, Pid pid) {
   return first_not(entries, [pid](const auto& entry) { return entry.pid.value < pid.value; });
 }
 
+auto section_from(auto& sections, Pid pid) {
+  return first_not(sections,
+                   [pid](const auto& one) { return one.first < pid.value / PidSchedule::kSectionPids; });
+}
+
 }  // namespace
 
+namespace detail {
+
 // Most entries of a busy leaf have the same time, so the search usually ends at once.
-void PidSchedule::Leaf::find_earliest(std::int64_t at_least_us) {
+void ScheduleSection::Leaf::find_earliest(std::int64_t at_least_us) {
   earliest_us = kNever;
   for (auto entry = entries.rbegin(); entry != entries.rend() && earliest_us > at_least_us; ++entry)
     earliest_us = std::min(earliest_us, entry->due_us);
 }
 
-std::size_t PidSchedule::leaf_of(Pid pid) const {
+std::size_t ScheduleSection::leaf_of(Pid pid) const {
   return static_cast<std::size_t>(
              first_not(leaves_, [pid](const Leaf& leaf) { return leaf.from.value <= pid.value; }) -
              leaves_.begin()) -
          1;
 }
 
-std::int64_t PidSchedule::due_us(Pid pid) const {
+std::int64_t ScheduleSection::due_us(Pid pid) const {
   if (size_ == 0) return kNever;
   const auto& entries = leaves_[leaf_of(pid)].entries;
   const auto at = entry_from(entries, pid);
   return at != entries.end() && at->pid == pid ? at->due_us : kNever;
 }
 
-std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
+std::int64_t ScheduleSection::set(Pid pid, std::int64_t due_us) {
   if (leaves_.empty()) leaves_.emplace_back();
   const std::size_t index = leaf_of(pid);
   Leaf& leaf = leaves_[index];
@@ -70,7 +77,7 @@ std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
 }
 
 // New partitions arrive in ascending order, and leave full leaves behind.
-void PidSchedule::split(std::size_t index, Pid added) {
+void ScheduleSection::split(std::size_t index, Pid added) {
   Leaf& left = leaves_[index];
   const bool ascending = index + 1 == leaves_.size() && added == left.entries.back().pid;
   const auto middle = left.entries.end() - static_cast<std::ptrdiff_t>(ascending ? 1 : kLeafMax / 2);
@@ -87,7 +94,7 @@ void PidSchedule::split(std::size_t index, Pid added) {
 }
 
 // Moves the leaf into its predecessor if that leaves room to spare.
-void PidSchedule::merge(std::size_t index) {
+void ScheduleSection::merge(std::size_t index) {
   if (index == 0 || index >= leaves_.size()) return;
   Leaf &left = leaves_[index - 1], &right = leaves_[index];
   if (left.entries.size() + right.entries.size() > kLeafMax * 3 / 4) return;
@@ -97,7 +104,7 @@ void PidSchedule::merge(std::size_t index) {
   update_tree(index - 1, leaves_.size());
 }
 
-void PidSchedule::update_tree(std::size_t first, std::size_t last) {
+void ScheduleSection::update_tree(std::size_t first, std::size_t last) {
   const std::size_t width = tree_.size() / 2;
   for (std::size_t index = first; index <= last; ++index)
     tree_[width + index] = index < leaves_.size() ? leaves_[index].earliest_us : kNever;
@@ -106,7 +113,8 @@ void PidSchedule::update_tree(std::size_t first, std::size_t last) {
       tree_[node] = std::min(tree_[2 * node], tree_[2 * node + 1]);
 }
 
-std::size_t PidSchedule::next_due_leaf(std::size_t index, std::int64_t now_us, std::int64_t& later_us) const {
+std::size_t ScheduleSection::next_due_leaf(std::size_t index, std::int64_t now_us,
+                                           std::int64_t& later_us) const {
   const auto waits = [&](std::int64_t earliest_us) {
     if (earliest_us > now_us) later_us = std::min(later_us, earliest_us);
     return earliest_us > now_us;
@@ -124,7 +132,7 @@ std::size_t PidSchedule::next_due_leaf(std::size_t index, std::int64_t now_us, s
   return node - width;
 }
 
-NextDue PidSchedule::next(Pid from, Pid end, std::int64_t now_us) const {
+NextDue ScheduleSection::next(Pid from, Pid end, std::int64_t now_us) const {
   NextDue out;
   if (size_ == 0 || from >= end) return out;
   for (std::size_t index = leaf_of(from); index < leaves_.size() && leaves_[index].from < end; ++index) {
@@ -136,6 +144,44 @@ NextDue PidSchedule::next(Pid from, Pid end, std::int64_t now_us) const {
       if (out.take(at->pid, at->due_us, now_us)) return out;
   }
   return out;
+}
+
+}  // namespace detail
+
+std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
+  const std::uint64_t number = pid.value / kSectionPids;
+  const auto at = section_from(sections_, pid);
+  if (at != sections_.end() && at->first == number) return at->second.set(pid, due_us);
+  if (due_us == kNever) return kNever;
+  // Empty sections stay until new pids begin another, because consumers that keep up empty them all the time.
+  if (at == sections_.end()) std::erase_if(sections_, [](const auto& one) { return one.second.size() == 0; });
+  return sections_.insert(section_from(sections_, pid), {number, {}})->second.set(pid, due_us);
+}
+
+std::int64_t PidSchedule::due_us(Pid pid) const {
+  const auto at = section_from(sections_, pid);
+  return at != sections_.end() ? at->second.due_us(pid) : kNever;
+}
+
+NextDue PidSchedule::next(Pid from, Pid end, std::int64_t now_us) const {
+  NextDue out;
+  for (auto at = section_from(sections_, from);
+       !out.pid && at != sections_.end() && at->first * kSectionPids < end.value; ++at) {
+    const NextDue found = at->second.next(from, end, now_us);
+    out = {found.pid, std::min(out.later_us, found.later_us)};
+  }
+  return out;
+}
+
+std::size_t PidSchedule::size() const {
+  std::size_t count = 0;
+  for (const auto& [number, section] : sections_) count += section.size();
+  return count;
+}
+
+bool PidSchedule::drop_section() {
+  if (!sections_.empty()) sections_.pop_back();
+  return !sections_.empty();
 }
 
 }  // namespace queen::store

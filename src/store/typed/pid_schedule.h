@@ -7,15 +7,14 @@
 
 namespace queen::store {
 
-// Keeps pid order, for round-robin. Leaves of about a hundred entries are under a binary tree of their
-// earliest times, so a search skips any number of waiting partitions in logarithmic time, and nothing changes
-// as time passes. An entry takes about 24 bytes. Not thread-safe.
-class PidSchedule {
+namespace detail {
+
+// The part of a PidSchedule for one range of pids, with the same methods. Leaves of about a hundred entries
+// are under a binary tree of their earliest times. Adding or removing a leaf moves those after it.
+class ScheduleSection {
  public:
-  // kNever removes the partition. Returns its former time, or kNever.
   std::int64_t set(Pid pid, std::int64_t due_us);
   std::int64_t due_us(Pid pid) const;
-  // Finds the lowest pid in [from, end) that is due at `now_us`.
   NextDue next(Pid from, Pid end, std::int64_t now_us) const;
   std::size_t size() const { return size_; }
 
@@ -47,6 +46,27 @@ class PidSchedule {
   // until the first split.
   std::vector<std::int64_t> tree_;
   std::size_t size_ = 0;
+};
+
+}  // namespace detail
+
+// Keeps pid order, for round-robin. A search skips the waiting partitions of a section in logarithmic time,
+// and nothing changes as time passes. An entry takes about 24 bytes. Not thread-safe.
+class PidSchedule {
+ public:
+  static constexpr std::uint64_t kSectionPids = 1 << 18;  // bounds what one change moves or frees
+
+  // kNever removes the partition. Returns its former time, or kNever.
+  std::int64_t set(Pid pid, std::int64_t due_us);
+  std::int64_t due_us(Pid pid) const;
+  // Finds the lowest pid in [from, end) that is due at `now_us`.
+  NextDue next(Pid from, Pid end, std::int64_t now_us) const;
+  std::size_t size() const;
+  // Removes the last section, for freeing a large set in steps. Returns whether others are left.
+  bool drop_section();
+
+ private:
+  std::vector<std::pair<std::uint64_t, detail::ScheduleSection>> sections_;  // sorted by pid / kSectionPids
 };
 
 }  // namespace queen::store

@@ -28,6 +28,12 @@ std::uint64_t name_hash(QueueId queue, std::string_view name) {
   return table_hash(name) + queue.value;
 }
 
+Pid BacklogCounters::counted_end() const {
+  Pid end = unregistered.end;
+  for (const auto& [id, count] : groups) end = std::min(end, count.end);
+  return end;
+}
+
 void assign_row(PartitionRow& row, const Queue& queue, std::string_view name, const Partition& partition) {
   row.tenant = queue.tenant;
   row.queue = queue.name;

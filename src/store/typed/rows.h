@@ -47,11 +47,19 @@ BOOST_DESCRIBE_STRUCT(QueueCounters, (),
 
 // The unsettled messages of a queue that has a maxSize; see store/typed/backlog.h.
 struct BacklogCounters {
-  SmallVector<std::pair<GroupId, std::int64_t>, 4> groups = {};  // of each registered group, sorted by id
+  struct Count {
+    std::int64_t messages = 0;
+    Pid end = kPidEnd;  // the partitions from here on are not counted yet
+    auto operator<=>(const Count&) const = default;
+  };
+  SmallVector<std::pair<GroupId, Count>, 4> groups = {};  // of each registered group, sorted by id
   // Groups that only pop partitions by name are not registered. They count as one, which in each partition is
   // the slowest of them. If no group is registered, a partition without a cursor adds its retained messages.
-  std::int64_t unregistered = 0;
+  Count unregistered = {};
   std::map<std::int64_t, std::int64_t> staged = {};  // records of open Kafka transactions, by producer id
+
+  // Returns the lowest `end`, which is kPidEnd once all counts are complete.
+  Pid counted_end() const;
   bool operator==(const BacklogCounters&) const = default;
 };
 

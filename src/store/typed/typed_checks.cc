@@ -89,7 +89,7 @@ class IndexCheck {
     for (auto id = pids.next(0); id; id = pids.next(*id + 1)) {
       const Pid pid{*id};
       const std::int64_t at_us = ready_at(tables_, pid, slot.group);
-      if (at_us == kNever) continue;
+      if (at_us == kNever || (pid >= slot.ready_end && slot.ready.due_us(pid) == kNever)) continue;
       ++pending;
       expect(slot.ready.due_us(pid) == at_us && slot.ready.next(pid, kPidEnd, at_us).pid == pid,
              "the ready set of group {} does not have partition {} at time {}", slot.group.name.view(), *id,
@@ -110,8 +110,9 @@ class IndexCheck {
            "queue {} does not list exactly its {} partitions", queue.name, found.partitions);
     expect(std::ssize(slot.registered) == found.groups && slot.counters.groups == found.groups,
            "queue {} does not list exactly its {} groups", queue.name, found.groups);
-    expect(slot.backlog == count_backlog(tables_, queue), "the backlog of queue {} is miscounted",
-           queue.name);
+    auto backlog = slot.backlog;
+    if (backlog) continue_count(tables_, queue.id, *backlog);
+    expect(backlog == count_backlog(tables_, queue), "the backlog of queue {} is miscounted", queue.name);
   }
 
   const TypedTables& tables_;

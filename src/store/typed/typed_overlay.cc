@@ -1,6 +1,7 @@
 #include "store/typed/typed_overlay.h"
 
 #include <array>
+#include <utility>
 
 #include "base/small_vector.h"
 #include "base/table_hash.h"
@@ -326,7 +327,7 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
   NextDue out;
   const auto found_in_base = [&](Pid below) {
     const NextDue applied = base_.next_ready(id, from, below, now_us);
-    out = {applied.pid, std::min(out.later_us, applied.later_us)};
+    out = {applied.pid, std::min(out.later_us, applied.later_us), applied.partial};
     return out.pid.has_value();
   };
   rows_->touched.scan(current->queue.value, from.value, [&](std::uint64_t pid, std::uint64_t) {
@@ -338,10 +339,12 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
   return out;
 }
 
-// Serves until the change of the group or queue is applied, which rebuilds the ready set.
+// Serves until the change of the group or queue is applied, which rebuilds the ready set. The pops of a large
+// queue wait for that.
 NextDue TypedOverlay::scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const {
   NextDue out;
   if (!may_have_ready(*this, group)) return out;
+  if (std::cmp_greater(counters(group.queue).partitions, index_step())) return {.pid = {}, .partial = true};
   each_pid(*this, group.queue, from,
            [&](Pid pid) { return pid < end && !out.take(pid, ready_at(*this, pid, group), now_us); });
   return out;
@@ -357,7 +360,8 @@ void TypedOverlay::put_queue(Queue row) {
   const Queue* before = queue(id);
   typed_growth_.bytes += charged_bytes(row) - (before != nullptr ? charged_bytes(*before) : 0);
   if (changes_readiness(before, row))
-    operations_ += static_cast<std::uint64_t>(counters(id).partitions * counters(id).groups);
+    operations_ +=
+        std::min(static_cast<std::size_t>(counters(id).partitions * counters(id).groups), index_step());
   if (before == nullptr) {
     rows_->new_ids.write({table_hash(row.tenant, row.name), id.value}, epoch_);
     next_id_ = id.value + 1;
@@ -374,7 +378,7 @@ void TypedOverlay::put_group(Group row) {
   const GroupId id = row.id;
   const Group* before = group(id);
   if (changes_readiness(before, row))
-    operations_ += static_cast<std::uint64_t>(counters(row.queue).partitions);
+    operations_ += std::min(static_cast<std::size_t>(counters(row.queue).partitions), index_step());
   if (before == nullptr) {
     typed_growth_.bytes += charged_bytes(row);
     rows_->new_ids.write({name_hash(row.queue, row.name), id.value}, epoch_);

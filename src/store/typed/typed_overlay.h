@@ -45,6 +45,7 @@ class TypedOverlay : public View {
   void drop_appends(Pid pid, std::int64_t offset) final;
   const BacklogCounters* backlog_counters(QueueId id) const final;
   void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
+  std::size_t index_step() const final { return base_.index_step(); }
 
   // What changes add to the store's accounts of memory.
   struct Growth {

@@ -56,6 +56,22 @@ auto cursor_position(auto& slot, const GroupSlot& owner) {
 
 }  // namespace
 
+void NameIndex::insert(std::uint64_t hash, std::uint64_t id) {
+  constexpr std::size_t kUnsplitMax = 50'000, kShards = 256;
+  if (size_ == kUnsplitMax && shards_.size() == 1) {
+    const Shard all = std::exchange(shards_.front(), Shard());
+    shards_.resize(kShards);
+    for (const Entry& entry : all) shards_[shard_of(entry.hash)].insert(entry);
+  }
+  size_ += shards_[shard_of(hash)].insert(entry_of(hash, id)).second ? 1 : 0;
+}
+
+void NameIndex::erase(std::uint64_t hash, std::uint64_t id) {
+  Shard& shard = shards_[shard_of(hash)];
+  size_ -= shard.erase(entry_of(hash, id));
+  if (shard.size() * 16 < shard.bucket_count()) shard.rehash(0);
+}
+
 std::uint32_t checksum_of(const QueueSlot& slot) {
   return FieldHash::of(slot.queue.hash, slot.counters);
 }

@@ -19,18 +19,16 @@ namespace queen::store::detail {
 // Finds ids by the hash of a name. The caller has the names, and compares them.
 class NameIndex {
  public:
-  void insert(std::uint64_t hash, std::uint64_t id) { entries_.insert(entry_of(hash, id)); }
-  void erase(std::uint64_t hash, std::uint64_t id) {
-    entries_.erase(entry_of(hash, id));
-    if (entries_.size() * 16 < entries_.bucket_count()) entries_.rehash(0);
-  }
+  void insert(std::uint64_t hash, std::uint64_t id);
+  void erase(std::uint64_t hash, std::uint64_t id);
   // Returns 0 if no id has the name.
   template <class HasName>
   std::uint64_t find(std::uint64_t hash, const HasName& has_name) const {
-    const auto found = entries_.find(Search<HasName>{static_cast<std::uint32_t>(hash), has_name});
-    return found == entries_.end() ? 0 : found->id();
+    const Shard& shard = shards_[shard_of(hash)];
+    const auto found = shard.find(Search<HasName>{static_cast<std::uint32_t>(hash), has_name});
+    return found == shard.end() ? 0 : found->id();
   }
-  std::size_t size() const { return entries_.size(); }
+  std::size_t size() const { return size_; }
 
  private:
   // It has the hash, so that the table grows without reading a name.
@@ -53,8 +51,12 @@ class NameIndex {
     return {static_cast<std::uint32_t>(hash), static_cast<std::uint32_t>(id),
             static_cast<std::uint32_t>(id >> 32)};
   }
+  using Shard = boost::unordered_flat_set<Entry, Hash, std::equal_to<>>;
+  std::size_t shard_of(std::uint64_t hash) const { return hash & (shards_.size() - 1); }
 
-  boost::unordered_flat_set<Entry, Hash, std::equal_to<>> entries_;
+  // A large index is split, so that growing it copies only a small part at a time.
+  SmallVector<Shard, 1> shards_ = SmallVector<Shard, 1>(1);
+  std::size_t size_ = 0;
 };
 
 // The whole row of a cursor that is not idle. While it has a lease, it is in the index of leases by id, and
@@ -81,7 +83,8 @@ struct ActiveCursor : boost::intrusive::set_base_hook<boost::intrusive::optimize
 struct GroupSlot {
   Group group;
   std::size_t cursors = 0;
-  PidSchedule ready;  // by ready_at()
+  PidSchedule ready;        // by ready_at()
+  Pid ready_end = kPidEnd;  // `ready` may lack the partitions from here on; those that it has are right
   boost::intrusive::multiset<
       ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Expiry>,
       boost::intrusive::member_hook<ActiveCursor, ActiveCursor::ExpiryHook, &ActiveCursor::by_expiry>>
@@ -219,6 +222,11 @@ struct TypedState {
   std::uint64_t write_sum = 0;
   std::vector<TypedTables::ReadyChange> ready_changes, taken_ready_changes;
 
+  std::size_t index_step = SIZE_MAX;
+  std::set<QueueId> unindexed;         // their ready sets or backlog counters may be incomplete
+  QueueId indexed_last;                // they take turns
+  std::vector<PidSchedule> discarded;  // to be freed in steps
+
   Generation generation = Generation::odd;
   TypedChanges changes;      // of this generation
   TypedChanges uncollected;  // of the previous one
@@ -232,7 +240,9 @@ struct TypedState {
   void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
   // Wakes the group's pops if it has fewer than `leases_before` and its concurrency is limited.
   void report_ended_lease(const GroupSlot& slot, std::size_t leases_before);
-  void build_ready(const TypedView& view, GroupSlot& slot);
+  // These begin the ready set anew, and continue it. They take one from `visits` for each partition.
+  void build_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits);
+  void extend_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits);
 };
 
 }  // namespace queen::store::detail

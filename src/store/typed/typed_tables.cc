@@ -5,6 +5,7 @@
 #include "base/prefetch.h"
 #include "base/small_vector.h"
 #include "store/schema/tables.h"
+#include "store/typed/backlog.h"
 #include "store/typed/lookups.h"
 #include "store/typed/typed_state.h"
 
@@ -56,14 +57,23 @@ void detail::TypedState::report_ended_lease(const GroupSlot& slot, std::size_t l
 }
 
 // A pop that is woken now learns when the next partition is ready.
-void detail::TypedState::build_ready(const TypedView& view, GroupSlot& slot) {
-  slot.ready = {};
+void detail::TypedState::build_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits) {
+  if (PidSchedule old = std::exchange(slot.ready, {}); old.size() > visits)
+    discarded.push_back(std::move(old));
+  slot.ready_end = kPidEnd;
   if (!may_have_ready(view, slot.group)) return;
-  each_pid(view, slot.group.queue, {}, [&](Pid pid) {
-    slot.ready.set(pid, ready_at(view, pid, slot.group));
-    return true;
-  });
+  slot.ready_end = {};
+  extend_ready(view, slot, visits);
   ready_changes.push_back({slot.group.queue, 0});
+}
+
+void detail::TypedState::extend_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits) {
+  const QueueId queue = slot.group.queue;
+  auto pid = view.next_partition(queue, slot.ready_end);
+  for (; pid && visits > 0; --visits, pid = view.next_partition(queue, Pid{pid->value + 1}))
+    slot.ready.set(*pid, ready_at(view, *pid, slot.group));
+  slot.ready_end = pid.value_or(kPidEnd);
+  if (pid) unindexed.insert(queue);
 }
 
 TypedTables::TypedTables(VerifyReads verify_reads) : typed_(std::make_unique<TypedState>()) {
@@ -203,7 +213,10 @@ std::optional<AppendView> TypedTables::next_append(Pid pid, std::int64_t offset)
 
 NextDue TypedTables::next_ready(GroupId group, Pid from, Pid end, std::int64_t now_us) const {
   const GroupSlot* slot = typed_->rows.group(group);
-  return slot != nullptr ? slot->ready.next(from, end, now_us) : NextDue{};
+  if (slot == nullptr) return {};
+  NextDue out = slot->ready.next(from, end, now_us);
+  out.partial = slot->ready_end != kPidEnd;
+  return out;
 }
 
 // Each pass follows the pointers that the one before has loaded.
@@ -253,11 +266,14 @@ void TypedTables::put_queue(Queue row) {
   accounts().charge(row.tenant, charged_bytes(row) - (before != nullptr ? charged_bytes(*before) : 0));
   const QueueSlot& slot = typed_->rows.put_queue(std::move(row));
   if (!rebuilds) return;
+  std::size_t visits = index_step();
   for (GroupSlot* registered : slot.registered) {
-    if (changes_members)
-      typed_->build_ready(*this, *registered);
-    else
+    if (changes_members || registered->ready.size() > visits) {
+      typed_->build_ready(*this, *registered, visits);
+    } else {
+      visits -= registered->ready.size();
       retime_ready(*this, *registered);
+    }
   }
   typed_->ready_changes.push_back({slot.queue.id, 0});
 }
@@ -278,7 +294,7 @@ void TypedTables::put_group(Group row) {
   const bool rebuilds = changes_readiness(before, row);
   if (before == nullptr) accounts().charge(row.tenant, charged_bytes(row));
   GroupSlot& slot = typed_->rows.put_group(std::move(row));
-  if (rebuilds) typed_->build_ready(*this, slot);
+  if (std::size_t visits = index_step(); rebuilds) typed_->build_ready(*this, slot, visits);
 }
 
 void TypedTables::erase_queue(QueueId id) {
@@ -288,6 +304,7 @@ void TypedTables::erase_queue(QueueId id) {
     typed_->changes.erased_keys.emplace(keyspace, key);
     typed_->changes.count(key.size());
   });
+  typed_->unindexed.erase(id);
   typed_->rows.erase_queue(id);
 }
 
@@ -385,7 +402,36 @@ const BacklogCounters* TypedTables::backlog_counters(QueueId id) const {
 }
 
 void TypedTables::put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) {
+  if (row && row->counted_end() != kPidEnd) typed_->unindexed.insert(id);
   typed_->rows.queue(id)->backlog = std::move(row);
+}
+
+std::size_t TypedTables::index_step() const {
+  return typed_->index_step;
+}
+
+void TypedTables::set_index_step(std::size_t visits) {
+  typed_->index_step = visits;
+}
+
+bool TypedTables::indexing() const {
+  return !typed_->unindexed.empty() || !typed_->discarded.empty();
+}
+
+bool TypedTables::continue_indexing() {
+  TypedState& state = *typed_;
+  if (!state.discarded.empty() && !state.discarded.back().drop_section()) state.discarded.pop_back();
+  if (state.unindexed.empty()) return false;
+  const auto next = state.unindexed.upper_bound(state.indexed_last);
+  const QueueId id = state.indexed_last = next != state.unindexed.end() ? *next : *state.unindexed.begin();
+  state.unindexed.erase(id);  // what stays incomplete adds it again
+  QueueSlot& slot = *state.rows.queue(id);
+  std::size_t visits = index_step();
+  for (GroupSlot* registered : slot.registered) state.extend_ready(*this, *registered, visits);
+  if (!slot.backlog) return false;
+  continue_count(*this, id, *slot.backlog, index_step());
+  if (slot.backlog->counted_end() != kPidEnd) state.unindexed.insert(id);
+  return !state.unindexed.contains(id);
 }
 
 std::vector<TypedTables::ReadyChange>& TypedTables::take_ready_changes() {

@@ -6,12 +6,14 @@
 #include <memory>
 #include <vector>
 
+#include "base/unique_function.h"
 #include "store/integrity.h"
 #include "store/view.h"
 
 namespace queen::store {
 
 class Delta;
+struct DeltaRow;
 namespace detail {
 class MemoryAccounts;
 struct TypedState;
@@ -60,6 +62,15 @@ class TypedTables : public View {
   void drop_appends(Pid pid, std::int64_t offset) final;
   const BacklogCounters* backlog_counters(QueueId id) const final;
   void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
+  std::size_t index_step() const final;
+
+  // `visits` is at least 1. Until this is called, every write completes the indexes that it affects.
+  void set_index_step(std::size_t visits);
+  // Returns whether continue_indexing() has work to do.
+  bool indexing() const;
+  // Takes one index_step(), and changes no row. Returns true if it has completed a queue with a maxSize. An
+  // overlay keeps its incomplete copy of the counters until its changes to that queue are pruned.
+  bool continue_indexing();
 
   // Starts loading the partitions, their first cursors and their last appends into the cache, up to
   // kPrefetchedMax of them. They need not exist.
@@ -83,6 +94,11 @@ class TypedTables : public View {
   };
   std::vector<ReadyChange>& take_ready_changes();
 
+  // Does Store::load() in two parts, for one or more rows of the same typed table. This part is thread-safe.
+  // The function that it returns borrows `rows` and adds them, in the order that load() requires; it may run
+  // while another thread loads an ordered table. Its errors: corrupt (names the keyspace, key and cause).
+  UniqueFunction<Status()> decode_typed(std::span<const DeltaRow> rows);
+
   // Compares every derived index and count with the rows. Returns a line for each that differs.
   std::vector<std::string> check_indexes() const;
 
@@ -96,9 +112,6 @@ class TypedTables : public View {
   // Returns the sum of the checksums of the rows written since the last call.
   std::uint64_t take_typed_write_sum();
 
-  // Decodes a row of a checkpoint. Tables must come in the order of Keyspace and keys in ascending order,
-  // from one thread. Errors: corrupt (names the keyspace, key and cause).
-  Status load_typed(Keyspace keyspace, BytesView key, BytesView value);
   // Reads `queues` and `groups`, ignoring rows that do not decode, and builds the indexes.
   void end_typed_load();
   // Visits the rows of a typed keyspace as a checkpoint stores them, in key order.

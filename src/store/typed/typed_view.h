@@ -11,6 +11,7 @@ namespace queen::store {
 struct NextDue {
   std::optional<Pid> pid;
   std::int64_t later_us = kNever;  // no partition that the search passed over is due before this
+  bool partial = false;            // the ready set is being built, so the search may have missed partitions
 
   // Takes the partition if it is due, and otherwise passes over it. Returns whether it was taken.
   bool take(Pid candidate, std::int64_t due_us, std::int64_t now_us) {

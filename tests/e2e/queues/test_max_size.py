@@ -100,3 +100,14 @@ async def test_the_published_client_repeats_a_push_until_there_is_room(client, b
     assert not (await asyncio.wait([pushing], timeout=0.3))[0]
     broker.ack_all(leased)
     assert [result["status"] for result in await pushing] == ["queued"]
+
+
+def test_a_large_queue_is_counted_and_searched_to_its_last_partition(make_broker):
+    """One step of indexing covers 8,192 partitions."""
+    broker = make_broker().start()
+    broker.push([{"queue": "q", "partition": str(number), "payload": 1} for number in range(9_000)])
+    assert broker.post("/api/v1/resources/queues/q/purge", {}).ok
+    push(broker, "a")
+    configure(broker, maxSize=1)
+    assert ids(broker.pop("q", consumerGroup="late", subscriptionMode="all", wait="false")) == ["a"]
+    assert_full(wait_until(lambda: broker.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1}]}), lambda pushed: not pushed.ok))

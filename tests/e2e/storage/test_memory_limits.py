@@ -185,9 +185,8 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
     assert broker.pop("q", consumerGroup="old", subscriptionMode="all")
     restart_under_pressure(broker)
 
-    ready_set, cursors = 4 * 12_000 * 24, 4 * 12_000 * 96
-    for path, query, needed in (("pop/queue/q", {}, ready_set), ("pop", {"namespace": "shop"}, ready_set),
-                                ("pop/queue/q/partition/1", {"conflation": "true"}, cursors)):
+    needed = 4 * 12_000 * 24  # for the ready set
+    for path, query in (("pop/queue/q", {}), ("pop", {"namespace": "shop"}), ("pop/queue/q/partition/1", {"conflation": "true"})):
         response = broker.get(f"/api/v1/{path}", consumerGroup="new", subscriptionMode="all", **query)
         assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
         assert f"the request needs {needed} bytes of memory" in response.json()["error"]

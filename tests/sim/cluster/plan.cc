@@ -331,6 +331,7 @@ HistoryPlan draw_cluster(Rng& rng, std::uint64_t seed, bool& same_clocks) {
     draw_workload(rng, out, same_clocks);
   out.node.broker.memory.tenant_bytes_max = kTenantBytesMax;
   if (Rng(seed, "step work").chance(30)) out.node.broker.batch_work_max = 10;
+  if (Rng(seed, "index step").chance(30)) out.node.broker.index_step = 1;
   if (Rng(seed, "tenant memory").chance(8)) out.state.tenant_memory = {8, 40'000, pause_for(out, 8)};
   if (Rng own(seed, "controls"); own.chance(12)) {
     out.active_us = std::max(out.active_us, 2 * kSecondUs);

@@ -261,10 +261,20 @@ void LimitChecker::check_trimmed(const store::View& rows, const machine::DlqDele
 std::optional<std::int64_t> LimitChecker::check_backlog(const store::View& rows, const std::string& name) {
   const store::Queue* queue = rows.find_queue(kDefaultTenant, name);
   if (queue == nullptr || !queue->row || queue->row->max_size == 0) return std::nullopt;
+  store::Overlay complete(rows);
+  if (const auto* kept = rows.backlog_counters(queue->id);
+      kept != nullptr && kept->counted_end() != store::kPidEnd) {
+    constexpr std::uint64_t kInFlightMax = 16;
+    counting_until_[name] = index_ + kInFlightMax;
+    store::BacklogCounters counters = *kept;
+    store::continue_count(rows, queue->id, counters);
+    complete.put_backlog_counters(queue->id, counters);
+  }
   const auto slowest = slowest_backlog(rows, *queue);
   if (!slowest) return std::nullopt;
   const std::int64_t backlog = *slowest + records_staged_for(rows, name);
-  if (const auto counted = store::bounded_backlog(rows, queue->id); !counted || counted->messages != backlog)
+  if (const auto counted = store::bounded_backlog(complete, queue->id);
+      !counted || counted->messages != backlog)
     harness_.trace.violate("backlog counters equal a recount", "{} counts {}, and has {}", name,
                            counted ? counted->messages : -1, backlog);
   return backlog;
@@ -280,7 +290,7 @@ void LimitChecker::check_admission(const store::View& rows, const store::Queue& 
     const auto* append = std::get_if<machine::Append>(&effect);
     return append != nullptr && rows.partition(append->pid).value().queue == queue.id;
   };
-  if (std::ranges::none_of(effects, adds_messages)) return;
+  if (std::ranges::none_of(effects, adds_messages) || index_ <= counting_until_[queue.name]) return;
   const std::int64_t max_size = queue.row->max_size;
   const bool stages = has_effect<machine::StagedInsert>(effects);
   const bool commits = !stages && has_effect<machine::TransactorSet>(effects);

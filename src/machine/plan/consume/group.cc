@@ -45,10 +45,17 @@ bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row
 }
 
 // A conflating pinned pop registers its group and creates a cursor in every existing partition. It emits
-// nothing if any partition needs a cold read.
+// nothing if any partition needs a cold read. In a large queue the registration alone says where the group
+// starts.
 void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   store::GroupRow row = registration(cycle, target);
-  row.seeded = true;
+  constexpr std::size_t kVisitsPerCursor = 4;  // a write takes longer than a visit
+  row.seeded = std::cmp_less_equal(cycle.view.counters(target.queue->id).partitions,
+                                   cycle.view.index_step() / kVisitsPerCursor);
+  if (!row.seeded) {
+    register_target(cycle, target, row);
+    return;
+  }
   PopTarget registered = target;
   registered.registration = &row;
   std::vector<std::pair<Pid, store::CursorRow>> cursors;
@@ -87,8 +94,8 @@ std::optional<RequestError> check_target(const PopTarget& target) {
   return std::nullopt;
 }
 
-// Returns why the group cannot register on a compacted topic. Registering visits every partition once anyway,
-// but a refused group returns with each pop, so the partition that refused the last one is checked first.
+// Returns why the group cannot register on a compacted topic. A refused group returns with each pop, so the
+// partition that refused the last one is checked first.
 std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   const auto check = [&](Pid pid) {
     return check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id()));
