@@ -51,19 +51,24 @@ std::string Uuid::str() const {
 }
 
 std::optional<Uuid> Uuid::parse(std::string_view text) {
+  // A branch on whether a random digit is a letter cannot be predicted.
+  static constexpr auto kValues = [] {
+    std::array<std::int16_t, 256> values{};
+    for (std::size_t i = 0; i < values.size(); ++i)
+      values[i] = static_cast<std::int16_t>(hex_value(static_cast<char>(i)));
+    return values;
+  }();
   if (text.size() != 36) return std::nullopt;
   Uuid out;
-  std::size_t nibble = 0;
-  for (std::size_t i = 0; i < text.size(); ++i) {
-    if (i == 8 || i == 13 || i == 18 || i == 23) {
-      if (text[i] != '-') return std::nullopt;
-      continue;
-    }
-    const int value = hex_value(text[i]);
-    if (value < 0) return std::nullopt;
-    auto& byte = out.bytes[nibble / 2];
-    byte = static_cast<std::uint8_t>(nibble % 2 == 0 ? value << 4 : byte | value);
-    ++nibble;
+  std::size_t at = 0;
+#pragma GCC unroll 16
+  for (std::size_t i = 0; i < 16; ++i) {
+    if (i == 4 || i == 6 || i == 8 || i == 10)
+      if (text[at++] != '-') return std::nullopt;
+    const int high = kValues[static_cast<std::uint8_t>(text[at++])];
+    const int low = kValues[static_cast<std::uint8_t>(text[at++])];
+    if (high < 0 || low < 0) return std::nullopt;
+    out.bytes[i] = static_cast<std::uint8_t>(high << 4 | low);
   }
   return out;
 }

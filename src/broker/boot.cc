@@ -25,6 +25,7 @@ namespace {
 using store::Keyspace;
 
 constexpr std::uint64_t kBootBytesMin = 8ULL << 20;
+constexpr unsigned kLoadThreadsMax = 8;  // more would only wait for their turn to add rows
 
 Error boot_error(std::string text) {
   return Error{Errc::corrupt, std::move(text)};
@@ -224,7 +225,10 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   if (!checkpoint) return std::move(checkpoint).error();
   opened.checkpoint = std::move(*checkpoint);
   const store::RowVersionCheck versions(settings.directory + "/store/data.mdb");
-  if (auto loaded = opened.checkpoint->load(*opened.store, versions); !loaded) return loaded;
+  ThreadPool threads("queen-load", std::clamp(std::thread::hardware_concurrency(), 1U, kLoadThreadsMax));
+  // Injected executors may all run on this thread, which could then not wait for them.
+  Pool* const pool = settings.executors == nullptr ? &threads : nullptr;
+  if (auto loaded = opened.checkpoint->load(*opened.store, versions, pool); !loaded) return loaded;
   if (settings.store_verify) {
     if (auto verified = verify_store(*opened.store, *opened.checkpoint, clock, log); !verified)
       return verified;

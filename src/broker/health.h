@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -62,7 +63,8 @@ struct Health {
   struct SkippedEntry {
     std::uint64_t index = 0, term = 0;
   };
-  std::vector<SkippedEntry> skipped;  // ascending
+  std::vector<SkippedEntry> skipped;                   // ascending
+  std::map<std::string, std::int64_t> stage_cpu_us{};  // see SharedThreads::cpu_us()
   std::vector<JobStatus> jobs;
   std::vector<qlog::DamagedFile> damaged;  // log files with corrupt records
 };

@@ -35,6 +35,7 @@ struct NodeResources {
   std::unique_ptr<Pool> fsync_pool;
   OpenedStorage storage;
   NodeThreads threads;
+  std::optional<SharedThreads> stages;  // unless the executors are injected
 };
 
 class Node final : public Broker, WriteService, AdminService {
@@ -276,6 +277,7 @@ Health Node::health() {
   out.apply_failure = sequencer.applier().failure();
   out.skipped = sequencer.applier().skipped();
   out.clock_lead_us = sequencer.clock_lead_us();
+  if (owned_.stages) out.stage_cpu_us = owned_.stages->cpu_us();
   if (const ClusterNode* cluster = pipeline_.cluster()) cluster->describe(out);
   add_warnings(out);
   return out;
@@ -326,7 +328,7 @@ Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk
   std::optional<SharedThreads> shared;
   Executors& stages = settings.executors != nullptr ? executors : shared.emplace("queen-pipe", clock);
   NodeResources resources{std::move(settings), std::move(pool), std::move(*storage),
-                          NodeThreads(executors, stages)};
+                          NodeThreads(executors, stages), shared};
   auto node = std::make_unique<Node>(std::move(resources), disk, clock, random, log);
   node->start(executors, stages);
   return std::unique_ptr<Broker>(std::move(node));

@@ -9,6 +9,7 @@ queen_add_module(store
   checkpoint/lmdb_check.cc
   checkpoint/lmdb_checkpoint.cc
   checkpoint/lmdb_file.cc
+  checkpoint/load.cc
   checkpoint/verify.cc
   schema/key_codec.cc
   schema/keys.cc
@@ -39,6 +40,7 @@ if(BUILD_TESTING)
     tests/id_array_test.cc
     tests/journal_test.cc
     tests/keys_test.cc
+    tests/load_test.cc
     tests/overlay_test.cc
     tests/pid_schedule_test.cc
     tests/rows_test.cc

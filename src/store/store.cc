@@ -197,7 +197,8 @@ void Store::scan_stored(Keyspace keyspace, const Visit& visit) const {
 Status Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
-  if (kind_of(keyspace) == TableKind::typed) return load_typed(keyspace, key, value);
+  if (kind_of(keyspace) == TableKind::typed)
+    return decode_typed(std::array{DeltaRow{keyspace, key, value}})();
   state_->table(keyspace).append(key, value, checksum);
   return {};
 }

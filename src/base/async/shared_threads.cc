@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/async/wake_batch.h"
+#include "base/ids.h"
 #include "base/mutex.h"
 
 namespace queen {
@@ -38,6 +39,8 @@ class SharedThreads::Scheduler {
  public:
   // The tasks of one executor or pool. A task that may start is given a turn, which a thread then takes.
   struct Lane {
+    std::string name;  // empty for a pool, which is not timed
+    std::int64_t cpu_us = 0;
     std::size_t running_max = 1;
     std::deque<Executor::Work> waiting;
     std::size_t turns = 0, running = 0;
@@ -61,7 +64,7 @@ class SharedThreads::Scheduler {
   ThreadExecutor& timers() { return timers_; }
 
   // The lane lives as long as the scheduler.
-  Lane& add_lane(std::size_t running_max) {
+  Lane& add_lane(std::string lane_name, std::size_t running_max) {
     const MutexLock lock(mutex_);
     for (std::size_t i = 0; i < running_max; ++i) {
       const std::string name = fmt::format("{}-{}", name_, workers_.size());
@@ -70,8 +73,17 @@ class SharedThreads::Scheduler {
       worker.thread = std::thread([this, &worker, name] { run(worker, name); });
     }
     Lane& lane = lanes_.emplace_back();
+    lane.name = std::move(lane_name);
     lane.running_max = running_max;
     return lane;
+  }
+
+  std::map<std::string, std::int64_t> cpu_us() {
+    std::map<std::string, std::int64_t> out;
+    const MutexLock lock(mutex_);
+    for (const Lane& lane : lanes_)
+      if (!lane.name.empty()) out[lane.name] += lane.cpu_us;
+    return out;
   }
 
   // Returns false, leaving `work` unchanged, if the lane has been stopped.
@@ -112,6 +124,8 @@ class SharedThreads::Scheduler {
   }
 
  private:
+  static constexpr std::int64_t kTasksPerTimed = 16;
+
   struct Worker {
     const Scheduler* scheduler = nullptr;
     Lane* deferred = nullptr;  // a turn that its running task has reserved for it
@@ -166,10 +180,15 @@ class SharedThreads::Scheduler {
     Executor::Work work = std::move(lane.waiting.front());
     lane.waiting.pop_front();
     ++lane.running;
+    // At random, because cheap and expensive tasks alternate.
+    const bool timed = !lane.name.empty() && random_.next() % kTasksPerTimed == 0;
     mutex_.unlock();
+    const std::int64_t began_us = timed ? timers_.clock().thread_cpu_us() : 0;
     work();
     work = nullptr;  // destroyed outside the lock: its captures may post
+    const std::int64_t used_us = timed ? timers_.clock().thread_cpu_us() - began_us : 0;
     mutex_.lock();
+    lane.cpu_us += used_us * kTasksPerTimed;
     --lane.running;
     ++lane.finished;
     if (waiters_ != 0) task_finished_.notify_all();
@@ -204,14 +223,15 @@ class SharedThreads::Scheduler {
   std::deque<Lane*> offered_ GUARDED_BY(mutex_);  // turns that any thread may take
   std::size_t waiters_ GUARDED_BY(mutex_) = 0;    // threads in wait_for_a_task()
   bool stopping_ GUARDED_BY(mutex_) = false;
+  SeededRandom random_ GUARDED_BY(mutex_){1};
   ConditionVariable task_finished_;
   ThreadExecutor timers_;
 };
 
 class SharedThreads::SerialExecutor final : public Executor {
  public:
-  explicit SerialExecutor(std::shared_ptr<Scheduler> scheduler)
-      : scheduler_(std::move(scheduler)), lane_(scheduler_->add_lane(1)) {}
+  SerialExecutor(std::shared_ptr<Scheduler> scheduler, std::string name)
+      : scheduler_(std::move(scheduler)), lane_(scheduler_->add_lane(std::move(name), 1)) {}
   ~SerialExecutor() override { stop(); }
 
   void post(Work work) override { scheduler_->add(lane_, work, Scheduler::Start::at_once); }
@@ -234,7 +254,7 @@ class SharedThreads::SerialExecutor final : public Executor {
 class SharedThreads::LimitedPool final : public Pool {
  public:
   LimitedPool(std::shared_ptr<Scheduler> scheduler, std::size_t threads_max)
-      : scheduler_(std::move(scheduler)), lane_(scheduler_->add_lane(threads_max)) {}
+      : scheduler_(std::move(scheduler)), lane_(scheduler_->add_lane({}, threads_max)) {}
   ~LimitedPool() override { stop(); }
 
   void post(Executor::Work work) override {
@@ -253,12 +273,16 @@ class SharedThreads::LimitedPool final : public Pool {
 SharedThreads::SharedThreads(std::string name, Clock& clock)
     : scheduler_(std::make_shared<Scheduler>(std::move(name), clock)) {}
 
-std::unique_ptr<Executor> SharedThreads::thread(std::string) {
-  return std::make_unique<SerialExecutor>(scheduler_);
+std::unique_ptr<Executor> SharedThreads::thread(std::string name) {
+  return std::make_unique<SerialExecutor>(scheduler_, std::move(name));
 }
 
 std::unique_ptr<Pool> SharedThreads::pool(std::string, std::size_t threads_max) {
   return std::make_unique<LimitedPool>(scheduler_, threads_max);
+}
+
+std::map<std::string, std::int64_t> SharedThreads::cpu_us() const {
+  return scheduler_->cpu_us();
 }
 
 }  // namespace queen

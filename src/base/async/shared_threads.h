@@ -4,6 +4,7 @@
 // is that of the Go scheduler's `runnext` slot and of Asio's defer().
 #pragma once
 
+#include <map>
 #include <memory>
 #include <string>
 
@@ -19,6 +20,10 @@ class SharedThreads final : public Executors {
   SharedThreads(std::string name, Clock& clock);
   std::unique_ptr<Executor> thread(std::string name) override;
   std::unique_ptr<Pool> pool(std::string name, std::size_t threads_max) override;
+
+  // Estimates the CPU time that the tasks of each executor have used, by its name. Reading a thread's clock
+  // takes a system call, so only a random sixteenth of the tasks is timed.
+  std::map<std::string, std::int64_t> cpu_us() const;
 
  private:
   class Scheduler;

@@ -38,6 +38,24 @@ TEST(WakeBatch, DelaysWakeUpsUntilTheInnermostBatchEnds) {
   EXPECT_EQ(woken, "abcd");
 }
 
+TEST(SharedThreads, EstimatesTheCpuTimeOfAnExecutorWhoseTasksAlternate) {
+  struct : Clock {
+    std::int64_t wall_us() override { return 0; }
+    std::int64_t mono_us() override { return 0; }
+    std::int64_t thread_cpu_us() override { return used_us; }
+    std::int64_t used_us = 0;
+  } clock;
+  SharedThreads threads("test", clock);
+  const auto busy = threads.thread("busy"), idle = threads.thread("idle");
+  std::latch done(1);
+  for (int i = 0; i < 20'000; ++i) busy->post([&clock, i] { clock.used_us += i % 2 == 0 ? 9 : 1; });
+  busy->post([&] { done.count_down(); });
+  done.wait();
+  busy->stop();
+  EXPECT_NEAR(static_cast<double>(threads.cpu_us().at("busy")), 100'000, 10'000);
+  EXPECT_EQ(threads.cpu_us().at("idle"), 0);
+}
+
 TEST_F(SharedThreadsTest, DeferredWorkContinuesOnTheCallersThread) {
   std::thread::id started;
   std::promise<std::thread::id> ended;

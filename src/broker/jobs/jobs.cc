@@ -107,8 +107,8 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
               {state_, node.clock, node.random, [this] { return pipeline_.sequencer().clock_lead_us(); },
                node.log, node.clock.wall_us()},
               node.settings.timers, node.settings.entry_bytes_max),
-      sampler_(std::bind_front(sample_state, std::cref(node_)), node.settings.metrics.sample_us(),
-               node.settings.metrics.series_max) {
+      sampler_(std::bind_front(sample_state, std::cref(node_), std::ref(idle_counts_)),
+               node.settings.metrics.sample_us(), node.settings.metrics.series_max) {
   compactor_.set_releases(releases_);
   compactor_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
 }
@@ -125,11 +125,13 @@ void NodeJobs::stop() {
 void NodeJobs::before_apply(const machine::Entry& entry) {
   releases_.before_apply(entry);
   breaches_.before_apply(entry);
+  idle_counts_.before_apply(entry);
   if (!std::ranges::all_of(entry.effects, is_background_write)) jobs_.pacer().note_client_write();
 }
 
 void NodeJobs::after_apply(const machine::Applied& applied) {
   releases_.after_apply();
+  idle_counts_.after_apply();
   breaches_.after_apply(applied, jobs_.leading());
   if (applied.timer_due && jobs_.leading()) timers_.scheduled(*applied.timer_due);
 }

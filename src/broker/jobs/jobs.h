@@ -70,6 +70,7 @@ class NodeJobs {
   LogCleaner cleaner_{node_, pipeline_.held_memory(), submit_,
                       [this] { return pipeline_.sequencer().replicator().majority_lacks_space(); }};
   TimerFiring timers_;
+  IdleCounts idle_counts_;
   StateSampler sampler_;
 };
 

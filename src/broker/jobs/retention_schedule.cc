@@ -77,11 +77,16 @@ std::vector<Pid> RetentionSchedule::next_due(std::int64_t now_us, std::size_t co
   };
   const std::uint32_t now = schedule_seconds(now_us);
   for (auto block = blocks_.lower_bound(next_.value / kBlockPids); block != blocks_.end(); ++block) {
+    if (block->second.earliest > now) continue;
+    std::uint32_t earliest = UINT32_MAX;
     for (std::size_t i = 0; i < kBlockPids; ++i) {
       const Pid pid{block->first * kBlockPids + i};
-      if (block->second[i] > now || block->second[i] == 0 || pid < next_) continue;
-      if (!take(pid)) return due;
+      const std::uint32_t at = block->second.due[i];
+      if (at == 0) continue;
+      earliest = std::min(earliest, at);
+      if (at <= now && pid >= next_ && !take(pid)) return due;
     }
+    block->second.earliest = earliest;
   }
   const auto take_new = [&](Pid pid, const store::Partition&) {
     set(pid, 0);
@@ -141,13 +146,15 @@ std::int64_t RetentionSchedule::expiry_us(const store::View& view, Pid pid, cons
 }
 
 void RetentionSchedule::set(Pid pid, std::int64_t due_us) {
-  blocks_[pid.value / kBlockPids][pid.value % kBlockPids] = schedule_seconds(due_us);
+  Block& block = blocks_[pid.value / kBlockPids];
+  block.due[pid.value % kBlockPids] = schedule_seconds(due_us);
+  block.earliest = std::min(block.earliest, schedule_seconds(due_us));
 }
 
 void RetentionSchedule::erase(Pid pid) {
   Block& block = blocks_[pid.value / kBlockPids];
-  block[pid.value % kBlockPids] = 0;
-  if (block == Block{}) blocks_.erase(pid.value / kBlockPids);
+  block.due[pid.value % kBlockPids] = 0;
+  if (block.due == Block{}.due) blocks_.erase(pid.value / kBlockPids);
 }
 
 }  // namespace queen::broker

@@ -80,9 +80,12 @@ class RetentionSchedule {
     bool keeps_partitions = false;
     bool operator==(const Lifetimes&) const = default;
   };
-  // Seconds since the epoch, rounded down; 0 = no partition.
   static constexpr std::size_t kBlockPids = 64;
-  using Block = std::array<std::uint32_t, kBlockPids>;
+  // Times are seconds since the epoch, rounded down.
+  struct Block {
+    std::uint32_t earliest = 0;                   // none is due before, so a round need not read `due`
+    std::array<std::uint32_t, kBlockPids> due{};  // 0 = no partition
+  };
 
   std::optional<Lifetimes> lifetimes_of(const store::View& view, store::QueueId id) const;
   std::int64_t expiry_us(const store::View& view, Pid pid, const store::Partition& partition,

@@ -47,19 +47,23 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
 }
 
 // Counts each queue and the lag of its consumer groups.
-Task<void> sample_queues(const NodeContext& node, StateSample& sample, TimeSlice& slice) {
+Task<void> sample_queues(const NodeContext& node, IdleCounts& idle, StateSample& sample, TimeSlice& slice) {
   const Reader reader(node.store, node.logs);
   RowScan queues(node.store, store::kQueues, {}, 1);
   for (bool more = true; more;) {
     std::optional<store::QueueKey> name;
     more = queues.step([&name](store::QueueKey key) { name = std::move(key); });
     if (!name) break;
-    QueueCounter counter(node.store, reader, node.clock, name->tenant, name->queue);
-    for (std::optional<QueueCounts> counts; !counts;) {
-      counts = counter.step();
-      if (counts) add_queue_series(node.store, *name, *counts, sample);
-      if (slice.spent()) co_await slice.rest();
+    auto counts = idle.find(*name);
+    if (!counts) {
+      QueueCounter counter(node.store, reader, node.clock, name->tenant, name->queue);
+      for (counts = counter.step(); !counts; counts = counter.step())
+        if (slice.spent()) co_await slice.rest();
+      idle.keep(*name, *counts);
     }
+    counts->counted_at = node.clock.wall_us();
+    add_queue_series(node.store, *name, *counts, sample);
+    if (slice.spent()) co_await slice.rest();
   }
 }
 
@@ -129,8 +133,28 @@ Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice
 
 }  // namespace
 
-Task<void> sample_state(const NodeContext& node, StateSample& sample, TimeSlice& slice) {
-  co_await sample_queues(node, sample, slice);
+// The sink and the proxy write keys on an idle node too, and no series of a queue depends on a key.
+void IdleCounts::before_apply(const machine::Entry& entry) {
+  changing_ = !std::ranges::all_of(entry.effects, [](const machine::Effect& effect) {
+    return std::holds_alternative<machine::KvPut>(effect) ||
+           std::holds_alternative<machine::KvDelete>(effect);
+  });
+}
+
+std::optional<QueueCounts> IdleCounts::find(const store::QueueKey& name) {
+  if (stale_.exchange(false)) counts_.clear();
+  const auto found = counts_.find({name.tenant, name.queue});
+  return found != counts_.end() ? std::optional(found->second) : std::nullopt;
+}
+
+// Time alone changes which limit a backlog waits for. A small queue is not worth the memory.
+void IdleCounts::keep(const store::QueueKey& name, const QueueCounts& counts) {
+  if (counts.flows.empty() && counts.partitions > kPartitionsPerStep)
+    counts_[{name.tenant, name.queue}] = counts;
+}
+
+Task<void> sample_state(const NodeContext& node, IdleCounts& idle, StateSample& sample, TimeSlice& slice) {
+  co_await sample_queues(node, idle, sample, slice);
   co_await sample_streams(node, sample, slice);
   co_await sample_timers(node, sample, slice);
 }

@@ -1,7 +1,9 @@
 // Scans the store in the background, so that a scrape only reads the latest result.
 #pragma once
 
+#include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -9,6 +11,8 @@
 #include "base/mutex.h"
 #include "broker/metrics/state_sample.h"
 #include "broker/node_context.h"
+#include "broker/query/stats/resources.h"
+#include "machine/model/effects.h"
 
 namespace queen::broker {
 
@@ -26,9 +30,29 @@ class TimeSlice {
   std::int64_t began_us_ = job_.clock().mono_us();
 };
 
+// The counts of large queues, until an entry may have changed any queue, so that an idle node does not scan
+// them again.
+class IdleCounts {
+ public:
+  // Call both for each entry, on the apply thread.
+  void before_apply(const machine::Entry& entry);
+  void after_apply() {
+    if (changing_) stale_ = true;
+  }
+
+  // These belong to the sampler's thread. Call keep() with what was counted after find() had nothing.
+  std::optional<QueueCounts> find(const store::QueueKey& name);
+  void keep(const store::QueueKey& name, const QueueCounts& counts);
+
+ private:
+  bool changing_ = false;
+  std::atomic<bool> stale_{false};
+  std::map<std::pair<std::string, std::string>, QueueCounts> counts_;  // by tenant and queue
+};
+
 // Makes one pass over the store. It takes the read lock for a batch of rows at a time, and may block on the
 // log index.
-Task<void> sample_state(const NodeContext& node, StateSample& sample, TimeSlice& slice);
+Task<void> sample_state(const NodeContext& node, IdleCounts& idle, StateSample& sample, TimeSlice& slice);
 
 // Works in short slices, so a large store makes a pass longer instead of using more of a core. Only the
 // leader samples, so that a cluster reports each value once.

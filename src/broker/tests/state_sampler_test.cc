@@ -40,6 +40,42 @@ TEST(TopSeries, MergeKeepsTheLimitAndTheTotal) {
   EXPECT_EQ(top.overflow()->count, 4);
 }
 
+class IdleCountsTest : public ::testing::Test {
+ protected:
+  IdleCountsTest() { counts_.partitions = 1'000; }
+  void begin_applying(machine::Effect effect) {
+    machine::Entry entry;
+    entry.effects.push_back(std::move(effect));
+    idle_.before_apply(entry);
+  }
+
+  const store::QueueKey name_{"tenant", "orders"};
+  QueueCounts counts_;
+  IdleCounts idle_;
+};
+
+TEST_F(IdleCountsTest, OutlastWritesOfKeys) {
+  idle_.keep(name_, counts_);
+  begin_applying(machine::KvPut{});
+  idle_.after_apply();
+  EXPECT_TRUE(idle_.find(name_));
+  EXPECT_FALSE(idle_.find({"another", "orders"}));
+}
+
+TEST_F(IdleCountsTest, AreDroppedIfAnEntryWasAppliedDuringTheCount) {
+  begin_applying(machine::Watermark{});
+  ASSERT_FALSE(idle_.find(name_));
+  idle_.after_apply();
+  idle_.keep(name_, counts_);
+  EXPECT_FALSE(idle_.find(name_));
+}
+
+TEST_F(IdleCountsTest, AreNotKeptWhileAGroupHasABacklog) {
+  counts_.flows["workers"].backlog.messages = 1;
+  idle_.keep(name_, counts_);
+  EXPECT_FALSE(idle_.find(name_));
+}
+
 class StateSamplerTest : public ::testing::Test {
  protected:
   StateSamplerTest() { runner_.start(Pace::statistics, &StateSampler::run, &sampler_); }

@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "base/async/pool.h"
 #include "base/log.h"
 #include "base/result.h"
 #include "store/store.h"
@@ -22,8 +23,9 @@ class CheckpointFile {
   // checksums, key order and counts, and never modifies the file. Errors: corrupt, those of `visit`.
   virtual Status scan(const RowVisitor& visit) = 0;
   // Scans into an empty store and calls end_load(). `check`, if set, sees each row first. After an error,
-  // `store` is partially loaded and must be discarded.
-  Status load(Store& store, const RowVisitor& check = {});
+  // `store` is partially loaded and must be discarded. The threads of `pool`, if set, do most of the work,
+  // with the same result; the caller blocks on them.
+  Status load(Store& store, const RowVisitor& check = {}, Pool* pool = nullptr);
 
   // Verifies the checksums of `delta` and writes it in one transaction, which is durable on return. On error
   // the file keeps its state. Errors: corrupt (memory corruption; abort the process), full (map or volume),

@@ -431,15 +431,6 @@ Status KeyOrderChecker::next(Keyspace keyspace, BytesView key) {
 
 }  // namespace detail
 
-Status CheckpointFile::load(Store& store, const RowVisitor& check) {
-  Status loaded = scan([&](Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
-    if (Status checked = check ? check(keyspace, key, value, checksum) : Status(); !checked) return checked;
-    return store.load(keyspace, key, value, checksum);
-  });
-  if (loaded) store.end_load();
-  return loaded;
-}
-
 Status CheckpointFile::copy_to(CheckpointFile& to, const RowVisitor& check) {
   constexpr std::size_t kBatchBytes = 8 << 20;
   Delta batch;

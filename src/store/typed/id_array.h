@@ -13,7 +13,10 @@ namespace queen::store::detail {
 // An ordered set with a bit per id.
 class IdSet {
  public:
-  void insert(std::uint64_t id) { words_[id / 64] |= std::uint64_t{1} << (id % 64); }
+  void insert(std::uint64_t id) {
+    const auto last = words_.empty() ? words_.end() : std::prev(words_.end());  // ids mostly ascend
+    words_.try_emplace(last, id / 64)->second |= std::uint64_t{1} << (id % 64);
+  }
   // The id must be present.
   void erase(std::uint64_t id) {
     const auto word = words_.find(id / 64);
@@ -53,6 +56,9 @@ class IdArray {
     if (Row* row = find(id)) return *row;
     Chunk& chunk = chunk_of(id);
     if (chunk.present == 0) ++used_chunks_;
+    // A chunk that follows a full one mostly fills up too, and would move its rows six times as it grows.
+    if (chunk.present == 0 && &chunk != chunks_.data() && std::prev(&chunk)->rows.size() == 64)
+      chunk.rows.reserve(64);
     chunk.present |= bit_of(id);
     return *chunk.rows.emplace(chunk.rows.begin() + chunk.rank(id));
   }

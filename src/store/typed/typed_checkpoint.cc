@@ -45,14 +45,77 @@ void add_to_delta(Delta& delta, Keyspace keyspace, BytesView key, std::optional<
   delta.put(keyspace, key, *value, intact ? checksum : ~checksum);
 }
 
+Error unloadable(std::string_view what) {
+  return {Errc::corrupt, std::string(what)};
+}
+
+// These are the rows of a checkpoint after all the work and the checks that need no other row.
+struct DecodedPartition {
+  Pid pid;
+  PartitionRow row;
+
+  static Result<DecodedPartition> from(BytesView key, BytesView value) {
+    const auto pid = kPartitions.parse_last(key);
+    if (!pid || *pid == Pid{} || *pid == kPidEnd) return unloadable("the key is malformed");
+    auto row = decode_row<PartitionRow>(value);
+    if (!row) return row.error();
+    return DecodedPartition{*pid, std::move(*row)};
+  }
+};
+
+struct DecodedCursor {
+  CursorKey name;
+  CursorRow row;
+
+  static Result<DecodedCursor> from(BytesView key, BytesView value) {
+    auto name = kCursors.parse(key);
+    if (!name) return unloadable("the key is malformed");
+    auto row = decode_row<CursorRow>(value);
+    if (!row) return row.error();
+    return DecodedCursor{std::move(*name), std::move(*row)};
+  }
+};
+
+struct DecodedAppend {
+  Pid pid;
+  StoredAppend stored;
+
+  static Result<DecodedAppend> from(BytesView key, BytesView value) {
+    const auto name = kTxns.parse(key);
+    if (!name) return unloadable("the key is malformed");
+    const auto row = decode_row<AppendRowView>(value);
+    if (!row) return row.error();
+    const AppendView view{name->base_offset, row->end, row->created_at, row->retained_bytes, row->hashes};
+    if (view.end < view.base || view.end == kNever || view.count() != row->count())
+      return unloadable("the append does not have one hash for each offset");
+    if (view.retained_bytes == UINT32_MAX) return unloadable("the append is larger than a log record");
+    return DecodedAppend{name->pid, {view, checksum_of(name->pid, view)}};
+  }
+};
+
+struct DecodedCounter {
+  BytesView key;
+  CounterKey name;
+  std::int64_t number = 0;
+
+  static Result<DecodedCounter> from(BytesView key, BytesView value) {
+    auto name = kCounters.parse(key);
+    if (!name) return unloadable("the key is malformed");
+    const auto number = decode_i64_row(value);
+    if (!number) return number.error();
+    return DecodedCounter{key, std::move(*name), *number};
+  }
+};
+
 // Adds decoded rows without marking them as changed. Queues and groups get their ids when they are first
 // named.
 struct RowLoader {
   const TypedTables& tables;
   TypedState& state;
   TypedRows& rows = state.rows;
-
-  static Error malformed(std::string_view what) { return {Errc::corrupt, std::string(what)}; }
+  // Consecutive rows mostly name the same ones.
+  const Queue* last_queue = nullptr;
+  GroupSlot* last_group = nullptr;
 
   QueueSlot& queue_named(const std::string& tenant, const std::string& name) {
     if (const Queue* found = tables.find_queue(tenant, name)) return *rows.queue(found->id);
@@ -67,48 +130,37 @@ struct RowLoader {
     return rows.put_group({{rows.next_id}, id, std::move(tenant), name, std::nullopt});
   }
 
-  Status partition(BytesView key, BytesView value) {
-    const auto pid = kPartitions.parse_last(key);
-    if (!pid || *pid == Pid{} || *pid == kPidEnd) return malformed("the key is malformed");
-    const auto row = decode_row<PartitionRow>(value);
-    if (!row) return row.error();
-    const QueueId queue = queue_named(row->tenant, row->queue).queue.id;
-    if (tables.find_partition(queue, row->partition)) return malformed("another partition has the same name");
-    rows.add_partition(*pid, rows.partitions[pid->value], row->partition, partition_from(*row, queue));
+  Status add(const DecodedPartition& partition) {
+    const auto& [pid, row] = partition;
+    if (last_queue == nullptr || last_queue->name != row.queue || last_queue->tenant != row.tenant)
+      last_queue = &queue_named(row.tenant, row.queue).queue;
+    if (tables.find_partition(last_queue->id, row.partition))
+      return unloadable("another partition has the same name");
+    rows.add_partition(pid, rows.partitions[pid.value], row.partition, partition_from(row, last_queue->id));
     return {};
   }
 
-  Status cursor(BytesView key, BytesView value) {
-    const auto name = kCursors.parse(key);
-    if (!name) return malformed("the key is malformed");
-    const auto row = decode_row<CursorRow>(value);
-    if (!row) return row.error();
-    PartitionSlot& slot = rows.partitions[name->pid.value];
-    rows.put_cursor(name->pid, slot, group_named(slot.row.queue, name->group), *row);
+  Status add(const DecodedCursor& cursor) {
+    const auto& [pid, group] = cursor.name;
+    PartitionSlot& slot = rows.partitions[pid.value];
+    if (last_group == nullptr || last_group->group.queue != slot.row.queue ||
+        last_group->group.name.view() != group)
+      last_group = &group_named(slot.row.queue, group);
+    rows.put_cursor(pid, slot, *last_group, cursor.row);
     return {};
   }
 
-  Status append(BytesView key, BytesView value) {
-    const auto name = kTxns.parse(key);
-    if (!name) return malformed("the key is malformed");
-    const auto row = decode_row<AppendRowView>(value);
-    if (!row) return row.error();
-    const AppendView view{name->base_offset, row->end, row->created_at, row->retained_bytes, row->hashes};
-    if (view.end < view.base || view.end == kNever || view.count() != row->count())
-      return malformed("the append does not have one hash for each offset");
-    if (view.retained_bytes == UINT32_MAX) return malformed("the append is larger than a log record");
-    if (tables.next_append(name->pid, view.base)) return malformed("the append overlaps the previous one");
-    rows.add_append(rows.partitions[name->pid.value], {view, checksum_of(name->pid, view)});
+  Status add(const DecodedAppend& append) {
+    PartitionSlot& slot = rows.partitions[append.pid.value];
+    if (slot.appends.next(append.stored.view.base)) return unloadable("the append overlaps the previous one");
+    rows.add_append(slot, append.stored);
     return {};
   }
 
-  Status counter(BytesView key, BytesView value) {
-    const auto name = kCounters.parse(key);
-    if (!name) return malformed("the key is malformed");
-    const auto number = decode_i64_row(value);
-    if (!number) return number.error();
+  Status add(const DecodedCounter& counter) {
     // Store format 1 keeps the counter of a deleted partition for garbage collection.
-    if (!set_counter(*name, *number)) state.changes.erased_keys.emplace(Keyspace::counters, key);
+    if (!set_counter(counter.name, counter.number))
+      state.changes.erased_keys.emplace(Keyspace::counters, counter.key);
     return {};
   }
 
@@ -147,6 +199,20 @@ struct RowLoader {
     return false;
   }
 };
+
+template <class Decoded>
+UniqueFunction<Status()> decode_for(RowLoader loader, std::span<const DeltaRow> rows) {
+  std::vector<Result<Decoded>> decoded;
+  decoded.reserve(rows.size());
+  for (const DeltaRow& row : rows) decoded.push_back(Decoded::from(row.key, *row.value));
+  return [loader, rows, decoded = std::move(decoded)]() mutable -> Status {
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      const Status added = decoded[i] ? loader.add(*decoded[i]) : Status(decoded[i].error());
+      if (!added) return row_corruption(rows[i].keyspace, rows[i].key, added.error().what);
+    }
+    return {};
+  };
+}
 
 }  // namespace
 
@@ -269,14 +335,14 @@ bool TypedTables::collect_typed(std::size_t rows) {
   return false;
 }
 
-Status TypedTables::load_typed(Keyspace keyspace, BytesView key, BytesView value) {
-  detail::RowLoader load{*this, *typed_};
-  const Status status = keyspace == Keyspace::partitions ? load.partition(key, value)
-                        : keyspace == Keyspace::cursors  ? load.cursor(key, value)
-                        : keyspace == Keyspace::txns     ? load.append(key, value)
-                                                         : load.counter(key, value);
-  if (status) return {};
-  return row_corruption(keyspace, key, status.error().what);
+UniqueFunction<Status()> TypedTables::decode_typed(std::span<const DeltaRow> rows) {
+  using namespace detail;
+  const RowLoader loader{*this, *typed_};
+  const Keyspace keyspace = rows.front().keyspace;
+  return keyspace == Keyspace::partitions ? decode_for<DecodedPartition>(loader, rows)
+         : keyspace == Keyspace::cursors  ? decode_for<DecodedCursor>(loader, rows)
+         : keyspace == Keyspace::txns     ? decode_for<DecodedAppend>(loader, rows)
+                                          : decode_for<DecodedCounter>(loader, rows);
 }
 
 void TypedTables::end_typed_load() {

@@ -121,6 +121,21 @@ def test_sync_time_includes_a_slow_disk(make_broker):
     assert after["queen_log_sync_seconds_total"] - before["queen_log_sync_seconds_total"] >= 0.0199
 
 
+def test_each_stage_of_the_write_path_reports_cpu_time(broker):
+    def after_a_push():
+        broker.push([{"queue": "orders", "payload": 1}])
+        return {stage for stage, seconds in family(broker, "queen_stage_cpu_seconds_total").items() if seconds > 0}
+
+    wait_until(after_a_push, lambda stages: stages == {'stage="apply"', 'stage="writer"', 'stage="syncer"'}, interval=0)
+
+
+def test_a_large_idle_queue_is_counted_again_after_a_write(broker):
+    broker.push([{"queue": "orders", "partition": f"p{number}", "payload": 1} for number in range(300)])
+    wait_family(broker, "queen_queue_retained_messages", {'queue="orders"': 300})
+    subscribe(broker, "orders", "billing")
+    wait_family(broker, LAG, {'queue="orders",group="billing"': 300})
+
+
 def test_limits_holds_and_a_full_queue_have_series(broker):
     options = {"maxConcurrency": 1, "onExhausted": "hold", "retryLimit": 0, "maxSize": 6}
     assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
