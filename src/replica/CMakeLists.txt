@@ -16,6 +16,7 @@ queen_add_module(replica
   raft/log/raft_log.cc
   raft/members/change_runner.cc
   raft/members/discovery.cc
+  raft/peers/member_lag.cc
   raft/peers/peer_links.cc
   raft/peers/peer_message.cc
   raft/peers/peer_tracker.cc
@@ -46,6 +47,7 @@ if(BUILD_TESTING)
     tests/consensus_random_test.cc
     tests/consensus_test.cc
     tests/local_replicator_test.cc
+    tests/member_lag_test.cc
     tests/peer_message_test.cc
     tests/peer_tracker_test.cc
     tests/preferred_leader_test.cc

@@ -26,6 +26,8 @@ struct MemberProgress {
   std::optional<std::int64_t> last_ack_us;  // time since its last response; nullopt = none in this term
   bool live = false;                        // responded within three election timeouts
   bool other_directory = false;             // its data directory is not the one in the membership
+  // The age of the oldest committed entry that it lacks, or 0. It is not sent; see MemberLag.
+  std::int64_t lag_us = 0;
 };
 BOOST_DESCRIBE_STRUCT(MemberProgress, (), (id, matched, last_ack_us, live, other_directory))
 

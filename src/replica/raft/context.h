@@ -19,6 +19,8 @@ struct RaftContext {
   PeerLinks& links;
   Logger log;
   std::unique_ptr<Consensus> consensus = nullptr;  // replaced once, when the cluster is founded
+  // On the leader: the volume of a voter is above its watermark, so nothing is kept for a learner.
+  bool voter_lacks_space = false;
 
   NodeId self() const { return settings.self; }
   const Membership& membership() const { return consensus->membership(); }

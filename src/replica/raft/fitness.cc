@@ -33,12 +33,13 @@ bool Fitness::left_behind() const {
 // The leader's own volume decides whether writes are accepted. Without the count of the others, a leader with
 // a larger volume would fill a majority to the last byte, and then not even deletions could commit.
 void Fitness::lead(Trouble trouble, std::string_view reason) {
-  const RaftContext& context = parts_.context;
+  RaftContext& context = parts_.context;
   const auto has_space = [this](const Member& member) {
     return member.voter && !parts_.peers.trouble_of(member.id).volume_full;
   };
   const auto with_space = std::ranges::count_if(context.membership().members, has_space);
   majority_lacks_space_ = static_cast<std::size_t>(with_space) <= context.membership().voters() / 2;
+  context.voter_lacks_space = trouble.volume_full || std::cmp_less(with_space, context.membership().voters());
   // A new leader has not heard of the others' trouble yet.
   if (trouble != Trouble{} && parts_.leadership.led_for_us() >= context.settings.election_us)
     parts_.leadership.transfer_to_fitter(trouble, reason);

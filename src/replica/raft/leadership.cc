@@ -149,8 +149,9 @@ void PreferredLeader::on_handed_over(NodeId from, std::int64_t now_us) {
 }
 
 std::optional<NodeId> PreferredLeader::next_transfer(const Leading& leading, std::int64_t now_us) {
-  const NodeId preferred = preferred_voter(leading.membership, group_);
-  if (preferred == leading.self || now_us < next_attempt_us_) return std::nullopt;
+  const NodeId preferred = leading.preferred.value_or(preferred_voter(leading.membership, group_));
+  if (preferred == leading.self || !leading.membership.is_voter(preferred) || now_us < next_attempt_us_)
+    return std::nullopt;
   if (preferred == handed_over_by_ && now_us - handed_over_us_ < kAfterHandOverUs) return std::nullopt;
   const auto member = std::ranges::find(leading.progress, preferred, &MemberProgress::id);
   if (member == leading.progress.end() || !member->live ||

@@ -102,6 +102,7 @@ class PreferredLeader {
     EntryIndex last;
     const Membership& membership;
     const std::vector<MemberProgress>& progress;
+    std::optional<NodeId> preferred{};  // see RaftSettings::preferred_leader
   };
   // Returns the voter to which the leader should transfer its role now, and counts that as an attempt.
   std::optional<NodeId> next_transfer(const Leading& leading, std::int64_t now_us);

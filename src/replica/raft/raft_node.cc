@@ -397,8 +397,10 @@ void RaftNode::check_resignation() {
 void RaftNode::check_preferred_leader() {
   if (context_.settings.groups == 1 || resignation_ || !leadership_.proposing()) return;
   const LeaderView view = peers_.own_view();
-  const auto target = preferred_.next_transfer(
-      {context_.self(), view.term, view.last, context_.membership(), view.progress}, context_.now_us());
+  PreferredLeader::Leading leading{context_.self(), view.term, view.last, context_.membership(),
+                                   view.progress};
+  if (context_.settings.preferred_leader) leading.preferred = context_.settings.preferred_leader();
+  const auto target = preferred_.next_transfer(leading, context_.now_us());
   if (target && peers_.trouble_of(*target) == Trouble{})
     leadership_.transfer_to(*target, "that node is the preferred leader of this group");
 }
@@ -486,6 +488,7 @@ void RaftNode::publish_status() {
   publish_leader();
   const auto status = context_.consensus->status();
   auto view = peers_.view();
+  if (view) lag_.measure(view->view, context_.now_us());
   auto [found, problem_text] = problem();
   const auto clock_offset_us = peers_.majority_clock_offset_us();
   const MutexLock lock(mutex_);

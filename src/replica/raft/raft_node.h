@@ -10,6 +10,7 @@
 #include "replica/raft/log/raft_log.h"
 #include "replica/raft/members/change_runner.h"
 #include "replica/raft/members/discovery.h"
+#include "replica/raft/peers/member_lag.h"
 #include "replica/raft/raft_replicator.h"
 #include "replica/raft/repair/tail_repair.h"
 #include "replica/raft/snapshot/snapshot_offers.h"
@@ -36,7 +37,10 @@ class RaftNode final : private ConsensusHost {
   void tick();
   void receive(NodeId from, PeerMessage message);
   void on_unreachable(NodeId member);
-  void on_snapshot_progress(NodeId member) { offers_.on_progress(member); }
+  void on_snapshot_progress(NodeId member) {
+    offers_.on_progress(member);
+    peers_.on_snapshot_progress(member);
+  }
   // A message of another cluster was refused. `as_member`: that cluster lists this node as its member.
   void on_other_cluster(NodeId from, bool as_member);
   // Processes what has happened so far.
@@ -106,6 +110,7 @@ class RaftNode final : private ConsensusHost {
   NodeState state_;
   RaftContext context_;
   PeerTracker peers_;
+  MemberLag lag_;
   Discovery discovery_;
   Leadership leadership_;
   RaftLog log_;

@@ -46,12 +46,16 @@ struct RaftSettings {
   std::int64_t purge_hold_us = 600'000'000;  // how long the log is kept for a member that makes no progress
   std::uint64_t log_keep = 4096;             // entries kept for it even after that
   std::uint64_t cache_bytes_max = 128ULL << 20;
-  std::uint64_t promote_lag_max = 1000;  // entries
+  std::uint64_t promote_lag_max = 1000;    // entries
+  std::uint64_t snapshot_bytes_per_s = 0;  // of each snapshot that this node receives; 0 = no limit
 
+  // Returns the node that should lead, or 0 for any. Thread-safe. If it is empty, the groups take the voters
+  // in turn.
+  std::function<NodeId()> preferred_leader;
   // Outlives the broker, which starts and stops it. Null if `peers` is empty.
   peer::Transport* transport = nullptr;
-  // Called once, on any thread, when a received snapshot is ready. The node has stopped, and must be
-  // restarted to load it.
+  // Called once, on any thread, when a received snapshot is ready. The replica has stopped, and must be
+  // opened again to load it.
   std::function<void()> on_snapshot_staged;
 };
 

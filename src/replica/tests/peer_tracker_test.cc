@@ -29,8 +29,49 @@ class PeerTrackerTest : public RaftContextFixture {
     return peers_.own_view().progress.back().other_directory;
   }
 
+  void lead() {
+    settings_.log_keep = 1;
+    set_membership(10, 7);
+    commit();
+  }
+  // A quarter of the hold passes, in which the leader and the learner get that many entries. Returns whether
+  // the log is kept for the learner.
+  bool holds_log_after(int written, std::uint64_t copied) {
+    clock_.advance(settings_.purge_hold_us / 4);
+    Consensus& consensus = *context_.consensus;
+    for (int i = 0; i < written; ++i, commit())
+      consensus.propose(
+          {make_blank_entry(EntryIndex{consensus.status().last.value + 1}, consensus.status().term, 0)});
+    RaftMessage response;
+    response.kind = RaftMessage::Kind::append_response;
+    response.from = kLearner;
+    response.to = context_.self();
+    response.term = consensus.status().term;
+    response.index = matched_ += copied;
+    consensus.receive(response);
+    consensus.flush();
+    peers_.track_progress();
+    return peers_.purge_floor().value == matched_;
+  }
+
+  std::uint64_t matched_ = 10;
   PeerTracker peers_{context_};
 };
+
+TEST_F(PeerTrackerTest, KeepsTheLogForALearnerUnlessItFallsEverFurtherBehind) {
+  lead();
+  EXPECT_TRUE(holds_log_after(100, 1));
+  for (int i = 0; i < 8; ++i) EXPECT_TRUE(holds_log_after(2, 3));
+  for (int i = 0; i < 3; ++i) EXPECT_TRUE(holds_log_after(3, 2));
+  EXPECT_FALSE(holds_log_after(3, 2));
+}
+
+TEST_F(PeerTrackerTest, KeepsTheLogDuringATransferUnlessAVoterLacksSpace) {
+  lead();
+  for (int i = 0; i < 8; ++i, peers_.on_snapshot_progress(kLearner)) EXPECT_TRUE(holds_log_after(2, 0));
+  context_.voter_lacks_space = true;
+  EXPECT_FALSE(holds_log_after(2, 0));
+}
 
 // Otherwise the leader would take the empty node for one that has caught up, and promote it.
 TEST_F(PeerTrackerTest, IgnoresALateAcknowledgmentOfAReplacedMember) {

@@ -78,7 +78,7 @@ class SnapshotPair {
     std::unique_ptr<Snapshots> snapshots;
   };
 
-  explicit SnapshotPair(Files contents) {
+  explicit SnapshotPair(Files contents, std::uint64_t bytes_per_s = 0) : bytes_per_s_(bytes_per_s) {
     sender.storage.contents = std::move(contents);
     start(sender, kSender, receiver);
     start(receiver, kReceiver, sender);
@@ -128,9 +128,11 @@ class SnapshotPair {
       });
       return true;
     };
-    node.snapshots = Snapshots::make(
-        {node.disk, "/data", node.storage, executor, random, send, Logger(null_log(), "test")});
+    node.snapshots = Snapshots::make({node.disk, "/data", node.storage, executor, random, send,
+                                      Logger(null_log(), "test"), nullptr, bytes_per_s_});
   }
+
+  const std::uint64_t bytes_per_s_;
 };
 
 }  // namespace queen::replica::snapshot_testing

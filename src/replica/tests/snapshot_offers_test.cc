@@ -70,6 +70,17 @@ TEST_F(SnapshotOffersTest, HoldsTheLogOnlyWhileTheMemberFetchesChunks) {
   EXPECT_EQ(offers_.purge_limit().value, UINT64_MAX);
 }
 
+// The second transfer goes on, or no replica could leave a full node.
+TEST_F(SnapshotOffersTest, ALearnerStartsAgainOnceWhenAVoterRunsOutOfSpace) {
+  context_.voter_lacks_space = true;
+  for (const EntryIndex offered : {EntryIndex{}, kIndex}) {
+    complete_snapshot();
+    offers_.tick();
+    EXPECT_EQ(offers_.index_for(kLearner), offered);
+    offers_.tick();
+  }
+}
+
 TEST_F(SnapshotOffersTest, WaitsTwiceAsLongAfterEachFailedTransfer) {
   for (const std::int64_t pause_us : {2'000'000, 4'000'000, 8'000'000}) {
     complete_snapshot();

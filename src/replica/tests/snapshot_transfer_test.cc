@@ -45,6 +45,21 @@ TEST_F(SnapshotTransfer, CopiesAllFilesWithoutWaiting) {
   expect_installed();
 }
 
+TEST(PacedSnapshot, KeepsToItsRateAfterTheFirstChunksAndRepeatsNone) {
+  SnapshotPair pair(large_contents(), kChunkBytesMax);
+  std::size_t sent_bytes = 0;
+  pair.network = [&](NodeId, Bytes& message) {
+    sent_bytes += message.size();
+    return 0;
+  };
+  const auto offer = pair.prepare().value();
+  const std::int64_t started_us = pair.clock.mono_us();
+  ASSERT_TRUE(pair.fetch(offer));
+  EXPECT_GE(pair.clock.mono_us() - started_us, 6'000'000);
+  EXPECT_LE(pair.clock.mono_us() - started_us, 10'000'000);
+  EXPECT_LT(sent_bytes, offer.bytes + kChunkBytesMax / 2);
+}
+
 TEST_F(SnapshotTransfer, CopiesManySmallFilesInBoundedTasks) {
   sender.storage.contents = {{"store/data.mdb", "rows"}};
   for (int i = 0; i < 3000; ++i)

@@ -84,15 +84,26 @@ void PeerTracker::on_elected() {
   }
 }
 
-// A member whose disk hangs still answers heartbeats.
+// A member whose disk hangs still answers heartbeats. A learner that falls ever further behind would fill the
+// voters' disks, so it advances only by gaining on the leader, or by getting all that it lacked the last
+// time.
 void PeerTracker::track_progress() {
   const EntryIndex commit = context_.consensus->status().commit;
   for (auto& [id, peer] : peers_) {
     const EntryIndex matched = context_.consensus->matched(id);
-    if (matched > std::exchange(peer.progress.matched, matched)) peer.progress.at_us = context_.now_us();
+    const std::uint64_t lacks = commit.value - std::min(commit, matched).value;
+    const bool keeps_up =
+        context_.membership().is_voter(id) || lacks < peer.progress.lacked || matched >= peer.progress.commit;
+    if (matched > std::exchange(peer.progress.matched, matched) && keeps_up)
+      peer.progress = {matched, context_.now_us(), commit, lacks};
     if (matched >= commit)
       peer.progress.at_us = std::max(peer.progress.at_us, peer.acknowledged_us.value_or(0));
   }
+}
+
+void PeerTracker::on_snapshot_progress(NodeId member) {
+  if (const auto peer = peers_.find(member); peer != peers_.end())
+    peer->second.progress.at_us = context_.now_us();
 }
 
 void PeerTracker::on_membership() {
@@ -202,7 +213,8 @@ EntryIndex PeerTracker::purge_floor() const {
   const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
   EntryIndex floor = status.commit;
   for (const auto& [id, peer] : peers_) {
-    const bool held = context_.now_us() - peer.progress.at_us < context_.settings.purge_hold_us;
+    const bool held = context_.now_us() - peer.progress.at_us < context_.settings.purge_hold_us &&
+                      (!context_.voter_lacks_space || context_.membership().is_voter(id));
     const EntryIndex matched = context_.consensus->matched(id);
     floor = std::min(floor, held ? matched : std::max(matched, keep_above));
   }

@@ -25,6 +25,8 @@ class PeerTracker {
   void on_membership();
   // On the leader, notes which members advance. Call it every tick.
   void track_progress();
+  // A member that fetches a snapshot advances too, and will need the entries after it.
+  void on_snapshot_progress(NodeId member);
 
   // Returns the leader, unless it has been silent for two election timeouts. raft-rs remembers it forever on
   // a node that cannot campaign.
@@ -76,7 +78,9 @@ class PeerTracker {
     std::int64_t heard_us = INT64_MIN / 2;
     struct {
       EntryIndex matched;
-      std::int64_t at_us = 0;  // when it last advanced, or responded and lacked nothing
+      std::int64_t at_us = 0;    // when it last advanced, or responded and lacked nothing
+      EntryIndex commit{};       // when it last advanced
+      std::uint64_t lacked = 0;  // entries, at that time
     } progress;
     struct {
       Trouble trouble;

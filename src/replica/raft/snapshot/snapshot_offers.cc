@@ -28,7 +28,7 @@ void SnapshotOffers::offer(NodeId to) {
 
 void SnapshotOffers::on_progress(NodeId from) {
   if (const auto target = targets_.find(from); target != targets_.end())
-    target->second.progress_us = context_.now_us();
+    target->second.wanted_us = target->second.progress_us = context_.now_us();
 }
 
 void SnapshotOffers::on_failed(NodeId from, const SnapshotFailed& failed) {
@@ -45,12 +45,14 @@ void SnapshotOffers::retry_later(Target& target) {
   events_.on_failed();
 }
 
-// A member whose disk hangs keeps asking for its snapshot without fetching it.
+// A member whose disk hangs keeps asking for its snapshot without fetching it. When a volume fills up, a
+// learner starts again, which frees the files and entries that were kept for it.
 bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
   const auto status = context_.consensus->status();
   const Member* member = context_.membership().find(to);
   const std::int64_t hold_us = std::max(kSnapshotIdleUs, context_.settings.purge_hold_us);
   return !status.leads || member == nullptr ||
+         (!member->voter && target.begun_with_space && context_.voter_lacks_space) ||
          (target.offer && context_.now_us() - target.progress_us > hold_us) ||
          (target.directory_id != 0 && target.directory_id != member->directory_id) ||
          context_.consensus->matched(to) >= status.purged ||
@@ -75,6 +77,7 @@ void SnapshotOffers::tick() {
       targets_.erase(current);
     } else if (!target.offer && context_.now_us() >= target.retry_us) {
       target.preparing = true;
+      target.begun_with_space = !context_.voter_lacks_space;
       target.directory_id = context_.membership().find(to)->directory_id;
       prepare(to);
     }

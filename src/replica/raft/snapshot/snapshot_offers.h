@@ -47,6 +47,7 @@ class SnapshotOffers {
     std::int64_t retry_us = 0;
     int failures = 0;
     bool preparing = false;
+    bool begun_with_space = false;   // see RaftContext::voter_lacks_space
     std::uint64_t directory_id = 0;  // of the member when its snapshot was begun; 0 = not begun
     std::optional<SnapshotOffer> offer;
   };

@@ -152,14 +152,16 @@ class SnapshotReceiver {
     std::uint64_t next_chunk = 0;          // the next one to write
     std::map<std::uint64_t, Chunk> early;  // received ahead of next_chunk
     // Ticks are counted instead of time, so that a slow local disk is not mistaken for a silent sender.
-    std::uint32_t idle_ticks = 0;    // since the last new chunk
-    std::uint32_t waited_ticks = 0;  // since the last chunk or repeated request
-    std::uint32_t retry_ticks = 0;   // to wait before a request is repeated
+    std::uint32_t idle_ticks = 0;     // since the last new chunk
+    std::uint32_t waited_ticks = 0;   // since the last chunk or repeated request
+    std::uint32_t retry_ticks = 0;    // to wait before a request is repeated
+    std::int64_t paced_until_us = 0;  // when the last request is due
     Done done;
   };
 
   Status begin_staging();
   void request(std::uint64_t chunk_number);
+  void request_paced(std::uint64_t chunk_number, const Chunk& received);
   void schedule_tick();
   void tick();
   void on_chunk(std::uint64_t number, Chunk&& chunk);
@@ -206,6 +208,19 @@ void SnapshotReceiver::request(std::uint64_t chunk_number) {
   parts_.send(fetch_->from, encode_snapshot_message({fetch_->offer.id, chunk_number, ChunkRequest{}}));
 }
 
+void SnapshotReceiver::request_paced(std::uint64_t chunk_number, const Chunk& received) {
+  if (parts_.fetch_bytes_per_s == 0) return request(chunk_number);
+  std::uint64_t bytes = 0;
+  for (const FilePiece& piece : received.pieces) bytes += piece.bytes.size();
+  fetch_->paced_until_us = std::max(fetch_->paced_until_us, parts_.executor.clock().mono_us()) +
+                           static_cast<std::int64_t>(bytes * 1'000'000 / parts_.fetch_bytes_per_s);
+  parts_.executor.post_at(fetch_->paced_until_us,
+                          [this, chunk_number, staging_id = fetch_->staged.staging_id] {
+                            if (fetch_ && fetch_->writer && fetch_->staged.staging_id == staging_id)
+                              request(chunk_number);
+                          });
+}
+
 void SnapshotReceiver::schedule_tick() {
   parts_.executor.post_after(kFetchTickUs, [this, staging_id = fetch_->staged.staging_id] {
     if (fetch_ && fetch_->writer && fetch_->staged.staging_id == staging_id) tick();
@@ -213,6 +228,7 @@ void SnapshotReceiver::schedule_tick() {
 }
 
 void SnapshotReceiver::tick() {
+  if (parts_.executor.clock().mono_us() < fetch_->paced_until_us) return schedule_tick();
   if (++fetch_->idle_ticks > kFetchIdleTicksMax)
     return fail({Errc::unavailable, fmt::format("node {} sent no snapshot data for {} s", fetch_->from.value,
                                                 kFetchIdleTicksMax * kFetchTickUs / 1'000'000)});
@@ -245,7 +261,7 @@ void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk&& chunk) {
   while (auto next = fetch.early.extract(fetch.next_chunk)) {
     if (auto written = write_chunk(next.mapped()); !written) return fail(std::move(written).error());
     if (next.mapped().last) return verify();
-    request(fetch.next_chunk++ + kFetchWindowChunks);
+    request_paced(fetch.next_chunk++ + kFetchWindowChunks, next.mapped());
   }
 }
 

@@ -56,6 +56,7 @@ class Snapshots {
     std::function<bool(NodeId, BytesView)> send;
     Logger log;
     CrashPoints* crash_points = nullptr;
+    std::uint64_t fetch_bytes_per_s = 0;  // after the first few chunks; 0 = no limit
   };
   static std::unique_ptr<Snapshots> make(Parts parts);
   virtual ~Snapshots() = default;

@@ -1,0 +1,32 @@
+#include "replica/raft/peers/member_lag.h"
+
+#include <algorithm>
+
+namespace queen::replica {
+
+void MemberLag::measure(LeaderView& view, std::int64_t now_us) {
+  constexpr std::size_t kCommitsMax = 2048;
+  if (commits_.size() >= kCommitsMax) thin_out(now_us);
+  if (view.commit > committed_) commits_.push_back({std::exchange(committed_, view.commit), now_us});
+  if (commits_.empty()) return;
+  std::erase_if(matched_, [&view](const auto& known) {
+    return std::ranges::count(view.progress, known.first, &MemberProgress::id) == 0;
+  });
+  for (MemberProgress& member : view.progress) {
+    // A leader reports 0 until the member has responded to it. A new member lags from when it was added.
+    EntryIndex& matched = matched_.try_emplace(member.id, commits_.back().after).first->second;
+    if (member.matched != EntryIndex{}) matched = member.matched;
+    const auto later = std::ranges::upper_bound(commits_, matched, {}, &Commit::after);
+    member.lag_us = matched < view.commit ? now_us - std::prev(later)->at_us : 0;
+  }
+}
+
+// The gaps that remain grow with their age, so ten years leave fewer than 1,000.
+void MemberLag::thin_out(std::int64_t now_us) {
+  std::size_t kept = 1;
+  for (const Commit& commit : commits_)
+    if (commit.at_us - commits_[kept - 1].at_us > (now_us - commit.at_us) / 32) commits_[kept++] = commit;
+  commits_.resize(kept);
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,30 @@
+// Turns the members' positions in the log into times. Every node keeps this record from the leader's views,
+// so a new leader continues where the last one was, and no clocks are compared.
+#pragma once
+
+#include <map>
+
+#include "replica/raft/peers/peer_message.h"
+
+namespace queen::replica {
+
+// An entry's age counts from when this node learned that it was committed, and so at most from its start. A
+// long lag may be overstated by a tenth. Not thread-safe.
+class MemberLag {
+ public:
+  // Sets MemberProgress::lag_us of every member. Call it every tick. `now_us` is monotonic.
+  void measure(LeaderView& view, std::int64_t now_us);
+
+ private:
+  struct Commit {
+    EntryIndex after;  // the entries above this one were committed at `at_us` or later
+    std::int64_t at_us = 0;
+  };
+  void thin_out(std::int64_t now_us);
+
+  std::vector<Commit> commits_;  // ascending; the first is after entry 0
+  EntryIndex committed_;
+  std::map<NodeId, EntryIndex> matched_;
+};
+
+}  // namespace queen::replica
