@@ -17,7 +17,8 @@ enum class PeerService : std::uint8_t {
   throughput = 8,
   consumers = 9,
   group_lag = 10,
-  kafka_address = 11
+  kafka_address = 11,
+  placement_report = 12
 };
 
 // Thread-safe; no call blocks.

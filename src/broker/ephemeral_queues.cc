@@ -20,7 +20,8 @@ class EphemeralPeers final : public ephemeral::Peers {
     const replica::ClusterStatus status = broker_.cluster()->replication().status();
     std::vector<NodeId> out;
     for (const replica::Member& member : status.membership.members)
-      if (member.id != status.self || status.problem == replica::Problem::none) out.push_back(member.id);
+      if (member.voter && (member.id != status.self || status.problem == replica::Problem::none))
+        out.push_back(member.id);
     return out;
   }
 

@@ -33,6 +33,7 @@ struct Health {
   std::uint64_t term = 0, applied = 0, commit = 0;
   std::optional<replica::ClusterStatus> cluster;  // set on a cluster node
   std::int64_t apply_lag_us = 0;  // while this node is behind the leader, the age of its last applied entry
+  std::int64_t data_through_us = 0;  // on a cluster node, the log time of its last applied entry
   struct Claims {
     std::uint64_t cold = 0;  // whose first message's append row had been evicted
     std::uint64_t from_memory = 0, from_log = 0;

@@ -58,6 +58,8 @@ struct MemorySettings {
   std::function<std::uint64_t()> used_bytes;  // measures the process; required if there is a limit
   std::uint64_t tenant_bytes_max = 0;         // of each tenant but the default one and the proxy's; 0 = none
   std::uint64_t consumer_bytes_max = 512ULL << 20;  // the budget of HeldMemory
+  // With placement, returns another voter that is above its watermark, or 0. Thread-safe; may be empty.
+  std::function<NodeId()> short_voter{};
 };
 
 struct TraceSettings {
@@ -123,6 +125,9 @@ struct Settings {
   std::int64_t ready_quorum_us = 5'000'000;  // longest time without a majority; 0 = not checked
   // Tenants that now belong to another Raft group. open() fails if one has data in this directory.
   std::vector<std::string> moved_tenants;
+  // With placement, returns whether it is known that only the members of the membership with this index have
+  // files of the group. Erasures wait for that. Thread-safe; may be empty.
+  std::function<bool(EntryIndex)> only_members_have_files;
   // Runs before an entry is applied, and can make it fail. For tests; may be empty.
   std::function<Status(const machine::Entry&)> apply_fault;
   replica::Factory make_replicator = replica::local_replicator();  // unless `raft` is set

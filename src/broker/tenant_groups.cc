@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "broker/boot.h"
+#include "broker/proxy_tenant.h"
 #include "json/reader.h"
 #include "json/writer.h"
 
@@ -21,7 +22,9 @@ std::string groups_file(const std::string& directory) {
 std::string encode_groups(const TenantGroups& groups) {
   std::string text;
   JsonWriter out(text);
-  out.open('{').name("version").number(1).name("groups").number(groups.count()).name("pins").open('{');
+  out.open('{').name("version").number(1).name("groups").number(groups.count());
+  if (groups.placed()) out.name("replicas").number(groups.replicas());
+  out.name("pins").open('{');
   for (const auto& [tenant, group] : groups.pins()) out.key(tenant).number(group);
   out.close('}');
   const std::string checksum = fmt::format("{:016x}", xxh3_64(text));
@@ -44,7 +47,7 @@ std::optional<TenantGroups> decode_groups(std::string_view text) {
   const auto count = number_below(fields->find("groups"), TenantGroups::kGroupsMax + 1);
   const auto pins = JsonFields::of(*fields->find("pins"));
   if (!count || *count == 0 || !pins) return std::nullopt;
-  TenantGroups groups(*count);
+  TenantGroups groups(*count, *count > 1 ? number_below(fields->find("replicas"), SIZE_MAX).value_or(0) : 0);
   for (const std::string_view tenant : pins->names())
     if (const auto group = number_below(pins->find(tenant), *count)) groups.pin(std::string(tenant), *group);
   return encode_groups(groups) == text ? std::optional(groups) : std::nullopt;
@@ -59,6 +62,28 @@ Error other_group_count(const std::string& directory, std::size_t found, std::si
           fmt::format("{} was created with QUEEN_RAFT_GROUPS={} and cannot be used with {}, because "
                       "tenants would lose sight of their data",
                       directory, found, wanted)};
+}
+
+// No node has all groups, so none could check that a tenant which moves has no data.
+Error other_placement(const std::string& directory, const TenantGroups& found) {
+  std::string pins;
+  for (const auto& [tenant, group] : found.pins())
+    pins += fmt::format("{}{}={}", pins.empty() ? "" : ",", tenant, group);
+  return {
+      Errc::invalid,
+      fmt::format(
+          "{} was created with QUEEN_RAFT_REPLICAS={}, QUEEN_RAFT_GROUPS={} and QUEEN_TENANT_GROUPS='{}'; "
+          "placement cannot be turned on or off later, and with it none of these can change",
+          directory, found.replicas(), found.count() - (found.placed() ? 1 : 0), pins)};
+}
+
+// Returns the directories of groups that every node has.
+std::vector<std::string> fixed_directories(const std::string& directory, const TenantGroups& groups) {
+  if (groups.placed()) return {directory + "/groups"};
+  std::vector<std::string> out;
+  for (std::size_t group = 1; group < groups.count(); ++group)
+    out.push_back(groups.directory_of(directory, group));
+  return out;
 }
 
 // Without groups.json, the other groups can only be the empty directories of an interrupted first start.
@@ -80,10 +105,12 @@ Status create_groups(disk::Disk& disk, const std::string& directory, const Tenan
   for (const char* name : {"/qlog", "/raft"}) {
     const auto used = disk.exists(directory + name);
     if (!used) return used.error();
-    if (*used) return other_group_count(directory, 1, groups.count());
+    if (*used)
+      return groups.placed() ? other_placement(directory, TenantGroups())
+                             : other_group_count(directory, 1, groups.count());
   }
-  for (std::size_t group = 1; group < groups.count(); ++group)
-    if (auto made = disk.make_dirs(group_directory(directory, group)); !made) return made;
+  for (const std::string& path : fixed_directories(directory, groups))
+    if (auto made = disk.make_dirs(path); !made) return made;
   for (const std::string& parent : {directory + "/groups", directory})
     if (auto synced = disk.sync_dir(parent); !synced) return synced;
   return save_tenant_groups(disk, directory, groups);
@@ -97,18 +124,19 @@ void TenantGroups::pin(const std::string& tenant, std::size_t group) {
 }
 
 std::size_t TenantGroups::group_of(std::string_view tenant) const {
-  const auto pinned = pins_.find(tenant);
-  return pinned != pins_.end() ? pinned->second : xxh3_64(tenant) % count_;
+  if (count_ == 1 || (placed() && tenant == kProxyTenant)) return 0;
+  if (const auto pinned = pins_.find(tenant); pinned != pins_.end()) return pinned->second;
+  return placed() ? 1 + xxh3_64(tenant) % (count_ - 1) : xxh3_64(tenant) % count_;
 }
 
 std::uint64_t TenantGroups::fingerprint() const {
-  std::string text = std::to_string(count_);
+  std::string text = placed() ? fmt::format("{}/{}", count_, replicas_) : std::to_string(count_);
   for (const auto& [tenant, group] : pins_) text += fmt::format(",{}={}", tenant, group);
   return count_ == 1 ? 0 : xxh3_64(text) | 1;
 }
 
-std::string group_directory(const std::string& directory, std::size_t group) {
-  return group == 0 ? directory : fmt::format("{}/groups/g{}", directory, group);
+std::string TenantGroups::directory_of(const std::string& directory, std::size_t group) const {
+  return group == 0 && !placed() ? directory : fmt::format("{}/groups/g{}", directory, group);
 }
 
 Result<std::optional<TenantGroups>> load_tenant_groups(disk::Disk& disk, const std::string& directory) {
@@ -120,10 +148,10 @@ Result<std::optional<TenantGroups>> load_tenant_groups(disk::Disk& disk, const s
   if (!text && text.error().code != Errc::invalid) return text.error();
   auto groups = text ? decode_groups(*text) : std::nullopt;
   if (!groups) return groups_damaged(groups_file(directory), "is damaged or was written by a newer build");
-  for (std::size_t group = 1; group < groups->count(); ++group) {
-    const auto found = disk.exists(group_directory(directory, group));
+  for (const std::string& path : fixed_directories(directory, *groups)) {
+    const auto found = disk.exists(path);
     if (!found) return found.error();
-    if (!*found) return groups_damaged(group_directory(directory, group), "is missing");
+    if (!*found) return groups_damaged(path, "is missing");
   }
   return groups;
 }
@@ -138,6 +166,8 @@ Result<TenantGroups> claim_groups(disk::Disk& disk, const std::string& directory
   if (!lock) return lock.error();
   const auto recorded = load_tenant_groups(disk, directory);
   if (!recorded) return recorded.error();
+  if (*recorded && ((*recorded)->placed() || groups.placed()) && **recorded != groups)
+    return other_placement(directory, **recorded);
   if (*recorded && (*recorded)->count() != groups.count())
     return other_group_count(directory, (*recorded)->count(), groups.count());
   if (*recorded) return **recorded;

@@ -16,13 +16,20 @@ namespace queen::broker {
 class TenantGroups {
  public:
   static constexpr std::size_t kGroupsMax = 64;
-  // `count` is 1 to kGroupsMax.
-  explicit TenantGroups(std::size_t count = 1) : count_(count) {}
+  // `count` is 1 to kGroupsMax. If `replicas` is not 0, each group is placed on that many nodes, except for
+  // group 0, which then holds only the proxy's reserved tenant.
+  explicit TenantGroups(std::size_t count = 1, std::size_t replicas = 0)
+      : count_(count), replicas_(replicas) {}
   // `tenant` is a UUID in lower case, and `group` is below count().
   void pin(const std::string& tenant, std::size_t group);
 
   std::size_t count() const { return count_; }
+  std::size_t replicas() const { return replicas_; }
+  bool placed() const { return replicas_ != 0; }
   std::size_t group_of(std::string_view tenant) const;
+  // Returns the data directory of a group within the node's. Without placement, that of group 0 is the
+  // node's.
+  std::string directory_of(const std::string& directory, std::size_t group) const;
   // The pins that differ from the hash.
   using Pins = std::map<std::string, std::size_t, std::less<>>;
   const Pins& pins() const { return pins_; }
@@ -31,15 +38,12 @@ class TenantGroups {
   bool operator==(const TenantGroups&) const = default;
 
  private:
-  std::size_t count_;
+  std::size_t count_, replicas_;
   Pins pins_;
 };
 
-// Returns the data directory of a group. That of group 0 is `directory` itself.
-std::string group_directory(const std::string& directory, std::size_t group);
-
 // Returns the assignment that `directory` was last used with, or nullopt if it has no groups.json, as with
-// one group. Errors: corrupt (the file is damaged, or the directory of a group is missing), unavailable.
+// one group. Errors: corrupt (the file is damaged, or a group that every node has is missing), unavailable.
 Result<std::optional<TenantGroups>> load_tenant_groups(disk::Disk& disk, const std::string& directory);
 // Durable on return. Errors: full, busy, unavailable.
 Status save_tenant_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups);

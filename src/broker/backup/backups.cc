@@ -4,7 +4,43 @@
 
 namespace queen::broker {
 
-Task<RequestResult<Backups::Created>> Backups::create() {
+class Backups::Source final : public Attachment {
+ public:
+  Source(Backups& backups, std::size_t group) : backups_(backups), group_(group) {}
+  void release(UniqueFunction<void()> done) override { start(backups_.detach(group_), std::move(done)); }
+
+ private:
+  Backups& backups_;
+  const std::size_t group_;
+};
+
+std::unique_ptr<Attachment> Backups::attach(std::size_t group, SnapshotSource& source) {
+  parts_.executor->post([this, group, &source] { sources_[group] = &source; });
+  return std::make_unique<Source>(*this, group);
+}
+
+// Waits for the backups that are being created or removed, because they use the replica's directory.
+Task<void> Backups::detach(std::size_t group) {
+  constexpr std::int64_t kPollUs = 20'000;
+  co_await resume_on(*parts_.executor);
+  sources_.erase(group);
+  while (true) {
+    const auto found =
+        std::ranges::find(open_, group, [](const auto& one) { return one.second->first_group; });
+    if (found == open_.end()) co_return;
+    if (found->second->readable) {
+      parts_.log.warn("backup_failed", {{"id", found->first}, {"reason", "the replica is being closed"}});
+      co_await remove(found->second);
+    } else {
+      co_await sleep_for(*parts_.executor, kPollUs);
+    }
+  }
+}
+
+Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
+  if (first_group != 0 && !parts_.tenants.placed())
+    co_return RequestError{ErrorCode::bad_request,
+                           "group must be 0: without QUEEN_RAFT_REPLICAS, a backup has all groups"};
   co_await resume_on(*parts_.executor);
   if (open_.size() == kOpenMax)
     co_return RequestError{
@@ -13,11 +49,13 @@ Task<RequestResult<Backups::Created>> Backups::create() {
                     "client has gone is released after QUEEN_BACKUP_IDLE_MS ({})",
                     kOpenMax, parts_.idle_us / 1000)};
   const auto backup = std::make_shared<Backup>();
+  backup->first_group = first_group;
   backup->number = parts_.random.next();
   backup->id = fmt::format("{:016x}", backup->number);
   open_.emplace(backup->id, backup);
-  BackupManifest manifest{parts_.executor->clock().wall_us(), parts_.tenants, {}};
-  for (std::size_t group = 0; group < parts_.sources.size(); ++group) {
+  BackupManifest manifest{parts_.executor->clock().wall_us(), parts_.tenants, {}, first_group};
+  const std::size_t end = parts_.tenants.placed() ? first_group + 1 : parts_.tenants.count();
+  for (std::size_t group = first_group; group < end; ++group) {
     auto snapshot = co_await snapshot_group(*backup, group);
     if (!snapshot) {
       parts_.log.warn("backup_failed", {{"id", backup->id}, {"reason", snapshot.error().error}});
@@ -36,10 +74,14 @@ Task<RequestResult<Backups::Created>> Backups::create() {
 
 // Each snapshot is in the directory of its group, because a hard link cannot leave its volume.
 Task<RequestResult<GroupSnapshot>> Backups::snapshot_group(Backup& backup, std::size_t group) {
-  const auto directory = replica::outgoing_directory(group_directory(parts_.directory, group), backup.number);
+  if (!sources_.contains(group))
+    co_return RequestError{ErrorCode::retry,
+                           fmt::format("this node is closing its replica of group {}", group)};
+  const auto directory =
+      replica::outgoing_directory(parts_.tenants.directory_of(parts_.directory, group), backup.number);
   replica::ChunkedFiles& files = backup.groups.emplace_back(parts_.disk, directory);
   if (auto made = parts_.disk.make_dirs(directory); !made) co_return snapshot_error(made.error());
-  auto snapshot = co_await return_to(*parts_.executor, parts_.sources[group]->create(directory));
+  auto snapshot = co_await return_to(*parts_.executor, sources_.at(group)->create(directory));
   if (!snapshot) co_return snapshot;
   const auto add = [&files](const replica::TreeEntry& entry) { return files.add(entry); };
   const Status listed = co_await completion<Status>(
@@ -55,8 +97,9 @@ RequestResult<Backups::BackupPtr> Backups::find(const std::string& id) const {
   return RequestError{
       ErrorCode::no_such_backup,
       fmt::format("this node has no such backup: it was not read for QUEEN_BACKUP_IDLE_MS ({}), the node has "
-                  "restarted, or a load balancer chose another node",
-                  parts_.idle_us / 1000)};
+                  "restarted, or {}",
+                  parts_.idle_us / 1000,
+                  parts_.tenants.placed() ? "the replica has moved" : "a load balancer chose another node")};
 }
 
 Task<RequestResult<Bytes>> Backups::read(std::string id, std::uint64_t chunk_number) {

@@ -1,5 +1,6 @@
-// The backups that clients are downloading from this node. A backup is one snapshot of each Raft group. Its
-// files are hard links, so they stay readable while compaction replaces or removes the originals.
+// The backups that clients are downloading from this node. A backup is one snapshot of each Raft group, or
+// with placement of one. Its files are hard links, so they stay readable while compaction replaces or removes
+// the originals.
 #pragma once
 
 #include <map>
@@ -10,6 +11,7 @@
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/backup/snapshot_source.h"
+#include "broker/replicas.h"
 
 namespace queen::broker {
 
@@ -20,7 +22,6 @@ class Backups {
   static constexpr std::size_t kOpenMax = 2;
 
   struct Parts {
-    std::vector<SnapshotSource*> sources;  // by group; stop them after stop() and before the destructor
     TenantGroups tenants;
     std::string directory;  // the data directory
     disk::Disk& disk;
@@ -32,12 +33,17 @@ class Backups {
   explicit Backups(Parts parts) : parts_(std::move(parts)) {}
   ~Backups() { stop(); }
 
+  // Releasing the result ends the backups of the group. Unless it was released, stop the source after stop()
+  // and before the destructor.
+  std::unique_ptr<Attachment> attach(std::size_t group, SnapshotSource& source);
+
   struct Created {
     std::string id;
     BackupManifest manifest;
   };
-  // Errors: `overloaded` (kOpenMax are open), and as SnapshotSource::create().
-  Task<RequestResult<Created>> create();
+  // Errors: `overloaded` (kOpenMax are open), `bad_request` (a group other than 0 without placement), and as
+  // SnapshotSource::create().
+  Task<RequestResult<Created>> create(std::size_t first_group);
   // Returns an encoded replica::SnapshotMessage with a Chunk. The chunks of all groups are numbered together,
   // from 0. Errors: `no_such_backup`, `bad_request` (no such chunk), `retry`.
   Task<RequestResult<Bytes>> read(std::string id, std::uint64_t chunk_number);
@@ -48,7 +54,9 @@ class Backups {
   void stop() { parts_.executor->stop(); }
 
  private:
+  class Source;
   struct Backup {
+    std::size_t first_group = 0;
     std::uint64_t number = 0;  // random; names the directories
     std::string id;
     std::vector<replica::ChunkedFiles> groups;  // those whose creation has begun
@@ -62,8 +70,10 @@ class Backups {
   RequestResult<BackupPtr> find(const std::string& id) const;
   Task<void> expire_when_idle(BackupPtr backup);
   Task<void> remove(BackupPtr backup);
+  Task<void> detach(std::size_t group);
 
   Parts parts_;
+  std::map<std::size_t, SnapshotSource*> sources_;  // by group
   std::map<std::string, BackupPtr> open_;
 };
 

@@ -9,7 +9,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::uint64_t kBackupFormat = 1;
+constexpr std::uint64_t kBackupFormat = 1, kPlacedBackupFormat = 2;
 constexpr std::uint64_t kBackupBytesMax = 1ULL << 60;  // keeps sums of sizes from overflowing
 constexpr std::string_view kSnapshotStoreFile = "store/data.mdb";
 
@@ -60,6 +60,16 @@ struct BackupDocument : BackupFormat {
 };
 BOOST_DESCRIBE_STRUCT(BackupDocument, (BackupFormat), (started_at, pins, groups))
 
+struct PlacedPart {
+  static constexpr bool kAllRequired = true;
+  std::uint64_t replicas = 0, group_count = 0, group = 0;
+};
+BOOST_DESCRIBE_STRUCT(PlacedPart, (), (replicas, group_count, group))
+struct PlacedDocument : BackupDocument, PlacedPart {
+  static constexpr bool kAllRequired = true;
+};
+BOOST_DESCRIBE_STRUCT(PlacedDocument, (BackupDocument, PlacedPart), ())
+
 Error corrupt_backup(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
 }
@@ -89,6 +99,14 @@ Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, Gr
 
 }  // namespace
 
+Status BackupManifest::append(const BackupManifest& part) {
+  if (groups.empty()) *this = {part.started_us, part.tenants, {}};
+  if (part.tenants != tenants || part.first_group != end_group())
+    return corrupt_backup(fmt::format("of group {} belongs to another group or cluster", end_group()));
+  groups.insert(groups.end(), part.groups.begin(), part.groups.end());
+  return {};
+}
+
 std::uint64_t BackupManifest::file_count() const {
   std::uint64_t count = 0;
   for (const GroupSnapshot& group : groups) count += group.files.size();
@@ -109,13 +127,17 @@ std::string encode_backup_manifest(const BackupManifest& manifest) {
     out.groups.push_back({group.index.value, group.term, group.data_version});
     for (const auto& [path, bytes] : group.files) out.groups.back().files.push_back({path, bytes});
   }
-  return wire::to_json(out);
+  const TenantGroups& tenants = manifest.tenants;
+  if (!tenants.placed()) return wire::to_json(out);
+  out.format = kPlacedBackupFormat;
+  return wire::to_json(
+      PlacedDocument{std::move(out), {tenants.replicas(), tenants.count(), manifest.first_group}});
 }
 
 Result<BackupManifest> decode_backup_manifest(std::string_view text) {
   if (const auto head = wire::from_json<BackupFormat>(text, "the manifest");
-      head && head->format > kBackupFormat)
-    return newer_backup("format", head->format, kBackupFormat);
+      head && head->format > kPlacedBackupFormat)
+    return newer_backup("format", head->format, kPlacedBackupFormat);
   const auto in = wire::from_json<BackupDocument>(text, "the manifest");
   if (!in) return in.error();
   const auto started = parse_iso_micros_strict(in->started_at);
@@ -123,6 +145,16 @@ Result<BackupManifest> decode_backup_manifest(std::string_view text) {
   if (in->groups.empty() || in->groups.size() > TenantGroups::kGroupsMax)
     return corrupt_backup("has no groups or too many");
   BackupManifest out{*started, TenantGroups(in->groups.size()), {}};
+  if (in->format == kPlacedBackupFormat) {
+    const auto part = wire::from_json<PlacedPart>(text, "the manifest");
+    if (!part) return part.error();
+    if ((part->replicas != 3 && part->replicas != 5) || part->group_count < 2 ||
+        part->group_count > TenantGroups::kGroupsMax || part->group >= part->group_count ||
+        in->groups.size() != 1)
+      return corrupt_backup("has invalid replicas, groupCount, group or groups");
+    out.tenants = TenantGroups(part->group_count, part->replicas);
+    out.first_group = part->group;
+  }
   std::uint64_t total_bytes = 0;
   for (const ListedGroup& group : in->groups)
     if (auto read = read_group_snapshot(group, total_bytes, out.groups.emplace_back()); !read)

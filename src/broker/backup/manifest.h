@@ -24,12 +24,19 @@ struct GroupSnapshot {
 struct BackupManifest {
   std::int64_t started_us = 0;  // wall time; every write acknowledged before it is included
   TenantGroups tenants;
-  std::vector<GroupSnapshot> groups;  // tenants.count() of them
+  // With placement, a backup has one part for each group, and each part has a manifest.
+  std::vector<GroupSnapshot> groups;
+  std::size_t first_group = 0;
 
+  std::size_t end_group() const { return first_group + groups.size(); }
+  bool has_last_group() const { return end_group() == tenants.count(); }
+  // Adds the groups of the next part. Errors: corrupt (it is another part, or that of another cluster).
+  Status append(const BackupManifest& part);
   std::uint64_t file_count() const;
   std::uint64_t bytes() const;
 };
 
+// `manifest` is that of one part.
 std::string encode_backup_manifest(const BackupManifest& manifest);
 // Safe on untrusted input: the result lists only the paths that a snapshot can have, each once. Errors:
 // corrupt (malformed), invalid (a newer format or data version).

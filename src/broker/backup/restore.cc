@@ -126,7 +126,7 @@ Status check_no_unfinished_restore(disk::Disk& disk, const std::string& director
 Status make_data_directory(const RestoreParts& parts, const std::string& directory,
                            const BackupManifest& manifest, const std::optional<replica::Peer>& first_member) {
   for (std::size_t group = 0; group < manifest.groups.size(); ++group) {
-    GroupRestore restore(parts, group_directory(directory, group));
+    GroupRestore restore(parts, manifest.tenants.directory_of(directory, group));
     if (auto opened = restore.open(manifest.groups[group]); !opened) return opened;
     auto owned =
         first_member ? restore.become_first_member(*first_member, group) : restore.become_single_node();

@@ -29,9 +29,9 @@ struct RestoreParts {
   store::CheckpointFactory* checkpoint_home = nullptr;  // as in Settings
 };
 
-// `directory` has the snapshot of each group in group_directory(). Verifies every row and record, removes the
-// entries that follow the snapshot, and builds the indexes. The result belongs to `first_member`, as the only
-// voter of a new cluster, or else to a node without Raft.
+// `directory` has the snapshot of each group in TenantGroups::directory_of(). Verifies every row and record,
+// removes the entries that follow the snapshot, and builds the indexes. The result belongs to `first_member`,
+// as the only voter of a new cluster, or else to a node without Raft.
 //
 // Blocks, and loads one group's store into memory at a time. Durable on return. After an error the directory
 // must be discarded. Errors: corrupt, full, invalid (a group has no peer port), unavailable.

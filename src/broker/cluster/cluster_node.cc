@@ -55,10 +55,9 @@ void ClusterNode::describe(Health& health) const {
   const Settings& settings = node_.settings;
   const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
   const std::uint64_t behind = commit - std::min(commit, health.applied);
-  if (behind > 0) {
-    health.apply_lag_us =
-        std::max<std::int64_t>(node_.clock.wall_us() - machine::safe_time_us(node_.store.read()), 0);
-  }
+  health.data_through_us = machine::safe_time_us(node_.store.read());
+  if (behind > 0)
+    health.apply_lag_us = std::max<std::int64_t>(node_.clock.wall_us() - health.data_through_us, 0);
   const bool lags = behind > settings.ready_lag_entries && health.apply_lag_us > settings.ready_lag_us;
   const bool has_quorum = settings.ready_quorum_us == 0
                               ? status.leader.value != 0

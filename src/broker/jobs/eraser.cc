@@ -5,6 +5,7 @@
 #include "broker/query/store_scan.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
+#include "replica/raft/recovery.h"
 #include "replica/raft/snapshot/file_tree.h"
 #include "replica/raft/snapshot/snapshot_format.h"
 #include "replica/raft/state_files.h"
@@ -148,6 +149,10 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
                 if (row.index <= *purged_) running.emplace_back(std::move(key), std::move(row));
                 return true;
               });
+  // A replica that has left the group has the data until its node has deleted it.
+  const auto former_replica_remains = [this, &known = node_.settings.only_members_have_files] {
+    return known && !known(replica::checkpoint_membership(node_.store.read()).index);
+  };
   std::vector<machine::Command> commands;
   for (const auto& [key, row] : running) {
     machine::ErasureProgressCommand progress{key.queue, row.partition, row.before, {}, row.index};
@@ -156,7 +161,8 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
       progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
     } else if (!reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
-                    .empty()) {
+                    .empty() ||
+               former_replica_remains()) {
       continue;
     }
     commands.push_back({key.tenant, {}, std::move(progress)});

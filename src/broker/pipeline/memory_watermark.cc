@@ -12,6 +12,7 @@ constexpr std::uint64_t kCheckpointBudgetMin = 4 << 20;
 }  // namespace
 
 void MemoryWatermark::check() {
+  if (settings_.short_voter) short_voter_ = settings_.short_voter().value;
   if (settings_.limit_bytes == 0) return;
   used_bytes_ = settings_.used_bytes();
   const double pct = 100.0 * static_cast<double>(used_bytes()) / static_cast<double>(settings_.limit_bytes);
@@ -30,11 +31,16 @@ std::uint64_t MemoryWatermark::checkpoint_budget_bytes() const {
 
 std::int64_t MemoryWatermark::free_bytes() const {
   if (settings_.limit_bytes == 0) return std::numeric_limits<std::int64_t>::max();
-  if (closed()) return 0;
+  if (refuses_growth()) return 0;
   return static_cast<std::int64_t>(settings_.limit_bytes - std::min(used_bytes(), settings_.limit_bytes));
 }
 
 std::string MemoryWatermark::error_text() const {
+  if (const std::uint64_t voter = short_voter_; voter != 0 && !closed())
+    return fmt::format(
+        "node {}, which has a replica of this data, is near its memory limit; retry later, delete "
+        "unused data, raise its limit or add a node",
+        voter);
   return fmt::format(
       "this node uses {} MiB of its memory limit of {} MiB, and accepts new data again below {}%; retry "
       "later, delete unused queues, keys, timers or dead letters, or raise the limit (the cgroup's, or "

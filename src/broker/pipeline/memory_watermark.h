@@ -18,6 +18,8 @@ class MemoryWatermark {
 
   // True from when usage reaches the high watermark until it falls below the low one.
   bool closed() const { return closed_.load(std::memory_order_relaxed); }
+  // True while this node or another voter of the group is above its watermark.
+  bool refuses_growth() const { return closed() || short_voter_.load(std::memory_order_relaxed) != 0; }
   // As of the last check().
   std::uint64_t used_bytes() const { return used_bytes_; }
   // The memory that one checkpoint may take: half of what is free, or of what the high watermark keeps free.
@@ -33,7 +35,7 @@ class MemoryWatermark {
   const MemorySettings settings_;
   Logger log_;
   std::atomic<bool> closed_{false};
-  std::atomic<std::uint64_t> used_bytes_{0};
+  std::atomic<std::uint64_t> used_bytes_{0}, short_voter_{0};
 };
 
 }  // namespace queen::broker

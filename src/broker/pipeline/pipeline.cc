@@ -89,7 +89,7 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
     return pending.done(tl::unexpected(
         RequestError{ErrorCode::storage_full,
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
-  if (memory_.closed() && grows_memory(pending.command))
+  if (memory_.refuses_growth() && grows_memory(pending.command))
     return pending.done(tl::unexpected(RequestError{ErrorCode::memory_pressure, memory_.error_text()}));
   if (!growing && !commits_staged(pending.command)) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);

@@ -15,7 +15,11 @@ constexpr std::int64_t kAdoptTimeoutUs = 10'000'000;
 }  // namespace
 
 void Owners::set_members(const std::vector<NodeId>& members, std::int64_t now_us) {
-  member_ = std::ranges::count(members, self_) > 0;
+  const bool was_member = std::exchange(member_, std::ranges::count(members, self_) > 0);
+  // The partitions of a promoted learner are still on the others.
+  for (auto& [id, peer] : peers_)
+    if (member_ && !was_member && now_us < peer.serving_until_us)
+      peer.awaited_until_us = std::max(peer.awaited_until_us, now_us + kHandOverWaitUs);
   std::erase_if(peers_,
                 [&members](const auto& peer) { return std::ranges::count(members, peer.first) == 0; });
   const Peer initial = has_members_ ? Peer{} : Peer{std::nullopt, now_us + ttl_us_, now_us + kHandOverWaitUs};

@@ -23,7 +23,7 @@ class Peers {
  public:
   using Done = UniqueFunction<void(tl::expected<Bytes, Delivery>)>;
   virtual ~Peers() = default;
-  // Includes this node if it is a member.
+  // The nodes that may own partitions, which may include this one.
   virtual std::vector<NodeId> members() = 0;
   // Has Router::on_call() of another node handle `request`, at most once. Errors: undelivered, timeout.
   virtual void call(NodeId to, BytesView request, std::int64_t deadline_mono_us, Done done) = 0;
