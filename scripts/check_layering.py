@@ -14,12 +14,12 @@ LAYERS = [  # from the lowest
     ("store", "qlog", "lake", "s3", "http", "peer", "crypto"),
     ("machine", "replica", "auth", "iceberg", "schema", "ephemeral"),
     ("broker",),
-    ("api", "sink"),
+    ("api", "sink", "placement"),
     ("proxy", "ops", "dashboard", "catalog", "advice", "kafka"),
     ("app", "cli"),
 ]
 LAYER = {module: number for number, modules in enumerate(LAYERS) for module in modules}
-SAME_LAYER_INCLUDES = {("replica", "machine"), ("schema", "iceberg"), ("advice", "catalog")}  # allowed (module, included module) pairs within one layer
+SAME_LAYER_INCLUDES = {("replica", "machine"), ("schema", "iceberg"), ("api", "placement"), ("advice", "catalog")}  # allowed (module, included module) pairs within one layer
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([a-z0-9_]+)/')
 
 

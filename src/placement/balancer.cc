@@ -1,0 +1,344 @@
+#include "placement/balancer.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <map>
+#include <optional>
+#include <tuple>
+
+namespace queen::placement {
+namespace {
+
+// A smaller replica is not worth moving for its bytes.
+constexpr std::int64_t kBalancedBytesMin = 64 << 20;
+constexpr const char* kLeaderless = "it has no leader; start its nodes, or recover it by force";
+
+// The voters of a group, or its learners on the standby nodes. They move independently, so that the second
+// site never holds up the first.
+struct Tier {
+  std::size_t group = 0;
+  bool voters = true;
+};
+
+struct Size {
+  std::uint64_t disk = 0, memory = 0;
+};
+
+// Of a node, once the moves in the map have ended.
+struct Load {
+  std::int64_t replicas = 0, bytes = 0, leaders = 0;
+  bool receiving = false;
+  Size incoming{};
+};
+
+struct Destination {
+  NodeId node{};          // 0 = there is none
+  std::string refusal{};  // why not
+};
+
+class Balancer {
+ public:
+  explicit Balancer(const View& view) : view_(view), map_(view.map), sizes_(map_.groups.size()) {
+    for (const NodeReport& node : view.reports) {
+      for (const ReplicaReport& replica : node.replicas) {
+        if (replica.group >= sizes_.size()) continue;
+        Size& size = sizes_[replica.group];
+        size = {std::max(size.disk, replica.disk_bytes), std::max(size.memory, replica.memory_bytes)};
+      }
+    }
+    for (const bool voters : {true, false})
+      for (std::size_t group = 1; group < map_.groups.size(); ++group) tiers_.push_back({group, voters});
+    for (const Tier tier : tiers_) cancel_move_to_draining(tier);
+    count_loads();
+  }
+
+  Plan plan() && {
+    std::vector<std::string> blocked(map_.groups.size());
+    for (const Tier tier : tiers_)
+      if (std::string why = complete(tier); blocked[tier.group].empty()) blocked[tier.group] = std::move(why);
+    while (start_best_move()) continue;
+    spread_leaders();
+    return {std::move(map_), std::move(blocked)};
+  }
+
+  // Moves every voter of `node` at once.
+  std::string evacuate(NodeId node) {
+    for (std::size_t group = 1; group < map_.groups.size(); ++group) {
+      const Replica* replica = map_.groups[group].on(node);
+      if (replica == nullptr || !replica->voter || !replica->wanted()) continue;
+      const Destination to = destination({group}, node);
+      if (to.node == NodeId{}) return fmt::format("group {} has no other place: {}", group, to.refusal);
+      start_move({group}, node, to.node);
+    }
+    return {};
+  }
+
+ private:
+  std::vector<Replica*> replicas(Tier tier, auto accepts) {
+    std::vector<Replica*> out;
+    for (Replica& replica : map_.groups[tier.group].replicas)
+      if (replica.voter == tier.voters && std::invoke(accepts, replica)) out.push_back(&replica);
+    return out;
+  }
+  std::vector<Replica*> wanted(Tier tier) { return replicas(tier, &Replica::wanted); }
+  std::vector<Replica*> in_state(Tier tier, ReplicaState state) {
+    return replicas(tier, [state](const Replica& replica) { return replica.state == state; });
+  }
+  bool is_moving(Tier tier) {
+    return !in_state(tier, ReplicaState::joining).empty() || !in_state(tier, ReplicaState::leaving).empty();
+  }
+  bool suits(NodeId id, Tier tier) const {
+    const NodeEntry* node = map_.node(id);
+    return node != nullptr && !node->draining && node->standby != tier.voters;
+  }
+
+  // Returns why a joining replica makes no progress, or an empty text. Such a move holds up no other.
+  std::string stall_of(std::size_t group, NodeId id) const {
+    const NodeReport* node = view_.report(id);
+    if (node == nullptr)
+      return fmt::format("node {}, which is to get a replica, does not respond; start it or drain it",
+                         id.value);
+    if (const ReplicaReport* replica = node->of(group); replica != nullptr && replica->failed)
+      return fmt::format("its new replica on node {} has failed; repair that node or drain it", id.value);
+    return map_.groups[group].founded && view_.leader(group) == NodeId{} ? kLeaderless : "";
+  }
+
+  void count_loads() {
+    loads_.clear();
+    for (const Tier tier : tiers_) {
+      const Size size = sizes_[tier.group];
+      for (const Replica* replica : wanted(tier)) {
+        Load& load = loads_[replica->node];
+        ++load.replicas;
+        load.bytes += static_cast<std::int64_t>(size.disk);
+        if (replica->state != ReplicaState::joining) continue;
+        load.receiving |= stall_of(tier.group, replica->node).empty();
+        load.incoming = {load.incoming.disk + size.disk, load.incoming.memory + size.memory};
+      }
+    }
+  }
+
+  // The replica that was to leave is wanted again, until it has another place to go.
+  void cancel_move_to_draining(Tier tier) {
+    const auto joining = in_state(tier, ReplicaState::joining),
+               leaving = in_state(tier, ReplicaState::leaving);
+    const auto unsuited = std::ranges::find_if(joining, [&](auto* one) { return !suits(one->node, tier); });
+    if (unsuited == joining.end()) return;
+    if (!map_.groups[tier.group].founded) {
+      for (Replica* founder : joining) founder->state = ReplicaState::removed;  // none has served
+      return;
+    }
+    (*unsuited)->state = ReplicaState::leaving;
+    if (!leaving.empty()) leaving.front()->state = ReplicaState::active;
+  }
+
+  // Returns how many replicas of the tier, other than that of `leaving`, are in the zone of `id`.
+  std::int64_t zone_mates(Tier tier, NodeId id, NodeId leaving) {
+    const NodeEntry* node = map_.node(id);
+    if (node == nullptr || node->zone.empty()) return 0;
+    return std::ranges::count_if(wanted(tier), [&](const Replica* replica) {
+      const NodeEntry* other = map_.node(replica->node);
+      return replica->node != leaving && other != nullptr && other->zone == node->zone;
+    });
+  }
+
+  // Returns why a node has no room for the group, or an empty text. A quarter is added for what it grows.
+  std::string refusal_of(NodeId id, std::size_t group) {
+    const NodeReport* report = view_.report(id);
+    if (report == nullptr) return "does not respond";
+    if (report->lacks_key) return "lacks an encryption key, which its /health names";
+    if (const Replica* old = map_.groups[group].on(id);
+        old != nullptr && old->state == ReplicaState::orphaned)
+      return fmt::format("has an orphaned replica; delete its groups/g{}", group);
+    const Load& load = loads_[id];
+    if (load.replicas >= report->replicas_max)
+      return fmt::format("holds {} replicas, which is its QUEEN_RAFT_NODE_REPLICAS_MAX", load.replicas);
+    const Size needed{(load.incoming.disk + sizes_[group].disk) * 5 / 4,
+                      (load.incoming.memory + sizes_[group].memory) * 5 / 4};
+    if (needed.disk > report->disk_room_bytes)
+      return fmt::format("needs {} bytes of disk below its watermark and has {}", needed.disk,
+                         report->disk_room_bytes);
+    if (needed.memory > report->memory_room_bytes)
+      return fmt::format("needs {} bytes of memory below its watermark and has {}", needed.memory,
+                         report->memory_room_bytes);
+    return {};
+  }
+
+  // Returns the best node for the replica of `from`, or for a new one if that is 0. Zones get worse only if
+  // no node could keep them apart. A dead one is waited for while `from` still works.
+  Destination destination(Tier tier, NodeId from) {
+    std::vector<std::tuple<std::int64_t, bool, std::int64_t, bool, std::int64_t, NodeId>> ranked;
+    const bool urgent = view_.report(from) == nullptr;  // a group that is short takes any node that is free
+    for (const NodeEntry& node : map_.nodes) {
+      const Replica* held = map_.groups[tier.group].on(node.id);
+      if (suits(node.id, tier) && (held == nullptr || !held->wanted()))
+        ranked.emplace_back(zone_mates(tier, node.id, from), urgent && !can_receive(tier, node.id),
+                            loads_[node.id].replicas, !can_receive(tier, node.id), loads_[node.id].bytes,
+                            node.id);
+    }
+    std::ranges::sort(ranked);
+    std::vector<std::string> refusals;
+    std::optional<std::int64_t> mates_max;
+    for (const auto& [mates, late, count, busy, bytes, id] : ranked) {
+      if (!mates_max && (view_.report(id) != nullptr || view_.report(from) != nullptr))
+        mates_max = std::max(mates, zone_mates(tier, from, from));
+      const std::string why =
+          mates_max && mates > *mates_max ? "is in the zone of another replica" : refusal_of(id, tier.group);
+      if (why.empty()) return {id};
+      refusals.push_back(fmt::format("node {} {}", id.value, why));
+    }
+    if (refusals.empty()) refusals.emplace_back("every node that stays already has a replica");
+    return {.refusal = fmt::format("{}; add a node", fmt::join(refusals, "; "))};
+  }
+
+  bool can_receive(Tier tier, NodeId id) {
+    const GroupEntry& entry = map_.groups[tier.group];
+    return id != NodeId{} && entry.on(id) == nullptr && (!entry.founded || !loads_[id].receiving);
+  }
+
+  // Either node may be 0.
+  void start_move(Tier tier, NodeId from, NodeId to) {
+    std::vector<Replica>& all = map_.groups[tier.group].replicas;
+    if (Replica* old = find_by(all, &Replica::node, from)) old->state = ReplicaState::leaving;
+    std::erase_if(all, [to](const Replica& replica) { return replica.node == to; });
+    if (to != NodeId{}) all.push_back({to, tier.voters});
+    count_loads();
+  }
+
+  // The founders are chosen together, once the zones of all nodes are known.
+  std::string choose_founders(Tier tier) {
+    for (const NodeEntry& node : map_.nodes)
+      if (!node.draining && view_.report(node.id) == nullptr)
+        return fmt::format("node {} has not responded yet; start it or drain it", node.id.value);
+    const GroupEntry before = map_.groups[tier.group];
+    while (wanted(tier).size() < view_.replicas) {
+      const Destination to = destination(tier, {});
+      if (!can_receive(tier, to.node)) {
+        map_.groups[tier.group] = before;
+        count_loads();
+        return to.refusal;
+      }
+      start_move(tier, {}, to.node);
+    }
+    return {};
+  }
+
+  // Adds a replica that the tier lacks, or replaces one that must leave. Returns why that is not possible.
+  std::string complete(Tier tier) {
+    const GroupEntry& entry = map_.groups[tier.group];
+    for (const Replica* joining : in_state(tier, ReplicaState::joining))
+      if (std::string stall = stall_of(tier.group, joining->node); !stall.empty()) return stall;
+    if (is_moving(tier)) return {};
+    if (!entry.founded) return tier.voters ? choose_founders(tier) : "";
+    if (view_.leader(tier.group) == NodeId{} || entry.cluster_id == 0) return kLeaderless;
+    const bool has_nodes =
+        std::ranges::any_of(map_.nodes, [&](const auto& node) { return suits(node.id, tier); });
+    const std::size_t target = tier.voters ? view_.replicas : has_nodes ? 1 : 0;
+    const std::vector<Replica*> held = wanted(tier);
+    NodeId from;
+    if (held.size() >= target && !held.empty()) {
+      from = std::ranges::min(held, {}, [&](const Replica* one) {
+               return std::pair(suits(one->node, tier), view_.report(one->node) != nullptr);
+             })->node;
+    }
+    if (held.size() > target) start_move(tier, from, {});
+    if (held.size() > target || target == 0 || suits(from, tier)) return {};
+    const Destination to = destination(tier, from);
+    if (can_receive(tier, to.node)) start_move(tier, from, to.node);
+    return to.refusal;
+  }
+
+  // A group that is short of a replica, or has one that is not ready, takes no needless risk.
+  bool may_balance(Tier tier) {
+    const auto is_sound = [&](const Replica* replica) {
+      const NodeReport* node = view_.report(replica->node);
+      return suits(replica->node, tier) && node != nullptr && node->of(tier.group) != nullptr &&
+             node->of(tier.group)->ready;
+    };
+    const auto held = wanted(tier);
+    return !is_moving(tier) && held.size() == (tier.voters ? view_.replicas : 1) &&
+           std::ranges::all_of(held, is_sound);
+  }
+
+  // Every move lowers the pairs of replicas that share a zone, or else the sum of the squares of the nodes'
+  // counts, or else that of their bytes. So balancing ends.
+  bool start_best_move() {
+    std::tuple<std::int64_t, std::int64_t, double> best_gain;
+    std::optional<std::tuple<Tier, NodeId, NodeId>> best;
+    for (const Tier tier : tiers_) {
+      if (!may_balance(tier)) continue;
+      for (const Replica* replica : wanted(tier)) {
+        const NodeId from = replica->node, to = destination(tier, from).node;
+        if (!can_receive(tier, to)) continue;
+        const auto size = static_cast<std::int64_t>(sizes_[tier.group].disk);
+        const std::int64_t excess = loads_[from].bytes - loads_[to].bytes - 2 * size;
+        const std::tuple gain(
+            zone_mates(tier, from, from) - zone_mates(tier, to, from),
+            loads_[from].replicas - loads_[to].replicas - 1,
+            size < kBalancedBytesMin ? 0 : static_cast<double>(size) * static_cast<double>(excess));
+        if (gain <= best_gain) continue;
+        best_gain = gain;
+        best = {tier, from, to};
+      }
+    }
+    if (best) std::apply([this](auto... move) { start_move(move...); }, *best);
+    return best.has_value();
+  }
+
+  // Leaders stay while replicas move, unless their own replica leaves.
+  void spread_leaders() {
+    const bool moving =
+        std::ranges::any_of(tiers_, [this](Tier tier) { return tier.voters && is_moving(tier); });
+    for (const GroupEntry& entry : map_.groups) ++loads_[entry.preferred_leader].leaders;
+    for (std::size_t group = 1; group < map_.groups.size(); ++group) {
+      GroupEntry& entry = map_.groups[group];
+      const auto voters = entry.founded ? in_state({group}, ReplicaState::active) : wanted({group});
+      if (voters.empty()) continue;
+      const NodeId least =
+          std::ranges::min(voters, {}, [this](auto* one) { return loads_[one->node].leaders; })->node;
+      const bool stays = std::ranges::count(voters, entry.preferred_leader, &Replica::node) > 0;
+      if (stays && (moving || loads_[entry.preferred_leader].leaders <= loads_[least].leaders + 1)) continue;
+      --loads_[std::exchange(entry.preferred_leader, least)].leaders;
+      ++loads_[least].leaders;
+    }
+  }
+
+  const View& view_;
+  Map map_;
+  std::vector<Size> sizes_;  // by group: those of its largest replica
+  std::vector<Tier> tiers_;  // the voters first
+  std::map<NodeId, Load> loads_;
+};
+
+}  // namespace
+
+Plan plan(const View& view) {
+  return Balancer(view).plan();
+}
+
+std::string obstacle_to_drain(View view, NodeId node) {
+  for (NodeEntry& entry : view.map.nodes) entry.draining |= entry.id == node;
+  Balancer balancer(view);
+  for (const NodeEntry& other : view.map.nodes)
+    if (other.draining && other.id != node) balancer.evacuate(other.id);
+  return balancer.evacuate(node);
+}
+
+NodeId next_directory_voter(const View& view) {
+  std::vector<const NodeEntry*> voters, learners;
+  for (const NodeEntry& node : view.map.nodes) {
+    if (node.draining || node.standby) continue;
+    if (std::ranges::count(view.voters, node.id) > 0)
+      voters.push_back(&node);
+    else if (const NodeReport* report = view.report(node.id); report != nullptr && !report->standby)
+      learners.push_back(&node);
+  }
+  if (voters.size() >= view.replicas || learners.empty()) return {};
+  return std::ranges::min(
+             learners, {},
+             [&](const NodeEntry* node) { return std::ranges::count(voters, node->zone, &NodeEntry::zone); })
+      ->id;
+}
+
+}  // namespace queen::placement

@@ -1,0 +1,189 @@
+#include "placement/local_replica.h"
+
+#include "broker/broker.h"
+#include "broker/cluster_service.h"
+#include "broker/quota/held_memory.h"
+#include "broker/settings.h"
+#include "broker/tenant_groups.h"
+#include "config/address.h"
+#include "disk/paths.h"
+#include "replica/raft/snapshot/file_tree.h"
+
+namespace queen::placement {
+
+LocalReplica::LocalReplica(const Agent::Parts& parts, const Agent& agent, std::size_t group)
+    : parts_(parts),
+      agent_(agent),
+      group_(group),
+      directory_(parts.tenants.directory_of(parts.node.directory, group)),
+      trash_(directory_ + ".removed"),
+      log_(parts.log.with_field({"raft_group", group})) {}
+
+// Without the sync, a power cut could undo what a killed process has created or deleted.
+bool LocalReplica::finds_files() const {
+  disk::Disk& disk = parts_.disk;
+  const bool found = disk.exists(directory_).value_or(true) || disk.exists(trash_).value_or(true);
+  return !disk.sync_dir(disk::parent_directory(directory_)) || found;
+}
+
+std::optional<Task<void>> LocalReplica::next_step(const View& view, bool current) {
+  const GroupEntry& entry = view.map.groups[group_];
+  const Replica* own = entry.on(view.self);
+  // A founded group without replicas is being recorded again, from those that the nodes have.
+  const bool runs =
+      own != nullptr ? own->may_be_member() : has_files_ && entry.founded && entry.replicas.empty();
+  if (broker_ == nullptr) {
+    if (parts_.executor.clock().mono_us() < retry_us_) return std::nullopt;
+    if (runs && (current || (has_files_ && entry.founded))) return open(view.map);
+    if (current && has_files_ && own != nullptr && own->state == ReplicaState::removed) return remove();
+    return std::nullopt;
+  }
+  const bool leaves = own != nullptr && own->state == ReplicaState::leaving;
+  if (!runs || snapshot_staged_ || (service_ == Service::released && !leaves))
+    return service_ == Service::serving ? release() : close();
+  if (leaves && service_ != Service::released && others_serve(view)) return release();
+  if (service_ == Service::none && may_serve(entry)) return serve();
+  return std::nullopt;
+}
+
+bool LocalReplica::others_serve(const View& view) const {
+  return std::ranges::any_of(view.map.groups[group_].replicas, [&](const Replica& other) {
+    const NodeReport* node = view.report(other.node);
+    const ReplicaReport* replica = node != nullptr ? node->of(group_) : nullptr;
+    return other.wanted() && other.voter && replica != nullptr && replica->serving && replica->ready;
+  });
+}
+
+bool LocalReplica::may_serve(const GroupEntry& entry) const {
+  const replica::ClusterStatus status = broker_->cluster()->replication().status();
+  const Replica* own = entry.on(status.self);
+  const replica::Member* member = status.membership.find(status.self);
+  return own != nullptr && member != nullptr && status.membership.cluster_id == entry.cluster_id &&
+         (member->voter || !own->voter);
+}
+
+// A follower cannot refuse the rows that its leader has accepted.
+NodeId LocalReplica::short_voter() const {
+  const auto view = agent_.view();
+  for (const Replica& replica : view->map.groups[group_].replicas) {
+    const NodeReport* node = view->report(replica.node);
+    if (replica.voter && replica.may_be_member() && replica.node != view->self && node != nullptr &&
+        node->short_of_memory)
+      return replica.node;
+  }
+  return {};
+}
+
+Task<void> LocalReplica::open(Map map) {
+  const GroupEntry& entry = map.groups[group_];
+  std::vector<replica::Peer> peers;
+  for (const NodeEntry& node : map.nodes)
+    if (const Replica* replica = entry.on(node.id); replica != nullptr && replica->may_be_member())
+      peers.push_back(
+          {node.id, config::add_to_port(node.raft_address, group_).value_or(""), node.http_address});
+  const std::function adapt = [this, peers, founded = entry.founded](broker::Settings& settings) {
+    replica::RaftSettings& raft = *settings.raft;
+    // Otherwise nodes that have lost their disks could found the group a second time.
+    raft.join = founded;
+    if (const auto* own = find_by(peers, &replica::Peer::id, raft.self);
+        own != nullptr && !own->raft_address.empty())
+      raft.peers = peers;
+    raft.on_snapshot_staged = [this] { snapshot_staged_ = true; };
+    raft.preferred_leader = [this] { return agent_.view()->map.groups[group_].preferred_leader; };
+    settings.memory.short_voter = [this] { return short_voter(); };
+    settings.only_members_have_files = [this](EntryIndex index) {
+      return index.value == exclusive_membership;
+    };
+  };
+  has_files_ = changing_files_ = true;
+  const auto opened = co_await return_to(parts_.executor, parts_.host.open(group_, adapt));
+  changing_files_ = false;
+  if (!opened) co_return fail("replica_not_opened", opened.error());
+  broker_ = *opened;
+  failure_.clear();
+  log_.info("replica_opened");
+}
+
+Task<void> LocalReplica::serve() {
+  co_await return_to(parts_.executor, parts_.host.serve(group_));
+  service_ = Service::serving;
+}
+
+Task<void> LocalReplica::release() {
+  const bool serving = service_ == Service::serving;
+  if (serving) service_ = Service::releasing;
+  co_await completion<void>(
+      [this](Completer<void> done) { broker_->cluster()->replication().resign(std::move(done)); });
+  co_await resume_on(parts_.executor);
+  if (serving) co_await return_to(parts_.executor, parts_.host.release(group_));
+  service_ = Service::released;
+}
+
+Task<void> LocalReplica::close() {
+  broker_ = nullptr;
+  co_await return_to(parts_.executor, parts_.host.close(group_));
+  service_ = Service::none;
+  snapshot_staged_ = false;
+  exclusive_membership = 0;
+  log_.info("replica_closed");
+}
+
+Task<void> LocalReplica::remove() {
+  changing_files_ = true;
+  const Status removed = co_await remove_files();
+  changing_files_ = false;
+  if (!removed) co_return fail("replica_not_deleted", removed.error());
+  has_files_ = finds_files();
+  failure_.clear();
+  log_.info("replica_deleted");
+}
+
+// The directory is renamed first, so that a crash leaves no half of a replica. What an earlier attempt has
+// renamed is removed in a step of its own.
+Task<Status> LocalReplica::remove_files() {
+  disk::Disk& disk = parts_.disk;
+  Status renamed;
+  if (!disk.exists(trash_).value_or(false) && disk.exists(directory_).value_or(true))
+    renamed = disk.rename(directory_, trash_);
+  if (renamed) renamed = disk.sync_dir(disk::parent_directory(directory_));
+  if (!renamed) co_return renamed;
+  co_return co_await completion<Status>(
+      [&](Completer<Status> done) { replica::remove_tree(disk, parts_.executor, trash_, std::move(done)); });
+}
+
+void LocalReplica::fail(std::string_view event, const Error& error) {
+  constexpr std::int64_t kRetryReports = 20;
+  retry_us_ = parts_.executor.clock().mono_us() + kRetryReports * parts_.settings.report_us;
+  if (std::exchange(failure_, error.what) != error.what) log_.error(event, {{"error", error.what}});
+}
+
+std::optional<ReplicaReport> LocalReplica::report() {
+  // An operator may have deleted them.
+  if (has_files_ && broker_ == nullptr && !changing_files_) has_files_ = finds_files();
+  if (!has_files_) return std::nullopt;
+  ReplicaReport out{
+      .group = static_cast<std::uint32_t>(group_), .problem = failure_, .failed = !failure_.empty()};
+  if (broker_ == nullptr) return out;
+  broker::AdminService& admin = broker_->admin();
+  const broker::Health health = admin.health();
+  out.serving = service_ == Service::serving || service_ == Service::releasing;
+  out.ready = service_ == Service::serving && health.ready;
+  out.leads = health.role == replica::Role::leader;
+  out.disk_bytes = admin.metrics().gauges().log_bytes;
+  for (const auto& [tenant, bytes] : admin.held_memory().totals())
+    out.memory_bytes += static_cast<std::uint64_t>(bytes);
+  // Every move passes through these, in which the replica takes no part in a term.
+  using enum replica::Problem;
+  const auto view = agent_.view();
+  const Replica* own = view->map.groups[group_].on(view->self);
+  const bool expected = own != nullptr && own->state != ReplicaState::active &&
+                        std::ranges::count(std::array{founding, joining, removed, no_leader, behind},
+                                           health.cluster->problem) > 0;
+  if (expected) return out;
+  out.term = health.term;
+  out.problem = health.cluster->problem_text;
+  out.failed = !health.stopped_cause.empty();
+  return out;
+}
+
+}  // namespace queen::placement

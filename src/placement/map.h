@@ -1,0 +1,126 @@
+// The placement map: which nodes should hold each Raft group. It says what is wanted, and a group's own
+// membership says what is true. Bytes: docs/formats/placement.md.
+#pragma once
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "peer/node_id.h"
+#include "wire/fields.h"
+
+namespace queen::placement {
+
+// Every node is a member of this group. It holds the map and the proxy's directory, and no other tenant.
+inline constexpr std::size_t kDirectoryGroup = 0;
+
+struct NodeEntry {
+  NodeId id;
+  std::string raft_address{}, http_address{};  // as in the directory group
+  std::string zone{};
+  bool standby = false, draining = false;
+  bool operator==(const NodeEntry&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(NodeEntry, (), (id, raft_address, http_address, zone, standby, draining))
+
+enum class ReplicaState : std::uint8_t {
+  joining,   // wanted, and may not be a member yet
+  active,    // wanted, and a member
+  leaving,   // not wanted, and may still be a member
+  removed,   // the group has committed its removal, so its node deletes it
+  orphaned,  // left out of a forced recovery; it may have writes that the group lacks, so only an operator
+             // deletes it
+};
+BOOST_DESCRIBE_ENUM(ReplicaState, joining, active, leaving, removed, orphaned)
+
+struct Replica {
+  NodeId node;
+  bool voter = true;
+  ReplicaState state = ReplicaState::joining;
+
+  bool wanted() const { return state <= ReplicaState::active; }
+  bool may_be_member() const { return state <= ReplicaState::leaving; }
+  bool operator==(const Replica&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(Replica, (), (node, voter, state))
+
+// Returns the element of `range` whose `member` equals `value`, or null.
+auto* find_by(auto& range, auto member, const auto& value) {
+  const auto found = std::ranges::find(range, value, member);
+  return found == range.end() ? nullptr : &*found;
+}
+
+struct GroupEntry {
+  bool founded = false;
+  // Only a replica with this id serves. 0 until a leader has recorded it.
+  std::uint64_t cluster_id = 0;
+  std::vector<Replica> replicas{};  // at most one for each node; it stays until the node has no files
+  NodeId preferred_leader{};
+
+  const Replica* on(NodeId node) const { return find_by(replicas, &Replica::node, node); }
+  bool operator==(const GroupEntry&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(GroupEntry, (), (founded, cluster_id, replicas, preferred_leader))
+
+struct Map {
+  std::uint64_t revision = 0;  // grows with every change; 0 = there is no map yet
+  // Of the directory group when it was written. After a restore or a forced recovery it is another, and the
+  // map may be out of date.
+  std::uint64_t cluster_id = 0;
+  std::vector<NodeEntry> nodes{};    // by ascending id
+  std::vector<GroupEntry> groups{};  // by number; that of the directory group is empty
+
+  const NodeEntry* node(NodeId id) const { return find_by(nodes, &NodeEntry::id, id); }
+  bool operator==(const Map&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(Map, (), (cluster_id, nodes, groups))
+
+// A replica that has files on a node.
+struct ReplicaReport {
+  std::uint32_t group = 0;
+  bool serving = false;  // its node takes requests for it
+  bool ready = false;    // as in /health
+  bool leads = false;
+  std::uint64_t term = 0;
+  std::uint64_t disk_bytes = 0, memory_bytes = 0;  // of its logs and of its rows
+  std::string problem{};                           // for the operator; empty = none
+  bool failed = false;                             // it could not be opened, or has stopped
+};
+BOOST_DESCRIBE_STRUCT(ReplicaReport, (),
+                      (group, serving, ready, leads, term, disk_bytes, memory_bytes, problem, failed))
+
+// What each node tells all others at intervals.
+struct NodeReport {
+  NodeId id;
+  std::uint64_t revision = 0;  // of the map that it follows; 0 until that is known to be current
+  std::string zone{};
+  bool standby = false, short_of_memory = false;
+  std::uint32_t replicas_max = 0;
+  std::uint64_t disk_room_bytes = 0, memory_room_bytes = 0;  // below the high watermarks
+  std::vector<ReplicaReport> replicas{};
+  bool lacks_key = false;  // an encryption key that the cluster uses
+
+  const ReplicaReport* of(std::size_t group) const { return find_by(replicas, &ReplicaReport::group, group); }
+};
+BOOST_DESCRIBE_STRUCT(NodeReport, (),
+                      (id, revision, zone, standby, short_of_memory, replicas_max, disk_room_bytes,
+                       memory_room_bytes, replicas, lacks_key))
+
+// The cluster as one node sees it.
+struct View {
+  NodeId self;
+  std::uint32_t replicas = 3;               // the voters that each group should have
+  Map map{};                                // has an entry for every group
+  std::vector<NodeId> members{}, voters{};  // of the directory group
+  std::vector<NodeReport> reports{};        // of the live nodes, this one included
+
+  // Returns null unless the node is live.
+  const NodeReport* report(NodeId id) const { return find_by(reports, &NodeReport::id, id); }
+  // Returns the nodes that serve `group`, the best for a request first: ready ones with all keys before the
+  // others, and among those this node, the leader, the other voters and the standbys.
+  std::vector<NodeId> servers(std::size_t group) const;
+  // Returns 0 if no live node leads the group.
+  NodeId leader(std::size_t group) const;
+};
+
+}  // namespace queen::placement

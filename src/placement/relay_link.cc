@@ -1,0 +1,366 @@
+#include "placement/relay_link.h"
+
+#include "base/small_vector.h"
+#include "wire/binary.h"
+
+namespace queen::placement {
+namespace {
+
+using peer::Channel;
+
+// The transport writes small messages of the first two on the sender's thread.
+constexpr Channel kSmallRequests = Channel::control, kSmallResponses = Channel::log;
+constexpr Channel kLargeRequests = Channel::commands, kLargeResponses = Channel::snapshot;
+constexpr std::size_t kSmallPayloadBytesMax = 64 << 10;
+
+constexpr std::size_t kLinkCallsMax = 65'536, kLinkCallBytesMax = 256 << 20;
+constexpr std::int64_t kLinkTickUs = 250'000, kLinkProbeUs = 1'000'000, kLinkSilenceUs = 5'000'000;
+
+Channel request_channel(std::size_t bytes) {
+  return bytes <= kSmallPayloadBytesMax ? kSmallRequests : kLargeRequests;
+}
+
+}  // namespace
+
+// Collects the callbacks of a change. Declare it before the lock, so that they run without that.
+class RelayLink::Step {
+ public:
+  Step() = default;
+  Step(const Step&) = delete;
+  ~Step() {
+    for (auto& work : after_) work();
+  }
+  void then(UniqueFunction<void()> work) {
+    if (work) after_.push_back(std::move(work));
+  }
+
+ private:
+  SmallVector<UniqueFunction<void()>, 2> after_;
+};
+
+void RelayLink::send(Step& step, Channel channel, RelayTrailer trailer, Payload payload) {
+  Lane& to = lane(channel);
+  trailer.total = payload ? static_cast<std::uint32_t>(payload->size()) : 0;
+  if (to.queue.empty()) to.progress_us = now_us();
+  to.queue.push_back({trailer, std::move(payload)});
+  if (!to.retrying) flush(step, channel);
+}
+
+void RelayLink::send_list(Step& step, Channel channel, Kind kind, std::span<const std::uint64_t> ids) {
+  if (ids.empty()) return;
+  const auto list = std::make_shared<Bytes>();
+  for (const std::uint64_t id : ids) append_le(*list, id);
+  send(step, channel, {kind}, list);
+}
+
+bool RelayLink::send_piece(Channel channel, RelayTrailer trailer, BytesView piece) {
+  trailer.cluster_id = parts_.view()->map.cluster_id;
+  if (!delivered_.empty() && channel == kSmallRequests) trailer.delivered = delivered_.back();
+  Bytes message;
+  message.reserve(piece.size() + RelayTrailer::kBytes);
+  wire::append_binary(message.append(piece), trailer);
+  if (!parts_.transport.send(other_, channel, std::move(message))) return false;
+  if (trailer.delivered != 0) delivered_.pop_back();
+  return true;
+}
+
+// The transport consumes even a message that it drops. Sending in pieces keeps the copy for it small.
+void RelayLink::flush(Step& step, Channel channel) {
+  constexpr std::size_t kPieceBytes = 256 << 10, kTurnBytes = 4 * kPieceBytes;
+  constexpr std::int64_t kRetryUs = 10'000;
+  Lane& to = lane(channel);
+  std::size_t bytes = 0;
+  while (!to.queue.empty() && bytes < kTurnBytes) {
+    auto& [trailer, payload] = to.queue.front();
+    const BytesView piece = payload ? BytesView(*payload).substr(trailer.offset, kPieceBytes) : BytesView();
+    if (is_obsolete(trailer)) {
+      // The other node discards the pieces that it has.
+    } else if (up_ && send_piece(channel, trailer, piece)) {
+      bytes += piece.size();
+      trailer.offset += static_cast<std::uint32_t>(piece.size());
+      to.progress_us = now_us();
+      if (trailer.offset < trailer.total) continue;
+      on_sent(trailer);
+    } else if (const bool stuck = now_us() - to.progress_us >= kLinkSilenceUs;
+               trailer.kind == Kind::request) {
+      if (!stuck && trailer.offset > 0) break;
+      fail(step, trailer.call, Kind::refused);
+    } else {
+      if (!stuck) break;
+      forget(step, trailer.call, Kind::lost);
+    }
+    to.queue.pop_front();
+  }
+  to.retrying = !to.queue.empty();
+  if (!to.retrying) return;
+  parts_.timers.post_after(bytes < kTurnBytes ? kRetryUs : 0, [this, self = shared_from_this(), channel] {
+    Step next;
+    const MutexLock lock(mutex_);
+    flush(next, channel);
+  });
+}
+
+// Its sender has been told that it was not delivered, so it must not be.
+bool RelayLink::is_obsolete(const RelayTrailer& message) const {
+  if (message.kind == Kind::request) return !calls_.contains(message.call);
+  return message.kind == Kind::held_response && !served_.contains(message.call);
+}
+
+void RelayLink::on_sent(const RelayTrailer& message) {
+  if (message.kind == Kind::request) calls_.at(message.call).sent = true;
+  if (message.kind == Kind::held_response) served_.at(message.call).sent = true;
+}
+
+// Returns true once `piece` is the whole payload.
+bool RelayLink::assemble(Lane& from, const RelayTrailer& trailer, Bytes& piece) {
+  if (trailer.offset == 0 && piece.size() == trailer.total) return true;
+  if (trailer.offset == 0) {
+    from.arriving_call = trailer.call;
+    from.arriving.clear();
+  }
+  if (from.arriving_call != trailer.call || from.arriving.size() != trailer.offset) return false;
+  if (from.arriving.append(piece).size() < trailer.total) return false;
+  piece = std::exchange(from.arriving, {});
+  return true;
+}
+
+std::optional<Relay::Incoming> RelayLink::receive(Channel channel, const RelayTrailer& trailer, Bytes piece) {
+  Step step;
+  const MutexLock lock(mutex_);
+  if (closed_) return std::nullopt;
+  up_ = true;
+  heard_us_ = now_us();
+  keep_ticking();
+  if (trailer.delivered != 0) forget(step, trailer.delivered, Kind::delivered);
+  if (!assemble(lane(channel), trailer, piece)) return std::nullopt;
+  switch (trailer.kind) {
+    case Kind::request:
+      return accept(step, trailer, std::move(piece));
+    case Kind::response:
+    case Kind::held_response:
+      on_response(step, trailer, std::move(piece));
+      break;
+    case Kind::refused:
+    case Kind::lost:
+      fail(step, trailer.call, trailer.kind);
+      break;
+    case Kind::alive:
+      break;
+    default:
+      for (ByteReader in(piece); in.left() >= sizeof(std::uint64_t);)
+        on_listed(step, trailer.kind, in.le<std::uint64_t>());
+      if (trailer.kind == Kind::keep) send(step, kSmallResponses, {Kind::alive});
+  }
+  return std::nullopt;
+}
+
+void RelayLink::call(std::uint64_t id, const Relay::Call& call, Payload request, Completer<Outcome> done) {
+  constexpr std::int64_t kGreetingUs = 50'000;
+  Step step;
+  const MutexLock lock(mutex_);
+  const std::int64_t now = now_us();
+  const Channel channel = request_channel(request->size());
+  const bool full = calls_.size() >= kLinkCallsMax ||
+                    call_bytes_ >= (channel == kLargeRequests ? 1 : 2) * kLinkCallBytesMax;
+  calls_.emplace(id, Outgoing{std::move(done), now, call.deadline_mono_us, request->size()});
+  call_bytes_ += request->size();
+  if (!up_ && !closed_ && now >= next_greeting_us_) {
+    next_greeting_us_ = now + kGreetingUs;
+    send_piece(kSmallRequests, {Kind::keep}, {});
+  }
+  if (closed_ || !up_ || full) return fail(step, id, Kind::refused);
+  keep_ticking();
+  send(step, channel,
+       {Kind::request, id, static_cast<std::uint8_t>(call.service), static_cast<std::uint8_t>(call.group)},
+       std::move(request));
+}
+
+void RelayLink::cancel(std::uint64_t id) {
+  Step step;
+  const MutexLock lock(mutex_);
+  const auto found = calls_.find(id);
+  if (found == calls_.end() || !found->second.done) return;
+  found->second.cancelled = true;
+  send_list(step, request_channel(found->second.bytes), Kind::cancel, {&id, 1});
+}
+
+void RelayLink::on_response(Step& step, const RelayTrailer& trailer, Bytes body) {
+  const std::uint64_t id = trailer.call;
+  const auto found = calls_.find(id);
+  if (found == calls_.end()) return send_list(step, kSmallRequests, Kind::undelivered, {&id, 1});
+  if (!found->second.done) return;
+  Completer<Outcome> done = std::move(found->second.done);
+  call_bytes_ -= std::exchange(found->second.bytes, body.size());
+  Relay::Response response{other_, std::move(body)};
+  if (trailer.kind == Kind::held_response) {
+    auto confirm = [self = shared_from_this(), id](RelayLink* link) { link->settle(id, Kind::delivered); };
+    response.undelivered = [link = std::unique_ptr<RelayLink, decltype(confirm)>(this, std::move(confirm)),
+                            id]() mutable {
+      if (link) link.release()->settle(id, Kind::undelivered);
+    };
+  } else {
+    calls_.erase(found);
+  }
+  step.then(
+      [done = std::move(done), response = std::move(response)]() mutable { done(std::move(response)); });
+}
+
+void RelayLink::fail(Step& step, std::uint64_t id, Kind why) {
+  const auto found = calls_.find(id);
+  if (found == calls_.end() || !found->second.done) return;
+  const ErrorCode code =
+      why == Kind::lost && found->second.sent ? ErrorCode::outcome_unknown : ErrorCode::no_leader;
+  step.then([done = std::move(found->second.done), code]() mutable { done(RequestError{code, {}}); });
+  call_bytes_ -= found->second.bytes;
+  calls_.erase(found);
+}
+
+// The server holds little for a small response, so its confirmation waits for another message.
+void RelayLink::settle(std::uint64_t id, Kind how) {
+  constexpr std::size_t kUnconfirmedMax = 64;
+  Step step;
+  const MutexLock lock(mutex_);
+  const auto settled = calls_.extract(id);
+  if (closed_) return;
+  if (how == Kind::undelivered) return send_list(step, kSmallRequests, how, {&id, 1});
+  delivered_.push_back(id);
+  if (settled.mapped().bytes > kSmallPayloadBytesMax || delivered_.size() >= kUnconfirmedMax)
+    send_list(step, kSmallRequests, how, std::exchange(delivered_, {}));
+}
+
+std::optional<Relay::Incoming> RelayLink::accept(Step& step, const RelayTrailer& trailer, Bytes request) {
+  const std::uint64_t id = trailer.call;
+  if (served_.size() >= kLinkCallsMax) return send(step, kSmallResponses, {Kind::refused, id}), std::nullopt;
+  const auto [entry, added] = served_.emplace(id, Served{heard_us_});
+  if (!added) return std::nullopt;
+  auto drop = [self = shared_from_this(), id](RelayLink* link) { link->respond(id, Kind::lost, {}, {}); };
+  return Relay::Incoming{trailer.group, std::move(request), entry->second.cancel.get_token(),
+                         [link = std::unique_ptr<RelayLink, decltype(drop)>(this, std::move(drop)), id](
+                             std::optional<Bytes> response, UniqueFunction<void()> undelivered) mutable {
+                           const Kind kind = response ? Kind::response : Kind::refused;
+                           link.release()->respond(id, kind, std::move(response).value_or(Bytes()),
+                                                   std::move(undelivered));
+                         }};
+}
+
+void RelayLink::respond(std::uint64_t id, Kind kind, Bytes response, UniqueFunction<void()> undelivered) {
+  Step step;
+  const MutexLock lock(mutex_);
+  const auto found = served_.find(id);
+  if (found == served_.end() || found->second.responded_on) return step.then(std::move(undelivered));
+  const Channel channel = response.size() <= kSmallPayloadBytesMax ? kSmallResponses : kLargeResponses;
+  // A large response is held too, so that the answer to `ask` follows it on its channel.
+  if (kind == Kind::response && (undelivered || channel == kLargeResponses)) {
+    kind = Kind::held_response;
+    found->second.responded_on = channel;
+    found->second.undelivered = std::move(undelivered);
+    if (response.size() > kPayloadBytesMax) return forget(step, id, Kind::lost);
+  } else {
+    served_.erase(found);
+  }
+  send(step, channel, {kind, id}, std::make_shared<const Bytes>(std::move(response)));
+}
+
+void RelayLink::on_listed(Step& step, Kind kind, std::uint64_t id) {
+  if (kind == Kind::delivered || kind == Kind::undelivered) return forget(step, id, kind);
+  const auto found = served_.find(id);
+  Served* call = found != served_.end() ? &found->second : nullptr;
+  if (kind == Kind::ask && (call == nullptr || call->sent))
+    return send(step, call != nullptr ? *call->responded_on : kSmallResponses, {Kind::lost, id});
+  if (call == nullptr) return;
+  call->wanted_us = heard_us_;
+  if (kind == Kind::cancel) step.then([source = call->cancel]() mutable { source.request_stop(); });
+}
+
+// A response that was sent to a node that then fell silent may have reached its client. Releasing its leases
+// would give the messages to two consumers at once, so they are left to expire.
+void RelayLink::forget(Step& step, std::uint64_t id, Kind how) {
+  auto entry = served_.extract(id);
+  if (!entry) return;
+  step.then([entry = std::move(entry), how] {
+    Served& call = entry.mapped();
+    if (!call.responded_on) call.cancel.request_stop();
+    if (call.undelivered && (how == Kind::undelivered || !call.sent)) call.undelivered();
+  });
+}
+
+void RelayLink::on_unreachable() {
+  Step step;
+  const MutexLock lock(mutex_);
+  if (closed_ || !std::exchange(up_, false)) return;
+  down_us_ = now_us();
+  for (const auto& [id, call] : served_)
+    if (!call.responded_on) step.then([source = call.cancel]() mutable { source.request_stop(); });
+  send_piece(kSmallRequests, {Kind::keep}, {});  // perhaps only one connection has failed
+}
+
+void RelayLink::keep_ticking() {
+  if (!std::exchange(ticking_, true))
+    parts_.timers.post_after(kLinkTickUs, [self = shared_from_this()] { self->tick(); });
+}
+
+void RelayLink::tick() {
+  Step step;
+  const MutexLock lock(mutex_);
+  if (closed_) return;
+  const std::int64_t now = now_us();
+  // The last responses of a node that has stopped may arrive after the failure of another connection.
+  expire(step, !up_ && now - down_us_ >= kLinkTickUs);
+  if (now >= next_probe_us_) {
+    next_probe_us_ = now + kLinkProbeUs;
+    probe(step);
+  }
+  ticking_ = false;
+  if (!calls_.empty() || !served_.empty() || !delivered_.empty() || now - heard_us_ < kLinkSilenceUs)
+    return keep_ticking();
+  for (Lane& one : lanes_) Bytes().swap(one.arriving);
+}
+
+void RelayLink::expire(Step& step, bool all) {
+  const std::int64_t now = now_us();
+  std::vector<std::uint64_t> ended;
+  for (const auto& [id, call] : calls_) {
+    if (!call.done) continue;
+    const bool silent = now - std::max(heard_us_, call.started_us) >= kLinkSilenceUs;
+    if (silent && std::exchange(up_, false)) down_us_ = now;
+    if (all || silent || now >= call.deadline_us) ended.push_back(id);
+  }
+  for (const std::uint64_t id : ended) fail(step, id, Kind::lost);
+  if (up_) send_list(step, kSmallRequests, Kind::cancel, ended);
+  ended.clear();
+  for (const auto& [id, call] : served_)
+    if (all || now - call.wanted_us >= kLinkSilenceUs) ended.push_back(id);
+  for (const std::uint64_t id : ended) forget(step, id, Kind::lost);
+}
+
+// `ask` takes the channel of its request, so that it cannot overtake that.
+void RelayLink::probe(Step& step) {
+  std::map<std::pair<Channel, Kind>, std::vector<std::uint64_t>> lists;
+  lists[{kSmallRequests, Kind::delivered}].swap(delivered_);
+  const std::int64_t recent_us = now_us() - kLinkTickUs;
+  for (const auto& [id, call] : calls_) {
+    if (call.started_us > recent_us) continue;
+    lists[{kSmallRequests, Kind::keep}].push_back(id);
+    if (call.done && call.sent) lists[{request_channel(call.bytes), Kind::ask}].push_back(id);
+    if (call.done && call.cancelled) lists[{kSmallRequests, Kind::cancel}].push_back(id);
+  }
+  if (!up_) return;
+  for (const auto& [to, ids] : lists) send_list(step, to.first, to.second, ids);
+}
+
+bool RelayLink::is_serving() const {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(served_, [](const auto& one) { return !one.second.sent; }) ||
+         (up_ && !lanes_[static_cast<std::size_t>(kSmallResponses)].queue.empty());
+}
+
+void RelayLink::close() {
+  Step step;
+  const MutexLock lock(mutex_);
+  if (std::exchange(closed_, true)) return;
+  up_ = false;
+  expire(step, true);
+  for (Lane& one : lanes_) one.queue.clear();
+}
+
+}  // namespace queen::placement
