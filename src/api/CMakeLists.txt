@@ -8,6 +8,7 @@ queen_add_module(api
   errors.cc
   ignored_input.cc
   openapi.cc
+  relayed.cc
   request.cc
   resources.cc
   scan_queue.cc
@@ -31,6 +32,7 @@ queen_add_module(api
   routes/locks.cc
   routes/node_metrics.cc
   routes/operations.cc
+  routes/placement.cc
   routes/pop.cc
   routes/push.cc
   routes/queues.cc
@@ -41,7 +43,7 @@ queen_add_module(api
   routes/traces.cc
   routes/transaction.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_api_common queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_wire
+  PUBLIC queen_api_common queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_placement queen_wire
   PRIVATE queen_compression)
 
 if(BUILD_TESTING)

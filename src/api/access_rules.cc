@@ -72,7 +72,8 @@ auth::Rights AccessRules::rights_of(broker::Broker& broker, std::string_view ten
                                     const http::Principal* sender, std::int64_t mono_us) {
   const auto* principal = dynamic_cast<const auth::Principal*>(sender);
   if (principal == nullptr) return {};
-  return narrow(principal->rights, *principal, broker, tenant, mono_us);
+  return narrow(principal->rights, *principal,
+                [&](std::string_view subject) { return cached(broker, tenant, subject, mono_us); });
 }
 
 RequestResult<bool> AccessRules::unchanged(const auth::Rights& before, broker::Broker& broker,
@@ -82,18 +83,34 @@ RequestResult<bool> AccessRules::unchanged(const auth::Rights& before, broker::B
   if (principal == nullptr) return true;
   auto own = principal->current_rights();
   if (!own) return std::move(own).error();
-  return before == narrow(*std::move(own), *principal, broker, tenant, mono_us);
+  return before == narrow(*std::move(own), *principal,
+                          [&](std::string_view subject) { return cached(broker, tenant, subject, mono_us); });
 }
 
-auth::Rights AccessRules::narrow(auth::Rights rights, const auth::Principal& sender, broker::Broker& broker,
-                                 std::string_view tenant, std::int64_t mono_us) {
+AccessRules::Stored AccessRules::stored(broker::Broker& broker, std::string_view tenant,
+                                        std::string_view subject) {
+  Stored out;
+  if (const auto row = rules_row(broker, tenant, subject)) out.own = row->value;
+  if (const auto row = rules_row(broker, tenant, kEveryone)) out.common = row->value;
+  return out;
+}
+
+auth::Rights AccessRules::rights_of(const Stored& rows, const auth::Principal& sender) const {
+  return narrow(sender.rights, sender, [&](std::string_view subject) {
+    const auto& row = subject == kEveryone ? rows.common : rows.own;
+    return row ? auth::Grants::parse(*row, "rules", kOfSubjectMax).value_or(nothing_) : nullptr;
+  });
+}
+
+auth::Rights AccessRules::narrow(auth::Rights rights, const auth::Principal& sender,
+                                 const auto& rules_of) const {
   auth::SharedGrants& rules = rights.from(auth::GrantSource::rules);
-  rules = cached(broker, tenant, sender.rule_subject(), mono_us);
+  rules = rules_of(sender.rule_subject());
   // A client chooses `allow` itself, so that list cannot stand in for rules.
   if (!rules && fallback_ == DefaultAccess::nothing && !sender.admin &&
       !rights.from(auth::GrantSource::credential))
     rules = nothing_;
-  if (rules) rights.common_rules = cached(broker, tenant, kEveryone, mono_us);
+  if (rules) rights.common_rules = rules_of(kEveryone);
   if (rights.restricted()) rights.subject = sender.subject;
   return rights;
 }

@@ -46,6 +46,13 @@ class AccessRules {
   // authentication. It reads this node's store, at most once in kCacheUs for a subject.
   auth::Rights rights_of(broker::Broker& broker, std::string_view tenant, const http::Principal* sender,
                          std::int64_t mono_us);
+  // The same in two steps, for a node that has no replica of the tenant.
+  struct Stored {
+    std::optional<std::string> own, common;  // the rows of the subject and of kEveryone
+    BOOST_DESCRIBE_CLASS(Stored, (), (own, common), (), ())
+  };
+  static Stored stored(broker::Broker& broker, std::string_view tenant, std::string_view subject);
+  auth::Rights rights_of(const Stored& rows, const auth::Principal& sender) const;
   // Returns whether the sender still has the rights `before`. Errors: those of Principal::current_rights().
   RequestResult<bool> unchanged(const auth::Rights& before, broker::Broker& broker, std::string_view tenant,
                                 const http::Principal* sender, std::int64_t mono_us);
@@ -83,8 +90,8 @@ class AccessRules {
     std::int64_t expires_us = 0;
     std::uint64_t invalidations = 0;
   };
-  auth::Rights narrow(auth::Rights rights, const auth::Principal& sender, broker::Broker& broker,
-                      std::string_view tenant, std::int64_t mono_us);
+  // `rules_of(subject)` returns null if the subject has no row.
+  auth::Rights narrow(auth::Rights rights, const auth::Principal& sender, const auto& rules_of) const;
   auth::SharedGrants cached(broker::Broker& broker, std::string_view tenant, std::string_view subject,
                             std::int64_t mono_us);
   void make_room(std::size_t grants) REQUIRES(mutex_);

@@ -27,6 +27,7 @@ namespace queen::api {
   ROW(analytics, "analytics")        \
   ROW(node_metrics, "analytics")     \
   ROW(cluster, "cluster")            \
+  ROW(placement, "cluster")          \
   ROW(access, "access")              \
   ROW(backup, "system")              \
   ROW(system, "system")              \
@@ -49,10 +50,8 @@ std::vector<Route> api_routes() {
 
 namespace {
 
-using WeakContexts = std::vector<std::weak_ptr<Context>>;
-
-Task<void> leave_ephemeral(std::weak_ptr<Context> weak) {
-  if (const SharedContext context = weak.lock()) co_await context->ephemeral.leave();
+Task<void> leave_ephemeral(SharedContext context) {
+  if (context) co_await context->ephemeral.leave();
 }
 
 // Holds the context only between its waits.
@@ -75,20 +74,47 @@ Task<void> refresh_usage(std::weak_ptr<Context> weak, broker::Broker& node, Job&
   }
 }
 
-ApiHandle handle_of(const WeakContexts& contexts) {
-  ApiHandle handle;
-  for (const auto& context : contexts) handle.ephemeral.push_back(&context.lock()->ephemeral.engine());
-  handle.hand_over = [contexts](UniqueFunction<void()> done) {
-    std::vector<Task<void>> departures;
-    for (const auto& context : contexts) departures.push_back(leave_ephemeral(context));
-    start(when_all(std::move(departures)), std::move(done));
-  };
-  handle.release_pops = [contexts] {
-    for (const auto& weak : contexts)
-      if (const SharedContext context = weak.lock()) context->ephemeral.release_pops();
-  };
-  return handle;
-}
+class AttachedContext final : public broker::Attachment {
+ public:
+  explicit AttachedContext(SharedContext context) : context_(std::move(context)) {
+    context_->group.all->publish(context_->group.number, *context_);
+  }
+  ~AttachedContext() override {
+    if (!released_) withdraw([] {});
+  }
+
+  void release(UniqueFunction<void()> done) override {
+    constexpr std::int64_t kHandOverUs = 15'000'000;
+    released_ = true;
+    // The hand-over counts as a request, until it has ended or its time is up. Both happen on `timers`.
+    auto held = std::make_shared<SharedContext>(context_->group.all->find(context_->group.number));
+    withdraw(std::move(done));
+    context_->timers.post([&context = *context_, held = std::move(held)] {
+      const auto end = [&context, weak = std::weak_ptr(held)] {
+        context.ephemeral.release_pops();
+        if (const auto request = weak.lock()) request->reset();
+      };
+      context.timers.post_after(kHandOverUs, [&context, held, end] {
+        if (*held) context.log.warn("ephemeral_hand_over_incomplete", {{"group", context.group.number}});
+        end();
+      });
+      start(context.ephemeral.leave(), end);
+    });
+  }
+
+ private:
+  // When the node stops, requests may outlive this object, so the last of them owns the context.
+  void withdraw(UniqueFunction<void()> unused) {
+    context_->group.all->withdraw(context_->group.number,
+                                  [context = context_, unused = std::move(unused)]() mutable {
+                                    context.reset();
+                                    unused();
+                                  });
+  }
+
+  const SharedContext context_;
+  bool released_ = false;
+};
 
 }  // namespace
 
@@ -98,30 +124,51 @@ void add_usage_job(const SharedContext& context) {
                    std::weak_ptr(context), std::ref(context->broker));
 }
 
-ApiHandle add_routes(auth::RouteTable& routes, std::vector<Route> table, const RaftGroups& groups,
-                     Clock& clock, Random& random, Executor& timers, FairPool& parsers,
-                     const ApiSettings& settings, const Logger& log) {
-  std::vector<SharedContext> contexts;
-  contexts.reserve(groups.brokers.size());
-  for (broker::Broker* broker : groups.brokers)
-    contexts.emplace_back(new Context{*broker, clock, random, timers, settings, log});
-  const WeakContexts weak(contexts.begin(), contexts.end());
-  for (std::size_t group = 0; group < contexts.size(); ++group) {
-    if (contexts.size() > 1) contexts[group]->group = {group, weak, groups.group_of};
-    add_usage_job(contexts[group]);
-    for (const Route& declared : table)
-      if (declared.prepare != nullptr) declared.prepare(contexts[group]);
-  }
+Api::Api(auth::RouteTable& routes, std::vector<Route> table, Parts parts)
+    : parts_(std::move(parts)), contexts_(std::make_shared<Contexts>(parts_.tenants)) {
   routes.add(
       {Method::get, "/openapi.json", {Access::read_only, Scope::state_read, Operation::read}},
-      [document = openapi_document(table, settings.version)](
+      [document = openapi_document(table, parts_.settings.version)](
           const http::Request&, http::Responder responder) { responder.send(text_response(200, document)); });
   routes.fallback([](const http::Request& request, http::Responder responder) {
     responder.send(no_such_route(request.path));
   });
-  for (const Route& one : table) routes.access.push_back({one.method, one.pattern, one.permission});
-  add_routes(routes, std::move(table), contexts, parsers);
-  return handle_of(weak);
+  for (Route& one : table) {
+    routes.access.push_back({one.method, one.pattern, one.permission});
+    if (one.prepare) setups_.push_back(one.prepare);
+    add_route(routes, std::move(one), contexts_);
+  }
+}
+
+std::unique_ptr<broker::Attachment> Api::attach(std::size_t group, broker::Broker& broker, Executor& timers) {
+  const SharedContext context(
+      new Context{broker, parts_.clock, parts_.random, timers, parts_.settings, parts_.log});
+  context->parsers = &parts_.parsers;
+  context->group = {group, contexts_};
+  add_usage_job(context);
+  for (const auto& setup : setups_) setup(context);
+  return std::make_unique<AttachedContext>(context);
+}
+
+void Api::hand_over(UniqueFunction<void()> done) const {
+  std::vector<Task<void>> departures;
+  for (const SharedContext& context : contexts_->all()) departures.push_back(leave_ephemeral(context));
+  start(when_all(std::move(departures)), std::move(done));
+}
+
+void Api::release_pops() const {
+  for (const SharedContext& context : contexts_->all()) {
+    if (!context) continue;
+    context->stopping.request_stop();
+    context->ephemeral.release_pops();
+  }
+}
+
+void add_routes(http::Routes& routes, std::vector<Route> table, const SharedContext& context,
+                FairPool& parsers) {
+  context->parsers = &parsers;
+  context->group.all->publish(0, *context);
+  for (Route& one : table) add_route(routes, std::move(one), {context, context->group.all.get()});
 }
 
 }  // namespace queen::api

@@ -15,6 +15,7 @@
 #include "base/response_budget.h"
 #include "broker/broker.h"
 #include "broker/quota/settings.h"
+#include "broker/replicas.h"
 #include "ephemeral/options.h"
 #include "http/server.h"
 #include "machine/model/commands.h"
@@ -22,6 +23,10 @@
 
 namespace queen {
 class FairPool;
+}
+
+namespace queen::auth {
+struct NodeRights;
 }
 
 namespace queen::config {
@@ -36,9 +41,10 @@ namespace queen::crypto {
 class PayloadCipher;
 }
 
-namespace queen::ephemeral {
-class Engine;
-}
+namespace queen::placement {
+class Agent;
+class Relay;
+}  // namespace queen::placement
 
 namespace queen::api {
 
@@ -65,6 +71,8 @@ struct ApiSettings {
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
   const crypto::PayloadCipher* cipher = nullptr;    // outlives the routes; null = no key
   broker::Backups* backups = nullptr;               // outlives the routes; null = no backups
+  placement::Agent* placement = nullptr;            // outlives the routes; null without placement
+  placement::Relay* relay = nullptr;                // likewise
   std::shared_ptr<const ValueDecoder> decoder;      // shared by the Raft groups; null = no sink
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.
@@ -81,35 +89,54 @@ struct ApiSettings {
 // `memory_bytes` is the memory limit of the process.
 ApiSettings read_settings(config::Reader& in, std::uint64_t memory_bytes);
 
-// The Raft groups of a node, each of which has a broker of its own.
-struct RaftGroups {
-  std::vector<broker::Broker*> brokers;  // by group; not empty
-  // Returns the group of a tenant. Thread-safe. Not called if there is only one group.
-  std::function<std::size_t(std::string_view tenant)> group_of{};
-};
-
-// What the process needs from the routes after adding them.
-struct ApiHandle {
-  // The ephemeral engine of each Raft group. They live as long as the routes.
-  std::vector<const ephemeral::Engine*> ephemeral;
-  // The steps at shutdown, in order. Neither blocks.
-  // Moves this node's ephemeral partitions to the other nodes, and then calls its argument.
-  std::function<void(UniqueFunction<void()>)> hand_over;
-  // Completes all waiting ephemeral pops and prevents new ones from waiting.
-  std::function<void()> release_pops;
-};
-
 // Returns the routes that this module declares, except /openapi.json.
 std::vector<Route> api_routes();
 
-// Serves `table`, /openapi.json, and a 404 `no_such_route` fallback. Deadlines run on `timers` and large
-// requests on `parsers`. All references must outlive the last response. Handlers block only for short disk
-// reads.
-ApiHandle add_routes(auth::RouteTable& routes, std::vector<Route> table, const RaftGroups& groups,
-                     Clock& clock, Random& random, Executor& timers, FairPool& parsers,
-                     const ApiSettings& settings, const Logger& log);
-// Serves only `table`, with the given context for each Raft group and without Route::on_start().
-void add_routes(http::Routes& routes, std::vector<Route> table,
-                const std::vector<std::shared_ptr<Context>>& contexts, FairPool& parsers);
+using Contexts = broker::ByGroup<Context>;
+
+// The API of a node. Thread-safe; nothing blocks, and handlers do only for short disk reads.
+class Api {
+ public:
+  // It and the references must outlive the last response.
+  struct Parts {
+    const broker::TenantGroups& tenants;
+    Clock& clock;
+    Random& random;
+    FairPool& parsers;  // for large requests
+    ApiSettings settings;
+    Logger log;
+  };
+  // Adds `table`, /openapi.json, and a 404 `no_such_route` fallback to `routes`. Attach group 0, and without
+  // placement every group, before the first request.
+  Api(auth::RouteTable& routes, std::vector<Route> table, Parts parts);
+
+  // Serves a replica, whose deadlines and ephemeral queues run on `timers`.
+  std::unique_ptr<broker::Attachment> attach(std::size_t group, broker::Broker& broker, Executor& timers);
+  const Contexts& contexts() const { return *contexts_; }
+  // For the guard of the broker's listener.
+  auth::NodeRights node_rights() const;
+
+  // They must exist until the relay has stopped.
+  struct Listeners {
+    const http::Routes& routes;    // as given to the constructor
+    http::Server *broker, *proxy;  // null if the node has none
+  };
+  // Starts to take requests from other nodes. Does nothing without placement.
+  void serve_relayed(const Listeners& listeners) const;
+
+  // The steps at shutdown, in order. The first moves this node's ephemeral partitions to the other nodes. The
+  // second ends all ephemeral and relayed long polls, and prevents new ones from waiting.
+  void hand_over(UniqueFunction<void()> done) const;
+  void release_pops() const;
+
+ private:
+  const Parts parts_;
+  const std::shared_ptr<Contexts> contexts_;  // shared with the routes and the attachments
+  std::vector<std::function<void(const std::shared_ptr<Context>&)>> setups_;  // see Route::on_start()
+};
+
+// Serves only `table`, with one Raft group and without Route::on_start().
+void add_routes(http::Routes& routes, std::vector<Route> table, const std::shared_ptr<Context>& context,
+                FairPool& parsers);
 
 }  // namespace queen::api

@@ -42,15 +42,15 @@ struct Context {
   // For reads that wait for a bucket, so that a tenant has one at a time in memory.
   std::shared_ptr<ScanQueue> lake_scans = std::make_shared<ScanQueue>(broker.admin());
   qlog::CompressorPool compressors{};
-  FairPool* parsers = nullptr;  // set by add_routes()
+  FairPool* parsers = nullptr;  // set before the first request
   WarningLimiter ignored_warnings{};
   auth::AuditLog audit{log, clock};
   // Each Raft group has a context of its own.
   struct Group {
     std::size_t number = 0;
-    std::vector<std::weak_ptr<Context>> all;  // by number; empty if there is only one group
-    decltype(RaftGroups::group_of) group_of;
+    std::shared_ptr<Contexts> all = std::make_shared<Contexts>();
   } group{};
+  std::stop_source stopping{};  // ends the long polls that this node has relayed
 
   // Call it after a read barrier.
   void set_limits_loaded() {
@@ -77,18 +77,16 @@ struct Context {
     return deadlines.now_us() + clamp_ms(timeout_ms) * 1000;
   }
 };
-using SharedContext = std::shared_ptr<Context>;  // held by the routes and by every request in flight
+// That of a request keeps the replica open. What waits for a client must hold only a weak_ptr.
+using SharedContext = std::shared_ptr<Context>;
 
 // Adds the job that counts the usage of the tenants that have a quota. It ends with the context.
 void add_usage_job(const SharedContext& context);
 
 inline std::size_t group_count(const Context& context) {
-  return std::max<std::size_t>(context.group.all.size(), 1);
+  return context.group.all->tenants().count();
 }
-// Returns the context of the group that `tenant` belongs to. Call it while a request is in flight.
-inline SharedContext context_of_tenant(const SharedContext& context, std::string_view tenant) {
-  return group_count(*context) == 1 ? context
-                                    : SharedContext(context->group.all[context->group.group_of(tenant)]);
-}
+// Returns null if a request for `group` should go to another node.
+SharedContext serving_context(const Contexts& contexts, std::size_t group);
 
 }  // namespace queen::api

@@ -1,4 +1,5 @@
 // What happens to a request between the HTTP server and its handler.
+#include "api/relayed.h"
 #include "api/route.h"
 #include "api/routes/messages.h"
 #include "base/async/fair_pool.h"
@@ -28,7 +29,7 @@ std::string_view named_tenant(const http::Request& request, const ApiSettings& s
   return settings.tenancy_header ? request.tenant_header : std::string_view();
 }
 
-// Sets the tenant of the request and the context of its Raft group, or returns the rejection.
+// Sets the tenant of the request, or returns the rejection.
 std::optional<http::Response> resolve_tenant(Request& request) {
   const std::string_view named = named_tenant(request.http, request.settings());
   const auto id = Uuid::parse(named);
@@ -37,8 +38,49 @@ std::optional<http::Response> resolve_tenant(Request& request) {
   request.tenant = id ? id->str() : std::string(kDefaultTenant);
   if (request.tenant == broker::kProxyTenant)
     return error_response({ErrorCode::reserved_tenant, "this tenant is reserved: no route acts on it"});
-  request.context = context_of_tenant(request.context, request.tenant);
   return std::nullopt;
+}
+
+struct Destination {
+  std::optional<http::Response> rejection{};
+  std::size_t group = 0;
+  SharedContext context{};  // null if the request must be relayed
+  NodeId node{};            // if not 0, only that one may serve it
+};
+
+// These routes describe a replica, so this node's own serves them even if it is not ready.
+Destination named_destination(const Request& request, const Contexts& contexts) {
+  RaftGroupQuery query;
+  if (const auto error = read_query(request, query)) return {query_error_response(error->error)};
+  const auto group = static_cast<std::size_t>(query.group);
+  if (group >= contexts.tenants().count())
+    return {query_error_response(fmt::format("group must be from 0 to {}", contexts.tenants().count() - 1))};
+  const NodeId self = request.settings().node_id;
+  if (query.node && *query.node != self.value) {
+    if (request.settings().relay != nullptr) return {.group = group, .node = {*query.node}};
+    return {query_error_response(
+        fmt::format("node must be {}, this node's id, unless QUEEN_RAFT_REPLICAS is set", self.value))};
+  }
+  SharedContext context = contexts.find(group);
+  if (context || !query.node) return {.group = group, .context = std::move(context)};
+  return {error_response(
+      {ErrorCode::no_leader, fmt::format("node {} does not serve Raft group {}", self.value, group)})};
+}
+
+// Sets the tenant of a request that has the context of group 0. `relayed` is where another node has sent it.
+Destination destination_of(Request& request, const Contexts& contexts, SharedContext relayed) {
+  if (auto rejection = resolve_tenant(request)) return {std::move(rejection)};
+  const Route::Groups groups = request.route.groups;
+  const std::size_t home = request.group_of(request.tenant);
+  if (relayed && groups == Route::Groups::of_tenant && relayed->group.number != home)
+    return {error_response(
+        {ErrorCode::unavailable,
+         "two nodes take this request to be of different tenants; give them the same settings"})};
+  if (relayed) return {.context = std::move(relayed)};
+  if (groups == Route::Groups::named) return named_destination(request, contexts);
+  if (home == 0 || (groups != Route::Groups::of_tenant && contexts.tenants().placed()))
+    return {.context = request.context};
+  return {.group = home, .context = serving_context(contexts, home)};
 }
 
 // A node that has just started may have rules of any age. The routes of the node do not wait for newer ones,
@@ -76,7 +118,9 @@ void run_handler(const std::shared_ptr<Request>& request) {
 }
 
 // The copy has no client that could leave, so the groups stay alike.
-Task<http::Response> run_copy(const Request& request, SharedContext group) {
+Task<http::Response> run_copy(const Request& request, std::size_t number) {
+  const SharedContext group = serving_context(*request.context->group.all, number);
+  if (!group) co_return co_await relay_copy(request, number);
   co_return co_await completion<http::Response>([&](auto done) {
     const auto copy = std::make_shared<Request>(request.route, group, request.http,
                                                 http::Responder::to_callback(std::move(done)));
@@ -86,10 +130,11 @@ Task<http::Response> run_copy(const Request& request, SharedContext group) {
   });
 }
 
-Task<void> run_in_every_group(std::shared_ptr<Request> request, std::vector<SharedContext> groups) {
+Task<void> run_in_every_group(std::shared_ptr<Request> request) {
   std::vector<Task<http::Response>> copies;
-  copies.reserve(groups.size());
-  for (const SharedContext& group : groups) copies.push_back(run_copy(*request, group));
+  copies.reserve(group_count(*request->context));
+  for (std::size_t group = 0; group < group_count(*request->context); ++group)
+    copies.push_back(run_copy(*request, group));
   std::vector<http::Response> responses = co_await when_all(std::move(copies));
   const auto failed = std::ranges::find_if(responses, [](const auto& one) { return one.status != 200; });
   request->responder.send(std::move(failed != responses.end() ? *failed : responses.front()));
@@ -97,23 +142,28 @@ Task<void> run_in_every_group(std::shared_ptr<Request> request, std::vector<Shar
 
 // Shared by the route table and by the requests in flight.
 struct Endpoint : std::enable_shared_from_this<Endpoint> {
-  Endpoint(Route declared, std::vector<SharedContext> groups)
+  Endpoint(Route declared, std::shared_ptr<const Contexts> groups)
       : route(std::move(declared)), contexts(std::move(groups)) {}
 
   void handle(http::Request received, http::Responder responder, std::uint64_t decoded_bytes) const {
+    SharedContext relayed = std::static_pointer_cast<Context>(std::move(received.relayed));
+    const bool spreads = in_every_group && !relayed;
     const auto request =
-        std::make_shared<Request>(route, contexts.front(), std::move(received), std::move(responder));
+        std::make_shared<Request>(route, contexts->find(0), std::move(received), std::move(responder));
     request->keep_alive = shared_from_this();
+    Destination to = destination_of(*request, *contexts, std::move(relayed));
+    if (!to.rejection && !to.context) return start(relay_request(request, to.group, to.node));
     // The parser reports a size that is unknown here, or too large.
     const bool decodes = decoded_bytes < request->decompressed_limit(kUnknownDecodedBytes);
     request->size.input_bytes = decodes ? decoded_bytes : request->http.body.size();
     if (auto rejection = admit(*request)) return request->responder.send(*std::move(rejection));
-    if (route.groups == Route::Groups::every && contexts.size() > 1)
-      return start(run_in_every_group(request, contexts));
+    if (to.rejection) return request->responder.send(*std::move(to.rejection));
+    request->context = std::move(to.context);
+    if (spreads) return start(run_in_every_group(request));
     run_handler(request);
   }
 
-  // Checks the input and chooses the tenant and the Raft group. Returns the rejection, if any.
+  // Checks the input. Returns the rejection, if any.
   std::optional<http::Response> admit(Request& request) const {
     // Even the checks copy names. If only the memory of others is in the way, run_handler() waits.
     if (auto refusal = request.reserve(); refusal && refusal->code == ErrorCode::body_too_large)
@@ -130,44 +180,45 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
         charge_response(*budget, access, response);
       });
     request.report(ignored);
-    if (auto rejection = resolve_tenant(request)) return rejection;
-    if (route.groups != Route::Groups::named) return std::nullopt;
-    RaftGroupQuery query;
-    if (const auto error = read_query(request, query)) return query_error_response(error->error);
-    if (query.group < 0 || query.group >= std::ssize(contexts))
-      return query_error_response(fmt::format("group must be from 0 to {}", contexts.size() - 1));
-    request.context = contexts[static_cast<std::size_t>(query.group)];
     return std::nullopt;
   }
 
   const Route route;
-  const std::vector<SharedContext> contexts;  // by Raft group
+  const std::shared_ptr<const Contexts> contexts;
   const KnownInput known{route};
+  const bool in_every_group =
+      contexts->tenants().count() > 1 &&
+      (route.groups == Route::Groups::every ||
+       (route.groups == Route::Groups::of_all_nodes && !contexts->tenants().placed()));
 };
 
 }  // namespace
 
-void add_routes(http::Routes& routes, std::vector<Route> table, const std::vector<SharedContext>& contexts,
-                FairPool& parsers) {
-  for (const SharedContext& context : contexts) context->parsers = &parsers;
-  for (Route& declared : table) {
-    const auto endpoint = std::make_shared<const Endpoint>(std::move(declared), contexts);
-    routes.add(endpoint->route.method, endpoint->route.pattern,
-               [endpoint, &parsers](http::Request request, http::Responder responder) {
-                 const std::uint64_t bytes = decoded_size(request.body);
-                 if (bytes < kLargeRequestBytes)
-                   return endpoint->handle(std::move(request), std::move(responder), bytes);
-                 // Parsing 60 MiB takes about half a second, in which this thread would serve nobody else.
-                 const auto tenant = Uuid::parse(named_tenant(request, endpoint->contexts.front()->settings));
-                 parsers.post(tenant ? tenant->str() : std::string(), bytes,
-                              [endpoint, &parsers, bytes, request = std::move(request),
-                               responder = std::move(responder)]() mutable {
-                                if (responder.client_gone() && parsers.has_waiting())
-                                  return shed_request(responder);
-                                endpoint->handle(std::move(request), std::move(responder), bytes);
-                              });
-               });
-  }
+SharedContext serving_context(const Contexts& contexts, std::size_t group) {
+  SharedContext context = contexts.find(group);
+  const placement::Relay* relay =
+      context && group != placement::kDirectoryGroup ? context->settings.relay : nullptr;
+  if (relay != nullptr && relay->is_remote(group)) return nullptr;
+  return context;
+}
+
+void add_route(http::Routes& routes, Route route, std::shared_ptr<const Contexts> contexts) {
+  const auto endpoint = std::make_shared<const Endpoint>(std::move(route), std::move(contexts));
+  const auto handler = [endpoint](http::Request request, http::Responder responder) {
+    const std::uint64_t bytes = decoded_size(request.body);
+    if (bytes < kLargeRequestBytes) return endpoint->handle(std::move(request), std::move(responder), bytes);
+    // Parsing 60 MiB takes about half a second, in which this thread would serve nobody else.
+    const SharedContext node = endpoint->contexts->find(0);
+    FairPool& parsers = *node->parsers;
+    const auto tenant = Uuid::parse(named_tenant(request, node->settings));
+    parsers.post(tenant ? tenant->str() : std::string(), bytes,
+                 [endpoint, &parsers, bytes, request = std::move(request),
+                  responder = std::move(responder)]() mutable {
+                   if (responder.client_gone() && parsers.has_waiting()) return shed_request(responder);
+                   endpoint->handle(std::move(request), std::move(responder), bytes);
+                 });
+  };
+  routes.add(endpoint->route.method, endpoint->route.pattern, handler);
 }
 
 }  // namespace queen::api

@@ -45,6 +45,13 @@ const std::string* path_parameter(const Request& request, std::string_view name)
 Request::Request(const Route& declared, SharedContext group, http::Request received, http::Responder client)
     : route(declared), context(std::move(group)), http(std::move(received)), responder(std::move(client)) {}
 
+bool Request::move_to(std::size_t group) {
+  if (group == context->group.number) return true;
+  SharedContext other = serving_context(*context->group.all, group);
+  if (other) context.swap(other);
+  return other != nullptr;
+}
+
 const std::string& Request::param(std::string_view name) const {
   const std::string* value = path_parameter(*this, name);
   INVARIANT(value != nullptr, "route {} has no parameter {}", route.pattern, name);
@@ -119,9 +126,15 @@ Task<RequestResult<void>> Request::wait_for_memory() {
 std::optional<RequestError> Request::load_rights() {
   using enum Touches::Where;
   if (!http.principal) return std::nullopt;
-  rights_ = settings().rules->rights_of(context_of_tenant(context, tenant)->broker, tenant,
-                                        http.principal.get(), context->clock.mono_us());
   const auto [where, action] = route.touches;
+  const std::size_t home = group_of(tenant);
+  const SharedContext rules =
+      home == context->group.number ? context : serving_context(*context->group.all, home);
+  if (!rules && where == nothing) return std::nullopt;
+  if (!rules)
+    return RequestError{ErrorCode::unavailable, "this node does not have the tenant's access rules"};
+  rights_ =
+      settings().rules->rights_of(rules->broker, tenant, http.principal.get(), context->clock.mono_us());
   if (where == results && action == Action::read && restricted()) {
     const std::string queue = http.query_value("queue").value_or(""),
                       group = find_param("group").value_or("");

@@ -32,7 +32,7 @@ class Request : public std::enable_shared_from_this<Request> {
   Request(const Route& declared, SharedContext group, http::Request received, http::Responder client);
   ~Request() { responder.recycle(http); }
 
-  std::shared_ptr<const void> keep_alive;  // owns the route and the contexts of all Raft groups
+  std::shared_ptr<const void> keep_alive;  // owns the route
   const Route& route;
   SharedContext context;  // of the Raft group that it runs in
   http::Request http;
@@ -42,6 +42,10 @@ class Request : public std::enable_shared_from_this<Request> {
 
   broker::Broker& broker() const { return context->broker; }
   const ApiSettings& settings() const { return context->settings; }
+  std::size_t group_of(std::string_view name) const { return context->group.all->tenants().group_of(name); }
+  // Changes `context`, before any wait. Returns false if another node should serve the group; see
+  // relay_copy().
+  bool move_to(std::size_t group);
   Uuid new_id() const { return make_uuid_v7(context->clock.wall_us(), context->random); }
   // Return the decoded part `:name` or `*name` of the path. param() requires that the pattern has it.
   const std::string& param(std::string_view name) const;

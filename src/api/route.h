@@ -89,9 +89,12 @@ struct Reply : RequestResult<http::Response> {
 
 struct RaftGroupQuery {
   std::int64_t group = 0;
-  static constexpr std::array kFields{field("group", "The Raft group.")};
+  std::optional<std::uint64_t> node;
+  static constexpr std::array kFields{
+      field("group", "The Raft group."),
+      field("node", "The node that must respond. By default it is this one, if it has the group.").range(1)};
 };
-BOOST_DESCRIBE_STRUCT(RaftGroupQuery, (), (group))
+BOOST_DESCRIBE_STRUCT(RaftGroupQuery, (), (group, node))
 
 // Made by route(), and completed by chaining the methods. All texts have static storage.
 struct Route {
@@ -116,7 +119,8 @@ struct Route {
     std::vector<UnsupportedInput> unsupported{};
   };
   enum class Barrier : std::uint8_t { none, once, always };
-  enum class Groups : std::uint8_t { of_tenant, named, every };
+  // With placement, `of_node` and `of_all_nodes` mean group 0. Without it, they mean `of_tenant` and `every`.
+  enum class Groups : std::uint8_t { of_tenant, of_node, named, every, of_all_nodes };
 
   Method method;
   std::string_view pattern;  // see http::Routes
@@ -126,12 +130,20 @@ struct Route {
   void (*handler)(const std::shared_ptr<Request>&) = nullptr;
   Input input{};
   Barrier barrier = Barrier::none;
-  Groups groups = Groups::of_tenant;
+  Groups groups = permission.scope == Scope::node && touches.where == Touches::Where::nothing
+                      ? Groups::of_node
+                      : Groups::of_tenant;
   bool stores_only_messages = false;
   http::Response (*render_error)(const RequestError&) = error_response;
-  void (*prepare)(const SharedContext&) = nullptr;
+  std::function<void(const SharedContext&)> prepare{};
   std::any state{};  // what the routes of another module need beyond the Context
   Documentation doc{};
+
+  // Whether it is a pop or a fetch, whose handlers call Request::long_poll().
+  bool may_long_poll() const {
+    return permission.operation == Operation::delivery &&
+           (method == Method::get || permission.access == Access::read_only);
+  }
 
   // Required. `id` is the operationId.
   Route& describe(std::string_view id, std::string_view summary, std::string_view description) {
@@ -192,13 +204,17 @@ struct Route {
   Route& in_named_group() { return query<RaftGroupQuery>().set(groups, Groups::named); }
   // Runs in all Raft groups at once, and responds with the first error, or else as group 0 does.
   Route& in_every_group() { return set(groups, Groups::every); }
-  // `setup` runs for each Raft group before the first request.
-  Route& on_start(void (*setup)(const SharedContext&)) { return set(prepare, setup); }
+  // The same for the groups of which every node is a member.
+  Route& in_groups_of_all_nodes() { return set(groups, Groups::of_all_nodes); }
+  // For a route of the node that reports on the tenant's group too, so that it is relayed like the tenant's.
+  Route& in_tenant_group() { return set(groups, Groups::of_tenant); }
+  // `setup` runs for each replica before its first request.
+  Route& on_start(std::function<void(const SharedContext&)> setup) { return set(prepare, std::move(setup)); }
 
  private:
   template <class T>
   Route& set(T& part, std::type_identity_t<T> value) {
-    part = value;
+    part = std::move(value);
     return *this;
   }
 };
@@ -273,6 +289,9 @@ Route route(Method method, std::string_view pattern, Permission permission, Touc
   binding::bind<handler>(out, handler);
   return out;
 }
+
+// Serves a route. Its requests share `contexts`.
+void add_route(http::Routes& routes, Route route, std::shared_ptr<const Contexts> contexts);
 
 // Returns the OpenAPI 3.1 document.
 std::string openapi_document(std::span<const Route> routes, std::string_view version);

@@ -18,6 +18,15 @@ http::Verdict reject_with_challenge(int status, std::string_view text, std::stri
   return {.rejection = std::move(response)};
 }
 
+http::Verdict reject_with_error(const RequestError& error) {
+  http::Response response{
+      .status = http_status(error.code),
+      .body = fmt::format(R"({{"error":{},"code":"{}"}})", json_string(error.error), error.code)};
+  if (const int seconds = retry_after_seconds(error.code))
+    response.headers.emplace_back("Retry-After", std::to_string(seconds));
+  return {.rejection = std::move(response)};
+}
+
 class BrokerGuard {
  public:
   BrokerGuard(BrokerGuardParts parts, AuditLog audit_log)
@@ -69,21 +78,23 @@ class BrokerGuard {
     const Identity& identity = **verified;
     if (!identity.roles.allow(route.access) || (route.scope == Scope::node && !identity.tenant.empty()))
       return reject_with_challenge(403, "Insufficient permissions", R"(Bearer error="insufficient_scope")");
-    return route.scope == Scope::node ? check_node_grants(head, route, identity) : http::Verdict();
+    return route.scope == Scope::node ? check_node_grants(head, route, identity, retried) : http::Verdict();
   }
 
   // Metrics, backups and the like cover every queue. Grants on those of a tenant are checked by `api`.
   http::Verdict check_node_grants(const http::Request& head, const Permission& route,
-                                  const Identity& identity) const {
-    const Rights rights = parts_.node_rights(identity);
-    Decision decision(rights);
+                                  const Identity& identity, bool retried) const {
+    const std::optional<Rights> rights = parts_.node_rights.find(identity, retried);
+    if (!rights && !retried) return {.wait = std::bind_front(parts_.node_rights.fetch, identity.subject)};
+    if (!rights)
+      return reject_with_error(
+          {ErrorCode::unavailable, "the access rules of the default tenant cannot be read; retry"});
+    Decision decision(*rights);
     decision.require(route.access == Access::read_only ? Action::read : Action::manage, Resource::cluster());
     if (!decision.refusal()) return {};
-    const auto& [code, reason] = *decision.refusal();
-    audit_log_.refusal(kDefaultTenant, identity.actor(), head.peer_address, head.route, reason);
-    return {.rejection = http::Response{
-                .status = http_status(code),
-                .body = fmt::format(R"({{"error":{},"code":"{}"}})", json_string(reason), code)}};
+    audit_log_.refusal(kDefaultTenant, identity.actor(), head.peer_address, head.route,
+                       decision.refusal()->error);
+    return reject_with_error(*decision.refusal());
   }
 
   BrokerGuardParts parts_;

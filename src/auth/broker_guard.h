@@ -12,6 +12,15 @@
 
 namespace queen::auth {
 
+// Finds a token's rights with the rules of the default tenant, which decide on the routes of the node.
+struct NodeRights {
+  // Returns nullopt if only other nodes have the rules. The guard then waits for fetch() and asks once more.
+  std::function<std::optional<Rights>(const Identity&, bool retried)> find = [](const Identity& token, bool) {
+    return token.rights;
+  };
+  std::function<void(const std::string& subject, UniqueFunction<void()> done)> fetch{};
+};
+
 struct BrokerGuardParts {
   // A route that is not listed needs an admin token that is not bound to a tenant.
   std::vector<RouteAccess> routes;
@@ -19,8 +28,7 @@ struct BrokerGuardParts {
   std::vector<std::string> skip_paths;
   // It must outlive the guard. Without a verifier, every request is admitted.
   TokenVerifier* verifier = nullptr;
-  // Returns a token's rights with the rules of the default tenant, which decide on the routes of the node.
-  std::function<Rights(const Identity&)> node_rights = [](const Identity& token) { return token.rights; };
+  NodeRights node_rights{};
 };
 
 // The guard responds 401 to a missing or invalid token and 403 to one with too little access. It writes an

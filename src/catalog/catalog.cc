@@ -62,8 +62,7 @@ std::any route_state(const sink::SinkManager* sinks) {
   return Sinks{sinks};
 }
 
-std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkManager* sinks) {
-  for (broker::Broker* broker : groups.brokers) serve_node_reports(*broker, sinks);
+std::vector<api::Route> routes(const sink::SinkManager* sinks) {
   const std::any state = route_state(sinks);
   std::vector<api::Route> all;
   for (const auto& [tag, family] : {std::pair{"lake", status_routes()},
@@ -75,6 +74,8 @@ std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkMa
       all.back().doc.tag = tag;
     }
   }
+  all.front().on_start(
+      [sinks](const api::SharedContext& context) { serve_node_reports(context->broker, sinks); });
   return all;
 }
 
@@ -101,7 +102,8 @@ std::optional<Lake> Lake::if_loaded(const Request& request) {
 Task<RequestResult<std::vector<ObjectReader::Object>>> Lake::download(ObjectReader::Read read) && {
   auto objects = co_await completion<Result<std::vector<ObjectReader::Object>>>([&](auto done) {
     read.lake = std::move(lake_);
-    Sinks::of(request_).objects->read(read, request_.context->deadlines, std::move(done));
+    // A download that has failed outlives its request, and so perhaps the tenant's replica.
+    Sinks::of(request_).objects->read(read, request_.context->group.all->find(0)->deadlines, std::move(done));
     read.lake.reset();
   });
   if (!objects) co_return RequestError{ErrorCode::lake_unavailable, objects.error().what};

@@ -9,9 +9,9 @@ class SinkManager;
 
 namespace queen::catalog {
 
-// Returns the routes for api::add_routes(), and makes the brokers report this node's sinks to the other
+// Returns the routes for api::Api, which make the brokers report this node's sinks to the other
 // nodes. `sinks` is null if the node runs none; otherwise it must exist until the brokers have stopped.
-std::vector<api::Route> routes(const api::RaftGroups& groups, const sink::SinkManager* sinks);
+std::vector<api::Route> routes(const sink::SinkManager* sinks);
 
 // Returns the ApiSettings::decoder that uses the schemas of these sinks, which live as long as for routes().
 std::shared_ptr<const api::ValueDecoder> value_decoder(const sink::SinkManager& sinks);

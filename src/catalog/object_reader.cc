@@ -109,7 +109,7 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
   const std::string scope_;  // the start of the cache keys
   const decltype(Read::convert) convert_;
   const std::uint64_t memory_bytes_max_;
-  api::Deadlines& deadlines_;
+  api::Deadlines deadlines_;  // a copy, which shares the timers and keeps them valid
   Mutex mutex_;
   Done done_ GUARDED_BY(mutex_);  // null after it has been called
   std::vector<Object> objects_ GUARDED_BY(mutex_);

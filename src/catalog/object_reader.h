@@ -36,8 +36,8 @@ class ObjectReader : public std::enable_shared_from_this<ObjectReader> {
   // One object for each key. Errors: unavailable (the bucket failed or was too slow); busy.
   using Done = UniqueFunction<void(Result<std::vector<Object>>)>;
 
-  // Calls `done` once, on any thread, and at once if all objects are cached. `deadlines` must outlive the
-  // lake, and `done` must not own the lake.
+  // Calls `done` once, on any thread, and at once if all objects are cached. The executor of `deadlines` must
+  // outlive the lake, and `done` must not own the lake.
   void read(const Read& read, api::Deadlines& deadlines, Done done);
 
  private:

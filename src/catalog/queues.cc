@@ -464,7 +464,7 @@ std::vector<api::Route> queue_routes() {
           .consistent()
           .describe(
               "continueLake", "Continue a lake after restoring an older backup",
-              "If the bucket is ahead, the queue's owner goes on after its last window, within seconds.")
+              "If the bucket is ahead, or lacks the last window, the queue's owner goes on within seconds.")
           .responds(404, kNoSink),
       route<check_signature>(get, "/api/v1/lake/queues/:queue/signature", api::kRead, api::kMessagesInPath,
                              bounded)

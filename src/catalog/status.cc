@@ -290,7 +290,8 @@ Task<Reply<LakeStatus>> show_status(Request& request) {
   const auto local = Lake::sink_status(request);
   if (!local) co_return LakeStatus();
   replica::ClusterStatus cluster = api::cluster_status(*request.context);
-  // A node that has not joined yet, or has been removed, is not a member.
+  // Only voters run the sink, and this node need not be one.
+  std::erase_if(cluster.membership.members, [](const replica::Member& member) { return !member.voter; });
   if (cluster.membership.find(cluster.self) == nullptr)
     cluster.membership.members.push_back({cluster.self, false, "", "", 0});
   const api::PeerQuestion question{broker::PeerService::lake_status, request.tenant,

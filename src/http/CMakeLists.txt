@@ -10,6 +10,7 @@ queen_add_module(http
   detail/error_responses.cc
   detail/frame_connection.cc
   detail/poller.cc
+  detail/relayed_request.cc
   detail/request_parser.cc
   detail/response_head.cc
   detail/spare_buffers.cc

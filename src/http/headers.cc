@@ -15,6 +15,14 @@ struct FieldSizes {
 // Enough for the fields of most API clients.
 constexpr std::size_t kInitialFieldBytes = 500;
 
+std::pair<std::string_view, std::string_view> take_field(std::string_view& rest) {
+  FieldSizes sizes;
+  std::memcpy(&sizes, rest.data(), sizeof sizes);
+  const char* name = rest.data() + sizeof sizes;
+  rest.remove_prefix(sizeof sizes + sizes.name + sizes.value);
+  return {{name, sizes.name}, {name + sizes.name, sizes.value}};
+}
+
 }  // namespace
 
 void Headers::add(std::string_view name, std::string_view value) {
@@ -30,14 +38,13 @@ void Headers::add(std::string_view name, std::string_view value) {
 }
 
 std::optional<std::string_view> Headers::find(std::string_view name) const {
-  for (std::string_view rest = fields_; !rest.empty();) {
-    FieldSizes sizes;
-    std::memcpy(&sizes, rest.data(), sizeof sizes);
-    rest.remove_prefix(sizeof sizes);
-    if (rest.substr(0, sizes.name) == name) return rest.substr(sizes.name, sizes.value);
-    rest.remove_prefix(std::size_t{sizes.name} + sizes.value);
-  }
+  for (std::string_view rest = fields_; !rest.empty();)
+    if (const auto field = take_field(rest); field.first == name) return field.second;
   return std::nullopt;
+}
+
+void Headers::for_each(const std::function<void(std::string_view, std::string_view)>& visit) const {
+  for (std::string_view rest = fields_; !rest.empty();) std::apply(visit, take_field(rest));
 }
 
 }  // namespace queen::http

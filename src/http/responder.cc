@@ -33,6 +33,10 @@ void Responder::add_filter(ResponseFilter filter) {
   if (!sent() && filter) impl_->filters.push_back(std::move(filter));
 }
 
+void Responder::drop_filters() {
+  if (!sent()) impl_->filters.clear();
+}
+
 void Responder::send(Response response) {
   const std::shared_ptr<Impl> impl = impl_;
   if (!impl || impl->sent.exchange(true)) return;
@@ -64,6 +68,11 @@ void Responder::on_disconnect(UniqueFunction<void()> callback) {
   }
   // The connection sets `disconnected` before reading the callback, so at least one side sees the other.
   if (impl_->disconnected.load() && impl_->worker) impl_->worker->post_disconnect(impl_);
+  if (!impl_->cancelled.stop_possible()) return;
+  impl_->on_cancel = std::make_unique<std::stop_callback<UniqueFunction<void()>>>(
+      impl_->cancelled, [weak = std::weak_ptr(impl_)] {
+        if (const auto impl = weak.lock()) impl->worker->post_disconnect(impl);
+      });
 }
 
 Status Responder::reserve(const Request& request, std::uint64_t bytes, std::uint64_t copy_bytes) {

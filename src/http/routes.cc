@@ -61,6 +61,13 @@ struct Routes::Node {
   }
 };
 
+std::shared_ptr<const Principal> Principal::of_node(std::string tenant) {
+  auto sender = std::make_shared<Principal>();
+  sender->tenant = std::move(tenant);
+  sender->internal = true;
+  return sender;
+}
+
 Routes::Routes() : root_(std::make_unique<Node>()) {}
 Routes::~Routes() = default;
 Routes::Routes(Routes&&) noexcept = default;

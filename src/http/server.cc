@@ -11,6 +11,7 @@
 #include <exception>
 #include <thread>
 
+#include "http/detail/relayed_request.h"
 #include "http/detail/worker.h"
 
 namespace queen::http {
@@ -83,6 +84,13 @@ class BeastServer final : public Server {
   Result<std::unique_ptr<Server>> listen_for_frames(ServerSettings settings, Logger log,
                                                     const FrameProtocol& protocol) const override;
   void set_routes(std::shared_ptr<const Routes> routes) override;
+  void serve_relayed(Request request, std::stop_token cancelled,
+                     UniqueFunction<void(Response)> done) override {
+    // Requests that commit together should wake one worker.
+    constexpr std::size_t kRunLength = 64;
+    detail::serve_relayed(workers_[relayed_++ / kRunLength % workers_.size()], std::move(request),
+                          std::move(cancelled), std::move(done));
+  }
   std::uint16_t port() const override { return port_; }
   ConnectionStats connections() const override;
   std::uint64_t write_timeouts() const override { return shared_->write_timeouts.load(); }
@@ -100,6 +108,7 @@ class BeastServer final : public Server {
   std::shared_ptr<Shared> shared_;
   // Shared with Responders, which may outlive the server.
   std::vector<std::shared_ptr<Worker>> workers_;
+  std::atomic<std::size_t> relayed_ = 0;
   std::uint16_t port_ = 0;
   bool stopped_ = false;
 

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -32,6 +33,7 @@ class Headers {
   std::optional<std::string_view> find(std::string_view name) const;
   // Like find(), but returns an empty value for a missing field.
   std::string_view get(std::string_view name) const { return find(name).value_or(std::string_view()); }
+  void for_each(const std::function<void(std::string_view name, std::string_view value)>& visit) const;
   // Keeps the memory, whose size capacity() returns in bytes.
   void clear() { fields_.clear(); }
   std::size_t capacity() const { return fields_.capacity(); }
@@ -47,6 +49,10 @@ struct Principal {
   std::string tenant;      // if not empty, the request acts on this tenant whatever its headers say
   bool push_only = false;  // may add messages but not remove them, so a batch of timers must not cancel
   bool admin = false;      // of its tenant, so it may use the broker's own KV namespaces
+  bool internal = false;   // the request is a node's own, and no guard has seen it
+
+  // Returns the sender of such a request.
+  static std::shared_ptr<const Principal> of_node(std::string tenant);
 };
 
 struct Request {
@@ -63,6 +69,8 @@ struct Request {
   std::string peer_address;                    // the client's IP address
   bool over_tls = false;                       // the connection is encrypted
   std::shared_ptr<const Principal> principal;  // set by the guard; null without authentication
+  // Set only if another node has received the request: keeps what serves it here.
+  std::shared_ptr<void> relayed;
   std::optional<std::string> query_value(std::string_view name) const;  // returns the first match, decoded
   std::vector<std::pair<std::string, std::string>> query_parameters() const;  // in order, decoded
 };
@@ -111,6 +119,7 @@ class Responder {
   void post(UniqueFunction<void()> work);
   // Filters run in the reverse order of their addition, even if the client has gone. Call before send().
   void add_filter(ResponseFilter filter);
+  void drop_filters();
   // Runs `callback` on a server thread if the client disconnects before send(), or if its connection has to
   // make room; in that case the response is still sent. Call at most once. This marks a long poll, which must
   // not keep the request body: it no longer counts against the budget.
@@ -238,6 +247,11 @@ class Server {
                                                             const FrameProtocol& protocol) const = 0;
   // Replaces the route table. A request whose head has arrived keeps the old one, and its guard.
   virtual void set_routes(std::shared_ptr<const Routes> routes) = 0;
+  // Serves a request that another node has received, with the guard, the limits and the budget of this
+  // server. It starts on the calling thread, and `done` runs on a server thread. `cancelled` runs the
+  // callback of Responder::on_disconnect(), and the response is still sent. Thread-safe.
+  virtual void serve_relayed(Request request, std::stop_token cancelled,
+                             UniqueFunction<void(Response)> done) = 0;
   virtual std::uint16_t port() const = 0;
   virtual ConnectionStats connections() const = 0;
   // Returns the number of connections closed because the client stopped reading.

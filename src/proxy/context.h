@@ -12,6 +12,8 @@
 #include "base/async/job.h"
 #include "base/ids.h"
 #include "base/log.h"
+#include "broker/proxy_tenant.h"
+#include "broker/replicas.h"
 #include "http/server.h"
 #include "proxy/directory/store.h"
 #include "proxy/gateway/client_tokens.h"
@@ -21,8 +23,8 @@ namespace queen::api {
 class AccessRules;
 }
 
-namespace queen::broker {
-class Broker;
+namespace queen::placement {
+class Relay;
 }
 
 namespace queen::proxy {
@@ -34,7 +36,9 @@ struct Context {
   Clock& clock;
   Random& random;
   Logger log;
-  std::function<broker::Broker&(std::string_view tenant)> broker_of;
+  const broker::Replicas& replicas;
+  placement::Relay* relay = nullptr;                                       // null without placement
+  broker::Broker& own_broker = *replicas.of_tenant(broker::kProxyTenant);  // every node has it
   std::unique_ptr<DirectoryStore> store{};
   std::atomic<bool> seeded{false};  // set by seed_directory()
   bool stopping = false;            // only on the executor; a job that sees it finishes its work and returns
@@ -43,6 +47,8 @@ struct Context {
   std::shared_ptr<api::AccessRules> rules{};  // shared with the other ports
 
   const Directory& directory() const { return store->directory(); }
+  // Returns null if another node should be asked about the tenant.
+  std::shared_ptr<broker::Broker> broker_of(std::string_view tenant) const;
   std::string new_id() const { return make_uuid_v7(clock.wall_us(), random).str(); }
 };
 

@@ -2,6 +2,7 @@
 
 #include "base/invariant.h"
 #include "broker/broker.h"
+#include "placement/relay.h"
 #include "proxy/control/control.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/gateway/gateway.h"
@@ -58,7 +59,8 @@ class RunningProxy final : public Proxy {
  public:
   RunningProxy(Settings settings, const ProxyParts& parts)
       : executor_("queen-proxy", parts.clock),
-        context_{std::move(settings), executor_, parts.clock, parts.random, parts.log, parts.broker_of} {
+        context_{std::move(settings), executor_,      parts.clock, parts.random,
+                 parts.log,           parts.replicas, parts.relay} {
     context_.store = make_directory_store(context_, make_proxy_kv(context_));
     context_.rules = parts.rules;
   }
@@ -77,6 +79,7 @@ class RunningProxy final : public Proxy {
     services_.reset(new Services{context_, *sessions_, meter_, limiter_, parts.sinks,
                                  id_tokens_ ? parts.provider : nullptr});
     gateway_.emplace(*services_);
+    limiter_.serve_status();
     if (!context_.settings.separate_tenants)
       context_.log.warn("clusters_share_data", {{"cause", "QUEEN_PROXY_TENANT_HEADER is false"}});
     add_job("proxy-directory", &DirectoryStore::follow, context_.store.get());
@@ -107,7 +110,8 @@ class RunningProxy final : public Proxy {
     http::Guard policy = auth::with_browser_policy(std::move(browser), context_.audit,
                                                    std::bind_front(&RunningProxy::guard, this));
     routes_->set_guard([this, policy = std::move(policy)](http::Request& head, bool retried) {
-      if (const auto& trusted = context_.settings.gateway.trusted_proxies; !trusted.empty() && !retried)
+      if (const auto& trusted = context_.settings.gateway.trusted_proxies;
+          !trusted.empty() && !retried && !head.relayed)
         head.peer_address = client_address(trusted, head);
       return policy(head, retried);
     });
@@ -248,13 +252,18 @@ class RunningProxy final : public Proxy {
   std::map<std::pair<http::Method, std::string_view>, http::Guard> guards_;
   std::map<Audience, std::atomic<int>> handlers_running_;
   std::optional<Gateway> gateway_;
-  Jobs& runner_ = context_.broker_of(broker::kProxyTenant).admin().jobs();
+  Jobs& runner_ = context_.own_broker.admin().jobs();
   std::vector<Job*> jobs_;  // only on the executor
   std::atomic<int> tasks_running_{0};
   bool stopped_ = false;
 };
 
 }  // namespace
+
+std::shared_ptr<broker::Broker> Context::broker_of(std::string_view tenant) const {
+  const std::size_t group = replicas.tenants().group_of(tenant);
+  return relay != nullptr && relay->is_remote(group) ? nullptr : replicas.find(group);
+}
 
 Result<std::unique_ptr<Proxy>> Proxy::start(Settings settings, const ProxyParts& parts) {
   auto proxy = std::make_unique<RunningProxy>(std::move(settings), parts);

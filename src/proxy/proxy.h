@@ -25,10 +25,11 @@ struct ProxyParts {
   Random& random;
   disk::Disk& disk;
   Logger log;
-  std::function<broker::Broker&(std::string_view tenant)> broker_of;  // thread-safe
+  const broker::Replicas& replicas;  // has that of the proxy's own tenant
   SinkSupport sinks;
   auth::OidcProvider* provider;  // may be null; must outlive the last request
   std::shared_ptr<api::AccessRules> rules;
+  placement::Relay* relay = nullptr;  // null without placement; stop it before destroying the proxy
 };
 
 // Destroy it after the servers and the brokers have stopped, because responses refer to it.

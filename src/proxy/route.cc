@@ -1,6 +1,6 @@
 #include "proxy/route.h"
 
-#include "api/access_rules.h"
+#include "api/relayed.h"
 #include "auth/bearer.h"
 #include "base/time_units.h"
 #include "broker/proxy_tenant.h"
@@ -71,6 +71,25 @@ bool is_under_suspension(const Directory& directory, const SignedIn& sender) {
   return tenant && tenant->status == AccountStatus::suspended;
 }
 
+// Returns nullopt if the tenant's current rules cannot be read.
+Task<std::optional<auth::Rights>> rights_in(Context& context, const std::string& tenant,
+                                            const auth::Principal& member) {
+  const auto group = context.broker_of(tenant);
+  if (!group) {
+    auto fetch = api::fetch_rules(*context.relay, context.clock, context.replicas.tenants().group_of(tenant),
+                                  tenant, std::string(member.rule_subject()), api::ReadBarrier::yes);
+    const auto stored = co_await return_to(context.executor, std::move(fetch));
+    if (!stored) co_return std::nullopt;
+    co_return context.rules->rights_of(*stored, member);
+  }
+  // The guard has found the directory fresh, which says nothing about another Raft group.
+  if (group.get() != &context.own_broker) {
+    const auto current = co_await catch_up_with_tenant(context, *group, tenant);
+    if (!current) co_return std::nullopt;
+  }
+  co_return context.rules->rights_of(*group, tenant, &member, context.clock.mono_us());
+}
+
 }  // namespace
 
 http::Verdict guard_route(Services& proxy, const Route& route, http::Request& head, bool retried) {
@@ -96,18 +115,13 @@ Task<std::optional<http::Response>> check_rules(Context& context, const Route& r
                                                 const http::Request& request) {
   const SignedIn& sender = signed_in(request);
   const std::string tenant = broker_tenant_of(context.settings, *sender.account);
-  broker::Broker& group = context.broker_of(tenant);
-  // The guard has found the directory fresh, which says nothing about another Raft group.
-  if (&group != &context.broker_of(broker::kProxyTenant)) {
-    const auto current = co_await catch_up_with_tenant(context, tenant);
-    if (!current) co_return error_response(ErrorCode::unavailable, "the access rules cannot be read; retry");
-  }
   const auto member = Caller{sender.account, nullptr, sender.session, sender.role}.principal();
   // Changing rules cannot lift the grants of an ID token, so a new key must not either.
   if (route.options.on_cluster == auth::Action::alter && member.rights.restricted())
     co_return error_response(ErrorCode::scope_denied, "a token with grants cannot manage keys or members");
-  const auth::Rights rights = context.rules->rights_of(group, tenant, &member, context.clock.mono_us());
-  auth::Decision decision(rights);
+  const auto rights = co_await rights_in(context, tenant, member);
+  if (!rights) co_return error_response(ErrorCode::unavailable, "the access rules cannot be read; retry");
+  auth::Decision decision(*rights);
   decision.require(route.options.on_cluster, auth::Resource::cluster());
   if (!decision.refusal()) co_return std::nullopt;
   context.audit.refusal(tenant, sender.subject, request.peer_address, route.pattern,

@@ -19,7 +19,7 @@ class CheckingVisitor final : public cli::ArchiveVisitor {
     for (const broker::GroupSnapshot& group : manifest.groups)
       for (const replica::SnapshotFile& file : group.files)
         INVARIANT(replica::is_snapshot_path(file.path), "{} is outside the snapshot", file.path);
-    groups_ = manifest.groups.size();
+    groups_ = manifest.end_group();
     bytes_left = manifest.bytes();
     return {};
   }

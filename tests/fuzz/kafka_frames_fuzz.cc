@@ -12,6 +12,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     node.call(kafka::produce_request_for(topic, kafka::batch_of({{"1", false, "a"}})));
 
   ByteReader in({reinterpret_cast<const char*>(data), size});
+  const Bytes as_relayed(reinterpret_cast<const char*>(data), size);
+  start(node.relay.call({.request = as_relayed}));
   kafka::TestConnection* client = &node.connect();
   for (int i = 0; i < kRequestsMax && in.left() > 4; ++i) {
     const std::size_t bytes = in.be<std::uint32_t>();

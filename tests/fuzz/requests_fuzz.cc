@@ -48,7 +48,7 @@ class FuzzedNode {
     api.cipher = cipher->get();
     context_.reset(new api::Context{*broker_, clock_, random_, *timers_, api, Logger(null_log(), "api")});
     parser_threads_.stop();  // so that it runs its work inline
-    api::add_routes(routes_.emplace(), all_routes(), {context_}, parsers_);
+    api::add_routes(routes_.emplace(), all_routes(), context_, parsers_);
   }
 
   // Returns nullopt for an idle long poll, after disconnecting its client.

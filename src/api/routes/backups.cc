@@ -1,7 +1,7 @@
-// The routes through which `queenctl backup` reads a snapshot of the whole node (docs/formats/backup.md).
+// The routes through which `queenctl backup` reads snapshots of the Raft groups (docs/formats/backup.md).
 #include "broker/backup/backups.h"
 
-#include "api/route.h"
+#include "api/routes/views.h"
 #include "base/strings.h"
 
 namespace queen::api::backup_routes {
@@ -14,18 +14,22 @@ RequestError no_backups() {
 struct BackupCreated {
   std::string_view id;
   JsonValue manifest;
-  static constexpr std::array kFields{field("manifest", "See docs/formats/backup.md.")};
+  Omitted<std::uint64_t> node;
+  static constexpr std::array kFields{
+      field("manifest", "See docs/formats/backup.md."),
+      field("node", "With placement: the node that has it. Name it and the group in later requests.")};
 };
-BOOST_DESCRIBE_STRUCT(BackupCreated, (), (id, manifest))
+BOOST_DESCRIBE_STRUCT(BackupCreated, (), (id, manifest, node))
 
 Task<Reply<BackupCreated>> create(Request& request) {
   broker::Backups* backups = request.settings().backups;
   if (backups == nullptr) co_return no_backups();
   request.responder.on_disconnect([] {});  // makes a response to a client that has gone count as undelivered
-  const auto created = co_await backups->create();
+  const auto created = co_await backups->create(request.context->group.number);
   if (!created) co_return created.error();
   const std::string manifest = encode_backup_manifest(created->manifest);
-  http::Response response = json_response(201, BackupCreated{created->id, wire::raw(manifest)});
+  const auto node = only_if(created->manifest.tenants.placed(), request.settings().node_id.value);
+  http::Response response = json_response(201, BackupCreated{created->id, wire::raw(manifest), node});
   response.undelivered =
       std::make_shared<http::Undelivered>([backups, id = created->id] { start(backups->release(id)); });
   co_return response;
@@ -55,16 +59,20 @@ std::vector<Route> routes() {
   constexpr std::string_view kUnknown = "The backup was released, has expired, or belongs to another node.";
   return {
       route<create>(post, "/api/v1/system/backups", kAdministerNode, kNoResource, bounded)
+          .in_named_group()
           .status(201)
           .describe("createBackup", "Take a snapshot of the data of all tenants",
-                    "The backup has every write that was acknowledged before the request."),
+                    "The backup has every write that was acknowledged before the request. With placement it "
+                    "has only the named group."),
       route<read_chunk>(get, "/api/v1/system/backups/:id/chunks/:number", kAdministerNode, kNoResource,
                         bounded)
+          .in_named_group()
           .binary({}, "application/octet-stream")
           .describe("readBackupChunk", "Read a part of a backup",
                     "Returns up to 1 MiB of its files. Chunks are numbered from 0.")
           .responds(404, kUnknown),
       route<release>(del, "/api/v1/system/backups/:id", kAdministerNode, kNoResource, bounded)
+          .in_named_group()
           .status(204)
           .describe("releaseBackup", "Release a backup", "Removes its files from the node.")
           .responds(404, kUnknown),

@@ -6,6 +6,7 @@
 #include "api/routes/views.h"
 #include "base/strings.h"
 #include "config/address.h"
+#include "placement/agent.h"
 
 namespace queen::api {
 
@@ -34,6 +35,10 @@ Task<PeerResults> gather(Context& context, replica::ClusterStatus status, PeerQu
   const std::int64_t deadline_us = context.deadlines.now_us() + kResponseUsMax;
   const auto ask = [&](NodeId node) -> Task<RequestResult<Bytes>> {
     if (node == status.self) co_return question.own_result;
+    const auto known = std::ranges::find(status.progress, node, &replica::MemberProgress::id);
+    if (known != status.progress.end() && !known->live && !known->other_directory &&
+        !status.membership.is_voter(node))
+      co_return RequestError{ErrorCode::retry, fmt::format("node {} is unreachable", node.value)};
     co_return co_await context.broker.cluster()->call(node, question.service, question.request, deadline_us);
   };
   std::vector<Task<RequestResult<Bytes>>> calls;
@@ -57,6 +62,7 @@ struct Progress {
   std::optional<std::int64_t> heartbeat_age_ms;  // includes the age of the view
   std::optional<std::uint64_t> lag_entries;
   bool live = false, other_directory = false;
+  std::optional<double> lag_seconds{};
 };
 BOOST_DESCRIBE_STRUCT(Progress, (), (match_index, heartbeat_age_ms, lag_entries))
 
@@ -65,6 +71,7 @@ Progress progress_of(const Member& member, const ClusterStatus& status) {
   if (known == status.progress.end()) return {};
   Progress out{
       known->matched.value, {}, replica::entries_behind(status, *known), known->live, known->other_directory};
+  out.lag_seconds = static_cast<double>(known->lag_us) / kSecondUs;
   if (known->last_ack_us) out.heartbeat_age_ms = (*known->last_ack_us + status.view_age_us) / kMsUs;
   return out;
 }
@@ -214,10 +221,12 @@ struct UnreachableNode : Identity {
 BOOST_DESCRIBE_STRUCT(UnreachableNode, (Identity), (state, reachable, hostname, error))
 struct RaftMembers : RaftCluster {
   std::vector<wire::Deferred<std::variant<RaftNode, UnreachableNode>>> members{};
+  Omitted<bool> placement = only_if(context.settings.placement != nullptr, true);
   static constexpr std::array kFields{
+      field("placement", "True if QUEEN_RAFT_REPLICAS is set."),
       field("members", "Each also has the fields of `replication` that this node has from a leader.")};
 };
-BOOST_DESCRIBE_STRUCT(RaftMembers, (RaftCluster), (members))
+BOOST_DESCRIBE_STRUCT(RaftMembers, (RaftCluster), (members, placement))
 
 // Copies the fields of the member's response unread, because it may run another version.
 std::string member_json(const Member& member, const ClusterStatus& status,
@@ -289,10 +298,12 @@ struct ClusterMember {
   std::string_view raft = member.raft_address, http = member.http_address;
   std::optional<std::uint64_t> matched = progress.match_index, lag = progress.lag_entries;
   std::optional<std::int64_t> last_ack_ms = progress.heartbeat_age_ms;
+  std::optional<double> lag_seconds = progress.lag_seconds;
   bool live = progress.live;
   Omitted<std::string_view> state = only_if<std::string_view>(progress.other_directory, "other_directory");
 };
-BOOST_DESCRIBE_STRUCT(ClusterMember, (), (node_id, voter, raft, http, matched, lag, last_ack_ms, live, state))
+BOOST_DESCRIBE_STRUCT(ClusterMember, (),
+                      (node_id, voter, raft, http, matched, lag, lag_seconds, last_ack_ms, live, state))
 struct Membership {
   const ClusterStatus& status;
   std::uint64_t node_id = status.self.value;
@@ -358,6 +369,9 @@ Task<Reply<MembershipChanged>> change_members(Request& request, MemberChange cha
   if (cluster == nullptr)
     co_return RequestError{ErrorCode::not_a_cluster,
                            "this node has no peers, because QUEEN_RAFT_REPLICATOR is local"};
+  if (const placement::Agent* agent = context.settings.placement) {
+    if (const auto allowed = agent->check(change); !allowed) co_return allowed.error();
+  }
   const std::int64_t deadline_us = context.deadlines.now_us() + query.timeout_ms * kMsUs;
   const auto result = co_await completion<replica::MemberChangeResult>([&](auto done) {
     cluster->replication().change_members(std::move(change), deadline_us, std::move(done));
@@ -387,9 +401,9 @@ BOOST_DESCRIBE_STRUCT(NewLearner, (), (id, raft, http))
 Task<Reply<MembershipChanged>> add_learner(Request& request, Body<NewLearner> in, Query<ChangeQuery> query) {
   if (!config::parse_address(in.raft)) co_return bad_request("raft must be host:port");
   if (!config::parse_address(in.http)) co_return bad_request("http must be host:port");
-  const std::size_t groups = group_count(*request.context);
-  if (!config::add_to_port(in.raft, groups - 1))
-    co_return bad_request(fmt::format("raft must leave room for {} consecutive ports", groups));
+  const std::size_t ports = group_count(*request.context) + (request.settings().relay != nullptr ? 1 : 0);
+  if (!config::add_to_port(in.raft, ports - 1))
+    co_return bad_request(fmt::format("raft must leave room for {} consecutive ports", ports));
   const std::string address = config::add_to_port(in.raft, request.context->group.number).value_or("");
   const MemberChange change{MemberChange::Kind::add_learner, {NodeId{in.id}}, address, in.http};
   co_return co_await change_members(request, change, query);
@@ -456,7 +470,7 @@ Task<Reply<MembershipChanged>> remove_member(Request& request, Query<ChangeQuery
 template <auto handler>
 Route change_route(Method method, std::string_view pattern) {
   Route out = route<handler>(method, pattern, kAdministerNode, kNoResource, Cost::bounded);
-  return out.in_every_group()
+  return out.in_groups_of_all_nodes()
       .errors(membership_error)
       .responds<MembershipError>(409, "The change was rejected; the code says why. Completed steps remain.")
       .responds<MembershipError>(504, "The change may still complete. Repeating the request is safe.");

@@ -201,8 +201,9 @@ http::Response delivery(const Request& request, std::string_view queue,
   }
   http::Response response = text_response(200, {}, messages.size());
   response.undelivered = std::make_shared<http::Undelivered>(
-      [run = std::move(if_undelivered), charge = request.settings().responses->charge(bytes)]() mutable {
-        run();
+      [weak = std::weak_ptr(request.context), run = std::move(if_undelivered),
+       charge = request.settings().responses->charge(bytes)]() mutable {
+        if (const auto open = weak.lock()) run();
       });
   response.body.reserve(bytes);
   JsonWriter writer(response.body);

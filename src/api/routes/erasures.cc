@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/topic.h"
+#include "placement/agent.h"
 #include "store/schema/tables.h"
 
 namespace queen::api::erasure_routes {
@@ -60,7 +61,15 @@ std::vector<std::string> notes_of(const store::ErasureRow& row) {
   return out;
 }
 
-std::vector<std::string> waits_of(broker::Broker& self, const store::ErasureRow& row) {
+std::string wait_for_replica(const placement::Replica& replica, std::size_t group) {
+  if (replica.state == placement::ReplicaState::orphaned)
+    return fmt::format("An operator has to delete groups/g{} on node {}.", group, replica.node.value);
+  return fmt::format("Node {} has to {} its replica of Raft group {}.", replica.node.value,
+                     replica.wanted() ? "receive" : "delete", group);
+}
+
+std::vector<std::string> waits_of(const Context& context, const store::ErasureRow& row) {
+  broker::Broker& self = context.broker;
   const broker::ErasureReads reads(self.queries().state());
   const broker::ErasureReads::InCluster in_cluster{self.cluster() != nullptr};
   std::vector<std::string> out;
@@ -70,6 +79,12 @@ std::vector<std::string> waits_of(broker::Broker& self, const store::ErasureRow&
           fmt::format("{} has to rewrite its files.", node == 0 ? "The node" : fmt::format("Node {}", node)));
   if (!out.empty() && !self.admin().health().damaged.empty())
     out.emplace_back("A damaged log file, which /health names, has to be repaired or its queue deleted.");
+  if (!row.files_purged && context.settings.placement != nullptr) {
+    const auto view = context.settings.placement->view();
+    for (const placement::Replica& replica : view->map.groups[context.group.number].replicas)
+      if (replica.state != placement::ReplicaState::active)
+        out.push_back(wait_for_replica(replica, context.group.number));
+  }
   if (row.lake.state == LakeState::pending)
     out.emplace_back("The sink has to record the erasure in the bucket.");
   if (row.lake.state == LakeState::rewriting)
@@ -127,7 +142,7 @@ Erasure describe_erasure(Request& request, std::string queue, const store::Erasu
     out.state = ErasureState::completed;
     out.completed_at = Instant(row.completed_at);
   }
-  out.waiting_for = waits_of(request.broker(), row);
+  out.waiting_for = waits_of(*request.context, row);
   out.remains = remains_of(row);
   return out;
 }

@@ -215,8 +215,8 @@ Reply<NodeStatus> status(Request& request, Query<StatusQuery> in) {
   if (const auto written_us = admin.metrics().written_until_us())
     out.stats_age = std::max<std::int64_t>(0, now_us - *written_us) / kSecondUs;
   for (std::size_t group = 0; group < group_count(*request.context); ++group) {
-    const auto& all = request.context->group.all;
-    const SharedContext context = all.empty() ? request.context : SharedContext(all[group]);
+    const SharedContext context = request.context->group.all->find(group);
+    if (!context) continue;
     for (const JobStatus& job : context->broker.admin().jobs().status())
       out.jobs.push_back({job.name, group, job.leader_only, job.active,
                           only_if<InstantMs>(job.last_run_at != 0, job.last_run_at), job.cpu_us / kMsUs,
@@ -428,16 +428,19 @@ std::vector<Route> routes() {
   using enum Cost;
   return {
       route<status>(get, "/api/v1/status", kInspectNode, kNoResource, scan)
+          .in_tenant_group()
           .describe("status", "Get throughput and queue status",
                     "Returns this node's throughput per bucket, newest first, current queue statistics and "
                     "its background jobs."),
       route<system_metrics>(get, "/api/v1/analytics/system-metrics", kInspectNode, kNoResource, scan)
           .describe("systemMetrics", "Get node gauges", "Returns its CPU, memory and log usage per bucket."),
       route<worker_metrics>(get, "/api/v1/analytics/worker-metrics", kInspectNode, kNoResource, scan)
+          .in_tenant_group()
           .describe("workerMetrics", "Get node counters", "Counts its requests and messages per bucket."),
       route<buffers>(get, "/api/v1/status/buffers", kInspectNode, kNoResource, bounded)
           .describe("buffers", "Count log entries in flight", "`pending` are proposed and not yet applied."),
       route<shared_state>(get, "/api/v1/system/shared-state", kAdministerNode, kNoResource, scan)
+          .in_tenant_group()
           .describe("sharedState", "Get the progress of the state machine",
                     "Returns the applied and the checkpointed log index of this node."),
       route<refresh>(post, "/api/v1/stats/refresh", kAdministerNode, kNoResource, bounded)

@@ -383,10 +383,11 @@ IgnoredInput without_effect(const PinnedQuery& in, const machine::PopCommand& co
 auto release_on_loss(const Request& request, PopEcho echo, broker::PopResponse claims) {
   for (broker::PopPart& part : claims.parts) part.messages = {};
   claims.read.reset();
-  return std::make_shared<http::Undelivered>([context = request.context, tenant = request.tenant,
+  return std::make_shared<http::Undelivered>([weak = std::weak_ptr(request.context), tenant = request.tenant,
                                               echo = std::move(echo), claims = std::move(claims)] {
     // With commitOnDelivery there is no lease, so the messages of a lost response are not redelivered.
-    if (!echo.commit_on_delivery) context->broker.writes().release(tenant, echo.group, echo.lease_id, claims);
+    if (const auto context = weak.lock(); context && !echo.commit_on_delivery)
+      context->broker.writes().release(tenant, echo.group, echo.lease_id, claims);
   });
 }
 

@@ -1,4 +1,5 @@
 // The operator's routes: switches that pause features, encryption keys, quotas, and the purge of a tenant.
+#include "api/relayed.h"
 #include "api/routes/views.h"
 #include "broker/proxy_tenant.h"
 #include "crypto/envelope.h"
@@ -206,7 +207,8 @@ Task<Reply<QuotaStored>> set_quota(Request& request, Body<QuotaChange> in) {
   const std::optional<Uuid> named = in.tenant ? in.tenant : in.tenant_id;
   const machine::QuotaCommand command{in.kind, named ? named->str() : request.tenant, in.row()};
   if (command.tenant == broker::kProxyTenant) co_return bad_request(in.kBadTenant);
-  request.context = context_of_tenant(request.context, command.tenant);
+  if (const std::size_t group = request.group_of(command.tenant); !request.move_to(group))
+    co_return co_await relay_copy(request, group);
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
   const auto stored = co_await request.submit(command);
   // Recount the tenant's usage before responding, so that the new limits apply to its next request.
@@ -261,7 +263,8 @@ Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   if (tenant == kDefaultTenant)
     co_return bad_request("the default tenant cannot be purged; delete its queues instead");
   request.tenant = tenant;
-  request.context = context_of_tenant(request.context, tenant);
+  if (const std::size_t group = request.group_of(tenant); !request.move_to(group))
+    co_return co_await relay_copy(request, group);
   const auto rows = co_await request.submit(machine::TenantPurgeCommand{in.dry_run});
   if (!rows) co_return rows.error();
   request.context->limiter.invalidate_cache();
@@ -295,6 +298,7 @@ std::vector<Route> routes() {
   return {
       route<get_kv_timers>(get, "/api/v1/system/kv-timers", kAdministerNode, kNoResource, bounded)
           .consistent()
+          .in_tenant_group()
           .describe("getKvTimersSwitches", "Show the switches of KV and timers",
                     "Also returns the age of the usage counts that quotas are checked against."),
       route<set_kv_timers>(post, "/api/v1/system/kv-timers", kAdministerNode, kNoResource, bounded)
@@ -305,6 +309,7 @@ std::vector<Route> routes() {
           .example(R"({"timersFire":false})", {}),
       route<get_ephemeral>(get, "/api/v1/system/ephemeral", kAdministerNode, kNoResource, bounded)
           .consistent()
+          .in_tenant_group()
           .describe("getEphemeralSwitch", "Show the switch of in-memory queues",
                     "It is on unless an operator has paused them."),
       route<set_ephemeral>(post, "/api/v1/system/ephemeral", kAdministerNode, kNoResource, bounded)

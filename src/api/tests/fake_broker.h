@@ -363,7 +363,7 @@ struct ApiHarness {
   bool delivers = true;  // RecordedReply::delivered of later calls
 
   // Serves only these routes, which is quicker to set up. Call it before the first request.
-  void serve(std::vector<Route> table) { add_routes(routes.emplace(), std::move(table), {context}, parsers); }
+  void serve(std::vector<Route> table) { add_routes(routes.emplace(), std::move(table), context, parsers); }
 
   // `target` is a path with an optional query. `request` supplies the headers and the principal.
   std::shared_ptr<RecordedReply> call(Method method, std::string_view target, std::string body = {},

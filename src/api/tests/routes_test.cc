@@ -147,8 +147,9 @@ TEST(RouteTable, ServesEveryRouteAndReturns404Elsewhere) {
   auto routes = std::make_shared<auth::RouteTable>();
   ThreadPool parser_threads("parse", 1);
   FairPool parsers(parser_threads, 1, clock);
-  add_routes(*routes, api_routes(), RaftGroups{{&broker}}, clock, random, timers, parsers, {},
-             Logger(null_log(), "api"));
+  const broker::TenantGroups tenants;
+  Api api(*routes, api_routes(), {tenants, clock, random, parsers, {}, Logger(null_log(), "api")});
+  const auto attached = api.attach(0, broker, timers);
   http::ServerSettings settings;
   settings.bind_address = "127.0.0.1";
   settings.port = 0;

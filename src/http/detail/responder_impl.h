@@ -32,7 +32,7 @@ struct Responder::Impl {
   std::shared_ptr<detail::Worker> worker;
   // Keeps the handler alive while the request is in flight.
   std::shared_ptr<const Routes> routes;
-  // Set instead of `worker` for a request made within the process.
+  // Set for a request without a connection. One that is made within the process has no `worker` either.
   UniqueFunction<void(Response)> done;
   // Used by the holder of the Responder, then by the thread that takes the response.
   SmallVector<ResponseFilter, 1> filters;
@@ -48,6 +48,10 @@ struct Responder::Impl {
   Mutex mutex;
   UniqueFunction<void()> disconnect_callback GUARDED_BY(mutex);
   std::shared_ptr<detail::BodyCharge> body_charge GUARDED_BY(mutex);  // null for a small body
+
+  // Only for a relayed request.
+  std::stop_token cancelled;
+  std::unique_ptr<std::stop_callback<UniqueFunction<void()>>> on_cancel;
 };
 
 }  // namespace queen::http

@@ -161,6 +161,8 @@ void Worker::Message::deliver() {
     if (Connection::notify_disconnect(*impl) && impl->connection != nullptr) impl->connection->close();
   } else if (impl->connection != nullptr) {
     impl->connection->write(std::move(*response));
+  } else if (impl->done) {
+    impl->done(std::move(*response));
   }
 }
 

@@ -125,18 +125,23 @@ BOOST_DESCRIBE_STRUCT(ClusterActivity, (),
                       (slug, exists, last_active_minute, first_push_at, last_key_use_at, retained_bytes,
                        memory_bytes))
 
-ClusterActivity activity_of(const Services& proxy, const std::string& slug) {
+Task<ClusterActivity> activity_of(const Services& proxy, const std::string& slug) {
   const auto account = proxy.context.directory().account_by_slug(slug);
-  if (!account) return {slug};
+  if (!account) co_return ClusterActivity{slug};
   const auto [last_active, first_push, last_key_use] = proxy.meter.activity(account->cluster->id);
-  const QuotaStatus quota = proxy.limiter.status(*account);
-  return {slug, true, last_active, first_push, last_key_use, quota.retained_bytes, quota.memory_bytes};
+  ClusterActivity out{slug, true, last_active, first_push, last_key_use};
+  if (const auto quota = co_await proxy.limiter.status(account)) {
+    out.retained_bytes = quota->retained_bytes;
+    out.memory_bytes = quota->memory_bytes;
+  }
+  co_return out;
 }
 
 Task<http::Response> get_activity(Services& proxy, const http::Request&, ActivityQuery in) {
-  std::vector<ClusterActivity> clusters;
-  clusters.reserve(in.slugs.size());
-  for (const std::string& slug : in.slugs) clusters.push_back(activity_of(proxy, slug));
+  std::vector<Task<ClusterActivity>> reads;
+  reads.reserve(in.slugs.size());
+  for (const std::string& slug : in.slugs) reads.push_back(activity_of(proxy, slug));
+  std::vector<ClusterActivity> clusters = co_await when_all(std::move(reads));
   co_return field_response(200, "clusters", std::move(clusters));
 }
 
@@ -193,9 +198,7 @@ Task<http::Response> call_broker(Services& proxy, std::string tenant, http::Meth
   if (question != std::string::npos) request.query = target.substr(question + 1);
   request.body = std::move(body);
   request.body.reserve(request.body.size() + kBodySpareBytes);
-  auto principal = std::make_shared<http::Principal>();
-  principal->tenant = std::move(tenant);
-  request.principal = std::move(principal);
+  request.principal = http::Principal::of_node(std::move(tenant));
 
   const http::Handler* handler = proxy.broker_routes->match(request);
   if (handler == nullptr)

@@ -160,7 +160,7 @@ Task<OrResponse<void>> activate_key(const Services& proxy) {
     co_return refusal;
   }
   const Context& context = proxy.context;
-  broker::Broker& owner = context.broker_of(broker::kProxyTenant);
+  broker::Broker& owner = context.own_broker;
   const auto submit = [&](machine::Command command) {
     command.deadline_mono_us = context.clock.mono_us() + kKeyActivationUs;
     return owner.writes().submit(std::move(command));
@@ -187,7 +187,9 @@ OrResponse<std::string> seal_registry_password(const Services& proxy, const std:
                                                const SinkRequest& wanted,
                                                const sink::RegistrySettings& registry,
                                                const std::optional<sink::StoredSink>& stored) {
-  const broker::StateReads& state = proxy.context.broker_of(tenant).queries().state();
+  // Every node is a member of the proxy's group, so all can read what its version allows.
+  const auto local = proxy.context.broker_of(tenant);
+  const broker::StateReads& state = (local ? *local : proxy.context.own_broker).queries().state();
   if (const auto old = state.require_data_version("registryUrl", machine::kSchemaDecodingVersion);
       old && !registry.url.empty())
     return refuse(old->code, old->error);

@@ -31,8 +31,8 @@ Error outcome_unknown_error() {
 
 class BrokerKv final : public ProxyKv {
  public:
-  BrokerKv(Context& context, std::string_view tenant)
-      : tenant_(tenant), context_(context), broker_(context.broker_of(tenant_)) {}
+  BrokerKv(Context& context, broker::Broker& broker, std::string_view tenant)
+      : tenant_(tenant), context_(context), broker_(broker) {}
 
   Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
     machine::Command command;
@@ -228,7 +228,7 @@ class KvDirectoryStore final : public DirectoryStore {
   Context& context_;
   const std::unique_ptr<ProxyKv> kv_;
   const std::unique_ptr<Directory> directory_ = make_directory();
-  const bool replicated_ = context_.broker_of(broker::kProxyTenant).cluster() != nullptr;
+  const bool replicated_ = context_.own_broker.cluster() != nullptr;
   std::atomic<std::int64_t> fresh_until_us_{INT64_MIN};
   mutable std::atomic<bool> in_use_{false};  // is_fresh() has been called since the last poll
   // The rest is used on the executor only. Both queues are bounded by the number of open requests.
@@ -249,11 +249,11 @@ machine::KvOp kv_op(machine::KvKind kind, std::string_view ns, std::string key, 
 }
 
 std::unique_ptr<ProxyKv> make_proxy_kv(Context& context) {
-  return std::make_unique<BrokerKv>(context, broker::kProxyTenant);
+  return std::make_unique<BrokerKv>(context, context.own_broker, broker::kProxyTenant);
 }
 
-Task<RequestResult<void>> catch_up_with_tenant(Context& context, std::string tenant) {
-  BrokerKv kv(context, tenant);
+Task<RequestResult<void>> catch_up_with_tenant(Context& context, broker::Broker& broker, std::string tenant) {
+  BrokerKv kv(context, broker, tenant);
   co_return co_await kv.barrier();
 }
 

@@ -16,6 +16,10 @@
 #include "machine/commands/kv.h"
 #include "proxy/directory/directory.h"
 
+namespace queen::broker {
+class Broker;
+}
+
 namespace queen::proxy {
 
 // One atomic write. A row may occur only once.
@@ -76,6 +80,6 @@ std::unique_ptr<ProxyKv> make_proxy_kv(Context& context);
 std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv);
 
 // Like ProxyKv::barrier(), for the Raft group of a broker tenant.
-Task<RequestResult<void>> catch_up_with_tenant(Context& context, std::string tenant);
+Task<RequestResult<void>> catch_up_with_tenant(Context& context, broker::Broker& broker, std::string tenant);
 
 }  // namespace queen::proxy

@@ -132,6 +132,14 @@ bool ClusterLimiter::is_measured(const Limits& limits) const {
   return measured_detail_ && *measured_detail_ >= name_detail_for(limits);
 }
 
+void ClusterLimiter::forget_measurement() {
+  const MutexLock lock(mutex_);
+  names_ = {};
+  measured_detail_.reset();
+  measured_bytes_ = admitted_bytes_ = 0;
+  measured_over_storage_ = false;
+}
+
 void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
                              const std::function<broker::TenantFootprint()>& scan) {
   const MutexLock measuring(measure_mutex_);

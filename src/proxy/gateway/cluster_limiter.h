@@ -126,6 +126,8 @@ class ClusterLimiter {
   // Calls `scan`, which may block, and adopts its result.
   void measure(const Limits& limits, std::int64_t now_us,
                const std::function<broker::TenantFootprint()>& scan);
+  // Call it when the node no longer has the cluster's data.
+  void forget_measurement();
   // Returns the measured bytes plus those admitted since, or nullopt before the first measurement.
   std::optional<std::int64_t> retained_bytes() const;
   // Returns true above the quota and, after a measurement above it, until one is at most 90% of it.

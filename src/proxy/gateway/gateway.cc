@@ -138,8 +138,10 @@ void TenantRequest::finish(http::Response& response) const {
 
 Task<void> TenantRequest::measure() const {
   if (entry_->limiter.is_measured(account().limits)) co_return;
-  co_await resume_on(services_.context.broker_of(tenant).admin());
-  if (!entry_->limiter.is_measured(account().limits)) services_.limiter.measure(account(), *entry_);
+  const auto replica = services_.context.replicas.of_tenant(tenant);
+  if (!replica) co_return;  // the node that serves the request measures
+  co_await resume_on(replica->admin());
+  if (!entry_->limiter.is_measured(account().limits)) services_.limiter.measure(account(), *entry_, *replica);
 }
 
 std::shared_ptr<void> TenantRequest::meter(const api::Usage& usage) const {
@@ -219,8 +221,10 @@ std::optional<http::Response> TenantRequest::check_unsent() const {
 
 bool TenantRequest::adds_rows(const api::RequestSummary& summary) const {
   if (summary.needs_storage) return true;
-  const broker::StateReads& state = services_.context.broker_of(tenant).queries().state();
-  return summary.group && !broker::has_group(state, tenant, summary.group->queue, summary.group->name);
+  if (!summary.group) return false;
+  const auto replica = services_.context.replicas.of_tenant(tenant);
+  return !replica ||
+         !broker::has_group(replica->queries().state(), tenant, summary.group->queue, summary.group->name);
 }
 
 std::optional<Violation> TenantRequest::park() const {

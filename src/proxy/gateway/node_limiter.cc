@@ -5,6 +5,8 @@
 #include "broker/query/browse/dead_letters.h"
 #include "broker/quota/held_memory.h"
 #include "broker/quota/tenant_memory.h"
+#include "placement/relay.h"
+#include "wire/binary.h"
 
 namespace queen::proxy {
 
@@ -21,12 +23,34 @@ std::shared_ptr<NodeLimiter::Entry> NodeLimiter::entry_of(const Account& account
   return entry;
 }
 
-QuotaStatus NodeLimiter::status(const Account& account) const {
+Task<std::optional<QuotaStatus>> NodeLimiter::status(Ref<Account> account) const {
+  const std::string tenant = broker_tenant_of(context_.settings, *account);
+  if (const auto node = context_.broker_of(tenant)) co_return local_status(*account, *node);
+  placement::Relay::Call call{placement::RelayService::proxy, context_.replicas.tenants().group_of(tenant),
+                              account->cluster->id, context_.clock.mono_us() + 5 * kSecondUs};
+  const auto answer = co_await return_to(context_.executor, context_.relay->call(std::move(call)));
+  QuotaStatus out;
+  if (!answer || !wire::read_binary(answer->body, out)) co_return std::nullopt;
+  co_return out;
+}
+
+void NodeLimiter::serve_status() const {
+  if (context_.relay == nullptr) return;
+  context_.relay->serve(placement::RelayService::proxy, [this](placement::Relay::Incoming in) {
+    context_.executor.post([this, in = std::move(in)]() mutable {
+      const Ref<Account> account = context_.directory().account(in.request);
+      const auto node = context_.replicas.find(in.group);
+      if (!account || !node) return in.respond(std::nullopt, nullptr);
+      in.respond(wire::to_binary(local_status(*account, *node)), nullptr);
+    });
+  });
+}
+
+QuotaStatus NodeLimiter::local_status(const Account& account, broker::Broker& node) const {
   const auto entry = entry_of(account);
   QuotaStatus out{entry->limiter.retained_bytes(), entry->limiter.is_over_storage(account.limits),
                   is_over_monthly(account)};
   const std::string tenant = broker_tenant_of(context_.settings, account);
-  broker::Broker& node = context_.broker_of(tenant);
   const std::int64_t limit =
       broker::tenant_memory_limit(tenant, node.admin().metrics().gauges().tenant_limit_bytes);
   if (limit > 0) out.memory_bytes_max = limit;
@@ -39,10 +63,9 @@ bool NodeLimiter::is_over_monthly(const Account& account) const {
   return quota && meter_.messages_this_month(account.cluster->id) >= *quota;
 }
 
-void NodeLimiter::measure(const Account& account, Entry& entry) {
+void NodeLimiter::measure(const Account& account, Entry& entry, broker::Broker& node) {
   const std::string tenant = broker_tenant_of(context_.settings, account);
   entry.limiter.measure(account.limits, context_.clock.mono_us(), [&] {
-    broker::Broker& node = context_.broker_of(tenant);
     auto footprint =
         broker::measure_footprint(node.queries().state(), tenant, name_detail_for(account.limits));
     footprint.bytes += static_cast<std::int64_t>(node.admin().dead_letters().pinned_bytes(tenant));
@@ -103,15 +126,16 @@ void NodeLimiter::refresh() {
     // The second refresh after a request sees the writes that were still in flight during the first.
     const bool idle = ++entry->idle_refreshes > 2;
     const Ref<Account> account = context_.directory().account(cluster_id);
-    if (!account || (idle && !entry->limiter.is_over_storage(account->limits))) continue;
+    const auto node =
+        account ? context_.replicas.of_tenant(broker_tenant_of(context_.settings, *account)) : nullptr;
+    if (!node && !entry->refreshing) entry->limiter.forget_measurement();
+    if (!node || (idle && !entry->limiter.is_over_storage(account->limits))) continue;
     warn_of_monthly_quota(*account, *entry);
     if (entry->refreshing.exchange(true)) continue;
-    context_.broker_of(broker_tenant_of(context_.settings, *account))
-        .admin()
-        .post([this, account, due = entry] {
-          measure(*account, *due);
-          due->refreshing = false;
-        });
+    node->admin().post([this, account, node, due = entry] {
+      measure(*account, *due, *node);
+      due->refreshing = false;
+    });
   }
 }
 

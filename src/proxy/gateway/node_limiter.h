@@ -25,6 +25,8 @@ struct QuotaStatus {
   std::int64_t memory_bytes = 0;                   // see QUEEN_TENANT_MEMORY_MB
   std::optional<std::int64_t> memory_bytes_max{};  // empty = unlimited
 };
+BOOST_DESCRIBE_STRUCT(QuotaStatus, (),
+                      (retained_bytes, over_storage, over_monthly, memory_bytes, memory_bytes_max))
 
 // Thread-safe. Only measure() blocks. Must outlive the brokers' threads.
 class NodeLimiter {
@@ -40,11 +42,14 @@ class NodeLimiter {
 
   NodeLimiter(Context& context, const Meter& meter);
 
-  QuotaStatus status(const Account& account) const;
+  // Asks a node that has the cluster's data, and returns nullopt if none responds. Call it on the executor.
+  Task<std::optional<QuotaStatus>> status(Ref<Account> account) const;
+  // Starts to answer that question for the other nodes.
+  void serve_status() const;
   // Marks the cluster as in use. The entry is shared with the requests in flight.
   std::shared_ptr<Entry> entry_of(const Account& account) const;
   // Scans the cluster's rows, so call it on an admin thread of its broker.
-  void measure(const Account& account, Entry& entry);
+  void measure(const Account& account, Entry& entry, broker::Broker& node);
   // Returns the response to a request that would add data, if a quota or the cluster's status forbids that.
   std::optional<http::Response> push_block(const Account& account, Entry& entry);
   // Logs and counts a violation. Returns its response, unless there is none or it is not enforced.
@@ -57,6 +62,7 @@ class NodeLimiter {
   void write_metrics(MetricsPage& out) const;
 
  private:
+  QuotaStatus local_status(const Account& account, broker::Broker& node) const;
   void refresh();
   void warn_of_monthly_quota(const Account& account, Entry& entry);
   bool is_over_monthly(const Account& account) const;

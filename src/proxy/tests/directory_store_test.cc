@@ -48,14 +48,21 @@ Task<void> fulfil(Task<T> task, std::promise<T> promise) {
   promise.set_value(co_await std::move(task));
 }
 
+struct OneReplica : broker::Replicas {
+  explicit OneReplica(broker::Broker& broker) { publish(0, broker); }
+};
+
 struct Node {
+  const OneReplica replicas;
+
   explicit Node(broker::Broker& broker)
-      : context{.settings = {},
+      : replicas(broker),
+        context{.settings = {},
                 .executor = executor,
                 .clock = clock,
                 .random = random,
                 .log = Logger(null_log(), "proxy"),
-                .broker_of = [&broker](std::string_view) -> broker::Broker& { return broker; }} {
+                .replicas = replicas} {
     auto hooked = std::make_unique<HookedKv>(context);
     kv = hooked.get();
     context.store = make_directory_store(context, std::move(hooked));

@@ -20,7 +20,7 @@ class KvUsageStore final : public UsageStore {
   }
 
   Page read(const std::string& prefix, const std::string& after) const override {
-    const broker::KvReads reads(context_.broker_of(broker::kProxyTenant).queries().state());
+    const broker::KvReads reads(context_.own_broker.queries().state());
     const broker::KvListQuery query{std::string(kUsageNamespace), prefix, after, kPageRows};
     Page page;
     for (auto& listed : reads.list(std::string(broker::kProxyTenant), query, context_.clock.wall_us()).rows)

@@ -79,7 +79,9 @@ BOOST_DESCRIBE_STRUCT(Overview, (),
 
 Task<http::Response> get_console_overview(Services& proxy, const http::Request& request) {
   const Account& account = *signed_in(request).account;
-  const QuotaStatus quota = proxy.limiter.status(account);
+  const auto status = co_await proxy.limiter.status(signed_in(request).account);
+  if (!status) co_return error_response(ErrorCode::unavailable, "the cluster's usage cannot be read; retry");
+  const QuotaStatus& quota = *status;
   Overview out{account.cluster->slug, account.status, signed_in(request).role};
   out.plan = {account.plan->code, account.limits.monthly_msgs_quota};
   out.usage = {iso_micros(proxy.context.clock.wall_us()).substr(0, 7),
