@@ -74,6 +74,7 @@ RequestError memory_error(const Call& call, Refusal refusal) {
 }  // namespace
 
 std::optional<std::uint64_t> Context::leading_term() const {
+  if (released) return std::nullopt;
   if (broker.cluster() == nullptr) return 0;
   const auto leader = broker.cluster()->replication().leader();
   if (node_id == 0) node_id = broker.cluster()->replication().status().self.value;

@@ -1,4 +1,4 @@
-// What the handlers of one Raft group share.
+// What the handlers of one replica share.
 #pragma once
 
 #include <atomic>
@@ -25,7 +25,7 @@ namespace queen::kafka {
 class Coordinator;
 class NodeDirectory;
 
-// Thread-safe, except for `coordinator`. Service owns it, and it outlives every call.
+// Thread-safe, except for `coordinator`. It outlives every call, but not every connection.
 struct Context {
   broker::Broker& broker;
   Executor& executor;  // runs timers and the coordinator; stopped before this is destroyed
@@ -50,6 +50,7 @@ struct Context {
   std::atomic<std::int64_t> ready_term = -1;
   mutable std::atomic<std::uint64_t> node_id = 0;  // 0 until it is first needed
   std::atomic<std::int64_t> warnings_refilled_us = 0;
+  std::atomic<bool> released = false;  // from then on it acts as a follower
 
   // Logs what a client has caused: 100 lines at once, then one a second.
   void warn(std::string_view event, std::initializer_list<LogField> fields);

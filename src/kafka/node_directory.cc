@@ -65,11 +65,11 @@ Task<ClusterView> NodeDirectory::view(std::string local_address) {
                   static_cast<std::int32_t>(status.term)};
   std::vector<Task<std::optional<NodeAddress>>> lookups;
   for (const replica::Member& member : status.membership.members) {
+    if (!member.voter) continue;
     const auto progress = std::ranges::find(status.progress, member.id, &replica::MemberProgress::id);
     const bool live = member.id == status.self || member.id == status.leader ||
                       progress == status.progress.end() || progress->live;
     if (live) lookups.push_back(address_of(member, member.id == status.self));
-    if (!member.voter) continue;
     out.replicas.push_back(static_cast<std::int32_t>(member.id.value));
     (live ? out.in_sync : out.offline).push_back(out.replicas.back());
   }

@@ -15,7 +15,7 @@ namespace queen::kafka {
 
 struct ClusterView {
   std::string id;
-  std::vector<NodeAddress> nodes;  // those that respond and have the listener
+  std::vector<NodeAddress> nodes;  // the voters that respond and have the listener
   std::int32_t leader = -1;        // one of them, or -1
   std::int32_t leader_epoch = 0;
   std::vector<std::int32_t> replicas{}, in_sync{}, offline{};  // of the voters

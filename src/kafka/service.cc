@@ -2,6 +2,7 @@
 
 #include "kafka/groups/coordinator.h"
 #include "kafka/node_directory.h"
+#include "kafka/relayed.h"
 #include "kafka/session.h"
 
 namespace queen::kafka {
@@ -18,27 +19,57 @@ std::vector<Api> all_apis() {
   return all;
 }
 
+class AttachedContext final : public broker::Attachment {
+ public:
+  AttachedContext(ServiceState& state, std::size_t group, broker::Broker& broker, Executor& executor)
+      : contexts_(state.contexts),
+        group_(group),
+        context_{broker,
+                 executor,
+                 executor.clock(),
+                 state.parts.random,
+                 state.parts.settings,
+                 state.parts.cipher,
+                 state.parts.responses,
+                 *state.parts.rules,
+                 state.parts.log} {
+    context_.parsers = state.parts.parsers;
+    context_.request_bytes_max = state.parts.request_bytes_max;
+    context_.nodes = std::make_shared<NodeDirectory>(context_);
+    context_.coordinator = std::make_shared<Coordinator>(context_);
+    broker.admin().jobs().add("kafka-groups", Runs::on_every_node, executor, Pace::none, &Coordinator::run,
+                              context_.coordinator.get());
+    contexts_.publish(group, context_);
+  }
+
+  // The broker's drain ends the fetches that wait, and the coordinator's next sweep ends the joins.
+  void release(UniqueFunction<void()> done) override {
+    context_.released = true;
+    contexts_.withdraw(group_, std::move(done));
+  }
+
+ private:
+  broker::ByGroup<Context>& contexts_;
+  const std::size_t group_;
+  Context context_;
+};
+
 class RunningService final : public Service {
  public:
   explicit RunningService(ServiceParts given) : state_{std::move(given), all_apis()} {
-    const ServiceParts& parts = state_.parts;
-    for (broker::Broker* broker : parts.brokers) {
-      Context& context = *state_.contexts.emplace_back(
-          new Context{*broker, parts.executor, parts.executor.clock(), parts.random, parts.settings,
-                      parts.cipher, parts.responses, *parts.rules, parts.log});
-      context.parsers = parts.parsers;
-      context.request_bytes_max = parts.request_bytes_max;
-      context.nodes = std::make_shared<NodeDirectory>(context);
-      context.coordinator = std::make_shared<Coordinator>(context);
-      broker->admin().jobs().add("kafka-groups", Runs::on_every_node, parts.executor, Pace::none,
-                                 &Coordinator::run, context.coordinator.get());
-    }
+    if (state_.parts.relay != nullptr) serve_relayed_requests(state_);
+  }
+
+  std::unique_ptr<broker::Attachment> attach(std::size_t group, broker::Broker& broker,
+                                             Executor& executor) override {
+    return std::make_unique<AttachedContext>(state_, group, broker, executor);
   }
 
   std::shared_ptr<Session> connect(Transport& transport, Executor& executor, std::string address,
                                    std::string local_address) override {
+    if (!state_.contexts.find(0)) return nullptr;
     auto session = std::make_shared<ClientSession>(
-        state_, transport, executor,
+        state_, &transport, executor,
         Call::Client{"", std::move(address), std::move(local_address), ++connections_});
     if (session->needs_login()) session->expect_login();
     return session;

@@ -3,7 +3,9 @@
 #include "base/time_units.h"
 #include "broker/proxy_tenant.h"
 #include "broker/query/state/state_reads.h"
+#include "kafka/relayed.h"
 #include "kafka/sasl.h"
+#include "placement/relay.h"
 
 namespace queen::kafka {
 namespace {
@@ -72,10 +74,15 @@ std::vector<Api> login_apis() {
           serve<sasl_authenticate>(kAnyClient, Target::any_node, kNoResource)};
 }
 
-ClientSession::ClientSession(ServiceState& state, Transport& transport, Executor& runs_on, Call::Client peer)
-    : service(state), executor(runs_on), client(std::move(peer)), transport_(&transport) {
+const Api* ServiceState::api_of(const RequestFrame& frame) const {
+  const auto api = std::ranges::find(apis, api_key_of(frame), [](const Api& one) { return one.info.key; });
+  return api != apis.end() ? &*api : nullptr;
+}
+
+ClientSession::ClientSession(ServiceState& state, Transport* transport, Executor& runs_on, Call::Client peer)
+    : service(state), executor(runs_on), client(std::move(peer)), transport_(transport) {
   client.closed = closed_.get_token();
-  ++service.metrics.connections;
+  if (transport != nullptr) ++service.metrics.connections;
 }
 
 void ClientSession::expect_login() {
@@ -88,8 +95,7 @@ void ClientSession::expect_login() {
 void ClientSession::check_later(std::int64_t delay_us, Executor::Work check) {
   if (transport_ == nullptr) return;
   auto post = [&on = executor, work = std::move(check)]() mutable { on.post(std::move(work)); };
-  timer_ =
-      service.context_of(login.tenant).deadlines.add(executor.clock().mono_us() + delay_us, std::move(post));
+  timer_ = service.node_context().deadlines.add(executor.clock().mono_us() + delay_us, std::move(post));
 }
 
 bool ClientSession::accepts(std::uint32_t bytes) {
@@ -128,13 +134,13 @@ void ClientSession::close() {
   Transport* const transport = transport_;
   waiting_.clear();
   disconnect();
+  closed_.request_stop();
   if (transport != nullptr) transport->close();
 }
 
 void ClientSession::fail(std::string_view reason) {
   ++service.metrics.protocol_errors;
-  service.context_of(login.tenant)
-      .warn("connection_closed", {{"address", client.address}, {"reason", reason}});
+  service.node_context().warn("connection_closed", {{"address", client.address}, {"reason", reason}});
   close();
 }
 
@@ -173,14 +179,14 @@ void ClientSession::start_request(RequestFrame frame) {
     return start(log_in_without_header(std::move(frame), running_.emplace_back()),
                  [self = shared_from_this()] { self->advance(); });
   const std::int16_t key = api_key_of(frame);
-  const auto api = std::ranges::find(service.apis, key, [](const Api& one) { return one.info.key; });
-  if (api == service.apis.end()) return fail(fmt::format("the API with the key {} is not supported", key));
+  const Api* const api = service.api_of(frame);
+  if (api == nullptr) return fail(fmt::format("the API with the key {} is not supported", key));
   if (needs_login() && !is_login_api(key))
     return fail("the client must log in with SASL/PLAIN or SASL/OAUTHBEARER");
   const auto exchange = std::make_shared<Exchange>(shared_from_this(), *api, std::move(frame));
   Slot& slot = running_.emplace_back();
   slot.key = key;
-  start(exchange->run(), [this, exchange, &slot](Bytes response) {
+  start(exchange->run_or_relay(), [this, exchange, &slot](Bytes response) {
     const Call::Report& report = exchange->call.report;
     // Without a response, closing is the only way to make the client look for the leader again.
     if (report.no_response && report.error != Code::none) close();
@@ -211,8 +217,8 @@ Task<Reply<std::int64_t>> ClientSession::log_in(BytesView message) {
   const auto lifetime_ms = co_await check_login(message);
   if (lifetime_ms) co_return lifetime_ms;
   ++service.metrics.login_failures;
-  service.context_of(login.tenant)
-      .warn("login_failed", {{"address", client.address}, {"reason", lifetime_ms.error().message}});
+  service.node_context().warn("login_failed",
+                              {{"address", client.address}, {"reason", lifetime_ms.error().message}});
   waiting_.clear();
   closed_.request_stop();
   co_return lifetime_ms;
@@ -253,16 +259,26 @@ Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
 }
 
 Exchange::Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame received)
-    : session(std::move(owner)),
+    : replica_(owner->service.contexts.of_tenant(owner->login.tenant)),
+      session(std::move(owner)),
       frame(std::move(received)),
       call{.host = *this,
            .api = api,
-           .context = session->service.context_of(session->login.tenant),
+           .context = replica_ ? *replica_ : session->service.node_context(),
            .memory = memory,
            .tenant = session->login.tenant,
            .client = session->client},
       actor_(api.permission.audited() ? session->login.actor : std::string()),
       started_us_(call.context.clock.mono_us()) {}
+
+// A share session is kept by one node, so its client is sent to the leader instead.
+Task<Bytes> Exchange::run_or_relay() {
+  const ServiceParts& parts = session->service.parts;
+  relayed_ = parts.relay != nullptr && call.api.target == Target::any_node &&
+             !is_login_api(call.api.info.key) && call.api.permission.operation != auth::Operation::delivery &&
+             (!replica_ || parts.relay->is_remote(parts.tenants.group_of(call.tenant)));
+  return relayed_ ? relay_request(*this) : run();
+}
 
 Task<Bytes> Exchange::run() {
   const ApiInfo& info = call.api.info;
@@ -360,16 +376,18 @@ Task<Reply<void>> Exchange::authorize(auth::Permission permission) {
 }
 
 UniqueFunction<void()> Exchange::closer(const char* reason) {
-  const auto close = [weak = std::weak_ptr(session), &context = call.context, reason] {
+  const auto close = [weak = std::weak_ptr(session), reason] {
     const auto self = weak.lock();
     if (!self || self->client.closed.stop_requested()) return;
-    context.warn("connection_closed", {{"address", self->client.address}, {"reason", reason}});
+    self->service.node_context().warn("connection_closed",
+                                      {{"address", self->client.address}, {"reason", reason}});
     self->drain();
   };
   return [&on = executor(), close] { on.post(close); };
 }
 
 Task<Reply<void>> Exchange::check_node() {
+  if (!replica_) co_return call.failure({ErrorCode::not_leader, "this node has no replica of the tenant"});
   Context& context = call.context;
   const bool needs_leader = call.api.target != Target::any_node;
   if (needs_leader) {
@@ -402,11 +420,17 @@ void Exchange::audit_change(const std::string& resource) {
 
 UniqueFunction<void()> Exchange::finish(std::size_t response_bytes) {
   Context& context = call.context;
-  session->service.metrics.count(call, frame.bytes.size(), response_bytes,
-                                 context.clock.mono_us() - started_us_);
-  if (call.api.permission.audited())
+  if (!relayed_)
+    session->service.metrics.count(call, frame.bytes.size(), response_bytes,
+                                   context.clock.mono_us() - started_us_);
+  if (!relayed_ && call.api.permission.audited())
     audit_log().info("kafka_call", {{"resources", call.report.resources},
                                     {"error_code", static_cast<int>(call.report.error)}});
+  // A client that does not read its response must not keep the replica open.
+  if (auto& undelivered = call.report.undelivered)
+    undelivered = [weak = std::weak_ptr(replica_), undo = std::move(undelivered)]() mutable {
+      if (const auto open = weak.lock()) undo();
+    };
   const api::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame.bytes),
                          static_cast<std::int64_t>(response_bytes)};
   return

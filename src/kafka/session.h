@@ -17,18 +17,21 @@ struct ServiceState {
   const ServiceParts parts;
   const std::vector<Api> apis;
   Metrics metrics{apis};
-  std::vector<std::unique_ptr<Context>> contexts{};  // by Raft group
+  broker::ByGroup<Context> contexts{parts.tenants};
+  std::atomic<std::uint64_t> relayed_bytes = 0;  // reserved by the requests of other nodes
 
-  Context& context_of(std::string_view tenant) const {
-    return *contexts[contexts.size() == 1 ? 0 : parts.group_of(tenant)];
-  }
+  // Returns the context that lasts as long as the node, for what needs no tenant's data.
+  Context& node_context() const { return *contexts.find(0); }
+  // Returns null if the frame's API is not supported.
+  const Api* api_of(const RequestFrame& frame) const;
 };
 
 // As in Kafka, a request starts when the one before it has its response, so that it sees its effects. Only a
 // handler that calls allow_next() overlaps with the next request.
 class ClientSession final : public Session, public std::enable_shared_from_this<ClientSession> {
  public:
-  ClientSession(ServiceState& state, Transport& transport, Executor& runs_on, Call::Client peer);
+  // `transport` is null for the session of a relayed request.
+  ClientSession(ServiceState& state, Transport* transport, Executor& runs_on, Call::Client peer);
 
   void receive(RequestFrame frame) override;
   bool accepts(std::uint32_t bytes) override;
@@ -92,11 +95,17 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
 
 // One request that has started. Use it on the session's executor, unless Call::Host says otherwise.
 class Exchange final : public Call::Host, public std::enable_shared_from_this<Exchange> {
+  // Keeps the tenant's replica open until the other members are gone. If this node does not serve it, this is
+  // null, `call` has the node's context, and only the handlers of the login are admitted.
+  const std::shared_ptr<Context> replica_;
+
  public:
   Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame received);
 
   // Runs the handler and returns the response, which is empty if there is none.
   Task<Bytes> run();
+  // The same, but on another node if that serves the tenant better and clients may send the request anywhere.
+  Task<Bytes> run_or_relay();
   // Counts the request, and returns the callback for Transport::send(), which holds the response's memory.
   UniqueFunction<void()> finish(std::size_t response_bytes);
 
@@ -120,6 +129,7 @@ class Exchange final : public Call::Host, public std::enable_shared_from_this<Ex
   Logger audit_log() const;
 
   api::Admission admission_;
+  bool relayed_ = false;  // the other node admits, counts and audits it
   std::optional<std::stop_callback<UniqueFunction<void()>>> on_close_;
   const std::string actor_;  // only for an audited API
   std::set<std::string> audited_changes_;

@@ -9,6 +9,7 @@
 #include "crash/disk_checkpoint.h"
 #include "kafka/protocol/record_batch.h"
 #include "kafka/service.h"
+#include "placement/relay.h"
 #include "sim/runtime/scheduler.h"
 #include "support/kafka_frames.h"
 #include "support/ram_disk.h"
@@ -29,9 +30,34 @@ struct TestConnection final : Transport {
   bool reads = true, closed = false;
 };
 
+// Takes every call to the first service that was made with it.
+struct LoopbackRelay final : placement::Relay {
+  bool is_remote(std::size_t) const override { return false; }
+  Task<RequestResult<Response>> call(Call given) override {
+    auto body = co_await completion<std::optional<Bytes>>([&](auto done) {
+      if (!reachable) return done(std::nullopt);
+      handler({given.group, given.request, given.cancelled,
+               [then = std::move(done)](std::optional<Bytes> response, UniqueFunction<void()>) mutable {
+                 then(std::move(response));
+               }});
+    });
+    if (!body) co_return RequestError{ErrorCode::no_leader, "no node serves the group"};
+    co_return Response{NodeId{1}, *std::move(body)};
+  }
+  void serve(placement::RelayService, std::function<void(Incoming)> given) override {
+    if (!handler) handler = std::move(given);
+  }
+  void drain(UniqueFunction<void()> done) override { done(); }
+  void stop() override {}
+  std::string metrics_text() const override { return ""; }
+
+  std::function<void(Incoming)> handler;
+  bool reachable = true;
+};
+
 class TestNode {
  public:
-  explicit TestNode(api::Authenticator authenticator = nullptr) {
+  explicit TestNode(api::Authenticator authenticator = nullptr) : authenticator_(std::move(authenticator)) {
     broker::Settings settings;
     settings.directory = "/data";
     settings.executors = &process_;
@@ -39,12 +65,7 @@ class TestNode {
     settings.logs.prealloc_bytes = 0;
     const Logger log(null_log(), "kafka");
     broker_ = broker::Broker::open(settings, disk_, clock_, random_, log, {}).value();
-    service_ = Service::make({.brokers = {broker_.get()},
-                              .executor = *executor_,
-                              .random = random_,
-                              .log = log,
-                              .authenticator = std::move(authenticator),
-                              .responses = responses});
+    add_service(broker::TenantGroups());
   }
   ~TestNode() {
     for (TestConnection& connection : connections_) connection.session->disconnect();
@@ -56,9 +77,27 @@ class TestNode {
   const std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();
   broker::Broker& broker() { return *broker_; }
 
+  LoopbackRelay relay;
+
+  // Adds the listener of another node, which serves group 0 and takes all later connections.
+  Service& add_service(broker::TenantGroups tenants) {
+    services_.push_back(Service::make({.executor = *executor_,
+                                       .random = random_,
+                                       .log = Logger(null_log(), "kafka"),
+                                       .tenants = std::move(tenants),
+                                       .relay = &relay,
+                                       .authenticator = authenticator_,
+                                       .responses = responses}));
+    attach(0);
+    return *services_.back();
+  }
+  broker::Attachment& attach(std::size_t group) {
+    return *attached_.emplace_back(services_.back()->attach(group, *broker_, *executor_));
+  }
+
   TestConnection& connect() {
     TestConnection& connection = connections_.emplace_back();
-    connection.session = service_->connect(connection, *executor_, "client", "node");
+    connection.session = services_.back()->connect(connection, *executor_, "client", "node");
     return connection;
   }
 
@@ -96,7 +135,9 @@ class TestNode {
   crash::DiskCheckpoints checkpoints_{disk_};
   const std::unique_ptr<Executor> executor_ = process_.thread("kafka");
   std::unique_ptr<broker::Broker> broker_;
-  std::unique_ptr<Service> service_;
+  const api::Authenticator authenticator_;
+  std::vector<std::unique_ptr<Service>> services_;
+  std::vector<std::unique_ptr<broker::Attachment>> attached_;
   std::list<TestConnection> connections_;
 };
 

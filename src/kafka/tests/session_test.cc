@@ -299,6 +299,66 @@ Task<RequestResult<api::Admission>> throttle() {
   co_return RequestError{ErrorCode::rate_limited, "too many requests"};
 }
 
+TEST_F(KafkaSession, ANodeWithoutTheReplicaRelaysOrAnswersAsAFollower) {
+  node_.add_service(broker::TenantGroups(2, 3));
+  EXPECT_EQ(node_.call(MetadataRequest{.topics = std::nullopt}).topics.at(0).topic_id, topic_);
+  EXPECT_EQ(node_.call(produce_).responses[0].partition_responses[0].error_code,
+            Code::not_leader_or_follower);
+  EXPECT_EQ(node_.call(HeartbeatRequest{.group_id = "g"}).error_code, Code::not_coordinator);
+  EXPECT_EQ(node_.call(ShareFetchRequest{.group_id = "g"}).error_code, Code::not_leader_or_follower);
+  node_.relay.reachable = false;
+  TestConnection& client = node_.connect();
+  client.request(MetadataRequest());
+  node_.run_for(kSecondUs);
+  EXPECT_TRUE(client.closed);
+}
+
+TEST_F(KafkaSession, AReleaseEndsTheWaitsAndKeepsTheConnections) {
+  node_.add_service(broker::TenantGroups(2, 3));
+  broker::Attachment& replica = node_.attach(1);
+  TestConnection &fetching = node_.connect(), &joining = node_.connect();
+  fetching.request(fetch_from(0, 30'000));
+  joining.request(JoinGroupRequest{.group_id = "g",
+                                   .session_timeout_ms = 30'000,
+                                   .rebalance_timeout_ms = 30'000,
+                                   .group_instance_id = "a",
+                                   .protocol_type = "consumer",
+                                   .protocols = {{"range"}}});
+  node_.run_for(10 * kMsUs);
+  bool released = false;
+  node_.broker().drain();
+  replica.release([&] { released = true; });
+  EXPECT_FALSE(released);
+  node_.run_for(300 * kMsUs);
+  EXPECT_TRUE(released);
+  EXPECT_EQ(read_response<JoinGroupRequest>(joining.responses.at(0))->error_code, Code::not_coordinator);
+  EXPECT_EQ(node_.call(MetadataRequest{.topics = std::nullopt}, &fetching).topics.size(), 1U);
+}
+
+TEST(KafkaLogin, ARelayedRequestIsAdmittedOnceAndForItsTenant) {
+  const std::string tenant = "11111111-1111-4111-8111-111111111111";
+  int admissions = 0;
+  bool revoked = false;
+  TestNode node([&](std::string credential, auth::Permission permission) {
+    ++admissions;
+    return admit_tenant(revoked ? "" : std::move(credential), permission);
+  });
+  const Service& front = node.add_service(broker::TenantGroups(2, 3));
+  TestConnection& client = node.connect();
+  node.call(SaslHandshakeRequest{"PLAIN"}, &client);
+  const Bytes login = Bytes("\0u\0", 3) + tenant;
+  node.call(SaslAuthenticateRequest{login}, &client);
+  admissions = 0;
+  node.call(CreateTopicsRequest{{{"t", 1, -1}}}, &client);
+  EXPECT_EQ(admissions, 1);
+  EXPECT_TRUE(broker::TopicReads(node.broker().queries().state(), tenant).find("t"));
+  EXPECT_EQ(front.metrics_text().find("CreateTopics"), std::string::npos);
+  revoked = true;
+  client.request(CreateTopicsRequest());
+  node.run_for(kSecondUs);
+  EXPECT_TRUE(client.closed);
+}
+
 TEST(KafkaLogin, NoOtherApiWorksBeforeIt) {
   TestNode node(admit_tenant);
   const ApiVersionsResponse versions = node.call(ApiVersionsRequest());
