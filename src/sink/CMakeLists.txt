@@ -3,6 +3,7 @@ queen_add_module(sink
   broker_port.cc
   control_plane.cc
   directory_binding.cc
+  served_replicas.cc
   sink.cc
   tenant_lake.cc
   commit/bucket_calls.cc

@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "broker/cluster_service.h"
 #include "broker/history/history.h"
 #include "broker/pipeline/submit.h"
 #include "broker/query/state/erasure_reads.h"
@@ -103,8 +104,14 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
 Task<CallOutcome<machine::KvOutcome>> run_kv(broker::Broker& broker, machine::Command command) {
   co_await resume_on(broker.queries());
   auto result = co_await broker.writes().submit(std::move(command));
-  if (const auto failure = broker::failure_of(result)) co_return tl::unexpected(call_error_of(*failure));
-  co_return std::get<machine::KvOutcome>(std::move(result->body));
+  const auto failure = broker::failure_of(result);
+  if (!failure) co_return std::get<machine::KvOutcome>(std::move(result->body));
+  CallError error = call_error_of(*failure);
+  // A halted replica never writes again, and cannot be reopened while its sinks keep trying.
+  if (broker.draining() && broker.cluster() != nullptr &&
+      broker.cluster()->replication().status().role == replica::Role::stopped)
+    error.retriable = false;
+  co_return tl::unexpected(std::move(error));
 }
 
 Task<CallOutcome<machine::Nothing>> run_erasure(broker::Broker& broker, machine::Command command) {

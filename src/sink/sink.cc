@@ -37,6 +37,7 @@ class TenantSinks {
   // Reconciles every 2 s. Returns after stop(), once every sink has drained.
   Task<void> run();
   void stop();
+  void review_duties();
 
   // Returns the error of the last control plane read, or an empty string if it succeeded.
   std::string error() const;
@@ -102,6 +103,12 @@ void TenantSinks::stop() {
   interrupt_.stop();
   for (auto& [tenant, slot] : own_slots()) {
     if (slot.unit) slot.unit->stop();
+  }
+}
+
+void TenantSinks::review_duties() {
+  for (auto& [tenant, slot] : own_slots()) {
+    if (slot.unit) slot.unit->review_duty();
   }
 }
 
@@ -294,6 +301,7 @@ class Manager final : public SinkManager {
                .glue = std::move(parts.glue)},
         units_(executor) {
     shared_.job = parts.job;
+    parts_.duty = std::move(parts.duty);
     parts_.registry = std::move(parts.registry);
     if (parts_.builders.empty()) parts_.builders.push_back(&executor);
     if (!parts_.crash) parts_.crash = [](CrashPoint) { std::abort(); };
@@ -313,6 +321,13 @@ class Manager final : public SinkManager {
     executor_.post([this] { begin(); });
   }
 
+  void review_duties() override {
+    executor_.post([this] {
+      if (environment_) environment_->review_duty();
+      if (tenants_) tenants_->review_duties();
+    });
+  }
+
   void drain(UniqueFunction<void()> done) override {
     executor_.post([this, done = std::move(done)]() mutable {
       drained_ = std::move(done);
@@ -330,7 +345,9 @@ class Manager final : public SinkManager {
   std::string status_json() const override {
     const std::string error = tenants_ ? tenants_->error() : std::string();
     std::vector<std::string> sinks;
-    each_unit([&](const SinkSupervisor& unit) { sinks.push_back(unit.status_json()); });
+    each_unit([&](const SinkSupervisor& unit) {
+      if (parts_.duty(unit.tenant()) != Duty::none) sinks.push_back(unit.status_json());
+    });
     return fmt::format(
         R"({{"mode":"in-process","phase":"{}","threads":{},"controlPlane":{{"error":{}}},"sinks":[{}]}})",
         phase_.load(), settings_.node.threads, error.empty() ? "null" : json_string(error),

@@ -33,12 +33,22 @@ class ControlPlanePort;
 class TenantLake;
 struct SinkStatus;
 
+// What a node does for the sink of a tenant.
+enum class Duty : std::uint8_t {
+  none,     // it does not serve the tenant
+  standby,  // it does not vote, and only reads the lake
+  run,
+};
+
 // The manager's dependencies. Objects that they point to must outlive it.
 struct SinkParts {
   // Factories for a tenant's broker port and bucket client. Called on the executor whenever a sink starts.
-  // `store` is also called, on any thread, for the readers of a lake.
+  // `store` is also called, on any thread, for the readers of a lake. `broker` returns null if the duty has
+  // just ended.
   std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
   std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
+  // Thread-safe. Call SinkManager::review_duties() after a change.
+  std::function<Duty(const std::string& tenant)> duty = [](const std::string&) { return Duty::run; };
   // Needed only by a sink with a Glue database.
   std::function<std::unique_ptr<s3::HttpClient>(s3::HttpSettings)> glue;
   // Creates the client of a sink that has a schema registry.
@@ -53,8 +63,8 @@ struct SinkParts {
   ControlPlanePort* control_plane = nullptr;
   const crypto::PayloadCipher* cipher = nullptr;
   // Called on the executor when the environment's sink has stored its first start and the queues that it
-  // mirrors, or has failed to. It may be called again. A node that serves requests only after this call has
-  // no queue that the sink overlooks, even after a crash.
+  // mirrors, has failed to, or stands by. It may be called again. A node that serves requests only after this
+  // call has no queue that the sink overlooks, even after a crash.
   std::function<void()> on_registered;
 };
 
@@ -66,6 +76,8 @@ class SinkManager {
   virtual ~SinkManager() = default;
   // Starts the sinks asynchronously. Call it once.
   virtual void start() = 0;
+  // Starts and stops sinks according to SinkParts::duty. One that stops drains, and then destroys its port.
+  virtual void review_duties() = 0;
   // Commits in-progress, old or large windows and releases the leases. Calls `done` on the executor when
   // finished, or after QUEEN_S3_SHUTDOWN_GRACE_MS. Call it once.
   virtual void drain(UniqueFunction<void()> done) = 0;

@@ -102,6 +102,7 @@ class LakeView {
   const AsyncSemaphore::Permit call_;
   const std::shared_ptr<TenantLake> lake_;
   const std::int64_t deadline_mono_us_;
+  const std::shared_ptr<void> replica_ = tenant_->replica.lock();
   const std::uint64_t cache_bytes_ = cache_.share_of(*tenant_);
   Committed pointer_;
   std::shared_ptr<const Inventory> root_;

@@ -27,7 +27,8 @@ Status ReadCache::admit(const TenantReads& tenant, std::uint64_t more) const {
 }
 
 std::uint64_t ReadCache::share_of(const TenantReads& tenant) const {
-  if (tenant.lake.expired()) return 0;
+  const auto replica = tenant.replica.lock();
+  if (!replica || tenant.lake.expired()) return 0;
   const auto left = tenant.account->memory.cache_bytes_max(*tenant.account);
   return left ? std::min(bytes_max, static_cast<std::uint64_t>(*left)) : bytes_max;
 }
@@ -41,7 +42,7 @@ void ReadCache::trim(const TenantReads& tenant) {
     trim_timer.reset();
     std::erase_if(tenants, [this](const auto& one) {
       if (values.cost(one.first) > 0) trim(*one.second);
-      return one.second->lake.expired() && values.cost(one.first) == 0;
+      return (one.second->lake.expired() || one.second->replica.expired()) && values.cost(one.first) == 0;
     });
   });
 }

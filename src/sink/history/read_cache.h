@@ -48,6 +48,7 @@ class ReadCharge {
 // What the reads of one configuration of a tenant's sink share.
 struct TenantReads {
   const std::shared_ptr<broker::HeldAccount> account;  // its tenant owns the values in the cache
+  const std::weak_ptr<void> replica;                   // see ReadAccount
   const std::uint64_t id;                              // starts the names of those values
   const std::weak_ptr<TenantLake> lake;
   AsyncSemaphore calls, requests;
@@ -69,8 +70,8 @@ struct ReadCache {
   // Whether the tenant may take `more` bytes outside the cache. It may while the node has room, and always up
   // to an equal share, so that a slow bucket holds back only its own tenant. Errors: busy.
   Status admit(const TenantReads& tenant, std::uint64_t more) const;
-  // Returns how much the tenant may have in the cache: what its account leaves, and nothing once its sink is
-  // gone. Takes the store's lock.
+  // Returns how much the tenant may have in the cache: what its account leaves, and nothing once its sink or
+  // replica is gone. Takes the store's lock.
   std::uint64_t share_of(const TenantReads& tenant) const;
   // Evicts what exceeds that share, and goes on doing so for all tenants every second, as their accounts
   // fill.

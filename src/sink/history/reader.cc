@@ -196,14 +196,18 @@ class BucketReader final : public broker::LakeReader {
   // Moves to the reader's thread, and waits until the tenant may have another call in progress.
   Task<Result<std::unique_ptr<LakeView>>> open(const broker::LakeSource& source) {
     Executor& executor = cache_.executor;
+    const ReadAccount payer = accounts_(source.tenant);
+    if (!payer.account) co_return Error{Errc::unavailable, "this node is closing its replica; retry"};
     co_await cache_.turns.turn(source.tenant);
     const auto found = sinks_.lake(source.tenant);
     if (!found || found->settings().sink != source.sink)
       co_return Error{Errc::unavailable, fmt::format("this node does not run the sink {}", source.sink)};
     const auto known = cache_.tenants.find(source.tenant);
-    if (known == cache_.tenants.end() || known->second->lake.lock() != found) {
+    if (known == cache_.tenants.end() || known->second->lake.lock() != found ||
+        known->second->replica.expired()) {
       cache_.values.trim(source.tenant, 0);
-      cache_.tenants[source.tenant].reset(new TenantReads{accounts_(source.tenant),
+      cache_.tenants[source.tenant].reset(new TenantReads{payer.account,
+                                                          payer.replica,
                                                           ++last_id_,
                                                           found,
                                                           {executor, kCallsPerTenant},

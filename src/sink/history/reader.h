@@ -7,10 +7,18 @@
 
 namespace queen::sink {
 
-using AccountOf = std::function<std::shared_ptr<broker::HeldAccount>(const std::string& tenant)>;
+// Where the reads of a tenant are charged. Both are null if the node does not serve the tenant.
+struct ReadAccount {
+  std::shared_ptr<broker::HeldAccount> account{};
+  // Keeps the account's HeldMemory alive, if that can end before the reader. It is held during a read, whose
+  // caller continues in the same task of the executor.
+  std::shared_ptr<void> replica = account;
+};
+// Thread-safe.
+using AccountOf = std::function<ReadAccount(const std::string& tenant)>;
 
 // It decodes on `executor`, where tenants take turns, and caches at most `cache_bytes`, within their
-// accounts. Stop the executor before destroying the reader or a HeldMemory, and destroy it only after
+// accounts. Stop the executor before destroying the reader, and destroy it only after
 // `sinks`, whose clients post to it.
 std::unique_ptr<broker::LakeReader> make_lake_reader(const SinkManager& sinks, Executor& executor,
                                                      std::uint64_t cache_bytes, AccountOf accounts);

@@ -175,7 +175,7 @@ struct UnitState {
   std::string tenant;
   std::string source = "env";      // or `cp`: the control plane
   std::string cluster;             // empty unless the source is `cp`
-  std::string phase = "starting";  // starting, running, backoff, stopped, error
+  std::string phase = "starting";  // starting, running, standby, backoff, stopped, error
   std::string error;               // why it cannot run
   std::uint64_t restarts = 0;
   std::string last_exit;       // reason for the last unexpected exit

@@ -41,8 +41,8 @@ Logger scope_of(const Logger& log, const std::string& tenant) {
 // The objects that are recreated for each run.
 struct SinkSupervisor::Instance {
   Instance(const SupervisorParts& parts, const UnitOwner& owner, const UnitSettings& settings,
-           StatusBoard& board, const Logger& log)
-      : broker(parts.broker(owner.tenant)),
+           StatusBoard& board, const Logger& log, std::unique_ptr<BrokerPort> port)
+      : broker(std::move(port)),
         store(parts.store(observed_client(parts, owner, settings, board))),
         glue(settings.glue.database.empty() ? nullptr : parts.glue(glue_client_settings(settings))),
         calls(*broker, parts.executor),
@@ -118,11 +118,38 @@ void SinkSupervisor::stop() {
   if (instance_) instance_->unit.stop();
 }
 
+void SinkSupervisor::review_duty() {
+  if (off_duty_) return interrupt_.hand_off();
+  if (!instance_ || parts_.duty(owner_.tenant) == Duty::run) return;
+  off_duty_ = true;
+  instance_->unit.stop();
+}
+
+// Waits for the next review. What an earlier run has reported would be out of date.
+Task<void> SinkSupervisor::stand_by(Duty duty) {
+  update_state([](UnitState& state) {
+    state.phase = "standby";
+    state.backoff_us = 0;
+  });
+  const SinkStatus last = status();
+  for (const auto& [queue, row] : last.board.queues) board_.forget_queue(queue);
+  board_.forget_failures();
+  board_.set_bucket({});
+  board_.set_placement({});
+  board_.set_unknown_losses({});
+  parts_.shared.metrics.forget(owner_.tenant);
+  if (duty == Duty::standby && owner_.registration.on_attempted) owner_.registration.on_attempted();
+  co_await interrupt_.pause(kHealthyRunUs);
+}
+
 // Runs the sink once. Returns the reason if it exits unexpectedly.
 Task<std::string> SinkSupervisor::run_once() {
   std::string why;
   try {
-    instance_ = std::make_unique<Instance>(parts_, owner_, *settings_, board_, log_);
+    auto port = parts_.broker(owner_.tenant);
+    off_duty_ = !port;
+    if (off_duty_) co_return why;
+    instance_ = std::make_unique<Instance>(parts_, owner_, *settings_, board_, log_, std::move(port));
     instance_->sink.schemas = schemas_;
     co_await instance_->unit.run(owner_.registration);
     why = instance_->unit.failure();
@@ -139,10 +166,17 @@ Task<void> SinkSupervisor::run() {
     while (!interrupt_.stopping()) co_await interrupt_.pause(kHealthyRunUs);
     co_return;
   }
-  parts_.shared.metrics.begin_tenant(owner_.tenant);
   log_.info(start_line(*settings_, parts_.node, owner_.tenant, parts_.version));
   std::int64_t backoff = kBackoffMinUs;
   while (!interrupt_.stopping()) {
+    interrupt_.hand_off_done();
+    const Duty duty = parts_.duty(owner_.tenant);
+    off_duty_ = duty != Duty::run;
+    if (off_duty_) {
+      co_await stand_by(duty);
+      continue;
+    }
+    parts_.shared.metrics.begin_tenant(owner_.tenant);
     running_since_us_ = parts_.executor.clock().mono_us();
     update_state([](UnitState& state) {
       state.phase = "running";
@@ -150,7 +184,7 @@ Task<void> SinkSupervisor::run() {
     });
     const std::string why = truncate_error(co_await run_once());
     instance_.reset();
-    if (interrupt_.stopping()) break;
+    if (interrupt_.stopping() || off_duty_) continue;
     if (parts_.executor.clock().mono_us() - running_since_us_ >= kHealthyRunUs) backoff = kBackoffMinUs;
     update_state([&](UnitState& state) {
       state.phase = "backoff";

@@ -10,6 +10,7 @@
 
 #include "base/mutex.h"
 #include "sink/runtime/sink_unit.h"
+#include "sink/sink.h"
 #include "sink/tenant_lake.h"
 
 namespace queen::sink {
@@ -28,6 +29,7 @@ struct SupervisorParts {
   std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
   std::function<std::unique_ptr<s3::HttpClient>(s3::HttpSettings)> glue;
   std::function<std::unique_ptr<schema::Registry>(const UnitSettings&)> registry = {};
+  std::function<Duty(const std::string& tenant)> duty = {};
 };
 
 struct UnitOwner {
@@ -37,7 +39,8 @@ struct UnitOwner {
   Registration registration;
 };
 
-// Call run() and stop() on the executor; the other methods are thread-safe. Must outlive run().
+// Call run(), stop() and review_duty() on the executor; the other methods are thread-safe. Must outlive
+// run().
 class SinkSupervisor {
  public:
   // If `settings` is an error, the sink reports it and stays in phase `error`.
@@ -49,6 +52,8 @@ class SinkSupervisor {
   // Returns after stop(), once all leases are released.
   Task<void> run();
   void stop();
+  // See SinkManager::review_duties().
+  void review_duty();
 
   const std::string& tenant() const { return owner_.tenant; }
   // Null if the settings are invalid.
@@ -60,6 +65,7 @@ class SinkSupervisor {
  private:
   struct Instance;
   Task<std::string> run_once();
+  Task<void> stand_by(Duty duty);
   void update_state(const std::function<void(UnitState&)>& change);
 
   const SupervisorParts& parts_;
@@ -71,6 +77,7 @@ class SinkSupervisor {
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;
+  bool off_duty_ = false;  // the instance was stopped, or not started, for that reason
   mutable Mutex mutex_;
   UnitState state_ GUARDED_BY(mutex_);  // without the uptime
   std::atomic<std::int64_t> running_since_us_ = 0;

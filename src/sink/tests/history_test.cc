@@ -23,6 +23,7 @@ using queen::broker::LakeRange;
 
 struct OneLake final : SinkManager {
   void start() override {}
+  void review_duties() override {}
   void drain(UniqueFunction<void()>) override {}
   std::string status_json() const override { return ""; }
   std::string metrics_text() const override { return ""; }
@@ -44,8 +45,9 @@ class LakeHistory : public ::testing::Test, public TableEnv {
   }
 
   void clear_cache() {
-    reader_ = make_lake_reader(sinks_, executor, 64 << 20,
-                               [this](const std::string& tenant) { return held_->account(tenant); });
+    reader_ = make_lake_reader(sinks_, executor, 64 << 20, [this](const std::string& tenant) {
+      return replica_ ? ReadAccount{held_->account(tenant), replica_} : ReadAccount();
+    });
   }
   void add(const std::string& partition, int count, std::size_t padding = 0) {
     for (int i = 0; i < count; ++i)
@@ -104,6 +106,7 @@ class LakeHistory : public ::testing::Test, public TableEnv {
     return text_of(wait(reader_->read(source(), {range}, 64 << 20)).front());
   }
 
+  std::shared_ptr<void> replica_ = std::make_shared<int>();
   OneLake sinks_;
   queen::store::Store rows_;
   std::optional<queen::broker::HeldMemory> held_{std::in_place, rows_, queen::broker::HeldMemory::Limits{}};
@@ -132,6 +135,22 @@ TEST_F(LakeHistory, ReadsTheSameBeforeAndAfterMaintenance) {
   add("a", 2);
   mirror();
   EXPECT_EQ(read(all("a", 14)), "14+3");
+}
+
+TEST_F(LakeHistory, AReadKeepsItsReplicaOpenAndTheCacheDoesNot) {
+  add("a", 3);
+  mirror();
+  const std::weak_ptr<void> open = replica_;
+  std::string text;
+  queen::start(reader_->read(source(), {all("a")}, 64 << 20),
+               [&](const auto& results) { text = text_of(results.front()); });
+  replica_.reset();
+  ASSERT_TRUE(run_until([&] { return open.expired(); }));
+  EXPECT_EQ(text, "0+3");
+  held_.reset();
+  EXPECT_THAT(read(all("a")), HasSubstr("closing its replica"));
+  run_for(2 * kSecond);
+  EXPECT_THAT(reader_->metrics_text(), HasSubstr("queen_s3_read_cache_bytes 0\n"));
 }
 
 TEST_F(LakeHistory, RequestsDoNotGrowWithTheAgeOfTheTable) {
@@ -355,7 +374,7 @@ TEST_F(LakeHistory, ATenantGetsItsShareOfMemoryWhateverAnotherHolds) {
   ReadCache cache{executor, 64 * kMiB};  // which allows 80 MiB outside the cache
   for (const char* name : {"greedy", "modest"})
     cache.tenants[name].reset(
-        new TenantReads{held_->account(name), 0, {}, {executor, 1}, {executor, 1}, {executor, 1}});
+        new TenantReads{held_->account(name), {}, 0, {}, {executor, 1}, {executor, 1}, {executor, 1}});
   const TenantReads &greedy = *cache.tenants["greedy"], &modest = *cache.tenants["modest"];
   EXPECT_FALSE(cache.admit(greedy, 81 * kMiB));
   {

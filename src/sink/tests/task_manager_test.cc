@@ -41,6 +41,43 @@ TEST(SinkManager, ShipsReportsAndReleasesEverything) {
   EXPECT_FALSE(env.broker.live(presence_key("default", "node-1@a")));
 }
 
+TEST(SinkManager, TouchesTheBrokerAndTheBucketOnlyWhileItHasTheDuty) {
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
+  ManagerNode node(env, quick_unit(), "node-1@a", quick_node(), {.duty = Duty::standby});
+  env.run_for(10 * kSecond);
+  EXPECT_EQ(env.broker.kv_calls + node.requests.size(), 0U);
+  EXPECT_THAT(node.status(), HasSubstr(R"("phase":"standby")"));
+  EXPECT_TRUE(node.manager().lake(kDefaultTenant));
+  for (const unsigned k : {1U, 2U}) {
+    node.set_duty(Duty::run);
+    ASSERT_TRUE(env.run_until([&] { return env.committed_k() == k; }));
+    node.set_duty(Duty::none);
+    ASSERT_TRUE(env.run_until([&] { return node.link().ports == 0; }, 2 * kSecond));
+    EXPECT_FALSE(env.broker.live(lease_key("default", kQueue)));
+    EXPECT_FALSE(env.broker.live(presence_key("default", "node-1@a")));
+    EXPECT_THAT(node.status(), HasSubstr(R"("sinks":[])"));
+    env.broker.push(kQueue, "p", "2");
+  }
+  EXPECT_EQ(node.log.count("sink_restarted"), 0U);
+}
+
+TEST(SinkManager, LetsGoOfABrokerThatHasHaltedOrHasNoLeader) {
+  for (const bool halted : {true, false}) {
+    TestEnv env;
+    env.broker.push(kQueue, "p", "1");
+    ManagerNode node(env, quick_unit(), "node-1@a");
+    ASSERT_TRUE(env.run_until(
+        [&] { return node.requests.size() > 0 && node.requests.back().kind == StoreRequest::Kind::put; }));
+    node.die();
+    node.link().final = halted;
+    node.set_duty(Duty::none);
+    EXPECT_TRUE(env.run_until([&] { return node.link().ports == 0; },
+                              halted ? 3 * kSecond : quick_node().shutdown_grace_us + 30 * kSecond))
+        << halted;
+  }
+}
+
 TEST(SinkManager, UnreachableBucketStartsNothingAndRecovers) {
   TestEnv env;
   env.broker.push(kQueue, "p", "1");

@@ -29,6 +29,8 @@ struct Link {
   bool final = false;            // makes a dead node's errors non-retriable, so that its tasks exit
   bool lists_get_stuck = false;  // a listing of checkpoints does not advance
   int fail_first_reads = 0;
+  Duty duty = Duty::run;
+  int ports = 0;                                                                    // that exist
   enum class Bucket : std::uint8_t { up, down, rejects_puts } bucket = Bucket::up;  // for this node only
 };
 
@@ -110,7 +112,8 @@ class LinkedStore final : public s3::ObjectStore {
 
 class LinkedPort final : public BrokerPort {
  public:
-  LinkedPort(TestEnv& env, Link& link) : env_(env), link_(link) {}
+  LinkedPort(TestEnv& env, Link& link) : env_(env), link_(link) { ++link_.ports; }
+  ~LinkedPort() override { --link_.ports; }
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     if (!inject_failure(done)) env_.broker.fetch(std::move(queue), std::move(requests), std::move(done));
   }
@@ -182,6 +185,7 @@ class ManagerNode {
     parts.broker = [&env, kept = parts_.get()](const std::string& /*tenant*/) {
       return std::make_unique<LinkedPort>(env, kept->link);
     };
+    parts.duty = [kept = parts_.get()](const std::string&) { return kept->link.duty; };
     parts.store = [&env, kept = parts_.get()](const s3::ClientSettings& client) {
       return std::make_unique<LinkedStore>(env, kept->link, kept->requests, client.on_attempt);
     };
@@ -203,6 +207,11 @@ class ManagerNode {
   // Simulates SIGKILL, as observed by other nodes.
   void die() { parts_->link.dead = true; }
   void set_bucket(Link::Bucket bucket) { parts_->link.bucket = bucket; }
+  void set_duty(Duty duty) {
+    parts_->link.duty = duty;
+    parts_->manager->review_duties();
+  }
+  Link& link() { return parts_->link; }
   SinkManager& manager() { return *parts_->manager; }
   std::string status() const { return parts_->manager->status_json(); }
   int held() const { return number("held"); }

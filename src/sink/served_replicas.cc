@@ -1,0 +1,82 @@
+#include "sink/served_replicas.h"
+
+#include "broker/cluster_service.h"
+#include "broker/history/history.h"
+
+namespace queen::sink {
+namespace {
+
+// A node without a membership may be a founder, whose sink must register before any client writes. One that
+// joins instead can write nothing until it is reopened with a snapshot.
+Duty duty_in(broker::Broker& broker) {
+  if (broker.cluster() == nullptr) return Duty::run;
+  const replica::ClusterStatus status = broker.cluster()->replication().status();
+  return status.membership.members.empty() || status.membership.is_voter(status.self) ? Duty::run
+                                                                                      : Duty::standby;
+}
+
+}  // namespace
+
+struct ServedReplicas::Served final : broker::Attachment {
+  Served(ServedReplicas& of, std::size_t number, broker::Broker& open, SinkManager& manager)
+      : owner(of), group(number), replica(open), sinks(manager) {}
+
+  // The broker's code continues on the reader's executor after a read has let go of the replica.
+  void release(UniqueFunction<void()> done) override {
+    const auto alive = owner.served_.find(group);
+    owner.served_.withdraw(group, [&reader = owner.parts_.reader_executor, then = std::move(done)]() mutable {
+      reader.post(std::move(then));
+    });
+    sinks.review_duties();
+  }
+
+  ServedReplicas& owner;
+  const std::size_t group;
+  broker::Broker& replica;
+  SinkManager& sinks;
+  std::atomic<Duty> duty = duty_in(replica);
+};
+
+Duty ServedReplicas::duty(const std::string& tenant) const {
+  const auto served = served_.of_tenant(tenant);
+  return served ? served->duty.load() : Duty::none;
+}
+
+std::unique_ptr<BrokerPort> ServedReplicas::port(const std::string& tenant) const {
+  const auto served = served_.of_tenant(tenant);
+  if (!served) return nullptr;
+  // A fetch that has timed out may outlive its port.
+  const auto fetch_threads = [this, served](UniqueFunction<void()> fetch) {
+    parts_.fetch_threads([served, run = std::move(fetch)]() mutable { run(); });
+  };
+  return make_broker_port(served->replica, tenant, parts_.sink_executor.clock(), parts_.random,
+                          fetch_threads);
+}
+
+ReadAccount ServedReplicas::account(const std::string& tenant) const {
+  const auto served = served_.of_tenant(tenant);
+  return served ? ReadAccount{served->replica.admin().held_memory().account(tenant), served} : ReadAccount();
+}
+
+std::unique_ptr<broker::Attachment> ServedReplicas::attach(std::size_t group, broker::Broker& broker,
+                                                           SinkManager& sinks, broker::LakeReader& reader) {
+  auto served = std::make_unique<Served>(*this, group, broker, sinks);
+  served_.publish(group, *served);
+  broker.queries().history()->attach(reader);
+  sinks.review_duties();
+  if (broker.cluster() != nullptr) watch(served_.find(group));
+  return served;
+}
+
+void ServedReplicas::watch(const std::weak_ptr<Served>& weak) {
+  constexpr std::int64_t kIntervalUs = 250'000;
+  parts_.sink_executor.post_after(kIntervalUs, [this, weak] {
+    const auto served = weak.lock();
+    if (!served) return;
+    if (const Duty now = duty_in(served->replica); served->duty.exchange(now) != now)
+      served->sinks.review_duties();
+    watch(weak);
+  });
+}
+
+}  // namespace queen::sink
