@@ -1,7 +1,9 @@
 #include "app/brokers.h"
 
-#include <atomic>
+#include <fmt/format.h>
 
+#include "app/boot_remedy.h"
+#include "base/time_units.h"
 #include "broker/cluster/directory_repair.h"
 #include "broker/cluster_service.h"
 
@@ -27,52 +29,81 @@ class GroupLogSink final : public LogSink {
   const std::size_t group_;
 };
 
+// Longer than any request, the hand-over of ephemeral queues and the sink's grace period together.
+constexpr std::int64_t kReleaseUs = 5 * kMinuteUs;
+
+// Waits until `begin` has called its argument.
+Task<void> called_back(std::function<void(UniqueFunction<void()>)> begin) {
+  co_await completion<void>([&begin](Completer<void> done) { begin(std::move(done)); });
+}
+
 }  // namespace
 
 // Each member outlives those after it.
 struct Brokers::Group {
+  void stop() const {
+    if (broker) broker->stop();
+    for (const auto& executor : executors) executor->stop();
+  }
+  void detach() {
+    while (!attachments.empty()) attachments.pop_back();
+  }
+
   std::unique_ptr<LogSink> log;  // null if there is only one group
   std::unique_ptr<peer::Transport> transport;
-  std::unique_ptr<broker::Broker> broker;
+  std::vector<std::unique_ptr<Executor>> executors;
+  std::unique_ptr<broker::Broker> broker;  // null unless it is open
+  std::vector<std::unique_ptr<broker::Attachment>> attachments;
+  bool was_open = false;
 };
 
-Brokers::Brokers(const NodeSettings& settings, LogSink& log) : settings_(settings), log_(log) {
-  const std::size_t count = settings.groups.tenants.count();
-  for (std::size_t number = 0; number < count; ++number) {
-    groups_.push_back(std::make_unique<Group>());
-    if (count > 1) groups_.back()->log = std::make_unique<GroupLogSink>(log, number);
-  }
+Brokers::Brokers(const NodeSettings& settings, disk::Disk& disk, Clock& clock, Random& random, LogSink& log)
+    : settings_(settings),
+      disk_(disk),
+      clock_(clock),
+      random_(random),
+      log_(log),
+      groups_(settings.groups.tenants.count()) {
+  for (std::size_t number = 0; number < groups_.size() && groups_.size() > 1; ++number)
+    groups_[number].log = std::make_unique<GroupLogSink>(log, number);
 }
 
-Brokers::~Brokers() = default;
+Brokers::~Brokers() {
+  stop();
+  groups_.resize(fixed_groups());
+  agent_.reset();
+}
 
-Logger Brokers::logger(const Group& group, std::string target) const {
-  return {group.log ? *group.log : log_, std::move(target)};
+Logger Brokers::logger(std::size_t number, std::string target) const {
+  return {groups_[number].log ? *groups_[number].log : log_, std::move(target)};
 }
 
 Status Brokers::listen() {
-  for (std::size_t number = 0; number < groups_.size(); ++number)
+  for (std::size_t number = 0; number < fixed_groups(); ++number)
     if (auto done = listen(number); !done) return done;
+  if (!settings_.placement) return {};
+  auto transport = peer::listen_tcp(
+      transport_of_group(*settings_.transport, settings_.groups, groups_.size()), Logger(log_, "relay"));
+  if (!transport) return std::move(transport).error();
+  relay_transport_ = std::move(*transport);
   return {};
 }
 
 Status Brokers::listen(std::size_t number) {
   if (!settings_.transport) return {};
-  Group& group = *groups_[number];
+  Group& group = groups_[number];
   group.transport.reset();
   auto transport = peer::listen_tcp(transport_of_group(*settings_.transport, settings_.groups, number),
-                                    logger(group, "peer"));
+                                    logger(number, "peer"));
   if (!transport) return std::move(transport).error();
   group.transport = std::move(*transport);
   return {};
 }
 
 // Returns `refusal` unless the other members have repaired the directory.
-Status Brokers::repair(std::size_t number, const broker::Settings& settings, Error refusal,
-                       const Environment& world) {
-  ThreadExecutor executor("queen-repair", world.clock);
-  auto repair = broker::DirectoryRepair::start(settings, world.disk, executor, world.random,
-                                               logger(*groups_[number], "rsm"));
+Status Brokers::repair(std::size_t number, const broker::Settings& settings, Error refusal) {
+  ThreadExecutor executor("queen-repair", clock_);
+  auto repair = broker::DirectoryRepair::start(settings, disk_, executor, random_, logger(number, "rsm"));
   if (!repair) return refusal;
   std::optional<Status> result;
   executor.run_until([&] { return (result = (*repair)->result()).has_value(); });
@@ -81,62 +112,162 @@ Status Brokers::repair(std::size_t number, const broker::Settings& settings, Err
   return Error{result->error().code, refusal.what + " (the repair failed: " + result->error().what + ")"};
 }
 
+Status Brokers::open_group(std::size_t number, broker::Settings settings,
+                           const std::function<void(double)>& progress) {
+  Group& group = groups_[number];
+  const auto attempt = [&] {
+    if (settings.raft) settings.raft->transport = group.transport.get();
+    return broker::Broker::open(settings, disk_, clock_, random_, logger(number, "rsm"), progress);
+  };
+  auto opened = attempt();
+  if (!opened && opened.error().code == Errc::corrupt) {
+    if (auto repaired = repair(number, settings, opened.error()); !repaired) return repaired;
+    opened = attempt();
+  }
+  if (!opened) return std::move(opened).error();
+  group.broker = std::move(*opened);
+  group.was_open = true;
+  return {};
+}
+
 // New pins are recorded once every group has found that no tenant with data leaves it.
-Status Brokers::open(disk::Disk& disk, Clock& clock, Random& random,
-                     const std::function<void(double)>& progress) {
+Status Brokers::open(const std::function<void(double)>& progress) {
   const broker::TenantGroups& tenants = settings_.groups.tenants;
-  const auto before = broker::claim_groups(disk, settings_.broker.directory, tenants);
+  const std::string& directory = settings_.broker.directory;
+  const auto before = broker::claim_groups(disk_, directory, tenants);
   if (!before) return before.error();
-  for (std::size_t number = 0; number < groups_.size(); ++number) {
-    Group& group = *groups_[number];
+  for (const std::size_t number : settings_.groups.force_recover)
+    if (!disk_.exists(tenants.directory_of(directory, number)).value_or(true))
+      return Error{Errc::invalid, fmt::format("QUEEN_RAFT_FORCE_RECOVER_GROUPS: this node has no replica of "
+                                              "group {}; recover it on a node that has",
+                                              number)};
+  for (std::size_t number = 0; number < fixed_groups(); ++number) {
     broker::Settings settings = broker_of_group(settings_.broker, settings_.groups, number);
     settings.moved_tenants = broker::tenants_leaving(number, *before, tenants);
-    const auto open = [&] {
-      if (settings.raft) settings.raft->transport = group.transport.get();
-      return broker::Broker::open(settings, disk, clock, random, logger(group, "rsm"), [&](double share) {
-        progress((static_cast<double>(number) + share) / static_cast<double>(groups_.size()));
-      });
-    };
-    auto opened = open();
-    if (!opened && opened.error().code == Errc::corrupt) {
-      if (auto repaired = repair(number, settings, opened.error(), {disk, clock, random}); !repaired)
-        return repaired;
-      opened = open();
-    }
-    if (!opened) return std::move(opened).error();
-    group.broker = std::move(*opened);
-  }
-  return *before == tenants ? Status{}
-                            : broker::save_tenant_groups(disk, settings_.broker.directory, tenants);
-}
-
-std::vector<broker::Broker*> Brokers::all() const {
-  std::vector<broker::Broker*> brokers;
-  brokers.reserve(groups_.size());
-  for (const auto& group : groups_) brokers.push_back(group->broker.get());
-  return brokers;
-}
-
-broker::Broker& Brokers::of_tenant(std::string_view tenant) const {
-  return *groups_[settings_.groups.tenants.group_of(tenant)]->broker;
-}
-
-void Brokers::resign(const std::function<void()>& done) {
-  if (!settings_.broker.raft) return done();
-  const auto left = std::make_shared<std::atomic<std::size_t>>(groups_.size());
-  for (const auto& group : groups_) {
-    group->broker->cluster()->replication().resign([left, done] {
-      if (--*left == 0) done();
+    auto opened = open_group(number, std::move(settings), [&](double share) {
+      progress((static_cast<double>(number) + share) / static_cast<double>(fixed_groups()));
     });
+    if (!opened) return opened;
+    replicas_.publish(number, *groups_[number].broker);
   }
+  if (settings_.placement) set_up_placement();
+  return *before == tenants ? Status{} : broker::save_tenant_groups(disk_, directory, tenants);
+}
+
+void Brokers::set_up_placement() {
+  agent_executor_ = std::make_unique<ThreadExecutor>("queen-placement", clock_);
+  agent_ = placement::Agent::make({*settings_.placement, settings_.groups.tenants, settings_.broker, first(),
+                                   *this, disk_, *agent_executor_, random_, Logger(log_, "placement")});
+  relay_timers_ = std::make_unique<ThreadExecutor>("queen-relay", clock_);
+  relay_ = placement::Relay::make(
+      {[this] { return agent_->view(); }, *relay_transport_, *relay_timers_, random_, Logger(log_, "relay")});
+}
+
+void Brokers::add_service(Service service, std::string thread) {
+  services_.push_back({std::move(service), std::move(thread)});
+  for (std::size_t number = 0; number < fixed_groups(); ++number) attach(number, services_.back());
+}
+
+void Brokers::attach(std::size_t number, const AddedService& service) {
+  Group& group = groups_[number];
+  Executor* executor = nullptr;
+  if (!service.thread.empty())
+    executor = group.executors.emplace_back(std::make_unique<ThreadExecutor>(service.thread, clock_)).get();
+  if (auto attachment = service.attach(number, *group.broker, executor))
+    group.attachments.push_back(std::move(attachment));
+}
+
+void Brokers::start_placement(std::function<void()> restart) {
+  restart_ = std::move(restart);
+  if (agent_) agent_->start();
+}
+
+// After freeze(), the caller is destroyed instead.
+Task<void> Brokers::move_to_worker() {
+  co_await resume_on(workers_);
+  if (frozen_) co_await completion<void>([](Completer<void>) {});
+}
+
+Task<Result<broker::Broker*>> Brokers::open(std::size_t number,
+                                            std::function<void(broker::Settings&)> adapt) {
+  co_await move_to_worker();
+  broker::Settings settings = broker_of_group(settings_.broker, settings_.groups, number);
+  // These are meant for the files that the node had when it started.
+  if (groups_[number].was_open) {
+    settings.raft->force_recover = false;
+    settings.raft->apply_skip.clear();
+  }
+  adapt(settings);
+  Status opened = listen(number);
+  if (opened) opened = open_group(number, settings, nullptr);
+  if (opened) co_return groups_[number].broker.get();
+  groups_[number].transport.reset();
+  co_return with_boot_remedy(opened.error(), settings);
+}
+
+Task<void> Brokers::serve(std::size_t number) {
+  co_await move_to_worker();
+  replicas_.publish(number, *groups_[number].broker);
+  for (const AddedService& service : services_) attach(number, service);
+}
+
+// The broker stays published until the modules have finished, because their requests look it up.
+Task<void> Brokers::release(std::size_t number) {
+  co_await move_to_worker();
+  const auto waiting = std::make_shared<bool>();
+  agent_executor_->post_after(kReleaseUs, [this, number, watched = std::weak_ptr(waiting)] {
+    if (watched.expired()) return;
+    logger(number, "placement")
+        .error("replica_not_released", {{"reason", "it is still in use, so the process exits"}});
+    restart_();
+  });
+  std::vector<Task<void>> releases;
+  for (const auto& attachment : groups_[number].attachments)
+    releases.push_back(called_back(std::bind_front(&broker::Attachment::release, attachment.get())));
+  groups_[number].broker->drain();
+  co_await when_all(std::move(releases));
+  co_await completion<void>([&](Completer<void> done) { replicas_.withdraw(number, std::move(done)); });
+}
+
+Task<void> Brokers::close(std::size_t number) {
+  co_await move_to_worker();
+  Group& group = groups_[number];
+  group.stop();
+  group.detach();
+  group.broker.reset();
+  group.executors.clear();
+  group.transport.reset();
+}
+
+void Brokers::freeze() {
+  if (frozen_.exchange(true)) return;
+  if (agent_) agent_->prepare_to_stop();
+  workers_.stop();
+}
+
+void Brokers::resign(UniqueFunction<void()> done) {
+  std::vector<Task<void>> resignations;
+  for (const Group& group : groups_)
+    if (group.broker && group.broker->cluster() != nullptr)
+      resignations.push_back(
+          called_back(std::bind_front(&replica::Cluster::resign, &group.broker->cluster()->replication())));
+  start(when_all(std::move(resignations)), std::move(done));
 }
 
 void Brokers::drain() {
-  for (const auto& group : groups_) group->broker->drain();
+  for (const Group& group : groups_)
+    if (group.broker) group.broker->drain();
 }
 
 void Brokers::stop() {
-  for (const auto& group : groups_) group->broker->stop();
+  freeze();
+  if (agent_) {
+    relay_->stop();
+    relay_timers_->stop();
+    agent_executor_->stop();
+  }
+  for (const Group& group : groups_) group.stop();
+  for (Group& group : groups_) group.detach();
 }
 
 }  // namespace queen::app

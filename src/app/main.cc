@@ -158,7 +158,7 @@ void set_up_descriptors(NodeSettings& settings, Logger& boot) {
   boot.info("descriptors", {{"soft", limit.before}, {"raised_to", limit.now}});
   // Shrink the cache under a low limit. Budget twice its size: files awaiting fsync also stay open.
   auto& fd_cache = settings.broker.logs.fd_cache;
-  const std::uint64_t groups = settings.groups.tenants.count();
+  const std::uint64_t groups = settings.groups.open_max;
   fd_cache =
       std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8 / groups, 8)));
   const std::uint64_t for_files =

@@ -10,7 +10,6 @@
 #include "base/metrics_page.h"
 #include "base/mutex.h"
 #include "broker/encryption_keys.h"
-#include "broker/history/history.h"
 #include "broker/settings.h"
 #include "catalog/catalog.h"
 #include "dashboard/dashboard.h"
@@ -53,8 +52,9 @@ constexpr std::int64_t kHandOverUs = 15'000'000;
 constexpr std::int64_t kRestartGraceUs = 500'000;
 constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
 
-void warn_of_missing_key(const api::RaftGroups& groups, const crypto::PayloadCipher* cipher, Logger& log) {
-  for (broker::Broker* one : groups.brokers) {
+void warn_of_missing_key(const broker::Replicas& replicas, const crypto::PayloadCipher* cipher, Logger& log) {
+  for (const auto& one : replicas.all()) {
+    if (!one) continue;
     if (const auto error = broker::EncryptionKeys(cipher, one->queries().state()).missing())
       return log.warn("encryption_key_missing", {{"reason", error->error}});
   }
@@ -93,17 +93,22 @@ Node::~Node() {
 }
 
 Status Node::start(std::function<void()> request_stop) {
+  const auto restart = [this, request_stop = std::move(request_stop)] {
+    needs_restart_ = true;
+    request_stop();
+  };
   if (auto status = listen(); !status) return status;
   if (auto status = listen_for_kafka(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
   if (auto status = claim_lake_directory(); !status) return status;
-  if (auto status = open_brokers(std::move(request_stop)); !status) return status;
+  if (auto status = open_brokers(restart); !status) return status;
   if (auto status = bind_lake_directory(); !status) return status;
-  security_.discover_provider(brokers_.all().front()->admin().jobs());
+  security_.discover_provider(brokers_.first().admin().jobs());
   if (auto status = start_proxy(); !status) return status;
   start_sink();
   start_backups();
   serve();
+  brokers_.start_placement(restart);
   return {};
 }
 
@@ -131,17 +136,16 @@ Status Node::listen() {
   return {};
 }
 
-Status Node::open_brokers(std::function<void()> request_stop) {
+Status Node::open_brokers(const std::function<void()>& restart) {
   if (auto& raft = settings_.broker.raft) {
-    raft->on_snapshot_staged = [this, request_stop = std::move(request_stop)] {
+    raft->on_snapshot_staged = [this, restart] {
       shutdown_.warn("the process exits to load a received snapshot");
-      snapshot_staged_ = true;
-      request_stop();
+      restart();
     };
   }
   settings_.broker.metrics.process = &process_;
   settings_.broker.pacer = &pacer_;
-  Status opened = brokers_.open(*disk_, clock_, random_, [this](double share) { progress_ = share; });
+  Status opened = brokers_.open([this](double share) { progress_ = share; });
   if (!opened) return with_boot_remedy(std::move(opened).error(), settings_.broker);
   return {};
 }
@@ -158,7 +162,7 @@ Status Node::claim_lake_directory() {
 Status Node::bind_lake_directory() {
   if (!lake_lock_) return {};
   const std::string tenant(kDefaultTenant);
-  broker::Broker& owner = brokers_.of_tenant(tenant);
+  broker::Broker& owner = *brokers_.replicas().of_tenant(tenant);
   const auto port = sink::make_broker_port(owner, tenant, clock_, random_, nullptr);
   const Status bound = sink::bind_directory(*settings_.sink->environment, tenant, owner.queries().state(),
                                             *port, *disk_, random_);
@@ -168,43 +172,16 @@ Status Node::bind_lake_directory() {
 
 Status Node::start_proxy() {
   if (!settings_.proxy) return {};
-  const auto broker_of = [this](std::string_view tenant) -> broker::Broker& {
-    return brokers_.of_tenant(tenant);
-  };
   const proxy::SinkSupport sinks{settings_.sink.has_value(), settings_.cipher.get()};
-  auto proxy =
-      proxy::Proxy::start(*settings_.proxy, {clock_, random_, *disk_, Logger(log_sink_, "proxy"), broker_of,
-                                             sinks, security_.provider(), settings_.api.rules});
+  auto proxy = proxy::Proxy::start(
+      *settings_.proxy, {clock_, random_, *disk_, Logger(log_sink_, "proxy"), brokers_.replicas(), sinks,
+                         security_.provider(), settings_.api.rules, brokers_.relay()});
   if (!proxy) return std::move(proxy).error();
   proxy_ = std::move(*proxy);
   return {};
 }
 
-void Node::start_sink() {
-  if (!settings_.sink) return;
-  const sink::NodeSettings& node = settings_.sink->node;
-  Logger log(log_sink_, "queen-s3");
-  sink_executor_ = std::make_unique<ThreadExecutor>("queen-s3", clock_);
-  sink::SinkParts parts;
-  parts.pacer = &pacer_;
-  parts.job = &brokers_.all().front()->admin().jobs().list("lake-maintenance", *sink_executor_);
-  for (int i = 0; i < node.threads; ++i) {
-    builders_.push_back(std::make_unique<ThreadExecutor>(fmt::format("queen-s3-b{}", i), clock_));
-    builders_.back()->post([] { run_in_background(); });
-    parts.builders.push_back(builders_.back().get());
-  }
-  // The sink has its own readers so that decompressing a backlog does not delay pops. The pool is small
-  // because each thread's malloc arena retains its peak size.
-  sink_readers_ = std::make_unique<ThreadPool>("queen-feed", node.threads);
-  const auto feed = [this](UniqueFunction<void()> fetch) {
-    sink_readers_->post([fetch = std::move(fetch)]() mutable {
-      run_in_background();
-      fetch();
-    });
-  };
-  parts.broker = [this, feed](const std::string& tenant) {
-    return sink::make_broker_port(brokers_.of_tenant(tenant), tenant, clock_, random_, feed);
-  };
+void Node::add_sink_clients(sink::SinkParts& parts, const Logger& log) {
   const auto cap = std::make_shared<s3::RequestLimiter>(s3::kNodeRequestsMax);
   parts.store = [this, log, cap](s3::ClientSettings client) {
     client.ca_file = settings_.ca_file;
@@ -225,10 +202,41 @@ void Node::start_sink() {
         client.node_limiter = limiter;
         return s3::make_http_client(std::move(client));
       };
+}
+
+void Node::start_sink() {
+  if (!settings_.sink) return;
+  const sink::NodeSettings& node = settings_.sink->node;
+  Logger log(log_sink_, "queen-s3");
+  sink_executor_ = std::make_unique<ThreadExecutor>("queen-s3", clock_);
+  sink::SinkParts parts;
+  parts.pacer = &pacer_;
+  parts.job = &brokers_.first().admin().jobs().list("lake-maintenance", *sink_executor_);
+  for (int i = 0; i < node.threads; ++i) {
+    builders_.push_back(std::make_unique<ThreadExecutor>(fmt::format("queen-s3-b{}", i), clock_));
+    builders_.back()->post([] { run_in_background(); });
+    parts.builders.push_back(builders_.back().get());
+  }
+  // The sink has its own readers so that decompressing a backlog does not delay pops. The pool is small
+  // because each thread's malloc arena retains its peak size.
+  sink_readers_ = std::make_unique<ThreadPool>("queen-feed", node.threads);
+  const auto feed = [this](UniqueFunction<void()> fetch) {
+    sink_readers_->post([fetch = std::move(fetch)]() mutable {
+      run_in_background();
+      fetch();
+    });
+  };
+  lake_executor_ = std::make_unique<ThreadExecutor>("queen-lake", clock_);
+  sink_replicas_.emplace(
+      sink::ServedReplicas::Parts{settings_.groups.tenants, *sink_executor_, *lake_executor_, random_, feed});
+  parts.broker = [this](const std::string& tenant) { return sink_replicas_->port(tenant); };
+  parts.duty = [this](const std::string& tenant) { return sink_replicas_->duty(tenant); };
+  add_sink_clients(parts, log);
   const auto registered = std::make_shared<Event>();  // the sink may call back after the wait has ended
   parts.on_registered = [registered] { registered->set(); };
   if (proxy_) {
-    sink_rows_port_ = parts.broker(std::string(broker::kProxyTenant));
+    sink_rows_port_ = sink::make_broker_port(*brokers_.replicas().of_tenant(broker::kProxyTenant),
+                                             std::string(broker::kProxyTenant), clock_, random_, feed);
     sink_rows_ =
         sink::make_kv_control_plane(*sink_rows_port_, *sink_executor_,
                                     [this](const std::string& id) { return proxy_->cluster_status(id); });
@@ -237,25 +245,28 @@ void Node::start_sink() {
   }
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
                           std::string(kVersion));
-  lake_executor_ = std::make_unique<ThreadExecutor>("queen-lake", clock_);
-  lake_reader_ = sink::make_lake_reader(
-      *sink_, *lake_executor_, node.read_cache_bytes, [this](const std::string& tenant) {
-        return brokers_.of_tenant(tenant).admin().held_memory().account(tenant);
-      });
-  for (broker::Broker* one : brokers_.all()) one->queries().history()->attach(*lake_reader_);
+  lake_reader_ =
+      sink::make_lake_reader(*sink_, *lake_executor_, node.read_cache_bytes,
+                             [this](const std::string& tenant) { return sink_replicas_->account(tenant); });
   sink_->start();
   // The sink's rows must precede every client write in the log, or a crash could keep a queue and lose them.
-  if (settings_.sink->environment) registered->wait_for_us(kSinkRegistrationWaitUs);
+  // So this service comes before those that take requests.
+  brokers_.add_service([this, registered](std::size_t group, broker::Broker& replica, Executor*) {
+    auto attached = sink_replicas_->attach(group, replica, *sink_, *lake_reader_);
+    if (settings_.sink->environment && group == settings_.groups.tenants.group_of(kDefaultTenant))
+      registered->wait_for_us(kSinkRegistrationWaitUs);
+    return attached;
+  });
 }
 
 void Node::start_backups() {
-  std::vector<broker::SnapshotSource*> sources;
-  for (broker::Broker* one : brokers_.all()) sources.push_back(one->admin().snapshots());
-  backups_ = std::make_unique<broker::Backups>(
-      broker::Backups::Parts{std::move(sources), settings_.groups.tenants, settings_.broker.directory, *disk_,
-                             random_, settings_.backup_idle_us, Logger(log_sink_, "backup"),
-                             std::make_unique<ThreadExecutor>("queen-backup", clock_)});
+  backups_ = std::make_unique<broker::Backups>(broker::Backups::Parts{
+      settings_.groups.tenants, settings_.broker.directory, *disk_, random_, settings_.backup_idle_us,
+      Logger(log_sink_, "backup"), std::make_unique<ThreadExecutor>("queen-backup", clock_)});
   settings_.api.backups = backups_.get();
+  brokers_.add_service([this](std::size_t group, broker::Broker& replica, Executor*) {
+    return backups_->attach(group, *replica.admin().snapshots());
+  });
 }
 
 // Runs on a dedicated thread because a trim takes time proportional to the heap size.
@@ -302,15 +313,15 @@ Status Node::listen_for_kafka() {
   return {};
 }
 
-void Node::serve_kafka(const api::RaftGroups& groups) {
+void Node::serve_kafka() {
   if (!settings_.kafka) return;
   Logger log(log_sink_, "kafka");
-  kafka_.service = kafka::Service::make({.brokers = groups.brokers,
-                                         .executor = *kafka_.executor,
+  kafka_.service = kafka::Service::make({.executor = *kafka_.executor,
                                          .random = random_,
                                          .log = log,
                                          .settings = *settings_.kafka,
-                                         .group_of = groups.group_of,
+                                         .tenants = settings_.groups.tenants,
+                                         .relay = brokers_.relay(),
                                          .authenticator = authenticator(),
                                          .user_names_tenant = settings_.api.tenancy_header,
                                          .cipher = settings_.cipher.get(),
@@ -318,6 +329,9 @@ void Node::serve_kafka(const api::RaftGroups& groups) {
                                          .request_bytes_max = settings_.http.body_bytes_max,
                                          .parsers = &parsers_,
                                          .rules = settings_.api.rules});
+  brokers_.add_service([this](std::size_t group, broker::Broker& replica,
+                              Executor* own) { return kafka_.service->attach(group, replica, *own); },
+                       "queen-groups");
   kafka_.ready = true;
   log.info("listening", {{"port", kafka_.server->port()}});
 }
@@ -341,29 +355,47 @@ std::string Node::connection_metrics() const {
   return page.text();
 }
 
-void Node::serve() {
-  heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
-  Jobs& jobs = brokers_.all().front()->admin().jobs();
-  jobs.add("heap-trim", Runs::on_every_node, *heap_executor_, Pace::none, &Node::watch_heap, this);
-  api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
-  auto routes = std::make_shared<auth::RouteTable>();
+std::string Node::ephemeral_metrics() const {
+  const std::vector<api::SharedContext> contexts = api_->contexts().all();
+  std::vector<const ephemeral::Engine*> engines;
+  for (const api::SharedContext& context : contexts)
+    engines.push_back(context ? &context->ephemeral.engine() : nullptr);
+  return ops::ephemeral_metrics(engines, settings_.api.ephemeral.node_bytes_max,
+                                settings_.broker.metrics.series_max);
+}
+
+void Node::start_api(auth::RouteTable& routes) {
   api::ApiSettings api = settings_.api;
   api.version = kVersion;
   api.port = server_->port();
+  api.placement = brokers_.agent();
+  api.relay = brokers_.relay();
   if (sink_) api.decoder = catalog::value_decoder(*sink_);
-  const api::RaftGroups groups{
-      brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
   std::vector<api::Route> table = api::api_routes();
-  std::ranges::move(catalog::routes(groups, sink_.get()), std::back_inserter(table));
+  std::ranges::move(catalog::routes(sink_.get()), std::back_inserter(table));
   std::ranges::move(advice::routes(sink_.get()), std::back_inserter(table));
   if (proxy_) table.push_back(proxy::client_token_route());
-  api_ = api::add_routes(*routes, std::move(table), groups, clock_, random_, *api_timers_, parsers_, api,
-                         Logger(log_sink_, "api"));
+  api_.emplace(routes, std::move(table),
+               api::Api::Parts{settings_.groups.tenants, clock_, random_, parsers_, std::move(api),
+                               Logger(log_sink_, "api")});
+  brokers_.add_service([this](std::size_t group, broker::Broker& replica,
+                              Executor* own) { return api_->attach(group, replica, *own); },
+                       "queen-calls");
+}
+
+void Node::serve() {
+  heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
+  Jobs& jobs = brokers_.first().admin().jobs();
+  jobs.add("heap-trim", Runs::on_every_node, *heap_executor_, Pace::none, &Node::watch_heap, this);
+  auto routes = std::make_shared<auth::RouteTable>();
+  start_api(*routes);
   ops::Extensions extensions;
   extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
   extensions.metrics = [this] {
-    return ops::ephemeral_metrics(api_.ephemeral, settings_.api.ephemeral.node_bytes_max,
-                                  settings_.broker.metrics.series_max) +
+    return ephemeral_metrics() +
+           (brokers_.relay()
+                ? ops::placement_metrics(*brokers_.agent()->view()) + brokers_.relay()->metrics_text()
+                : std::string()) +
            connection_metrics() +
            (sink_ ? sink_->metrics_text() + lake_reader_->metrics_text() : std::string()) +
            (proxy_ ? proxy_->metrics_text() : std::string()) +
@@ -373,24 +405,24 @@ void Node::serve() {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
     if (auto text = security_.jwks_warning()) warnings.emplace_back("jwks", std::move(*text));
   };
-  ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
+  extensions.placement = brokers_.agent();
+  ops::add_routes(*routes, brokers_.replicas(), std::string(kVersion), std::move(extensions));
   dashboard::add_routes(*routes, security_.provider());
   if (serves_broker_routes())
     security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name,
-                      jobs, [this](const auth::Identity& token) {
-                        return settings_.api.rules->rights_of(brokers_.of_tenant(kDefaultTenant),
-                                                              kDefaultTenant, &token, clock_.mono_us());
-                      });
+                      jobs, api_->node_rights());
   broker_routes_ = std::move(routes);
-  serve_kafka(groups);
+  serve_kafka();
+  http::Server& listener = proxy_server_ ? *proxy_server_ : *server_;
   if (proxy_) {
-    http::Server& listener = proxy_server_ ? *proxy_server_ : *server_;
     listener.set_routes(proxy_->make_routes(broker_routes_, settings_.security.browser));
     Logger(log_sink_, "proxy")
         .info("listening", {{"port", listener.port()}, {"enforce", settings_.proxy->gateway.enforce}});
   }
   if (serves_broker_routes()) server_->set_routes(broker_routes_);
-  warn_of_missing_key(groups, settings_.cipher.get(), boot_);
+  api_->serve_relayed(
+      {*broker_routes_, serves_broker_routes() ? server_.get() : nullptr, proxy_ ? &listener : nullptr});
+  warn_of_missing_key(brokers_.replicas(), settings_.cipher.get(), boot_);
   boot_.info("ready", {{"address", settings_.http.bind_address},
                        {"port", server_->port()},
                        {"directory", settings_.broker.directory}});
@@ -403,6 +435,7 @@ void Node::serve() {
 void Node::stop() {
   const std::int64_t signal_at = clock_.mono_us();
   shutdown_.info("stopping");
+  brokers_.freeze();
   if (heap_executor_) heap_executor_->stop();
   const auto sink_drained = std::make_shared<Event>();
   if (sink_) sink_->drain([sink_drained] { sink_drained->set(); });
@@ -420,17 +453,17 @@ void Node::stop() {
     for (auto& builder : builders_) builder->stop();
     sink_readers_->stop();
   }
+  if (placement::Relay* relay = brokers_.relay()) relay->stop();
   if (proxy_) proxy_->stop();
   if (proxy_server_) proxy_server_->stop();
   if (kafka_.server) kafka_.server->stop();
   server_->stop();  // stop the handlers before their dependencies
+  if (kafka_.executor) kafka_.executor->stop();
   parser_threads_.stop();
   backups_->stop();
   if (lake_executor_) lake_executor_->stop();  // before the brokers, in whose logs its reads continue
   brokers_.stop();
   sink_.reset();
-  api_timers_->stop();
-  if (kafka_.executor) kafka_.executor->stop();
   shutdown_.info("stopped", {{"ms", (clock_.mono_us() - signal_at) / 1000}});
 }
 
@@ -443,7 +476,7 @@ void Node::resign() {
 
 void Node::hand_over_ephemeral(std::int64_t grace_us) {
   const auto handed_over = std::make_shared<Event>();
-  api_.hand_over([handed_over] { handed_over->set(); });
+  api_->hand_over([handed_over] { handed_over->set(); });
   if (!handed_over->wait_for_us(grace_us))
     shutdown_.warn("ephemeral_hand_over_incomplete", {{"ms", grace_us / 1000}});
 }
@@ -455,8 +488,10 @@ void Node::drain_http(std::int64_t grace_us) {
   for (http::Server* server : {server_.get(), proxy_server_.get(), kafka_.server.get()})
     if (server != nullptr)
       server->drain(grace_us, [event = drained.emplace_back(std::make_shared<Event>())] { event->set(); });
+  if (placement::Relay* relay = brokers_.relay())
+    relay->drain([event = drained.emplace_back(std::make_shared<Event>())] { event->set(); });
   brokers_.drain();
-  api_.release_pops();
+  api_->release_pops();
   for (const auto& event : drained) event->wait_for_us(deadline_us - clock_.mono_us());
 }
 

@@ -20,6 +20,7 @@
 #include "disk/disk.h"
 #include "kafka/service.h"
 #include "proxy/proxy.h"
+#include "sink/served_replicas.h"
 #include "sink/sink.h"
 
 namespace queen::app {
@@ -31,22 +32,26 @@ class Node {
   // Binds the ports, recovers and starts serving, without waiting for a leader. Any error is fatal.
   // `request_stop` is called, on any thread, when needs_restart() becomes true.
   Status start(std::function<void()> request_stop);
-  // Returns true once the node has received a snapshot, which it loads at its next start.
-  bool needs_restart() const { return snapshot_staged_; }
+  // Returns true once the process must start again, as it must to load a snapshot of a group that every node
+  // has.
+  bool needs_restart() const { return needs_restart_; }
   // Drains requests and stops all modules. Blocks; draining is bounded by the grace periods.
   void stop();
 
  private:
   Status listen();
-  Status open_brokers(std::function<void()> request_stop);
+  Status open_brokers(const std::function<void()>& restart);
   Status claim_lake_directory();
   Status bind_lake_directory();
   Status start_proxy();
+  void add_sink_clients(sink::SinkParts& parts, const Logger& log);
   void start_sink();
   void start_backups();
   void serve();
+  void start_api(auth::RouteTable& routes);
+  std::string ephemeral_metrics() const;
   Status listen_for_kafka();
-  void serve_kafka(const api::RaftGroups& groups);
+  void serve_kafka();
   api::Authenticator authenticator();
   std::string connection_metrics() const;
   bool serves_broker_routes() const { return !settings_.proxy || settings_.proxy->port; }
@@ -62,7 +67,7 @@ class Node {
   Logger boot_, shutdown_;
   Pacer pacer_{clock_};  // of all Raft groups and sinks
   std::atomic<double> progress_{0};
-  std::atomic<bool> snapshot_staged_{false};
+  std::atomic<bool> needs_restart_{false};
   DescriptorMonitor descriptors_;
   SystemProcessProbe process_;
   HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};
@@ -72,11 +77,12 @@ class Node {
   std::unique_ptr<sink::BrokerPort> sink_rows_port_;
   std::unique_ptr<sink::ControlPlanePort> sink_rows_;  // the sinks of the proxy's tenants
   std::unique_ptr<http::Server> proxy_server_;         // null unless the proxy has a port of its own
-  std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, lake_executor_, heap_executor_;
+  std::unique_ptr<ThreadExecutor> sink_executor_, lake_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
   std::unique_ptr<broker::Backups> backups_;         // destroyed after the brokers, whose threads call it
   std::unique_ptr<broker::LakeReader> lake_reader_;  // likewise
-  Brokers brokers_{settings_, log_sink_};
+  std::optional<sink::ServedReplicas> sink_replicas_;
+  Brokers brokers_{settings_, *disk_, clock_, random_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
   const std::size_t parser_count_ = static_cast<std::size_t>(settings_.http.threads) + 1;
@@ -85,7 +91,7 @@ class Node {
   Security security_{settings_.security, clock_, log_sink_};
   std::shared_ptr<const auth::RouteTable> broker_routes_;
   std::unique_ptr<http::Server> server_;
-  api::ApiHandle api_;
+  std::optional<api::Api> api_;
   struct Kafka {  // all null unless it is enabled
     std::unique_ptr<ThreadExecutor> executor;
     std::unique_ptr<http::Server> server;

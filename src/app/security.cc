@@ -22,7 +22,7 @@ void Security::discover_provider(Jobs& jobs) {
 }
 
 void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
-                       Jobs& jobs, decltype(auth::BrokerGuardParts::node_rights) node_rights) {
+                       Jobs& jobs, auth::NodeRights node_rights) {
   const auto authentication = settings_.jwt ? auth::Authentication::on : auth::Authentication::off;
   auth::OidcProvider* of_people =
       settings_.jwt && !settings_.jwt->tokens.claims.group_roles.empty() ? provider() : nullptr;

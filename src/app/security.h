@@ -29,7 +29,7 @@ class Security {
   auth::OidcProvider* provider() const { return provider_.get(); }  // may be null
   // Adds the identity routes, sets the guard and adds the job that fetches the JWKS. Call at most once.
   void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
-               Jobs& jobs, decltype(auth::BrokerGuardParts::node_rights) node_rights);
+               Jobs& jobs, auth::NodeRights node_rights);
   // For another listener, after protect(). admit() requires verifies_tokens(); see api::Authenticator.
   bool verifies_tokens() const { return verifier_ != nullptr; }
   Task<RequestResult<api::Admission>> admit(std::string token, auth::Permission permission) const;

@@ -15,13 +15,21 @@ using config::kMsAsUs, config::Reader, config::Setting;
 
 constexpr std::size_t kDigestChars = 16;
 
-void read_tenant_groups(Reader& in, broker::TenantGroups& out) {
+void read_tenant_groups(Reader& in, NodeSettings& node) {
   in.section("Node and data directory");
+  broker::TenantGroups& out = node.groups.tenants;
   std::size_t count = out.count();
   in.integer(count, "QUEEN_RAFT_GROUPS", {1, broker::TenantGroups::kGroupsMax},
              "Number of independent Raft groups over which the tenants are spread. Group N uses the peer "
              "port plus N. Must be the same on every node, and cannot be changed later.");
-  out = broker::TenantGroups(count);
+  node.placement = placement::read_settings(in, count);
+  const std::size_t first = node.placement ? 1 : 0;  // after the directory group
+  if ((count += first) > broker::TenantGroups::kGroupsMax)
+    in.reject(in["QUEEN_RAFT_GROUPS"], "must be below {} with QUEEN_RAFT_REPLICAS",
+              broker::TenantGroups::kGroupsMax);
+  out = broker::TenantGroups(count, node.placement ? node.placement->replicas : 0);
+  node.groups.open_max = node.placement ? node.placement->replicas_max + 1 : count;
+  in.section("Node and data directory");
   const Setting& pins =
       in.text("QUEEN_TENANT_GROUPS",
               "Assigns tenants to Raft groups, as tenant=group,... Other tenants are assigned by a hash. "
@@ -30,10 +38,10 @@ void read_tenant_groups(Reader& in, broker::TenantGroups& out) {
   for (const std::string& item : config::list_items(pins.value)) {
     const std::size_t equals = item.find('=');
     const auto tenant = Uuid::parse(trim(item.substr(0, equals)));
-    const auto group = config::parse_number(trim(item.substr(equals + 1)), 0, count - 1);
+    const auto group = config::parse_number(trim(item.substr(equals + 1)), first, count - 1);
     if (!tenant || !group)
-      return in.reject(pins, "has the item '{}': use tenant=group, with a UUID and a group from 0 to {}",
-                       item, count - 1);
+      return in.reject(pins, "has the item '{}': use tenant=group, with a UUID and a group from {} to {}",
+                       item, first, count - 1);
     if (!seen.insert(*tenant).second) in.reject(pins, "lists tenant {} twice", tenant->str());
     out.pin(tenant->str(), *group);
   }
@@ -70,6 +78,26 @@ void read_apply_skip(Reader& in, GroupSettings& out) {
                 item, out.tenants.count() - 1, kDigestChars);
 }
 
+// No node has all groups, and two nodes must not recover the same one, so the operator names them.
+void read_recovered_groups(Reader& in, NodeSettings& out) {
+  in.section("Placement");
+  const Setting& listed =
+      in.text("QUEEN_RAFT_FORCE_RECOVER_GROUPS",
+              "The groups that QUEEN_RAFT_FORCE_RECOVER recovers on this node, such as 0,3,5. "
+              "Name each group on one node only.");
+  if (listed.is_set() != (out.placement && out.broker.raft->force_recover))
+    in.fail("{} must be set if, and only if, QUEEN_RAFT_FORCE_RECOVER and QUEEN_RAFT_REPLICAS are",
+            listed.name);
+  if (listed.is_set() && out.placement && out.placement->standby)
+    in.reject(listed, "makes this node a voter, so unset QUEEN_RAFT_STANDBY");
+  const std::size_t last = out.groups.tenants.count() - 1;
+  for (const std::string& item : config::list_items(listed.value)) {
+    const auto group = config::parse_number(item, 0, last);
+    if (!group) return in.reject(listed, "has the item '{}': use a group from 0 to {}", item, last);
+    out.groups.force_recover.push_back(*group);
+  }
+}
+
 // The largest message is an entry, a forwarded command or an ephemeral partition. An entry has one record of
 // effects, and the payloads of a batch that its last command may overfill. A command's payloads came in one
 // request, and encryption encodes them in base64.
@@ -99,10 +127,10 @@ std::optional<peer::TlsFiles> read_peer_tls(Reader& in) {
   return tls;
 }
 
-// Each node takes one port for each group, from the listed one on.
+// Each node takes one port for each group, from the listed one on, and with placement one for the relay.
 void check_port_ranges(Reader& in, const NodeSettings& node) {
   const Setting& groups = in["QUEEN_RAFT_GROUPS"];
-  const std::size_t count = node.groups.tenants.count();
+  const std::size_t count = node.groups.tenants.count() + (node.placement ? 1 : 0);
   const auto port_of = [&](const std::string& first, std::size_t group) {
     const auto address = config::add_to_port(first, group);
     if (!address) in.reject(groups, "needs {} consecutive ports from {}", count, first);
@@ -150,15 +178,25 @@ void read_cluster(Reader& in, NodeSettings& out) {
             {"a replicator", {{"local", false}, {"raft", true}, {"openraft", true}}},
             "local: a single node. raft (or openraft): a member of a cluster. Fixed when the data directory "
             "is created.");
-  const std::uint64_t group_bytes = out.broker.memory.limit_bytes / out.groups.tenants.count();
+  const std::uint64_t group_bytes = out.broker.memory.limit_bytes / out.groups.open_max;
   out.broker.raft = replica::read_raft_settings(in, out.api.node_name, group_bytes);
   out.api.node_id = out.broker.raft->self;
   in.section("Cluster");
+  if (out.placement) out.broker.raft->snapshot_bytes_per_s = 64 << 20;
+  in.integer(out.broker.raft->snapshot_bytes_per_s, "QUEEN_RAFT_SNAPSHOT_MB_PER_S",
+             {0, 1 << 20, config::kMiBAsBytes},
+             "How much of a snapshot this node fetches in a second, for each Raft group. 0 = no limit. With "
+             "QUEEN_RAFT_REPLICAS the default is 64.");
   const bool has_peers = !out.broker.raft->peers.empty();
   for (const Setting& ignored : in.only_if(has_peers, [&] { read_transport(in, out); }))
     in.warn(ignored, "has no effect: without QUEEN_RAFT_PEERS there is no peer port");
   if (!has_peers) out.transport.reset();
   read_apply_skip(in, out.groups);
+  read_recovered_groups(in, out);
+  if (out.placement && !has_peers) in.reject(in["QUEEN_RAFT_REPLICAS"], "requires QUEEN_RAFT_PEERS");
+  if (out.placement && out.placement->standby && !out.broker.raft->join)
+    in.reject(in["QUEEN_RAFT_STANDBY"],
+              "requires QUEEN_RAFT_JOIN=true, because the founders of a cluster vote");
   if (replicated) return;
 
   out.broker.raft.reset();
@@ -313,8 +351,8 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   out.ca_file = in.other("SSL_CERT_FILE");
   for (const char* name : {"QUEEN_TOKEN", "QUEEN_TOKEN_FILE"}) in.other(name);  // queenctl's
 
-  read_tenant_groups(in, out.groups.tenants);
-  out.broker = broker::read_settings(in, host.memory_bytes, out.groups.tenants.count());
+  read_tenant_groups(in, out);
+  out.broker = broker::read_settings(in, host.memory_bytes, out.groups.open_max);
   out.api = api::read_settings(in, out.broker.memory.limit_bytes);
   out.http = http::read_settings(in, host.cores, out.broker.memory.limit_bytes);
   out.api.responses = out.broker.responses;
@@ -341,14 +379,15 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
 }
 
 broker::Settings broker_of_group(broker::Settings node, const GroupSettings& groups, std::size_t group) {
-  node.directory = broker::group_directory(node.directory, group);
-  node.logs.maps_limit /= groups.tenants.count();
-  node.recent_bytes_max /= groups.tenants.count();
-  node.dedup.bytes_max /= groups.tenants.count();
-  node.memory.consumer_bytes_max /= groups.tenants.count();
+  node.directory = groups.tenants.directory_of(node.directory, group);
+  node.logs.maps_limit /= groups.open_max;
+  node.recent_bytes_max /= groups.open_max;
+  node.dedup.bytes_max /= groups.open_max;
+  node.memory.consumer_bytes_max /= groups.open_max;
   if (!node.raft) return node;
   node.raft->group = group;
   node.raft->groups = groups.tenants.count();
+  if (groups.tenants.placed()) node.raft->force_recover = std::ranges::count(groups.force_recover, group) > 0;
   node.raft->apply_skip = groups.apply_skip[group];
   for (replica::Peer& peer : node.raft->peers)
     peer.raft_address = config::add_to_port(peer.raft_address, group).value_or("");

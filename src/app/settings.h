@@ -17,6 +17,7 @@
 #include "http/server.h"
 #include "kafka/settings.h"
 #include "peer/tcp_transport.h"
+#include "placement/settings.h"
 #include "proxy/settings.h"
 #include "sink/config/settings.h"
 
@@ -25,6 +26,9 @@ namespace queen::app {
 struct GroupSettings {
   broker::TenantGroups tenants;
   std::vector<std::vector<replica::EntryToSkip>> apply_skip;  // by group
+  std::vector<std::size_t>
+      force_recover;         // with placement, the groups that QUEEN_RAFT_FORCE_RECOVER applies to
+  std::size_t open_max = 1;  // the most groups on this node, which share its budgets
 };
 
 // Validated settings. Move-only, so that the encryption key is never copied.
@@ -36,6 +40,7 @@ struct NodeSettings {
   api::ApiSettings api;
   broker::Settings broker;
   GroupSettings groups;                           // each group adapts `broker` and `transport`
+  std::optional<placement::Settings> placement;   // set if QUEEN_RAFT_REPLICAS is
   std::optional<peer::TcpSettings> transport;     // set on a cluster node with a peer list
   std::unique_ptr<crypto::PayloadCipher> cipher;  // null without a key; `api` and `broker` borrow it
   std::optional<sink::SinkSettings> sink;         // set if QUEEN_S3_EMBEDDED is on

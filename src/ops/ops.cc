@@ -81,11 +81,11 @@ RaftState raft_state(const GroupHealth& groups) {
   const auto leads = [](const broker::Health& health) { return role_of(health) == replica::Role::leader; };
   RaftState out{group_state(groups.front())};
   if (!leads(groups.front()) && std::ranges::any_of(groups, leads)) out.role += "+leader";
-  if (groups.size() == 1) return out;
+  if (!groups.front().group) return out;
   out.groups.emplace();
-  for (const broker::Health& health : groups) {
+  for (const ReplicaHealth& health : groups) {
     GroupState& state = out.groups->emplace_back(group_state(health));
-    state.group = out.groups->size() - 1;
+    state.group = *health.group;
     state.ready = is_healthy(health);
   }
   return out;
@@ -106,11 +106,11 @@ BOOST_DESCRIBE_STRUCT(ApplyState, (), (failure, skipped))
 
 ApplyState apply_state(const GroupHealth& groups) {
   ApplyState out;
-  for (std::size_t i = 0; i < groups.size(); ++i) {
-    const auto group = groups.size() > 1 ? std::optional(i) : std::nullopt;
-    if (const auto& failed = groups[i].apply_failure; failed && !out.failure)
+  for (const ReplicaHealth& health : groups) {
+    const auto group = health.group;
+    if (const auto& failed = health.apply_failure; failed && !out.failure)
       out.failure = {group, failed->index, failed->term, failed->digest, failed->error_class, failed->error};
-    for (const auto& entry : groups[i].skipped) out.skipped.push_back({group, entry.index, entry.term});
+    for (const auto& entry : health.skipped) out.skipped.push_back({group, entry.index, entry.term});
   }
   return out;
 }
@@ -176,9 +176,8 @@ BOOST_DESCRIBE_STRUCT(NodeMetrics, (), (uptime, requests, messages, memory, cpu,
 broker::Health node_wide(const GroupHealth& groups) {
   broker::Health node;
   node.clock_lead_us = groups.front().clock_lead_us;
-  for (std::size_t group = 0; group < groups.size(); ++group) {
-    const broker::Health& health = groups[group];
-    const std::string prefix = groups.size() == 1 ? "" : fmt::format("group {}: ", group);
+  for (const ReplicaHealth& health : groups) {
+    const std::string prefix = health.group ? fmt::format("group {}: ", *health.group) : "";
     if (node.stopped_cause.empty() && !health.stopped_cause.empty())
       node.stopped_cause = prefix + health.stopped_cause;
     node.clock_lead_us = std::max(node.clock_lead_us, health.clock_lead_us);
@@ -190,9 +189,20 @@ broker::Health node_wide(const GroupHealth& groups) {
   return node;
 }
 
-GroupHealth health_of(const std::vector<broker::Broker*>& brokers) {
+GroupHealth health_of(const broker::Replicas& replicas, const placement::Agent* agent) {
   GroupHealth groups;
-  for (broker::Broker* broker : brokers) groups.push_back(broker->admin().health());
+  const auto brokers = replicas.all();
+  for (std::size_t group = 0; group < brokers.size(); ++group) {
+    if (!brokers[group]) continue;
+    ReplicaHealth& health = groups.emplace_back(brokers[group]->admin().health());
+    if (brokers.size() > 1) health.group = group;
+    health.decides_readiness = agent == nullptr || group == placement::kDirectoryGroup;
+  }
+  if (agent != nullptr && !agent->has_started() && std::exchange(groups.front().ready, false)) {
+    groups.front().cluster->problem = replica::Problem::behind;
+    groups.front().cluster->problem_text =
+        "the replicas of this node have not caught up since its start: see /api/v1/system/raft/placement";
+  }
   return groups;
 }
 
@@ -203,7 +213,8 @@ http::Response health_response(const GroupHealth& groups, std::string_view versi
   broker::Health health = node_wide(groups);
   health.warnings.insert(health.warnings.end(), of_process.begin(), of_process.end());
   const auto& cluster = groups.front().cluster;
-  const bool healthy = std::ranges::all_of(groups, is_healthy);
+  const bool healthy = std::ranges::all_of(
+      groups, [](const ReplicaHealth& one) { return is_healthy(one) || !one.decides_readiness; });
   const auto cluster_version = cluster ? cluster->membership.data_version : machine::kDataVersion;
   const RaftHealth raft{raft_state(groups), cluster_version, machine::kDataVersion, apply_state(groups)};
   NodeHealth out{healthy ? "healthy" : "settling", "raft", version, raft};
@@ -248,7 +259,7 @@ http::Response starting_response(double progress) {
   return api::with_retry_after(api::text_response(503, body), 1);
 }
 
-void add_routes(auth::RouteTable& routes, const std::vector<broker::Broker*>& brokers, std::string version,
+void add_routes(auth::RouteTable& routes, const broker::Replicas& replicas, std::string version,
                 Extensions extensions) {
   // Probes may use HEAD. API routes do not accept it, because it must never consume messages.
   const auto add = [&routes](std::string_view path, auth::Access access, const http::Handler& handler) {
@@ -256,33 +267,35 @@ void add_routes(auth::RouteTable& routes, const std::vector<broker::Broker*>& br
     for (const http::Method method : {http::Method::get, http::Method::head})
       routes.add({method, path, permission}, handler);
   };
+  const auto health = std::bind_front(health_of, std::cref(replicas), extensions.placement);
   add("/health", auth::Access::open,
-      [brokers, version = std::move(version), more = extensions.warnings](const http::Request&,
-                                                                          http::Responder responder) {
+      [health, version = std::move(version), more = extensions.warnings](const http::Request&,
+                                                                         http::Responder responder) {
         Warnings warnings;
         if (more) more(warnings);
-        responder.send(health_response(health_of(brokers), version, warnings));
+        responder.send(health_response(health(), version, warnings));
       });
   add("/status", auth::Access::read_only,
-      [brokers, s3_status = std::move(extensions.s3_status)](const http::Request&,
-                                                             http::Responder responder) {
-        responder.send(status_response(s3_status ? s3_status() : std::string(), health_of(brokers)));
+      [health, s3_status = std::move(extensions.s3_status)](const http::Request&, http::Responder responder) {
+        responder.send(status_response(s3_status ? s3_status() : std::string(), health()));
       });
   // The metrics name every tenant's queues. They are public only as long as JWT_SKIP_PATHS lists them.
-  add("/metrics", auth::Access::read_only, [brokers](const http::Request&, http::Responder responder) {
-    std::vector<const broker::Metrics*> metrics;
-    metrics.reserve(brokers.size());
-    for (broker::Broker* broker : brokers) metrics.push_back(&broker->admin().metrics());
-    responder.send(metrics_response(metrics, health_of(brokers)));
-  });
+  add("/metrics", auth::Access::read_only,
+      [&replicas, health](const http::Request&, http::Responder responder) {
+        std::vector<const broker::Metrics*> metrics;
+        const auto brokers = replicas.all();
+        for (const auto& broker : brokers)
+          if (broker) metrics.push_back(&broker->admin().metrics());
+        responder.send(metrics_response(metrics, health()));
+      });
   add("/metrics/prometheus", auth::Access::read_only,
-      [brokers, metrics = std::move(extensions.metrics), more = extensions.warnings](
+      [&replicas, metrics = std::move(extensions.metrics), more = extensions.warnings](
           const http::Request&, http::Responder responder) {
         Warnings warnings;
         if (more) more(warnings);
-        brokers.front()->admin().post(
-            [brokers, metrics, warnings = std::move(warnings), responder = std::move(responder)]() mutable {
-              responder.send(prometheus_response(brokers, warnings, metrics ? metrics() : std::string()));
+        replicas.find(0)->admin().post(
+            [&replicas, metrics, warnings = std::move(warnings), responder = std::move(responder)]() mutable {
+              responder.send(prometheus_response(replicas, warnings, metrics ? metrics() : std::string()));
             });
       });
 }

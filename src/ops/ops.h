@@ -8,7 +8,9 @@
 
 #include "auth/access.h"
 #include "broker/broker.h"
+#include "broker/replicas.h"
 #include "http/server.h"
+#include "placement/agent.h"
 
 namespace queen::ephemeral {
 class Engine;
@@ -27,33 +29,44 @@ struct Extensions {
   std::function<std::string()> metrics;
   // Appends process-level health warnings.
   std::function<void(Warnings&)> warnings;
+  const placement::Agent* placement = nullptr;  // outlives the routes; null without placement
 };
 
-// Adds `GET /health`, `GET /status`, `GET /metrics` and `GET /metrics/prometheus`. `brokers` has the broker
-// of each Raft group; they must outlive the routes.
-void add_routes(auth::RouteTable& routes, const std::vector<broker::Broker*>& brokers, std::string version,
+// Adds `GET /health`, `GET /status`, `GET /metrics` and `GET /metrics/prometheus`. `replicas` must outlive
+// the routes.
+void add_routes(auth::RouteTable& routes, const broker::Replicas& replicas, std::string version,
                 Extensions extensions = {});
 
 // Returns the routes used during recovery. Every request gets 503 `{"status":"starting","progress":0.42}`
 // with `Retry-After: 1`. `progress` returns 0..1 and must be thread-safe.
 std::shared_ptr<http::Routes> starting_routes(std::function<double()> progress);
 
-// Response builders, exposed for tests. The vectors have one element for each Raft group.
-using GroupHealth = std::vector<broker::Health>;
+struct ReplicaHealth : broker::Health {
+  ReplicaHealth(broker::Health health = {}) : Health(std::move(health)) {}  // NOLINT: implicit by design
+  std::optional<std::size_t> group;                                         // if there are several
+  // Not with placement, where a group without a majority would take all its nodes out of the load balancer.
+  bool decides_readiness = true;
+};
+
+// Response builders, exposed for tests. The vectors have one element for each replica, that of group 0 first.
+using GroupHealth = std::vector<ReplicaHealth>;
 http::Response health_response(const GroupHealth& groups, std::string_view version,
                                const Warnings& of_process = {});
 http::Response status_response(std::string_view s3_status, const GroupHealth& groups);
 http::Response metrics_response(const std::vector<const broker::Metrics*>& metrics,
                                 const GroupHealth& groups);
 http::Response starting_response(double progress);
-// Renders the metrics of the brokers of all Raft groups and appends `more`, which holds complete families,
+// Renders the metrics of all replicas and appends `more`, which holds complete families,
 // verbatim. The response may be large, so call it through AdminService::post().
-http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, const Warnings& of_process,
+http::Response prometheus_response(const broker::Replicas& replicas, const Warnings& of_process,
                                    std::string_view more);
 
-// Returns complete families for the engines of all Raft groups, each of which may use `bytes_max` of memory.
-// Visits every ephemeral queue, so call it through AdminService::post().
+// Returns complete families for the engine of each Raft group, which is null or may use `bytes_max` of
+// memory. Visits every ephemeral queue, so call it through AdminService::post().
 std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines, std::int64_t bytes_max,
                               std::size_t series_max);
+
+// Returns complete families.
+std::string placement_metrics(const placement::View& view);
 
 }  // namespace queen::ops

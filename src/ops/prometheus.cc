@@ -158,12 +158,14 @@ void write_warnings(MetricsPage& out, const Warnings& warnings) {
   for (const std::string& code : codes) out.sample({{"code", code}}, 1);
 }
 
-void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, std::int64_t apply_lag_us) {
+void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, const broker::Health& health) {
   out.gauge("queen_raft_term", "The current term.", cluster.term);
   out.gauge("queen_raft_is_leader", "1 on the leader.", cluster.role == replica::Role::leader);
   out.gauge("queen_raft_has_leader", "1 while this node knows a leader.", cluster.leader.value != 0);
   out.gauge("queen_raft_apply_lag_seconds", "Time since this node had last applied every committed entry.",
-            static_cast<double>(apply_lag_us) / 1e6);
+            static_cast<double>(health.apply_lag_us) / 1e6);
+  out.gauge("queen_raft_data_through_timestamp_seconds", "Log time up to which this node has every write.",
+            static_cast<double>(health.data_through_us) / 1e6);
   if (cluster.quorum_age_us) {
     out.gauge("queen_raft_quorum_age_seconds", "Time since a leader last heard from a majority.",
               static_cast<double>(*cluster.quorum_age_us) / 1e6);
@@ -194,6 +196,10 @@ void write_members(MetricsPage& out, const replica::ClusterStatus& cluster) {
              "Entries of the leader's log that the member lacks.");
   for (const auto& member : cluster.progress)
     out.sample({{"node", std::to_string(member.id.value)}}, replica::entries_behind(cluster, member));
+  out.family("queen_raft_member_lag_seconds", Type::Gauge,
+             "Age of the oldest committed entry that the member lacks.");
+  for (const auto& member : cluster.progress)
+    out.sample({{"node", std::to_string(member.id.value)}}, static_cast<double>(member.lag_us) / 1e6);
 }
 
 void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health& health) {
@@ -237,7 +243,7 @@ void write_group(MetricsPage& out, broker::Broker& broker, const broker::Health&
   write_storage(log, now, health);
   write_jobs(log, health.jobs);
   if (health.cluster) {
-    write_consensus(log, *health.cluster, health.apply_lag_us);
+    write_consensus(log, *health.cluster, health);
     write_members(log, *health.cluster);
   }
   out.merge(std::move(log), labels);
@@ -383,16 +389,21 @@ void write_state(MetricsPage& out, const std::vector<broker::Broker*>& brokers) 
 
 }  // namespace
 
-http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, const Warnings& of_process,
+http::Response prometheus_response(const broker::Replicas& replicas, const Warnings& of_process,
                                    std::string_view more) {
   MetricsPage out;
+  const auto by_group = replicas.all();
+  std::vector<broker::Broker*> brokers;
+  for (const auto& broker : by_group)
+    if (broker) brokers.push_back(broker.get());
   write_process(out, brokers);
   Warnings warnings = of_process;
-  for (std::size_t group = 0; group < brokers.size(); ++group) {
+  for (std::size_t group = 0; group < by_group.size(); ++group) {
+    if (!by_group[group]) continue;
     MetricsPage::Labels labels;
-    if (brokers.size() > 1) labels.push_back({"group", std::to_string(group)});
-    const broker::Health health = brokers[group]->admin().health();
-    write_group(out, *brokers[group], health, labels);
+    if (by_group.size() > 1) labels.push_back({"group", std::to_string(group)});
+    const broker::Health health = by_group[group]->admin().health();
+    write_group(out, *by_group[group], health, labels);
     warnings.insert(warnings.end(), health.warnings.begin(), health.warnings.end());
   }
   write_warnings(out, warnings);
@@ -407,6 +418,7 @@ std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines,
   broker::TopSeries queues(series_max);
   std::uint64_t queue_count = 0;
   for (std::size_t group = 0; group < engines.size(); ++group) {
+    if (engines[group] == nullptr) continue;
     MetricsPage::Labels labels;
     if (engines.size() > 1) labels.push_back({"group", std::to_string(group)});
     out.merge(engine_page(*engines[group], bytes_max), labels);
@@ -420,6 +432,31 @@ std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines,
   write_series(out, queues,
                {"queen_ephemeral_queue_bytes", "Payload bytes of an ephemeral queue.", bytes_of});
   out.drop_empty_families();
+  return out.text();
+}
+
+std::string placement_metrics(const placement::View& view) {
+  MetricsPage out;
+  const auto groups = std::span(view.map.groups).subspan(1);
+  out.family("queen_placement_replicas", Type::Gauge, "Replicas that the placement map lists for this node.");
+  boost::mp11::mp_for_each<boost::describe::describe_enumerators<placement::ReplicaState>>([&](auto state) {
+    out.sample({{"state", state.name}},
+               std::ranges::count_if(groups, [&](const placement::GroupEntry& group) {
+                 return group.on(view.self) != nullptr && group.on(view.self)->state == state.value;
+               }));
+  });
+  out.family("queen_placement_missing_voters", Type::Gauge,
+             "QUEEN_RAFT_REPLICAS minus the voters of a group that respond and report no problem.");
+  for (std::size_t group = 1; group < view.map.groups.size(); ++group) {
+    const auto sound =
+        std::ranges::count_if(view.map.groups[group].replicas, [&](const placement::Replica& one) {
+          const placement::NodeReport* node = view.report(one.node);
+          const placement::ReplicaReport* replica = node != nullptr ? node->of(group) : nullptr;
+          return one.voter && one.may_be_member() && replica != nullptr && replica->term != 0 &&
+                 replica->problem.empty();
+        });
+    out.sample({{"group", std::to_string(group)}}, std::max<std::int64_t>(view.replicas - sound, 0));
+  }
   return out.text();
 }
 
