@@ -1,6 +1,7 @@
 queen_add_module(advice
   lake_rules.cc
   node_rules.cc
+  placement_rules.cc
   queue_rules.cc
   routes.cc
   rules.cc)

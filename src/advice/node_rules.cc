@@ -12,7 +12,7 @@ namespace {
 constexpr std::int64_t kLagEntriesMax = 1000;  // as for /health
 constexpr double kDiskMarginPct = 5;           // below the watermark
 
-void advise_on_node(const NodeFacts& node, AdviceList& out) {
+void advise_on_node(const NodeFacts& node, const ClusterFacts& cluster, AdviceList& out) {
   using enum Severity;
   const auto add = [&](Rule rule, Severity severity, std::string_view problem, std::string_view remedy,
                        std::optional<std::string> error = {}) {
@@ -21,9 +21,9 @@ void advise_on_node(const NodeFacts& node, AdviceList& out) {
   };
   if (!node.reachable)
     return add(Rule::node_unreachable, failure, "is unreachable",
-               fmt::format("Start it and check the network to {}. If it is gone for good, run queenctl "
+               fmt::format("Start it and check the network to {}. If it is gone for good, {}run queenctl "
                            "cluster remove {}.",
-                           node.raft_addr, node.node_id),
+                           node.raft_addr, cluster.placed ? "drain it and " : "", node.node_id),
                node.error);
   if (node.error) add(Rule::node_fault, failure, "has a fault", "Read its log for the cause.", node.error);
   if (node.disk.full)
@@ -51,7 +51,7 @@ void advise_on_cluster(const ClusterFacts& cluster, AdviceList& out) {
   std::size_t voters = 0, responding = 0;
   std::set<std::string> versions;
   for (const NodeFacts& node : cluster.members) {
-    advise_on_node(node, out);
+    advise_on_node(node, cluster, out);
     if (node.reachable) versions.insert(node.version);
     if (node.role != "voter") continue;
     ++voters;

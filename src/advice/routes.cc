@@ -5,6 +5,7 @@
 #include "api/routes/consumers.h"
 #include "broker/query/state/state_reads.h"
 #include "broker/query/stats/partition_report.h"
+#include "placement/agent.h"
 
 namespace queen::advice {
 namespace {
@@ -61,8 +62,12 @@ Task<api::Reply<AdviceList>> cluster_advice(api::Request& request) {
   co_await resume_on(request.broker().queries());
   const broker::StateReads& state = request.broker().queries().state();
   cluster->old_data_version = state.require_data_version("", machine::kDataVersion).has_value();
+  const placement::Agent* agent = request.settings().placement;
+  cluster->placed = agent != nullptr;
   AdviceList out;
   advise_on_cluster(*cluster, out);
+  if (agent != nullptr && request.context->group.number == placement::kDirectoryGroup)
+    advise_on_placement(*agent->view(), out);
   co_return out;
 }
 

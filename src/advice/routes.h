@@ -5,7 +5,7 @@
 
 namespace queen::advice {
 
-// Returns the routes for api::add_routes(). `sinks` is as for catalog::routes().
+// Returns the routes for api::Api. `sinks` is as for catalog::routes().
 std::vector<api::Route> routes(const sink::SinkManager* sinks);
 
 }  // namespace queen::advice

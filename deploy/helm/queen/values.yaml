@@ -1,6 +1,16 @@
 # The number of nodes, usually 3 or 5, and never 2. Changing it later adds or removes no member: see docs/operations/install.md.
 replicas: 3
 
+# Places each Raft group on some of the pods, so that more pods hold more data: see docs/operations/placement.md.
+# Only zoneLabel can change after the first start.
+placement:
+  enabled: false
+  replicasPerGroup: 3  # or 5
+  groups: 12  # the pods use the peer ports from 7400 to 7401 + groups
+  # The pod label that names its zone. Kubernetes 1.35 and later copy this one from the host; before, an admission
+  # webhook must. Without the label, the replicas of a group may share a zone.
+  zoneLabel: topology.kubernetes.io/zone
+
 image:
   # Make the image with scripts/package --image, and push it to your registry.
   repository: queen

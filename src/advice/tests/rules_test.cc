@@ -53,6 +53,65 @@ TEST(Advice, ALearnerDoesNotMakeAQuorum) {
   EXPECT_EQ(rules_of(advise_on_cluster, kCluster), (Rules{no_leader, node_unreachable}));
 }
 
+// Group 1 is on nodes 1 to 3, and node 4 is empty.
+struct Placed : placement::View {
+  Placed() {
+    map.groups = {{}, {true, 7}};
+    for (std::uint64_t id = 1; id <= 4; ++id) {
+      map.nodes.push_back({{id}});
+      reports.push_back({.id = {id}, .replicas_max = 1});
+      if (id == 4) break;
+      map.groups[1].replicas.push_back({{id}, true, placement::ReplicaState::active});
+      reports.back().replicas.push_back({1, true, true, id == 1, 1});
+    }
+  }
+  Rules rules() const {
+    AdviceList list;
+    advise_on_placement(*this, list);
+    Rules out;
+    for (const Advice& one : list.advice) out.push_back(one.rule);
+    return out;
+  }
+};
+
+TEST(Advice, ADeadNodeMattersToPlacementOnlyWithReplicas) {
+  Placed view;
+  view.reports.pop_back();
+  EXPECT_EQ(view.rules(), Rules());
+  view.map.groups[1].replicas.push_back({{4}});
+  EXPECT_EQ(view.rules(), (Rules{replicas_unreachable, move_stalled}));
+  view.map.groups[1].replicas.back().state = placement::ReplicaState::orphaned;
+  EXPECT_EQ(view.rules(), Rules{orphaned_replica});
+}
+
+TEST(Advice, AGroupWithoutALeaderIsReportedOnce) {
+  Placed view;
+  view.reports[1].replicas[0].ready = false;
+  EXPECT_EQ(view.rules(), Rules{replica_problem});
+  view.reports[0].replicas[0].leads = false;
+  EXPECT_EQ(view.rules(), Rules{group_no_leader});
+  view.reports[1].replicas[0].problem = "x";
+  EXPECT_EQ(view.rules(), (Rules{replica_problem, group_no_leader}));
+}
+
+TEST(Advice, ADrainWithoutRoomBlocksTheGroup) {
+  Placed view;
+  view.map.nodes[0].draining = true;
+  EXPECT_EQ(view.rules(), Rules());
+  view.reports[3].replicas_max = 0;
+  EXPECT_EQ(view.rules(), Rules{group_blocked});
+}
+
+TEST(Advice, AMajorityMayShareAZoneOnlyIfThereIsNoOther) {
+  Placed view;
+  for (placement::NodeEntry& node : view.map.nodes) node.zone = "a";
+  EXPECT_EQ(view.rules(), Rules());
+  view.map.nodes[0].zone = "b";
+  EXPECT_EQ(view.rules(), Rules{shared_zone});
+  view.map.nodes[1].zone = "c";
+  EXPECT_EQ(view.rules(), Rules());
+}
+
 TEST(Advice, AnErrorOfTheSinkCountsUntilTheNextWindow) {
   const auto with_window = [](const std::string& end) {
     return rules_of(advise_on_lake, R"({"queues":[{"lastError":{"at":"2030-01-02","message":"x"},)"

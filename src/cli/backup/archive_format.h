@@ -10,7 +10,6 @@
 
 namespace queen::cli {
 
-inline constexpr std::string_view kManifestMember = "backup.json";
 inline constexpr std::string_view kChecksumsMember = "SHA256SUMS";
 
 // `path` is that of a replica::SnapshotFile.
@@ -18,9 +17,15 @@ inline std::string member_name(std::size_t group, const std::string& path) {
   return "group" + std::to_string(group) + "/" + path;
 }
 
+inline std::string manifest_member(std::size_t first_group) {
+  return first_group == 0 ? "backup.json" : member_name(first_group, "backup.json");
+}
+
 // Builds the SHA256SUMS file of an archive, in the format of `sha256sum`.
 class Checksums {
  public:
+  explicit Checksums(std::string earlier_lines = {}) : text_(std::move(earlier_lines)) {}
+
   // Adds the next bytes of the current file.
   void update(BytesView bytes) { file_.update(bytes); }
   // Adds the line of the current file, and begins the next file.

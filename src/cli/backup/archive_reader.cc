@@ -28,17 +28,9 @@ class ArchiveReader {
   explicit ArchiveReader(const ByteSource& source) : source_(source) {}
 
   Result<broker::BackupManifest> run(ArchiveVisitor& visitor) {
-    if (auto opened = open(); !opened) return std::move(opened).error();
-    const auto text = read_text(kManifestMember, kManifestBytesMax);
-    if (!text) return text.error();
-    checksums_.update(*text);
-    checksums_.end_file(kManifestMember);
-    auto manifest = broker::decode_backup_manifest(*text);
-    if (!manifest) return manifest;
-    Status done = visitor.on_manifest(*manifest);
-    for (std::size_t group = 0; group < manifest->groups.size(); ++group)
-      for (const replica::SnapshotFile& file : manifest->groups[group].files)
-        if (done) done = read_file(group, file, visitor);
+    broker::BackupManifest manifest;
+    Status done = open();
+    while (done && !manifest.has_last_group()) done = read_groups(manifest, visitor);
     if (done) done = compare_checksums();
     if (done) done = check_end();
     if (!done) return std::move(done).error();
@@ -46,6 +38,23 @@ class ArchiveReader {
   }
 
  private:
+  // Reads the next manifest and its files, and adds it to `whole`.
+  Status read_groups(broker::BackupManifest& whole, ArchiveVisitor& visitor) {
+    const std::string name = manifest_member(whole.end_group());
+    const auto text = read_text(name, kManifestBytesMax);
+    if (!text) return text.error();
+    checksums_.update(*text);
+    checksums_.end_file(name);
+    const auto part = broker::decode_backup_manifest(*text);
+    if (!part) return part.error();
+    Status done = whole.append(*part);
+    if (done) done = visitor.on_manifest(*part);
+    for (std::size_t group = part->first_group; done && group < part->end_group(); ++group)
+      for (const replica::SnapshotFile& file : whole.groups[group].files)
+        if (done) done = read_file(group, file, visitor);
+    return done;
+  }
+
   // No decompression filter and no other format is enabled.
   Status open() {
     const auto from_source = [](archive*, void* data, const void** bytes) {

@@ -15,7 +15,7 @@ using ByteSource = std::function<Result<std::size_t>(std::span<char> into)>;
 class ArchiveVisitor {
  public:
   virtual ~ArchiveVisitor() = default;
-  // Called once, first.
+  // Called at the start of each part.
   virtual Status on_manifest(const broker::BackupManifest& manifest) = 0;
   // Receives the files of the manifest in order, and nothing else. An empty file is one empty piece.
   virtual Status on_piece(std::size_t group, replica::FilePiece piece) = 0;

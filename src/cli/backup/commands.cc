@@ -59,6 +59,9 @@ class ArchiveFile {
   // Creates `<name>.partial-XXXXXX`, which only its owner can read.
   Status create();
   Status write(BytesView bytes);
+  std::uint64_t written_bytes() const { return written_bytes_; }
+  // Takes back all but the first `bytes`, which stdout does not allow.
+  Status truncate(std::uint64_t bytes);
   // Gives the file its name, replacing an earlier one. Durable on return.
   Status commit();
 
@@ -70,6 +73,7 @@ class ArchiveFile {
   const std::string name_;
   std::string temporary_name_;  // set from create() until commit()
   int fd_ = -1;
+  std::uint64_t written_bytes_ = 0;
 };
 
 ArchiveFile::~ArchiveFile() {
@@ -108,6 +112,7 @@ Status ArchiveFile::create() {
 }
 
 Status ArchiveFile::write(BytesView bytes) {
+  written_bytes_ += bytes.size();
   while (!bytes.empty()) {
     if (interrupted()) return Error{Errc::unavailable, "interrupted"};
     const ssize_t written = ::write(fd_, bytes.data(), bytes.size());
@@ -115,6 +120,13 @@ Status ArchiveFile::write(BytesView bytes) {
     if (written > 0) bytes.remove_prefix(static_cast<std::size_t>(written));
   }
   return {};
+}
+
+Status ArchiveFile::truncate(std::uint64_t bytes) {
+  if (std::exchange(written_bytes_, bytes) == bytes) return {};
+  if (is_standard_stream()) return Error{Errc::unavailable, "a part of it is already on stdout"};
+  const bool done = ::ftruncate(fd_, static_cast<off_t>(bytes)) == 0 && ::lseek(fd_, 0, SEEK_END) >= 0;
+  return done ? Status() : system_error(Errc::unavailable, "truncate");
 }
 
 Status ArchiveFile::commit() {
@@ -136,22 +148,24 @@ Error ArchiveFile::system_error(Errc code, std::string_view action) const {
           cause};
 }
 
-// Writes a backup as a tar archive, with libarchive. Bytes: docs/formats/backup.md.
+// Writes one part of a backup to a tar archive, with libarchive. Bytes: docs/formats/backup.md.
 // Not thread-safe, and unusable after an error. Errors: those of the file.
 class ArchiveWriter {
  public:
   // `manifest` is the result of decode_backup_manifest(). It and `output` outlive the writer.
-  ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile& output);
+  // `checksums` are those of the earlier parts.
+  ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile& output, std::string checksums);
   ~ArchiveWriter();
   ArchiveWriter(const ArchiveWriter&) = delete;
   ArchiveWriter& operator=(const ArchiveWriter&) = delete;
 
   // Writes the manifest.
   Status begin();
-  // Takes the pieces of the files in the order of the manifest. The last one ends the archive. Errors:
+  // Takes the pieces of the files in the order of the manifest. The last group ends the archive. Errors:
   // corrupt (it is not the next piece).
   Status write(const replica::FilePiece& piece);
   bool complete() const { return group_ == manifest_.groups.size(); }
+  const std::string& checksums() const { return checksums_.text(); }
 
  private:
   Status begin_member(const std::string& name, std::uint64_t bytes);
@@ -168,8 +182,9 @@ class ArchiveWriter {
   std::uint64_t offset_ = 0;
 };
 
-ArchiveWriter::ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile& output)
-    : manifest_(manifest), output_(output), archive_(archive_write_new()) {}
+ArchiveWriter::ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile& output,
+                             std::string checksums)
+    : manifest_(manifest), output_(output), archive_(archive_write_new()), checksums_(std::move(checksums)) {}
 
 // Otherwise libarchive would pad and end an incomplete archive.
 ArchiveWriter::~ArchiveWriter() {
@@ -191,9 +206,10 @@ Status ArchiveWriter::begin() {
       archive_write_open(archive_, this, nullptr, to_output, nullptr) != ARCHIVE_OK)
     return failure();
   const std::string text = broker::encode_backup_manifest(manifest_);
-  Status done = begin_member(std::string(kManifestMember), text.size());
+  const std::string name = manifest_member(manifest_.first_group);
+  Status done = begin_member(name, text.size());
   if (done) done = write_data(text);
-  checksums_.end_file(kManifestMember);
+  checksums_.end_file(name);
   return done;
 }
 
@@ -203,7 +219,7 @@ Status ArchiveWriter::write(const replica::FilePiece& piece) {
       piece.bytes.size() > file->bytes - offset_ || (piece.bytes.empty() && file->bytes > 0))
     return Error{Errc::corrupt, fmt::format("{} bytes of {} at offset {} do not follow the manifest",
                                             piece.bytes.size(), piece.path, piece.offset)};
-  const std::string name = member_name(group_, file->path);
+  const std::string name = member_name(manifest_.first_group + group_, file->path);
   if (offset_ == 0) {
     if (auto begun = begin_member(name, file->bytes); !begun) return begun;
   }
@@ -219,6 +235,8 @@ Status ArchiveWriter::end_file(const std::string& name) {
   file_ = 0;
   ++group_;
   if (!complete()) return {};
+  if (!manifest_.has_last_group())
+    return archive_write_finish_entry(archive_) == ARCHIVE_OK ? Status() : failure();
   Status done = begin_member(std::string(kChecksumsMember), checksums_.text().size());
   if (done) done = write_data(checksums_.text());
   if (done && (archive_write_close(archive_) != ARCHIVE_OK || output_error_)) return failure();
@@ -343,63 +361,122 @@ constexpr std::string_view kBackupsRoute = "/api/v1/system/backups";
 constexpr std::int64_t kCreateBackupTimeoutMs = 3'600'000;  // the node copies its store before it responds
 constexpr std::int64_t kReleaseBackupTimeoutMs = 10'000;
 
-Expected<replica::Chunk> fetch_chunk(HttpClient& client, const std::string& route, std::uint64_t number) {
-  const auto body = client.call({.path = fmt::format("{}/chunks/{}", route, number)});
-  if (!body) return body.error();
-  auto message = replica::decode_snapshot_message(*body);
-  auto* chunk =
-      message && message->chunk_number == number ? std::get_if<replica::Chunk>(&message->body) : nullptr;
-  if (chunk == nullptr) return Outcome(Exit::server, fmt::format("chunk {} was damaged in transit", number));
-  return std::move(*chunk);
+std::string label_of_part(std::string_view action, const broker::BackupManifest& part) {
+  if (!part.tenants.placed()) return std::string(action);
+  return fmt::format("{} {}/{}", action, part.end_group(), part.tenants.count());
 }
 
-Outcome copy_chunks(HttpClient& client, const std::string& route, const broker::BackupManifest& manifest,
-                    ArchiveFile& file, Progress& progress) {
-  ArchiveWriter archive(manifest, file);
-  if (auto begun = archive.begin(); !begun) return begun.error();
-  const std::uint64_t total_bytes = manifest.bytes();
-  for (std::uint64_t number = 0, bytes = 0; !archive.complete(); ++number) {
-    const auto chunk = fetch_chunk(client, route, number);
-    if (!chunk) return chunk.error();
-    for (const replica::FilePiece& piece : chunk->pieces) {
-      if (auto written = archive.write(piece); !written) return written.error();
-      bytes += piece.bytes.size();
-    }
-    progress.update(bytes, total_bytes);
+// Takes a backup through a running node (docs/formats/backup.md), holding one chunk at a time. Blocks.
+class BackupDownload {
+ public:
+  BackupDownload(HttpClient& client, ArchiveFile& file, const Output& output)
+      : client_(client), file_(file), output_(output) {}
+
+  Expected<broker::BackupManifest> run() && {
+    Outcome done = copy_part("");
+    while (done.ok() && !whole_.has_last_group()) done = copy_placed_group();
+    if (!done.ok()) return done;
+    return std::move(whole_);
   }
-  return Exit::ok;
-}
 
-// Takes a backup of a running node (docs/formats/backup.md).
-// Writes the archive to `file`, holding one chunk at a time. Blocks. Whether or not it succeeds, it asks the
-// node to release the backup.
-Expected<broker::BackupManifest> download_backup(HttpClient& client, ArchiveFile& file, Progress& progress) {
-  const auto created = client.call({.method = "POST",
-                                    .path = std::string(kBackupsRoute),
-                                    .retry = Retry::brief,
-                                    .timeout_ms = kCreateBackupTimeoutMs});
-  if (!created) return created.error();
-  const JsonView response(*created);
-  const std::string route = fmt::format("{}/{}", kBackupsRoute, percent_encode_name(response["id"].text()));
-  auto manifest = broker::decode_backup_manifest(response["manifest"].json());
-  const Outcome copied =
-      manifest ? copy_chunks(client, route, *manifest, file, progress) : Outcome(manifest.error());
-  // If this fails, the node releases the backup when it has been idle for long enough.
-  static_cast<void>(client.send({.method = "DELETE",
-                                 .path = route,
-                                 .retry = Retry::never,
-                                 .timeout_ms = kReleaseBackupTimeoutMs,
-                                 .interruptible = false}));
-  if (!copied.ok()) return copied;
-  return std::move(*manifest);
-}
+ private:
+  // The replica may move, or its node may stop. The attempts outlast an election.
+  Outcome copy_placed_group() {
+    constexpr int kAttempts = 5;
+    const std::size_t group = whole_.end_group();
+    const std::uint64_t start = file_.written_bytes();
+    for (int attempt = 1;; ++attempt) {
+      Outcome done = copy_part(fmt::format("?group={}{}", group, attempt > 1 ? at_leader(group) : ""));
+      if (done.ok() || interrupted()) return done;
+      done.message = fmt::format("Raft group {}: {}", group, done.message);
+      if (attempt == kAttempts || done.exit == Exit::auth || write_failed_) return done;
+      if (auto undone = file_.truncate(start); !undone)
+        return {Exit::server,
+                fmt::format("{}; the group cannot be repeated: {}", done.message, undone.error().what)};
+      output_.note(done.message + "; repeating the group");
+      if (!sleep_ms(1000)) return Exit::interrupted;
+    }
+  }
+
+  // Returns the parameter that selects the group's leader, if it has one.
+  std::string at_leader(std::size_t group) {
+    const std::string placement = client_.call({.path = "/api/v1/system/raft/placement"}).value_or("");
+    for (const JsonView one : JsonView(placement)["groups"].elements())
+      if (std::cmp_equal(one["group"].integer(), group) && !one["leader"].is_null())
+        return fmt::format("&node={}", one["leader"].integer());
+    return {};
+  }
+
+  // Whether or not it succeeds, it asks the node to release the backup.
+  Outcome copy_part(const std::string& query) {
+    const auto created = client_.call({.method = "POST",
+                                       .path = std::string(kBackupsRoute) + query,
+                                       .retry = Retry::brief,
+                                       .timeout_ms = kCreateBackupTimeoutMs});
+    if (!created) return created.error();
+    const JsonView response(*created);
+    route_ = fmt::format("{}/{}", kBackupsRoute, percent_encode_name(response["id"].text()));
+    if (!response["node"].is_null())
+      holder_ = fmt::format("?group={}&node={}", whole_.end_group(), response["node"].integer());
+    const auto part = broker::decode_backup_manifest(response["manifest"].json());
+    Outcome copied = part ? copy_chunks(*part) : Outcome(part.error());
+    // If this fails, the node releases the backup when it has been idle for long enough.
+    static_cast<void>(client_.send({.method = "DELETE",
+                                    .path = route_ + holder_,
+                                    .retry = Retry::never,
+                                    .timeout_ms = kReleaseBackupTimeoutMs,
+                                    .interruptible = false}));
+    return copied;
+  }
+
+  Outcome copy_chunks(const broker::BackupManifest& part) {
+    Progress progress(output_, label_of_part("backup", part), Unit::bytes);
+    ArchiveWriter archive(part, file_, checksums_);
+    Status written = archive.begin();
+    const std::uint64_t total_bytes = part.bytes();
+    for (std::uint64_t number = 0, bytes = 0; written && !archive.complete(); ++number) {
+      const auto chunk = fetch_chunk(number);
+      if (!chunk) return chunk.error();
+      for (const replica::FilePiece& piece : chunk->pieces) {
+        if (written) written = archive.write(piece);
+        bytes += piece.bytes.size();
+      }
+      progress.update(bytes, total_bytes);
+    }
+    if (written) written = whole_.append(part);
+    write_failed_ = !written;
+    checksums_ = archive.checksums();
+    return written ? Outcome() : Outcome(written.error());
+  }
+
+  Expected<replica::Chunk> fetch_chunk(std::uint64_t number) {
+    const auto body = client_.call({.path = fmt::format("{}/chunks/{}{}", route_, number, holder_)});
+    if (!body) return body.error();
+    auto message = replica::decode_snapshot_message(*body);
+    auto* chunk =
+        message && message->chunk_number == number ? std::get_if<replica::Chunk>(&message->body) : nullptr;
+    if (chunk == nullptr)
+      return Outcome(Exit::server, fmt::format("chunk {} was damaged in transit", number));
+    return std::move(*chunk);
+  }
+
+  HttpClient& client_;
+  ArchiveFile& file_;
+  const Output& output_;
+  broker::BackupManifest whole_;  // the complete parts
+  std::string checksums_;         // of those
+  std::string route_, holder_;    // the path and the query of the present part
+  bool write_failed_ = false;
+};
 
 // Only shows the progress.
 class ArchiveProgress : public ArchiveVisitor {
  public:
-  ArchiveProgress(const Output& output, std::string_view label) : bar_(output, label, Unit::bytes) {}
+  ArchiveProgress(const Output& output, std::string_view label) : output_(output), label_(label) {}
 
   Status on_manifest(const broker::BackupManifest& manifest) override {
+    bar_.emplace(output_, label_of_part(label_, manifest), Unit::bytes);
+    bytes_ = 0;
     total_bytes_ = manifest.bytes();
     return {};
   }
@@ -409,20 +486,31 @@ class ArchiveProgress : public ArchiveVisitor {
   }
 
  protected:
-  void advance(const replica::FilePiece& piece) { bar_.update(bytes_ += piece.bytes.size(), total_bytes_); }
+  void advance(const replica::FilePiece& piece) { bar_->update(bytes_ += piece.bytes.size(), total_bytes_); }
 
  private:
-  Progress bar_;
+  const Output& output_;
+  const std::string label_;
+  std::optional<Progress> bar_;
   std::uint64_t bytes_ = 0, total_bytes_ = 0;
 };
 
 // Writes the files where a data directory has them.
 class ArchiveExtractor final : public ArchiveProgress {
  public:
-  ArchiveExtractor(const Output& output, disk::Disk& disk, std::string directory)
-      : ArchiveProgress(output, "restore"), disk_(disk), directory_(std::move(directory)) {}
+  ArchiveExtractor(Invocation& in, disk::Disk& disk, std::string directory)
+      : ArchiveProgress(in.out(), "restore"),
+        for_cluster_(in.has("node-id")),
+        disk_(disk),
+        directory_(std::move(directory)) {}
 
   Status on_manifest(const broker::BackupManifest& manifest) override {
+    tenants_ = manifest.tenants;
+    if (tenants_.placed() && !for_cluster_)
+      return Error{Errc::invalid,
+                   "this backup has QUEEN_RAFT_REPLICAS, which needs a cluster: give --node-id, "
+                   "--raft-address and --http-address"};
+    if (auto finished = finish(); !finished) return finished;
     if (const auto use = disk_.volume(directory_); use && use->free_bytes < manifest.bytes())
       return Error{Errc::full, fmt::format("the backup has {} bytes, but the volume has only {} free",
                                            manifest.bytes(), use->free_bytes)};
@@ -431,12 +519,14 @@ class ArchiveExtractor final : public ArchiveProgress {
   }
   Status on_piece(std::size_t group, replica::FilePiece piece) override {
     advance(piece);
-    piece.path = broker::group_directory(".", group) + "/" + piece.path;
+    piece.path = tenants_.directory_of(".", group) + "/" + piece.path;
     return writer_->write(piece);
   }
-  Status finish() { return writer_->finish(); }
+  Status finish() { return writer_ ? writer_->finish() : Status(); }
 
  private:
+  const bool for_cluster_;
+  broker::TenantGroups tenants_;
   disk::Disk& disk_;
   const std::string directory_;
   std::optional<replica::StagingWriter> writer_;
@@ -453,7 +543,8 @@ Outcome unless_interrupted(Outcome failure) {
 // The settings that a node needs for this data, beyond those of its role.
 std::string group_settings_of(const broker::TenantGroups& tenants) {
   if (tenants.count() == 1) return {};
-  std::string text = fmt::format(" QUEEN_RAFT_GROUPS={}", tenants.count());
+  std::string text = fmt::format(" QUEEN_RAFT_GROUPS={}", tenants.count() - (tenants.placed() ? 1 : 0));
+  if (tenants.placed()) text += fmt::format(" QUEEN_RAFT_REPLICAS={}", tenants.replicas());
   const char* separator = " QUEEN_TENANT_GROUPS=";
   for (const auto& [tenant, group] : tenants.pins())
     text += fmt::format("{}{}={}", std::exchange(separator, ","), tenant, group);
@@ -487,11 +578,9 @@ Outcome run_backup(Invocation& in) {
   ArchiveFile file(*in.text("FILE"));
   if (auto created = file.create(); !created) return created.error();
   HttpClient client(*endpoint);
-  std::optional<Progress> bar(std::in_place, in.out(), "backup", Unit::bytes);
-  const auto manifest = download_backup(client, file, *bar);
+  const auto manifest = BackupDownload(client, file, in.out()).run();
   if (!manifest) return unless_interrupted(manifest.error());
   if (auto committed = file.commit(); !committed) return committed.error();
-  bar.reset();
   const std::string sentence = "Backed up " + describe_backup(*manifest);
   if (file.is_standard_stream())
     in.out().note(sentence);
@@ -523,9 +612,9 @@ Result<std::optional<replica::Peer>> first_member_of(const Invocation& in) {
                        *in.text("http-address")};
 }
 
-Result<broker::BackupManifest> extract_archive(const Output& output, ArchiveFile& file, disk::Disk& disk,
+Result<broker::BackupManifest> extract_archive(Invocation& in, ArchiveFile& file, disk::Disk& disk,
                                                const std::string& directory) {
-  ArchiveExtractor extractor(output, disk, directory);
+  ArchiveExtractor extractor(in, disk, directory);
   auto manifest = read_archive_file(file, extractor);
   if (!manifest) return manifest;
   if (auto finished = extractor.finish(); !finished) return std::move(finished).error();
@@ -552,7 +641,7 @@ Outcome run_restore(Invocation& in) {
   const auto disk = disk::make_posix_disk();
   RestoreTarget target(*disk, *in.text("DIRECTORY"));
   if (auto claimed = target.claim(); !claimed) return claimed.error();
-  const auto manifest = extract_archive(in.out(), file, *disk, target.staging());
+  const auto manifest = extract_archive(in, file, *disk, target.staging());
   if (!manifest) return unless_interrupted(manifest.error());
 
   SystemClock clock;

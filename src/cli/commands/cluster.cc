@@ -2,11 +2,14 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <set>
 
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
+#include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
 #include "cli/framework/values.h"
+#include "json/writer.h"
 
 namespace queen::cli {
 namespace {
@@ -52,6 +55,94 @@ Outcome remove_member(Invocation& in) {
   return removed.ok() ? Outcome(Exit::nothing) : removed;
 }
 
+constexpr const char* kPlacementRoute = "/api/v1/system/raft/placement";
+
+// Returns `1, 2 (leaving), 4 (joining)`.
+std::string replicas_in_words(JsonView group) {
+  std::vector<std::string> words;
+  for (const JsonView replica : group["replicas"].elements()) {
+    std::string state = replica["state"].text();
+    if (state == "active" && !replica["ready"].is_true()) state = "not ready";
+    if (state == "active" && !replica["voter"].is_true()) state = "standby";
+    words.push_back(replica["node"].text() + (state == "active" ? "" : " (" + state + ")"));
+  }
+  return fmt::to_string(fmt::join(words, ", "));
+}
+
+Outcome show_placement(Invocation& in) {
+  const auto body = fetch_json(in, {.path = kPlacementRoute});
+  if (!body) return body.error();
+  in.out().document(*body, {"nodes",
+                            {{"NODE", "id"},
+                             {"ZONE", "zone"},
+                             {"LIVE", "live"},
+                             {"STANDBY", "standby"},
+                             {"DRAINING", "draining"},
+                             {"REPLICAS", "replicas"},
+                             {"LEADERS", "leaders"},
+                             {"LOGS", "diskBytes", Unit::bytes},
+                             {"ROOM", "diskRoomBytes", Unit::bytes}}});
+  if (in.out().format() != Format::table) return Exit::ok;
+  const JsonView placement(*body);
+  std::vector<std::string> rows;
+  for (const JsonView group : placement["groups"].elements())
+    add_field(rows.emplace_back(group.json()), "nodes", json_string(replicas_in_words(group)));
+  in.out().line("");
+  in.out().document(
+      json_array(rows),
+      {"", {{"GROUP", "group"}, {"LEADER", "leader"}, {"NODES", "nodes"}, {"BLOCKED", "blocked"}}});
+  if (in.has("of-tenant")) in.out().line("\nThe tenant is in group " + placement["tenantGroup"].text());
+  return Exit::ok;
+}
+
+// Returns a line for each group that still lists the node.
+std::set<std::string> groups_on_node(JsonView placement, std::int64_t id) {
+  std::set<std::string> lines;
+  for (const JsonView group : placement["groups"].elements())
+    for (const JsonView replica : group["replicas"].elements())
+      if (replica["node"].integer() == id)
+        lines.insert(
+            fmt::format("Group {} is on {}{}{}", group["group"].text(), replicas_in_words(group),
+                        group["blocked"].is_null() ? "" : ", and blocked: ", group["blocked"].text()));
+  return lines;
+}
+
+Outcome wait_until_drained(Invocation& in, std::int64_t id, std::int64_t revision) {
+  std::set<std::string> shown;
+  while (sleep_ms(250)) {
+    const auto body = in.call({.path = kPlacementRoute, .retry = Retry::idempotent});
+    if (!body) return body.error();
+    const JsonView placement(*body);
+    if (placement["revision"].integer() < revision) continue;  // a load balancer chose a node that is behind
+    const auto nodes = placement["nodes"].elements();
+    const auto node = std::ranges::find(nodes, id, [](JsonView one) { return one["id"].integer(); });
+    if (node == nodes.end() || (*node)["drained"].is_true()) {
+      in.out().result(*body,
+                      fmt::format("Node {0} is drained. Remove it with: queenctl cluster remove {0}", id));
+      return Exit::ok;
+    }
+    if (!(*node)["draining"].is_true())
+      return {Exit::user, fmt::format("the drain of node {} was cancelled", id)};
+    const auto before = std::exchange(shown, groups_on_node(placement, id));
+    for (const std::string& line : shown)
+      if (!before.contains(line)) in.out().note(line);
+  }
+  return Exit::interrupted;
+}
+
+Outcome drain_node(Invocation& in) {
+  const bool cancel = in.flag("cancel");
+  if (cancel && in.flag("wait")) return {Exit::user, "give --wait or --cancel, not both"};
+  const ApiCall call{.method = cancel ? "DELETE" : "PUT",
+                     .path = "/api/v1/system/raft/placement/nodes/{ID}/drain",
+                     .retry = Retry::idempotent,
+                     .done = cancel ? "Node {ID} takes replicas again" : "Node {ID} is draining"};
+  if (!in.flag("wait")) return run_call(in, call);
+  const auto begun = fetch_json(in, call);
+  return begun ? wait_until_drained(in, *in.integer("ID"), JsonView(*begun)["revision"].integer())
+               : begun.error();
+}
+
 }  // namespace
 
 Group cluster_commands() {
@@ -75,6 +166,20 @@ Group cluster_commands() {
                                    {"DISK%", "disk.usedPct"},
                                    {"UPTIME", "uptimeSeconds", Unit::seconds},
                                    {"ERROR", "error"}}}})},
+          {.name = "placement",
+           .summary = "Show which nodes hold each Raft group",
+           .options = {{"--of-tenant", Type::text, "Also show the group of this tenant UUID", "?tenant"}},
+           .examples = {"queenctl cluster placement"},
+           .run = show_placement,
+           .details = "Needs a cluster with QUEEN_RAFT_REPLICAS."},
+          {.name = "drain",
+           .summary = "Move all replicas off a node, which may be dead",
+           .options = {{"ID", Type::integer, "The node id"},
+                       {"--wait", Type::flag, "Return once the node can be removed"},
+                       {"--cancel", Type::flag, "Let the node hold replicas again"}},
+           .examples = {"queenctl cluster drain 4 --wait"},
+           .run = drain_node,
+           .details = "Needs a cluster with QUEEN_RAFT_REPLICAS. Ctrl-C ends the wait, not the drain."},
           {.name = "add-learner",
            .summary = "Add a node that was started with QUEEN_RAFT_JOIN=true",
            .options = {{"ID", Type::integer, "Its QUEEN_RAFT_NODE_ID", "id"},
@@ -99,7 +204,8 @@ Group cluster_commands() {
            .options = {{"ID", Type::integer, "The node id"}, kYesOption},
            .examples = {"queenctl cluster remove 3"},
            .run = remove_member,
-           .details = "Stop the node afterwards, not before. The status is 4 if it is not a member."}}};
+           .details = "With placement, drain it first. Stop the node afterwards, not before. The status is 4 "
+                      "if it is not a member."}}};
 }
 
 }  // namespace queen::cli

@@ -26,6 +26,7 @@ constexpr std::pair<std::string_view, std::string_view> kBundleSources[] = {
     {"metrics-history.json", "/api/v1/analytics/system-metrics"},
     {"settings.json", "/api/v1/system/settings"},
     {"members.json", "/api/v1/raft/members"},
+    {"placement.json", "/api/v1/system/raft/placement"},
     {"cluster-advice.json", "/api/v1/raft/advice"},
     {"advice.json", "/api/v1/advice?limit=1000"},
     {"queues.json", "/api/v1/resources/summary"},
@@ -75,11 +76,14 @@ Outcome collect_bundle(Invocation& in) {
   const std::int64_t now_us = SystemClock().wall_us();
   BundleFiles files;
   std::string missing;
+  bool placed = false;
   for (const auto& [name, path] : kBundleSources) {
+    if (name == "placement.json" && !placed) continue;
     auto response = in.send({.path = std::string(path), .retry = Retry::throttled, .timeout_ms = 10'000});
     if (!response && (files.empty() || response.error().exit == Exit::interrupted)) return response.error();
     // An unhealthy node explains itself in a 503.
     if (response && (response->ok() || path == "/health")) {
+      if (name == "members.json") placed = JsonView(response->body)["placement"].is_true();
       files.emplace_back(name, name == "advice.json" ? advice_without_errors(JsonView(response->body))
                                                      : std::move(response->body));
       continue;

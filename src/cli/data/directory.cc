@@ -14,6 +14,9 @@ Result<boost::scope::unique_fd> lock_directory_shared(const std::string& directo
   std::error_code why;
   if (!std::filesystem::is_directory(directory, why))
     return Error{Errc::not_found, fmt::format("{} is not a directory", directory)};
+  if (std::filesystem::exists(directory + "/groups/g0", why))
+    return Error{Errc::not_found,
+                 fmt::format("{0} has only Raft groups: name one, as {0}/groups/g<number>", directory)};
   if (!std::filesystem::exists(directory + "/store", why) &&
       !std::filesystem::exists(directory + "/qlog", why) &&
       !std::filesystem::exists(directory + "/snapshot.pending", why))

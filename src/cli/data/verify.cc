@@ -285,13 +285,15 @@ class DataVerification {
     return std::move(report_);
   }
 
-  // Call it before run(), for group 0 only. Returns the number of Raft groups.
-  Result<std::size_t> count_groups() {
-    const auto groups = broker::load_tenant_groups(disk_, root_);
-    if (groups) return groups->value_or(broker::TenantGroups()).count();
-    if (auto added = add_if_corrupt(FindingKind::raft_groups, root_ + "/groups.json", groups.error()); !added)
+  // Call it before run(), for group 0 only. `node` is the data directory of the node.
+  Result<broker::TenantGroups> load_groups(const std::string& node) {
+    if (const auto restored = broker::check_no_unfinished_restore(disk_, node); !restored && node != root_)
+      add_fatal(FindingKind::restore, node, restored.error().what);
+    const auto groups = broker::load_tenant_groups(disk_, node);
+    if (groups) return groups->value_or(broker::TenantGroups());
+    if (auto added = add_if_corrupt(FindingKind::raft_groups, node + "/groups.json", groups.error()); !added)
       return added.error();
-    return std::size_t{1};
+    return broker::TenantGroups();
   }
 
  private:
@@ -435,14 +437,19 @@ class DataVerification {
 
 Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& directory, Clock& clock,
                                       const Logger& log) {
-  const auto lock = lock_directory_shared(directory);
+  // groups.json, which tells whether there is placement, may be damaged.
+  const std::string placed = directory + "/groups/g0";
+  const std::string& first_directory = disk.exists(placed).value_or(false) ? placed : directory;
+  const auto lock = lock_directory_shared(first_directory);
   if (!lock) return lock.error();
-  DataVerification first(disk, directory, clock, log);
-  const auto groups = first.count_groups();
+  DataVerification first(disk, first_directory, clock, log);
+  const auto groups = first.load_groups(directory);
   if (!groups) return groups.error();
   auto report = first.run();
-  for (std::size_t group = 1; report && group < *groups; ++group) {
-    auto other = DataVerification(disk, broker::group_directory(directory, group), clock, log).run();
+  for (std::size_t group = 1; report && group < groups->count(); ++group) {
+    const std::string path = groups->directory_of(directory, group);
+    if (groups->placed() && !disk.exists(path).value_or(true)) continue;
+    auto other = DataVerification(disk, path, clock, log).run();
     if (!other) return other;
     report->damaged = report->damaged || other->damaged;
     report->would_boot = report->would_boot && other->would_boot;

@@ -36,7 +36,7 @@ Group with_lake_maintenance(Group group) {
                       .done = "Requested repair of {QUEUE}"}),
         .details = kInBackground},
        {.name = "continue",
-        .summary = "Continue a queue's lake after restoring an older backup",
+        .summary = "Continue a queue's lake after restoring an older backup or bucket",
         .options = {kQueueArgument, kYesOption},
         .examples = {"queenctl lake continue orders --yes"},
         .run = calls(

@@ -30,9 +30,43 @@ export interface Cluster {
   term: number;
   voters: number[];
   members: ClusterNode[];
+  placement?: true;
 }
 
 export const getCluster = (signal: AbortSignal) => request<Cluster>('GET', 'api/v1/raft/members', { signal });
+
+export interface PlacedNode {
+  id: number;
+  zone: string;
+  standby: boolean;
+  live: boolean;
+  draining: boolean;
+  drained: boolean;
+  replicas: number;
+  leaders: number;
+  diskBytes: number;
+  diskRoomBytes: number | null;
+}
+
+export interface Replica {
+  node: number;
+  voter: boolean;
+  state: 'joining' | 'active' | 'leaving' | 'removed' | 'orphaned';
+  ready: boolean;
+  problem: string | null;
+}
+
+export interface Placement {
+  replicas: number;
+  settled: boolean;
+  nodes: PlacedNode[];
+  groups: { group: number; leader: number | null; replicas: Replica[] }[];
+}
+
+const PLACEMENT = 'api/v1/system/raft/placement';
+export const getPlacement = (signal: AbortSignal) => request<Placement>('GET', PLACEMENT, { signal });
+export const setDraining = (id: number, draining: boolean) =>
+  request(draining ? 'PUT' : 'DELETE', `${PLACEMENT}/nodes/${id}/drain`);
 
 export interface Job {
   name: string;

@@ -35,6 +35,13 @@ QUEEN_RAFT_DIR: /var/lib/queen/raft
 QUEEN_RAFT_REPLICATOR: raft
 QUEEN_RAFT_NODE_ID: ordinal
 QUEEN_RAFT_PEERS: {{ include "queen.peers" . | quote }}
+{{- if (.Values.placement).enabled }}
+{{- if lt (int .Values.replicas) (int .Values.placement.replicasPerGroup) }}
+{{- fail "replicas must be at least placement.replicasPerGroup" }}
+{{- end }}
+QUEEN_RAFT_REPLICAS: {{ .Values.placement.replicasPerGroup | quote }}
+QUEEN_RAFT_GROUPS: {{ .Values.placement.groups | quote }}
+{{- end }}
 {{- if .Values.tls.secretName }}
 QUEEN_TLS_CERT: /etc/queen/tls/tls.crt
 QUEEN_TLS_KEY: /etc/queen/tls/tls.key

@@ -68,6 +68,12 @@ spec:
                 secretKeyRef:
                   name: {{ $secret | quote }}
                   key: QUEEN_RAFT_TOKEN
+            {{- if and (.Values.placement).enabled .Values.placement.zoneLabel (not .Values.settings.QUEEN_RAFT_ZONE) }}
+            - name: QUEEN_RAFT_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['{{ .Values.placement.zoneLabel }}']
+            {{- end }}
             {{- range $setting, $value := merge $settings (include "queen.userSettings" . | fromYaml) }}
             - name: {{ $setting }}
               value: {{ $value | quote }}

@@ -12,6 +12,7 @@
   import Stats from '../../ui/Stats.svelte';
   import JobTable from './JobTable.svelte';
   import NodeTable from './NodeTable.svelte';
+  import Placement from './Placement.svelte';
 
   let { nodeAdvice }: { nodeAdvice: Polled<Advice | null> } = $props();
 
@@ -23,7 +24,7 @@
   <Loaded from={cluster}>
     {#snippet children(loaded)}
       {#if loaded}
-        {const { leaderId, term, voters, members } = $derived(loaded)}
+        {const { leaderId, term, voters, members, placement } = $derived(loaded)}
         {const up = $derived(members.filter((node) => node.reachable && node.role === 'voter').length)}
         {const majority = $derived(Math.floor(voters.length / 2) + 1)}
         <Problems problems={nodeAdvice.data?.advice ?? []} />
@@ -44,7 +45,7 @@
             {
               label: 'Failures tolerated',
               value: count(Math.max(up - majority, 0)),
-              note: 'before writes stop',
+              note: placement ? 'by group 0' : 'before writes stop',
             },
             {
               label: 'Learners',
@@ -53,9 +54,16 @@
             },
           ]}
         />
-        <Card title="Nodes" note="The mark on a disk is where pushes are rejected." flush>
+        <Card
+          title="Nodes"
+          note="{placement
+            ? 'Roles and logs are those of group 0. '
+            : ''}The mark on a disk is where pushes are rejected."
+          flush
+        >
           <NodeTable nodes={members} />
         </Card>
+        {#if placement && session.access?.listener === 'broker' && session.can.remove}<Placement />{/if}
         <Card title="Background jobs" note="Of this node, since it started." flush>
           <Loaded from={jobs}>
             {#snippet children(listed)}<JobTable jobs={listed} />{/snippet}
