@@ -38,10 +38,12 @@ def push_one(port: int) -> bool:
 
 
 class Cluster:
-    def __init__(self, work: pathlib.Path, settings_by_node: dict[int, dict] | None = None):
+    def __init__(self, work: pathlib.Path, settings_by_node: dict[int, dict] | None = None, size: int = 3):
         self.work, self.settings_by_node = work, settings_by_node or {}
-        self.ports = {node: servers.free_port() for node in (1, 2, 3)}
-        self.raft_ports = {node: servers.free_port() for node in self.ports}
+        # Each node gets a block below the kernel's range for clients, because every Raft group needs a port.
+        blocks = (first for first in range(9_000, 30_000, 20) if not any(map(servers.listens, range(first, first + 20))))
+        self.ports = dict(zip(range(1, size + 1), blocks))
+        self.raft_ports = {node: port + 1 for node, port in self.ports.items()}
         self.nodes: dict[int, servers.Server] = {}
 
     def __enter__(self) -> "Cluster":

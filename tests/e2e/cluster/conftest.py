@@ -3,6 +3,7 @@ import shutil
 import pytest
 
 from cluster import Cluster
+from placed import PlacedCluster
 
 
 @pytest.fixture
@@ -12,8 +13,8 @@ def make_cluster(work, tmp_path):
     The logs of the nodes are copied to `tmp_path`, which pytest keeps if the test fails."""
     made: list[Cluster] = []
 
-    def make(size: int = 3, proxied: bool = False, **settings: str) -> Cluster:
-        made.append(Cluster(work / f"cluster{len(made) + 1}", size, proxied, **settings))
+    def make(size: int = 3, proxied: bool = False, placed: bool = False, **settings: str) -> Cluster:
+        made.append((PlacedCluster if placed else Cluster)(work / f"cluster{len(made) + 1}", size, proxied, **settings))
         return made[-1]
 
     yield make

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from guides import Reader, steps
-from ports import free_port
+from ports import free_port, free_port_block
 
 # Each page has the number of outputs that it shows. These use the node of the tutorial, one after the other.
 BOTH_LANGUAGES = {"getting-started.md": 6, "guides/consuming.md": 7, "guides/transactions.md": 3, "guides/kv.md": 8, "guides/timers.md": 3,
@@ -60,6 +60,12 @@ def test_on_call(reader):
 @pytest.mark.full
 def test_running_a_cluster(reader):
     assert reader.follow("operations/cluster.md") == 8
+
+
+@pytest.mark.full
+def test_scaling_out(reader):
+    reader.substitutions[r"(?<=1:)75(?=[1-4]0\b|\$)"] = str(free_port_block(150) // 100 + 1)
+    assert reader.follow("operations/placement.md") == 3
 
 
 @contextlib.contextmanager

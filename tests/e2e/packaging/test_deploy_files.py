@@ -60,6 +60,7 @@ def test_the_chart_passes_helm_lint():
     ({"existingSecret": "queen", "replica": 5}, "replica"),
     ({"existingSecret": "queen", "replicas": 2}, "use 1, or 3 or more"),
     ({"existingSecret": "queen", "settings": {"QUEEN_S3_MEMORY_MB": 1000000}}, "QUEEN_S3_MEMORY_MB"),
+    ({"existingSecret": "queen", "placement": {"enabled": True, "replicasPerGroup": 5}}, "at least placement.replicasPerGroup"),
     ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
     ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),
     ({"existingSecret": "queen", "proxy": {"enabled": True}, "podMonitor": {"enabled": True}}, "list Prometheus"),
@@ -81,6 +82,15 @@ def test_the_proxy_closes_the_broker_port_and_enforces_plans(values, ports, swit
     [container] = only(documents, "StatefulSet")["spec"]["template"]["spec"]["containers"]
     settings = {variable["name"]: variable.get("value") for variable in container["env"]}
     assert [settings.get(name) for name in ("JWT_ENABLED", "QUEEN_PROXY_ENFORCE")] == switches
+
+
+def test_a_node_accepts_the_placement_of_the_chart_even_without_a_zone():
+    stateful_set = only(rendered({"existingSecret": "queen", "replicas": 6, "placement": {"enabled": True}}), "StatefulSet")
+    kubernetes_validate.validate(stateful_set, "1.33", strict=True)
+    settings = {variable["name"]: variable.get("value", "") for variable in stateful_set["spec"]["template"]["spec"]["containers"][0]["env"]}
+    assert [settings[f"QUEEN_RAFT_{name}"] for name in ("REPLICAS", "GROUPS", "ZONE")] == ["3", "12", ""]
+    done = run(BINARY, "--check-config", env={**settings, "HOSTNAME": "queen-5", "QUEEN_RAFT_TOKEN": TOKEN})
+    assert done.returncode == 0, done.stderr
 
 
 def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):

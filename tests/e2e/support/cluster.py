@@ -26,8 +26,11 @@ class Node(Broker):
 
     def __init__(self, node_id: int, directory: pathlib.Path, proxied: bool, **settings: str):
         self.id = node_id
-        self.raft_port = free_port_block() if "QUEEN_RAFT_GROUPS" in settings else free_port()
-        self.listen_port = free_port() if proxied else self.raft_port
+        # Placement adds the directory group and the relay.
+        self.peer_ports = int(settings.get("QUEEN_RAFT_GROUPS", 1)) + (2 if "QUEEN_RAFT_REPLICAS" in settings else 0)
+        first_port = free_port if self.peer_ports == 1 else lambda: free_port_block(max(self.peer_ports, 10))
+        self.raft_port = first_port()
+        self.listen_port = first_port() if proxied else self.raft_port
         super().__init__(directory, **{"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": str(node_id),
                                        "QUEEN_RAFT_LISTEN": f"127.0.0.1:{self.listen_port}", **settings})
         self.raft_address, self.http_address = f"127.0.0.1:{self.raft_port}", f"127.0.0.1:{self.port}"
@@ -264,8 +267,8 @@ class Cluster:
         node = Node(node_id, self.directory / f"node{node_id}", self.links is not None, **{**self.settings, **settings})
         self.nodes = [*self.nodes, node]
         node.settings["QUEEN_RAFT_PEERS"] = peer_list(self.nodes)
-        if self.links:
-            self.links.add_proxy(node_id, node.raft_port, node.listen_port)
+        for offset in range(node.peer_ports if self.links else 0):
+            self.links.add_proxy(node_id, node.raft_port + offset, node.listen_port + offset)
         return node
 
     def change_members(self, method: str, path: str, body: dict | None = None, among: Iterable[Node] | None = None) -> dict:

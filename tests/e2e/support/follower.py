@@ -1,27 +1,32 @@
-"""Lets the API tests run through a follower of a three-node cluster, if QUEEN_TEST_THROUGH_FOLLOWER is set."""
+"""Lets the API tests run through a follower of a three-node cluster, if QUEEN_TEST_THROUGH_FOLLOWER is set.
+
+If it is `relay`, they run through a fourth node that has no replica of any tenant."""
 
 import os
 import pathlib
 
 from cluster import Node, peer_list
 from harness import Broker
-from ports import free_port
+from placed import PLACEMENT
+from ports import free_port, free_port_block
 from waiting import wait_until
 
-THROUGH_FOLLOWER = bool(os.environ.get("QUEEN_TEST_THROUGH_FOLLOWER"))
+THROUGH_FOLLOWER = os.environ.get("QUEEN_TEST_THROUGH_FOLLOWER")
+LAYOUT = {"QUEEN_RAFT_REPLICAS": "3"} if THROUGH_FOLLOWER == "relay" else {}
 VOTER_TIMEOUTS = {"QUEEN_RAFT_ELECTION_MS": "500", "QUEEN_RAFT_HEARTBEAT_MS": "50"}
 
 
 class Follower(Broker):
-    """Node 3 of a cluster, which never leads because of its long election timeout. The other nodes start and stop with it."""
+    """The last node of a cluster, which never leads because of its long election timeout. The other nodes start and stop with it."""
 
     def __init__(self, directory: pathlib.Path, **settings: str):
         super().__init__(directory, **settings)
-        self.others = [Node(number, self.directory.with_name(f"{self.directory.name}-node{number}"), proxied=False) for number in (1, 2)]
-        address = f"127.0.0.1:{free_port()}"
-        self.peers = f"{peer_list(self.others)},3={address}/127.0.0.1:{self.port}"
-        self.identity = {"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": "3", "QUEEN_RAFT_LISTEN": address,
-                         "QUEEN_RAFT_PEERS": self.peers, "QUEEN_RAFT_ELECTION_MS": "60000"}
+        own = 4 if LAYOUT else 3
+        self.others = [Node(number, self.directory.with_name(f"{self.directory.name}-node{number}"), False, **LAYOUT) for number in range(1, own)]
+        address = f"127.0.0.1:{free_port_block() if LAYOUT else free_port()}"
+        self.peers = f"{peer_list(self.others)},{own}={address}/127.0.0.1:{self.port}"
+        self.identity = {"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": str(own), "QUEEN_RAFT_LISTEN": address,
+                         "QUEEN_RAFT_PEERS": self.peers, "QUEEN_RAFT_ELECTION_MS": "60000", **LAYOUT}
 
     def spawn(self, **extra: str) -> "Follower":
         for node in self.others:
@@ -32,6 +37,10 @@ class Follower(Broker):
     def start(self, timeout: float = 60, **extra: str) -> "Follower":
         super().start(timeout, **extra)
         wait_until(lambda: self.get("/health").json()["raft"]["role"] == "follower", explain=self.log_tail)
+        if LAYOUT:
+            placement = wait_until(lambda: self.get(PLACEMENT).json(), lambda status: status["settled"] and all(
+                group["leader"] == group["preferredLeader"] and all(each["ready"] for each in group["replicas"]) for group in status["groups"]))
+            assert placement["nodes"][-1]["replicas"] == 0
         # A new leader may commit entries after this node is ready, and a fetch reads only what the node has applied.
         # This read waits for them.
         self.get("/api/v1/resources/tasks")

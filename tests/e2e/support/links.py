@@ -74,6 +74,11 @@ class Links:
             self.cuts.clear()
             self.changed.notify_all()
 
+    def heal_for_good(self) -> None:
+        """Also stops looking for the senders of connections, which is too slow for nodes that are refused and keep trying."""
+        self.sender_of = lambda client: 0
+        self.heal()
+
     def close(self) -> None:
         shut_down(*self.listeners)
         with self.changed:

@@ -9,7 +9,7 @@ EPHEMERAL_FIRST, EPHEMERAL_LAST = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_l
 # Outside the range that the kernel gives to clients, unless that range leaves too few ports.
 OUTSIDE = [*range(10_000, EPHEMERAL_FIRST), *range(EPHEMERAL_LAST + 1, 65_536)]
 CANDIDATES = OUTSIDE if len(OUTSIDE) >= 4000 else range(10_000, 65_536)
-KEPT_RESERVATIONS = 64
+KEPT_RESERVATIONS = 256
 
 reservations: collections.deque[socket.socket] = collections.deque()
 
@@ -39,10 +39,10 @@ def free_port() -> int:
     raise AssertionError("no free port")
 
 
-def free_port_block() -> int:
-    """The first of ten consecutive ports like those of free_port(). It is a multiple of ten."""
+def free_port_block(count: int = 10) -> int:
+    """The first of `count` consecutive ports like those of free_port(). It is a multiple of ten."""
     for _ in range(1000):
         first = random.SystemRandom().choice(CANDIDATES) // 10 * 10
-        if all(port in CANDIDATES and reserve(port) for port in range(first, first + 10)):
+        if all(port in CANDIDATES and reserve(port) for port in range(first, first + count)):
             return first
-    raise AssertionError("no ten consecutive free ports")
+    raise AssertionError(f"no {count} consecutive free ports")
