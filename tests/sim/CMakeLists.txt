@@ -43,6 +43,9 @@ add_library(sim_mixed OBJECT
   mixed/workload.cc)
 target_link_libraries(sim_mixed PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
 
+add_library(sim_placement OBJECT placement/history.cc placement/host.cc placement/plan.cc placement/resizer.cc placement/stage.cc)
+target_link_libraries(sim_placement PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_placement)
+
 add_executable(sim
   history.cc
   main.cc
@@ -89,17 +92,18 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_scheduler queen_cli queen_kafka CLI11::CLI11)
+target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_scheduler queen_cli queen_kafka CLI11::CLI11)
 set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
 
 add_test(NAME sim COMMAND sim)
 add_test(NAME sim_cluster COMMAND sim --cluster)
 add_test(NAME sim_tails COMMAND sim --only tails --seeds 1..1000)
+add_test(NAME sim_placement COMMAND sim --only placement --seeds 1..1000)
 add_test(NAME sim_kafka COMMAND sim --only kafka --seeds 1..2000)
 add_test(NAME sim_lifecycle COMMAND sim --only lifecycle --seeds 1..2000)
 add_test(NAME sim_mixed COMMAND sim --only mixed --seeds 1..2000)
 add_test(NAME sim_mixed_cluster COMMAND sim --only mixed --cluster --seeds 1..500)
-set_tests_properties(sim sim_cluster sim_tails sim_kafka sim_lifecycle sim_mixed sim_mixed_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
+set_tests_properties(sim sim_cluster sim_tails sim_placement sim_kafka sim_lifecycle sim_mixed sim_mixed_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
 # Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
 foreach(seed 101814 357811 371136 675520)
   add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})

@@ -104,6 +104,7 @@ void explain(const Failure& failure, const Arguments& arguments) {
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
   std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n",
               plan.mixed                      ? (plan.cluster ? " --only mixed --cluster" : " --only mixed")
+              : plan.placement                ? " --only placement"
               : plan.state.kafka              ? " --only kafka"
               : plan.lake.lifecycle           ? " --only lifecycle"
               : arguments.only == Only::tails ? " --only tails"
@@ -139,8 +140,11 @@ bool print_coverage(const RunReport& report, Only only) {
   for (std::size_t event = 0; event < kClusterEventNames.size(); ++event) {
     const std::uint64_t count = report.cluster_counts.of[event];
     const auto kind = static_cast<ClusterEvent>(event);
-    const bool wanted =
-        kind != ClusterEvent::damage_excused && (kind >= ClusterEvent::tail_repair) == (only == Only::tails);
+    const Only family = kind >= ClusterEvent::replica_deleted ? Only::placement
+                        : kind >= ClusterEvent::tail_repair   ? Only::tails
+                                                              : Only::cluster;
+    const bool wanted = kind != ClusterEvent::damage_excused && family == only;
+    if (!wanted && count == 0) continue;
     const std::uint64_t enough =
         kind == ClusterEvent::tail_repair ? kTailHistoriesMin : kCoverageHistoriesMin;
     const bool missing = wanted && count == 0 && report.histories >= enough;
@@ -219,7 +223,7 @@ int run(const Arguments& arguments) {
   const bool covered = options.only >= Only::mixed ? print_mixed_coverage(report, options.only)
                        : options.only == Only::lifecycle
                            ? print_lifecycle_coverage(report)
-                           : (options.only != Only::cluster && options.only != Only::tails) ||
+                           : options.only < Only::cluster || options.only > Only::placement ||
                                  print_coverage(report, options.only);
   for (const auto& failure : report.failures)
     std::printf("seed %lu: %s: %s\n", failure.seed, failure.rule.c_str(), failure.what.c_str());
@@ -247,6 +251,7 @@ int detect_mutations(const Arguments& arguments) {
     RunOptions options;
     if (mutation.starts_with("cluster_")) options.only = Only::cluster;
     if (mutation.starts_with("tails_")) options.only = Only::tails;
+    if (mutation.starts_with("placement_")) options.only = Only::placement;
     if (mutation.starts_with("kafka_")) options.only = Only::kafka;
     if (mutation.starts_with("lifecycle_")) options.only = Only::lifecycle;
     if (mutation.starts_with("mixed_")) options.only = Only::mixed;
@@ -290,13 +295,13 @@ int main(int argc, char** argv) {
   app.add_option("--jobs", arguments.jobs, "Processes")->capture_default_str()->check(CLI::Range(1, 64));
   app.add_option("--twice", arguments.twice_every, "Rerun every Nth seed to check determinism; 0 disables")
       ->capture_default_str();
-  const std::map<std::string, Only> kinds{{"all", Only::all},     {"small", Only::small},
-                                          {"sink", Only::sink},   {"cluster", Only::cluster},
-                                          {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle},
-                                          {"mixed", Only::mixed}, {"tails", Only::tails}};
+  const std::map<std::string, Only> kinds{
+      {"all", Only::all},         {"small", Only::small}, {"sink", Only::sink},
+      {"cluster", Only::cluster}, {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle},
+      {"mixed", Only::mixed},     {"tails", Only::tails}, {"placement", Only::placement}};
   app.add_option("--only", arguments.only,
                  "Run only histories of this kind: small (a node alone), sink, all; or kafka, lifecycle, "
-                 "mixed, cluster, tails")
+                 "mixed, cluster, tails, placement")
       ->transform(CLI::CheckedTransformer(kinds));
   app.add_flag("--cluster", arguments.cluster,
                "Run histories of three and five nodes: mixed ones with --only mixed, else as --only cluster");
@@ -304,7 +309,7 @@ int main(int argc, char** argv) {
   app.add_flag("--mutations", arguments.mutations, "Print the first seed that detects each mutation");
   app.add_option("--mutation", arguments.mutation, "Run with this mutation enabled");
   CLI11_PARSE(app, argc, argv);
-  if (arguments.cluster && arguments.only != Only::tails)
+  if (arguments.cluster && arguments.only != Only::tails && arguments.only != Only::placement)
     arguments.only = arguments.only == Only::mixed ? Only::mixed_cluster : Only::cluster;
   if (!kHasMutations && (arguments.mutations || !arguments.mutation.empty())) {
     std::fprintf(stderr, "sim: this build has no mutations; use scripts/test sim --mutations\n");

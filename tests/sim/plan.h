@@ -9,6 +9,7 @@
 
 #include "sim/cluster/plan.h"
 #include "sim/mixed/plan.h"
+#include "sim/placement/plan.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/damage.h"
 #include "sim/runtime/network.h"
@@ -63,9 +64,10 @@ struct HistoryPlan {
   std::uint32_t page_rows_max = 1000;  // the sink's discovery page size
   std::int64_t stall_us_max = 0;       // of the node's slow lanes
   std::vector<Fault> faults;
-  std::uint64_t sink_mistake = 0;      // selects an invalid sink setting; 0 for none
-  std::optional<DamagePlan> damage;    // applied after all other checks
-  std::optional<ClusterPlan> cluster;  // if set, its faults replace `faults`
+  std::uint64_t sink_mistake = 0;          // selects an invalid sink setting; 0 for none
+  std::optional<DamagePlan> damage;        // applied after all other checks
+  std::optional<ClusterPlan> cluster;      // if set, its faults replace `faults`
+  std::optional<PlacementPlan> placement;  // needs `cluster`
 };
 
 enum class Size : std::uint8_t {
@@ -83,6 +85,8 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes);
 HistoryPlan make_cluster_plan(std::uint64_t seed);
 // A cluster whose nodes all crash and have damage after their checkpoints.
 HistoryPlan make_tails_plan(std::uint64_t seed);
+// A cluster with placement that grows from three nodes to six, and shrinks to four.
+HistoryPlan make_placement_plan(std::uint64_t seed);
 // Sometimes adds that to the plan of a cluster, unless it has other faults in which nodes lose data.
 void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan);
 

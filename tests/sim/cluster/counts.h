@@ -31,6 +31,16 @@ enum class ClusterEvent : std::uint8_t {
   all_tails_damaged,
   tail_repair_crash,
   tail_without_copy,
+  // Only those of `--only placement` reach these.
+  replica_deleted,
+  relayed,
+  relay_outcome_unknown,
+  drain,
+  drain_of_dead,
+  drain_of_receiver,
+  drain_cancelled,
+  node_emptied,
+  standby,
 };
 // In the order of ClusterEvent.
 inline constexpr std::array kClusterEventNames = {"histories of five nodes",
@@ -55,7 +65,16 @@ inline constexpr std::array kClusterEventNames = {"histories of five nodes",
                                                   "tails repaired",
                                                   "crashes after which every tail was damaged",
                                                   "crashes during the repair of a tail",
-                                                  "records without any intact copy"};
+                                                  "records without any intact copy",
+                                                  "replicas deleted",
+                                                  "native requests relayed",
+                                                  "relayed requests with an unknown outcome",
+                                                  "nodes drained and removed",
+                                                  "drains of a dead node",
+                                                  "drains of a node that was receiving",
+                                                  "drains cancelled",
+                                                  "nodes emptied",
+                                                  "histories with a standby"};
 
 struct ClusterCounts {
   std::array<std::uint64_t, kClusterEventNames.size()> of{};

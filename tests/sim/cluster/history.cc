@@ -68,7 +68,7 @@ ClusterHistory::ClusterHistory(const HistoryPlan& plan, Trace::Keep keep)
   scheduler_.set_stall_us_max(plan_.stall_us_max);
   bucket_.faults = plan_.bucket;
   peers_.faults = plan_.cluster->network;
-  peers_.on_send = std::bind_front(&ClusterObserver::on_send, &observer_);
+  peers_.on_send[0] = std::bind_front(&ClusterObserver::on_send, &observer_);
   world_.on_exit = [this](const SimNode& node) { clients_.reset_connections(node); };
   for (const auto& machine : machines_) access_.nodes.push_back(&machine->node());
   access_.timeout_us = plan_.node.request_us + 100 * kMsUs;

@@ -35,7 +35,9 @@ void Machine::supervise() {
     if (!held_ && now_us() >= boot_at_us_) boot();
     return;
   }
-  if (process_.exits || (stop_down_us_ && node_.drained())) finish_stop();
+  const bool drained = stop_down_us_ && node_.drained() && (guest == nullptr || guest->drained());
+  if (process_.exits || drained) return finish_stop();
+  if (guest != nullptr) guest->supervise();
 }
 
 void Machine::boot() {
@@ -60,6 +62,7 @@ void Machine::boot() {
   installs_snapshot_ = false;
   if (damage_) world_.observer.on_data_lost(id_);
   world_.observer.watch(id_, node_);
+  if (guest != nullptr) guest->start();
 }
 
 // Follows app::Brokers::open().
@@ -68,7 +71,7 @@ bool Machine::begin_repair() {
       repair_.emplace(Repair{plan_.broker, std::make_unique<crash::DiskCheckpoints>(disk_),
                              SeededRandom(world_.scheduler.rng().next()),
                              std::make_unique<SimExecutor>(world_.scheduler, clock_, "queen-repair")});
-  repair.settings.directory = kDataDirectory;
+  repair.settings.directory = plan_.directory;
   repair.settings.checkpoint_home = repair.checkpoints.get();
   auto started = broker::DirectoryRepair::start(repair.settings, disk_, *repair.executor, repair.random,
                                                 Logger(*this, "rsm"));
@@ -104,6 +107,8 @@ void Machine::kill(PowerLoss loss, std::int64_t down_us) {
   world_.trace.note("sim", "node {} dies", id_.value);
   if (process_.receives_snapshot || installs_snapshot_) world_.counts.add(ClusterEvent::snapshot_crash);
   repair_.reset();
+  disk_.power_off_after(0);
+  if (guest != nullptr) guest->end();
   node_.kill(loss);
   if (const auto then = std::exchange(crash_, std::nullopt)->then) then();
   on_exit(down_us);
@@ -111,6 +116,7 @@ void Machine::kill(PowerLoss loss, std::int64_t down_us) {
 
 void Machine::finish_stop() {
   world_.trace.note("sim", "node {} exits", id_.value);
+  if (guest != nullptr) guest->end();
   node_.finish_stop();
   on_exit(stop_down_us_.value_or(world_.scheduler.rng().between(kMsUs, kRestartUsMax)));
 }
@@ -140,6 +146,7 @@ void Machine::stop(std::int64_t down_us) {
   if (!*node_.alive() || stop_down_us_) return;
   world_.trace.note("sim", "node {} is asked to stop", id_.value);
   stop_down_us_ = down_us;
+  if (guest != nullptr) guest->begin_stop();
   node_.begin_stop();
 }
 
@@ -148,6 +155,7 @@ void Machine::pause(std::int64_t us) {
   node_.process().freeze(us);
   node_.freeze_sink(0, us);
   transport_->freeze(us);
+  if (guest != nullptr) guest->pause(us);
 }
 
 void Machine::stall(std::string_view thread, std::int64_t us) {
@@ -209,7 +217,8 @@ void Machine::note_event(std::string_view event, std::span<const LogField> field
   if (event == "leadership_transfer") world_.counts.add(ClusterEvent::transfer);
   if (event == "snapshot_installed") world_.counts.add(ClusterEvent::snapshot);
   if (event == "snapshot_download") process_.receives_snapshot = true;
-  if (event == "snapshot_download_failed") process_.receives_snapshot = false;
+  if (event == "snapshot_download_failed" || event == "snapshot_installed")
+    process_.receives_snapshot = false;
   if (event == "member_readmitted") world_.counts.add(ClusterEvent::lost_directory);
   if (event == "log_cut") world_.counts.add(ClusterEvent::cut);
   if (event == "log_repaired") world_.counts.add(ClusterEvent::repair);

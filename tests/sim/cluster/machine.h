@@ -28,6 +28,18 @@ class Machine final : private LogSink {
   };
   Machine(World& world, NodeId id, NodePlan plan, std::int64_t drift_ppm);
 
+  // What runs in the node's process beside its broker.
+  struct Guest {
+    virtual ~Guest() = default;
+    virtual void start() = 0;
+    virtual void supervise() = 0;
+    virtual void pause(std::int64_t us) = 0;
+    virtual void begin_stop() = 0;
+    virtual bool drained() const = 0;
+    virtual void end() = 0;  // before the broker is destroyed
+  };
+  Guest* guest = nullptr;
+
   // Call it between the steps of the scheduler. Blocks while a node stops gracefully.
   void supervise();
 
@@ -61,6 +73,7 @@ class Machine final : private LogSink {
   // The settings of the next boot.
   replica::RaftSettings& settings() { return *plan_.broker.raft; }
 
+  const NodePlan& plan() const { return plan_; }
   NodeId id() const { return id_; }
   SimNode& node() { return node_; }
   SimClock& clock() { return clock_; }

@@ -12,6 +12,7 @@
 namespace queen::sim {
 
 void ClusterObserver::watch(NodeId id, SimNode& node) {
+  watched_[id] = &node;
   check_acknowledged(id, node);
   check_applied(id, node);
   node.process().lane("queen-raft").after_task = [this, id, &node] { check_leader(id, node); };
@@ -70,7 +71,8 @@ void ClusterObserver::on_send(NodeId from, NodeId to, peer::Channel channel, con
 
 // A second vote in one term needs a crash within a very short time, so this checks what would allow it.
 void ClusterObserver::check_vote(NodeId from, NodeId candidate, std::uint64_t term) {
-  const auto state = replica::load_state(access_.nodes.at(from.value - 1)->env().disk, kDataDirectory);
+  const SimNode& node = *watched_.at(from);
+  const auto state = replica::load_state(node.env().disk, node.directory());
   const replica::HardState saved = state && *state ? (*state)->hard : replica::HardState{};
   if (saved.term < term || (saved.term == term && saved.vote != candidate))
     trace_.violate("a vote is saved before it is sent",

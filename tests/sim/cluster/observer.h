@@ -39,6 +39,7 @@ class ClusterObserver {
   Trace& trace_;
   ClusterAccess& access_;
   ClusterCounts& counts_;
+  std::map<NodeId, SimNode*> watched_;
   std::map<std::uint64_t, NodeId> leaders_;                                 // by term
   std::map<std::uint64_t, std::uint64_t> digests_;                          // digest chains by index
   std::set<std::uint64_t> forwarded_;                                       // hashes of commands

@@ -11,11 +11,16 @@ constexpr std::uint64_t kHostileLossPermille = 20, kHostileDuplicatePermille = 5
 
 }  // namespace
 
-SimTransport::SimTransport(PeerNetwork& network, NodeId self, std::function<bool()> muted)
+SimTransport::SimTransport(PeerNetwork& network, NodeId self, std::function<bool()> muted, std::size_t port)
     : network_(network),
       self_(self),
+      port_(port),
       muted_(std::move(muted)),
       lane_(network.scheduler_, network.clock_, "queen-peer") {}
+
+SimTransport*& SimTransport::listener(NodeId node) {
+  return network_.listeners_.at(port_).at(node.value - 1);
+}
 
 SimTransport::Connection& SimTransport::connection(NodeId to, peer::Channel channel) {
   return connections_.at(to.value - 1)[static_cast<std::size_t>(channel)];
@@ -23,14 +28,14 @@ SimTransport::Connection& SimTransport::connection(NodeId to, peer::Channel chan
 
 void SimTransport::start(Handlers handlers) {
   handlers_ = std::move(handlers);
-  network_.listener(self_) = this;
+  listener(self_) = this;
 }
 
 bool SimTransport::send(NodeId to, peer::Channel channel, Bytes message) {
-  if (network_.listener(self_) != this || muted_()) return false;
+  if (listener(self_) != this || muted_()) return false;
   if (network_.scheduler_.now_us() < connection(to, channel).refused_until_us) return false;
-  network_.on_send(self_, to, channel, message);
-  SimTransport* receiver = network_.listener(to);
+  if (const auto& observe = network_.on_send[port_]) observe(self_, to, channel, message);
+  SimTransport* receiver = listener(to);
   const bool cut = network_.is_cut(self_, to);
   if (cut || receiver == nullptr || network_.happens(network_.faults.broken_permille)) {
     fail(to, channel, cut ? kCutNoticeUsMax : kResetNoticeUsMax);
@@ -60,7 +65,7 @@ std::int64_t SimTransport::arrival_us(NodeId to, peer::Channel channel) {
 void SimTransport::receive_at(std::int64_t at_us, NodeId from, peer::Channel channel, Bytes message) {
   lane_.post_at(at_us, [this, from, channel, message = std::move(message)]() mutable {
     if (network_.is_cut(from, self_)) {
-      if (SimTransport* sender = network_.listener(from)) sender->fail(self_, channel, kCutNoticeUsMax);
+      if (SimTransport* sender = listener(from)) sender->fail(self_, channel, kCutNoticeUsMax);
       return;
     }
     if (const Status received = handlers_.on_message(from, channel, std::move(message)); !received)
@@ -81,9 +86,9 @@ void SimTransport::fail(NodeId to, peer::Channel channel, std::int64_t notice_us
 
 void SimTransport::stop() {
   lane_.stop();
-  if (network_.listener(self_) != this) return;
-  network_.listener(self_) = nullptr;
-  for (SimTransport* other : network_.listeners_) {
+  if (listener(self_) != this) return;
+  listener(self_) = nullptr;
+  for (SimTransport* other : network_.listeners_[port_]) {
     for (std::size_t number = 0; other != nullptr && number < peer::kChannels; ++number) {
       const auto channel = static_cast<peer::Channel>(number);
       if (other->connection(self_, channel).open) other->fail(self_, channel, kCutNoticeUsMax);

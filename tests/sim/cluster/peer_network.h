@@ -19,7 +19,8 @@ struct PeerFaults {
   bool operator==(const PeerFaults&) const = default;
 };
 
-inline constexpr std::size_t kNodesMax = 5;  // their ids start at 1
+inline constexpr std::size_t kNodesMax = 7;  // their ids start at 1
+inline constexpr std::size_t kPortsMax = 6;  // of a node: one for each Raft group, and the relay's
 
 class PeerNetwork;
 
@@ -27,7 +28,7 @@ class PeerNetwork;
 class SimTransport final : public peer::Transport {
  public:
   // Sends nothing while `muted` returns true. The network must outlive it.
-  SimTransport(PeerNetwork& network, NodeId self, std::function<bool()> muted);
+  SimTransport(PeerNetwork& network, NodeId self, std::function<bool()> muted, std::size_t port = 0);
   ~SimTransport() override { stop(); }
 
   void start(Handlers handlers) override;
@@ -43,6 +44,7 @@ class SimTransport final : public peer::Transport {
     bool open = false;
     bool failing = false;  // on_unreachable is scheduled
   };
+  SimTransport*& listener(NodeId node);
   Connection& connection(NodeId to, peer::Channel channel);
   std::int64_t arrival_us(NodeId to, peer::Channel channel);
   void receive_at(std::int64_t at_us, NodeId from, peer::Channel channel, Bytes message);
@@ -50,6 +52,7 @@ class SimTransport final : public peer::Transport {
 
   PeerNetwork& network_;
   const NodeId self_;
+  const std::size_t port_;
   const std::function<bool()> muted_;
   SimExecutor lane_;
   Handlers handlers_;
@@ -63,8 +66,8 @@ class PeerNetwork {
       : scheduler_(scheduler), clock_(clock), trace_(trace), rng_(scheduler.rng().next(), "peers") {}
 
   PeerFaults faults;
-  // Observes every message that a node sends, even if it is then lost.
-  std::function<void(NodeId from, NodeId to, peer::Channel, const Bytes&)> on_send;
+  // By port: observes every message that a node sends, even if it is then lost. May be empty.
+  std::array<std::function<void(NodeId from, NodeId to, peer::Channel, const Bytes&)>, kPortsMax> on_send;
 
   // For `us`, messages in one direction are lost, including those in flight.
   void cut(NodeId from, NodeId to, std::int64_t us);
@@ -81,7 +84,6 @@ class PeerNetwork {
   };
   Link& link(NodeId from, NodeId to) { return links_.at(from.value - 1).at(to.value - 1); }
   bool is_cut(NodeId from, NodeId to) { return scheduler_.now_us() < link(from, to).cut_until_us; }
-  SimTransport*& listener(NodeId node) { return listeners_.at(node.value - 1); }
   bool happens(std::uint64_t permille) { return permille > 0 && rng_.below(1000) < permille; }
 
   Scheduler& scheduler_;
@@ -89,7 +91,7 @@ class PeerNetwork {
   Trace& trace_;
   Rng rng_;
   std::array<std::array<Link, kNodesMax>, kNodesMax> links_{};
-  std::array<SimTransport*, kNodesMax> listeners_{};  // null while a node is down
+  std::array<std::array<SimTransport*, kNodesMax>, kPortsMax> listeners_{};  // null while a node is down
 };
 
 }  // namespace queen::sim

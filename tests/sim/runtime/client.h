@@ -24,12 +24,19 @@ struct Reply {
   std::int64_t before_us = 0, after_us = 0;
 };
 
+// A request runs on a node, and responds with a function that sends the response to its client.
+using Delivery = std::function<void()>;
+using Respond = std::function<void(Delivery)>;
+using ClientRequest = std::function<void(SimNode&, Respond)>;
+
 // What the clients of a cluster need in addition.
 struct ClusterAccess {
   std::vector<SimNode*> nodes;
   std::int64_t log_time_us = 0;  // of the newest entry that any node has applied
   std::int64_t timeout_us = 0;   // replaces the timeout of every call
   std::int64_t haste = 1;        // divides the time that clients sleep
+  // If set, it takes each request to a node. `reset` ends the client's wait.
+  std::function<void(ClientRequest, Delivery reset)> route = nullptr;
 };
 
 // State shared by all clients.
@@ -115,30 +122,40 @@ class Client {
 
   template <class T>
   void send(SimNode& node, Start<T> start, std::shared_ptr<Waiting<T>> waiting) {
-    shared_.network.send_once(endpoint_, kNodeEndpoint, [this, &node, start = std::move(start), waiting] {
-      if (!node.up() || !*node.alive()) return;
-      node.calls().post([this, &node, start, waiting, alive = node.alive()] {
-        const std::int64_t before = shared_.log_time_us();
-        ++node.open_calls();
-        start(node, [this, &node, waiting, alive, before, ran = false](T value) mutable {
-          if (std::exchange(ran, true)) shared_.trace.violate("callbacks run once", "one ran twice");
-          --node.open_calls();
-          if (*alive) respond<T>(node, std::move(value), before, waiting);
-        });
-      });
+    ClientRequest request = [this, start = std::move(start), waiting](SimNode& at, Respond respond) {
+      run<T>(at, start, waiting, std::move(respond));
+    };
+    shared_.network.send_once(endpoint_, kNodeEndpoint, [this, &node, request = std::move(request), waiting] {
+      if (shared_.cluster != nullptr && shared_.cluster->route)
+        return shared_.cluster->route(request,
+                                      [this, waiting] { shared_.lane.post([waiting] { waiting->end(); }); });
+      if (node.up() && *node.alive()) request(node, [](const Delivery& deliver) { deliver(); });
     });
   }
   // The response is dropped if the node dies before it reaches the network.
   template <class T>
-  void respond(SimNode& node, T value, std::int64_t before, std::shared_ptr<Waiting<T>> waiting) {
-    node.calls().post([this, &node, value = std::move(value), before, waiting]() mutable {
-      if (!*node.alive() || node.powered_off()) return;
-      Reply<T> reply{std::move(value), before, node.safe_time_us()};
-      auto held = std::make_shared<Reply<T>>(std::move(reply));
+  void run(SimNode& node, Start<T> start, std::shared_ptr<Waiting<T>> waiting, Respond respond) {
+    node.calls().post([=, this, &node, alive = node.alive()] {
+      const std::int64_t before = shared_.log_time_us();
+      ++node.open_calls();
+      start(node, [=, this, &node, then = respond, ran = false](T value) mutable {
+        if (std::exchange(ran, true)) shared_.trace.violate("callbacks run once", "one ran twice");
+        --node.open_calls();
+        if (!*alive) return;
+        node.calls().post([=, this, &node, value = std::move(value), last = std::move(then)]() mutable {
+          if (*node.alive() && !node.powered_off())
+            last(delivery<T>({std::move(value), before, node.safe_time_us()}, waiting));
+        });
+      });
+    });
+  }
+  template <class T>
+  Delivery delivery(Reply<T> reply, std::shared_ptr<Waiting<T>> waiting) {
+    return [this, held = std::make_shared<Reply<T>>(std::move(reply)), waiting] {
       shared_.network.send_once(kNodeEndpoint, endpoint_, [this, held, waiting] {
         shared_.lane.post([held, waiting] { waiting->end(std::move(*held)); });
       });
-    });
+    };
   }
 
   ClientContext& shared_;

@@ -12,10 +12,16 @@ class KafkaPort {
  public:
   using Frames = std::vector<Bytes>;
 
-  explicit KafkaPort(kafka::ServiceParts parts)
-      : executor_(parts.executor), service_(kafka::Service::make(std::move(parts))) {}
-  ~KafkaPort() {
+  KafkaPort(kafka::ServiceParts parts, broker::Broker& broker)
+      : executor_(parts.executor),
+        service_(kafka::Service::make(std::move(parts))),
+        attached_(service_->attach(0, broker, executor_)) {}
+  ~KafkaPort() { close_connections(); }
+
+  kafka::Service& service() { return *service_; }
+  void close_connections() {
     for (Connection& connection : connections_) connection.close();
+    connections_.clear();
   }
 
   // Sends the requests on a new connection without waiting. `done` gets fewer responses if it is closed
@@ -52,6 +58,7 @@ class KafkaPort {
 
   Executor& executor_;
   std::unique_ptr<kafka::Service> service_;
+  std::unique_ptr<broker::Attachment> attached_;
   std::list<Connection> connections_;
 };
 

@@ -46,7 +46,7 @@ Status SimNode::boot(const NodePlan& plan) {
   process_ = std::make_unique<Process>(env_.scheduler, env_.clock, plan.weights);
   calls_ = process_->thread("http");
   broker::Settings settings = plan.broker;
-  settings.directory = kDataDirectory;
+  settings.directory = directory_ = plan.directory;
   settings.executors = process_.get();
   settings.checkpoint_home = &checkpoint_home(plan.lmdb);
   settings.cipher = plan.cipher;
@@ -67,13 +67,14 @@ Status SimNode::boot(const NodePlan& plan) {
     if (after_apply) after_apply();
   };
   const bool maintained = plan.sink && plan.sink->environment && plan.sink->environment->maintenance;
-  sink_port_.erasures = maintained;
+  if (plan.sink) sink_port_.erasures = maintained;
   for (int i = 0; plan.sink && i < plan.sinks; ++i) start_sink(plan, i);
   if (maintained) {
     lake_lane_ = process_->thread("queen-s3-read");
     lake_reader_ = sink::make_lake_reader(
-        *sinks_.front().manager, *lake_lane_, 64 << 20,
-        [this](const std::string& tenant) { return broker_->admin().held_memory().account(tenant); });
+        *sinks_.front().manager, *lake_lane_, 64 << 20, [this](const std::string& tenant) {
+          return sink::ReadAccount{broker_->admin().held_memory().account(tenant)};
+        });
     broker_->queries().history()->attach(*lake_reader_);
   }
   // Otherwise the entries that this boot has replayed would go unobserved until the next write.
@@ -122,10 +123,11 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
 }
 
 KafkaPort& SimNode::kafka() {
+  if (shared_kafka_ != nullptr) return *shared_kafka_;
   if (kafka_) return *kafka_;
-  kafka::ServiceParts parts{{broker_.get()}, *calls_, *random_, Logger(log_, "kafka")};
+  kafka::ServiceParts parts{*calls_, *random_, Logger(log_, "kafka")};
   parts.cipher = cipher_;
-  kafka_ = std::make_unique<KafkaPort>(std::move(parts));
+  kafka_ = std::make_unique<KafkaPort>(std::move(parts), *broker_);
   return *kafka_;
 }
 
@@ -182,7 +184,13 @@ void SimNode::end_process() {
   env_.scheduler.run_alone(*process_, [this] { tear_down(); });
 }
 
-void SimNode::tear_down() {
+void SimNode::halt() {
+  if (!powered_off()) return stop_threads();
+  env_.scheduler.run_alone(*process_, [this] { stop_threads(); });
+}
+
+void SimNode::stop_threads() {
+  if (!*alive_) return;
   // The next boot builds the indexes anew, which would hide a fault in their upkeep.
   if (const auto stale = broker_->queries().state().rows().read()->check_indexes(); !stale.empty())
     env_.trace.violate("indexes match the rows", "{}", stale.front());
@@ -194,6 +202,10 @@ void SimNode::tear_down() {
   broker_->stop();
   if (lake_lane_) lake_lane_->stop();
   calls_->stop();
+}
+
+void SimNode::tear_down() {
+  stop_threads();
   kafka_.reset();
   sinks_.clear();
   lake_reader_.reset();

@@ -24,6 +24,7 @@
 namespace queen::sim {
 
 struct NodePlan {
+  std::string directory = kDataDirectory;
   broker::Settings broker;  // directory, executors and checkpoint_home are filled in
   std::optional<sink::SinkSettings> sink;
   int sinks = 1;              // instances that share the queues, as if on several nodes
@@ -66,6 +67,8 @@ class SimNode {
   void begin_stop();
   bool drained() const { return draining_ == 0; }
   void finish_stop();
+  // Stops the threads, at once if the power is off. The broker exists until finish_stop() or kill().
+  void halt();
   // Crashes the node. It can then be booted again.
   void kill(PowerLoss loss);
 
@@ -83,6 +86,9 @@ class SimNode {
   std::int64_t& open_calls() { return open_calls_; }
   // Starts the listener at its first use in this process.
   KafkaPort& kafka();
+  // Has kafka() return a listener that serves several brokers.
+  void share_kafka(KafkaPort* port) { shared_kafka_ = port; }
+  const std::string& directory() const { return directory_; }
   // Returns whether the last boot had a maintained lake.
   bool reads_lake() const { return sink_port_.erasures; }
   Process& process() { return *process_; }
@@ -112,6 +118,7 @@ class SimNode {
   store::CheckpointFactory& checkpoint_home(bool lmdb);
   void start_sink(const NodePlan& plan, int number);
   void end_process();
+  void stop_threads();
   void tear_down();
 
   Environment env_;
@@ -121,6 +128,8 @@ class SimNode {
   crash::DiskCheckpoints checkpoints_;
   std::unique_ptr<LmdbDirectory> home_;
   const crypto::PayloadCipher* cipher_ = nullptr;
+  KafkaPort* shared_kafka_ = nullptr;
+  std::string directory_;
   std::uint64_t boots_ = 0;
   std::int64_t request_us_ = 0, open_calls_ = 0;
   std::size_t draining_ = 0;  // steps of begin_stop() that have not finished

@@ -121,7 +121,7 @@ Task<void> CountersWorkload::read_after_barrier(Client& client) {
 void CountersWorkload::check() {
   std::int64_t sum = 0;
   for (const auto& [key, fate] : increments_) {
-    const std::int64_t count = stored_count(harness_.node, key);
+    const std::int64_t count = stored_count(harness_.replica(), key);
     sum += count;
     if (count > 1) harness_.trace.violate("commands take effect once", "increment {} {} times", key, count);
     if (count == 0 && fate == Fate::counted)
@@ -129,7 +129,7 @@ void CountersWorkload::check() {
     if (count > 0 && fate == Fate::rejected)
       harness_.trace.violate("rejected operations have no effect", "increment {}", key);
   }
-  const std::int64_t total = stored_count(harness_.node, kTotalKey);
+  const std::int64_t total = stored_count(harness_.replica(), kTotalKey);
   if (total != sum || total < known_)
     harness_.trace.violate("counters are linearizable",
                            "the total is {} after {} increments, and {} was read", total, sum, known_);

@@ -231,7 +231,7 @@ class KafkaWorkload final : public Workload {
   }
 
   Task<void> await_timeouts() {
-    SimNode& node = harness_.node;
+    SimNode& node = harness_.replica();
     while (!node.up() || node.broker().queries().state().rows().read()->rows(store::Keyspace::staged) > 0)
       co_await sleep_for(harness_.clients.lane, 500 * kMsUs);
   }

@@ -122,8 +122,8 @@ void LakeWorkload::observe_reads(BrokerPortControls& port) {
 std::optional<store::KvRow> LakeWorkload::first_row(const std::string& prefix) {
   const broker::KvListQuery query{
       .ns = std::string(sink::kKvNamespace), .prefix = prefix, .after = "", .limit = 1};
-  const auto page =
-      broker::KvReads(harness_.node.broker().queries().state()).list(std::string(kDefaultTenant), query, 0);
+  const auto page = broker::KvReads(harness_.replica().broker().queries().state())
+                        .list(std::string(kDefaultTenant), query, 0);
   if (page.rows.empty()) return std::nullopt;
   return page.rows.front().row;
 }
@@ -134,12 +134,13 @@ void LakeWorkload::read_logs() {
   living_.clear();
   for (const auto& queue : unit().queues) {
     const broker::ChangedEntry all{queue, std::nullopt, "", 1000};
-    const auto response = harness_.node.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
+    const auto response =
+        harness_.replica().broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
     for (const auto& partition : response.entries.at(0).partitions) {
       const PartitionName where{queue, partition.name};
       created_at_[where] = partition.created_at;
       if (!is_recreated(queue) && !plan_.topics.contains(queue)) continue;
-      logs_[where] = harness_.messages.read(harness_.node, where).value_or(PartitionRead{});
+      logs_[where] = harness_.messages.read(harness_.replica(), where).value_or(PartitionRead{});
       living_.push_back(partition.id);
     }
   }
@@ -147,7 +148,7 @@ void LakeWorkload::read_logs() {
 
 // An uploaded window must end no later than the applied log time minus the safety guard.
 void LakeWorkload::on_put(const std::string& key, const Bytes& body) {
-  const bool time_known = harness_.clients.cluster != nullptr || harness_.node.up();
+  const bool time_known = harness_.clients.cluster != nullptr || harness_.replica().up();
   if (key.find("/windows/") == std::string::npos || !time_known) return;
   const auto manifest = sink::parse_manifest(body);
   if (!manifest) return harness_.trace.violate("manifests can be read", "{}: {}", key, manifest.error().what);
@@ -214,7 +215,7 @@ bool LakeWorkload::reached(const std::string& queue, const std::optional<sink::C
 }
 
 void LakeWorkload::drain() {
-  harness_.messages.check(harness_.node);
+  harness_.messages.check(harness_.replica());
   read_logs();
   tasks_.start(wait_for_bucket(*watcher_));
 }
@@ -224,7 +225,7 @@ Task<void> LakeWorkload::wait_for_bucket(Client& client) {
     while (!harness_.trace.failed()) {
       const auto committed = co_await pointer(client, queue);
       if (committed) pointers_[queue] = *committed;
-      if (reached(queue, committed) && tables_.caught_up(committed) && harness_.node.up() &&
+      if (reached(queue, committed) && tables_.caught_up(committed) && harness_.replica().up() &&
           !first_row(machine::tombstone_prefix(unit().sink, queue)))
         break;
       sample_status();

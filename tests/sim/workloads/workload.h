@@ -42,6 +42,8 @@ struct Harness {
   };
   std::vector<Push> pushes_to_deleted_queue = {};
 
+  // Returns the node for the final checks. With placement, `node` may have no replica by then.
+  SimNode& replica() const { return *clients.nodes().front(); }
   std::unique_ptr<Client> new_client() { return std::make_unique<Client>(clients, ++last_endpoint, seed); }
 };
 
