@@ -18,6 +18,26 @@ constexpr std::int64_t kPurgePollUs = 250'000;
 // doubles up to this, and each covers more of them.
 constexpr std::int64_t kPurgeRestMaxUs = 600 * kSecondUs;
 
+// Holds the id of the data directory that a member's report is about. Release 0.1 does not set it.
+std::string purged_directory_flag(NodeId node) {
+  return fmt::format("purged_directory/{}", node.value);
+}
+
+// Returns whether the members' reports are about every copy of the data. A node that was emptied, or has left
+// and returned, has other files than those that it reported. A replica that has left has its files until its
+// node has deleted them.
+bool reports_cover_all_files(const NodeContext& node, const ErasureReads& reads) {
+  if (!node.settings.raft) return true;
+  const replica::Membership membership = replica::checkpoint_membership(node.store.read());
+  const auto is_reported = [&reads](const replica::Member& member) {
+    const std::uint64_t reported = reads.index_in(purged_directory_flag(member.id));
+    return reported == 0 || reported == member.directory_id;
+  };
+  const auto& only_members = node.settings.only_members_have_files;
+  return std::ranges::all_of(membership.members, is_reported) &&
+         (!only_members || only_members(membership.index));
+}
+
 // Files are removed without a sync, also by an earlier process, so a power loss could bring them back.
 Status sync_removals(disk::Disk& disk, const std::string& directory) {
   std::vector<std::string> paths{directory + "/qlog", directory + "/cut",
@@ -126,15 +146,20 @@ Task<void> Eraser::report(Job& job) {
              [&count] { ++count; });
     running_ = count;
     replica::Replicator& replicator = pipeline_.sequencer().replicator();
-    const std::string flag =
-        purged_through_flag(replicator.cluster() ? replicator.cluster()->status().self.value : 0);
+    const auto status = replicator.cluster() ? replicator.cluster()->status() : replica::ClusterStatus();
     std::vector<machine::Command> commands;
-    if (reads_.index_in(flag) != *purged_) {
-      machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(*purged_))};
+    const auto update = [&](const std::string& flag, std::uint64_t value) {
+      if (reads_.index_in(flag) == value) return;
+      machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(value))};
       commands.push_back(internal_command(std::move(set), node_.clock, node_.random));
-    } else if (replicator.role() == replica::Role::leader) {
-      commands = progress_of_erasures();
+    };
+    update(purged_through_flag(status.self.value), *purged_);
+    if (const replica::Member* self = status.membership.find(status.self)) {
+      update(purged_directory_flag(self->id), self->directory_id);
+      // No index may be stored without a directory, or beside that of a successor.
+      if (reads_.index_in(purged_directory_flag(self->id)) == 0) std::ranges::reverse(commands);
     }
+    if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
       const auto result = co_await submit_for(job, pipeline_.submitter().run_step(std::move(command)));
       if (!result) break;  // the next poll tries again
@@ -149,10 +174,6 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
                 if (row.index <= *purged_) running.emplace_back(std::move(key), std::move(row));
                 return true;
               });
-  // A replica that has left the group has the data until its node has deleted it.
-  const auto former_replica_remains = [this, &known = node_.settings.only_members_have_files] {
-    return known && !known(replica::checkpoint_membership(node_.store.read()).index);
-  };
   std::vector<machine::Command> commands;
   for (const auto& [key, row] : running) {
     machine::ErasureProgressCommand progress{key.queue, row.partition, row.before, {}, row.index};
@@ -160,9 +181,9 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
       const auto view = node_.store.read();
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
       progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
-    } else if (!reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
-                    .empty() ||
-               former_replica_remains()) {
+    } else if (!reports_cover_all_files(node_, reads_) ||
+               !reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
+                    .empty()) {
       continue;
     }
     commands.push_back({key.tenant, {}, std::move(progress)});
