@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <boost/describe/enum_to_string.hpp>
 #include <deque>
 
 #include "base/time_units.h"

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "api/route.h"
+#include "broker/tests/test_broker.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/gateway/gateway.h"
 #include "proxy/usage/meter.h"
@@ -38,7 +39,10 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
   SystemClock clock;
   SystemRandom random;
   ThreadExecutor executor("test", clock);
-  Context context{{}, executor, clock, random, Logger(null_log(), "proxy"), nullptr, nullptr};
+  broker::testing::TestBroker node;
+  broker::Replicas replicas;
+  replicas.publish(0, node.broker());
+  Context context{{}, executor, clock, random, Logger(null_log(), "proxy"), replicas};
   const auto store = make_usage_store(context);
   Meter meter(*store, clock, "writer", 1);
   NodeLimiter limiter(context, meter);
