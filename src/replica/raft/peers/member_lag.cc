@@ -24,8 +24,10 @@ void MemberLag::measure(LeaderView& view, std::int64_t now_us) {
 // The gaps that remain grow with their age, so ten years leave fewer than 1,000.
 void MemberLag::thin_out(std::int64_t now_us) {
   std::size_t kept = 1;
-  for (const Commit& commit : commits_)
-    if (commit.at_us - commits_[kept - 1].at_us > (now_us - commit.at_us) / 32) commits_[kept++] = commit;
+  for (std::size_t i = 1; i < commits_.size(); ++i) {
+    const std::int64_t gap_end_us = i + 1 < commits_.size() ? commits_[i + 1].at_us : now_us;
+    if (gap_end_us - commits_[kept - 1].at_us > (now_us - gap_end_us) / 16) commits_[kept++] = commits_[i];
+  }
   commits_.resize(kept);
 }
 
