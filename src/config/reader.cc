@@ -229,7 +229,7 @@ Setting& Reader::operator[](std::string_view name) {
 
 void Reader::warn_if_unknown(const std::string& name) {
   const auto distance = [&name](const std::string& known) {
-    return edit_distance(lower_ascii(name), lower_ascii(known));
+    return std::pair(edit_distance(lower_ascii(name), lower_ascii(known)), !known.starts_with(name));
   };
   if (std::ranges::count(known_names_, name) > 0) return;
   warnings_.push_back(
