@@ -93,13 +93,15 @@ void advise_on_placement(const placement::View& view, AdviceList& out) {
   for (std::size_t group = 1; group < view.map.groups.size(); ++group) {
     const placement::GroupEntry& entry = view.map.groups[group];
     for (const placement::Replica& replica : entry.replicas) advise_on_replica(view, group, replica, out);
+    const bool moves =
+        std::ranges::count(entry.replicas, ReplicaState::joining, &placement::Replica::state) > 0;
     if (view.leader(group) == NodeId{} && (entry.founded || blocked[group].empty()))
       out.add({Rule::group_no_leader, Severity::failure, Subject(),
                fmt::format("Raft group {} has no leader", group),
                "Its tenants get 503 until a majority of its voters run. If they are lost, recover the group "
                "by force.",
                kShowPlacement});
-    else if (!blocked[group].empty())
+    else if (!blocked[group].empty() && !moves)
       out.add({Rule::group_blocked, entry.founded ? Severity::warning : Severity::failure, Subject(),
                fmt::format("Raft group {} has no place for a replica", group),
                "Add or start a node, or make room on one.", kShowPlacement, blocked[group]});
