@@ -65,9 +65,9 @@ TEST_F(ClusterRoutes, MembershipAddsTheAgeOfTheViewToTheLeadersNumbers) {
       response_of(harness.get("/api/v1/system/raft/membership")),
       R"(200 {"engine":"raft","membership":{"nodeId":1,"source":"follower","viewAgeMs":20,"leader":2,"term":4,)"
       R"("voters":[1,2],"learners":[3],"joint":null,"members":[)"
-      R"({"nodeId":1,"voter":true,"raft":"a:1","http":"a:2","matched":80,"lag":10,"lastAckMs":25,"live":true},)"
-      R"({"nodeId":2,"voter":true,"raft":"b:1","http":"b:2","matched":90,"lag":0,"lastAckMs":20,"live":true},)"
-      R"({"nodeId":3,"voter":false,"raft":"c:1","http":"c:2","matched":0,"lag":90,"lastAckMs":null,"live":false,)"
+      R"({"nodeId":1,"voter":true,"raft":"a:1","http":"a:2","matched":80,"lag":10,"lagSeconds":0,"lastAckMs":25,"live":true},)"
+      R"({"nodeId":2,"voter":true,"raft":"b:1","http":"b:2","matched":90,"lag":0,"lagSeconds":0,"lastAckMs":20,"live":true},)"
+      R"({"nodeId":3,"voter":false,"raft":"c:1","http":"c:2","matched":0,"lag":90,"lagSeconds":0,"lastAckMs":null,"live":false,)"
       R"("state":"other_directory"}]}})");
 }
 

@@ -301,7 +301,7 @@ Task<RequestResult<api::Admission>> throttle() {
 
 TEST_F(KafkaSession, ANodeWithoutTheReplicaRelaysOrAnswersAsAFollower) {
   node_.add_service(broker::TenantGroups(2, 3));
-  EXPECT_EQ(node_.call(MetadataRequest{.topics = std::nullopt}).topics.at(0).topic_id, topic_);
+  EXPECT_EQ(node_.call(MetadataRequest{.topics = std::nullopt}).topics.at(1).topic_id, topic_);
   EXPECT_EQ(node_.call(produce_).responses[0].partition_responses[0].error_code,
             Code::not_leader_or_follower);
   EXPECT_EQ(node_.call(HeartbeatRequest{.group_id = "g"}).error_code, Code::not_coordinator);
@@ -332,7 +332,7 @@ TEST_F(KafkaSession, AReleaseEndsTheWaitsAndKeepsTheConnections) {
   node_.run_for(300 * kMsUs);
   EXPECT_TRUE(released);
   EXPECT_EQ(read_response<JoinGroupRequest>(joining.responses.at(0))->error_code, Code::not_coordinator);
-  EXPECT_EQ(node_.call(MetadataRequest{.topics = std::nullopt}, &fetching).topics.size(), 1U);
+  EXPECT_EQ(node_.call(MetadataRequest{.topics = std::nullopt}, &fetching).topics.at(1).topic_id, topic_);
 }
 
 TEST(KafkaLogin, ARelayedRequestIsAdmittedOnceAndForItsTenant) {
