@@ -2,6 +2,7 @@
 
 If it is `relay`, they run through a fourth node that has no replica of any tenant."""
 
+import collections
 import os
 import pathlib
 
@@ -45,6 +46,10 @@ class Follower(Broker):
         # This read waits for them.
         self.get("/api/v1/resources/tasks")
         return self
+
+    def parked_pops(self) -> dict[str, int]:
+        """A relayed poll waits on the node that serves it."""
+        return sum((collections.Counter(node.parked_pops()) for node in self.others), collections.Counter()) if LAYOUT else super().parked_pops()
 
     def kill9(self) -> None:
         super().kill9()
