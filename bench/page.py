@@ -13,12 +13,13 @@ from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 
 import dedup
 import kafka
+import large_queue
 import peers
 import report
 import scaling
 from servers import ROOT
 
-BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup, "kafka": kafka}
+BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup, "kafka": kafka, "large_queue": large_queue}
 PAGE = ROOT / "docs/performance.md"
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
 GREY = "#7d8590"
