@@ -80,10 +80,10 @@ bool is_for_provider(const DecodedToken& token, const TokenSettings& settings, c
 // SHA-256 of a token with many grants would cost more than the rest of its request. The signature is the
 // secret part, and whoever has it has the token, so a checksum is enough for the claims: a collision only
 // finds the identity that was signed.
-Digest TokenCache::key_of(std::string_view token) {
+Digest TokenCache::key_of(std::string_view token, const http::LongCredential* source) {
   Digest key = digest_of(token.substr(token.rfind('.') + 1));
-  const auto checksum =
-      std::bit_cast<std::array<unsigned char, 4>>(crc32c::Crc32c(token.data(), token.size()));
+  const auto checksum = std::bit_cast<std::array<unsigned char, 4>>(
+      source != nullptr ? source->crc32c : crc32c::Crc32c(token.data(), token.size()));
   std::ranges::copy(checksum, key.end() - checksum.size());
   return key;
 }
@@ -114,14 +114,15 @@ void TokenCache::add_to_young(const Digest& token, Entry entry) {
   young_[token] = std::move(entry);
 }
 
-Result<std::shared_ptr<const Identity>> TokenVerifier::verify(std::string_view token) {
+Result<std::shared_ptr<const Identity>> TokenVerifier::verify(std::string_view token,
+                                                              const http::LongCredential* source) {
   if (token.size() > kTokenBytesMax)
     return Error{Errc::invalid, fmt::format("Token is longer than {} bytes", kTokenBytesMax)};
   const std::shared_ptr<const KeySet> published = jwks_ != nullptr ? jwks_->current() : nullptr;
   // Versions only increase, so their sum changes with either set.
   const std::uint64_t keys_version = (published ? published->version : 0) +
                                      (provider_ != nullptr ? provider_->keys().current()->version : 0);
-  const Digest digest = TokenCache::key_of(token);
+  const Digest digest = TokenCache::key_of(token, source);
   if (auto known = cache_.find(digest, keys_version)) {
     if (auto current = check_lifetime(known->lifetime, settings_.claims, clock_.wall_us()); !current)
       return std::move(current).error();

@@ -30,7 +30,8 @@ class TokenCache {
  public:
   explicit TokenCache(std::size_t generation_size) : generation_size_(generation_size) {}
 
-  static Digest key_of(std::string_view token);
+  // `source` is the header value that has the token, or null.
+  static Digest key_of(std::string_view token, const http::LongCredential* source = nullptr);
   // Returns null unless the token was added with the same version of the key set.
   std::shared_ptr<const Identity> find(const Digest& token, std::uint64_t keys_version);
   void add(const Digest& token, std::uint64_t keys_version, std::shared_ptr<const Identity> identity);
@@ -60,8 +61,9 @@ class TokenVerifier {
       : settings_(std::move(settings)), jwks_(jwks), provider_(provider), clock_(clock) {}
 
   // Never blocks. Errors, each with the text for the client: not_found (the JWKS has no key for the token,
-  // so a refresh may help); invalid.
-  Result<std::shared_ptr<const Identity>> verify(std::string_view token);
+  // so a refresh may help); invalid. `source` is as for TokenCache::key_of().
+  Result<std::shared_ptr<const Identity>> verify(std::string_view token,
+                                                 const http::LongCredential* source = nullptr);
   // Returns the set to refresh for a token for which verify() has returned not_found.
   Jwks& keys_for(std::string_view token) const;
 

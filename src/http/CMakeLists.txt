@@ -19,7 +19,7 @@ queen_add_module(http
   detail/worker.cc)
 target_link_libraries(queen_http
   PUBLIC queen_base queen_config
-  PRIVATE beast OpenSSL::SSL)
+  PRIVATE beast Crc32c::crc32c OpenSSL::SSL)
 
 # Asio and Beast are compiled once, here, instead of in every file that includes them.
 add_library(beast STATIC detail/beast_impl.cc)

@@ -38,6 +38,7 @@ void Headers::add(std::string_view name, std::string_view value) {
 }
 
 std::optional<std::string_view> Headers::find(std::string_view name) const {
+  if (credential_ && name == "authorization") return credential_->value;
   for (std::string_view rest = fields_; !rest.empty();)
     if (const auto field = take_field(rest); field.first == name) return field.second;
   return std::nullopt;
@@ -45,6 +46,12 @@ std::optional<std::string_view> Headers::find(std::string_view name) const {
 
 void Headers::for_each(const std::function<void(std::string_view, std::string_view)>& visit) const {
   for (std::string_view rest = fields_; !rest.empty();) std::apply(visit, take_field(rest));
+  if (credential_) visit("authorization", credential_->value);
+}
+
+void Headers::clear() {
+  fields_.clear();
+  credential_.reset();
 }
 
 }  // namespace queen::http

@@ -24,22 +24,33 @@ namespace queen::http {
 
 enum class Method : std::uint8_t { get, head, post, put, del, other };  // `other` must be last
 
+// A long value of Authorization. The requests that repeat it share it, so it is copied and examined once.
+struct LongCredential {
+  std::string value;
+  std::uint32_t crc32c = 0;  // of the value
+};
+
 // The header fields of a request. The server joins repeated Cookie and X-Forwarded-For fields into one, and
 // responds with 400 to a repeated Authorization or Host field.
 class Headers {
  public:
   void add(std::string_view name, std::string_view value);
+  // Adds the field Authorization.
+  void add(std::shared_ptr<const LongCredential> credential) { credential_ = std::move(credential); }
+  // Returns null unless one was added.
+  const LongCredential* long_credential() const { return credential_.get(); }
   // Returns the value of the first field with this name, which must be in lower case.
   std::optional<std::string_view> find(std::string_view name) const;
   // Like find(), but returns an empty value for a missing field.
   std::string_view get(std::string_view name) const { return find(name).value_or(std::string_view()); }
   void for_each(const std::function<void(std::string_view name, std::string_view value)>& visit) const;
   // Keeps the memory, whose size capacity() returns in bytes.
-  void clear() { fields_.clear(); }
+  void clear();
   std::size_t capacity() const { return fields_.capacity(); }
 
  private:
   std::string fields_;  // one allocation for all names and values
+  std::shared_ptr<const LongCredential> credential_;
 };
 
 // The authenticated sender of a request. A guard may attach a derived type for its own handlers.

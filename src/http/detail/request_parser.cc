@@ -1,5 +1,8 @@
 #include "http/detail/request_parser.h"
 
+#include <crc32c/crc32c.h>
+#include <openssl/crypto.h>
+
 #include <algorithm>
 #include <array>
 #include <boost/beast/http/error.hpp>
@@ -62,29 +65,56 @@ bool is_printable_ascii(std::string_view text) {
   return std::ranges::max(highest) <= rank('~');
 }
 
-struct LongCredential {
-  std::string_view before, value, after;  // together they are the head
+constexpr std::string_view kLineEnd = "\r\n";
+constexpr std::size_t kLongCredentialBytes = 1024;
+
+// A token ends in its signature. Comparing that first, in constant time, tells a client nothing about the
+// token of another.
+bool first_line_is(std::string_view lines, std::string_view credential) {
+  constexpr std::size_t kSecretBytes = 16;
+  const std::size_t secret = credential.size() - kSecretBytes;
+  return lines.size() > credential.size() && lines.substr(credential.size()).starts_with(kLineEnd) &&
+         CRYPTO_memcmp(&lines[secret], &credential[secret], kSecretBytes) == 0 &&
+         lines.starts_with(credential);
+}
+
+// Returns the first line, or null unless it is long and would be parsed as it stands.
+std::shared_ptr<const LongCredential> intern_credential(std::string_view lines) {
+  thread_local std::array<std::shared_ptr<const LongCredential>, 16> recent;
+  thread_local std::size_t added = 0;
+  for (const auto& known : recent)
+    if (known && first_line_is(lines, known->value)) return known;
+  const std::string_view value = lines.substr(0, lines.find(kLineEnd));
+  if (value.size() < kLongCredentialBytes || value.size() == lines.size() || value.starts_with(' ') ||
+      value.ends_with(' ') || !is_printable_ascii(value))
+    return nullptr;
+  return recent[added++ % recent.size()] = std::make_shared<const LongCredential>(
+             LongCredential{std::string(value), crc32c::Crc32c(value.data(), value.size())});
+}
+
+struct SplitHead {
+  std::string_view before;
+  std::shared_ptr<const LongCredential> credential;
+  std::string_view after;
 };
 
-// Finds the Authorization field of a complete head, if its value is long and would be parsed as it stands.
-std::optional<LongCredential> find_long_credential(std::string_view bytes) {
-  constexpr std::string_view kName = "authorization: ", kLineEnd = "\r\n";
-  constexpr std::size_t kLongBytes = 1024;
-  if (bytes.size() < kLongBytes) return std::nullopt;
+// Splits a complete head at the value of Authorization, if that is a long credential.
+std::optional<SplitHead> split_at_credential(std::string_view bytes) {
+  constexpr std::string_view kName = "authorization: ";
+  if (bytes.size() < kLongCredentialBytes) return std::nullopt;
   for (std::size_t at = bytes.find(kLineEnd); at != std::string_view::npos;
        at = bytes.find(kLineEnd, at + 1)) {
     const std::string_view line = bytes.substr(at + kLineEnd.size());
     if (line.starts_with(kLineEnd)) break;
     if (!beast::iequals(line.substr(0, kName.size()), kName)) continue;
-    const std::size_t from = at + kLineEnd.size() + kName.size(), to = bytes.find(kLineEnd, from);
-    const std::size_t end = bytes.find("\r\n\r\n", to);
+    const std::size_t from = at + kLineEnd.size() + kName.size();
+    auto credential = intern_credential(bytes.substr(from));
+    if (!credential) break;
+    const std::size_t to = from + credential->value.size(), end = bytes.find("\r\n\r\n", to);
     if (end == std::string_view::npos) break;
-    const std::string_view value = bytes.substr(from, to - from);
-    const char next = bytes[to + kLineEnd.size()];  // white space would continue the value
-    if (value.size() < kLongBytes || value.starts_with(' ') || value.ends_with(' ') || next == ' ' ||
-        next == '\t' || !is_printable_ascii(value))
-      break;
-    return LongCredential{bytes.substr(0, from), value, bytes.substr(to, end + 2 * kLineEnd.size() - to)};
+    if (const char next = bytes[to + kLineEnd.size()]; next == ' ' || next == '\t') break;  // it continues
+    return SplitHead{bytes.substr(0, from), std::move(credential),
+                     bytes.substr(to, end + 2 * kLineEnd.size() - to)};
   }
   return std::nullopt;
 }
@@ -113,7 +143,6 @@ void HeadParser::on_response_impl(int, text, int, error_code& error) {
 }
 
 void HeadParser::on_field_impl(field name, text name_text, text value, error_code& error) {
-  if (name == field::authorization && !withheld_credential.empty()) value = withheld_credential;
   store_field(name, name_text, value);
   interpret_field(name, name_text, value);
   if (refusal_) error = beast::http::error::bad_value;
@@ -127,6 +156,8 @@ void HeadParser::store_field(field name, text name_text, text value) {
   for (const std::string_view single : kSingleHeaders)
     if (beast::iequals(name_text, single) && request_.headers.find(single))
       refusal_ = {400, "more than one " + std::string(name_text) + " header\n"};
+  if (name == field::authorization && withheld_credential)
+    return request_.headers.add(std::move(withheld_credential));
   request_.headers.add(name_text, value);
 }
 
@@ -235,14 +266,15 @@ std::size_t RequestParser::feed_head(std::string_view bytes) {
 // Beast examines a value byte by byte. For a token with 64 grants that took 5 µs, a seventh of a push.
 std::size_t RequestParser::begin_head(std::string_view bytes) {
   head_.emplace(request_, limits_);
-  const auto credential = find_long_credential(bytes.substr(0, limits_.header_bytes_max));
-  if (!credential) return put(bytes);
+  auto split = split_at_credential(bytes.substr(0, limits_.header_bytes_max));
+  if (!split) return put(bytes);
+  const std::size_t withheld_bytes = split->credential->value.size();
   std::string shortened;
-  shortened.reserve(credential->before.size() + credential->after.size());
-  head_->withheld_credential = credential->value;
-  const std::size_t taken = put(shortened.append(credential->before).append(credential->after));
-  head_->withheld_credential = {};
-  return taken > credential->before.size() ? taken + credential->value.size() : taken;
+  shortened.reserve(split->before.size() + split->after.size());
+  head_->withheld_credential = std::move(split->credential);
+  const std::size_t taken = put(shortened.append(split->before).append(split->after));
+  head_->withheld_credential = nullptr;
+  return taken > split->before.size() ? taken + withheld_bytes : taken;
 }
 
 std::size_t RequestParser::put(std::string_view bytes) {

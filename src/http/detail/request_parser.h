@@ -43,7 +43,7 @@ class HeadParser final : public beast::http::basic_parser<true> {
   // Set if a well-formed field was refused.
   const std::optional<ParseFailure>& refusal() const { return refusal_; }
 
-  std::string_view withheld_credential;  // if not empty, the value of Authorization, which the input lacks
+  std::shared_ptr<const LongCredential> withheld_credential;  // if set, the input lacks this value
 
  private:
   using verb = beast::http::verb;

@@ -39,6 +39,10 @@ TEST(RequestParser, ParsesALongCredentialLikeAnyOtherValue) {
   const std::string start = "POST / HTTP/1.1\r\nAuthorization: ", token(1100, 'a');
   const std::string whole = start + token + "\r\nContent-Length: 2\r\n\r\n{}GET";
   EXPECT_EQ(parse(whole, SIZE_MAX), token + "|{}|GET");
+  // The parser remembers that token now.
+  for (const std::string& other :
+       {token, 'b' + token.substr(1), token.substr(1) + 'b', token.substr(1), token + 'a'})
+    EXPECT_EQ(parse(start + other + "\r\n\r\n", SIZE_MAX), other + "||");
   for (const char* odd :
        {" ", "\t", "\r", "\n", "\r\n", "\r\n x", "\x7f", "\x80", "\x01", "\r\nAuthorization:b"})
     for (const std::size_t at :
