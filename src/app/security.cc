@@ -31,6 +31,7 @@ void Security::protect(auth::RouteTable& routes, auth::TenantHeader tenant_heade
   if (settings_.jwt) {
     start_verifier(*settings_.jwt, jobs, of_people);
     parts.skip_paths = settings_.jwt->skip_paths;
+    parts.operators = settings_.jwt->operators;
     parts.verifier = verifier_.get();
     parts.node_rights = std::move(node_rights);
   }

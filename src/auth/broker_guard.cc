@@ -67,7 +67,7 @@ class BrokerGuard {
   http::Verdict authorize(http::Request& head, const Permission& route, bool retried) const {
     const std::string_view token = bearer_credential(head.headers);
     if (token.empty()) return reject_with_challenge(401, "Authentication required", "Bearer");
-    const auto verified = parts_.verifier->verify(token);
+    const auto verified = parts_.verifier->verify(token, head.headers.long_credential());
     if (!verified && verified.error().code == Errc::not_found && !retried)
       return {.wait = [jwks = &parts_.verifier->keys_for(token)](UniqueFunction<void()> retry) {
         jwks->refresh(std::move(retry));
@@ -84,11 +84,14 @@ class BrokerGuard {
   // Metrics, backups and the like cover every queue. Grants on those of a tenant are checked by `api`.
   http::Verdict check_node_grants(const http::Request& head, const Permission& route,
                                   const Identity& identity, bool retried) const {
-    const std::optional<Rights> rights = parts_.node_rights.find(identity, retried);
+    const bool is_operator = std::ranges::count(parts_.operators, identity.subject) > 0;
+    const std::optional<Rights> rights =
+        is_operator ? identity.rights : parts_.node_rights.find(identity, retried);
     if (!rights && !retried) return {.wait = std::bind_front(parts_.node_rights.fetch, identity.subject)};
     if (!rights)
-      return reject_with_error(
-          {ErrorCode::unavailable, "the access rules of the default tenant cannot be read; retry"});
+      return reject_with_error({ErrorCode::unavailable,
+                                "the access rules of the default tenant cannot be read; retry, or use the "
+                                "token of a subject in JWT_OPERATOR_SUBJECTS"});
     Decision decision(*rights);
     decision.require(route.access == Access::read_only ? Action::read : Action::manage, Resource::cluster());
     if (!decision.refusal()) return {};

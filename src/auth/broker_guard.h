@@ -29,6 +29,8 @@ struct BrokerGuardParts {
   // It must outlive the guard. Without a verifier, every request is admitted.
   TokenVerifier* verifier = nullptr;
   NodeRights node_rights{};
+  // Subjects for which `node_rights` is never asked, so that their rights do not depend on other nodes.
+  std::vector<std::string> operators{};
 };
 
 // The guard responds 401 to a missing or invalid token and 403 to one with too little access. It writes an

@@ -118,6 +118,11 @@ JwtSettings read_jwt(Reader& in, const Setting& group_roles) {
           "Comma-separated paths that need no token. An item that ends in a slash, other than /, includes "
           "all paths below it. /health never needs a token.");
   jwt.skip_paths = config::list_items(skip_paths);
+  const Setting& operators = in.text(
+      "JWT_OPERATOR_SUBJECTS",
+      "Comma-separated subjects that stored rules do not restrict on the HTTP routes of the nodes, so "
+      "that they can repair a cluster whose rules cannot be read. A token's role and grants still apply.");
+  jwt.operators = config::list_items(operators.value);
   ClaimRules& claims = jwt.tokens.claims;
   in.text(claims.issuer, "JWT_ISSUER", "If set, the iss claim must equal it.");
   in.text(claims.audience, "JWT_AUDIENCE", "If set, the aud claim must equal or contain it.");

@@ -12,7 +12,7 @@ struct JwtSettings {
   TokenSettings tokens;
   std::optional<JwksLocation> jwks;
   std::int64_t jwks_refresh_us = kHourUs;
-  std::vector<std::string> skip_paths;
+  std::vector<std::string> skip_paths, operators;
 };
 
 struct Settings {

@@ -50,6 +50,19 @@ TEST_F(BrokerGuardTest, ARouteWithoutALevelNeedsAnUnboundAdmin) {
   EXPECT_EQ(status_of(Method::post, "/read", kAdmin), 200);
 }
 
+TEST_F(BrokerGuardTest, AnOperatorNeedsNoRulesAndGetsNoMoreThanItsToken) {
+  parts_.operators = {"op"};
+  parts_.node_rights.find = [](const Identity&, bool) { return std::optional<Rights>(); };
+  const http::Verdict verdict = decide(Method::put, "/drain", R"({"sub":"op","role":"admin","tenant":"*"})");
+  EXPECT_FALSE(verdict.wait || verdict.rejection);
+  EXPECT_TRUE(decide(Method::put, "/drain", kAdmin).wait);
+  for (const char* claims :
+       {R"({"sub":"op","role":"read-write","tenant":"*"})",
+        R"({"sub":"op","role":"admin","tenant":"01b7c0de-0001-7aaa-8bbb-00000000000a"})",
+        R"({"sub":"op","role":"admin","tenant":"*","grants":[{"cluster":"*","ops":["read"]}]})"})
+    EXPECT_EQ(status_of(Method::put, "/drain", claims), 403) << claims;
+}
+
 TEST_F(BrokerGuardTest, OnlyASkipPathWithATrailingSlashIsAPrefix) {
   parts_.skip_paths = {"/", "/exact", "/below/"};
   for (const char* path : {"/", "/exact", "/below/", "/below/a/b"})
