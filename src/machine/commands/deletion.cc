@@ -13,6 +13,8 @@ namespace {
 constexpr std::size_t kStep = kDeleteChunkRowsMax;
 // Partitions per DeleteChunk. Each has at least a row or two, so more would rarely fit the row limit.
 constexpr std::size_t kChunkPids = kStep / 2;
+// How long a step closes its queue. The next one may never come, if the node that submits them stops.
+constexpr std::int64_t kClosedUs = 5'000'000;
 
 std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std::string_view queue,
                                   std::size_t limit) {
@@ -113,8 +115,8 @@ std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::s
   return pids;
 }
 
-// A large queue is emptied in steps: dead letters first, then partitions, oldest first. Partitions created
-// after the first step are deleted with the queue itself, so concurrent pushes cannot prolong the deletion.
+// A large queue is emptied in steps: dead letters first, then partitions, oldest first. Once the steps reach
+// partitions created after the first one, the queue takes no new ones, so pushes cannot prolong the deletion.
 QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteCommand& body) {
   const auto* row = queue_row(cycle.view, command.tenant, body.queue);
   if (!row) return {body.pid_end != 0, true, body.pid_end};
@@ -123,9 +125,11 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   // Each partition may be in the ready set of each group.
   const std::size_t groups = std::max<std::size_t>(fan_out_of(cycle, command.tenant, body.queue), 1);
   const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, kStep);
-  auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, out.pid_end, pids_max + 1);
+  auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, pids_max + 1);
+  const std::uint64_t queue = store::queue_hash(command.tenant, body.queue);
   if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= kStep) {
-    prepare_removal(cycle, partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, ~std::size_t{0}));
+    cycle.hints.reopen(queue);
+    prepare_removal(cycle, pids);
     cycle.emit(QueueDelete{command.tenant, body.queue});
     return out;
   }
@@ -135,6 +139,7 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
     cycle.emit(DlqDelete{command.tenant, body.queue, dead_letters[i]});
   pids.resize(std::min({pids.size(), pids_max, kStep - dead_letter_count}));
   if (pids.empty()) return out;
+  if (pids.back().value >= out.pid_end) cycle.hints.closed_until(queue) = cycle.now + kClosedUs;
   prepare_removal(cycle, pids);
   cycle.emit(GarbageAdd{row->uuid, cycle.now, std::move(pids)});
   return out;

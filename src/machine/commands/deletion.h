@@ -29,7 +29,7 @@ struct QueueDeleteOutcome {
   static constexpr std::size_t kOutcomeId = 7;
   bool existed = false;
   bool done = true;
-  std::uint64_t pid_end = 0;  // partitions with lower ids are deleted in steps, before the queue
+  std::uint64_t pid_end = 0;  // partitions with lower ids existed at the first step
 };
 BOOST_DESCRIBE_STRUCT(QueueDeleteOutcome, (), (existed, done, pid_end))
 

@@ -125,7 +125,7 @@ std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant
   return queues;
 }
 
-// Plans a discovery pop. The group is registered on every matching queue even after the pop is full;
+// Plans a discovery pop. It claims nothing until the group is registered on every matching queue;
 // otherwise a group that subscribes to new messages would miss those pushed before a pop reaches the queue.
 PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop) {
   PopOutcome out;
@@ -135,6 +135,12 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
   const auto queues = labelled_queues(cycle, command.tenant, pop);
+  for (std::size_t visits = 0; const LabelledQueue& queue : queues)
+    if (!register_in_step(cycle, {command.tenant, pop, queue.name}, out, visits)) out.indexing = true;
+  if (out.indexing) {
+    out.recheck_at = cycle.now;
+    return out;
+  }
   for (const auto& [name, priority] : queues) {
     PopTarget target{command.tenant, pop, name};
     if (prepare_target(cycle, target, out).has_value()) continue;

@@ -104,8 +104,8 @@ struct PopOutcome {
   // them.
   bool paced = false;      // the group has a limit
   bool throttled = false;  // a pinned pop's partition is ready, and only a limit of the whole group stops it
-  // Nothing was claimed, but the group's ready set is being built: try again at `recheck_at`. Needs
-  // kSteppedIndexVersion.
+  // Nothing was claimed, but the group is still being registered or indexed: try again at `recheck_at`.
+  // Needs kSteppedIndexVersion.
   bool indexing = false;
 };
 BOOST_DESCRIBE_STRUCT(PopOutcome, (),

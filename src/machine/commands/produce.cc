@@ -213,8 +213,8 @@ class ProducePlanner {
                       own->second, batch.topic, backlog->max_size)};
     // No consumer can make room in a topic that open transactions fill, so one of them goes on. It is the
     // same one until it ends, and the next waits until consumers have caught up.
-    if (backlog->staged >= backlog->max_size && backlog->messages - backlog->staged < backlog->max_size &&
-        staged.begin()->first == transaction)
+    if (!backlog->counting && backlog->staged >= backlog->max_size &&
+        backlog->messages - backlog->staged < backlog->max_size && staged.begin()->first == transaction)
       return {};
     backlog->messages += static_cast<std::int64_t>(records);
     return {KafkaCode::not_enough_replicas, queue_full_error(batch.topic, *backlog)};

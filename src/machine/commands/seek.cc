@@ -24,6 +24,17 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
   return pids;
 }
 
+// Estimates the cursors that a seek of a whole queue has yet to create. It errs low, by taking every pid from
+// `pid_end` on for a partition of this queue, so that a seek which only moves cursors is never refused.
+std::int64_t missing_cursors(const Cycle& cycle, const Command& command, const SeekCommand& seek,
+                             std::uint64_t pid_end) {
+  const store::QueueId queue = cycle.view.find_queue(command.tenant, seek.queue)->id;
+  const store::Group* group = cycle.view.find_group(queue, seek.group);
+  const std::size_t cursors = group != nullptr ? cycle.view.cursor_count(group->id) : 0;
+  const std::uint64_t newer = cycle.log.next_pid - std::min(pid_end, cycle.log.next_pid);
+  return cycle.view.counters(queue).partitions - static_cast<std::int64_t>(cursors + newer);
+}
+
 // A seek acknowledges nothing. Completed retention takes the `total_consumed` messages before a cursor as
 // acknowledged, so the count loses the messages to be read again, and restarts after any that are skipped.
 std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t committed,
@@ -75,6 +86,9 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
   out.pid_end = seek.pid_end == 0 ? cycle.log.next_pid : seek.pid_end;
   if (!queue_row(cycle.view, command.tenant, seek.queue)) return out;
   const std::vector<Pid> pids = targets(cycle, command, seek, out);
+  if (out.resume_from)
+    if (auto error = cycle.budget->check_stepped_cursors(missing_cursors(cycle, command, seek, out.pid_end)))
+      return *std::move(error);
   out.found = !pids.empty();
   out.partitions = static_cast<std::uint32_t>(pids.size());
   const std::uint64_t queue = store::queue_hash(command.tenant, seek.queue);

@@ -15,8 +15,8 @@ BacklogLimit::BacklogLimit(const store::View& view, const Command& command) : vi
     if (queue == nullptr || view.backlog_counters(queue->id) == nullptr ||
         std::ranges::find(queues_, queue->id, &Before::queue) != queues_.end())
       continue;
-    queues_.push_back({queue->id, store::bounded_backlog(view, queue->id).value().messages,
-                       view.counters(queue->id).pushed});
+    const store::BoundedBacklog backlog = store::bounded_backlog(view, queue->id).value();
+    queues_.push_back({queue->id, backlog.messages, view.counters(queue->id).pushed, backlog.counting});
   }
 }
 
@@ -25,8 +25,13 @@ std::optional<RequestError> BacklogLimit::check() const {
   std::optional<RequestError> full;
   for (const Before& before : queues_) {
     const std::int64_t added = view_.counters(before.queue).pushed - before.pushed;
-    const store::BoundedBacklog after = store::bounded_backlog(view_, before.queue).value();
-    if (added == 0 || after.messages <= std::max(after.max_size, before.backlog)) continue;
+    store::BoundedBacklog after = store::bounded_backlog(view_, before.queue).value();
+    // A transaction that registers a group would begin the count anew with each retry. It is judged as a push
+    // that precedes the registration.
+    if (after.counting) after.messages = std::max(after.messages, before.backlog + added);
+    after.counting = before.counting;
+    if (added == 0 || (!after.counting && after.messages <= std::max(after.max_size, before.backlog)))
+      continue;
     const std::string& name = view_.queue(before.queue)->name;
     if (added > after.max_size)
       return RequestError{
@@ -40,6 +45,11 @@ std::optional<RequestError> BacklogLimit::check() const {
 }
 
 std::string queue_full_error(std::string_view queue, const store::BoundedBacklog& backlog) {
+  if (backlog.counting)
+    return fmt::format(
+        "queue {} may be full: maxSize is {}, and the backlog is being counted after a change of that option "
+        "or of a group; retry shortly",
+        queue, backlog.max_size);
   const bool named = backlog.slowest != nullptr && backlog.slowest->name.view() != kQueueMode;
   const bool unregistered = backlog.slowest == nullptr && backlog.messages > backlog.staged;
   return fmt::format(

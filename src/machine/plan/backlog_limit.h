@@ -14,14 +14,16 @@ class BacklogLimit {
   BacklogLimit(const store::View& view, const Command& command);
   // Returns whether one of them has a maxSize.
   bool applies() const { return !queues_.empty(); }
-  // Fails if a queue has since got messages, and its backlog has grown and exceeds maxSize. Errors:
-  // queue_full, or too_large if those messages would not fit in the empty queue either.
+  // Fails if a queue has since got messages, and its backlog has grown and exceeds maxSize, or was still
+  // being counted. Errors: queue_full, or too_large if those messages would not fit in the empty queue
+  // either.
   std::optional<RequestError> check() const;
 
  private:
   struct Before {
     store::QueueId queue;
     std::int64_t backlog = 0, pushed = 0;
+    bool counting = false;
   };
 
   const store::View& view_;

@@ -10,8 +10,6 @@
 namespace queen::machine::detail {
 namespace {
 
-// A new row is also in the overlay, in the entry and in the checkpoint.
-constexpr std::int64_t kCopies = 4;
 // Less than this is left to the memory watermark, so that consumers go on under memory pressure.
 constexpr std::int64_t kSmallGrowthBytes = 256 << 10;
 
@@ -83,6 +81,13 @@ std::optional<RequestError> CommandBudget::reserve_cursors(std::size_t count) {
   return reserve(static_cast<std::int64_t>(count) * store::charged_bytes(store::CursorRow{}));
 }
 
+// The copies of a step's rows are freed while later steps run.
+std::optional<RequestError> CommandBudget::check_stepped_cursors(std::int64_t count) const {
+  const std::int64_t bytes = count * store::charged_bytes(store::CursorRow{});
+  if (auto rejection = check_account(bytes, bytes_max_ + bytes_max_ / 2)) return rejection;
+  return check_node(bytes, 1);
+}
+
 std::optional<RequestError> CommandBudget::reserve_dead_letter(std::size_t row_bytes) {
   dead_letters_ = true;
   return reserve(store::charged_bytes(row_bytes));
@@ -119,14 +124,14 @@ std::optional<RequestError> CommandBudget::check_account(std::int64_t bytes, std
 }
 
 // Dead letters count at any size, because a failing consumer would turn its whole backlog into rows.
-std::optional<RequestError> CommandBudget::check_node(std::int64_t bytes) const {
-  if (bytes <= (dead_letters_ ? 0 : kSmallGrowthBytes) || bytes <= limits_.free_bytes / kCopies)
+std::optional<RequestError> CommandBudget::check_node(std::int64_t bytes, std::int64_t copies) const {
+  if (bytes <= (dead_letters_ ? 0 : kSmallGrowthBytes) || bytes <= limits_.free_bytes / copies)
     return std::nullopt;
   return RequestError{
       ErrorCode::memory_pressure,
       fmt::format("the request needs {} bytes of memory, and the leader has {} to spare; retry later, delete "
                   "unused data, or raise the limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
-                  kCopies * bytes, std::max<std::int64_t>(limits_.free_bytes, 0))};
+                  copies * bytes, std::max<std::int64_t>(limits_.free_bytes, 0))};
 }
 
 }  // namespace queen::machine::detail

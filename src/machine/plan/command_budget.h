@@ -23,6 +23,9 @@ class CommandBudget {
   std::optional<RequestError> reserve_group(std::size_t partitions);
   std::optional<RequestError> reserve_cursors(std::size_t count);
   std::optional<RequestError> reserve_dead_letter(std::size_t row_bytes);
+  // Checks the cursors that this step and the later ones will add, because one step alone is too small for
+  // check() to refuse under memory pressure. Codes: those of check().
+  std::optional<RequestError> check_stepped_cursors(std::int64_t count) const;
   // Checks the planned command, whose writes follow the savepoint of `overlay`. Codes: memory_quota_exceeded,
   // memory_pressure.
   std::optional<RequestError> check(std::span<const Effect> effects, const store::Overlay& overlay);
@@ -37,9 +40,12 @@ class CommandBudget {
   void add_searched_ids(std::uint64_t count) { searched_ids_ += count; }
   std::uint64_t searched_ids() const { return searched_ids_; }
   // Checks only that the node has room for `bytes` and their copies.
-  std::optional<RequestError> check_node(std::int64_t bytes) const;
+  std::optional<RequestError> check_node(std::int64_t bytes, std::int64_t copies = kCopies) const;
 
  private:
+  // A new row is also in the overlay, in the entry and in the checkpoint.
+  static constexpr std::int64_t kCopies = 4;
+
   std::optional<RequestError> reserve(std::int64_t bytes);
   std::optional<RequestError> check_account(std::int64_t bytes, std::int64_t ceiling) const;
 

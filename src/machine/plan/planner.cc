@@ -202,6 +202,11 @@ void Cycle::emit(Effect effect) {
   const EffectContext context{view, index, static_cast<std::uint32_t>(entry.effects.size()), now};
   const Status status = detail::run_effect(context, effect);
   reject(check_effect(effect, status, context.invalid_key));
+  if (const auto* create = std::get_if<PartitionCreate>(&effect);
+      create != nullptr && hints.is_closed(create->tenant, create->queue, now))
+    reject(RequestError{
+        ErrorCode::retry,
+        fmt::format("queue {} is being deleted; nothing was changed; retry shortly", create->queue)});
   if (const auto* append = std::get_if<Append>(&effect)) {
     log.max_created_at_us = std::max(log.max_created_at_us, append->created_at);
     if (mode == CycleMode::final) dedup.appended(append->pid, append->base_offset, append->hashes);

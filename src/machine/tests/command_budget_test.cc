@@ -171,6 +171,30 @@ TEST_F(Budget, ALargeCommandOfAnyTenantMustFitInTheNodesMemory) {
   EXPECT_EQ(code_of(pop("g"), kTenant), ErrorCode::none);
 }
 
+TEST_F(Budget, EachStepOfASeekNeedsRoomForTheCursorsOfAllLaterOnes) {
+  ASSERT_EQ(code_of(push_to(4'000)), ErrorCode::none);
+  const std::int64_t step_bytes = 1'000 * store::charged_bytes(store::CursorRow{});
+  SeekCommand first;
+  first.queue = "q";
+  first.group = "g";
+  limit = (used() + 2 * step_bytes) * 2 / 3;  // the reserve has room for two steps
+  EXPECT_EQ(code_of(first), kOverQuota);
+  limit = 0;
+  node.limits.free_bytes = 4 * step_bytes - 1;
+  EXPECT_EQ(code_of(first), ErrorCode::memory_pressure);
+  ++node.limits.free_bytes;
+  SeekCommand seek = first;
+  ASSERT_TRUE(seek.advance(node.one<SeekOutcome>(seek, kGuest)));
+  node.limits.free_bytes = 3 * step_bytes - 1;
+  EXPECT_EQ(code_of(seek), ErrorCode::memory_pressure);
+  ++node.limits.free_bytes;
+  while (seek.advance(node.one<SeekOutcome>(seek, kGuest))) {
+  }
+  node.limits.free_bytes = 0;
+  first.since_us = 0;
+  EXPECT_EQ(code_of(first), ErrorCode::none) << "the cursors exist";
+}
+
 TEST_F(Budget, AQueueHasALimitedNumberOfGroups) {
   node.limits.groups_max = 3;
   ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);

@@ -119,6 +119,33 @@ TEST(QueueDelete, RunsInBoundedStepsDuringPushes) {
   EXPECT_TRUE(rows_left(node).empty());
 }
 
+TEST(QueueDelete, TakesLaterPartitionsInStepsAndThenRefusesNewOnes) {
+  Node node;
+  int next = 0;
+  const auto create = [&](int partitions, const std::string& queue = "q") {
+    PushCommand push;
+    for (int i = 0; i < partitions; ++i)
+      push.batches.push_back(batch_of(queue, std::to_string(next++), {"a"}));
+    return node.run({node.command(std::move(push))}).at(0).code;
+  };
+  QueueDeleteCommand command{"q", 0};
+  const auto partitions_after_step = [&] {
+    command.advance(node.one<QueueDeleteOutcome>(command));
+    return node.counters().partitions;
+  };
+  ASSERT_EQ(create(1'001), ErrorCode::none);
+  EXPECT_EQ(partitions_after_step(), 1);
+  ASSERT_EQ(create(2'000), ErrorCode::none);
+  EXPECT_EQ(partitions_after_step(), 1'001);
+  EXPECT_EQ(create(1), ErrorCode::retry);
+  EXPECT_EQ(create(1, "other"), ErrorCode::none);
+  node.now += 6 * kSecond;  // as if the deletion had been abandoned
+  EXPECT_EQ(create(1), ErrorCode::none);
+  EXPECT_EQ(partitions_after_step(), 2);
+  EXPECT_EQ(partitions_after_step(), 0);
+  EXPECT_EQ(create(1), ErrorCode::none);
+}
+
 GroupDeleteOutcome delete_group(Node& node, bool keep_registration) {
   GroupDeleteCommand command;
   command.queue = "q";

@@ -88,6 +88,23 @@ TEST_F(LargeQueue, APopByLabelDoesNotTurnToALowerPriority) {
   EXPECT_THAT(claimed(pop), ElementsAre("0", "1", "2", "3", "4", "5", "low"));
 }
 
+TEST_F(LargeQueue, APopByLabelRegistersAsManyQueuesAsOneStepIndexes) {
+  for (const char* queue : {"n.a", "n.b", "n.c", "n.d", "n.e"}) node.push("p", {"a"}, queue);
+  PopCommand pop = pop_of("g");
+  pop.queue.clear();
+  pop.labels = PopLabels{"n", std::nullopt};
+  for (const std::size_t registered : {2U, 4U}) {
+    EXPECT_THAT(claimed(pop), ElementsAre("wait"));
+    EXPECT_EQ(node.store.rows(store::Keyspace::groups), registered);
+  }
+  EXPECT_EQ(claimed(pop).size(), 5U);
+
+  pop.group = "for new messages";
+  pop.subscription.mode = Subscription::Mode::fresh;
+  EXPECT_THAT(claimed(pop), IsEmpty());
+  EXPECT_EQ(node.store.rows(store::Keyspace::groups), 10U);
+}
+
 TEST_F(LargeQueue, AConflatingPopOfOnePartitionWritesNoOtherCursor) {
   PopCommand pop = pop_of("g");
   pop.partition = "5";
@@ -106,11 +123,42 @@ TEST_F(LargeQueue, CanBeDeletedBetweenSteps) {
 
 TEST_F(LargeQueue, CountsWritesOnBothSidesOfTheStep) {
   node.configure({{"maxSize", 8}});
-  node.run({push_to("0"), push_to("5")});
-  EXPECT_EQ(backlog(), 3);
+  for (const char* partition : {"0", "5"}) node.one<PurgeOutcome>(PurgeCommand{"q", partition, false});
+  EXPECT_EQ(backlog(), 1);
   EXPECT_FALSE(node.store.continue_indexing());
   EXPECT_TRUE(node.store.continue_indexing());
-  EXPECT_EQ(backlog(), 8);
+  EXPECT_EQ(backlog(), 4);
+}
+
+TEST_F(LargeQueue, TakesOnlyDuplicatesWhileItIsCounted) {
+  node.configure({{"maxSize", 7}});
+  const Outcome refused = node.run({push_to("5")}).at(0);
+  EXPECT_EQ(refused.code, ErrorCode::queue_full);
+  EXPECT_THAT(refused.error, ::testing::HasSubstr("being counted"));
+  EXPECT_TRUE(store::bounded_backlog(node.store, kTenant, "q")->full()) << "for timers and Kafka";
+  EXPECT_EQ(node.push("5", {"a"}).items.at(0).status, PushItemOutcome::Status::duplicate);
+  finish();
+  EXPECT_EQ(node.run({push_to("5")}).at(0).code, ErrorCode::none);
+  EXPECT_EQ(node.run({push_to("4")}).at(0).code, ErrorCode::queue_full);
+}
+
+TEST_F(LargeQueue, AnotherGroupForNewMessagesNeedsNoCount) {
+  claimed(pop_of("first"));
+  node.configure({{"maxSize", 7}});
+  finish();
+  claimed(pop_of("g", Subscription::Mode::fresh));
+  EXPECT_EQ(node.run({push_to("5")}).at(0).code, ErrorCode::none);
+}
+
+TEST_F(LargeQueue, ATransactionThatBeginsACountIsJudgedByTheBacklogBeforeIt) {
+  node.configure({{"maxSize", 7}});
+  finish();
+  TransactionCommand transaction;
+  transaction.positions.push_back({"q", "0", "g", 0, {}, {}});
+  transaction.push = PushCommand{{batch_of("q", "5", {"b", "c"})}};
+  EXPECT_EQ(node.run({node.command(transaction)}).at(0).code, ErrorCode::queue_full);
+  transaction.push = PushCommand{{batch_of("q", "5", {"b"})}};
+  EXPECT_EQ(node.one<TransactionOutcome>(transaction).error, "");
 }
 
 TEST_F(LargeQueue, StaysFullWhileAnotherGroupIsCounted) {
@@ -127,7 +175,7 @@ TEST_F(LargeQueue, ThePlannerDoesNotTakeACountThatLacksItsChanges) {
   ASSERT_TRUE(node.plan({node.command(PurgeCommand{"q", "5", true})}).entry);
   finish();
   ++node.next_index;
-  EXPECT_EQ(node.plan({push_to("0")}).outcomes.at(0).code, ErrorCode::none);
+  EXPECT_THAT(node.plan({push_to("0")}).outcomes.at(0).error, ::testing::HasSubstr("being counted"));
 }
 
 }  // namespace

@@ -38,12 +38,17 @@ constexpr BacklogCounters::Count kUncounted{0, Pid{}};
 
 void continue_count(const View& view, QueueId queue, BacklogCounters& counters, std::size_t visits) {
   auto pid = view.next_partition(queue, counters.counted_end());
-  for (std::size_t done = 0; pid && done < visits; done += 1 + counters.groups.size()) {
+  for (std::size_t done = 0; pid && done < visits;) {
     const Partition partition = view.partition(*pid).value();
-    if (*pid >= counters.unregistered.end)
+    const bool all_cursors = *pid >= counters.unregistered.end;
+    if (all_cursors) {
       counters.unregistered.messages += unregistered_backlog(view, *pid, partition, counters);
-    for (auto& [id, count] : counters.groups)
+      ++done;
+    }
+    for (auto& [id, count] : counters.groups) {
       if (*pid >= count.end) count.messages += registered_backlog(view, *pid, partition, id);
+      if (*pid >= count.end || all_cursors) ++done;
+    }
     pid = view.next_partition(queue, Pid{pid->value + 1});
   }
   const Pid end = pid.value_or(kPidEnd);
@@ -65,6 +70,7 @@ std::optional<BoundedBacklog> bounded_backlog(const View& view, QueueId queue) {
   }
   for (const auto& [producer_id, records] : counters->staged) out.staged += records;
   out.messages += out.staged;
+  out.counting = counters->counted_end() != kPidEnd;
   return out;
 }
 
@@ -103,7 +109,8 @@ void recount_group(View& view, const Group& group) {
       std::remove_if(groups.begin(), groups.end(), [&](const auto& one) { return one.first == group.id; }),
       groups.end());
   if (groups.empty() || view.cursor_count(group.id) > 0) counters.unregistered = kUncounted;
-  if (group.row) groups.emplace_back(group.id, kUncounted);
+  if (group.row)
+    groups.emplace_back(group.id, may_have_ready(view, group) ? kUncounted : BacklogCounters::Count{});
   continue_count(view, group.queue, counters, view.index_step());
   std::sort(groups.begin(), groups.end());
   view.put_backlog_counters(group.queue, std::move(counters));

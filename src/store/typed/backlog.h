@@ -9,16 +9,16 @@
 
 namespace queen::store {
 
-// What is compared with maxSize. Counts are of messages. They are too low while a large queue is being
-// counted.
+// What is compared with maxSize. Counts are of messages.
 struct BoundedBacklog {
   std::int64_t max_size = 0;
   std::int64_t messages = 0;  // those of the slowest group, and the staged ones
   std::int64_t staged = 0;    // by open Kafka transactions
   // Null if no registered group is as slow as BacklogCounters::unregistered.
   const Group* slowest = nullptr;
+  bool counting = false;  // `messages` may be too low until the count ends, so there is no room
 
-  std::int64_t room() const { return std::max<std::int64_t>(max_size - messages, 0); }
+  std::int64_t room() const { return counting ? 0 : std::max<std::int64_t>(max_size - messages, 0); }
   bool full() const { return room() == 0; }
 };
 // Returns nullopt if the queue does not exist or has no maxSize. The time is linear in its groups.
@@ -33,7 +33,7 @@ std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queu
 // count.
 void continue_count(const View& view, QueueId queue, BacklogCounters& counters,
                     std::size_t visits = SIZE_MAX);
-// Call it after the group has been registered or deleted, or its subscription has changed. Takes one
+// Call it after the group has been registered or deleted, or its subscription has changed. Takes up to one
 // View::index_step().
 void recount_group(View& view, const Group& group);
 // Adds the records of a row of `staged` (sign 1), or takes them away (sign -1).

@@ -109,5 +109,9 @@ def test_a_large_queue_is_counted_and_searched_to_its_last_partition(make_broker
     assert broker.post("/api/v1/resources/queues/q/purge", {}).ok
     push(broker, "a")
     configure(broker, maxSize=1)
+    assert_full(try_push(broker, "b"))
     assert ids(broker.pop("q", consumerGroup="late", subscriptionMode="all", wait="false")) == ["a"]
-    assert_full(wait_until(lambda: broker.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1}]}), lambda pushed: not pushed.ok))
+    assert_full(try_push(broker, "b"))
+    configure(broker, maxSize=2)
+    wait_until(lambda: try_push(broker, "b").ok)
+    assert_full(try_push(broker, "c"))

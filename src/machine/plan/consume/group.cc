@@ -174,6 +174,22 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
   return std::nullopt;
 }
 
+bool register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, std::size_t& visits) {
+  resolve_names(cycle.view, target);
+  if (target.registration || data_version(cycle.view) < kSteppedIndexVersion) return true;
+  const store::QueueCounters queue = cycle.view.counters(target.queue->id);
+  // A group that starts after the last push has nothing to index; see may_have_ready() and recount_group().
+  const bool indexes = target.group != nullptr || (target.options().max_size > 0 && queue.groups == 0) ||
+                       queue.last_push_us >= store::subscription_start_us(registration(cycle, target));
+  const std::size_t partitions = indexes ? static_cast<std::size_t>(queue.partitions) : 0;
+  if (visits > 0 && partitions > 0 && visits + partitions > cycle.view.index_step()) {
+    cycle.reject(cycle.budget->reserve_group(partitions));
+    return false;
+  }
+  if (!prepare_target(cycle, target, out).has_value()) visits += partitions;
+  return true;
+}
+
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
                                               const std::optional<store::CursorRow>& cursor) {
   if (!store::kBases.contains(cycle.view, pid)) return std::nullopt;

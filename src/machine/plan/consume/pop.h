@@ -33,6 +33,11 @@ struct PopTarget {
 // Returns why the group cannot pop from this queue, if so.
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
+// Registers the group of a pop by label on an existing queue, if it is new there, and adds the partitions
+// that this indexes to `visits`. Returns false, and only checks the memory, if that must wait for another
+// step.
+bool register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, std::size_t& visits);
+
 // Returns why the group, with this cursor or none, cannot pop from a compacted partition.
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
                                               const std::optional<store::CursorRow>& cursor);

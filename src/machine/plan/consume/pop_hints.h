@@ -1,6 +1,6 @@
-// What the planner remembers between pops. It affects the order in which they visit queues and partitions,
-// the autopilot's batch size and the number of cold reads, but not correctness, so it may be dropped at any
-// time.
+// What the planner remembers between commands. It affects the order in which pops visit queues and
+// partitions, the autopilot's batch size, and the numbers of cold reads and of a deletion's steps, but not
+// correctness, so it may be dropped at any time.
 #pragma once
 
 #include <map>
@@ -40,6 +40,14 @@ class PopHints {
   std::optional<std::int64_t>& cold_timestamp(Pid pid, std::int64_t offset) {
     return at(cold_timestamps_, std::pair(pid, offset));
   }
+  // The log time until which a queue that is being deleted gets no new partition.
+  std::int64_t& closed_until(std::uint64_t queue_hash) { return at(closed_queues_, queue_hash); }
+  void reopen(std::uint64_t queue_hash) { closed_queues_.erase(queue_hash); }
+  bool is_closed(std::string_view tenant, std::string_view queue, std::int64_t now_us) const {
+    if (closed_queues_.empty()) return false;
+    const auto found = closed_queues_.find(store::queue_hash(tenant, queue));
+    return found != closed_queues_.end() && now_us < found->second;
+  }
   // Records each rate in `other` as one sample.
   void merge_rates(const PopHints& other) {
     for (const auto& [group, hint] : other.groups_)
@@ -61,6 +69,7 @@ class PopHints {
   std::map<store::GroupId, GroupHint> groups_;
   std::map<Rotation, std::string> last_queues_;
   std::map<std::uint64_t, Pid> compacted_partitions_;
+  std::map<std::uint64_t, std::int64_t> closed_queues_;
   std::map<std::pair<Pid, std::int64_t>, std::optional<std::int64_t>> cold_timestamps_;
 };
 
