@@ -28,11 +28,14 @@ replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& r
     const auto trouble = [this] {
       return replica::Trouble{sequencer_.applier().stall_us() >= Applier::kLongStallUs, watermark_.closed()};
     };
+    const auto room_pct = [this] {
+      return watermark_.closed() ? 0.0 : std::max(watermark_.limits().high_pct - watermark_.used_pct(), 0.0);
+    };
     return replica::make_raft_replicator(
         std::move(host),
         {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors, stages,
          node_.random, *snapshot_storage_, sequencer_.applied(), [this] { return checkpointer_.durable(); },
-         term_at, trouble, node_.settings.crash_points});
+         term_at, trouble, room_pct, node_.settings.crash_points});
   };
 }
 

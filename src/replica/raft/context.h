@@ -6,6 +6,7 @@
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "replica/raft/consensus/consensus.h"
+#include "replica/raft/peers/learner_hold.h"
 #include "replica/raft/peers/peer_links.h"
 #include "replica/raft/settings.h"
 
@@ -21,6 +22,7 @@ struct RaftContext {
   std::unique_ptr<Consensus> consensus = nullptr;  // replaced once, when the cluster is founded
   // On the leader: the volume of a voter is above its watermark, so nothing is kept for a learner.
   bool voter_lacks_space = false;
+  LearnerHold learner_hold{};  // follows this node's own volume
 
   NodeId self() const { return settings.self; }
   const Membership& membership() const { return consensus->membership(); }

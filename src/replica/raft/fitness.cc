@@ -8,6 +8,7 @@ void Fitness::tick() {
   RaftContext& context = parts_.context;
   if (context.now_us() < next_check_us_) return;
   next_check_us_ = context.now_us() + context.settings.heartbeat_us;
+  context.learner_hold.measure(parts_.room_pct(), context.consensus->status().commit);
   Trouble trouble = parts_.owner_trouble();
   std::string_view reason =
       trouble.faulty ? "this node waits for a checkpoint" : "this node's volume is full";

@@ -23,6 +23,7 @@ class Fitness {
     const RaftLog& log;
     const qlog::QueueLogs& logs;
     const std::function<Trouble()>& owner_trouble;
+    const std::function<double()>& room_pct;
   };
   explicit Fitness(const Parts& parts) : parts_(parts) {}
 

@@ -42,7 +42,8 @@ RaftNode::RaftNode(const Parts& parts)
             parts.raft.applied,
             parts.raft.recovered.log.purged},
            log_events()),
-      fitness_({context_, peers_, leadership_, log_, parts.host.logs, parts.raft.trouble}),
+      fitness_(
+          {context_, peers_, leadership_, log_, parts.host.logs, parts.raft.trouble, parts.raft.room_pct}),
       tail_repair_({context_,
                     peers_,
                     parts.loader,

@@ -25,9 +25,10 @@ struct RaftParts {
   SnapshotStorage& snapshot_storage;
   EntryIndex applied;                      // at startup
   std::function<EntryIndex()> checkpoint;  // returns the index of the last durable checkpoint; thread-safe
-  // These two are thread-safe too.
+  // These three are thread-safe too.
   std::function<std::uint64_t(EntryIndex)> applied_term_at;
   std::function<Trouble()> trouble;  // as far as the owner sees it
+  std::function<double()> room_pct;  // of the volume, until writes are refused; 0 while they are
   CrashPoints* crash_points = nullptr;
 };
 

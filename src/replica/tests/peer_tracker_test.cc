@@ -73,6 +73,54 @@ TEST_F(PeerTrackerTest, KeepsTheLogDuringATransferUnlessAVoterLacksSpace) {
   EXPECT_FALSE(holds_log_after(2, 0));
 }
 
+// Each entry takes one unit of room until it is purged. Neither the hold nor `log_keep` is reached.
+TEST_F(PeerTrackerTest, AStalledLearnerLeavesHalfOfTheRoom) {
+  lead();
+  settings_.log_keep = 4096;
+  holds_log_after(0, 1);
+  std::uint64_t kept_max = 0;
+  for (int i = 0; i < 500; ++i, peers_.on_snapshot_progress(kLearner)) {
+    holds_log_after(1, 0);
+    const EntryIndex last = context_.consensus->status().commit;
+    const std::uint64_t kept = last.value - peers_.purge_floor().value;
+    context_.learner_hold.measure(100 - static_cast<double>(kept), last);
+    kept_max = std::max(kept_max, kept);
+  }
+  EXPECT_GT(kept_max, 25U);
+  EXPECT_LE(kept_max, 50U);
+}
+
+TEST_F(PeerTrackerTest, KeepsTheLogForALearnerThatKeepsUpWhileTheVolumeFills) {
+  lead();
+  for (int room = 1024; room > 0; room /= 2) {
+    holds_log_after(5, context_.consensus->status().commit.value - matched_);
+    context_.learner_hold.measure(room, context_.consensus->status().commit);
+    EXPECT_EQ(peers_.purge_floor().value, matched_);
+  }
+}
+
+TEST_F(PeerTrackerTest, KeepsNothingForAStalledLearnerOnAFullVolume) {
+  lead();
+  settings_.log_keep = 4096;
+  context_.voter_lacks_space = true;
+  EXPECT_TRUE(holds_log_after(5, 1));
+  EXPECT_FALSE(holds_log_after(5, 0));
+}
+
+TEST_F(PeerTrackerTest, AFollowerWhoseVolumeFillsKeepsOnlyWhatVotersNeed) {
+  const EntryIndex last{10};
+  const Membership membership{
+      last, 1, 1, {{NodeId{1}, true, "", "", 1}, {kLearner, false, "", "", 2}, {NodeId{3}, true, "", "", 3}}};
+  restart_with({{1, {}, last}, last, last, last, {{last, 1}}, membership, {}});
+  LeaderView view;
+  view.purge_floor = EntryIndex{2};
+  view.progress = {{kLearner, EntryIndex{2}, 0, true, false}, {NodeId{3}, EntryIndex{7}, 0, true, false}};
+  peers_.remember(view);
+  EXPECT_EQ(peers_.purge_floor().value, 2U);
+  for (const double room : {100.0, 74.0, 55.0}) context_.learner_hold.measure(room, last);
+  EXPECT_EQ(peers_.purge_floor().value, 7U);
+}
+
 // Otherwise the leader would take the empty node for one that has caught up, and promote it.
 TEST_F(PeerTrackerTest, IgnoresALateAcknowledgmentOfAReplacedMember) {
   set_membership(10, 7);

@@ -81,6 +81,20 @@ TEST_F(SnapshotOffersTest, ALearnerStartsAgainOnceWhenAVoterRunsOutOfSpace) {
   }
 }
 
+TEST_F(SnapshotOffersTest, ALearnerStartsAgainBeforeItsTransferTakesHalfOfTheRoom) {
+  const auto shrink_to = [this](double room) {
+    context_.learner_hold.measure(room, EntryIndex{20});
+    offers_.tick();
+  };
+  for (const double room : {400.0, 200.0, 100.0}) shrink_to(room);  // the copy of the store does not count
+  complete_snapshot();
+  shrink_to(74);
+  EXPECT_EQ(offers_.purge_limit(), kIndex);
+  shrink_to(55);
+  EXPECT_EQ(offers_.purge_limit().value, UINT64_MAX);
+  EXPECT_EQ(snapshots_.releases, 1);
+}
+
 TEST_F(SnapshotOffersTest, WaitsTwiceAsLongAfterEachFailedTransfer) {
   for (const std::int64_t pause_us : {2'000'000, 4'000'000, 8'000'000}) {
     complete_snapshot();

@@ -506,6 +506,27 @@ def push_random(node: Node, megabytes: int) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("leader_id", [1, 2], ids=["leader", "follower"])
+def test_a_voter_gives_up_the_log_of_a_stalled_learner_below_its_watermark(make_cluster, leader_id):
+    cluster = make_cluster(QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_QLOG_PREALLOC_KB="0", QUEEN_RAFT_DISK_CHECK_MS="50")
+    small, leader = cluster[1], cluster[leader_id]
+    with mounted("-t", "tmpfs", "-o", "size=32m", "tmpfs") as volume, contextlib.closing(small):
+        put_on(small, volume)
+        small.settings["QUEEN_RAFT_DISK_HIGH_PCT"] = "85"
+        elect(cluster.start(), leader)
+        learner = cluster.add_learner(cluster.new_node())
+        learner.kill9()
+        index = cluster.wait_applied()
+        for _ in range(20):
+            push_random(leader, 1)
+            cluster.wait_applied([small])
+            time.sleep(0.2)  # the volume is measured at intervals
+        wait_until(lambda: purged_index(small) > index, interval=0.1, explain=small.log_tail)
+        assert "disk_watermark" not in small.log()
+        cluster.wait_applied([learner.start()])
+
+
+@pytest.mark.full
 def test_a_node_without_space_for_a_snapshot_discards_its_data_if_that_helps(make_cluster):
     cluster = make_cluster(QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", **SHORT_HOLD)
     small = cluster[3]

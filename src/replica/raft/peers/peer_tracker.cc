@@ -207,16 +207,28 @@ std::optional<PeerTracker::AgedView> PeerTracker::view() const {
 }
 
 // Followers use the leader's floor, so that whoever is elected next still has what a lagging member needs.
+// But a follower's volume may have less room for learners than the leader's.
+EntryIndex PeerTracker::follower_purge_floor() const {
+  if (!received_) return {};
+  EntryIndex floor = context_.learner_hold.given_up();
+  for (const MemberProgress& member : received_->progress)
+    if (context_.membership().is_voter(member.id)) floor = std::min(floor, member.matched);
+  return std::max(floor, received_->purge_floor);
+}
+
 EntryIndex PeerTracker::purge_floor() const {
   const auto status = context_.consensus->status();
-  if (!status.leads) return received_ ? received_->purge_floor : EntryIndex{};
+  if (!status.leads) return follower_purge_floor();
   const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
   EntryIndex floor = status.commit;
   for (const auto& [id, peer] : peers_) {
-    const bool held = context_.now_us() - peer.progress.at_us < context_.settings.purge_hold_us &&
-                      (!context_.voter_lacks_space || context_.membership().is_voter(id));
-    const EntryIndex matched = context_.consensus->matched(id);
-    floor = std::min(floor, held ? matched : std::max(matched, keep_above));
+    const bool learner = !context_.membership().is_voter(id), urgent = learner && context_.voter_lacks_space;
+    const std::int64_t stalled_us = context_.now_us() - peer.progress.at_us;
+    if (urgent && stalled_us > kLiveElections * context_.settings.election_us) continue;
+    EntryIndex unneeded = context_.consensus->matched(id);
+    if (urgent || stalled_us >= context_.settings.purge_hold_us) unneeded = std::max(unneeded, keep_above);
+    if (learner) unneeded = std::max(unneeded, context_.learner_hold.given_up());
+    floor = std::min(floor, unneeded);
   }
   return floor;
 }

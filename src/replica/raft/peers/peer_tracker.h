@@ -92,6 +92,7 @@ class PeerTracker {
   void heard_info(NodeId from, Tracked& peer, const NodeInfo& info);
   bool responded_within(const Tracked& peer, std::int64_t us) const;
   std::int64_t quorum_age_us() const;
+  EntryIndex follower_purge_floor() const;
 
   const RaftContext& context_;
   std::map<NodeId, Tracked> peers_;  // the other members

@@ -45,14 +45,19 @@ void SnapshotOffers::retry_later(Target& target) {
   events_.on_failed();
 }
 
-// A member whose disk hangs keeps asking for its snapshot without fetching it. When a volume fills up, a
-// learner starts again, which frees the files and entries that were kept for it.
+// When a volume fills up, a learner starts again, which frees the files and entries that were kept for it.
+bool SnapshotOffers::takes_too_much_room(NodeId to, const Target& target) const {
+  if (context_.membership().is_voter(to)) return false;
+  return (target.begun_with_space && context_.voter_lacks_space) ||
+         (target.offer && target.offer->index < context_.learner_hold.given_up());
+}
+
+// A member whose disk hangs keeps asking for its snapshot without fetching it.
 bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
   const auto status = context_.consensus->status();
   const Member* member = context_.membership().find(to);
   const std::int64_t hold_us = std::max(kSnapshotIdleUs, context_.settings.purge_hold_us);
-  return !status.leads || member == nullptr ||
-         (!member->voter && target.begun_with_space && context_.voter_lacks_space) ||
+  return !status.leads || member == nullptr || takes_too_much_room(to, target) ||
          (target.offer && context_.now_us() - target.progress_us > hold_us) ||
          (target.directory_id != 0 && target.directory_id != member->directory_id) ||
          context_.consensus->matched(to) >= status.purged ||
@@ -73,6 +78,10 @@ void SnapshotOffers::tick() {
     auto& [to, target] = *current;
     if (target.preparing) continue;
     if (obsolete(to, target)) {
+      if (takes_too_much_room(to, target))
+        context_.log.warn(
+            "snapshot_given_up",
+            {{"to", to.value}, {"reason", "a voter's volume is filling; grow it, or speed up the transfer"}});
       snapshots_.release(to);
       targets_.erase(current);
     } else if (!target.offer && context_.now_us() >= target.retry_us) {
@@ -101,6 +110,7 @@ void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) 
   }
   if (obsolete(to, target)) return;  // the next tick releases it
   target.offer = *offer;
+  context_.learner_hold.keep_after(offer->index);
   target.progress_us = context_.now_us();
   ++offered_;
   context_.log.info(

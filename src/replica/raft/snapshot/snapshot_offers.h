@@ -53,6 +53,7 @@ class SnapshotOffers {
   };
   void retry_later(Target& target);
   bool obsolete(NodeId to, const Target& target) const;
+  bool takes_too_much_room(NodeId to, const Target& target) const;
   void prepare(NodeId to);
   void on_prepared(NodeId to, const Result<SnapshotOffer>& offer);
   bool needs(const SnapshotOffer& offer) const;
