@@ -34,9 +34,10 @@ void advise_on_loss(const MirrorFacts& queue, std::string_view sink, AdviceList&
       queue.records_lost > 0 ? "lacks " + counted(queue.records_lost, "record") : "may lack records";
   out.add({Rule::lake_loss, Severity::failure, Subject{queue.name},
            fmt::format("The lake {} of {}", extent, queue.name),
-           fmt::format("They were removed before they were copied; queenctl lake verify checks the lake. Set "
-                       "the queue's retentionSinkHold to {}, then acknowledge the loss.",
-                       sink),
+           fmt::format(
+               "They were removed before they were copied, or given up with lake continue; queenctl lake "
+               "verify checks the lake. Set the queue's retentionSinkHold to {}, then acknowledge the loss.",
+               sink),
            queenctl("s3 ack-loss", {queue.name})});
 }
 

@@ -14,10 +14,12 @@ struct TableContents {
   std::string oldest_snapshot_at;
   bool snapshots_capped = false;
   std::vector<std::string> missing_files;
+  std::uint64_t windows_omitted = 0;
   bool operator==(const TableContents&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(TableContents, (),
-                      (rows, files, bytes, snapshots, oldest_snapshot_at, snapshots_capped, missing_files))
+                      (rows, files, bytes, snapshots, oldest_snapshot_at, snapshots_capped, missing_files,
+                       windows_omitted))
 
 struct TableMaintenance {
   bool running = false;

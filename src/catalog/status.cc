@@ -26,7 +26,8 @@ void report_table(const sink::QueueRow& row, QueueReport& out) {
                                  table->snapshots,
                                  iso_micros(table->oldest_snapshot_us),
                                  table->snapshots_capped,
-                                 row.missing_files};
+                                 row.missing_files,
+                                 table->windows_omitted};
   if (const auto& done = row.maintenance)
     out.maintenance =
         TableMaintenance{done->running,

@@ -42,6 +42,10 @@ Outcome show_sink(Invocation& in) {
     in.out().note(
         "Skipped records are not in the lake. QUEEN_S3_START=new or earliest avoids that; `queenctl s3 "
         "ack-loss QUEUE` acknowledges them.");
+  for (const JsonView queue : sink["queues"].elements())
+    if (in.out().format() == Format::table && queue["lossUnknown"].is_true())
+      in.out().note(
+          fmt::format("The lake may lack more records of {} than LOST counts.", queue["name"].text()));
   if (sink["ok"].is_true()) return {};
   const std::string error = sink[sink["error"].is_null() ? "bucket.error" : "error"].text();
   return {Exit::server, "the sink is not healthy: " + (error.empty() ? "see its queues" : error)};

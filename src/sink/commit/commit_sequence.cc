@@ -16,6 +16,7 @@
 #include "base/invariant.h"
 #include "lake/columns.h"
 #include "sink/commit/bucket_calls.h"
+#include "sink/commit/last_window.h"
 #include "sink/commit/stored_window.h"
 #include "sink/decoding/schema_lookup.h"
 #include "sink/erasure/erase_job.h"
@@ -248,8 +249,7 @@ Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ran
       {{"ranges", loss.ranges}, {"partition", loss.partition}, {"from", loss.from}, {"to", loss.to}});
   auto stop = co_await fenced_put("kv unknown loss", key, encode(loss), std::nullopt);
   if (stop) co_return stop;
-  context_.sink.board.add_unknown_loss(key, loss);
-  ++context_.sink.unknown_losses_written;
+  context_.sink.unknown_loss_stored(key, loss);
   co_return std::nullopt;
 }
 
@@ -395,6 +395,9 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
     if (index == 0 && maybe_crash(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
   if (upload.decoder) manifest.decoding->undecoded += upload.decoder->undecoded();
+  const auto first =
+      std::span(manifest.objects).first(std::min(upload.kept.size() + 1, manifest.objects.size()));
+  first_uploads_.assign(first.begin(), first.end());
   if (!merged)
     std::ranges::sort(manifest.objects, {},
                       [](const ManifestObject& object) { return std::string_view(object.run->partition); });
@@ -555,6 +558,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
     next.table = std::move(*table);
   }
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+  const std::vector<ManifestObject> uploads = std::exchange(first_uploads_, {});
+  auto stop = co_await check_before_commit(context_, lease_, pointer_, uploads);
+  if (stop) co_return stop;
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
   // A loss that was counted and then erased is in no manifest, and a new loss must not be taken for it.
   const std::uint64_t erased = count_of(subtract(std::exchange(redo_lost_, {}), manifest.lost));
@@ -602,6 +608,8 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   if (!location) co_return std::move(location.error());
   next.table = std::move(*location);
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+  stop = co_await check_bucket_not_behind(context_, lease_, pointer_);
+  if (stop) co_return stop;
   std::optional<LossCount> carried;
   if (lost_.uncommitted > 0) carried.emplace(lost_).k = intent.k;
   co_return co_await write_pointer(std::move(next), std::move(carried));

@@ -104,7 +104,8 @@ class CommitSequence {
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
-  Committed pointer_;  // as stored; `k` is 0 if there is none
+  std::vector<ManifestObject> first_uploads_;  // of that window: the kept objects, and the first new one
+  Committed pointer_;                          // as stored; `k` is 0 if there is none
   LossCount lost_;
   WindowFormat format_;                  // of the intent that this run wrote last
   std::optional<ValueDecoder> decoder_;  // of that intent, until its upload

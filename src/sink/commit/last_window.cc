@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "sink/commit/bucket_calls.h"
+#include "sink/commit/stored_window.h"
 
 namespace queen::sink {
 namespace {
@@ -84,13 +85,17 @@ Task<tl::expected<bool, RunStop>> lacks_last_window(QueueContext& context, Lease
 }
 
 Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease& lease,
-                                                   const Committed& pointer) {
+                                                   const Committed& pointer, EarlierWindows earlier) {
   const std::string location = last_window_location(context, pointer);
   std::vector<machine::KvOp> ops;
   ops.push_back(kv_put(accepted_gap_key(context), json_string(location), std::nullopt));
   ops.push_back(kv_delete(continue_key(context.sink.unit.sink, context.queue), std::nullopt));
+  const std::string loss_key = unknown_loss_key(context.sink.unit.sink, context.queue);
+  const UnknownLoss loss{.queue = context.queue, .partition = ""};
+  if (earlier == EarlierWindows::given_up) ops.push_back(kv_put(loss_key, encode(loss), std::nullopt));
   const auto written = co_await lease.write_fenced(std::move(ops));
   if (!written) co_return RunStop{QueueState::fenced, format_error("kv gap", written.error())};
+  if (earlier == EarlierWindows::given_up) context.sink.unknown_loss_stored(loss_key, loss);
   context.record_error("lake_gap_accepted", "the queue continues without " + location);
   co_return std::nullopt;
 }
@@ -118,7 +123,23 @@ Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Leas
     unused = co_await has_no_window(context, lease, context.path);
   if (!unused) co_return unused.error();
   if (!*unused) co_return bucket_behind(location);
-  co_return co_await accept_missing_window(context, lease, pointer);
+  co_return co_await accept_missing_window(context, lease, pointer, EarlierWindows::in_other_bucket);
+}
+
+Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& lease,
+                                                 const Committed& pointer,
+                                                 std::span<const ManifestObject> first_uploads) {
+  auto behind = co_await check_bucket_not_behind(context, lease, pointer);
+  if (behind) co_return behind;
+  const auto missing = co_await find_missing_object(context, lease, first_uploads);
+  if (!missing) co_return missing.error();
+  if (missing->empty()) co_return std::nullopt;
+  // Another node may have taken the lease, and committed and compacted the window.
+  const auto refreshed = co_await lease.refresh();
+  if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
+  co_return RunStop{QueueState::failed, fmt::format("{} was removed or replaced before its window was "
+                                                    "committed; the window is written again in a minute",
+                                                    *missing)};
 }
 
 }  // namespace queen::sink

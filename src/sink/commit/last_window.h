@@ -1,8 +1,12 @@
 // Notices a bucket that is behind the data directory, such as an older copy of the lake. Its sign is that the
 // manifest of the commit pointer is missing. Mirroring on would hide the gap, and let retention go on.
+// Every commit checks for it, so by induction a lake that has the last window has had all earlier ones.
 #pragma once
 
+#include <span>
+
 #include "sink/format/documents.h"
+#include "sink/format/manifest.h"
 #include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
@@ -12,15 +16,24 @@ namespace queen::sink {
 Task<tl::expected<bool, RunStop>> lacks_last_window(QueueContext& context, Lease& lease,
                                                     const Committed& pointer);
 
+enum class EarlierWindows : bool { in_other_bucket, given_up };
 // Records that the queue may go on in this bucket without that manifest, and deletes the operator's request
-// at continue_key(), in one fenced write.
+// at continue_key(), in one fenced write. Windows that are given up are reported as an unknown loss, because
+// only their manifests had the counts.
 Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease& lease,
-                                                   const Committed& pointer);
+                                                   const Committed& pointer, EarlierWindows earlier);
 
 // Fails the queue if it lacks its last window, unless that was accepted. A change to a bucket that has no
 // window of the queue is taken as deliberate, and accepted here.
 Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Lease& lease,
                                                      const Committed& pointer);
+
+// Call it after the uploads of the window that follows `pointer`. Also fails the queue if one of
+// `first_uploads` is gone: a copy that was put back during the upload may have the last window and the later
+// uploads. The next run then writes the window again.
+Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& lease,
+                                                 const Committed& pointer,
+                                                 std::span<const ManifestObject> first_uploads);
 
 // Maintenance may have deleted window `k` under `path`. Returns the key that shows it, or an empty one. Call
 // it after looking for the window, because the marker is written before anything is deleted.

@@ -324,7 +324,7 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
       usable = Error{Errc::corrupt, part_key + " has other contents"};
   }
   if (usable) co_return checkpoint;
-  warn_checkpoint(context, key + ": " + usable.error().what);
+  context.record_error("checkpoint_skipped", key + " is skipped: " + usable.error().what);
   co_return std::nullopt;
 }
 
@@ -382,7 +382,7 @@ Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& l
   if (!lacks) co_return lacks.error();
   if (*lacks) {
     const auto ahead = co_await check_bucket_not_ahead(context, lease, unexplained_k, pointer.t_end);
-    if (!ahead) co_return co_await accept_missing_window(context, lease, pointer);
+    if (!ahead) co_return co_await accept_missing_window(context, lease, pointer, EarlierWindows::given_up);
     if (!ahead->continuable) co_return ahead;
   }
   co_return co_await continue_lake(context, lease, stored);
@@ -488,6 +488,9 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
     auto ahead = co_await check_lost_are_gone(context, lease, *manifest);
     if (ahead) co_return tl::unexpected(std::move(*ahead));
   }
+  const auto missing = co_await find_missing_object(context, lease, manifest->objects);
+  if (!missing) co_return tl::unexpected(missing.error());
+  if (!missing->empty()) co_return std::optional<Manifest>();
   co_return std::optional<Manifest>(std::move(*manifest));
 }
 

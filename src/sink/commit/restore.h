@@ -41,9 +41,9 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
 // lost.
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease);
 
-// Returns the manifest of the finished upload of `intent`, or nullopt if none matches. Transient errors are
-// retried, never treated as absence. Fails if the manifest has different bounds, which means that the bucket
-// is ahead of the data directory.
+// Returns the manifest of the finished upload of `intent`, or nullopt if none matches or one of its objects
+// is missing. Transient errors are retried, never treated as absence. Fails if the manifest has different
+// bounds, which means that the bucket is ahead of the data directory.
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    Intent intent);
 

@@ -148,4 +148,15 @@ Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext
   co_return text;
 }
 
+Task<tl::expected<std::string, RunStop>> find_missing_object(QueueContext& context, Lease& lease,
+                                                             std::span<const ManifestObject> objects,
+                                                             Interruptible at_once) {
+  for (const ManifestObject& object : objects) {
+    const auto bytes = co_await head_object(context, lease, object.key, at_once);
+    if (!bytes) co_return tl::unexpected(bytes.error());
+    if (*bytes != object.bytes) co_return object.key;
+  }
+  co_return std::string();
+}
+
 }  // namespace queen::sink

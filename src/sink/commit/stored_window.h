@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <tl/expected.hpp>
 
@@ -39,5 +40,11 @@ Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease
 // Returns nullopt if the key is absent. Fails if parsing the text would exceed decoding_bytes_max().
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext& context, Lease& lease,
                                                                     std::string key);
+
+// Returns the key of the first of `objects` that is absent or has another size, or an empty one. Sends a HEAD
+// for each.
+Task<tl::expected<std::string, RunStop>> find_missing_object(QueueContext& context, Lease& lease,
+                                                             std::span<const ManifestObject> objects,
+                                                             Interruptible at_once = Interruptible::no);
 
 }  // namespace queen::sink

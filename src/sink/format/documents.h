@@ -198,8 +198,8 @@ Result<lake::Columns> parse_columns_document(std::string_view json);
 struct UnknownLoss {
   static constexpr bool kAllRequired = true;
   std::string queue;
-  std::uint64_t ranges = 0;        // how many offset ranges were found together
-  std::string partition;           // of the first range
+  std::uint64_t ranges = 0;  // how many offset ranges were found together; 0 if whole windows are missing
+  std::string partition;     // of the first range
   std::uint64_t from = 0, to = 0;  // inclusive
   bool operator==(const UnknownLoss&) const = default;
 };

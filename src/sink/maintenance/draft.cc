@@ -132,8 +132,12 @@ Task<JobResult<std::string>> Draft::upload(std::shared_ptr<const Bytes> body, st
                                            std::string extension) {
   const std::string key = maintenance_key(context.path, pointer.maintained_k, sha256, extension);
   const char* const type = extension == "json" ? "application/json" : "application/octet-stream";
-  auto stop = co_await put_object(context, lease, key, std::move(body), type);
+  auto stop = co_await put_object(context, lease, key, body, type);
   if (stop) co_return tl::unexpected(std::move(*stop));
+  if (first_upload.key.empty()) {
+    first_upload.key = key;
+    first_upload.bytes = body->size();
+  }
   co_return key;
 }
 

@@ -62,6 +62,7 @@ class Draft {
   // A job sets it to have the draft committed. A window has one operation, so no other job follows.
   Operation operation = Operation::append;
   std::vector<LiveFile> removed, added;  // by replace()
+  ManifestObject first_upload;           // its key and size; see check_before_commit()
   std::size_t new_entries = 0;           // that open() added, counting at least one for each window
   bool new_losses = false;               // open() added lost ranges, which have no second copy yet
   // Whether compaction decodes values. A failure of the registry ends that for this draft.

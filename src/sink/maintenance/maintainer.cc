@@ -331,6 +331,7 @@ class Maintainer::Pass {
                                 draft.pointer.k,      draft.inventory.expired_before,
                                 draft.removed.size(), draft.added.size()};
     owner_.prepared_->columns = new_columns_;
+    owner_.prepared_->first_upload = draft.first_upload;
     for (const LiveFile& file : draft.added) owner_.prepared_->bytes_written += file.object.bytes;
     for (const LiveFile& file : draft.removed) std::erase(owner_.context_.row.missing_files, file.object.key);
   }

@@ -30,6 +30,8 @@ class Maintainer {
   // Returns the window that a pass has prepared, to follow `pointer`. The caller commits it and calls
   // committed(), or ends the run.
   MaintenanceIntent window(const Committed& pointer, std::int64_t complete_through) const;
+  // The first object that was written for that window; valid until committed().
+  const ManifestObject& first_upload() const { return prepared_->first_upload; }
   void committed(const MaintenanceIntent& intent);
 
   Task<void> wait() { return passes_.join(); }
@@ -47,6 +49,7 @@ class Maintainer {
     std::int64_t expired_before;
     std::uint64_t files_removed, files_written, bytes_written = 0;
     std::string columns = {};  // as in MaintenanceIntent
+    ManifestObject first_upload = {};
   };
   bool table_current(const Committed& pointer) const;
   Task<void> run_pass(MaintenanceStart from);

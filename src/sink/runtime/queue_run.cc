@@ -8,6 +8,7 @@
 
 #include "broker/query/state/erasure_reads.h"
 #include "sink/commit/bucket_calls.h"
+#include "sink/commit/last_window.h"
 #include "sink/commit/tombstones.h"
 #include "sink/decoding/schema_lookup.h"
 #include "sink/erasure/erase_job.h"
@@ -243,7 +244,10 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
   // There is none while a loss waits for its window.
   if (intent.operation == Operation::expire && !sequence_.checkpointed() && !engine_->missing())
     co_return std::nullopt;
-  auto stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
+  // Before the intent, after which the window cannot be abandoned.
+  auto stop =
+      co_await check_before_commit(context_, lease_, pointer, std::span(&maintainer_.first_upload(), 1));
+  if (!stop) stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
   if (stop) co_return stop;
   co_await run_long([this] { engine_->on_maintenance_committed(); });
   maintainer_.committed(intent);

@@ -108,6 +108,11 @@ struct SinkContext {
   // multiply their size by its queues. Empty for the operator's bucket. Acquire it before a window slot, and
   // do not wait for the memory budget while holding it.
   Task<RecoveryPermit> acquire_recovery_permit();
+  // Shows a report that was just written to the KV row `key`, without waiting for the next poll.
+  void unknown_loss_stored(const std::string& key, const UnknownLoss& loss) {
+    board.add_unknown_loss(key, loss);
+    ++unknown_losses_written;
+  }
   std::size_t share() const { return fair_share(queues, nodes); }
   // co_await builder_turn() continues on a builder, which tenants share by the time that they use.
   auto builder_turn() {

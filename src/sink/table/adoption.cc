@@ -35,16 +35,12 @@ Task<std::optional<RunStop>> Adoption::read_windows() {
 
 // A lifecycle rule may have removed objects, and one missing file would fail every scan of the table.
 Task<tl::expected<bool, RunStop>> Adoption::has_objects(std::span<const ManifestObject> objects) {
-  for (const ManifestObject& object : objects) {
-    if (context_.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
-    auto bytes = co_await head_object(context_, lease_, object.key);
-    if (!bytes) co_return tl::unexpected(std::move(bytes.error()));
-    if (*bytes == object.bytes) continue;
-    if (const auto suppressed = context_.sink.limit.allow("omit", context_.now_us(), kLogIntervalUs))
-      context_.log.warn("table_object_missing", {{"key", object.key}, {"suppressed", *suppressed}});
-    co_return false;
-  }
-  co_return true;
+  const auto missing = co_await find_missing_object(context_, lease_, objects, Interruptible::yes);
+  if (!missing) co_return tl::unexpected(missing.error());
+  if (missing->empty()) co_return true;
+  if (const auto suppressed = context_.sink.limit.allow("omit", context_.now_us(), kLogIntervalUs))
+    context_.log.warn("table_object_missing", {{"key", *missing}, {"suppressed", *suppressed}});
+  co_return false;
 }
 
 Task<std::optional<RunStop>> Adoption::read_page() {

@@ -178,6 +178,22 @@ TEST_F(Maintenance, CompactsWhileEveryPassHasSomethingToExpire) {
   EXPECT_EQ(manifest(42).operation, Operation::compact);
 }
 
+TEST_F(Maintenance, ACompactionWhoseOutputIsGoneIsRepeated) {
+  run_windows(4, table_unit());
+  const auto copy = store.objects();
+  ask({.queue = kQueue, .compact_before = INT64_MAX});
+  store.delay(kSecond);
+  const Node node(*this, eager(), maintained());
+  ASSERT_TRUE(run_until([&] { return keys(".parquet").size() == 5; }));
+  put_back(copy);
+  store.delay(0);
+  ASSERT_TRUE(run_until([&] { return node.row().state == QueueState::failed; }));
+  EXPECT_EQ(committed_k(), 4U);
+  settle();
+  EXPECT_EQ(live().size(), 1U);
+  EXPECT_THAT(offsets(), ElementsAre(0, 1, 2, 3));
+}
+
 TEST_F(Maintenance, DropsTheTableOfADeletedQueueAndStartsANewOne) {
   maintain(4);
   const std::string uuid = metadata().uuid;

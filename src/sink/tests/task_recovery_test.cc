@@ -384,6 +384,7 @@ TEST(TenantRecovery, QueuesShareTheLimitForCheckpoints) {
   ASSERT_TRUE(env.run_until([&] { return node.log.count("queue_restored") == 3; }));
   EXPECT_THAT(node.log.lines,
               Contains(HasSubstr("the checkpoints of this sink exceed the size limit")).Times(1));
+  EXPECT_THAT(node.status(), HasSubstr("is skipped: the checkpoints of this sink exceed"));
 }
 
 // The first manifest is too large to download, and the second to parse.

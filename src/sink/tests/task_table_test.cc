@@ -250,7 +250,33 @@ TEST(QueueTable, IsNotReplacedWhileTheLastWindowIsMissing) {
     }
     env.run_for(90 * kSecond);
     EXPECT_EQ(records_of(env.check_table()), put_back ? 16U : 2U);
-    EXPECT_TRUE(node.snapshot().health.ok);
+    EXPECT_EQ(node.snapshot().health.ok, put_back);
+    EXPECT_EQ(env.broker.live(unknown_loss_key("default", kQueue)) ? 1 : 0, put_back ? 0 : 1);
+  }
+}
+
+TEST(QueueTable, NoWindowCommitsInACopyThatIsPutBackDuringItsUpload) {
+  for (const UnitSettings& unit : {quick_unit(), table_unit()}) {
+    for (const int windows_behind : {0, 1}) {
+      TableEnv env;
+      const Node node(env, quick_node(), unit);
+      env.commit_windows(2 - windows_behind);
+      const auto older = env.store.objects();
+      env.commit_windows(windows_behind);
+      const auto current = env.store.objects();
+      env.store.delay(kSecond);
+      env.push();
+      ASSERT_TRUE(env.run_until([&] { return env.data_objects().size() == 3; }));
+      env.put_back(older);
+      ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }));
+      EXPECT_THAT(node.row().last_error->message,
+                  HasSubstr(windows_behind > 0 ? "is behind" : "was removed"));
+      EXPECT_EQ(env.committed_k(), 2U);
+      if (windows_behind > 0) env.put_back(current);
+      ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 3; }));
+      EXPECT_EQ(env.data_objects().size(), 3U);
+      EXPECT_EQ(env.pointer().records, 2U);
+    }
   }
 }
 

@@ -89,7 +89,7 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
         broker.wait_sink("count", lambda row: row["k"] == window and row["state"] == "filling")
     assert broker.terminate() == 0
     methods = [request.method for request in proxy.requests]
-    assert {method: methods.count(method) for method in set(methods)} == {"GET": 3, "HEAD": 1, "PUT": 2 * 4 + 4 // 3}
+    assert {method: methods.count(method) for method in set(methods)} == {"GET": 3, "HEAD": 2 * 4, "PUT": 2 * 4 + 4 // 3}
     assert len(bucket.keys()) == 2 * 4 + 4 // 3
     proxy.requests.clear()
     broker.start()

@@ -8,6 +8,7 @@ from backups import queenctl
 from iceberg_readers import ICEBERG
 from lake import LakeLocation
 from lake_directory import LakeDirectory
+from s3_proxy import Fault, Proxy
 from sink_settings import FAST
 from test_erasure import push, rows, wait_rows
 from test_lake_copies import copy
@@ -80,7 +81,51 @@ def test_an_operator_gives_up_the_earlier_windows(make_broker, store, settings):
     wait_until(lambda: broker.get("/api/v1/lake").text, lambda text: "the table omits" in text)
     push(broker, "ada", "3")
     broker.wait_sink("orders", lambda row: row["records"] == 1)
-    assert ("3",) in rows(broker, "transaction_id") and status(broker)["healthy"]
+    assert ("3",) in rows(broker, "transaction_id")
+    queue = wait_until(lambda: status(broker), lambda queue: queue["lossUnknown"])
+    assert not queue["healthy"] and queue["contents"]["windowsOmitted"] >= 2
+    assert broker.session.delete(broker.url("/api/v1/lake/queues/orders/loss")).json()["lossUnknown"]
+    wait_until(lambda: status(broker)["healthy"])
+
+
+@pytest.mark.parametrize("settings", [FAST, ICEBERG], ids=["jsonl", "iceberg"])
+def test_a_running_owner_commits_nothing_in_an_older_copy(make_broker, store, settings):
+    broker = make_broker(**store.settings("orders", **settings))
+    older, _ = mirror(broker, store, "1"), mirror(broker, store, "2")
+    broker.start().wait_sink("orders", lambda row: row["state"] == "filling" and (settings is FAST or row["table"]))
+    # Only what the copy lacks is removed, because the owner may be writing its version hint.
+    for key in set(store.keys()) - set(older):
+        if isinstance(store, LakeDirectory):
+            (store.path / key).unlink()
+        else:
+            store.client.delete_object(Bucket=store.name, Key=key)
+    push(broker, "ada", "3")
+    assert LakeLocation("orders").manifest_key(2) in wait_behind(broker)
+    assert status(broker)["lastWindow"]["k"] == 2
+
+    queenctl("lake", "continue", "orders", "--yes", "--server", broker.url(""))
+    broker.wait_sink("orders", lambda row: row["k"] == 3)
+    assert status(broker)["lossUnknown"]
+
+
+def test_a_window_is_written_again_if_a_copy_is_put_back_before_its_manifest(make_broker, bucket, request):
+    proxy = Proxy(bucket.server_info["endpoint"]).start()
+    request.addfinalizer(proxy.stop)
+    broker = make_broker(**{**bucket.settings("orders", **ICEBERG), "QUEEN_S3_ENDPOINT": proxy.endpoint})
+    older = mirror(broker, bucket, "1")
+
+    class PutBack(Fault):
+        def apply(self, handler, body_length):
+            replace(bucket, older)
+            handler.respond(*handler.forward(handler.rfile.read(body_length)))
+
+    proxy.inject(PutBack("PUT", "/windows/", 1))
+    push(broker.start(), "ada", "2")
+    row = broker.wait_sink("orders", lambda row: row["state"] == "failed")
+    assert row["k"] == 1 and "was removed or replaced" in row["lastError"]["message"]
+    assert broker.terminate() == 0
+    wait_rows(broker.start(), 2)
+    assert rows(broker, "transaction_id") == [("1",), ("2",)]
 
 
 def test_an_older_copy_elsewhere_stops_the_queue_until_it_is_mirrored_again(make_broker, store, module_bucket, work):

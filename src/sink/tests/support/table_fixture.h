@@ -57,6 +57,11 @@ struct TableEnv : TestEnv {
     ASSERT_TRUE(run_until([&] { return node.ended(); }));
     ASSERT_EQ(node.crashes(), 1);
   }
+  // Replaces the bucket's contents.
+  void put_back(const std::map<std::string, Bytes>& copy) {
+    for (const auto& [key, body] : store.objects()) store.erase(key);
+    for (const auto& [key, body] : copy) store.insert(key, body);
+  }
   bool wait_for_snapshot(std::uint64_t k) {
     const bool reached =
         run_until([&] { return committed_k() >= k && iceberg::snapshot_of(pointer().table) == k; });
