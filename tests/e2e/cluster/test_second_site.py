@@ -61,7 +61,7 @@ def take_over(cluster, second: list, groups: dict, placed: bool) -> None:
     chosen.start(**recovering(chosen))
     shutil.rmtree(other.directory / "groups/g0" if placed else other.directory)
     other.spawn(**(recovering(other) if placed else {}))
-    cluster.links.heal_for_good()
+    cluster.heal()
     wait_until(other.raft, lambda state: state.get("problem") == "joining", explain=other.log_tail)
     cluster.change_members("POST", "/learners", {"id": other.id, "raft": other.raft_address, "http": other.http_address}, among=second)
     other.wait_ready()

@@ -18,6 +18,7 @@ from ports import free_port, free_port_block
 from waiting import wait_until
 
 SNAPSHOT_EXIT = 75
+NOT_EXECUTED = 126  # as in a shell
 MEMBERSHIP = "/api/v1/system/raft/membership"
 
 
@@ -65,10 +66,16 @@ class Node(Broker):
             if not self.supervised or self.process.poll() is None:
                 return
             self.exits.append(self.process.returncode)
-            if self.process.returncode == SNAPSHOT_EXIT:
-                super().spawn(**self.extra)
-            else:
+            if self.process.returncode != SNAPSHOT_EXIT:
                 self.supervised = False
+                return
+            try:
+                super().spawn(**self.extra)
+            except OSError as error:  # it would end the supervisor's thread, and look like a node that hangs
+                self.supervised = False
+                self.exits.append(NOT_EXECUTED)
+                with self.log_path.open("a") as log:
+                    print(f"the harness could not start {self} again: {error}", file=log)
 
     def release(self) -> None:
         with self.lock:
@@ -200,7 +207,7 @@ class Cluster:
             self.links.close()
 
     def log_tails(self) -> str:
-        return "\n".join(f"--- {node} ---\n{node.log_tail()}" for node in self.nodes if node.log_path.exists())
+        return "\n".join(f"--- {node}, exits {node.exits} ---\n{node.log_tail()}" for node in self.nodes if node.log_path.exists())
 
     def crashes(self) -> list[tuple[Node, int]]:
         """The exits that the test did not ask for or wait for, other than those to load a snapshot."""

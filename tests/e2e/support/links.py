@@ -4,13 +4,14 @@ All nodes have the same peer list, so one proxy stands at each listed address. I
 process that owns the socket, which also works under TLS."""
 
 import contextlib
+import dataclasses
 import os
 import pathlib
 import re
 import socket
 import struct
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 
 Link = tuple[int, int]  # (sender, receiver)
 
@@ -30,19 +31,26 @@ def socket_inode(client_port: int, server_port: int) -> int | None:
     return int(row[1]) if row else None
 
 
-def owns_socket(pid: int, inode: int | None) -> bool:
+def open_files(pid: int) -> Iterator[str]:
     with contextlib.suppress(OSError):
         for entry in os.scandir(f"/proc/{pid}/fd"):
             with contextlib.suppress(OSError):
-                if os.readlink(entry.path) == f"socket:[{inode}]":
-                    return True
-    return False
+                yield os.readlink(entry.path)
 
 
 def shut_down(*sockets: socket.socket) -> None:
     for each in sockets:
         with contextlib.suppress(OSError):
             each.shutdown(socket.SHUT_RDWR)
+
+
+@dataclasses.dataclass(eq=False)
+class Connection:
+    """A node sends messages only on connections that it opened, so both directions of one belong to the same link."""
+    client: socket.socket
+    server: socket.socket
+    receiver: int
+    sender: int | None = None  # looked up only during a cut, because that is slow
 
 
 class Links:
@@ -54,7 +62,8 @@ class Links:
         self.changed = threading.Condition()
         self.cuts: set[Link] = set()
         self.listeners: list[socket.socket] = []
-        self.connections: dict[tuple[socket.socket, socket.socket], Link] = {}
+        self.connections: set[Connection] = set()
+        self.owners: dict[str, int] = {}  # the node of each open file, at the last scan
 
     def add_proxy(self, node: int, port: int, target_port: int) -> None:
         listener = socket.create_server(("127.0.0.1", port), backlog=128)
@@ -64,26 +73,23 @@ class Links:
     def cut(self, links: Iterable[Link]) -> None:
         with self.changed:
             self.cuts.update(links)
+            for each in self.connections:
+                self.is_cut(each)  # finds the sender while it lives
 
     def heal(self, drop: bool = False) -> None:
         """The bytes that were held back arrive late; with `drop`, their connections are closed instead."""
         with self.changed:
-            for pair, link in self.connections.items():
-                if drop and link in self.cuts:
-                    shut_down(*pair)
+            for each in self.connections:
+                if drop and self.is_cut(each):
+                    shut_down(each.client, each.server)
             self.cuts.clear()
             self.changed.notify_all()
-
-    def heal_for_good(self) -> None:
-        """Also stops looking for the senders of connections, which is too slow for nodes that are refused and keep trying."""
-        self.sender_of = lambda client: 0
-        self.heal()
 
     def close(self) -> None:
         shut_down(*self.listeners)
         with self.changed:
-            for pair in self.connections:
-                shut_down(*pair)
+            for each in self.connections:
+                shut_down(each.client, each.server)
         self.heal()
 
     def accept(self, listener: socket.socket, node: int, target_port: int) -> None:
@@ -92,33 +98,42 @@ class Links:
                 client, _ = listener.accept()
                 threading.Thread(target=self.serve, args=(client, node, target_port), daemon=True).start()
 
-    def sender_of(self, client: socket.socket) -> int | None:
-        inode = socket_inode(client.getpeername()[1], client.getsockname()[1])
-        return next((node for node, pid in self.pids().items() if owns_socket(pid, inode)), None)
+    def sender_of(self, client: socket.socket) -> int:
+        """Returns 0 if the sender has closed the socket."""
+        with contextlib.suppress(OSError):
+            if inode := socket_inode(client.getpeername()[1], client.getsockname()[1]):
+                if f"socket:[{inode}]" not in self.owners:
+                    self.owners = {name: node for node, pid in self.pids().items() for name in open_files(pid)}
+                return self.owners.get(f"socket:[{inode}]", 0)
+        return 0
+
+    def is_cut(self, connection: Connection) -> bool:
+        """Needs the lock. The last bytes of an unknown sender are held back too."""
+        senders = {sender for sender, receiver in self.cuts if receiver == connection.receiver}
+        if senders and connection.sender is None:
+            connection.sender = self.sender_of(connection.client)
+        return bool(senders) and connection.sender in {0, *senders}
 
     def serve(self, client: socket.socket, node: int, target_port: int) -> None:
         with client, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", target_port)) as server:
-            sender = self.sender_of(client)
-            if sender is None:
-                return
-            link = (sender, node)
+            connection = Connection(client, server, node)
             with self.changed:
-                self.connections[client, server] = link
-            back = threading.Thread(target=self.relay, args=(server, client, link), daemon=True)
+                self.connections.add(connection)
+            back = threading.Thread(target=self.relay, args=(server, client, connection), daemon=True)
             back.start()
-            self.relay(client, server, link)
+            self.relay(client, server, connection)
             back.join()
             with self.changed:
-                del self.connections[client, server]
+                self.connections.remove(connection)
 
-    def relay(self, source: socket.socket, target: socket.socket, link: Link) -> None:
-        """A node sends messages only on connections that it opened, so both directions of one belong to the same link."""
+    def relay(self, source: socket.socket, target: socket.socket, connection: Connection) -> None:
         with contextlib.suppress(OSError):
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while True:
-                data = source.recv(1 << 18)
-                with self.changed:
-                    self.changed.wait_for(lambda: link not in self.cuts)
+                data = source.recv(1 << 16)
+                if self.cuts:
+                    with self.changed:
+                        self.changed.wait_for(lambda: not self.is_cut(connection))
                 if not data:
                     break
                 target.sendall(data)
