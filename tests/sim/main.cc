@@ -103,8 +103,8 @@ void explain(const Failure& failure, const Arguments& arguments) {
   apply_reductions(plan, reductions);
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
   std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n",
-              plan.mixed                      ? (plan.cluster ? " --only mixed --cluster" : " --only mixed")
-              : plan.placement                ? " --only placement"
+              plan.placement                  ? " --only placement"
+              : plan.mixed                    ? (plan.cluster ? " --only mixed --cluster" : " --only mixed")
               : plan.state.kafka              ? " --only kafka"
               : plan.lake.lifecycle           ? " --only lifecycle"
               : arguments.only == Only::tails ? " --only tails"
@@ -174,7 +174,9 @@ bool print_mixed_coverage(const RunReport& report, Only only) {
   bool covered = true;
   for (std::size_t event = 0; event < kMixedEventNames.size(); ++event) {
     const std::uint64_t count = report.mixed_counts.of[event];
-    const bool wanted = only == Only::mixed || static_cast<MixedEvent>(event) != MixedEvent::volume_restored;
+    const bool wanted =
+        only == Only::mixed ||
+        (only == Only::mixed_cluster && static_cast<MixedEvent>(event) != MixedEvent::volume_restored);
     const bool missing = wanted && count == 0 && report.histories >= kCoverageHistoriesMin;
     std::printf("  %9lu %s%s\n", count, kMixedEventNames[event], missing ? ": NOT COVERED" : "");
     covered = covered && !missing;
@@ -220,6 +222,7 @@ int run(const Arguments& arguments) {
   std::printf("sim: seeds %lu..%lu\n", options.first, options.last);
   const RunReport report = run_seeds(options);
   print(report);
+  if (options.only == Only::placement) print_mixed_coverage(report, options.only);
   const bool covered = options.only >= Only::mixed ? print_mixed_coverage(report, options.only)
                        : options.only == Only::lifecycle
                            ? print_lifecycle_coverage(report)

@@ -54,7 +54,7 @@ struct HistoryPlan {
   LakePlan lake;
   StatePlans state;
   std::optional<TenantsPlan> tenants;
-  std::optional<MixedPlan> mixed;          // if set, it is the only workload, and checks the lake too
+  std::optional<MixedPlan> mixed;          // if set, it owns the queues, and checks the lake too
   std::int64_t active_us = 5 * kSecondUs;  // duration of traffic and faults
   bool encrypted = false;
   LinkFaults network;
@@ -85,7 +85,8 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes);
 HistoryPlan make_cluster_plan(std::uint64_t seed);
 // A cluster whose nodes all crash and have damage after their checkpoints.
 HistoryPlan make_tails_plan(std::uint64_t seed);
-// A cluster with placement that grows from three nodes to six, and shrinks to four.
+// A cluster with placement that grows from three nodes to six, and shrinks to four. Seeds 2, 6, 10 and so on
+// are mixed.
 HistoryPlan make_placement_plan(std::uint64_t seed);
 // Sometimes adds that to the plan of a cluster, unless it has other faults in which nodes lose data.
 void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan);

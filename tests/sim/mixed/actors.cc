@@ -686,7 +686,7 @@ std::unique_ptr<disk::RamDisk> download(disk::Disk& from, const std::string& dir
 // Follows the backup route. The call is not a client's, because a snapshot may outlast any timeout.
 void begin_backup(Stage& stage, SimNode& node, std::shared_ptr<MixedBackup> backup, const Uuid& id) {
   const std::string directory =
-      fmt::format("{}/backup-{}", replica::snapshots_directory(kDataDirectory), id.str());
+      fmt::format("{}/backup-{}", replica::snapshots_directory(node.directory()), id.str());
   if (!node.env().disk.make_dirs(directory)) return;
   queen::start(node.broker().admin().snapshots()->create(directory),
                [&stage, &node, backup, directory,

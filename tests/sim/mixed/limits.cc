@@ -264,8 +264,6 @@ std::optional<std::int64_t> LimitChecker::check_backlog(const store::View& rows,
   store::Overlay complete(rows);
   if (const auto* kept = rows.backlog_counters(queue->id);
       kept != nullptr && kept->counted_end() != store::kPidEnd) {
-    constexpr std::uint64_t kInFlightMax = 16;
-    counting_until_[name] = index_ + kInFlightMax;
     store::BacklogCounters counters = *kept;
     store::continue_count(rows, queue->id, counters);
     complete.put_backlog_counters(queue->id, counters);
@@ -290,7 +288,7 @@ void LimitChecker::check_admission(const store::View& rows, const store::Queue& 
     const auto* append = std::get_if<machine::Append>(&effect);
     return append != nullptr && rows.partition(append->pid).value().queue == queue.id;
   };
-  if (std::ranges::none_of(effects, adds_messages) || index_ <= counting_until_[queue.name]) return;
+  if (std::ranges::none_of(effects, adds_messages)) return;
   const std::int64_t max_size = queue.row->max_size;
   const bool stages = has_effect<machine::StagedInsert>(effects);
   const bool commits = !stages && has_effect<machine::TransactorSet>(effects);

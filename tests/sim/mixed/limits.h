@@ -44,8 +44,6 @@ class LimitChecker {
   std::uint64_t index_ = 0;  // of the last entry
   std::int64_t now_us_ = 0;  // its log time
   std::map<Scope, Deliveries> deliveries_;
-  // By queue: the last entry that may have been planned while the backlog was being counted.
-  std::map<std::string, std::uint64_t> counting_until_;
 };
 
 }  // namespace queen::sim

@@ -15,7 +15,8 @@ struct Audience {
         cursors(stage.trace),
         clients{stage.scheduler,   stage.network, *access.nodes.front(),
                 stage.client_lane, stage.trace,   &access},
-        harness{stage.scheduler, clients, clients.node, stage.bucket, stage.trace, messages, cursors, seed} {}
+        harness{stage.scheduler, clients, clients.node, stage.bucket,      stage.trace,
+                messages,        cursors, seed,         stage.cipher.get()} {}
 
   MessageModel messages;
   CursorModel cursors;
@@ -37,6 +38,7 @@ class PlacementHistory {
   void resize_with_faults();
   void check_spread();
   void check_data();
+  void kill_all();
 
   PlacementStage stage_;
   const HistoryPlan& plan_ = stage_.plan;
@@ -47,8 +49,7 @@ class PlacementHistory {
                         stage_.counts};
   Machines machines_;
   SimHosts hosts_;
-  // By group. The first has the Kafka clients, which need no route, because the listeners relay.
-  std::deque<Audience> audiences_;
+  std::deque<Audience> audiences_;  // by group
   std::optional<Operator> operator_;
   std::optional<FaultInjector> faults_;
   Resizer resizer_{stage_, hosts_};
@@ -58,6 +59,7 @@ class PlacementHistory {
 
 PlacementHistory::PlacementHistory(const HistoryPlan& plan, Trace::Keep keep) : stage_(plan, keep) {
   NodePlan node = plan.node;
+  node.cipher = stage_.cipher.get();
   node.directory = stage_.tenants.directory_of(kDataDirectory, placement::kDirectoryGroup);
   for (std::size_t i = 0; i < plan.cluster->nodes; ++i) {
     machines_.push_back(std::make_unique<Machine>(world_, NodeId{i + 1}, node, plan.cluster->drift_ppm[i]));
@@ -70,20 +72,29 @@ PlacementHistory::PlacementHistory(const HistoryPlan& plan, Trace::Keep keep) : 
     if (group > 0) access.route = std::bind_front(&PlacementHistory::route, this, group);
     audiences_.emplace_back(stage_, access, plan.seed ^ group << 40);
   }
-  world_.on_exit = [this](const SimNode& dead) { audiences_.front().clients.reset_connections(dead); };
+  world_.on_exit = [this](const SimNode& dead) { audiences_[kDefaultGroup].clients.reset_connections(dead); };
   faults_.emplace(world_, machines_, operator_.emplace(audiences_.front().harness, world_, machines_));
   make_workloads();
 }
 
 // The lake workload drains last, because it waits for the messages that the others push.
 void PlacementHistory::make_workloads() {
-  workloads_.push_back(make_kafka(audiences_.front().harness, *plan_.state.kafka));
+  Harness& mirrored = audiences_[kDefaultGroup].harness;
+  if (plan_.state.kafka) workloads_.push_back(make_kafka(mirrored, *plan_.state.kafka));
   for (std::size_t group = 1; group < audiences_.size(); ++group) {
     Harness& harness = audiences_[group].harness;
-    if (!plan_.messages.queues.empty()) workloads_.push_back(make_messages(harness, plan_.messages));
+    if (!plan_.messages.queues.empty() && !(plan_.mixed && group == kDefaultGroup))
+      workloads_.push_back(make_messages(harness, plan_.messages));
     if (plan_.cluster->counters) workloads_.push_back(make_counters(harness, *plan_.cluster->counters));
   }
-  if (plan_.lake.sink) workloads_.push_back(make_lake(audiences_[kDefaultGroup].harness, plan_.lake));
+  if (plan_.mixed) {
+    NodePlan settings = plan_.node;
+    settings.cipher = stage_.cipher.get();
+    settings.sink = plan_.lake.sink;
+    workloads_.push_back(make_mixed(mirrored, *plan_.mixed, std::move(settings)));
+  } else if (plan_.lake.sink) {
+    workloads_.push_back(make_lake(mirrored, plan_.lake));
+  }
 }
 
 void PlacementHistory::route(std::size_t group, ClientRequest request, Delivery reset) {
@@ -137,15 +148,24 @@ std::string PlacementHistory::obstacle_to_convergence() {
 void PlacementHistory::resize_with_faults() {
   for (const auto& workload : workloads_) workload->start();
   resizing_.start(resizer_.run());
+  std::int64_t last_fault_us = 0;
+  const auto schedule = [&](const ClusterFault& fault, std::int64_t at_us) {
+    last_fault_us = std::max(last_fault_us, at_us);
+    stage_.network_lane.post_at(at_us, [this, &fault] { faults_->begin(fault); });
+  };
   for (const ClusterFault& fault : plan_.cluster->faults)
-    stage_.network_lane.post_at(fault.at_us, [this, &fault] { faults_->begin(fault); });
-  await([this] {
-    return !resizing_.ended() || scheduler_.now_us() < plan_.active_us + kObstaclePollUs
+    if (fault.at_us < kLastOrderUs) schedule(fault, fault.at_us);
+  await([this] { return resizer_.began_last_order() ? "" : "the operator: " + resizer_.step(); });
+  for (const ClusterFault& fault : plan_.cluster->faults)
+    if (fault.at_us >= kLastOrderUs) schedule(fault, scheduler_.now_us() + fault.at_us - kLastOrderUs);
+  await([&] {
+    return !resizing_.ended() || scheduler_.now_us() < last_fault_us + kObstaclePollUs
                ? "the operator: " + resizer_.step()
                : "";
   });
   trace_.note("sim", "quiet");
   faults_->heal();
+  stage_.bucket.faults = {};
   scheduler_.set_stall_us_max(0);
   for (Audience& audience : audiences_) audience.harness.quiet = true;
   await_workloads();
@@ -186,7 +206,6 @@ void PlacementHistory::check_spread() {
 void PlacementHistory::check_data() {
   for (PlacementStage::Group& group : stage_.groups)
     std::erase_if(group.access.nodes, std::not_fn(&SimNode::up));
-  audiences_.front().clients.cluster = &stage_.groups[kDefaultGroup].access;
   for (const auto& workload : workloads_) {
     workload->drain();
     await_workloads();
@@ -200,19 +219,30 @@ void PlacementHistory::check_data() {
     if (!trace_.failed()) workload->check();
 }
 
+void PlacementHistory::kill_all() {
+  for (const auto& machine : machines_) {
+    machine->crash({.loss = PowerLoss::none});
+    machine->disk().power_off_after(0);
+    machine->supervise();
+  }
+}
+
 Verdict PlacementHistory::run(std::size_t trace_lines) {
   resize_with_faults();
   if (!trace_.failed()) check_spread();
   if (!trace_.failed()) check_data();
+  if (plan_.mixed && !trace_.failed()) {
+    kill_all();
+    workloads_.back()->after_stop();
+  }
   Verdict verdict;
   if (trace_.keeps()) verdict.trace = trace_.tail(trace_lines);
   for (const auto& machine : machines_) {
     for (const auto& [path, bytes] : machine->disk().files()) scheduler_.mix(path + bytes);
     verdict.boots += machine->node().boots();
-    machine->crash({.loss = PowerLoss::none});
-    machine->disk().power_off_after(0);
-    machine->supervise();
   }
+  for (const auto& [key, bytes] : stage_.bucket.objects()) scheduler_.mix(key + *bytes);
+  kill_all();
   for (const Audience& audience : audiences_) {
     verdict.messages += audience.messages.messages();
     verdict.calls += audience.harness.calls;
@@ -223,6 +253,7 @@ Verdict PlacementHistory::run(std::size_t trace_lines) {
   verdict.what = trace_.what();
   verdict.steps = scheduler_.steps();
   verdict.sink_scenarios = audiences_[kDefaultGroup].harness.sink_scenarios;
+  verdict.mixed_counts = audiences_[kDefaultGroup].harness.mixed_counts;
   verdict.cluster_counts = stage_.counts;
   verdict.virtual_us = scheduler_.now_us();
   return verdict;

@@ -1,5 +1,6 @@
 #include "sim/placement/host.h"
 
+#include "sim/runtime/registry.h"
 #include "sink/served_replicas.h"
 
 namespace queen::sim {
@@ -109,6 +110,7 @@ void SimHost::start() {
   run.relay->serve(placement::RelayService::http, std::bind_front(&SimHost::run_relayed, this));
   kafka::ServiceParts parts{directory.calls(), run.random, logger("kafka")};
   parts.tenants = stage_.tenants;
+  parts.cipher = stage_.cipher.get();
   parts.relay = run.relay.get();
   run.kafka = std::make_unique<KafkaPort>(std::move(parts), directory.broker());
   directory.share_kafka(run.kafka.get());
@@ -137,10 +139,15 @@ void SimHost::start_sink() {
   parts.store = [this](const s3::ClientSettings&) {
     return make_bucket_client(stage_.scheduler, stage_.bucket, stage_.network_lane, machine_.node().alive());
   };
+  parts.registry = [this](const sink::UnitSettings&) {
+    return make_registry_client(stage_.scheduler, stage_.network_lane, machine_.plan().registry_seed,
+                                machine_.node().alive());
+  };
   run.sink = sink::make_sink(std::move(settings), std::move(parts), *run.sink_lane, run.random,
                              logger("queen-s3"), "0.0.0");
   run.lake_reader = sink::make_lake_reader(*run.sink, *run.read_lane, 64 << 20,
                                            std::bind_front(&sink::ServedReplicas::account, served));
+  replica(kDefaultGroup).share_sink(run.sink.get(), &run.process.lane("queen-s3"));
   run.sink->start();
 }
 
@@ -257,6 +264,7 @@ void SimHost::end() {
     stage_.observe(group, replica(group));
   }
   run.kafka->close_connections();
+  replica(kDefaultGroup).share_sink(nullptr, nullptr);
   run.sink.reset();
   run.lake_reader.reset();
   for (const auto& one : slots_) {

@@ -18,13 +18,16 @@ PlacementPlan draw_placement(Rng& rng) {
   return out;
 }
 
-// The faults are those of ordinary cluster histories that leave the disks and the clocks intact.
+// The faults are those of ordinary cluster histories that leave the disks and the clocks intact. The first
+// is a crash, and the second a partition.
 void draw_moving_faults(Rng& rng, HistoryPlan& plan) {
   using enum ClusterFault::Kind;
   auto& faults = plan.cluster->faults;
-  for (const auto count = rng.pick<std::size_t>({1, 2, 4}); faults.size() < count;) {
+  for (const auto count = rng.pick<std::size_t>({2, 2, 4}); faults.size() < count;) {
     ClusterFault fault = make_cluster_plan(rng.next()).cluster->faults.front();
     if (fault.kind == pause_all || (fault.kind > stall && fault.kind < isolate)) continue;
+    if (faults.empty() && fault.kind != crash) continue;
+    if (faults.size() == 1 && (fault.kind < isolate || fault.kind > all_links)) continue;
     if (fault.target == ClusterFault::Target::leader && rng.chance(50))
       fault.target = ClusterFault::Target::one;
     fault.at_us = rng.between(0, plan.active_us);
@@ -40,17 +43,34 @@ void draw_moving_faults(Rng& rng, HistoryPlan& plan) {
                                         "replica_deleted", "membership", "snapshot_staged"})});
 }
 
+// Takes the clients, the sink and the broker's settings of a mixed history, but not its faults.
+void adopt_mixed(HistoryPlan& plan) {
+  const HistoryPlan mixed = make_mixed_plan(plan.seed, Nodes::cluster);
+  plan.mixed = mixed.mixed;
+  plan.mixed->disks_return = plan.mixed->disks_rot = false;
+  for (MixedPlan::Script& script : plan.mixed->scripts)
+    for (MixedPlan::Step& step : script) step.pause_us *= 2;  // to last into the drains
+  plan.lake = mixed.lake;
+  plan.bucket = mixed.bucket;
+  plan.encrypted = mixed.encrypted;
+  plan.node.broker = mixed.node.broker;
+  plan.node.registry_seed = mixed.node.registry_seed;
+  plan.cluster->haste = mixed.cluster->haste;
+}
+
 void draw_tenant_load(Rng& rng, HistoryPlan& plan) {
+  constexpr std::int64_t kUntilQuiet = 1000;  // more calls than a client has time for
   const auto pause_for = [&plan](std::int64_t calls) {
     return 2 * plan.cluster->haste * plan.active_us / calls;
   };
-  plan.cluster->counters = CountersPlan{1, 12, pause_for(12), 75};
+  plan.cluster->counters = CountersPlan{1, kUntilQuiet, pause_for(12), 75};
   plan.messages = {.queues = {{.name = "q0", .partitions = 2, .consumers = 0}},
                    .producers = 1,
-                   .pushes = 4,
+                   .pushes = kUntilQuiet,
                    .pause_us_max = pause_for(4)};
+  if (plan.mixed) return;
   const std::int64_t transactional = rng.chance(25) ? 1 : 0;
-  plan.state.kafka = KafkaPlan{1 - transactional, transactional, 3, pause_for(5)};
+  plan.state.kafka = KafkaPlan{1 - transactional, transactional, kUntilQuiet, pause_for(5)};
   const std::uint64_t choice = rng.below(100);
   if (choice >= 40) return;
   plan.lake.sink = maintained_lake_plan(rng, Nodes::one, plan.active_us).lake.sink;
@@ -77,7 +97,7 @@ HistoryPlan make_placement_plan(std::uint64_t seed) {
   const HistoryPlan ordinary = make_cluster_plan(rng.next());
   HistoryPlan plan;
   plan.seed = seed;
-  plan.active_us = 4 * kSecondUs;
+  plan.active_us = kLastOrderUs + kSecondUs;
   plan.placement = draw_placement(rng);
   ClusterPlan& cluster = plan.cluster.emplace();
   cluster.nodes = plan.placement->zones.size();
@@ -92,9 +112,10 @@ HistoryPlan make_placement_plan(std::uint64_t seed) {
   plan.node.request_us = rng.pick({200 * kMsUs, 700 * kMsUs});
 
   broker::Settings& broker = plan.node.broker = broker_settings(rng);
-  broker.durable_every_us = rng.pick({100 * kMsUs, 200 * kMsUs});  // a snapshot waits for a checkpoint
   broker.timers.tick_us = 2 * kSecondUs;
   broker.retention.interval_us = kSecondUs;
+  if (seed % 4 == 2) adopt_mixed(plan);
+  broker.durable_every_us = rng.pick({100 * kMsUs, 200 * kMsUs});  // a snapshot waits for a checkpoint
   replica::RaftSettings& raft = broker.raft.emplace(*ordinary.node.broker.raft);
   raft.peers.resize(kFounders);
   raft.groups = plan.placement->groups + 1;

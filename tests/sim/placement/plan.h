@@ -11,6 +11,8 @@ namespace queen::sim {
 inline constexpr std::size_t kFounders = 3, kStandbyNode = 7;
 // The group of the default tenant, which the Kafka listener and the sink serve.
 inline constexpr std::size_t kDefaultGroup = 1;
+// Moves take any time, so the times of faults from here on count from the start of the last order, a drain.
+inline constexpr std::int64_t kLastOrderUs = 3'000'000;
 
 struct PlacementPlan {
   // What the operator does once the nodes are added.

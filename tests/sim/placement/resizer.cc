@@ -108,6 +108,7 @@ Task<void> Resizer::run() {
                       std::mem_fn(&placement::GroupEntry::founded)))
     co_await poll("the founding");
   for (const Order order : stage_.plan.placement->orders) {
+    ++orders_begun_;
     auto work = order == Order::empty ? empty() : drain(order);
     co_await std::move(work);
   }

@@ -14,6 +14,7 @@ class Resizer {
   // Runs on the clients' lane, whatever faults occur meanwhile.
   Task<void> run();
   const std::string& step() const { return step_; }
+  bool began_last_order() const { return orders_begun_ == stage_.plan.placement->orders.size(); }
   // The nodes that have been added and not removed.
   const std::vector<SimHost*>& members() const { return members_; }
   // Returns nothing if no move is running or due, and every replica is ready.
@@ -38,6 +39,7 @@ class Resizer {
   Rng rng_;
   std::vector<SimHost*> members_;
   SimHost* dead_ = nullptr;
+  std::size_t orders_begun_ = 0;
   std::string step_;
 };
 

@@ -1,11 +1,13 @@
 #include "sim/placement/stage.h"
 
 #include "broker/cluster_service.h"
+#include "sim/history.h"
 
 namespace queen::sim {
 
 PlacementStage::PlacementStage(const HistoryPlan& history, Trace::Keep keep)
     : plan(history),
+      cipher(plan.encrypted ? std::move(*crypto::PayloadCipher::from_hex(kEncryptionKey)) : nullptr),
       tenants(plan.placement->groups + 1, kFounders),
       scheduler(plan.seed ^ plan.salt << 48),
       trace(scheduler, keep) {
@@ -18,6 +20,7 @@ PlacementStage::PlacementStage(const HistoryPlan& history, Trace::Keep keep)
   for (std::size_t number = 0; number < tenants.count(); ++number) {
     Group& group = groups.emplace_back(trace, counts);
     group.access.timeout_us = plan.node.request_us + 100 * kMsUs;
+    group.access.listeners = &groups.front().access.nodes;
     group.access.haste = plan.cluster->haste;
     peers.on_send.at(number) = std::bind_front(&ClusterObserver::on_send, &group.observer);
   }

@@ -21,6 +21,7 @@ struct PlacementStage {
   void on_deleted(std::size_t group, NodeId node);
 
   const HistoryPlan plan;
+  const std::unique_ptr<crypto::PayloadCipher> cipher;  // null unless the plan is encrypted
   broker::TenantGroups tenants;
   Scheduler scheduler;
   Trace trace;

@@ -29,14 +29,18 @@ using Delivery = std::function<void()>;
 using Respond = std::function<void(Delivery)>;
 using ClientRequest = std::function<void(SimNode&, Respond)>;
 
+enum class Protocol : bool { native, kafka };
+
 // What the clients of a cluster need in addition.
 struct ClusterAccess {
   std::vector<SimNode*> nodes;
   std::int64_t log_time_us = 0;  // of the newest entry that any node has applied
   std::int64_t timeout_us = 0;   // replaces the timeout of every call
   std::int64_t haste = 1;        // divides the time that clients sleep
-  // If set, it takes each request to a node. `reset` ends the client's wait.
+  // If set, it takes each native request to a node. `reset` ends the client's wait.
   std::function<void(ClientRequest, Delivery reset)> route = nullptr;
+  // If set, Kafka requests go to these instead of `nodes`.
+  const std::vector<SimNode*>* listeners = nullptr;
 };
 
 // State shared by all clients.
@@ -75,11 +79,12 @@ class Client {
 
   // Returns nullopt on a timeout or connection reset. The call may take effect regardless, even later.
   template <class T>
-  Task<std::optional<Reply<T>>> call(Start<T> start, std::int64_t timeout_us) {
+  Task<std::optional<Reply<T>>> call(Start<T> start, std::int64_t timeout_us,
+                                     Protocol protocol = Protocol::native) {
     auto waiting = std::make_shared<Waiting<T>>();
-    SimNode& node = choose_node();
+    SimNode& node = choose_node(protocol);
     if (shared_.cluster != nullptr) timeout_us = shared_.cluster->timeout_us;
-    send<T>(node, std::move(start), waiting);
+    send<T>(node, protocol, std::move(start), waiting);
     const std::uint64_t number = ++shared_.calls;
     shared_.waiting[number] = ClientContext::PendingCall{&node, [waiting] { waiting->end(); }};
     shared_.lane.post_after(timeout_us, [waiting] { waiting->end(); });
@@ -113,20 +118,23 @@ class Client {
   };
 
   // In a cluster, each call goes to a random node that accepts connections.
-  SimNode& choose_node() {
+  SimNode& choose_node(Protocol protocol) {
     if (shared_.cluster == nullptr) return shared_.node;
-    std::vector<SimNode*> nodes = shared_.cluster->nodes;
+    const ClusterAccess& cluster = *shared_.cluster;
+    std::vector<SimNode*> nodes =
+        protocol == Protocol::kafka && cluster.listeners != nullptr ? *cluster.listeners : cluster.nodes;
+    SimNode& first = *nodes.front();
     std::erase_if(nodes, [](const SimNode* node) { return !*node->alive(); });
-    return nodes.empty() ? shared_.node : *nodes[rng_.below(nodes.size())];
+    return nodes.empty() ? first : *nodes[rng_.below(nodes.size())];
   }
 
   template <class T>
-  void send(SimNode& node, Start<T> start, std::shared_ptr<Waiting<T>> waiting) {
+  void send(SimNode& node, Protocol protocol, Start<T> start, std::shared_ptr<Waiting<T>> waiting) {
     ClientRequest request = [this, start = std::move(start), waiting](SimNode& at, Respond respond) {
       run<T>(at, start, waiting, std::move(respond));
     };
-    shared_.network.send_once(endpoint_, kNodeEndpoint, [this, &node, request = std::move(request), waiting] {
-      if (shared_.cluster != nullptr && shared_.cluster->route)
+    shared_.network.send_once(endpoint_, kNodeEndpoint, [=, this, &node, request = std::move(request)] {
+      if (protocol == Protocol::native && shared_.cluster != nullptr && shared_.cluster->route)
         return shared_.cluster->route(request,
                                       [this, waiting] { shared_.lane.post([waiting] { waiting->end(); }); });
       if (node.up() && *node.alive()) request(node, [](const Delivery& deliver) { deliver(); });

@@ -132,6 +132,7 @@ KafkaPort& SimNode::kafka() {
 }
 
 void SimNode::freeze_sink(std::size_t number, std::int64_t us) {
+  if (shared_sink_ != nullptr) shared_sink_lane_->frozen_until = env_.scheduler.now_us() + us;
   if (number >= sinks_.size()) return;
   for (const auto& lane : {sinks_[number].lane->shared_lane(), sinks_[number].builder->shared_lane()})
     lane->frozen_until = env_.scheduler.now_us() + us;

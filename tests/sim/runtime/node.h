@@ -88,6 +88,11 @@ class SimNode {
   KafkaPort& kafka();
   // Has kafka() return a listener that serves several brokers.
   void share_kafka(KafkaPort* port) { shared_kafka_ = port; }
+  // Likewise for sink number 0, which runs on `lane`. Pass nulls before it is destroyed.
+  void share_sink(sink::SinkManager* manager, Lane* lane) {
+    shared_sink_ = manager;
+    shared_sink_lane_ = lane;
+  }
   const std::string& directory() const { return directory_; }
   // Returns whether the last boot had a maintained lake.
   bool reads_lake() const { return sink_port_.erasures; }
@@ -95,10 +100,10 @@ class SimNode {
   BrokerPortControls& sink_port() { return sink_port_; }
   // Returns the log time of the last applied entry.
   std::int64_t safe_time_us();
-  std::size_t sinks() const { return sinks_.size(); }
-  std::string sink_status(std::size_t number) const { return sinks_[number].manager->status_json(); }
-  std::string sink_metrics(std::size_t number) const { return sinks_[number].manager->metrics_text(); }
-  bool sink_healthy(std::size_t number) const { return sinks_[number].manager->healthy(); }
+  std::size_t sinks() const { return shared_sink_ != nullptr ? 1 : sinks_.size(); }
+  std::string sink_status(std::size_t number) const { return sink_at(number).status_json(); }
+  std::string sink_metrics(std::size_t number) const { return sink_at(number).metrics_text(); }
+  bool sink_healthy(std::size_t number) const { return sink_at(number).healthy(); }
   // Suspends one sink for `us` while the broker keeps running.
   void freeze_sink(std::size_t number, std::int64_t us);
   std::uint64_t boots() const { return boots_; }
@@ -116,6 +121,9 @@ class SimNode {
 
  private:
   store::CheckpointFactory& checkpoint_home(bool lmdb);
+  sink::SinkManager& sink_at(std::size_t number) const {
+    return shared_sink_ != nullptr ? *shared_sink_ : *sinks_[number].manager;
+  }
   void start_sink(const NodePlan& plan, int number);
   void end_process();
   void stop_threads();
@@ -129,6 +137,8 @@ class SimNode {
   std::unique_ptr<LmdbDirectory> home_;
   const crypto::PayloadCipher* cipher_ = nullptr;
   KafkaPort* shared_kafka_ = nullptr;
+  sink::SinkManager* shared_sink_ = nullptr;
+  Lane* shared_sink_lane_ = nullptr;
   std::string directory_;
   std::uint64_t boots_ = 0;
   std::int64_t request_us_ = 0, open_calls_ = 0;
