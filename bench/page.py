@@ -1,4 +1,4 @@
-"""`scripts/bench page`: regenerates the tables in docs/performance.md and its plots from the JSON files in bench/results.
+"""`scripts/bench page`: regenerates the tables and plots of the performance and sizing pages from the JSON files in bench/results.
 
 A table replaces the text between `<!-- generated NAME -->` and `<!-- end -->`. The rest of the page is written by hand.
 """
@@ -11,16 +11,18 @@ import matplotlib
 from matplotlib.figure import Figure
 from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 
+import ceiling
 import dedup
 import kafka
 import large_queue
 import peers
+import placement
 import report
 import scaling
 from servers import ROOT
 
-BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup, "kafka": kafka, "large_queue": large_queue}
-PAGE = ROOT / "docs/performance.md"
+BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup, "kafka": kafka, "large_queue": large_queue, "placement": placement, "ceiling": ceiling}
+PAGES = (ROOT / "docs/performance.md", ROOT / "docs/operations/sizing.md")
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
 GREY = "#7d8590"
 STYLES = {"queen": ("#2f81f7", "o"), "cluster": ("#1a9c8b", "s"), "redis": ("#e5633a", "^")}
@@ -82,7 +84,8 @@ def main() -> None:
             raise SystemExit(f"bench/results has no data for the table '{match[1]}'; run the benchmark with all its workloads")
         return f"<!-- generated {match[1]} -->\n{tables[match[1]]}\n<!-- end -->"
 
-    PAGE.write_text(re.sub(r"<!-- generated (\S+) -->.*?<!-- end -->", replace, PAGE.read_text(), flags=re.S))
+    for page in PAGES:
+        page.write_text(re.sub(r"<!-- generated (\S+) -->.*?<!-- end -->", replace, page.read_text(), flags=re.S))
     save_plot("partitions", draw_partitions, results["scaling"])
     save_plot("latency", draw_latency, results["scaling"])
 
