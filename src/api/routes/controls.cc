@@ -1,4 +1,7 @@
 // The operator's controls: pauses, holds, freeing a stuck partition, and purging.
+#include <algorithm>
+#include <iterator>
+
 #include "api/route.h"
 #include "broker/query/state/state_reads.h"
 
@@ -191,27 +194,19 @@ Task<Reply<MessagesRemoved>> purge(Request& request, Query<ForceQuery> in) {
   co_return MessagesRemoved{command.queue, command.partition, done->messages, done->dead_letters};
 }
 
-}  // namespace
+constexpr Touches kManaged = in_path(Action::manage);
 
-std::vector<Route> routes() {
+std::vector<Route> pause_routes() {
   using enum Method;
   using enum Cost;
-  constexpr Touches kManaged = in_path(Action::manage);
   constexpr std::string_view kPause = "Pops get no messages. Pushes, and acks of earlier pops, go on.";
   constexpr std::string_view kResume = "Ends this pause. Other pauses in the queue remain.";
   constexpr std::string_view kTooMany = "The queue has too many pauses.";
-  constexpr std::string_view kNoHead = "There is no head message, or it is not at `offset`.";
-  constexpr std::string_view kNotMirrored = "A sink has not committed the messages.";
-  std::vector<Route> all{
+  return {
       route<list_pauses>(get, "/api/v1/resources/queues/:queue/pauses", kRead, in_path(Action::read), bounded)
           .consistent()
           .describe("listPauses", "List the pauses in a queue",
                     "One without a group and a partition is that of the queue."),
-      route<list_holds>(get, "/api/v1/resources/queues/:queue/holds", kRead, kInInput, scan)
-          .consistent()
-          .describe("listHolds", "List the held partitions of a queue",
-                    "With `onExhausted: hold`, each waits until it is released, or its head message is "
-                    "skipped or dead-lettered."),
       route<set_paused<true>>(post, "/api/v1/resources/queues/:queue/pause", kConfigure, kManaged, bounded)
           .describe("pauseQueue", "Pause a queue", kPause),
       route<set_paused<false>>(post, "/api/v1/resources/queues/:queue/resume", kConfigure, kManaged, bounded)
@@ -230,6 +225,19 @@ std::vector<Route> routes() {
       route<set_paused<false>>(post, "/api/v1/consumer-groups/:group/queues/:queue/resume", kConfigure,
                                kManaged, bounded)
           .describe("resumeGroup", "Resume a group on a queue", kResume),
+  };
+}
+
+std::vector<Route> stuck_partition_routes() {
+  using enum Method;
+  using enum Cost;
+  constexpr std::string_view kNoHead = "There is no head message, or it is not at `offset`.";
+  return {
+      route<list_holds>(get, "/api/v1/resources/queues/:queue/holds", kRead, kInInput, scan)
+          .consistent()
+          .describe("listHolds", "List the held partitions of a queue",
+                    "With `onExhausted: hold`, each waits until it is released, or its head message is "
+                    "skipped or dead-lettered."),
       route<release>(post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/release",
                      kConfigure, kManaged, bounded)
           .describe("releasePartition", "Release a lease or a hold",
@@ -247,10 +255,17 @@ std::vector<Route> routes() {
           .describe("deadLetterHead", "Dead-letter the head message",
                     "Skips it, and keeps it as a dead letter.")
           .responds(409, kNoHead),
+  };
+}
+
+std::vector<Route> purge_routes() {
+  using enum Method;
+  using enum Cost;
+  return {
       route<purge>(post, "/api/v1/resources/queues/:queue/purge", kAdminister, kManaged, bounded)
           .describe("purgeQueue", "Purge a queue",
                     "Removes its messages. Options, groups, offsets, timers and dead letters remain.")
-          .responds(409, kNotMirrored),
+          .responds(409, "A sink has not committed the messages."),
       route<purge>(del, "/api/v1/resources/queues/:queue/partitions/:partition", kAdminister, kManaged,
                    bounded)
           .describe("deletePartition", "Delete a partition",
@@ -259,9 +274,17 @@ std::vector<Route> routes() {
                     "A sink has not committed the messages, or the offsets must not restart: Kafka clients "
                     "rely on them, or the queue has `readBeyondRetention`."),
   };
+}
+
+}  // namespace
+
+std::vector<Route> routes() {
+  std::vector<Route> all;
+  for (const auto part : {pause_routes, stuck_partition_routes, purge_routes})
+    std::ranges::move(part(), std::back_inserter(all));
   for (Route& one : all) {
     one.responds(404, "A name in the path does not exist.");
-    if (one.method != get) one.unknown_names(UnknownName::reject);
+    if (one.method != Method::get) one.unknown_names(UnknownName::reject);
   }
   return all;
 }
