@@ -64,8 +64,9 @@ void NameRegistry::release(const std::string& queue) {
   std::erase_if(unconfirmed_, [&queue](const auto& entry) { return entry.first.first == queue; });
 }
 
-void NameRegistry::set_measured(broker::PartitionsByQueue measured, std::int64_t now_us) {
-  names_ = std::move(measured);
+broker::PartitionsByQueue NameRegistry::set_measured(broker::PartitionsByQueue measured,
+                                                     std::int64_t now_us) {
+  broker::PartitionsByQueue replaced = std::exchange(names_, std::move(measured));
   std::erase_if(unconfirmed_, [&](const auto& entry) {
     const auto& [queue, partition] = entry.first;
     const auto known = names_.find(queue);
@@ -76,6 +77,7 @@ void NameRegistry::set_measured(broker::PartitionsByQueue measured, std::int64_t
     auto& partitions = names_[name.first];
     if (!name.second.empty()) partitions.insert(name.second);
   }
+  return replaced;
 }
 
 std::optional<Violation> check_sizes(const api::RequestSummary& request, const Limits& limits,
@@ -133,8 +135,9 @@ bool ClusterLimiter::is_measured(const Limits& limits) const {
 }
 
 void ClusterLimiter::forget_measurement() {
+  NameRegistry forgotten;  // is freed without the mutex
   const MutexLock lock(mutex_);
-  names_ = {};
+  std::swap(names_, forgotten);
   measured_detail_.reset();
   measured_bytes_ = admitted_bytes_ = 0;
   measured_over_storage_ = false;
@@ -148,12 +151,13 @@ void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
   lock.unlock();
   broker::TenantFootprint footprint = scan();
   lock.lock();
-  names_.set_measured(std::move(footprint.names), now_us);
+  const broker::PartitionsByQueue replaced = names_.set_measured(std::move(footprint.names), now_us);
   measured_detail_ = name_detail_for(limits);
   measured_bytes_ = footprint.bytes;
   admitted_bytes_ -= admitted_before;
   const Limit max = limits.max_retained_bytes;
   measured_over_storage_ = max && (measured_bytes_ > *max || stays_over_storage(*max));
+  lock.unlock();  // requests must not wait while millions of names are freed
 }
 
 std::optional<std::int64_t> ClusterLimiter::retained_bytes() const {

@@ -79,7 +79,8 @@ class NameRegistry {
   // Lets the next measurement free the names of a deleted queue. Until then they count, because pending
   // timers and requests in flight may create them again.
   void release(const std::string& queue);
-  void set_measured(broker::PartitionsByQueue measured, std::int64_t now_us);
+  // Returns the names that it had before.
+  broker::PartitionsByQueue set_measured(broker::PartitionsByQueue measured, std::int64_t now_us);
 
  private:
   broker::PartitionsByQueue names_;
