@@ -107,6 +107,7 @@ target_link_libraries(queen_broker
 if(BUILD_TESTING)
   queen_add_unit_tests(broker
     tests/admission_test.cc
+    tests/backup_manifest_test.cc
     tests/boot_test.cc
     tests/broker_test.cc
     tests/checkpointer_test.cc

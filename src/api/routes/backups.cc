@@ -3,12 +3,26 @@
 
 #include "api/routes/views.h"
 #include "base/strings.h"
+#include "placement/agent.h"
 
 namespace queen::api::backup_routes {
 namespace {
 
 RequestError no_backups() {
   return {ErrorCode::no_such_route, "this node makes no backups"};
+}
+
+// Group 0 is copied first. Restored without the map, it would let the other groups be founded again.
+std::optional<RequestError> check_founded(const placement::Agent* agent) {
+  if (agent == nullptr) return std::nullopt;
+  const auto view = agent->view();
+  for (std::size_t group = 1; group < view->map.groups.size(); ++group)
+    if (!view->map.groups[group].founded)
+      return RequestError{ErrorCode::unavailable,
+                          fmt::format("no backup can be made before Raft group {} is founded; retry when "
+                                      "`queenctl cluster placement` shows a leader for every group",
+                                      group)};
+  return std::nullopt;
 }
 
 struct BackupCreated {
@@ -24,6 +38,7 @@ BOOST_DESCRIBE_STRUCT(BackupCreated, (), (id, manifest, node))
 Task<Reply<BackupCreated>> create(Request& request) {
   broker::Backups* backups = request.settings().backups;
   if (backups == nullptr) co_return no_backups();
+  if (auto error = check_founded(request.settings().placement)) co_return *error;
   request.responder.on_disconnect([] {});  // makes a response to a client that has gone count as undelivered
   const auto created = co_await backups->create(request.context->group.number);
   if (!created) co_return created.error();

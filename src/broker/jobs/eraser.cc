@@ -18,24 +18,11 @@ constexpr std::int64_t kPurgePollUs = 250'000;
 // doubles up to this, and each covers more of them.
 constexpr std::int64_t kPurgeRestMaxUs = 600 * kSecondUs;
 
-// Holds the id of the data directory that a member's report is about. Release 0.1 does not set it.
-std::string purged_directory_flag(NodeId node) {
-  return fmt::format("purged_directory/{}", node.value);
-}
-
-// Returns whether the members' reports are about every copy of the data. A node that was emptied, or has left
-// and returned, has other files than those that it reported. A replica that has left has its files until its
-// node has deleted them.
-bool reports_cover_all_files(const NodeContext& node, const ErasureReads& reads) {
-  if (!node.settings.raft) return true;
-  const replica::Membership membership = replica::checkpoint_membership(node.store.read());
-  const auto is_reported = [&reads](const replica::Member& member) {
-    const std::uint64_t reported = reads.index_in(purged_directory_flag(member.id));
-    return reported == 0 || reported == member.directory_id;
-  };
-  const auto& only_members = node.settings.only_members_have_files;
-  return std::ranges::all_of(membership.members, is_reported) &&
-         (!only_members || only_members(membership.index));
+// A replica that has left has its files until its node has deleted them.
+bool only_members_have_files(const NodeContext& node) {
+  if (!node.settings.only_members_have_files) return true;
+  const EntryIndex membership = replica::checkpoint_membership(node.store.read()).index;
+  return node.settings.only_members_have_files(membership);
 }
 
 // Files are removed without a sync, also by an earlier process, so a power loss could bring them back.
@@ -155,9 +142,9 @@ Task<void> Eraser::report(Job& job) {
     };
     update(purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
-      update(purged_directory_flag(self->id), self->directory_id);
+      update(purged_directory_flag(self->id.value), self->directory_id);
       // No index may be stored without a directory, or beside that of a successor.
-      if (reads_.index_in(purged_directory_flag(self->id)) == 0) std::ranges::reverse(commands);
+      if (reads_.index_in(purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
     }
     if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
@@ -181,7 +168,7 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
       const auto view = node_.store.read();
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
       progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
-    } else if (!reports_cover_all_files(node_, reads_) ||
+    } else if (!only_members_have_files(node_) ||
                !reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
                     .empty()) {
       continue;

@@ -1,4 +1,4 @@
-"""Requests through a node that has no replica of their group. One cluster, with tokens and proxies, serves all tests."""
+"""Requests through a node that has no replica of their group. One cluster, with tokens and proxies, serves most tests."""
 
 import concurrent.futures
 import contextlib
@@ -28,7 +28,7 @@ slugs = (f"tenant{number}" for number in itertools.count())
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
     settings = {**HMAC_SETTINGS, "JWT_SKIP_PATHS": f"/health,/metrics/prometheus,{PLACEMENT},{PLACEMENT}/", "QUEEN_RESPONSE_BUDGET_MB": "32",
-                "QUEEN_HTTP_BODY_BUDGET_MB": "16"}
+                "QUEEN_HTTP_BODY_BUDGET_MB": "16", "QUEEN_RAFT_ELECTION_MS": "3000"}
     with contextlib.closing(PlacedCluster(tmp_path_factory.mktemp("relay"), 4, **settings)) as cluster:
         start_proxies(cluster, QUEEN_PROXY_ENFORCE="true", QUEEN_PROXY_METER_FLUSH_MS="200", QUEEN_PROXY_STORAGE_REFRESH_MS="500",
                       QUEEN_PROXY_JWT_SECRET=SESSION_SECRET)
@@ -67,6 +67,8 @@ def remote_tenant(placed, **limits):
 def send(client, path: str, method: str = "GET", **headers: str) -> http.client.HTTPConnection:
     """Sends the head of a request from 127.0.0.9, and reads nothing."""
     connection = http.client.HTTPConnection("127.0.0.1", client.port, timeout=60, source_address=("127.0.0.9", 0))
+    connection.connect()
+    connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)  # or the kernel may grow it to hold a whole response
     connection.request(method, path, headers={**client.session.headers, **headers})
     return connection
 
@@ -166,17 +168,25 @@ def test_the_proxy_limits_meters_and_purges_a_remote_tenant(placed):
 def test_a_tenant_that_floods_and_does_not_read_is_stopped_alone(placed):
     greedy, neighbour = remote_tenant(placed, max_payload_bytes=16 * MIB), remote_tenant(placed)
 
+    def wait_for_stable_server() -> None:
+        """Each node counts unread responses for itself, and a leader hands over to the preferred one at any time."""
+        wait_until(lambda: placed.placement(greedy.proxy.broker)["groups"][0],
+                   lambda group: group["leader"] == group["preferredLeader"] and all(one["ready"] for one in group["replicas"]),
+                   seconds=120, interval=0.1)
+
     def push_large(number: int) -> None:
         client, body = greedy.through(greedy.proxy), {"items": [{"queue": f"q{number}", "payload": "x" * (9 * MIB)}]}
-        assert wait_until(lambda: client.post("/api/v1/push", body).status_code, lambda status: status != 429) == 201
+        assert wait_until(lambda: client.post("/api/v1/push", body).status_code, lambda status: status != 429) == 201, placed.log_tails()
 
+    wait_for_stable_server()
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         pushes = pool.map(push_large, range(4))
         neighbour.push([{"queue": "q", "payload": "x" * 100_000}])
         list(pushes)
+    wait_for_stable_server()
     with contextlib.ExitStack() as unread:
         pops = (unread.enter_context(contextlib.closing(send(greedy, f"/api/v1/pop/queue/q{number}"))) for number in range(4))
-        assert [wait_for_response(pop) for pop in pops] == [200, 200, 429, 429]
+        assert [wait_for_response(pop) for pop in pops] == [200, 200, 429, 429], placed.log_tails()
         assert neighbour.pop("q")
     wait_until(lambda: greedy.get("/api/v1/pop/queue/q0").status_code == 200, interval=0.1)
 
@@ -215,6 +225,20 @@ def test_remote_rules_guard_the_routes_of_a_node_and_never_fail_open(placed, ent
         node.kill9()
     assert outcome(call(entry, token(role="admin", sub="other"), path=path)) == (503, "unavailable")
     assert outcome(call(entry, ROOT)) == (503, "no_leader")
+
+
+def test_only_an_operator_drains_while_the_default_tenant_has_no_replica(make_cluster):
+    cluster = make_cluster(7, placed=True, QUEEN_RAFT_GROUPS="1").start()  # group 0 survives the loss of three nodes
+    holders, node = cluster.holders(1), cluster.outsider(1)
+    assert call(node, None, "PUT", "/api/v1/access/rules/blocked", json={"grants": []}).ok
+    for holder in holders:
+        holder.kill9()
+    node.restart(**HMAC_SETTINGS, JWT_OPERATOR_SUBJECTS="root")
+    drain = f"{PLACEMENT}/nodes/{node.id}/drain"
+    refused = call(node, token(role="admin", sub="blocked"), "PUT", drain)
+    assert refused.status_code == 503 and "JWT_OPERATOR_SUBJECTS" in refused.text
+    wait_until(lambda: call(node, ROOT, "PUT", drain).status_code, lambda status: status == 200, interval=0.25)
+    assert [one["id"] for one in call(node, ROOT, path=PLACEMENT).json()["nodes"] if one["draining"]] == [node.id]
 
 
 def test_a_replica_that_leaves_hands_over_ephemeral_queues_and_ends_polls(placed, entry):

@@ -65,6 +65,13 @@ def test_without_placement_the_commands_say_so(broker):
 
 
 @pytest.mark.full
+def test_a_backup_is_refused_until_the_groups_are_founded(make_cluster):
+    node = make_cluster(1, placed=True)[1].start()  # a group needs three founders
+    response = node.post(BACKUPS, {})
+    assert response.status_code == 503 and "before Raft group 1 is founded" in response.text
+
+
+@pytest.mark.full
 def test_a_backup_through_one_node_restores_every_group_and_grows_to_three(placed, work):
     pushed, entry = fill(placed), placed.outsider(1)
     archive = back_up(entry, work / "queen.tar")

@@ -9,6 +9,10 @@
 
 namespace queen::broker {
 
+std::string purged_directory_flag(std::uint64_t node) {
+  return "purged_directory/" + std::to_string(node);
+}
+
 std::string purged_through_flag(std::uint64_t node) {
   return "purged_through/" + std::to_string(node);
 }
@@ -74,8 +78,13 @@ std::vector<std::uint64_t> ErasureReads::nodes_behind(std::uint64_t index, InClu
   const auto membership = replica::decode_membership(machine::applied_membership(store_.read()).value_or(""));
   std::vector<std::uint64_t> nodes;
   for (const replica::Member& member :
-       membership&& in_cluster == InCluster::yes ? membership->members : std::vector<replica::Member>(1))
-    if (index_in(purged_through_flag(member.id.value)) < index) nodes.push_back(member.id.value);
+       membership&& in_cluster == InCluster::yes ? membership->members : std::vector<replica::Member>(1)) {
+    // A node that was emptied, or has left and returned, has other files than those that it reported. It
+    // replaces the index before the directory, so they are read in the opposite order.
+    const std::uint64_t node = member.id.value, directory = index_in(purged_directory_flag(node));
+    if ((directory != 0 && directory != member.directory_id) || index_in(purged_through_flag(node)) < index)
+      nodes.push_back(node);
+  }
   return nodes;
 }
 

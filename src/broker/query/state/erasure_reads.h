@@ -9,6 +9,8 @@ namespace queen::broker {
 
 // The flag in which a node reports the entry through which it has purged its files. A single node is node 0.
 std::string purged_through_flag(std::uint64_t node);
+// The flag with the id of the data directory that this report is about. Release 0.1 does not set it.
+std::string purged_directory_flag(std::uint64_t node);
 
 // Returns whether the state was restored from a backup, the queue is mirrored, and its sink has yet to repeat
 // the later erasures. `restored_at` (µs) stands for a restore that the state does not record.
@@ -35,7 +37,7 @@ class ErasureReads {
   bool has_derived_messages(std::string_view tenant, std::string_view queue) const;
   // Returns the entry index in machine::kErasedThroughFlag or a purged_through_flag(); 0 if it is not set.
   std::uint64_t index_in(std::string_view flag) const;
-  // Returns the members that have not reported a purge through entry `index`.
+  // Returns the members that have not reported a purge of their present directory through entry `index`.
   // A single node that was restored from a cluster still has its membership.
   enum class InCluster : bool { no, yes };
   std::vector<std::uint64_t> nodes_behind(std::uint64_t index, InCluster in_cluster) const;
