@@ -101,6 +101,7 @@ void SimHost::start() {
   for (const auto& one : slots_)
     one->has_directory =
         machine_.disk().exists(stage_.tenants.directory_of(kDataDirectory, one->group)).value_or(false);
+  run.settings.cipher = stage_.cipher.get();
   run.agent = placement::Agent::make({settings, stage_.tenants, run.settings, directory.broker(), *this,
                                       machine_.disk(), *run.agent_lane, run.random, logger("placement")});
   run.process.lane("queen-placement").after_task = [this] { watch_agent(); };
