@@ -19,6 +19,10 @@ queen_add_module(lake
 target_link_libraries(queen_lake
   PUBLIC queen_base
   PRIVATE queen_compression queen_json queen_wire Parquet::parquet_shared simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
+# For writer_string(). Snappy's output depends on the processor, and Protobuf decodes values for the writers.
+target_compile_definitions(queen_lake PRIVATE
+  "QUEEN_BUILT_WITH=\"${CMAKE_SYSTEM_PROCESSOR}, parquet ${Parquet_VERSION}, protobuf ${Protobuf_VERSION}, \
+simdjson ${simdjson_VERSION}, snappy ${Snappy_VERSION}\"")
 # GCC would copy pairs of words that were just stored with one vector load, which stalls the processor.
 target_compile_options(queen_lake PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
 

@@ -1,5 +1,7 @@
 // The supported formats and codecs: names, extensions and the writer factory.
 #include <fmt/format.h>
+#include <zlib.h>
+#include <zstd.h>
 
 #include <utility>
 
@@ -56,10 +58,9 @@ std::string_view content_type(Kind kind) {
 }
 
 std::string writer_string(Kind kind, std::string_view product_version) {
-  if (kind.codec == Codec::none)
-    return fmt::format("queen-s3/{} {}/{}", product_version, name_of(kind.format), kWriterGeneration);
-  return fmt::format("queen-s3/{} {}+{}/{}", product_version, name_of(kind.format), name_of(kind.codec),
-                     kWriterGeneration);
+  const std::string codec = kind.codec == Codec::none ? "" : fmt::format("+{}", name_of(kind.codec));
+  return fmt::format("queen-s3/{} {}{}/{} ({}, zlib {}, zstd {})", product_version, name_of(kind.format),
+                     codec, kWriterGeneration, QUEEN_BUILT_WITH, zlibVersion(), ZSTD_versionString());
 }
 
 std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns,

@@ -16,7 +16,7 @@
 
 namespace queen::lake {
 
-// Must be incremented whenever the output of any writer changes. Golden-file tests enforce this.
+// Must be incremented whenever a change to Queen alters a writer's output. Golden files enforce this.
 inline constexpr int kWriterGeneration = 4;
 
 enum class Format : std::uint8_t { jsonl, parquet };
@@ -34,7 +34,8 @@ struct Kind {
 bool can_write(Kind kind);
 std::string_view extension(Kind kind);     // `jsonl.zst`, `jsonl.gz`, `jsonl`, `parquet`
 std::string_view content_type(Kind kind);  // `application/x-ndjson`, `application/vnd.apache.parquet`
-// Returns `queen-s3/<product version> <format>[+<codec>]/<generation>`.
+// Returns `queen-s3/<product version> <format>[+<codec>]/<generation> (<processor>, <libraries>)`. Two nodes
+// can be expected to encode the same bytes only if their strings are equal.
 std::string writer_string(Kind kind, std::string_view product_version);
 
 // What a consumer receives beside the content. An empty view is NULL. A reader does not check the sizes.

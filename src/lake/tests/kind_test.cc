@@ -1,3 +1,4 @@
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "lake/tests/lake_test_support.h"
@@ -33,11 +34,24 @@ TEST(Kind, ExtensionsAndContentTypes) {
 }
 
 TEST(Kind, WriterStringsNameFormatCodecAndGeneration) {
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 jsonl+zstd/4");
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::gzip}, "1.2.3"), "queen-s3/1.2.3 jsonl+gzip/4");
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::none}, "1.2.3"), "queen-s3/1.2.3 jsonl/4");
-  EXPECT_EQ(writer_string({Format::parquet, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 parquet+zstd/4");
-  EXPECT_EQ(writer_string({Format::parquet, Codec::snappy}, "1.2.3"), "queen-s3/1.2.3 parquet+snappy/4");
+  using ::testing::StartsWith;
+  EXPECT_THAT(writer_string({Format::jsonl, Codec::zstd}, "1.2.3"),
+              StartsWith("queen-s3/1.2.3 jsonl+zstd/4 ("));
+  EXPECT_THAT(writer_string({Format::jsonl, Codec::gzip}, "1.2.3"),
+              StartsWith("queen-s3/1.2.3 jsonl+gzip/4 ("));
+  EXPECT_THAT(writer_string({Format::jsonl, Codec::none}, "1.2.3"), StartsWith("queen-s3/1.2.3 jsonl/4 ("));
+  EXPECT_THAT(writer_string({Format::parquet, Codec::zstd}, "1.2.3"),
+              StartsWith("queen-s3/1.2.3 parquet+zstd/4 ("));
+  EXPECT_THAT(writer_string({Format::parquet, Codec::snappy}, "1.2.3"),
+              StartsWith("queen-s3/1.2.3 parquet+snappy/4 ("));
+}
+
+TEST(Kind, WriterStringsNameTheProcessorAndTheLibraries) {
+  std::string pattern = ".* \\([a-z0-9_]+";
+  for (const char* library : {"parquet", "protobuf", "simdjson", "snappy", "zlib", "zstd"})
+    pattern += std::string(", ") + library + " [0-9][^,]+";
+  for (const Kind& kind : kKinds)
+    EXPECT_THAT(writer_string(kind, "1.2.3"), ::testing::MatchesRegex(pattern + "\\)"));
 }
 
 // Properties common to all writers.

@@ -54,6 +54,17 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
   co_return co_await context.interrupt.retry<ListedPage>(context.sink.random, attempt, kStoreWaitUs);
 }
 
+// An owner that is cut off from its cluster does not learn that it has lost the lease. Its retries and parts
+// must still end before the next owner stops waiting for them. `uploading` expires with the request.
+void cancel_when_overdue(SinkContext& sink, const Lease& lease, std::weak_ptr<const std::string> uploading) {
+  sink.executor.post_after(lease.refresh_every_us(), [&sink, &lease, uploading = std::move(uploading)] {
+    const auto key = uploading.lock();
+    if (!key) return;
+    if (lease.overdue()) return sink.store.store().cancel_keys({*key});
+    cancel_when_overdue(sink, lease, uploading);
+  });
+}
+
 }  // namespace
 
 RunStop cannot_read(std::string_view key, std::string_view why) {
@@ -163,6 +174,8 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
     options.content_type = content_type;
     if (context.sink.node.crash_at == CrashPoint::mid_upload)
       options.between_parts = [crash = context.sink.crash] { crash(CrashPoint::mid_upload); };
+    const auto uploading = std::make_shared<const std::string>(key);
+    cancel_when_overdue(context.sink, lease, uploading);
     auto put = co_await context.sink.store.put(key, body, std::move(options));
     if (put.ok()) co_return Stop();
     if (lease.lost()) co_return lost_lease();

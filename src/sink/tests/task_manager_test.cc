@@ -67,8 +67,7 @@ TEST(SinkManager, LetsGoOfABrokerThatHasHaltedOrHasNoLeader) {
     TestEnv env;
     env.broker.push(kQueue, "p", "1");
     ManagerNode node(env, quick_unit(), "node-1@a");
-    ASSERT_TRUE(env.run_until(
-        [&] { return node.requests.size() > 0 && node.requests.back().kind == StoreRequest::Kind::put; }));
+    ASSERT_TRUE(env.run_until([&] { return !env.store.puts().empty(); }));
     node.die();
     node.link().final = halted;
     node.set_duty(Duty::none);

@@ -1,4 +1,5 @@
 // The Iceberg table of a queue task: commits, crashes, changes of owner, adoption and changes of settings.
+#include "s3/digests.h"
 #include "sink/tests/support/table_fixture.h"
 
 namespace queen::sink::test::task_table_test {
@@ -114,6 +115,34 @@ TEST(QueueTable, RedoByAnotherBuildKeepsTheObjectsAndMakesEveryLaterRedoWait) {
   EXPECT_EQ(env.committed_k(), 0U);
   ASSERT_TRUE(env.run_until([&] { return env.committed_k() > 0; }));
   EXPECT_EQ(env.check_table().files.at(0).columns.size(), 5U) << "the statistics of a kept object";
+}
+
+TEST(QueueTable, RedoWithOtherLibrariesCommitsTheBytesOfALateUpload) {
+  for (const Layout layout : {Layout::merged, Layout::per_partition}) {
+    TableEnv env;
+    UnitSettings unit = table_unit();
+    unit.layout = layout;
+    // The first owner encodes other bytes, and its intent differs from the second's only in the libraries.
+    const std::string version = std::exchange(env.version, "0.1.0-other");
+    env.crash_at(CrashPoint::mid_upload, unit);
+    env.version = version;
+    const std::string row = intent_key("default", kQueue);
+    Intent intent = parse_intent(env.broker.live(row)->value).value();
+    intent.writer = lake::writer_string(unit.kind, version);
+    intent.writer.insert(intent.writer.find(", protobuf"), ".1");
+    env.broker.force_put(row, encode(intent));
+
+    const auto [key, late] = *env.data_objects().begin();
+    env.store.erase(key);
+    Node node(env, quick_node(), unit);
+    env.run_for(quick_node().redo_wait_us - kSecond);
+    env.store.insert(key, late);
+    ASSERT_TRUE(env.wait_for_snapshot(1));
+    EXPECT_EQ(env.store.object(key), late);
+    EXPECT_EQ(env.manifest(1).objects.at(0).bytes, late.size());
+    EXPECT_EQ(env.manifest(1).objects.at(0).sha256, s3::sha256_hex(late));
+    EXPECT_EQ(records_of(env.check_table()), 2U);
+  }
 }
 
 TEST(QueueTable, IdleQueueAdoptsItsParquetWindowsAndReportsTheOthers) {

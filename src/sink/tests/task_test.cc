@@ -210,6 +210,23 @@ TEST(QueueTask, LostLeaseCancelsTheInFlightPut) {
   EXPECT_EQ(env.store.calls(s3::MemoryObjectStore::Kind::put), calls) << "a lost handle starts no request";
 }
 
+TEST(QueueTask, AnOwnerThatCannotRefreshItsLeaseCancelsTheInFlightPut) {
+  TestEnv env;
+  push_some(env, 3);
+  Node node(env);
+  ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::filling; }));
+  env.store.hang();
+  ASSERT_TRUE(
+      env.run_until([&] { return node.row().state == QueueState::upload && env.store.in_flight() > 0; }));
+  env.broker.fail_kv = 1'000'000;
+  env.run_for(quick_node().lease_ttl_us * 3 / 2);
+  env.store.release();
+  env.run_for(kSecond);
+  EXPECT_TRUE(env.data_objects().empty());
+  env.broker.fail_kv = 0;
+  EXPECT_TRUE(env.run_until([&] { return !env.data_objects().empty(); }));
+}
+
 TEST(QueueTask, HungBucketStopsNothingButTheUpload) {
   TestEnv env;
   push_some(env, 3);

@@ -96,9 +96,10 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
     assert raw == json.dumps(manifest, separators=(",", ":")).encode(), "compact JSON"
     assert list(manifest["objects"][0]) == ["key", "bytes", "records", "sha256"]
     fixed = {name: manifest[name] for name in ("sink", "tenant", "queue", "k", "format", "compression", "layout", "records",
-                                               "partitions", "lost", "writer")}
+                                               "partitions", "lost")}
     assert fixed == {"sink": "default", "tenant": TENANT, "queue": "orders", "k": 1, "format": "jsonl", "compression": "zstd",
-                     "layout": "merged", "records": 3, "partitions": 2, "lost": [], "writer": "queen-s3/0.1.0 jsonl+zstd/4"}
+                     "layout": "merged", "records": 3, "partitions": 2, "lost": []}
+    assert manifest["writer"].startswith("queen-s3/0.1.0 jsonl+zstd/4 (")
     assert manifest["minTs"] == manifest["maxTs"]
     assert ISO.fullmatch(manifest["committedAt"]) and manifest["committedAt"].endswith("000Z"), "whole milliseconds"
 

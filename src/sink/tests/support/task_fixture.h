@@ -22,6 +22,7 @@ struct TestEnv {
   ManualExecutor executor{clock};
   FakeBroker broker{executor};
   s3::MemoryObjectStore store{executor};
+  std::string version = "0.1.0";  // of the next node; Parquet objects contain it
   std::uint64_t nodes_made = 0;
   std::vector<std::shared_ptr<void>> kept;  // keeps the targets of pending timers alive
 
@@ -120,7 +121,7 @@ class Node {
   SinkContext sink_{.unit = unit_,
                     .node = node_,
                     .tenant = "t",
-                    .version = "0.1.0",
+                    .version = env_.version,
                     .executor = env_.executor,
                     .builders = {&env_.executor},
                     .random = random_,
