@@ -1,10 +1,10 @@
 #include "iceberg/table_metadata.h"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <utility>
 
+#include "base/strings.h"
 #include "iceberg/file_names.h"
 #include "wire/json.h"
 
@@ -147,10 +147,10 @@ Error corrupt_metadata(const std::string& why) {
 
 // Summaries and properties hold numbers as text.
 Status read_digits(Properties& properties, const std::string& name, std::uint64_t& value) {
-  const std::string& text = properties[name];
-  const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (failure == std::errc() && end == text.data() + text.size()) return {};
-  return corrupt_metadata("has a field " + name + " that is not a number");
+  const auto number = to_number<std::uint64_t>(properties[name]);
+  if (!number) return corrupt_metadata("has a field " + name + " that is not a number");
+  value = *number;
+  return {};
 }
 
 // Schemas are in ascending order, so the last of each revision has all its fields.

@@ -82,9 +82,7 @@ bool take_parameter(std::string_view& text, std::string_view prefix, int& out) {
 // Returns 0 if the field is absent, and -1 if it is not an integer.
 int integer_field(const JsonFields& fields, std::string_view name) {
   const JsonValue* field = fields.find(name);
-  std::string_view text = field != nullptr ? field->text : "0";
-  int value = 0;
-  return take_parameter(text, "", value) && text.empty() ? value : -1;
+  return field != nullptr ? to_number<int>(field->text).value_or(-1) : 0;
 }
 
 Result<Column> parse_column(const JsonValue& value, std::size_t index) {

@@ -118,8 +118,7 @@ Status check_evolution(const Columns& current, const Columns& next);
 Result<Columns> evolve_columns(const Columns& current, Columns wanted);
 
 // `[{"name":"total","pointer":"/order/total","type":"decimal(12,2)"}]`, without spaces. After revision 0 it
-// is
-// `{"revision":1,"columns":[…]}`, and each column has an `id`.
+// is `{"revision":1,"columns":[…]}`, and each column has an `id`.
 std::string encode_columns(const Columns& columns);
 // Parses and validates untrusted JSON of either form. Errors: invalid (names the column and the field).
 Result<Columns> parse_columns(std::string_view json);

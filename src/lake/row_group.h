@@ -2,7 +2,6 @@
 // without the footer, so it takes one request (docs/formats/lake.md, "Ranged reads"). All input is untrusted.
 #pragma once
 
-#include <boost/describe/class.hpp>
 #include <cstdint>
 #include <memory>
 #include <vector>
@@ -15,9 +14,7 @@ struct ColumnChunk {
   std::uint32_t field_id = 0;
   std::uint64_t position = 0;  // from the start of the row group
   std::uint64_t bytes = 0, values = 0;
-  bool operator==(const ColumnChunk&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(ColumnChunk, (), (field_id, position, bytes, values))
 
 struct RowGroup {
   std::uint64_t position = 0, bytes = 0;  // in the object
@@ -31,11 +28,7 @@ struct RowGroup {
   std::int64_t max_offset = INT64_MAX, min_ts = 0, max_ts = INT64_MAX;
 
   bool has_field(int field_id) const;
-  bool operator==(const RowGroup&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(RowGroup, (),
-                      (position, bytes, rows, decoded_bytes, codec, chunks, min_partition, max_partition,
-                       max_offset, min_ts, max_ts))
 
 // Returns the row groups in order. They fill the object from its fifth byte to the footer. `tail` is the
 // object, or a suffix of at least footer_bytes() (statistics.h). Decoding a hostile footer takes up to 256

@@ -36,9 +36,7 @@ class Client final : public ObjectStore {
   }
 
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
-    submit(key, std::move(done), [=](Call& call) {
-      return head_object(call, key).map([](const ObjectHead& head) { return head.size_bytes; });
-    });
+    submit(key, std::move(done), [=](Call& call) { return head_object(call, key); });
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) override {
     submit(prefix, std::move(done),

@@ -15,11 +15,9 @@ Result<std::unique_ptr<disk::FileLock>> claim_directory(disk::Disk& disk, const 
 // Creates a store in the directory `settings.bucket`. Only one store may put objects there, and only while
 // the directory is claimed. `disk` must outlive the store. It differs from make_s3_client() in these ways:
 // - A key is a relative path without empty, `.` or `..` segments, and does not start with a dot. A segment
-// has
-//   at most 255 bytes. A request for another key fails with status 400.
+//   has at most 255 bytes. A request for another key fails with status 400.
 // - Each request is attempted once. An error of the disk, or a symbolic link on the way to a file, is
-// retriable
-//   and has status 500, or 507 if the disk is full.
+//   retriable and has status 500, or 507 if the disk is full.
 // - The later pages of a listing can lack objects that another store has put since the first page.
 std::unique_ptr<ObjectStore> make_directory_store(ClientSettings settings, disk::Disk& disk);
 

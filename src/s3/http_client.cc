@@ -142,7 +142,9 @@ class QueuedHttpClient final : public HttpClient {
     queue_.emplace(*settings_.node_limiter, kHttpRunningMax, [this] { run_one(); });
   }
   ~QueuedHttpClient() override {
-    cancel();
+    MutexLock lock(mutex_);  // no send() uses queue_ after this
+    cancelled_.request_stop();
+    lock.unlock();
     queue_.reset();
     while (run_one()) continue;
   }
@@ -156,11 +158,6 @@ class QueuedHttpClient final : public HttpClient {
     }
     waiting_.emplace_back(std::move(request), std::move(done));
     queue_->post();
-  }
-
-  void cancel() override {
-    const MutexLock lock(mutex_);  // no send() uses queue_ after this
-    cancelled_.request_stop();
   }
 
  private:

@@ -55,8 +55,6 @@ class HttpClient {
   // it is refused. Every HTTP status is a reply. Errors: unavailable (no response, no credentials, too many
   // waiting requests, or cancelled); the message has no secret and no text of the server.
   virtual void send(HttpRequest request, Done done) = 0;
-  // Fails in-flight and future requests. Idempotent.
-  virtual void cancel() = 0;
 };
 
 // Creates a client on libcurl that runs up to four requests at once, on the threads of request_limiter.h.

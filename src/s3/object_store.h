@@ -45,9 +45,7 @@ struct Outcome {
   bool ok() const { return value.has_value(); }
 };
 
-struct PutDone {
-  std::string etag;
-};
+struct PutDone {};
 struct RemoveDone {};
 struct ObjectDetails {
   std::uint64_t size_bytes = 0;

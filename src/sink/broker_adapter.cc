@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <span>
 #include <utility>
 
+#include "base/strings.h"
 #include "broker/cluster_service.h"
 #include "broker/history/history.h"
 #include "broker/pipeline/submit.h"
@@ -200,7 +200,7 @@ CallError call_error_of(const RequestError& error) {
   if (error.code == ErrorCode::encryption_key_missing)
     return make_call_error(CallClass::config, 0, error.error);
   std::string text = std::string(name_of(error.code)) + ": " + error.error;
-  if (text.size() > kBodyCharactersMax) text.resize(kBodyCharactersMax);
+  text.resize(truncate_utf8(text, kBodyCharactersMax).size());
   return make_call_error(CallClass::status, http_status(error.code), std::move(text));
 }
 

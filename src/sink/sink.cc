@@ -30,9 +30,8 @@ namespace {
 // Used on the executor of `parts`, except that error(), loading() and visit() are thread-safe.
 class TenantSinks {
  public:
-  // `cipher` decrypts secret keys and is null if the node has no key. The arguments must outlive the object.
-  TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher)
-      : parts_(parts), rows_(rows), cipher_(cipher) {}
+  // `parts` has a control plane, and must outlive the object. Its cipher is null if the node has no key.
+  explicit TenantSinks(const SupervisorParts& parts) : parts_(parts) {}
 
   // Reconciles every 2 s. Returns after stop(), once every sink has drained.
   Task<void> run();
@@ -77,8 +76,6 @@ class TenantSinks {
   std::map<std::string, Slot>& own_slots() THREAD_SAFETY(no_thread_safety_analysis) { return slots_; }
 
   const SupervisorParts& parts_;
-  ControlPlanePort& rows_;
-  const crypto::PayloadCipher* cipher_;
   Logger log_ = parts_.log;
   LogRateLimiter limit_;
   Interrupt interrupt_{parts_.executor};
@@ -164,7 +161,7 @@ Task<CallOutcome<TenantSinks::Definitions>> TenantSinks::read() {
   Definitions out;
   std::string after;
   while (true) {
-    auto page = co_await rows_.page(after);
+    auto page = co_await parts_.control_plane->page(after);
     if (!page) co_return tl::unexpected(page.error());
     for (const SinkRow& row : page->rows) {
       add_row(row, out.desired);
@@ -247,25 +244,24 @@ Task<void> TenantSinks::supervise(std::string tenant) {
 }
 
 std::unique_ptr<SinkSupervisor> TenantSinks::make_unit(const DesiredSink& desired) const {
-  UnitOwner owner{
-      .tenant = desired.sink.tenant,
-      .source = "cp",
-      .cluster = desired.cluster,
-      .registration = {
-          .enabled_at_us = desired.defined_at_us, .started_mono_us = std::nullopt, .on_attempted = nullptr}};
+  UnitOwner owner{.tenant = desired.sink.tenant,
+                  .source = "cp",
+                  .cluster = desired.cluster,
+                  .registration = {.enabled_at_us = desired.defined_at_us}};
   return std::make_unique<SinkSupervisor>(parts_, std::move(owner), settings_of(desired.sink));
 }
 
 Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
-  if (cipher_ == nullptr)
+  if (parts_.cipher == nullptr)
     return Error{
         Errc::invalid,
         "QUEEN_ENCRYPTION_KEY is not set on this node; it is needed to decrypt the sink's secret key"};
-  auto secret = cipher_->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_secret_key);
+  auto secret =
+      parts_.cipher->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_secret_key);
   std::optional<Bytes> password = Bytes();
   if (!sink.encrypted_registry_password.empty())
     password =
-        cipher_->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_registry_password);
+        parts_.cipher->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_registry_password);
   if (!secret || !password)
     return Error{Errc::invalid,
                  "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};
@@ -288,21 +284,9 @@ class Manager final : public SinkManager {
         executor_(executor),
         log_(std::move(log)),
         shared_(executor, settings_.node, parts.pacer),
-        parts_{.node = settings_.node,
-               .version = std::move(version),
-               .executor = executor,
-               .builders = std::move(parts.builders),
-               .random = random,
-               .log = log_,
-               .shared = shared_,
-               .crash = std::move(parts.crash),
-               .broker = std::move(parts.broker),
-               .store = std::move(parts.store),
-               .glue = std::move(parts.glue)},
+        parts_{std::move(parts), settings_.node, std::move(version), executor, random, log_, shared_},
         units_(executor) {
-    shared_.job = parts.job;
-    parts_.duty = std::move(parts.duty);
-    parts_.registry = std::move(parts.registry);
+    shared_.job = parts_.job;
     if (parts_.builders.empty()) parts_.builders.push_back(&executor);
     if (!parts_.crash) parts_.crash = [](CrashPoint) { std::abort(); };
     if (settings_.environment) {
@@ -310,11 +294,10 @@ class Manager final : public SinkManager {
                       .source = "env",
                       .cluster = "",
                       .registration = {executor.clock().wall_us(), executor.clock().mono_us(),
-                                       std::move(parts.on_registered)}};
+                                       std::move(parts_.on_registered)}};
       environment_ = std::make_unique<SinkSupervisor>(parts_, std::move(owner), *settings_.environment);
     }
-    if (parts.control_plane != nullptr)
-      tenants_ = std::make_unique<TenantSinks>(parts_, *parts.control_plane, parts.cipher);
+    if (parts_.control_plane != nullptr) tenants_ = std::make_unique<TenantSinks>(parts_);
   }
 
   void start() override {

@@ -8,7 +8,6 @@
 #include <mutex>
 #include <utility>
 
-#include "base/text.h"
 #include "s3/digests.h"
 
 namespace queen::s3 {
@@ -157,7 +156,7 @@ PutDone MemoryObjectStore::State::store(const std::string& key, const Bytes& bod
   if (dropped) --puts_to_drop;
   puts.push_back({key, sha256_hex(body), body.size(), dropped});
   if (!dropped) objects[key] = body;
-  return {hex_lower(md5_raw(body))};
+  return {};
 }
 
 Listing MemoryObjectStore::State::find(const std::string& prefix, const std::string& start_after,

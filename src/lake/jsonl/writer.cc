@@ -4,7 +4,6 @@
 #include <zlib.h>
 #include <zstd.h>
 
-#include <charconv>
 #include <cstring>
 #include <deque>
 #include <limits>
@@ -221,15 +220,8 @@ class PlainEncoder final : public TextEncoder {
 
 // `codec` must be zstd, gzip or none.
 std::unique_ptr<TextEncoder> make_text_encoder(Codec codec) {
-  switch (codec) {
-    case Codec::zstd:
-      return std::make_unique<ZstdEncoder>();
-    case Codec::gzip:
-      return std::make_unique<GzipEncoder>();
-    case Codec::none:
-    case Codec::snappy:  // not used for JSONL; see can_write()
-      break;
-  }
+  if (codec == Codec::zstd) return std::make_unique<ZstdEncoder>();
+  if (codec == Codec::gzip) return std::make_unique<GzipEncoder>();
   return std::make_unique<PlainEncoder>();
 }
 
@@ -247,12 +239,6 @@ void append_json_on_one_line(Bytes& out, BytesView json) {
       from = static_cast<std::size_t>(static_cast<char*>(found) - at) + 1;
     }
   }
-}
-
-void append_decimal(Bytes& out, std::uint64_t value) {
-  char digits[std::numeric_limits<std::uint64_t>::digits10 + 1];
-  const auto end = std::to_chars(digits, digits + sizeof digits, value).ptr;
-  out.append(digits, static_cast<std::size_t>(end - digits));
 }
 
 class JsonlWriter final : public RecordWriter {
@@ -306,7 +292,8 @@ class JsonlWriter final : public RecordWriter {
 
   void append_line(const Record& record, const MessageContent& content) {
     text_ += line_head_;
-    append_decimal(text_, record.offset);
+    const fmt::format_int offset(record.offset);
+    text_.append(offset.data(), offset.size());
     text_ += R"(,"transactionId":)";
     append_json_string(text_, record.transaction_id);
     text_ += R"(,"ts":")";

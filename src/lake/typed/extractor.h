@@ -22,8 +22,7 @@ class Extractor {
   ~Extractor();
 
   // Sets one cell per column. `payload` is the untrusted text of the payload column, or empty for NULL.
-  // The cells borrow from this object until the next call. Throws
-  // std::bad_alloc.
+  // The cells borrow from this object until the next call. Throws std::bad_alloc.
   void extract(BytesView payload, std::span<Cell> cells);
   // See RecordWriter::misfits().
   const std::vector<std::uint64_t>& misfits() const { return misfits_; }

@@ -70,15 +70,10 @@ class Call {
 CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body, const PutOptions& options);
 CallResult<std::optional<Bytes>> get_object(Call& call, const std::string& key, std::uint64_t bytes_max);
 CallResult<std::optional<Bytes>> get_object_range(Call& call, const std::string& key, ByteRange range);
+CallResult<std::optional<std::uint64_t>> head_object(Call& call, const std::string& key);
 CallResult<Listing> list_objects(Call& call, const std::string& prefix, const std::string& start_after,
                                  int max_keys);
 CallResult<RemoveDone> remove_object(Call& call, const std::string& key);
-
-struct ObjectHead {
-  std::optional<std::uint64_t> size_bytes;  // unset if the key is absent
-  std::string etag;
-};
-CallResult<ObjectHead> head_object(Call& call, const std::string& key);
 
 // Returns a request of the SDK for `key` in the client's bucket.
 template <class Request>

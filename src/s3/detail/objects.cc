@@ -97,7 +97,7 @@ CallResult<std::optional<Bytes>> get_object_range(Call& call, const std::string&
   return response->status == 404 ? std::nullopt : std::optional(std::move(response->body));
 }
 
-CallResult<ObjectHead> head_object(Call& call, const std::string& key) {
+CallResult<std::optional<std::uint64_t>> head_object(Call& call, const std::string& key) {
   const auto request = request_for<model::HeadObjectRequest>(call, key);
   auto response = call.request({.operation = kHead,
                                 .key = key,
@@ -105,8 +105,7 @@ CallResult<ObjectHead> head_object(Call& call, const std::string& key) {
                                 .check = check_head,
                                 .key_may_be_missing = true});
   if (!response) return tl::unexpected(std::move(response).error());
-  if (response->status == 404) return ObjectHead{};
-  return ObjectHead{content_length(*response), std::string(response->header("etag"))};
+  return response->status == 404 ? std::nullopt : content_length(*response);
 }
 
 CallResult<Listing> list_objects(Call& call, const std::string& prefix, const std::string& start_after,

@@ -82,6 +82,11 @@ void start_event_loop() {
 constexpr std::chrono::seconds kLookupWait{3};
 constexpr std::chrono::seconds kLookupInterval{1};  // the chain has its own cache
 
+// SDK 1.11.747, which the cross build has, lacks this setting.
+void allow_system_proxy([[maybe_unused]] auto& config) {
+  if constexpr (requires { config.allowSystemProxy; }) config.allowSystemProxy = true;
+}
+
 }  // namespace
 
 std::shared_ptr<Sdk> Sdk::get() {
@@ -108,9 +113,9 @@ Sdk::~Sdk() {
 
 Sdk::Credentials Sdk::credential_chain(const std::string& region) {
   std::call_once(event_loop_started_, start_event_loop);
-  auto config = Aws::Client::ClientConfiguration(kWithoutMetadata).ResolveCredentialProviderConfig();
+  auto config = Aws::Client::ClientConfiguration(kWithoutMetadata).credentialProviderConfig;
   config.imdsConfig.disableImds = false;
-  config.allowSystemProxy = true;
+  allow_system_proxy(config);
   config.region = Aws::Environment::GetEnv("AWS_REGION");  // selects the endpoint of STS
   if (config.region.empty()) config.region = region;
   return std::make_shared<Aws::Auth::DefaultAWSCredentialsProviderChain>(config);

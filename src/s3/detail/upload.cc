@@ -97,7 +97,7 @@ CallResult<PutDone> put_whole(Call& call, const std::string& key, BytesView body
   };
   auto response = call.request({kPut, key, send, check});
   if (!response) return tl::unexpected(std::move(response).error());
-  return PutDone{without_quotes(response->header("etag"))};
+  return PutDone{};
 }
 
 // One attempt at a multipart upload, under one upload id.
@@ -169,7 +169,7 @@ class MultipartUpload {
     auto completed = call_.request({kMultipartComplete, key_, send, check});
     if (!completed) return completed_earlier(std::move(completed).error());
     const std::size_t count = parts_.GetParts().size();
-    if (!contradicts_part_count(etag, count)) return PutDone{etag};
+    if (!contradicts_part_count(etag, count)) return PutDone{};
     const RequestInfo info{call_.context().settings, kMultipartComplete, key_, 0};
     return tl::unexpected(integrity_error(
         info, *completed, fmt::format("the store's ETag does not count the {} parts that were sent", count)));
@@ -180,7 +180,7 @@ class MultipartUpload {
     if (!is_no_such_upload(error)) return tl::unexpected(std::move(error));
     id_.clear();  // there is nothing to abort
     auto head = head_object(call_, key_);
-    if (head && head->size_bytes == body_.size()) return PutDone{without_quotes(head->etag)};
+    if (head && *head == body_.size()) return PutDone{};
     return tl::unexpected(head ? std::move(error) : std::move(head).error());
   }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen::schema {
@@ -31,7 +32,7 @@ void Proposal::field(const void* object, std::string_view name, std::function<vo
   Place place{outer.name + '_', outer.pointer + '/', outer.objects, std::move(describe)};
   place.objects.push_back(object);
   for (const char c : name) {
-    place.name += is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ? c : '_';
+    place.name += is_digit(c) || is_letter(c) ? c : '_';
     place.pointer += c == '~' ? "~0" : c == '/' ? "~1" : std::string_view(&c, 1);
   }
   places_.push_back(std::move(place));

@@ -9,7 +9,6 @@ struct ScriptedHttp final : s3::HttpClient {
   using Script = std::function<Result<s3::HttpReply>(const std::string& url)>;
   explicit ScriptedHttp(Script answer) : script(std::move(answer)) {}
   void send(s3::HttpRequest request, Done done) override { done(script(request.url)); }
-  void cancel() override {}
   Script script;
 };
 

@@ -1,7 +1,5 @@
 #include "sink/commit/loss_check.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <utility>
 

@@ -44,10 +44,9 @@ Task<bool> report_erasure(QueueContext& context, const TableErasure& erasure, La
 }
 
 bool may_have_partition(const ManifestObject& object, const std::string& name) {
-  constexpr int kPartitionFieldId = 1;
   if (object.run) return object.run->partition == name;
   const auto column =
-      std::ranges::find(object.statistics, kPartitionFieldId, &lake::ColumnStatistics::field_id);
+      std::ranges::find(object.statistics, lake::kPartitionFieldId, &lake::ColumnStatistics::field_id);
   return column == object.statistics.end() ||
          (column->lower_bound <= name && (!column->upper_bound || name <= *column->upper_bound));
 }

@@ -53,8 +53,8 @@ std::optional<Layout> parse_layout(std::string_view name) {
 }
 
 std::optional<std::int64_t> align_unit_us(Align align) {
-  if (align == Align::hour) return 3600 * kSecondUs;
-  if (align == Align::day) return 86400 * kSecondUs;
+  if (align == Align::hour) return kHourUs;
+  if (align == Align::day) return kDayUs;
   return std::nullopt;
 }
 

@@ -1,8 +1,7 @@
 #include "sink/format/partition_index.h"
 
-#include <charconv>
-
 #include "base/hash.h"
+#include "base/strings.h"
 #include "base/varint.h"
 #include "s3/digests.h"
 
@@ -45,9 +44,7 @@ Extent take_extent(ByteReader& in, Extent previous) {
 
 std::uint64_t partition_hash(std::string_view name) {
   const std::string hex = s3::sha256_hex(name);
-  std::uint64_t hash = 0;
-  std::from_chars(hex.data(), hex.data() + 2 * sizeof hash, hash, 16);
-  return hash;
+  return to_number<std::uint64_t>(std::string_view(hex).substr(0, 2 * sizeof(std::uint64_t)), 16).value();
 }
 
 void normalize(Extents& extents) {

@@ -33,10 +33,10 @@ void gauge_of_queues(MetricsPage& out, const SinkQueues& running, const auto& va
   });
 }
 
-void counter_of_queues(MetricsPage& out, const Counters& counters, const auto& value) {
+void counter_of_queues(MetricsPage& out, const Counters& counters, std::uint64_t QueueCounters::* value) {
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     for (const auto& [queue, counted] : totals.queues)
-      out.sample(tenant_labels(tenant, {{"queue", queue}}), value(counted));
+      out.sample(tenant_labels(tenant, {{"queue", queue}}), counted.*value);
   });
 }
 
@@ -70,9 +70,9 @@ void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_u
 
 void write_windows(MetricsPage& out, const Counters& counters) {
   out.family("queen_s3_windows_committed_total", Type::Counter, "Windows committed.");
-  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.windows; });
+  counter_of_queues(out, counters, &QueueCounters::windows);
   out.family("queen_s3_records_written_total", Type::Counter, "Records in committed windows.");
-  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.records; });
+  counter_of_queues(out, counters, &QueueCounters::records);
   out.family("queen_s3_bytes_written_total", Type::Counter, "Bytes of the objects of committed windows.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     for (const auto& [queue, counted] : totals.queues) {
@@ -82,13 +82,13 @@ void write_windows(MetricsPage& out, const Counters& counters) {
   });
   out.family("queen_s3_records_lost_total", Type::Counter,
              "Records that retention or a deletion removed before they reached the bucket.");
-  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.lost; });
+  counter_of_queues(out, counters, &QueueCounters::lost);
   out.family("queen_s3_column_misfits_total", Type::Counter,
              "Values that did not fit the type of their column and were stored as NULL.");
-  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.misfits; });
+  counter_of_queues(out, counters, &QueueCounters::misfits);
   out.family("queen_s3_undecoded_values_total", Type::Counter,
              "Binary values of a decoded queue that were stored with a NULL payload.");
-  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.undecoded; });
+  counter_of_queues(out, counters, &QueueCounters::undecoded);
   out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     out.histogram(tenant_labels(tenant), kWindowRecordBounds, totals.window_records.counts,

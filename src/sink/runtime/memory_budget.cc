@@ -47,12 +47,8 @@ bool MemoryBudget::exceeded(const std::string& key) const {
 // Ties go to the first by name, so that exactly one queue of a tenant is the largest.
 bool MemoryBudget::is_largest(const std::string& key) const {
   const auto& queues = tenants_.at(tenant_of_budget_key(key)).queues;
-  const auto own = queues.find(key);
-  if (own == queues.end()) return false;
-  for (const auto& [name, bytes] : queues) {
-    if (bytes > own->second || (bytes == own->second && name < key)) return false;
-  }
-  return true;
+  const auto largest = std::ranges::max_element(queues, {}, [](const auto& queue) { return queue.second; });
+  return largest != queues.end() && largest->first == key;
 }
 
 bool MemoryBudget::must_close(const std::string& key) const {

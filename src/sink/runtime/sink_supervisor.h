@@ -16,20 +16,13 @@
 namespace queen::sink {
 
 // Dependencies shared by all sinks of a node. They must outlive the sinks.
-struct SupervisorParts {
+struct SupervisorParts : SinkParts {
   const NodeSettings& node;
   std::string version;
   Executor& executor;
-  std::vector<Executor*> builders;
   Random& random;
   Logger log;
   SinkNode& shared;
-  std::function<void(CrashPoint)> crash;
-  std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
-  std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
-  std::function<std::unique_ptr<s3::HttpClient>(s3::HttpSettings)> glue;
-  std::function<std::unique_ptr<schema::Registry>(const UnitSettings&)> registry = {};
-  std::function<Duty(const std::string& tenant)> duty = {};
 };
 
 struct UnitOwner {

@@ -21,8 +21,8 @@ std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& erro
 struct Registration {
   std::int64_t enabled_at_us = 0;  // wall clock; stored as the first start if there is none
   // Monotonic clock at `enabled_at_us`, if this process enabled the sink.
-  std::optional<std::int64_t> started_mono_us;
-  std::function<void()> on_attempted;  // optional; called after each failure and when all rows are stored
+  std::optional<std::int64_t> started_mono_us{};
+  std::function<void()> on_attempted{};  // optional; called after each failure and when all rows are stored
 };
 
 // Used on a single executor. Must outlive run().

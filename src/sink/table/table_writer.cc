@@ -29,8 +29,7 @@ std::size_t snapshots_max(const SinkContext& sink) {
 }  // namespace
 
 std::int64_t snapshot_age_us(const SinkContext& sink) {
-  return std::max(sink.unit.snapshot_days * *align_unit_us(Align::day),
-                  sink.unit.maintenance ? delete_grace_us(sink.node) : 0);
+  return std::max(sink.unit.snapshot_days * kDayUs, sink.unit.maintenance ? delete_grace_us(sink.node) : 0);
 }
 
 std::string TableWriter::table_location() const {

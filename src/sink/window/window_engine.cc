@@ -1,7 +1,6 @@
 #include "sink/window/window_engine.h"
 
 #include <algorithm>
-#include <map>
 #include <utility>
 
 #include "base/invariant.h"

@@ -72,7 +72,7 @@ class SimBucketClient final : public s3::ObjectStore {
         key,
         [bucket = &bucket_, key, body] {
           bucket->put(key, body);
-          return s3::PutDone{"etag"};
+          return s3::PutDone{};
         },
         std::move(done));
   }
