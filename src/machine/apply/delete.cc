@@ -1,5 +1,4 @@
 // Applies the effects that delete tenants, queues, groups, partitions, cursors and dead letters.
-#include <algorithm>
 
 #include "machine/apply/run_effect.h"
 #include "machine/model/row_lookup.h"

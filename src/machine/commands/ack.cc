@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/text.h"
 #include "machine/model/lease_expiry.h"
 #include "machine/plan/consume/ack.h"
 #include "machine/plan/consume/redriven.h"
@@ -31,6 +32,13 @@ constexpr std::int64_t kColdAheadMessages = 65'536;
 // Limits the cursors that one command searches for the leases of retried acks that name no group.
 constexpr std::size_t kCursorsSearchedMax = 4'096;
 
+// Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
+std::string_view common_error(const AckCommand& ack) {
+  for (const AckItem& other : ack.items)
+    if (other.status != AckStatus::completed && other.error && !other.error->empty()) return *other.error;
+  return kNoError;
+}
+
 struct AckContext {
   Cycle& cycle;
   const Command& command;
@@ -46,7 +54,7 @@ struct AckContext {
 };
 
 bool is_number(std::string_view text) {
-  return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
+  return !text.empty() && std::ranges::all_of(text, is_digit);
 }
 
 int precedence(AckStatus status) {
@@ -111,8 +119,7 @@ ItemOffsets resolve_ahead(const AckContext& context, const AckTarget& target, bo
   // A conflated lease delivered only its last message.
   ItemOffsets offsets(target.items.size());
   for (std::size_t i = 0; i < offsets.size(); ++i)
-    if (std::find(cursor.delivered.begin(), cursor.delivered.end(),
-                  context.ack.items[target.items[i]].hash) != cursor.delivered.end())
+    if (std::ranges::count(cursor.delivered, context.ack.items[target.items[i]].hash) > 0)
       offsets[i] = cursor.batch_end;
   return offsets;
 }
@@ -196,12 +203,6 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
 // Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
 void set_item_outcomes(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
                        const Settlement& settlement) {
-  const auto dead_lettered = [&](std::int64_t offset) {
-    const auto at = std::lower_bound(
-        settlement.dead_lettered.begin(), settlement.dead_lettered.end(), offset,
-        [](const ResolvedAck* message, std::int64_t wanted) { return message->offset < wanted; });
-    return at != settlement.dead_lettered.end() && (*at)->offset == offset;
-  };
   std::vector<std::size_t> unresolved;
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status == AckStatus::completed)
@@ -214,7 +215,8 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
     out.lease_released = settlement.released;
     out.success = offsets[i].has_value();
     if (out.success)
-      out.dlq = item.status != AckStatus::completed && dead_lettered(*offsets[i]);
+      out.dlq = item.status != AckStatus::completed &&
+                std::ranges::binary_search(settlement.dead_lettered, *offsets[i], {}, &ResolvedAck::offset);
     else if (!finished.empty() && finished[i])
       out.success = out.noop = true;
     if (!out.success) out.error = kUnresolvable;
@@ -389,12 +391,6 @@ std::vector<ItemRun> group_items(const AckContext& context, std::vector<std::siz
 }
 
 }  // namespace
-
-std::string_view common_error(const AckCommand& ack) {
-  for (const AckItem& other : ack.items)
-    if (other.status != AckStatus::completed && other.error && !other.error->empty()) return *other.error;
-  return kNoError;
-}
 
 AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, AckRetries retries) {
   AckOutcome out;

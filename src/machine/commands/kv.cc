@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <limits>
-#include <numeric>
 
 #include "machine/model/access_keys.h"
 #include "machine/model/decimal.h"
@@ -13,6 +12,7 @@ namespace queen::machine {
 namespace detail {
 namespace {
 
+// Limits the value bytes that one command reads. They are counted in evaluation order.
 constexpr std::size_t kReadBytesMax = 4ULL << 20;
 constexpr std::uint32_t kPageMax = 1000;
 
@@ -28,16 +28,6 @@ KvFound found(std::string_view key, const store::KvRow& row) {
   return {std::string(key), row.value, row.version, row.expires_at, row.updated};
 }
 
-// Limits the value bytes that one command reads. It is charged in evaluation order.
-class ReadBudget {
- public:
-  bool spent() const { return used_ >= kReadBytesMax; }
-  void spend(const store::KvRow& row) { used_ += row.value.size(); }
-
- private:
-  std::size_t used_ = 0;
-};
-
 // Evaluates the operations of one command. Writes are buffered until commit().
 class KvEvaluator {
  public:
@@ -51,7 +41,7 @@ class KvEvaluator {
     const bool overwrites = op.kind == KvKind::put && !op.expect;  // which reports the new row
     if (live && !overwrites) out.row = found(op.key, *key.row);
     if (op.kind == KvKind::get) {
-      if (live) budget_.spend(*key.row);
+      if (live) read_bytes_ += key.row->value.size();
       return out;
     }
     if (op.kind == KvKind::incr) {
@@ -96,10 +86,10 @@ class KvEvaluator {
       const auto row = stored(op.ns, key);
       if (!row || !row->live_at(cycle_.now)) {
         missing.push_back(key);
-      } else if (budget_.spent()) {
+      } else if (read_bytes_ >= kReadBytesMax) {
         out.truncated = true;
       } else {
-        budget_.spend(*row);
+        read_bytes_ += row->value.size();
         out.rows.push_back(found(key, *row));
       }
     }
@@ -120,12 +110,12 @@ class KvEvaluator {
                     [&](const store::Stored<store::KvKey, store::KvRow>& entry) {
                       auto row = entry.row();
                       if (!row.live_at(cycle_.now)) return true;
-                      out.truncated = out.rows.size() == limit || budget_.spent();
+                      out.truncated = out.rows.size() == limit || read_bytes_ >= kReadBytesMax;
                       if (out.truncated) return false;
                       if (op.keys_only)
                         row.value.clear();
                       else
-                        budget_.spend(row);
+                        read_bytes_ += row.value.size();
                       out.rows.push_back(found(entry.encoded_key.substr(ns.size()), row));
                       return true;
                     });
@@ -211,7 +201,7 @@ class KvEvaluator {
   Cycle& cycle_;
   std::string_view tenant_;
   std::uint64_t version_;
-  ReadBudget budget_;
+  std::size_t read_bytes_ = 0;
   std::optional<Key> current_;
   std::vector<std::pair<Name, std::optional<store::KvRow>>> written_;
 };
@@ -227,14 +217,6 @@ std::vector<std::size_t> evaluation_order(const KvCommand& kv) {
   return order;
 }
 
-KvOutcome aborted_at(std::size_t index, KvOpOutcome op) {
-  KvOutcome out;
-  out.failed_index = static_cast<std::uint32_t>(index);
-  out.failed_reason = std::move(op.reason);
-  out.failed_row = std::move(op.row);
-  return out;
-}
-
 }  // namespace
 
 KvOutcome plan(Cycle& cycle, const Command& command, const KvCommand& kv) {
@@ -247,7 +229,11 @@ KvOutcome plan(Cycle& cycle, const Command& command, const KvCommand& kv) {
     const KvOp& op = kv.ops[i];
     KvOpOutcome result = evaluator.evaluate(op);
     (is_write(op.kind) ? writes : reads) = true;
-    if (is_write(op.kind) && op.required && !result.applied) return aborted_at(i, std::move(result));
+    if (is_write(op.kind) && op.required && !result.applied)
+      return {.ops = {},
+              .failed_index = static_cast<std::uint32_t>(i),
+              .failed_reason = std::move(result.reason),
+              .failed_row = std::move(result.row)};
     out.ops[i] = std::move(result);
   }
   const bool wrote = evaluator.wrote();

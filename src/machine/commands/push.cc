@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <unordered_set>
 
 #include "base/table_hash.h"
@@ -120,30 +121,22 @@ void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std:
   repack(slices);
 }
 
-struct Destination {
-  std::string_view queue, partition;
-  std::size_t ordinal = 0;  // index in the command
-};
-void create_queue(Cycle& cycle, const Command& command, const Destination& destination) {
-  const Uuid uuid = derived_uuid(command.request_id, "queue", destination.ordinal);
-  cycle.emit(QueueUpsert{command.tenant, std::string(destination.queue),
-                         implicit_queue(destination.queue, uuid, cycle.now)});
+// In these two, `ordinal` is unique in the command.
+void create_queue(Cycle& cycle, const Command& command, std::string_view queue, std::size_t ordinal) {
+  const Uuid uuid = derived_uuid(command.request_id, "queue", ordinal);
+  cycle.emit(QueueUpsert{command.tenant, std::string(queue), implicit_queue(queue, uuid, cycle.now)});
 }
-Pid create_partition(Cycle& cycle, const Command& command, const Destination& destination) {
-  const Pid pid{cycle.log.next_pid++};
-  cycle.emit(PartitionCreate{pid, derived_uuid(command.request_id, "partition", destination.ordinal),
-                             command.tenant, std::string(destination.queue),
-                             std::string(destination.partition),
-                             std::max(cycle.now, cycle.partition_created_min)});
-  return pid;
+
+Uuid partition_uuid(const Command& command, std::size_t ordinal) {
+  return derived_uuid(command.request_id, "partition", ordinal);
 }
 
 // Creates the queue and partition in the same entry as their first message.
 void create_missing(Cycle& cycle, Target& target) {
-  const Destination destination{target.batch.queue, target.batch.partition, target.ordinal};
-  if (!target.queue.has_row) create_queue(cycle, target.command, destination);
+  if (!target.queue.has_row) create_queue(cycle, target.command, target.batch.queue, target.ordinal);
   if (target.partition) return;
-  target.pid = create_partition(cycle, target.command, destination);
+  target.pid = create_partition(cycle, target.command, target.batch.queue, target.batch.partition,
+                                partition_uuid(target.command, target.ordinal));
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
 }
 
@@ -207,8 +200,7 @@ const std::vector<std::optional<std::uint32_t>>& BatchDuplicateFinder::find(Byte
   const std::size_t count = hashes.size() / kHashBytes;
   firsts_.assign(count, std::nullopt);
   if (count < 2) return firsts_;
-  std::size_t want = 64;
-  while (want < count * 2) want *= 2;
+  const std::size_t want = std::bit_ceil(std::max<std::size_t>(count * 2, 64));
   if (slots_.size() < want || ++round_ == 0) {
     slots_.assign(std::max(want, slots_.size()), Slot{});
     round_ = 1;
@@ -227,12 +219,19 @@ const std::vector<std::optional<std::uint32_t>>& BatchDuplicateFinder::find(Byte
   return firsts_;
 }
 
+Pid create_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
+                     const Uuid& uuid) {
+  const Pid pid{cycle.log.next_pid++};
+  cycle.emit(PartitionCreate{pid, uuid, command.tenant, std::string(queue), std::string(partition),
+                             std::max(cycle.now, cycle.partition_created_min)});
+  return pid;
+}
+
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal) {
-  const Destination destination{queue, partition, ordinal};
-  if (!push_queue(cycle, command.tenant, queue).has_row) create_queue(cycle, command, destination);
+  if (!push_queue(cycle, command.tenant, queue).has_row) create_queue(cycle, command, queue, ordinal);
   if (const auto pid = store::pid_of(cycle.view, command.tenant, queue, partition)) return *pid;
-  return create_partition(cycle, command, destination);
+  return create_partition(cycle, command, queue, partition, partition_uuid(command, ordinal));
 }
 
 StoredPayload stored_payload(const PushBatch& batch) {
@@ -242,7 +241,9 @@ StoredPayload stored_payload(const PushBatch& batch) {
 std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store::Queue& queue,
                               NewMessages messages) {
   auto pid = cycle.view.find_partition(queue.id, messages.partition);
-  if (!pid) pid = create_partition(cycle, command, {queue.name, messages.partition, cycle.log.next_pid});
+  if (!pid)
+    pid = create_partition(cycle, command, queue.name, messages.partition,
+                           partition_uuid(command, cycle.log.next_pid));
   const store::Partition partition = cycle.view.partition(*pid).value();
   Append append = next_append_of(cycle, *pid, partition, AppendIds{messages.hashes}.count());
   append.bucket = bucket_of(queue.tenant, queue.name, messages.partition);

@@ -26,22 +26,12 @@ class RetentionPlanner {
   }
 
   void plan_move(const RetentionMove& move, RetentionOutcome& out) {
-    const auto partition = cycle_.view.partition(move.pid);
-    if (!partition || moved_.contains(move.pid.value)) {
-      ++out.dropped;
-      return;
-    }
-    if (move.remove) {
-      remove(move.pid, *partition, out);
-      return;
-    }
-    const store::Queue& queue = *cycle_.view.queue(partition->queue);
-    if (!queue.row || !advance_start(cycle_, move.pid, still_valid(move, *partition, queue))) {
+    if (!emit_if_valid(move)) {
       ++out.dropped;
       return;
     }
     moved_.insert(move.pid.value);
-    ++out.moved;
+    ++(move.remove ? out.removed : out.moved);
   }
 
   void write_tombstones() {
@@ -56,18 +46,19 @@ class RetentionPlanner {
     return cutoffs_of(queue, cycle_.now, sink_end, command_.txn_window_min_us);
   }
 
-  void remove(Pid pid, const store::Partition& partition, RetentionOutcome& out) {
+  bool emit_if_valid(const RetentionMove& move) {
+    const auto partition = cycle_.view.partition(move.pid);
+    if (!partition || moved_.contains(move.pid.value)) return false;
+    const store::Queue& queue = *cycle_.view.queue(partition->queue);
+    if (!move.remove)
+      return queue.row && advance_start(cycle_, move.pid, still_valid(move, *partition, queue));
     if (command_.cleanup_us <= 0 ||
-        !partition_dead(cycle_.view, pid, partition, cycle_.now, command_.cleanup_us)) {
-      ++out.dropped;
-      return;
-    }
-    const store::Queue& queue = *cycle_.view.queue(partition.queue);
+        !partition_dead(cycle_.view, move.pid, *partition, cycle_.now, command_.cleanup_us))
+      return false;
     removed_[store::kQueues.key(queue.tenant, queue.name)].push_back(
-        *store::named_partition(cycle_.view, pid));
-    cycle_.emit(PartitionDelete{pid, queue.hash});
-    moved_.insert(pid.value);
-    ++out.removed;
+        *store::named_partition(cycle_.view, move.pid));
+    cycle_.emit(PartitionDelete{move.pid, queue.hash});
+    return true;
   }
 
   const std::vector<RegisteredGroup>& groups_of(const store::Queue& queue) {

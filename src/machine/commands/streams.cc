@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "machine/model/lease_expiry.h"
-#include "machine/model/lease_group.h"
 #include "machine/model/retry_policy.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
@@ -32,6 +31,15 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
   };
   store::kStreamsQueries.each(view, store::kStreamsQueries.prefix(tenant), visit);
   return {std::move(found), count};
+}
+
+// A lease names its group, so an ack that carries one need not.
+// Returns the group whose cursor in the partition holds the lease, which may have expired, or null.
+// `lease_id` may be any input.
+const store::Group* group_with_lease(const View& view, Pid pid, std::string_view lease_id) {
+  const auto lease = store::LeaseId::parse(lease_id);
+  const auto claim = lease ? view.next_claim(*lease, pid) : std::nullopt;
+  return claim && claim->pid == pid ? view.group(claim->group) : nullptr;
 }
 
 struct StreamsCyclePlanner {

@@ -76,7 +76,7 @@ struct WellFormedCheck {
   bool operator()(const QueueUpsert& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const QueueDelete& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const GroupDelete& effect) const {
-    return non_empty(effect.tenant, effect.queue) && !effect.group.empty();
+    return non_empty(effect.tenant, effect.queue, effect.group);
   }
   bool operator()(const PartitionDelete& effect) const { return effect.pid.value != 0; }
   bool operator()(const CursorDelete& effect) const { return effect.pid.value != 0 && !effect.group.empty(); }
@@ -90,10 +90,10 @@ struct WellFormedCheck {
     return partitions(effect.pids) && effect.limit > 0 && effect.limit <= kDeleteChunkRowsMax;
   }
   bool operator()(const GroupUpsert& effect) const {
-    return non_empty(effect.tenant, effect.queue) && !effect.group.empty();
+    return non_empty(effect.tenant, effect.queue, effect.group);
   }
   bool operator()(const PartitionCreate& effect) const {
-    return effect.pid.value != 0 && non_empty(effect.tenant, effect.queue) && !effect.partition.empty();
+    return effect.pid.value != 0 && non_empty(effect.tenant, effect.queue, effect.partition);
   }
   bool operator()(const Append& effect) const {
     return effect.pid.value != 0 && effect.count > 0 && effect.bucket < 256 &&
@@ -108,7 +108,7 @@ struct WellFormedCheck {
            (!leased || *row.batch_end >= row.committed);  // equal: the empty batch of a streams claim
   }
   bool operator()(const DlqInsert& effect) const {
-    return non_empty(effect.tenant, effect.queue) && !effect.row.group.empty() &&
+    return non_empty(effect.tenant, effect.queue, effect.row.group) &&
            effect.row.offset >= (effect.row.in_log ? 0 : -1);
   }
   bool operator()(const TraceDelete& effect) const { return !effect.key.tenant.empty(); }
@@ -128,24 +128,23 @@ struct WellFormedCheck {
   }
   bool operator()(const KvDelete& effect) const { return non_empty(effect.ns, effect.key); }
   bool operator()(const TraceAppend& effect) const {
-    const auto& names = effect.row.names;
     return non_empty(effect.tenant, effect.transaction_id) && (!effect.pid || effect.pid->value != 0) &&
            !effect.row.event_type.empty() &&
-           std::none_of(names.begin(), names.end(), [](const std::string& name) { return name.empty(); });
+           std::ranges::none_of(effect.row.names, [](const std::string& name) { return name.empty(); });
   }
   bool operator()(const TraceExpire& effect) const { return effect.limit > 0; }
   bool operator()(const TimerUpsert& effect) const {
-    return non_empty(effect.tenant, effect.queue) && non_empty(effect.key, effect.row.partition) &&
-           !effect.row.transaction_id.empty();
+    return non_empty(effect.tenant, effect.queue, effect.key, effect.row.partition,
+                     effect.row.transaction_id);
   }
   bool operator()(const TimerDelete& effect) const {
-    return non_empty(effect.tenant, effect.queue) && !effect.key.empty();
+    return non_empty(effect.tenant, effect.queue, effect.key);
   }
   bool operator()(const TimerBackoff& effect) const {
-    return non_empty(effect.tenant, effect.queue) && !effect.key.empty();
+    return non_empty(effect.tenant, effect.queue, effect.key);
   }
   bool operator()(const StreamsQueryUpsert& effect) const {
-    return non_empty(effect.tenant, effect.row.name) && non_empty(effect.row.source, effect.row.config_hash);
+    return non_empty(effect.tenant, effect.row.name, effect.row.source, effect.row.config_hash);
   }
   bool operator()(const StreamsStatePut& effect) const { return effect.pid.value != 0; }
   bool operator()(const StreamsStateDelete& effect) const { return effect.pid.value != 0; }
@@ -175,7 +174,7 @@ struct WellFormedCheck {
   bool operator()(const TimeRangeSet& effect) const { return effect.pid.value != 0 && effect.range.valid(); }
   bool operator()(const CountsAdd& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const GroupRateSet& effect) const {
-    return non_empty(effect.key.tenant, effect.key.queue) && !effect.key.group.empty();
+    return non_empty(effect.key.tenant, effect.key.queue, effect.key.group);
   }
   bool operator()(const MembershipSet& effect) const {
     return !effect.membership.empty() && effect.data_version > 0;
@@ -188,9 +187,7 @@ struct WellFormedCheck {
   static bool partitions(const std::vector<Pid>& pids) {
     return !pids.empty() && std::all_of(pids.begin(), pids.end(), [](Pid pid) { return pid.value != 0; });
   }
-  static bool non_empty(std::string_view first, std::string_view second) {
-    return !first.empty() && !second.empty();
-  }
+  static bool non_empty(const auto&... names) { return (!names.empty() && ...); }
 };
 
 }  // namespace

@@ -82,6 +82,9 @@ Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_
 // Returns the row of a queue created implicitly by a push or pop.
 store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::int64_t now_us);
 
+// Emits a new partition of an existing queue, dated no earlier than Cycle::partition_created_min.
+Pid create_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
+                     const Uuid& uuid);
 // Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
@@ -117,8 +120,6 @@ struct Rollback {
 std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
                                  PushOutcome& out);
 
-// Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
-std::string_view common_error(const AckCommand& ack);
 // Must precede the effect that deletes these partitions of one queue.
 void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids);
 // Ends the pause, if there is one, of a group or partition that is about to be deleted.

@@ -71,5 +71,20 @@ TEST_F(Tombstones, APartitionCreatedAgainInTheSameEntryIsDatedAfterItsPredecesso
   EXPECT_EQ(again.last_write_at, node.now + 1);
 }
 
+TEST_F(Tombstones, APartitionThatAPositionCreatesAgainIsDatedAfterItsPredecessor) {
+  mirror("q");
+  node.now += 1000;
+  PushCommand push;
+  push.batches.push_back(batch_of("q", "0", {"a"}));
+  TransactionCommand recreate;
+  recreate.push.batches.push_back(batch_of("q", "1", {"b"}));  // a position needs its queue
+  recreate.positions.push_back(kafka_position("q", 0, "g", 0, ""));
+  const auto outcomes =
+      node.run({node.command(push), node.command(QueueDeleteCommand{"q", 0}), node.command(recreate)});
+  const Pid other = std::get<TransactionOutcome>(outcomes.at(2).body).push.batches.at(0).pid;
+  const Pid again = node.store.find_partition(partition(other).queue, "0").value();
+  EXPECT_EQ(partition(again).created_at, node.now + 1);
+}
+
 }  // namespace
 }  // namespace queen::machine::tombstone_test

@@ -10,7 +10,6 @@
 #include "machine/model/control_entry.h"
 #include "machine/model/erasures.h"
 #include "machine/model/row_lookup.h"
-#include "store/checkpoint/checkpoint_file.h"
 #include "store/typed/lookups.h"
 
 namespace queen::machine {
@@ -130,9 +129,6 @@ class StateCheck {
     return index.find(view_, at) == index.encode(key_);
   }
   bool is_garbage(Pid pid) const { return store::kGarbage.contains(view_, pid); }
-  std::optional<store::PartitionRow> partition_of(Pid pid) const {
-    return store::named_partition(view_, pid);
-  }
 
   // Checks that the queue or partition that owns each row exists. A dead letter can outlive its partition.
   void owners(const store::AnyTable& table) {
@@ -195,7 +191,7 @@ class StateCheck {
   // A deletion of the queue removes its partitions before its row, so a paused one may be gone.
   void paused_partitions(const store::QueueKey& name, const store::QueueRow& row) {
     for (const store::PartitionPause& paused : row.pauses.partitions)
-      if (const auto partition = partition_of(paused.pid))
+      if (const auto partition = store::named_partition(view_, paused.pid))
         expect(partition->tenant == name.tenant && partition->queue == name.queue,
                fmt::format("it pauses partition {} of another queue", paused.pid.value));
   }
@@ -285,7 +281,7 @@ class StateCheck {
       if (!name || !append) return;
       if (pid != name->pid) {
         pid = name->pid;
-        row = is_garbage(*pid) ? std::nullopt : partition_of(*pid);
+        row = is_garbage(*pid) ? std::nullopt : store::named_partition(view_, *pid);
         if (!row && !is_garbage(*pid)) report("its partition does not exist");
         // The first row may start below rows_start.
         if (row && name->base_offset > row->rows_start)
@@ -311,7 +307,7 @@ class StateCheck {
 
   void dead_letter(const store::DlqKey& name, const store::DeadLetterRow& row) {
     if (row.in_log) {
-      const auto partition = partition_of(row.pid);
+      const auto partition = store::named_partition(view_, row.pid);
       expect(partition && partition->tenant == name.tenant && partition->queue == name.queue &&
                  row.offset <= partition->last_offset,
              "its message is not in a partition of its queue");
@@ -322,7 +318,7 @@ class StateCheck {
   }
 
   void dead_letters_at(const store::DlqByPosKey& name, const std::vector<Uuid>& ids) {
-    const auto partition = is_garbage(name.pid) ? std::nullopt : partition_of(name.pid);
+    const auto partition = is_garbage(name.pid) ? std::nullopt : store::named_partition(view_, name.pid);
     if (!partition) return;
     for (const Uuid& id : ids)
       expect(store::kDlq.contains(view_, {partition->tenant, partition->queue, id}),
@@ -384,7 +380,7 @@ class StateCheck {
     if (is_garbage(name.pid)) return;
     const auto query = streams_tenants_.find(name.query_id);
     if (query == streams_tenants_.end()) return report("its query does not exist");
-    const auto partition = partition_of(name.pid);
+    const auto partition = store::named_partition(view_, name.pid);
     expect(!partition || partition->tenant == query->second, "its partition belongs to another tenant");
   }
 

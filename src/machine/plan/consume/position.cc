@@ -72,11 +72,9 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
       cycle.emit(GroupDelete{command.tenant, position.queue, position.group});
     return true;
   }
-  if (!pid) {
-    pid = Pid{cycle.log.next_pid++};
-    cycle.emit(PartitionCreate{*pid, derived_uuid(command.request_id, "position partition", ordinal),
-                               command.tenant, position.queue, position.partition, cycle.now});
-  }
+  if (!pid)
+    pid = create_partition(cycle, command, position.queue, position.partition,
+                           derived_uuid(command.request_id, "position partition", ordinal));
   if (!ensure_group(cycle, command, position, ordinal)) return true;  // the command is rejected
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
   // A position acknowledges every message before it, as a committed offset does in Kafka. One beyond the end
