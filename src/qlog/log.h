@@ -126,11 +126,15 @@ struct LogState {
     std::uint64_t highest_seq = 0;  // upper bound on the seqs in the log
     std::int64_t opened_us = 0;     // time of the entry it was opened for; 0 if recovered empty
     std::int64_t oldest_us = 0;     // timestamp of its oldest message; 0 = none
-    ActiveIndex index;
-    SeqPoints points;
+    ActiveIndex index = {};
+    SeqPoints points = {};
     FileVersion version = FileVersion::v2;
 
     bool empty() const { return length <= kFileHeaderBytes; }
+    void add(const IndexRecord& record) {
+      oldest_us = oldest_us == 0 ? record.created_at : std::min(oldest_us, record.created_at);
+      index.add(record);
+    }
   } active;
 };
 

@@ -96,11 +96,11 @@ ReadView::ReadView(const Store& store) : store_(store) {
 ReadView::~ReadView() {
   store_.state_->mutex.unlock();
 }
-Store::WriteLock::WriteLock(Store& store) : store_(&store) {
+Store::WriteLock::WriteLock(Store& store) : store_(store) {
   store.state_->mutex.lock();
 }
 Store::WriteLock::~WriteLock() {
-  if (store_ != nullptr) store_->state_->mutex.unlock();
+  store_.state_->mutex.unlock();
 }
 
 void Store::State::verify_read(Keyspace keyspace, BytesView key, const detail::Table::RowRef& row) const {

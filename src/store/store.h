@@ -134,11 +134,11 @@ class Store::WriteLock {
  public:
   explicit WriteLock(Store& store);
   ~WriteLock();
-  WriteLock(WriteLock&& other) noexcept : store_(std::exchange(other.store_, nullptr)) {}
-  WriteLock& operator=(WriteLock&&) = delete;
+  WriteLock(const WriteLock&) = delete;
+  WriteLock& operator=(const WriteLock&) = delete;
 
  private:
-  Store* store_;
+  Store& store_;
 };
 
 }  // namespace queen::store

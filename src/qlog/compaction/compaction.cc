@@ -13,17 +13,19 @@
 
 namespace queen::qlog::detail {
 
-// Seals files by age and removes empty logs.
-class IdlePass {
+// Seals files by age and removes empty logs. Reclaimer and DirectoryBuilder work on the sealed files.
+class CompactionImpl final : public LogCompaction {
  public:
-  // The arguments must outlive this object.
-  IdlePass(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings)
-      : logs_(logs), host_(host), settings_(settings) {}
+  // `logs` and `host` must outlive this object.
+  CompactionImpl(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings)
+      : logs_(logs), host_(host), settings_(settings) {
+    INVARIANT(settings_.clock != nullptr, "compaction requires a clock");
+  }
 
-  // Implements LogCompaction::idle_pass.
-  Result<IdleReport> run(std::int64_t now_us, const SealLimits& limits);
-  // Returns false if it must be retried. An error means that the logs are poisoned.
-  Result<bool> seal(Log& log, std::int64_t now_us);
+  Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits) override;
+  ReclaimReport reclaim_pass() override;
+  void begin_purge(EntryIndex index) override { reclaimer_.begin_purge(index); }
+  Result<bool> purge_pass(std::int64_t now_us) override;
 
  private:
   struct Removal {
@@ -37,7 +39,8 @@ class IdlePass {
   bool removable(const Log& log);
   bool plan_removal(Log& log);
   Status finish_removals(IdleReport& report);
-  // Returns false if the removal must be retried. An error means that the logs are poisoned.
+  // These return false if they must be retried. An error means that the logs are poisoned.
+  Result<bool> seal(Log& log, std::int64_t now_us);
   Result<bool> finish_removal(const Removal& removal, IdleReport& report);
   Status rename_to_dead(Log& log) REQUIRES(log.log_lock());
   Status write_removal_marker();
@@ -45,7 +48,10 @@ class IdlePass {
 
   QueueLogsImpl& logs_;
   CompactionHost& host_;
-  const CompactionSettings& settings_;
+  const CompactionSettings settings_;
+  Reclaimer reclaimer_{logs_, host_, settings_};
+  DirectoryBuilder directories_{logs_, [this] { return host_.should_continue(); }};
+  std::int64_t next_release_us_ = 0;
   std::vector<Removal> removals_;
   LogId next_;                   // where the next pass resumes
   bool marker_written_ = false;  // the REMOVED marker is durable
@@ -56,6 +62,8 @@ namespace {
 constexpr std::uint32_t kStepsMax = 64;  // seals and removals per pass
 // On a full disk, smaller files still wait for their age, because a seal takes blocks for two new files.
 constexpr std::uint64_t kEarlySealBytesMin = 64 << 10;
+// An index that is not searched for this long has its resident pages released.
+constexpr std::int64_t kReleasePagesEveryUs = 30'000'000;
 
 bool has_reached(const SealLimit& limit, const ActiveFile& file, std::int64_t now_us) {
   return !file.empty &&
@@ -65,27 +73,27 @@ bool has_reached(const SealLimit& limit, const ActiveFile& file, std::int64_t no
 }  // namespace
 
 // Only per-queue logs are removed; shared logs and the system log would soon be needed again.
-bool IdlePass::is_per_queue(LogId log) const {
+bool CompactionImpl::is_per_queue(LogId log) const {
   return log != kSystemLog && logs_.layout().shards == 0;
 }
 
-bool IdlePass::old_enough(const ActiveFile& file, std::int64_t now_us) const {
+bool CompactionImpl::old_enough(const ActiveFile& file, std::int64_t now_us) const {
   return settings_.seal_age_us > 0 && now_us - file.since_us >= settings_.seal_age_us;
 }
 
 // Recovery must never truncate a sealed file, so its entries must first be synced in every log they touch.
-bool IdlePass::sealable(const ActiveFile& file) const {
+bool CompactionImpl::sealable(const ActiveFile& file) const {
   return !file.empty && !file.unsynced && file.highest_seq <= logs_.synced_index();
 }
 
 // A pending unlink would hit the file that has the same id in a recreated log.
-bool IdlePass::removable(const Log& log) {
+bool CompactionImpl::removable(const Log& log) {
   const ActiveFile file = log.active_file();
   return file.empty && !file.unsynced && log.sealed_files()->empty() && log.obsolete_files().empty() &&
          file.first_seq <= host_.recovery_floor().value;
 }
 
-Result<IdleReport> IdlePass::run(std::int64_t now_us, const SealLimits& limits) {
+Result<IdleReport> CompactionImpl::idle_pass(std::int64_t now_us, const SealLimits& limits) {
   IdleReport report;
   if (auto done = finish_removals(report); !done) return done.error();
   const auto ids = logs_.log_ids();
@@ -114,7 +122,7 @@ Result<IdleReport> IdlePass::run(std::int64_t now_us, const SealLimits& limits) 
   return report;
 }
 
-Result<bool> IdlePass::seal(Log& log, std::int64_t now_us) {
+Result<bool> CompactionImpl::seal(Log& log, std::int64_t now_us) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   if (log.removed()) return false;
@@ -131,7 +139,7 @@ Result<bool> IdlePass::seal(Log& log, std::int64_t now_us) {
   return true;
 }
 
-bool IdlePass::plan_removal(Log& log) {
+bool CompactionImpl::plan_removal(Log& log) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   if (log.removed() || !removable(log)) return false;
@@ -144,7 +152,7 @@ bool IdlePass::plan_removal(Log& log) {
   return true;
 }
 
-Status IdlePass::finish_removals(IdleReport& report) {
+Status CompactionImpl::finish_removals(IdleReport& report) {
   for (auto next = removals_.begin(); next != removals_.end();) {
     if (logs_.poisoned() || !host_.should_continue() || report.removed >= kStepsMax) break;
     if (next->checkpoints_begun >= host_.checkpoints_durable()) {
@@ -158,7 +166,7 @@ Status IdlePass::finish_removals(IdleReport& report) {
   return {};
 }
 
-Result<bool> IdlePass::finish_removal(const Removal& removal, IdleReport& report) {
+Result<bool> CompactionImpl::finish_removal(const Removal& removal, IdleReport& report) {
   const auto log = logs_.find(removal.log);
   if (!log) return true;
   {
@@ -186,7 +194,7 @@ Result<bool> IdlePass::finish_removal(const Removal& removal, IdleReport& report
 
 // The rename is synced before a waiting writer can recreate the log, so that a crash cannot restore the old
 // directory in place of the new one.
-Status IdlePass::rename_to_dead(Log& log) {
+Status CompactionImpl::rename_to_dead(Log& log) {
   INVARIANT(is_per_queue(log.id()), "the shared log {} is removed", log.id().value);
   INVARIANT(log.active_file().empty, "log {} is removed with {} bytes", log.id().value,
             log.active_file().bytes);
@@ -211,7 +219,7 @@ Status IdlePass::rename_to_dead(Log& log) {
 
 // Once a log is removed, the remaining logs no longer cover every entry from index 1. The marker file makes a
 // boot without a store fail instead of replaying an incomplete history.
-Status IdlePass::write_removal_marker() {
+Status CompactionImpl::write_removal_marker() {
   if (marker_written_) return {};
   SharedState& shared = logs_.shared();
   const auto marker = shared.disk.open(removal_marker_path(shared.options.directory), disk::Open::create);
@@ -222,7 +230,7 @@ Status IdlePass::write_removal_marker() {
   return {};
 }
 
-void IdlePass::sweep(LogId log) {
+void CompactionImpl::sweep(LogId log) {
   SharedState& shared = logs_.shared();
   const auto done = sweep_dead(shared.disk, dead_directory(shared.options.directory, log));
   if (done) {
@@ -233,61 +241,26 @@ void IdlePass::sweep(LogId log) {
   shared.log.warn("log_cleanup_failed", {{"log", log.value}, {"error", done.error().what}});
 }
 
-namespace {
-
-// An index that is not searched for this long has its resident pages released.
-constexpr std::int64_t kReleasePagesEveryUs = 30'000'000;
-
-class CompactionImpl final : public LogCompaction {
- public:
-  CompactionImpl(QueueLogsImpl& logs, CompactionHost& host, CompactionSettings settings)
-      : settings_(settings),
-        logs_(logs),
-        idle_(logs, host, settings_),
-        reclaimer_(logs, host, settings_),
-        directories_(logs, [&host] { return host.should_continue(); }) {
-    INVARIANT(settings_.clock != nullptr, "compaction requires a clock");
+Result<bool> CompactionImpl::purge_pass(std::int64_t now_us) {
+  const auto unsealed = reclaimer_.request_seals();
+  std::uint32_t steps = 0;
+  for (auto log = unsealed.begin(); log != unsealed.end() && steps < kStepsMax && !logs_.poisoned(); ++log) {
+    const auto sealed = seal(**log, now_us);
+    if (!sealed) return sealed;
+    if (*sealed) ++steps;
   }
+  return unsealed.empty() && reclaimer_.finish_purge();
+}
 
-  Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits) override {
-    return idle_.run(now_us, limits);
-  }
-  void begin_purge(EntryIndex index) override { reclaimer_.begin_purge(index); }
-  Result<bool> purge_pass(std::int64_t now_us) override {
-    const auto unsealed = reclaimer_.request_seals();
-    std::uint32_t steps = 0;
-    for (auto log = unsealed.begin(); log != unsealed.end() && steps < kStepsMax && !logs_.poisoned();
-         ++log) {
-      const auto sealed = idle_.seal(**log, now_us);
-      if (!sealed) return sealed;
-      if (*sealed) ++steps;
-    }
-    return unsealed.empty() && reclaimer_.finish_purge();
-  }
-  ReclaimReport reclaim_pass() override {
-    const ReclaimReport report = reclaimer_.pass();
-    directories_.pass();
-    release_idle_indexes();
-    return report;
-  }
-
- private:
-  void release_idle_indexes() {
-    const std::int64_t now = settings_.clock->mono_us();
-    if (now < next_release_us_) return;
+ReclaimReport CompactionImpl::reclaim_pass() {
+  const ReclaimReport report = reclaimer_.pass();
+  directories_.pass();
+  if (const std::int64_t now = settings_.clock->mono_us(); now >= next_release_us_) {
     next_release_us_ = now + kReleasePagesEveryUs;
     logs_.shared().indexes.release_idle_pages();
   }
-
-  const CompactionSettings settings_;
-  QueueLogsImpl& logs_;
-  std::int64_t next_release_us_ = 0;
-  IdlePass idle_;
-  Reclaimer reclaimer_;
-  DirectoryBuilder directories_;
-};
-
-}  // namespace
+  return report;
+}
 
 std::unique_ptr<LogCompaction> QueueLogsImpl::make_compaction(CompactionHost& host,
                                                               CompactionSettings settings) {

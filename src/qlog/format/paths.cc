@@ -105,8 +105,7 @@ Result<std::vector<std::uint64_t>> list_cuts(disk::Disk& disk, const std::string
   if (!names) return names.error();
   std::vector<std::uint64_t> numbers;
   for (const auto& [name, is_directory] : *names) {
-    std::uint64_t number = 0;
-    std::from_chars(name.data(), name.data() + name.size(), number);
+    const std::uint64_t number = to_number<std::uint64_t>(name).value_or(0);
     if (is_directory && number > 0 && name == fmt::format("{:06}", number)) numbers.push_back(number);
   }
   std::ranges::sort(numbers);

@@ -1,7 +1,5 @@
 #include "qlog/format/stored_batch.h"
 
-#include <algorithm>
-
 namespace queen::qlog {
 namespace {
 

@@ -1,7 +1,6 @@
 #include "qlog/index/directory_file.h"
 
 #include <algorithm>
-#include <tuple>
 
 #include "base/hash.h"
 #include "wire/binary.h"

@@ -22,12 +22,11 @@ Status link_log_files(disk::Disk& disk, const std::string& from, const std::stri
     auto linked = link_required(disk, detail::record_file(from, log, id), detail::record_file(to, log, id));
     if (!linked) return linked;
   }
-  const auto names = disk.list(detail::log_directory(from, log));
-  if (!names) return names.error();
-  for (const auto& entry : *names) {
-    const auto id = detail::parse_file_name(entry.name, ".qlog");
-    if (!id || *id > listed.back() || std::ranges::binary_search(listed, *id)) continue;
-    auto linked = disk.link(detail::record_file(from, log, *id), detail::record_file(to, log, *id));
+  const auto ids = detail::list_record_files(disk, from, log);
+  if (!ids) return ids.error();
+  for (const std::uint32_t id : *ids) {
+    if (id > listed.back() || std::ranges::binary_search(listed, id)) continue;
+    auto linked = disk.link(detail::record_file(from, log, id), detail::record_file(to, log, id));
     if (!linked && linked.error().code != Errc::not_found) return linked;
   }
   return {};

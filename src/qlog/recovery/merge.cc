@@ -75,25 +75,19 @@ struct Collected {
   }
 };
 
-// The callbacks needed to read and check an entry.
-struct Readers {
-  const AppendsOf& appends_of;
-  const ReadEntry& read_entry;
-  DamagePolicy& policy;
-};
-
-Result<bool> complete(const Collected& all, Parts parts, const Readers& readers) {
-  if (auto done = check_parts(parts, readers.policy); !done) return std::move(done).error();
+Result<bool> complete(const Collected& all, Parts parts, const AppendsOf& appends_of,
+                      const ReadEntry& read_entry, DamagePolicy& policy) {
+  if (auto done = check_parts(parts, policy); !done) return std::move(done).error();
   const EntryPart* whole = whole_of(parts);
   if (parts.size() < parts.front().copies) return false;
   if (whole == nullptr) return true;  // already reported by check_parts()
-  const auto entry = readers.read_entry(replay_of(*whole));
+  const auto entry = read_entry(replay_of(*whole));
   if (!entry) return entry.error();
-  const auto appends = readers.appends_of(entry->entry);
+  const auto appends = appends_of(entry->entry);
   if (appends) return all.has_messages(whole->seq, *appends);
-  auto done = readers.policy.damage({FindingKind::invalid_entry, {}, whole->position},
-                                    boot_error("entry {} in log q{} cannot be read: {}", whole->seq,
-                                               whole->log.value, appends.error().what));
+  auto done = policy.damage({FindingKind::invalid_entry, {}, whole->position},
+                            boot_error("entry {} in log q{} cannot be read: {}", whole->seq, whole->log.value,
+                                       appends.error().what));
   if (!done) return std::move(done).error();
   return true;
 }
@@ -275,7 +269,7 @@ Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>&
        ++merged.truncate_from) {
     const Parts parts = all.at(at);
     if (parts.front().seq != merged.truncate_from) break;
-    const auto whole = complete(all, parts, {appends_of, read_entry, policy});
+    const auto whole = complete(all, parts, appends_of, read_entry, policy);
     if (!whole) return whole.error();
     if (!*whole) break;
     if (const EntryPart* found = whole_of(parts)) merged.replay.push_back(replay_of(*found));

@@ -242,7 +242,7 @@ class Recovery {
     if (auto done = disk().sync_dir(disk::parent_directory(root())); !done) return done;
     // If this boot has written a truncation marker, that has replaced the leftover of an earlier attempt.
     for (const auto& path : directory.leftovers)
-      if (auto done = disk().remove_file(path); !done && done.error().code != Errc::not_found) return done;
+      if (auto done = remove_if_exists(disk(), path); !done) return done;
     for (const auto& path : directory.dead)
       if (auto done = sweep_dead(disk(), path); !done) return done;
     if (layout_is_new_)

@@ -148,12 +148,8 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   std::ranges::reverse(state.sealed);
   state.directories = load_directories(disk, root, image);
   state.unlisted = std::move(image.unlisted);
-  for (const auto& record : image.active_records) {
-    if (record.position >= state.active.length) continue;
-    state.active.oldest_us =
-        state.active.oldest_us == 0 ? record.created_at : std::min(state.active.oldest_us, record.created_at);
-    state.active.index.add(record);
-  }
+  for (const auto& record : image.active_records)
+    if (record.position < state.active.length) state.active.add(record);
   if (auto done = disk.sync_dir(directory); !done) return std::move(done).error();
   return state;
 }

@@ -10,6 +10,7 @@
 #include "qlog/queue_logs_impl.h"
 #include "qlog/verify/scrub.h"
 #include "qlog/verify/verify.h"
+#include "wire/binary.h"
 
 namespace queen::qlog::detail {
 
@@ -56,9 +57,7 @@ class LogScrubber final : public LogScrub {
 namespace {
 
 std::uint64_t hash_of(const IndexRecord& record) {
-  IndexEncoder encoder(1);
-  encoder.add(record);
-  return xxh3_64(BytesView(std::move(encoder).finish(0, 0)).substr(kIndexHeaderBytes));
+  return xxh3_64(wire::to_binary(record));
 }
 
 }  // namespace

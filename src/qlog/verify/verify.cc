@@ -254,8 +254,7 @@ void DirectoryCheck::finish(const LogImage& image) {
                                  listed.size() - actual, listed.size()));
     for (const std::uint32_t id : omitted_) {
       // Reclaim had unlinked the file when the directory was built, and a crash undid the unlink.
-      const bool leftover = std::ranges::find(image.unlisted, id) != image.unlisted.end();
-      if (used.directory->covers(id) && !leftover)
+      if (used.directory->covers(id) && !lists_file(image.unlisted, id))
         report_mismatch(used, 0, fmt::format("it omits file {}, which hides that file from reads", id));
     }
   }
@@ -282,9 +281,32 @@ class PartTable {
   PartTable(std::size_t parts_max, DamagePolicy& policy) : parts_max_(parts_max), policy_(policy) {}
 
   // Ignores parts outside the seq range of the current pass.
-  void add(const EntryPart& part);
+  void add(const EntryPart& part) {
+    // An entry that touches only one log has no other part to compare with.
+    if (part.seq < from_ || part.seq >= to_ || (part.copies == 1 && part.whole)) return;
+    waiting_[part.seq].push_back(part);
+    ++parts_;
+    while (parts_ > parts_max_ && waiting_.size() > 1) {
+      const auto last = std::prev(waiting_.end());
+      to_ = last->first;
+      parts_ -= last->second.size();
+      waiting_.erase(last);
+    }
+  }
+
   // Checks the collected parts. Returns true if another pass is needed.
-  bool next_pass();
+  bool next_pass() {
+    for (auto& [seq, parts] : waiting_) {
+      std::ranges::sort(parts, {}, &EntryPart::log);
+      ignore(check_parts(parts, policy_), "the policy records the damage");
+    }
+    waiting_.clear();
+    parts_ = 0;
+    if (to_ == ~std::uint64_t{0}) return false;
+    from_ = to_;
+    to_ = ~std::uint64_t{0};
+    return true;
+  }
 
  private:
   const std::size_t parts_max_;
@@ -293,32 +315,6 @@ class PartTable {
   std::size_t parts_ = 0;
   std::uint64_t from_ = 0, to_ = ~std::uint64_t{0};  // seqs of this pass, `to_` exclusive
 };
-
-void PartTable::add(const EntryPart& part) {
-  // An entry that touches only one log has no other part to compare with.
-  if (part.seq < from_ || part.seq >= to_ || (part.copies == 1 && part.whole)) return;
-  waiting_[part.seq].push_back(part);
-  ++parts_;
-  while (parts_ > parts_max_ && waiting_.size() > 1) {
-    const auto last = std::prev(waiting_.end());
-    to_ = last->first;
-    parts_ -= last->second.size();
-    waiting_.erase(last);
-  }
-}
-
-bool PartTable::next_pass() {
-  for (auto& [seq, parts] : waiting_) {
-    std::ranges::sort(parts, {}, &EntryPart::log);
-    ignore(check_parts(parts, policy_), "the policy records the damage");
-  }
-  waiting_.clear();
-  parts_ = 0;
-  if (to_ == ~std::uint64_t{0}) return false;
-  from_ = to_;
-  to_ = ~std::uint64_t{0};
-  return true;
-}
 
 namespace {
 

@@ -26,6 +26,14 @@ constexpr std::int64_t kFirstPauseUs = 1'000;
 constexpr std::int64_t kPauseUsMax = 250'000;
 constexpr std::int64_t kPausesUsMax = 10'000'000;
 
+LogState::Active empty_active(std::uint32_t id, std::uint64_t first_seq, std::int64_t now_us) {
+  return {.id = id,
+          .length = kFileHeaderBytes,
+          .first_seq = first_seq,
+          .highest_seq = first_seq - 1,
+          .opened_us = now_us};
+}
+
 }  // namespace
 
 bool out_of_descriptors(const Error& error) {
@@ -143,14 +151,7 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
   if (auto done = shared_.sync_dir(root); !done) return done;
   shared_.files.insert(first_key(1), std::move(*file), 1);
   const MutexLock guard(mutex_);
-  active_ = {.id = 1,
-             .length = kFileHeaderBytes,
-             .first_seq = first_seq,
-             .highest_seq = first_seq - 1,
-             .opened_us = now_us,
-             .oldest_us = 0,
-             .index = {},
-             .points = {}};
+  active_ = empty_active(1, first_seq, now_us);
   disk_bytes_ = kFileHeaderBytes;
   return {};
 }
@@ -229,14 +230,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   if (active().length >= SeqPoints::kStrideBytes)
     shared_.keep_points(first_key(active().id), active().points);
   next_id_.reset();
-  LogState::Active outgoing{.id = next,
-                            .length = kFileHeaderBytes,
-                            .first_seq = first_seq,
-                            .highest_seq = std::max(active().highest_seq, first_seq - 1),
-                            .opened_us = now_us,
-                            .oldest_us = 0,
-                            .index = {},
-                            .points = {}};
+  LogState::Active outgoing = empty_active(next, first_seq, now_us);
   const MutexLock guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
   sealed_ = std::move(sealed);
@@ -317,9 +311,7 @@ void Log::publish(const Written& written) {
     INVARIANT(record.position + record.length <= written_bytes_, "a record ends at {} in a write of {} bytes",
               record.position + record.length, written_bytes_);
     record.position += active_.length;
-    active_.oldest_us =
-        active_.oldest_us == 0 ? record.created_at : std::min(active_.oldest_us, record.created_at);
-    active_.index.add(record);
+    active_.add(record);
   }
   if (active_.opened_us == 0) active_.opened_us = written.now_us;
   active_.points.add(active_.length, active_.highest_seq);

@@ -76,7 +76,7 @@ class CheckpointFactory {
 Result<bool> checkpoint_exists(const std::string& directory);
 
 // Opens or creates `directory`/data.mdb with synchronous commits. The parent directory must exist.
-// `map_bytes` is the initial map size (0 = 64 GiB); it grows when half full. An existing file is validated
+// `map_bytes` is the initial map size (0 = 2 GiB); it grows when half full. An existing file is validated
 // before LMDB maps it. Errors: corrupt (names the path and cause), unavailable (cannot create or sync the
 // directory).
 Result<std::unique_ptr<CheckpointFile>> open_lmdb_checkpoint(const std::string& directory,

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "store/checkpoint/journal.h"
 #include "store/schema/keyspace.h"
+#include "wire/binary.h"
 
 // Layout of LMDB 0.9 on a 64-bit little-endian machine, from mdb.c (MDB_page, MDB_meta, MDB_db, MDB_node).
 namespace queen::store::detail {
@@ -21,7 +22,6 @@ namespace {
 
 constexpr std::size_t kPageHeaderBytes = 16;
 constexpr std::size_t kNodeHeaderBytes = 8;
-constexpr std::size_t kTreeBytes = 48;
 constexpr std::size_t kMetaBytes = 152;
 constexpr std::uint32_t kMagic = 0xBEEFC0DE;
 constexpr std::uint32_t kDataVersion = 1;
@@ -39,21 +39,11 @@ struct Tree {
   std::uint32_t pad = 0;
   std::uint16_t flags = 0;
   std::uint16_t depth = 0;
+  std::uint64_t branch_pages = 0, leaf_pages = 0, overflow_pages = 0;
   std::uint64_t entries = 0;
   std::uint64_t root = 0;
 };
-
-Tree read_tree(BytesView bytes) {
-  ByteReader reader(bytes);
-  Tree out;
-  out.pad = reader.le<std::uint32_t>();
-  out.flags = reader.le<std::uint16_t>();
-  out.depth = reader.le<std::uint16_t>();
-  reader.take(24);  // counts of branch, leaf and overflow pages
-  out.entries = reader.le<std::uint64_t>();
-  out.root = reader.le<std::uint64_t>();
-  return out;
-}
+BOOST_DESCRIBE_STRUCT(Tree, (), (pad, flags, depth, branch_pages, leaf_pages, overflow_pages, entries, root))
 
 struct Meta {
   Tree free_pages;
@@ -61,6 +51,7 @@ struct Meta {
   std::uint64_t last_page = 0;
   std::uint64_t transaction = 0;
 };
+BOOST_DESCRIBE_STRUCT(Meta, (), (free_pages, main, last_page, transaction))
 
 struct Node {
   std::uint16_t flags = 0;
@@ -172,11 +163,7 @@ Result<Meta> FileChecker::read_meta(std::uint64_t page) {
   if (version != kDataVersion)
     return corruption(fmt::format("LMDB data version {} is not {}", version, kDataVersion));
   reader.take(16);  // address and size of the map
-  Meta out;
-  out.free_pages = read_tree(reader.take(kTreeBytes));
-  out.main = read_tree(reader.take(kTreeBytes));
-  out.last_page = reader.le<std::uint64_t>();
-  out.transaction = reader.le<std::uint64_t>();
+  const auto out = wire::BinaryReader<>(reader.rest()).next<Meta>();
   if (out.free_pages.flags != kIntegerKey || out.main.flags != 0)
     return corruption(fmt::format("meta page {} is damaged: flags {:#x} and {:#x}", page,
                                   out.free_pages.flags, out.main.flags));
@@ -286,8 +273,8 @@ Status FileChecker::walk_leaf(const Node& node, TreeKind kind, std::uint64_t pag
     return {};
   }
   if (kind == TreeKind::trees) {
-    if (value->size() != kTreeBytes) return corruption("a table's root is damaged");
-    const Tree tree = read_tree(*value);
+    Tree tree;
+    if (!wire::read_binary(*value, tree)) return corruption("a table's root is damaged");
     if (tree.flags != 0) return corruption(fmt::format("a table has flags {:#x}", tree.flags));
     tables_.push_back({Bytes(node.key), tree, page});
     return {};

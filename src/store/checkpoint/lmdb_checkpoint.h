@@ -17,7 +17,8 @@ inline constexpr std::uint64_t kStoreFormat = 2;
 inline constexpr std::string_view kIncompatibleVersionAdvice = "start the version of Queen that wrote it";
 
 struct MapSizePolicy {
-  std::uint64_t bytes = std::uint64_t{64} << 30;
+  // Each Raft group has a map, and some arm64 kernels give a process only 512 GiB of addresses.
+  std::uint64_t bytes = std::uint64_t{2} << 30;
   bool grows = true;  // grow to four times the used size when more than half full
 };
 

@@ -3,29 +3,18 @@
 #include "base/strings.h"
 
 namespace queen::store {
-namespace {
-
-Bytes numbered(std::string_view prefix, std::uint64_t number) {
-  Bytes out(prefix);
-  out += std::to_string(number);
-  return out;
-}
-
-}  // namespace
 
 Bytes meta_apply_skipped(EntryIndex index) {
-  return numbered(kMetaApplySkippedPrefix, index.value);
+  return Bytes(kMetaApplySkippedPrefix) + std::to_string(index.value);
 }
 Bytes meta_qlog_tail(LogId log) {
-  return numbered(kMetaQlogTailPrefix, log.value);
+  return Bytes(kMetaQlogTailPrefix) + std::to_string(log.value);
 }
 Bytes meta_qlog_files(LogId log) {
-  return numbered(kMetaQlogFilesPrefix, log.value);
+  return Bytes(kMetaQlogFilesPrefix) + std::to_string(log.value);
 }
 Bytes meta_rows(Keyspace keyspace) {
-  Bytes out(kMetaRowsPrefix);
-  out += name_of(keyspace);
-  return out;
+  return Bytes(kMetaRowsPrefix).append(name_of(keyspace));
 }
 
 std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key) {

@@ -1,6 +1,5 @@
 #include "store/schema/rows.h"
 
-#include "base/invariant.h"
 #include "base/varint.h"
 #include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
@@ -65,42 +64,34 @@ void row_layout(auto& io, auto& row) {
   io(row);
 }
 
-void row_layout(auto& io, Is<QueueRow> auto& row) {
-  constexpr auto kFieldsOfVersion = std::to_array<std::size_t>({0, 23, 24, 25, 29, 32, 34});
+// For a row whose versions only add fields. `counts` has the number of fields in each version from 1, except
+// the newest, which has all.
+void versioned_fields(auto& io, auto& row, std::initializer_list<std::size_t> counts) {
   std::uint8_t version = row.version();
   io(version);
-  first_fields(io, row, version < kFieldsOfVersion.size() ? kFieldsOfVersion[version] : SIZE_MAX);
+  const bool is_older = version >= 1 && version <= counts.size();
+  first_fields(io, row, is_older ? std::data(counts)[version - 1] : SIZE_MAX);
   io.require(version == row.version());
+}
+
+void row_layout(auto& io, Is<QueueRow> auto& row) {
+  versioned_fields(io, row, {23, 24, 25, 29, 32, 34});
 }
 
 void row_layout(auto& io, Is<StagedRow> auto& row) {
-  std::uint8_t version = row.version();
-  io(version);
-  first_fields(io, row, version < 3 ? StagedRow::kOriginalFields : SIZE_MAX);
-  io.require(version == row.version());
+  versioned_fields(io, row, {StagedRow::kOriginalFields, StagedRow::kOriginalFields});
 }
 
 void row_layout(auto& io, Is<GroupRow> auto& row) {
-  constexpr std::size_t kFieldsOfVersion1 = 11;
-  std::uint8_t version = row.version();
-  io(version);
-  first_fields(io, row, version == 1 ? kFieldsOfVersion1 : SIZE_MAX);
-  io.require(version == row.version());
+  versioned_fields(io, row, {11});
 }
 
 void row_layout(auto& io, Is<SequenceRow> auto& row) {
-  constexpr std::size_t kFieldsOfVersion1 = 4;
-  std::uint8_t version = row.version();
-  io(version);
-  first_fields(io, row, version == 1 ? kFieldsOfVersion1 : SIZE_MAX);
-  io.require(version == row.version());
+  versioned_fields(io, row, {4});
 }
 
 void row_layout(auto& io, Is<ErasureRow> auto& row) {
-  std::uint8_t version = row.version();
-  io(version);
-  first_fields(io, row, version == 1 ? ErasureRow::kOriginalFields : SIZE_MAX);
-  io.require(version == row.version());
+  versioned_fields(io, row, {ErasureRow::kOriginalFields});
 }
 
 void row_layout(auto& io, Is<CursorRow> auto& row) {
