@@ -24,7 +24,7 @@ constexpr std::size_t kSecretBytesMin = 8;
 constexpr std::size_t kSecretBytesMax = 256;
 constexpr std::size_t kSplitThresholdBytes = 24;        // longer secrets are matched by halves
 constexpr std::uint64_t kRegionBytesMax = 64ULL << 30;  // larger regions are sanitizer shadow memory
-constexpr std::uint64_t kPageBytes = 4096;
+constexpr std::uint64_t kPageBytesMin = 4096, kPageBytesMax = 64 << 10;
 constexpr int kUnreadablePagesMax = 1024;
 constexpr int kPassesMax = 4;
 constexpr unsigned char kMask = 0xA7;
@@ -35,9 +35,13 @@ struct Secret {
   std::size_t size = 0;
   unsigned char masked[kSecretBytesMax] = {};
 };
-struct alignas(kPageBytes) SecretTable : std::array<Secret, kSettingSlots + kTransientSlots> {
-};  // aligned for madvise()
-SecretTable g_secrets;
+// madvise() takes whole pages. The table is padded, because older kernels ignore an alignment above theirs.
+struct PaddedSecrets {
+  char before[kPageBytesMax] = {};
+  std::array<Secret, kSettingSlots + kTransientSlots> table;
+  char after[kPageBytesMax] = {};
+} g_padded;
+auto& g_secrets = g_padded.table;
 // A part of g_secrets in which a new secret replaces the oldest.
 struct SecretRing {
   std::size_t first = 0, size = 0, added = 0;
@@ -105,7 +109,7 @@ class Scrubber {
       if (got <= 0) {
         // A page that cannot be read cannot be dumped either.
         if (++unreadable_ > kUnreadablePagesMax) return;
-        from += kPageBytes;
+        from += kPageBytesMin;
         continue;
       }
       const auto size = static_cast<std::size_t>(got);
@@ -265,7 +269,8 @@ std::size_t scrub_secrets() {
 }
 
 void scrub_secrets_on_fatal_signals() {
-  ::madvise(&g_secrets, sizeof g_secrets, MADV_DONTDUMP);
+  const std::size_t lead = reinterpret_cast<std::uintptr_t>(&g_secrets) % kPageBytesMax;
+  ::madvise(std::end(g_padded.before) - lead, lead + sizeof g_secrets, MADV_DONTDUMP);
   struct sigaction action = {};
   action.sa_handler = on_fatal_signal;
   sigemptyset(&action.sa_mask);

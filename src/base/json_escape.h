@@ -3,6 +3,8 @@
 
 #if defined(__SSE2__)
 #include <emmintrin.h>
+#elif defined(__aarch64__)
+#include <arm_neon.h>
 #endif
 
 namespace queen {
@@ -21,6 +23,15 @@ inline const char* find_json_escape(const char* at, const char* end) {
     const int mask = _mm_movemask_epi8(hit);
     if (mask != 0) return at + __builtin_ctz(static_cast<unsigned>(mask));
     at += 16;
+  }
+#elif defined(__aarch64__)
+  for (; end - at >= 16; at += 16) {
+    const uint8x16_t chunk = vld1q_u8(reinterpret_cast<const unsigned char*>(at));
+    const uint8x16_t hit = vcltq_u8(chunk, vdupq_n_u8(0x20)) | vceqq_u8(chunk, vdupq_n_u8('"')) |
+                           vceqq_u8(chunk, vdupq_n_u8('\\'));
+    // Narrowing leaves four bits for each byte.
+    const auto mask = vget_lane_u64(vreinterpret_u64_u8(vshrn_n_u16(vreinterpretq_u16_u8(hit), 4)), 0);
+    if (mask != 0) return at + __builtin_ctzll(mask) / 4;
   }
 #endif
   while (at < end && *at != '"' && *at != '\\' && static_cast<unsigned char>(*at) >= 0x20) ++at;

@@ -42,7 +42,7 @@ void Job::suspend(std::int64_t us, Executor::Work chain) {
 void Job::wake() {
   if (waking_.exchange(true)) return;
   lane_.post([this] {
-    waking_ = false;
+    waking_.exchange(false);  // unlike a store, this acquires the writes of the callers that found it set
     if (const auto next = resting_.lock(); next) run_step(next->run, std::exchange(next->chain, nullptr));
   });
 }
