@@ -122,7 +122,7 @@ Task<http::Response> run_copy(const Request& request, std::size_t number) {
   const SharedContext group = serving_context(*request.context->group.all, number);
   if (!group) co_return co_await relay_copy(request, number);
   co_return co_await completion<http::Response>([&](auto done) {
-    const auto copy = std::make_shared<Request>(request.route, group, request.http,
+    const auto copy = std::make_shared<Request>(request.route, group, http::Request(request.http),
                                                 http::Responder::to_callback(std::move(done)));
     copy->tenant = request.tenant;
     copy->keep_alive = request.keep_alive;
@@ -145,7 +145,7 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
   Endpoint(Route declared, std::shared_ptr<const Contexts> groups)
       : route(std::move(declared)), contexts(std::move(groups)) {}
 
-  void handle(http::Request received, http::Responder responder, std::uint64_t decoded_bytes) const {
+  void handle(http::Request&& received, http::Responder responder, std::uint64_t decoded_bytes) const {
     SharedContext relayed = std::static_pointer_cast<Context>(std::move(received.relayed));
     const bool spreads = in_every_group && !relayed;
     const auto request =
@@ -204,7 +204,7 @@ SharedContext serving_context(const Contexts& contexts, std::size_t group) {
 
 void add_route(http::Routes& routes, Route route, std::shared_ptr<const Contexts> contexts) {
   const auto endpoint = std::make_shared<const Endpoint>(std::move(route), std::move(contexts));
-  const auto handler = [endpoint](http::Request request, http::Responder responder) {
+  const auto handler = [endpoint](http::Request&& request, http::Responder responder) {
     const std::uint64_t bytes = decoded_size(request.body);
     if (bytes < kLargeRequestBytes) return endpoint->handle(std::move(request), std::move(responder), bytes);
     // Parsing 60 MiB takes about half a second, in which this thread would serve nobody else.

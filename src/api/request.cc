@@ -42,7 +42,7 @@ const std::string* path_parameter(const Request& request, std::string_view name)
 
 }  // namespace
 
-Request::Request(const Route& declared, SharedContext group, http::Request received, http::Responder client)
+Request::Request(const Route& declared, SharedContext group, http::Request&& received, http::Responder client)
     : route(declared), context(std::move(group)), http(std::move(received)), responder(std::move(client)) {}
 
 bool Request::move_to(std::size_t group) {
@@ -318,7 +318,7 @@ bool binding::accept_body(Request& request, const wire::Shape& shape, void* out)
   return !error;
 }
 
-void binding::Finish::operator()(RequestResult<http::Response> result) const {
+void binding::Finish::operator()(RequestResult<http::Response>&& result) const {
   if (auto withheld = result && result->status < 400 ? request->check_response(*result) : std::nullopt)
     result = *std::move(withheld);
   if (!result && result.error().code == ErrorCode::queue_full && request->restricted())

@@ -29,7 +29,7 @@ struct RequestSize {
 // client gets `timeout` at once, the handler runs on, and its result is dropped.
 class Request : public std::enable_shared_from_this<Request> {
  public:
-  Request(const Route& declared, SharedContext group, http::Request received, http::Responder client);
+  Request(const Route& declared, SharedContext group, http::Request&& received, http::Responder client);
   ~Request() { responder.recycle(http); }
 
   std::shared_ptr<const void> keep_alive;  // owns the route

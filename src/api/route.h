@@ -261,7 +261,7 @@ bool accept(Request& request, OptionalBody<T>& out) {
 
 // Keeps a request alive while its handler runs, and sends the result.
 struct Finish {
-  void operator()(RequestResult<http::Response> result) const;
+  void operator()(RequestResult<http::Response>&& result) const;
   std::shared_ptr<Request> request;
 };
 

@@ -1,7 +1,7 @@
 #include "auth/broker_guard.h"
 
 #include <algorithm>
-#include <map>
+#include <boost/unordered/unordered_flat_map.hpp>
 
 #include "auth/bearer.h"
 #include "auth/identity_routes.h"
@@ -51,7 +51,7 @@ class BrokerGuard {
  private:
   Permission permission_of(const http::Request& head) const {
     if (head.route.empty()) return {Access::read_write, Scope::read, Operation::read};  // gets 404
-    const auto found = routes_.find({head.method, head.route});
+    const auto found = routes_.find(std::pair{head.method, head.route});
     return found != routes_.end() ? found->second
                                   : Permission{Access::admin, Scope::node, Operation::configure};
   }
@@ -102,7 +102,7 @@ class BrokerGuard {
 
   BrokerGuardParts parts_;
   AuditLog audit_log_;
-  std::map<std::pair<http::Method, std::string_view>, Permission> routes_;
+  boost::unordered_flat_map<std::pair<http::Method, std::string_view>, Permission> routes_;
 };
 
 }  // namespace

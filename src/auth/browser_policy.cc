@@ -135,6 +135,7 @@ struct BrowserGuard {
   http::Guard next;
 
   http::Verdict operator()(http::Request& head, bool retried) const {
+    if (settings.allowed_hosts.empty() && !is_browser(head.headers)) return ask_next(head, retried);
     if (!is_allowed_host(settings, head.headers)) return audited(head, forbid_host(head.headers));
     const std::string origin(head.headers.get("origin"));
     if (!origin.empty() &&

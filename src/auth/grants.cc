@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "base/strings.h"
 #include "base/text.h"
 #include "json/reader.h"
 #include "wire/json.h"

@@ -47,7 +47,7 @@ struct Admission::State : std::enable_shared_from_this<State> {
   std::uint64_t held GUARDED_BY(mutex) = 0;
   std::deque<Waiting> waiting GUARDED_BY(mutex);
   bool armed GUARDED_BY(mutex) = false, closed GUARDED_BY(mutex) = false;
-  std::uint64_t waited GUARDED_BY(mutex) = 0, rejected GUARDED_BY(mutex) = 0;
+  std::uint64_t rejected GUARDED_BY(mutex) = 0;
 };
 
 void Admission::State::release(std::uint64_t bytes) {
@@ -119,7 +119,6 @@ void Admission::enter(std::uint64_t bytes, Decided decided) {
     const MutexLock lock(state_->mutex);
     closed = state_->closed;
     if (!closed && state_->must_wait(bytes)) {
-      ++state_->waited;
       state_->waiting.push_back(
           {bytes, state_->timers.clock().mono_us() + state_->hold_us(), std::move(decided)});
       return state_->arm();
@@ -150,7 +149,7 @@ void Admission::close() {
 
 Admission::Stats Admission::stats() const {
   const MutexLock lock(state_->mutex);
-  return {state_->held, state_->waiting.size(), state_->waited, state_->rejected};
+  return {state_->held, state_->waiting.size(), state_->rejected};
 }
 
 }  // namespace queen::broker

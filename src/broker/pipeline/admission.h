@@ -51,7 +51,7 @@ class Admission {
   void close();
 
   struct Stats {
-    std::uint64_t held_bytes = 0, waiting = 0, waited = 0, rejected = 0;
+    std::uint64_t held_bytes = 0, waiting = 0, rejected = 0;
   };
   Stats stats() const;
 

@@ -20,7 +20,7 @@ bool is_late(const Pending& pending, std::int64_t now_mono_us) {
 
 void reject(Pending pending, RequestError error) {
   if (pending.keep && error.code == ErrorCode::not_leader) *pending.keep = std::move(pending.command);
-  pending.done(tl::unexpected(std::move(error)));
+  pending.done(std::move(error));
 }
 
 // Counts `pending` and makes room for it. The caller adds it to the result.

@@ -3,6 +3,7 @@
 #include "broker/jobs/row_evictor.h"
 #include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/growth.h"
+#include "replica/local/local_replicator.h"
 
 namespace queen::broker {
 namespace {
@@ -47,7 +48,7 @@ Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
   if (!node.settings.raft) return;
   cluster_ = std::make_unique<ClusterNode>(
       node, sequencer_, checkpointer_, watermark_,
-      [this](Pending pending) { admit_to(std::move(pending), &Pipeline::submit_here); });
+      [this](Pending&& pending) { admit_to(std::move(pending), &Pipeline::submit_here); });
 }
 
 Sequencer::Hooks Pipeline::sequencer_hooks(Hooks hooks) {
@@ -74,23 +75,23 @@ void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Execu
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
   // The tails are ordered by log, so the last of them need not be the last entry.
   checkpointer_.applied(recovered.last, {}, 0);
-  sequencer_.start(next, node_.settings.make_replicator);
+  sequencer_.start(next, replica::local_replicator());
 }
 
-void Pipeline::submit_to_leader(Pending pending) {
+void Pipeline::submit_to_leader(Pending&& pending) {
   if (cluster_) return cluster_->router().submit(std::move(pending));
   sequencer_.submit(std::move(pending));
 }
 
-void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
+void Pipeline::admit_to(Pending&& pending, void (Pipeline::*next)(Pending&&)) {
   const bool growing = grows(pending.command);
   // In a cluster the leader decides, because every member stores what it accepts.
   if (growing && !cluster_ && watermark_.closed())
-    return pending.done(tl::unexpected(
+    return pending.done(
         RequestError{ErrorCode::storage_full,
-                     watermark_.error_text("disk usage of the data directory is above the high watermark")}));
+                     watermark_.error_text("disk usage of the data directory is above the high watermark")});
   if (memory_.refuses_growth() && grows_memory(pending.command))
-    return pending.done(tl::unexpected(RequestError{ErrorCode::memory_pressure, memory_.error_text()}));
+    return pending.done(RequestError{ErrorCode::memory_pressure, memory_.error_text()});
   if (!growing && !commits_staged(pending.command)) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   if (auto permit = admission_.try_enter(bytes)) {
@@ -102,10 +103,9 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
       give_permit(pending, std::move(*permit));
       return (this->*next)(std::move(pending));
     }
-    pending.done(tl::unexpected(
-        stopping_
-            ? RequestError{ErrorCode::retry, "this node is stopping"}
-            : RequestError{ErrorCode::overloaded, "too many writes are waiting for the disk; retry later"}));
+    pending.done(stopping_ ? RequestError{ErrorCode::retry, "this node is stopping"}
+                           : RequestError{ErrorCode::overloaded,
+                                          "too many writes are waiting for the disk; retry later"});
   });
 }
 

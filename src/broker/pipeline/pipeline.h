@@ -29,7 +29,7 @@ class Pipeline {
   // Submits a command. One that grows the data must pass the watermarks (else `storage_full` or
   // `memory_pressure`) and wait for admission (else `overloaded`).
   // In a cluster it goes to the leader.
-  void submit(Pending pending) { admit_to(std::move(pending), &Pipeline::submit_to_leader); }
+  void submit(Pending&& pending) { admit_to(std::move(pending), &Pipeline::submit_to_leader); }
   // submit() for coroutines.
   const Submitter& submitter() const { return submitter_; }
 
@@ -58,13 +58,13 @@ class Pipeline {
 
  private:
   Sequencer::Hooks sequencer_hooks(Hooks hooks);
-  void admit_to(Pending pending, void (Pipeline::*next)(Pending));
-  void submit_to_leader(Pending pending);
-  void submit_here(Pending pending) { sequencer_.submit(std::move(pending)); }
+  void admit_to(Pending&& pending, void (Pipeline::*next)(Pending&&));
+  void submit_to_leader(Pending&& pending);
+  void submit_here(Pending&& pending) { sequencer_.submit(std::move(pending)); }
   void on_checkpoint_error(const Error& cause);
 
   NodeContext node_;
-  const Submitter submitter_{node_, [this](Pending pending) { submit(std::move(pending)); }};
+  const Submitter submitter_{node_, [this](Pending&& pending) { submit(std::move(pending)); }};
   DiskWatermark watermark_;
   MemoryWatermark memory_;
   HeldMemory held_;

@@ -13,11 +13,7 @@ template <class Effect, class... Kinds>
 concept AnyEffectOf = (std::same_as<Effect, Kinds> || ...);
 
 // Maps each effect to its log. A new kind of effect does not compile until it is listed here.
-struct LogOf {
-  const qlog::Layout& layout;
-  const store::View& view;
-  const LogExists& exists;
-
+struct LogOf : PlacementContext {
   // `queue_id` is 0 if the effect does not have it.
   LogId of_pid(Pid pid, std::uint64_t queue_id) const {
     if (queue_id == 0)
@@ -60,7 +56,7 @@ struct LogOf {
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
                                 const store::View& view, const LogExists& exists) {
   std::vector<LogId> logs;
-  const LogOf log_of{layout, view, exists};
+  const LogOf log_of{{layout, view, exists}};
   for (const auto& effect : entry.effects) {
     // These accompany appends, and must not cost them the sync of a second log.
     if (std::holds_alternative<machine::SequenceSet>(effect) ||
@@ -95,7 +91,7 @@ std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::
   proposal->now_us = entry->now_us;
   proposal->entry = machine::encode_entry(*entry);
   proposal->bytes = proposal->entry.size();
-  const LogOf log_of{context.layout, context.view, context.exists};
+  const LogOf log_of{context};
   proposal->messages.reserve(static_cast<std::size_t>(std::ranges::count_if(
       entry->effects, [](const auto& effect) { return std::holds_alternative<Append>(effect); })));
   for (const machine::Effect& effect : entry->effects) {

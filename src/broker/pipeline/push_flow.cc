@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 #include <set>
 
 #include "broker/pipeline/push_encoder.h"
@@ -40,18 +41,19 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
   return batches.first(std::max<std::size_t>(count, 1));
 }
 
-// Moves the next slice out of `command`, of which `done` batches are committed.
-machine::Command take_slice(machine::Command& command, std::size_t done, const Submitter& submitter,
-                            const store::SharedStore& store) {
+// Moves the next slice out of `command`, of which `done` batches are committed. Returns nullopt if the
+// whole command is one slice.
+std::optional<machine::Command> take_slice(machine::Command& command, std::size_t done,
+                                           const Submitter& submitter, const store::SharedStore& store) {
   auto& push = std::get<machine::PushCommand>(command.body);
   const auto batches =
       limit_fan_out(store, command.tenant, first_slice(std::span(push.batches).subspan(done)));
-  if (batches.size() == push.batches.size()) return std::move(command);
+  if (batches.size() == push.batches.size()) return std::nullopt;
   repack_for_entry(batches);
   machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},
                             push.batch_bytes_max};
-  return {command.tenant, done == 0 ? command.request_id : submitter.new_request_id(), std::move(body),
-          command.deadline_mono_us};
+  return machine::Command{command.tenant, done == 0 ? command.request_id : submitter.new_request_id(),
+                          std::move(body), command.deadline_mono_us};
 }
 
 bool has_duplicate(const machine::PushBatchOutcome& batch) {
@@ -128,7 +130,8 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
   const std::size_t total = push.batches.size();
   decltype(machine::PushOutcome::batches) committed;
   do {
-    machine::Command slice = take_slice(command, committed.size(), submitter, reader.store());
+    auto part = take_slice(command, committed.size(), submitter, reader.store());
+    machine::Command& slice = part ? *part : command;
     auto result = co_await submitter.run_once(std::move(slice));
     if (auto failure = failure_of(result)) {
       if (committed.empty()) co_return *std::move(failure);

@@ -72,7 +72,10 @@ void Sequencer::start(EntryIndex next, const replica::Factory& make_replicator) 
 replica::Events Sequencer::replicator_events() {
   replica::Events events;
   events.on_committed = [this](std::vector<replica::EntryPtr> entries) {
-    threads_.apply->defer([this, entries = std::move(entries)] { on_committed(entries); });
+    threads_.apply->defer([this, entries = std::move(entries)] {
+      std::ranges::copy(entries, std::back_inserter(committed_));
+      apply_committed();
+    });
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
     MutexLock lock(mutex_);
@@ -100,7 +103,7 @@ void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
   hooks_.leadership(epoch.has_value());
 }
 
-void Sequencer::submit(Pending pending) {
+void Sequencer::submit(Pending&& pending) {
   std::optional<RequestError> error;
   {
     MutexLock lock(mutex_);
@@ -155,7 +158,7 @@ void Sequencer::sweep_deadlines() {
     late = queue_.take_late(now);
     if (queue_.size() > settings_.command_queue_depth) schedule_deadline_sweep();
   }
-  for (auto& pending : late) pending.done(tl::unexpected(deadline_error()));
+  for (auto& pending : late) pending.done(deadline_error());
 }
 
 void Sequencer::stop() {
@@ -208,7 +211,7 @@ void Sequencer::fail_all(const RequestError& error) {
     queue = queue_.take_all();
   }
   for (auto& entry : in_flight) fail(std::move(entry.waiters), error);
-  for (auto& pending : queue) pending.done(tl::unexpected(RequestError{ErrorCode::retry, error.error}));
+  for (auto& pending : queue) pending.done(RequestError{ErrorCode::retry, error.error});
 }
 
 // A deposed leader may not know it yet. Outcomes that it computed without an entry would be stale.
@@ -234,7 +237,7 @@ void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
 }
 
 void Sequencer::fail(std::vector<Waiter> waiters, const RequestError& error) {
-  for (auto& waiter : waiters) waiter.done(tl::unexpected(error));
+  for (auto& waiter : waiters) waiter.done(error);
 }
 
 // A single node cannot sync an entry before the running sync ends. Planning a few commands meanwhile would
@@ -418,11 +421,6 @@ void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64
   respond(std::move(waiters), term);
 }
 
-void Sequencer::on_committed(const std::vector<replica::EntryPtr>& entries) {
-  std::ranges::copy(entries, std::back_inserter(committed_));
-  apply_committed();
-}
-
 void Sequencer::apply_committed() {
   if (applier_.failure()) return committed_.clear();
   if (committed_.empty() || apply_is_stalled()) return;
@@ -586,8 +584,7 @@ void Sequencer::reject_growing_commands() {
     rejected = queue_.take_growing();
   }
   for (auto& pending : rejected)
-    pending.done(tl::unexpected(
-        RequestError{ErrorCode::storage_full, watermark_.error_text("the log volume is full")}));
+    pending.done(RequestError{ErrorCode::storage_full, watermark_.error_text("the log volume is full")});
 }
 
 }  // namespace queen::broker

@@ -49,7 +49,7 @@ class Sequencer {
   // Starts after recovery. `next` is the index after the end of the log.
   void start(EntryIndex next, const replica::Factory& make_replicator);
   // Thread-safe. `done` runs exactly once: on a pipeline thread or, if rejected at once, on the caller's.
-  void submit(Pending pending);
+  void submit(Pending&& pending);
   // Rejects new commands and blocks until the accepted ones have completed. In a cluster, where that
   // depends on other nodes, they are abandoned instead. Idempotent.
   void stop();
@@ -105,7 +105,6 @@ class Sequencer {
   void sweep_deadlines();
   replica::Events replicator_events();
   void on_epoch(std::optional<replica::Epoch> epoch);
-  void on_committed(const std::vector<replica::EntryPtr>& entries);
   void apply_committed();
   bool apply_one(const replica::LogEntry& entry);
   void schedule_indexing();

@@ -86,7 +86,7 @@ std::size_t Connection::read(std::span<char> space) {
   if (input != Received::Input::open) return on_input_closed(input), 0;
   if (bytes == 0) return 0;
   reading_ = false;
-  active_us_ = worker_.now_us();
+  active_us_ = worker_.recent_us();
   return bytes;
 }
 
@@ -138,7 +138,7 @@ void Connection::begin_request() {
   routed_ = false;
   slot->note_busy(active_us_);
   parser_.reset(worker_.spare().take_request());
-  deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
+  deadline_us_ = worker_.recent_us() + worker_.shared().settings.header_timeout_us;
 }
 
 void Connection::parse() {
@@ -172,7 +172,7 @@ bool Connection::receive_head() {
 }
 
 void Connection::restart_body_deadlines() {
-  const std::int64_t now = worker_.now_us();
+  const std::int64_t now = worker_.recent_us();
   deadline_us_ = now + worker_.shared().settings.body_progress_timeout_us;
   contended_deadline_us_ = now + kContendedRate.grace_us;
 }
@@ -433,7 +433,8 @@ void Connection::write(Response response) {
   detach_responder();
   if (worker_.shared().draining.load(std::memory_order_relaxed)) keep_alive_ = false;
   state_ = State::writing;
-  deadline_us_ = worker_.now_us() + (evicted_ ? kEvictedWriteUs : worker_.shared().settings.write_timeout_us);
+  deadline_us_ =
+      worker_.recent_us() + (evicted_ ? kEvictedWriteUs : worker_.shared().settings.write_timeout_us);
   append_response_head(output_.head, response, {worker_.date(), keep_alive_, parser_.is_http_10()});
   if (status_has_no_body(response.status) || parser_.is_head_method()) response.body.clear();
   output_.undelivered = std::move(response.undelivered);
@@ -473,7 +474,7 @@ void Connection::finish_response() {
   output_.charge.reset();
   if (!keep_alive_) return linger();
   state_ = State::idle;
-  const std::int64_t now_us = worker_.now_us();
+  const std::int64_t now_us = worker_.recent_us();
   slot->note_idle(now_us);
   deadline_us_ = now_us + worker_.shared().settings.idle_timeout_us;
   if (buffer_.size() > 0) return schedule();

@@ -112,6 +112,7 @@ void Worker::run_turn() {
       static_cast<WorkerConnection*>(event.data.ptr)->on_events(event.events);
     }
   }
+  now_us();  // for recent_us()
   running_.swap(runnable_);
   for (const auto& connection : running_) connection->receive();
   if (retry_due)

@@ -125,7 +125,10 @@ class Worker : public std::enable_shared_from_this<Worker> {
 
   // The following methods must run on the worker's thread.
   const std::shared_ptr<const Routes>& routes();
-  std::int64_t now_us() const { return shared_->clock.mono_us(); }
+  std::int64_t now_us() { return recent_us_ = shared_->clock.mono_us(); }
+  // The last result of now_us(), which is called at the start of a turn and after each handler. It is exact
+  // enough for the timeouts that every request sets.
+  std::int64_t recent_us() const { return recent_us_; }
   std::string_view date() const { return date_; }
   Poller& poller() { return poller_; }
   // These call Connection::receive() and process() in the next turn, send() at the end of this turn, and
@@ -178,6 +181,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
   std::vector<std::shared_ptr<WorkerConnection>> runnable_, running_, unsent_, throttled_;
   std::vector<Message> delivering_;  // trades its memory with the mailbox
   bool closing_ = false;
+  std::int64_t recent_us_ = 0;
   struct CachedRoutes {
     std::uint64_t generation = 0;
     std::shared_ptr<const Routes> table;
