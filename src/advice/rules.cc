@@ -13,7 +13,7 @@ namespace {
 std::string link_of(Rule rule, const Subject& subject) {
   if (rule < Rule::lake_unavailable) return "#/cluster";
   const std::string query = subject.queue ? "?queue=" + percent_encode_name(*subject.queue) : "";
-  if (rule <= Rule::lake_error) return "#/lake" + query;
+  if (rule <= Rule::lake_skipped) return "#/lake" + query;
   if (rule == Rule::dead_letters) return "#/dead-letters" + query;
   if (subject.partition)
     return "#/partition" + query + "&partition=" + percent_encode_name(*subject.partition);

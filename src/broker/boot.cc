@@ -53,6 +53,17 @@ void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger 
             {"reason", "fsync and file locks may be unreliable there; use a local file system"}});
 }
 
+// Checks that `directory` does not belong to the cluster replicator. Errors: invalid (it does), unavailable.
+Status check_owner(const std::string& directory, disk::Disk& disk) {
+  const auto state = disk.exists(directory + "/raft/state.json");
+  if (!state) return state.error();
+  if (!*state) return {};
+  return unusable_directory(
+      fmt::format("{} was written by the cluster replicator (it holds raft/state.json): start it with "
+                  "QUEEN_RAFT_REPLICATOR=raft (openraft is another name of it), or use an empty directory",
+                  directory));
+}
+
 Error tenant_cannot_move(const Settings& settings, const std::string& tenant) {
   return {Errc::invalid,
           fmt::format("QUEEN_TENANT_GROUPS moves tenant {} to another group, but it has data in "
@@ -98,16 +109,6 @@ Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& direct
   if (lock) return std::move(*lock);
   if (lock.error().code != Errc::busy) return failed(lock.error());
   return unusable_directory(fmt::format("{} is locked by another process", directory));
-}
-
-Status check_owner(const std::string& directory, disk::Disk& disk) {
-  const auto state = disk.exists(directory + "/raft/state.json");
-  if (!state) return state.error();
-  if (!*state) return {};
-  return unusable_directory(
-      fmt::format("{} was written by the cluster replicator (it holds raft/state.json): start it with "
-                  "QUEEN_RAFT_REPLICATOR=raft (openraft is another name of it), or use an empty directory",
-                  directory));
 }
 
 Result<qlog::DurableState> durable_state(const store::Store& store) {
@@ -213,15 +214,8 @@ Result<bool> has_checkpoint(const Settings& settings) {
                                              : store::checkpoint_exists(directory);
 }
 
-Result<std::unique_ptr<store::CheckpointFile>> open_checkpoint(const Settings& settings, const Logger& log) {
-  const std::string directory = settings.directory + "/store";
-  return settings.checkpoint_home != nullptr
-             ? settings.checkpoint_home->open(directory)
-             : store::open_lmdb_checkpoint(directory, settings.map_bytes, log);
-}
-
 Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock, const Logger& log) {
-  auto checkpoint = open_checkpoint(settings, log);
+  auto checkpoint = open_checkpoint(settings, settings.directory + "/store", log);
   if (!checkpoint) return std::move(checkpoint).error();
   opened.checkpoint = std::move(*checkpoint);
   const store::RowVersionCheck versions(settings.directory + "/store/data.mdb");
@@ -252,7 +246,7 @@ void record_layout(OpenedStorage& opened) {
 // mean that it was deleted.
 Status create_store(const Settings& settings, OpenedStorage& opened, const Logger& log) {
   if (!opened.checkpoint) {
-    auto checkpoint = open_checkpoint(settings, log);
+    auto checkpoint = open_checkpoint(settings, settings.directory + "/store", log);
     if (!checkpoint) return std::move(checkpoint).error();
     opened.checkpoint = std::move(*checkpoint);
   }
@@ -326,6 +320,13 @@ qlog::Options log_options(const Settings& settings, Clock& clock) {
   options.clock = &clock;
   options.crash_points = settings.crash_points;
   return options;
+}
+
+Result<std::unique_ptr<store::CheckpointFile>> open_checkpoint(const Settings& settings,
+                                                               const std::string& directory,
+                                                               const Logger& log) {
+  if (settings.checkpoint_home != nullptr) return settings.checkpoint_home->open(directory);
+  return store::open_lmdb_checkpoint(directory, /*map_bytes=*/0, log);
 }
 
 Result<OpenedStorage> open_store_only(const Settings& settings, disk::Disk& disk, Clock& clock,

@@ -27,8 +27,6 @@ struct OpenedStorage {
 
 // Creates the directory durably if it does not exist, and locks it. Errors: invalid.
 Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk);
-// Checks that `directory` does not belong to the cluster replicator. Errors: invalid (it does), unavailable.
-Status check_owner(const std::string& directory, disk::Disk& disk);
 // Returns the state of the logs as recorded by the checkpoint loaded into `store`. Errors: corrupt (the meta
 // rows are malformed or inconsistent).
 Result<qlog::DurableState> durable_state(const store::Store& store);
@@ -37,6 +35,10 @@ Result<qlog::DurableState> durable_state(const store::Store& store);
 // applied its first entry. Errors: invalid (it does not), corrupt.
 Status check_version(const store::Store& store);
 
+// Opens or creates the checkpoint file in `directory`, through Settings::checkpoint_home if that is set.
+Result<std::unique_ptr<store::CheckpointFile>> open_checkpoint(const Settings& settings,
+                                                               const std::string& directory,
+                                                               const Logger& log);
 // Locks the directory and loads its checkpoint. The logs stay closed.
 Result<OpenedStorage> open_store_only(const Settings& settings, disk::Disk& disk, Clock& clock,
                                       const Logger& log);

@@ -267,7 +267,7 @@ Task<void> EphemeralQueues::apply_declaration(ephemeral::QueueName name, store::
 
 // Loads a stored declaration into the engine, creating an empty queue if it is not in memory yet.
 void EphemeralQueues::load(const ephemeral::QueueName& name, const store::EphemeralRow& row) {
-  static_cast<void>(engine_.declare(name, declaration_of(row), {}));  // cannot fail without tenant limits
+  engine_.declare(name, declaration_of(row));
   // Do not recreate a queue that was deleted after its row was read.
   if (!stored_declaration(broker_, name)) engine_.remove(name);
 }

@@ -11,8 +11,8 @@
 #include "broker/metrics/metrics.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
-#include "replica/local/local_replicator.h"
 #include "replica/raft/settings.h"
+#include "replica/replicator.h"
 
 namespace queen::config {
 class Reader;
@@ -79,7 +79,6 @@ struct TimerSettings {
 struct Settings {
   std::string directory;                         // QUEEN_RAFT_DIR
   qlog::Options logs;                            // directory filled in by open()
-  std::uint64_t map_bytes = 0;                   // LMDB map size; 0 = default
   bool store_verify = false;                     // scrub the whole store at open
   bool store_verify_reads = false;               // verify the checksum on every store read
   std::int64_t scrub_every_us = 21'600'000'000;  // 0 = off
@@ -130,7 +129,6 @@ struct Settings {
   std::function<bool(EntryIndex)> only_members_have_files;
   // Runs before an entry is applied, and can make it fail. For tests; may be empty.
   std::function<Status(const machine::Entry&)> apply_fault;
-  replica::Factory make_replicator = replica::local_replicator();  // unless `raft` is set
   Executors* executors = nullptr;                       // outlives the broker; null = threads of its own
   Pacer* pacer = nullptr;                               // outlives the broker; null = one of its own
   CrashPoints* crash_points = nullptr;                  // outlives the broker; null = none

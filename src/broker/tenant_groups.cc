@@ -7,8 +7,8 @@
 #include "base/hash.h"
 #include "broker/boot.h"
 #include "broker/proxy_tenant.h"
-#include "json/reader.h"
 #include "json/writer.h"
+#include "wire/json.h"
 
 namespace queen::broker {
 namespace {
@@ -32,24 +32,19 @@ std::string encode_groups(const TenantGroups& groups) {
   return text + "\n";
 }
 
-std::optional<std::size_t> number_below(const JsonValue* value, std::size_t limit) {
-  const auto number = value != nullptr ? integral_of(*value) : std::nullopt;
-  if (!number || static_cast<std::size_t>(*number) >= limit) return std::nullopt;
-  return static_cast<std::size_t>(*number);
-}
+struct GroupsFile {
+  std::uint64_t groups = 0, replicas = 0;
+  std::vector<std::pair<std::string, std::uint64_t>> pins;
+};
+BOOST_DESCRIBE_STRUCT(GroupsFile, (), (groups, replicas, pins))
 
 // Encoding the result again verifies the version and the checksum.
 std::optional<TenantGroups> decode_groups(std::string_view text) {
-  JsonValue document;
-  if (!JsonScanner(text).value(document)) return std::nullopt;
-  const auto fields = JsonFields::of(document);
-  if (!fields || fields->find("pins") == nullptr) return std::nullopt;
-  const auto count = number_below(fields->find("groups"), TenantGroups::kGroupsMax + 1);
-  const auto pins = JsonFields::of(*fields->find("pins"));
-  if (!count || *count == 0 || !pins) return std::nullopt;
-  TenantGroups groups(*count, *count > 1 ? number_below(fields->find("replicas"), SIZE_MAX).value_or(0) : 0);
-  for (const std::string_view tenant : pins->names())
-    if (const auto group = number_below(pins->find(tenant), *count)) groups.pin(std::string(tenant), *group);
+  const auto file = wire::from_json<GroupsFile>(text, "groups.json");
+  if (!file || file->groups == 0 || file->groups > TenantGroups::kGroupsMax) return std::nullopt;
+  TenantGroups groups(file->groups, file->groups > 1 ? file->replicas : 0);
+  for (const auto& [tenant, group] : file->pins)
+    if (group < file->groups) groups.pin(tenant, group);
   return encode_groups(groups) == text ? std::optional(groups) : std::nullopt;
 }
 

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "base/core_scrub.h"
+#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen::config {
@@ -31,8 +32,8 @@ bool has_pem_text(std::string_view text) {
   return text.find("-----BEGIN") != text.npos || text.find("LS0tLS1CRUdJT") != text.npos;
 }
 
-template <class T>
-std::errc parse_whole(std::string_view text, T& number) {
+// Unlike to_number(), tells a number that does not fit from a malformed one.
+std::errc parse_whole(std::string_view text, std::int64_t& number) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   return end == text.data() + text.size() ? error : std::errc::invalid_argument;
 }
@@ -150,7 +151,7 @@ Setting& Reader::boolean(bool& member, const char* name, const char* help) {
 
 Setting& Reader::percent(double& member, const char* name, const char* help) {
   Setting& setting = declare(name, help, "1..100 %", member == 0 ? "" : fmt::to_string(member));
-  if (double number = 0; parse_whole(setting.value, number) == std::errc{} && number >= 1 && number <= 100) {
+  if (const double number = to_number<double>(setting.value).value_or(0); number >= 1 && number <= 100) {
     member = number;
   } else if (setting.is_set()) {
     reject(setting, "is not a number in 1..=100. {}", help);
@@ -258,9 +259,8 @@ Status Reader::finish() {
 }
 
 std::optional<std::uint64_t> parse_number(std::string_view text, std::uint64_t min, std::uint64_t max) {
-  std::uint64_t number = 0;
-  if (parse_whole(text, number) != std::errc{} || number < min || number > max) return std::nullopt;
-  return number;
+  const auto number = to_number<std::uint64_t>(text);
+  return number && *number >= min && *number <= max ? number : std::nullopt;
 }
 
 std::vector<std::string> list_items(std::string_view list) {

@@ -198,16 +198,13 @@ bool Engine::may_declare(const QueueName& name, const TenantQuota& max) const {
          tenant->second.may_add_queue(max);
 }
 
-tl::expected<void, CapacityError> Engine::declare(const QueueName& name, const Declaration& declaration,
-                                                  const TenantQuota& max) {
-  if (!may_declare(name, max)) return tl::unexpected(CapacityError::tenant_full);
+void Engine::declare(const QueueName& name, const Declaration& declaration) {
   State& state = *state_;
   const EngineLock guard(state);
   ++state.declarations;
   State::Queue* queue = state.find(name);
   if (queue == nullptr) queue = &state.create(name, declaration);
   set_declaration(state, *queue, declaration);
-  return {};
 }
 
 void Engine::reload_declaration(const QueueName& name) {

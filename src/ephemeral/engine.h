@@ -119,9 +119,10 @@ using PopDone = UniqueFunction<void(PopResult)>;
 enum class Status : std::uint8_t { done, retry, failed };
 BOOST_DESCRIBE_ENUM(Status, done, retry, failed)
 struct Ack {
-  std::string_view id;
+  std::string id;
   Status status = Status::done;
 };
+BOOST_DESCRIBE_STRUCT(Ack, (), (id, status))
 enum class AckOutcome : std::uint8_t { acked, redelivered, stale, unknown };
 BOOST_DESCRIBE_ENUM(AckOutcome, acked, redelivered, stale, unknown)
 
@@ -179,13 +180,12 @@ class Engine {
   // Returns one outcome per ack, in order.
   std::vector<AckOutcome> ack(const QueueName& name, std::string_view group, std::span<const Ack> acks);
 
-  // Creates a declared queue or updates its options. Errors: tenant_full, for a new queue only.
-  tl::expected<void, CapacityError> declare(const QueueName& name, const Declaration& declaration,
-                                            const TenantQuota& max);
+  // Creates a declared queue or updates its options. It applies no limit; see may_declare().
+  void declare(const QueueName& name, const Declaration& declaration);
   // Looks up the declaration of a queue that is in memory and applies it. Removes a declared queue whose
   // declaration is gone.
   void reload_declaration(const QueueName& name);
-  // Returns whether declare() would succeed.
+  // Returns whether the queue is in memory or its tenant has room for another.
   bool may_declare(const QueueName& name, const TenantQuota& max) const;
   // Drops all messages and returns their count, which is 0 for an unknown queue.
   std::uint64_t reset(const QueueName& name);

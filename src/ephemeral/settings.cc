@@ -13,9 +13,9 @@ Settings read_settings(config::Reader& in, std::uint64_t memory_bytes) {
              "Default and maximum configurable payload bytes per in-memory queue.");
   in.integer(out.queue_length_max, "QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH", {1, 1'000'000'000, "messages"},
              "Default and maximum configurable number of messages per in-memory queue.");
-  in.integer(out.lease_seconds, "QUEEN_EPHEMERAL_LEASE_S", {1, 86400, "s"},
+  in.integer(out.lease_seconds, "QUEEN_EPHEMERAL_LEASE_S", {1, kLeaseSecondsMax, "s"},
              "Default lease duration for in-memory queues.");
-  in.integer(out.retry_limit, "QUEEN_EPHEMERAL_RETRY_LIMIT", {1, 1000, "attempts"},
+  in.integer(out.retry_limit, "QUEEN_EPHEMERAL_RETRY_LIMIT", {1, kRetryLimitMax, "attempts"},
              "Failed attempts after which an in-memory message is dropped for a group.");
   in.integer(out.idle_seconds, "QUEEN_EPHEMERAL_IMPLICIT_IDLE_S", {0, 1'000'000'000, "s"},
              "Delete an undeclared in-memory queue after it is empty and idle this long. 0 = never.");

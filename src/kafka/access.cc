@@ -62,7 +62,7 @@ Reply<void> Call::require(const Resource& resource) const {
 
 Reply<broker::Topic> Call::topic(const Resource& part) const {
   if (auto allowed = require(part); !allowed) return std::move(allowed).error();
-  if (auto found = broker::TopicReads(state(), tenant).find(part.name.text)) return *std::move(found);
+  if (auto found = topics().find(part.name.text)) return *std::move(found);
   return Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
 }
 
@@ -73,7 +73,7 @@ Reply<broker::Topic> Call::topic(std::string_view name, std::optional<std::strin
 Reply<broker::Topic> Call::topic(const Uuid& id, std::optional<std::string_view> group,
                                  Names partition) const {
   decisions.any = true;
-  auto found = broker::TopicReads(state(), tenant).find(id);
+  auto found = topics().find(id);
   if (!found) return Failure{Code::unknown_topic_id, "the topic does not exist"};
   Resource part = whole_topic(api.touches.topic, found->name, group);
   part.part = partition;

@@ -5,6 +5,7 @@
 
 #include "api/request_policy.h"
 #include "auth/access.h"
+#include "broker/query/state/offset_reads.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/access.h"
 #include "kafka/context.h"
@@ -115,6 +116,9 @@ struct Call {
 
   broker::Broker& broker() const { return context.broker; }
   const broker::StateReads& state() const { return broker().queries().state(); }
+  // Read the tenant's rows without deciding by grants; topic() does that.
+  broker::TopicReads topics() const { return {state(), tenant}; }
+  broker::OffsetReads offsets() const { return {state(), tenant}; }
   // Returns the authenticated sender as at most 255 bytes of UTF-8. Empty without authentication.
   std::string producer() const;
 

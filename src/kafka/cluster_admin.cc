@@ -58,8 +58,7 @@ Task<Reply<DescribeLogDirsResponse>> describe_log_dirs(Call& call, const Describ
   }
   for (const auto& [name, numbers] : asked) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    if (const auto topic = broker::TopicReads(call.state(), call.tenant).find(name))
-      add_topic(*topic, &numbers);
+    if (const auto topic = call.topics().find(name)) add_topic(*topic, &numbers);
   }
   co_return response;
 }

@@ -93,8 +93,7 @@ class FetchJob {
 
   // Partitions are read by name, so a wait must end if a topic has been created again.
   bool topics_exist() {
-    const broker::TopicReads topics(call_.state(), call_.tenant);
-    if (std::ranges::all_of(topic_ids_, [&](const Uuid& id) { return topics.find(id).has_value(); }))
+    if (std::ranges::all_of(topic_ids_, [&](const Uuid& id) { return call_.topics().find(id).has_value(); }))
       return true;
     call_.report.error = Code::unknown_topic_id;
     return false;

@@ -183,7 +183,7 @@ Task<Reply<DescribeTransactionsResponse>> describe_transactions(Call& call,
       call.report_result(response.transaction_states.add(call.memory, {Code::none, id}), allowed);
       continue;
     }
-    const auto row = broker::TopicReads(call.state(), call.tenant).transactor(id);
+    const auto row = call.topics().transactor(id);
     if (!row) {
       response.transaction_states.add(call.memory, {Code::transactional_id_not_found, id});
       continue;

@@ -6,7 +6,6 @@
 
 #include "api/names.h"
 #include "broker/broker.h"
-#include "broker/proxy_tenant.h"
 #include "machine/model/data_version.h"
 #include "wire/client_forms.h"
 

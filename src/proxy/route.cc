@@ -3,7 +3,6 @@
 #include "api/relayed.h"
 #include "auth/bearer.h"
 #include "base/time_units.h"
-#include "broker/proxy_tenant.h"
 
 namespace queen::proxy {
 namespace {

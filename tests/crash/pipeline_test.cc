@@ -12,6 +12,7 @@
 #include "crash/workload.h"
 #include "machine/apply/apply.h"
 #include "qlog/format/record.h"
+#include "replica/local/local_replicator.h"
 #include "support/blocking_disk.h"
 #include "support/manual_clock.h"
 #include "support/store_digest.h"

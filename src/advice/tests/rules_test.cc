@@ -186,6 +186,12 @@ TEST(Advice, AQueueIsNearlyFullFromNineTenths) {
   EXPECT_EQ(group.rules(), (Rules{slow_consumers, queue_full}));
 }
 
+TEST(Advice, SkippedRecordsLinkToTheLake) {
+  AdviceList list;
+  list.add({lake_skipped, Severity::warning, Subject{"q"}, "", ""});
+  EXPECT_EQ(list.advice.at(0).link, "#/lake?queue=q");
+}
+
 TEST(Advice, TheLimitKeepsTheMostSevere) {
   AdviceList list{1};
   list.add({dead_letters, Severity::warning, Subject{"q"}, "", ""});

@@ -105,7 +105,7 @@ RequestResult<Backups::BackupPtr> Backups::find(const std::string& id) const {
 Task<RequestResult<Bytes>> Backups::read(std::string id, std::uint64_t chunk_number) {
   co_await resume_on(*parts_.executor);
   const auto backup = find(id);
-  if (!backup) co_return tl::unexpected(backup.error());
+  if (!backup) co_return backup.error();
   std::uint64_t first = 0;
   for (const replica::ChunkedFiles& files : (*backup)->groups) {
     if (chunk_number - first >= files.chunk_count()) {
@@ -114,7 +114,7 @@ Task<RequestResult<Bytes>> Backups::read(std::string id, std::uint64_t chunk_num
     }
     auto chunk = files.read(chunk_number - first);
     (*backup)->last_read_us = parts_.executor->clock().mono_us();
-    if (!chunk) co_return tl::unexpected(snapshot_error(chunk.error()));
+    if (!chunk) co_return snapshot_error(chunk.error());
     co_return replica::encode_snapshot_message({(*backup)->number, chunk_number, std::move(*chunk)});
   }
   co_return RequestError{ErrorCode::bad_request,

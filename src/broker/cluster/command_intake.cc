@@ -27,9 +27,9 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
   auto command = machine::decode_command(message.command);
   if (!command) {
     // The origin would otherwise repeat it until its deadline.
-    respond(from, message.origin,
-            tl::unexpected(RequestError{ErrorCode::internal,
-                                        "the leader cannot decode the command: " + command.error().what}));
+    respond(
+        from, message.origin,
+        RequestError{ErrorCode::internal, "the leader cannot decode the command: " + command.error().what});
     return std::move(command).error();
   }
   command->origin = message.origin;

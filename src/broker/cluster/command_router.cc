@@ -46,7 +46,7 @@ void CommandRouter::submit(Pending pending) {
                        fmt::format("the command queue is full ({} commands); retry later", waiting)};
     if (stopped_) error = {ErrorCode::retry, "this node is stopping"};
     lock.unlock();
-    return call->done(tl::unexpected(std::move(error)));
+    return call->done(std::move(error));
   }
   const Sequence sequence = ++last_sequence_;
   calls_.emplace_hint(calls_.end(), sequence, std::move(call));
@@ -117,8 +117,7 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
 
 // The next attempt waits for a tick or a new leader, because the same node would fail it again.
 void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
-  if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry)
-    return finish(sequence, tl::unexpected(error));
+  if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry) return finish(sequence, error);
   const MutexLock lock(mutex_);
   const auto found = calls_.find(sequence);
   if (found != calls_.end() && found->second->state != Call::State::decided)
@@ -156,8 +155,7 @@ void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::En
     if (outcome) {
       finish(command.recorded->sequence, std::move(*outcome));
     } else {
-      finish(command.recorded->sequence,
-             tl::unexpected(RequestError{ErrorCode::outcome_unknown, outcome.error().what}));
+      finish(command.recorded->sequence, RequestError{ErrorCode::outcome_unknown, outcome.error().what});
     }
   }
   std::vector<std::pair<Sequence, machine::Outcome>> ready;
@@ -258,7 +256,7 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
     return true;
   });
   lock.unlock();
-  for (auto& [call, error] : failed) call->done(tl::unexpected(std::move(error)));
+  for (auto& [call, error] : failed) call->done(std::move(error));
 }
 
 // The command or its response may have been lost with a connection. Only the leader can tell.

@@ -18,16 +18,14 @@ void PeerCalls::call(NodeId to, CallRequest request, std::int64_t deadline_mono_
   MutexLock lock(mutex_);
   if (stopped_ || calls_.size() == kPeerCallsMax) {
     lock.unlock();
-    return done(tl::unexpected(
-        RequestError{ErrorCode::retry, "this node is stopping or has too many calls to other nodes"}));
+    return done(RequestError{ErrorCode::retry, "this node is stopping or has too many calls to other nodes"});
   }
   request.id = ++last_id_;
   calls_.emplace(request.id, Waiting{deadline_mono_us, std::move(done)});
   if (!std::exchange(expiry_scheduled_, true)) timers_.post_after(kPeerCallExpiryUs, [this] { expire(); });
   lock.unlock();
   if (!send_(to, encode_broker_message(request)))
-    finish(request.id,
-           tl::unexpected(RequestError{ErrorCode::retry, fmt::format("node {} is unreachable", to.value)}));
+    finish(request.id, RequestError{ErrorCode::retry, fmt::format("node {} is unreachable", to.value)});
 }
 
 void PeerCalls::serve(PeerService service, ClusterService::Handler handler) {
@@ -90,8 +88,7 @@ void PeerCalls::resend() {
 
 void PeerCalls::on_response(const CallResponse& response) {
   if (response.served) return finish(response.id, Bytes(response.body));
-  finish(response.id, tl::unexpected(RequestError{ErrorCode::retry,
-                                                  "the other node is starting, stopping or overloaded"}));
+  finish(response.id, RequestError{ErrorCode::retry, "the other node is starting, stopping or overloaded"});
 }
 
 void PeerCalls::finish(std::uint64_t id, RequestResult<Bytes> result) {
@@ -116,7 +113,7 @@ void PeerCalls::fail_before(std::int64_t deadline_us) {
       if (call.deadline_us <= deadline_us) late.push_back(id);
   }
   for (const std::uint64_t id : late)
-    finish(id, tl::unexpected(RequestError{ErrorCode::timeout, "the other node did not respond in time"}));
+    finish(id, RequestError{ErrorCode::timeout, "the other node did not respond in time"});
 }
 
 void PeerCalls::stop() {

@@ -41,8 +41,7 @@ class StoreSample {
 Result<std::unique_ptr<store::CheckpointFile>> open_snapshot_store(const SnapshotHost& host,
                                                                    const std::string& directory) {
   if (auto made = host.disk.make_dirs(directory); !made) return std::move(made).error();
-  if (auto* factory = host.settings.checkpoint_home) return factory->open(directory);
-  return store::open_lmdb_checkpoint(directory, host.settings.map_bytes, host.log);
+  return open_checkpoint(host.settings, directory, host.log);
 }
 
 Status scan_snapshot_store(const SnapshotHost& host, const std::string& directory, StoreSample& sample) {

@@ -7,6 +7,7 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
+#include "wire/binary.h"
 
 namespace queen::broker {
 namespace {
@@ -49,38 +50,22 @@ Result<Bytes> read_exactly(disk::File& file, const std::string& path, std::uint6
 
 Bytes encode_footer(const RunInfo& info) {
   Bytes out(kRunMagic);
-  append_le(out, kRunVersion);
-  append_le(out, info.seed);
-  append_le(out, info.from_us);
-  append_le(out, info.until_us);
-  append_le(out, info.salt);
-  append_le(out, static_cast<std::uint32_t>(info.fences.size()));
-  for (const std::uint64_t key : info.fences) append_le(out, key);
-  for (const auto& [tag, count] : info.counts) {
-    append_le(out, tag);
-    append_le(out, count);
-  }
-  const std::uint64_t checksum = xxh3_64(out);
-  append_le(out, static_cast<std::uint32_t>(out.size()));
-  append_le(out, checksum);
+  wire::BinaryWriter<> write(out);
+  write(kRunVersion, info.seed, info.from_us, info.until_us, info.salt, info.fences);
+  for (const auto& [tag, count] : info.counts) write(tag, count);
+  write(static_cast<std::uint32_t>(out.size()), xxh3_64(out));
   return out;
 }
 
 std::optional<RunInfo> decode_footer(BytesView bytes) {
-  ByteReader reader(bytes);
-  if (reader.take(kRunMagic.size()) != kRunMagic) return {};
-  if (reader.le<std::uint32_t>() != kRunVersion) return {};
-  RunInfo info{reader.le<std::uint64_t>(), reader.le<std::int64_t>(), reader.le<std::int64_t>()};
-  info.salt = reader.le<std::uint64_t>();
-  const auto fences = reader.le<std::uint32_t>();
-  if (fences > kFencesMax) return {};
-  info.fences.resize(fences);
-  for (std::uint64_t& key : info.fences) key = reader.le<std::uint64_t>();
-  while (reader.ok() && reader.left() > 0) {
-    const auto tag = reader.le<QueueTag>();
-    info.counts[tag] = reader.le<std::uint64_t>();
-  }
-  if (!reader.ok() || info.from_us >= info.until_us || !std::ranges::is_sorted(info.fences)) return {};
+  if (!bytes.starts_with(kRunMagic)) return {};
+  wire::BinaryReader<> read(bytes.substr(kRunMagic.size()));
+  RunInfo info;
+  read.constant(kRunVersion);
+  read(info.seed, info.from_us, info.until_us, info.salt, info.fences);
+  read.require(info.fences.size() <= kFencesMax && std::ranges::is_sorted(info.fences));
+  while (read.ok() && !read.done()) read(info.counts[read.next<QueueTag>()]);
+  if (!read.ok() || info.from_us >= info.until_us) return {};
   return info;
 }
 

@@ -52,7 +52,7 @@ struct RetentionScanner::Policy {
 struct RetentionScanner::Candidate {
   Pid pid;
   std::uint64_t queue_id = 0;
-  std::int64_t log_start = 0, txns_start = 0, rows_start = 0, last_offset = -1;
+  store::Partition row;
   std::int64_t retained_bytes = 0;
   Cutoffs cutoffs;
   Completion completion;
@@ -178,10 +178,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
   const Cutoffs& cutoffs = policy.cutoffs;
   Candidate out;
   out.pid = pid;
-  out.log_start = partition.log_start;
-  out.txns_start = partition.txns_start;
-  out.rows_start = partition.rows_start;
-  out.last_offset = partition.last_offset;
+  out.row = partition;
   out.cutoffs = cutoffs;
   out.cutoffs.rows = std::min(cutoffs.rows, store::counted_from_us(view, pid, partition));
   if (settings_.cleanup_us > 0)
@@ -237,9 +234,7 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store
   Candidate& at = out.candidate;
   at.pid = pid;
   at.queue_id = queue.hash;
-  at.log_start = partition.log_start;
-  at.rows_start = partition.rows_start;
-  at.last_offset = partition.last_offset;
+  at.row = partition;
   at.cutoffs = policy.without_hold;
   if (at.cutoffs.completed != Cutoffs::kNever)
     at.completion = machine::completion_of(view, pid, partition.log_start, policy.groups);
@@ -251,7 +246,7 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store
 void RetentionScanner::count_held(const Held& held) {
   if (held.bytes) return holds_.add(held.tenant, held.queue, held.sink, *held.bytes);
   const Candidate& at = held.candidate;
-  std::int64_t low = at.log_start, high = at.last_offset + 1;
+  std::int64_t low = at.row.log_start, high = at.row.last_offset + 1;
   while (low < high) {
     const std::int64_t middle = low + (high - low) / 2;
     const auto appends = appends_from(at, middle, 1);
@@ -263,8 +258,8 @@ void RetentionScanner::count_held(const Held& held) {
       high = std::min(middle, append.base);
     }
   }
-  const auto messages = static_cast<double>(at.last_offset + 1 - at.log_start);
-  const double share = static_cast<double>(low - at.log_start) / messages;
+  const auto messages = static_cast<double>(at.row.last_offset + 1 - at.row.log_start);
+  const double share = static_cast<double>(low - at.row.log_start) / messages;
   holds_.add(held.tenant, held.queue, held.sink,
              static_cast<std::uint64_t>(share * static_cast<double>(at.retained_bytes)));
 }
@@ -304,7 +299,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   move.remove = at.remove;
   if (at.remove) return out;
   move.sink_progress = at.sink_progress;
-  move.log_start_from = move.log_start = at.log_start;
+  move.log_start_from = move.log_start = at.row.log_start;
   if (at.log) {
     const auto log = walk_messages(at);
     if (!log) return log.error();
@@ -317,7 +312,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     out.more = log->more;
   }
   if (at.txns) {
-    const auto txns = walk(at, at.txns_start, [&](Append& append) -> Result<bool> {
+    const auto txns = walk(at, at.row.txns_start, [&](Append& append) -> Result<bool> {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
     });
     if (!txns) return txns.error();
@@ -327,7 +322,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     out.more = out.more || txns->more;
   }
   if (at.rows) {
-    const auto rows = walk(at, at.rows_start, [&](Append& append) -> Result<bool> {
+    const auto rows = walk(at, at.row.rows_start, [&](Append& append) -> Result<bool> {
       return append.created_at < at.cutoffs.rows;
     });
     if (!rows) return rows.error();
@@ -341,7 +336,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
 // Passes the messages that have expired or are beyond a limit.
 Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& at) const {
   std::int64_t bytes_kept = at.retained_bytes;
-  auto out = walk(at, at.log_start, [&](Append& append) -> Result<bool> {
+  auto out = walk(at, at.row.log_start, [&](Append& append) -> Result<bool> {
     if (at.limits.bytes > 0) {
       const auto bytes = bytes_of(at, std::span(&append, 1));
       if (!bytes) return bytes.error();
@@ -350,10 +345,10 @@ Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& 
     }
     return machine::message_due(at.cutoffs, at.completion, append.end, append.created_at) ||
            (append.created_at < at.limits_held_from_us &&
-            at.limits.reached_by(at.last_offset - append.end, bytes_kept));
+            at.limits.reached_by(at.row.last_offset - append.end, bytes_kept));
   });
   // The count may end inside the first append that stays.
-  const std::int64_t first_kept = at.last_offset + 1 - at.limits.messages;
+  const std::int64_t first_kept = at.row.last_offset + 1 - at.limits.messages;
   if (out && !out->more && at.limits.messages > 0 && first_kept > out->start && out->next_timestamp &&
       *out->next_timestamp < at.limits_held_from_us) {
     out->start = first_kept;
@@ -368,12 +363,12 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
                                                                              std::int64_t from,
                                                                              std::size_t max_count) const {
   std::vector<Append> out;
-  if (from < at.rows_start) {
+  if (from < at.row.rows_start) {
     const LogId log = logs_.layout().of_partition(LogId{at.queue_id}, at.pid);
     const auto locations = logs_.locate(log, at.pid, static_cast<std::uint64_t>(from), max_count);
     if (!locations) return locations.error();
     for (const qlog::AppendInfo& location : *locations) {
-      if (static_cast<std::int64_t>(location.end) > at.rows_start) break;
+      if (static_cast<std::int64_t>(location.end) > at.row.rows_start) break;
       out.push_back({static_cast<std::int64_t>(location.base_offset),
                      static_cast<std::int64_t>(location.end) - 1, location.created_at, location.stored_bytes,
                      true});
@@ -381,7 +376,7 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   }
   if (out.size() == max_count) return out;
   const auto view = store_.read();
-  std::int64_t next = std::max(from, at.rows_start);
+  std::int64_t next = std::max(from, at.row.rows_start);
   store::each_append(view, at.pid, next, [&](const store::AppendView& row) {
     if (row.base > std::exchange(next, row.end + 1)) return false;  // rows were evicted since the visit
     out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
@@ -420,7 +415,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::
 // Returns what the partition is charged for consecutive `appends`. Each evicted one costs a read of the log,
 // unless they are all that the partition has.
 Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<const Append> appends) const {
-  if (!appends.empty() && appends.front().base <= at.log_start && appends.back().end == at.last_offset)
+  if (!appends.empty() && appends.front().base <= at.row.log_start &&
+      appends.back().end == at.row.last_offset)
     return static_cast<std::uint64_t>(at.retained_bytes);
   const LogId log = logs_.layout().of_partition(LogId{at.queue_id}, at.pid);
   std::uint64_t sum = 0;

@@ -5,7 +5,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <vector>
 
 #include "base/async/job.h"
 #include "base/mutex.h"

@@ -98,7 +98,7 @@ class Step {
 
   // Returns false if the timer does not fit in this step.
   bool add(store::TimerKey name, const store::TimerRow& row) {
-    const std::string message = timer_message(row);
+    const std::string message = row.raw ? raw_message(row.payload) : std::string(row.payload);
     const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
                                  row.producer_sub.value_or(std::string()).size();
     const std::uint64_t bytes_max = std::min(settings_.fire_bytes_max, entry_bytes_max_);
@@ -253,10 +253,6 @@ struct DueSearch {
 };
 
 }  // namespace
-
-std::string timer_message(const store::TimerRow& row) {
-  return row.raw ? raw_message(row.payload) : std::string(row.payload);
-}
 
 std::string raw_message(BytesView payload) {
   return R"({"_raw_b64":")" + base64(payload) + "\"}";

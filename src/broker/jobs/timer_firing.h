@@ -45,8 +45,7 @@ DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
                      WaitingTimers* waiting = nullptr);
 
-// Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.
-std::string timer_message(const store::TimerRow& row);
+// Returns a timer's raw payload as JSON: `{"_raw_b64":"…"}`.
 std::string raw_message(BytesView payload);
 
 // Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order.

@@ -1,6 +1,7 @@
 #include "broker/metrics/node_metrics.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cstdlib>
 #include <map>
 
@@ -312,6 +313,8 @@ std::vector<QueueOpsRow> QueueCounterTable::take() {
     for (auto at = shard.counters.begin(); at != shard.counters.end();) {
       // No new reference can be taken under the lock, so erasing unreferenced counters loses nothing.
       const bool in_use = at->second.use_count() > 1;
+      // use_count() is a relaxed load, so take() could otherwise miss the counts of the last holder.
+      std::atomic_thread_fence(std::memory_order_acquire);
       OpCounts ops = at->second->take();
       const bool active = !ops.empty();
       const auto& [tenant, queue] = at->first;

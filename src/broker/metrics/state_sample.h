@@ -45,31 +45,21 @@ class TopSeries {
 
 // The result of one pass over all tenants. The store changes during a pass, so it is not a snapshot.
 struct StateSample {
-  explicit StateSample(std::size_t series_max)
-      : queues(series_max),
-        dead_letters(series_max),
-        pauses(series_max),
-        groups(series_max),
-        limited(series_max),
-        holds(series_max),
-        sizes(series_max),
-        waiting_timers(series_max),
-        timers(series_max),
-        streams(series_max),
-        dropped(series_max),
-        removed_dead_letters(series_max) {}
+  explicit StateSample(std::size_t limit) : series_max(limit) {}
 
-  TopSeries queues;          // retained messages and bytes
-  TopSeries dead_letters;    // of the queues that have any
-  TopSeries pauses;          // likewise
-  TopSeries groups;          // unacknowledged messages, and the age of the oldest
-  TopSeries limited;         // those that wait for a limit, of the groups that have any
-  TopSeries holds;           // held partitions, likewise
-  TopSeries sizes;           // the backlog of the queues that have a maxSize, which is in `bytes`
-  TopSeries waiting_timers;  // due timers of queues that are nearly full
-  TopSeries timers;          // pending timers per queue
-  TopSeries streams;         // rows and bytes of state per query
-  TopSeries dropped, removed_dead_letters;  // of the queues that have any; see store::QueueCounters
+  std::size_t series_max;
+  TopSeries queues{series_max};          // retained messages and bytes
+  TopSeries dead_letters{series_max};    // of the queues that have any
+  TopSeries pauses{series_max};          // likewise
+  TopSeries groups{series_max};          // unacknowledged messages, and the age of the oldest
+  TopSeries limited{series_max};         // those that wait for a limit, of the groups that have any
+  TopSeries holds{series_max};           // held partitions, likewise
+  TopSeries sizes{series_max};           // the backlog of the queues that have a maxSize, which is in `bytes`
+  TopSeries waiting_timers{series_max};  // due timers of queues that are nearly full
+  TopSeries timers{series_max};          // pending timers per queue
+  TopSeries streams{series_max};         // rows and bytes of state per query
+  // Of the queues that have any; see store::QueueCounters.
+  TopSeries dropped{series_max}, removed_dead_letters{series_max};
   std::uint64_t queue_count = 0, partitions = 0;
   std::uint64_t timers_due = 0;
   std::int64_t timers_late_us = 0;  // of the timer that has been due longest

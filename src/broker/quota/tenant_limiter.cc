@@ -50,6 +50,20 @@ QuotaSettings::Rate rate_of(std::int64_t own, const QuotaSettings::Rate& otherwi
   return {own, own > INT64_MAX / 2 ? own : 2 * own};
 }
 
+// Scans the tenant's rows.
+TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what) {
+  TenantUsage out;
+  if (what != UsageKind::timers) {
+    each_row(state.rows(), store::kKv, store::kKv.prefix(tenant), [&](const store::KvRow& row) {
+      ++out.kv_rows;
+      out.kv_bytes += std::ssize(row.value);
+    });
+  }
+  if (what != UsageKind::kv)
+    each_row(state.rows(), store::kTimers, store::kTimers.prefix(tenant), [&] { ++out.timers; });
+  return out;
+}
+
 Denied unavailable(std::string_view feature, std::string detail) {
   return {Denied::unavailable, std::string(feature) + "_unavailable", std::move(detail), 1};
 }
@@ -168,7 +182,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, con
   Tenant& entry = state_->tenants.at(tenant);
   if (entry.quotas.kv && has_usage_limit(*entry.quotas.kv)) {
     const store::QuotaRow& row = *entry.quotas.kv;
-    const bool rows_unknown = row.max_rows > 0 || row.max_bytes > 0 ? !entry.rows.counted() : false;
+    const bool rows_unknown = (row.max_rows > 0 || row.max_bytes > 0) && !entry.rows.counted();
     if (rows_unknown || (row.max_timers > 0 && !entry.timers.counted()))
       return tl::unexpected(unavailable(feature, "the tenant's usage has not been counted yet; retry"));
     const std::int64_t release = settings_.kv_quota_release_percent;
@@ -219,8 +233,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge_timers(const std::string& tena
     const auto& row = state_->tenants.at(tenant).quotas.kv;
     horizon_s = row ? row->max_timer_horizon_s : 0;
   }
-  if (horizon_s > 0 && delay_us_max > 0 && delay_us_max / 1'000'000 >= horizon_s &&
-      (delay_us_max / 1'000'000 > horizon_s || delay_us_max % 1'000'000 > 0))
+  if (horizon_s > 0 && delay_us_max > 0 && (delay_us_max - 1) / 1'000'000 >= horizon_s)
     return tl::unexpected(Denied{Denied::invalid, "timer_horizon_exceeded",
                                  fmt::format("this tenant may schedule timers at most {} s ahead", horizon_s),
                                  0});
@@ -336,19 +349,6 @@ void TenantLimiter::count_due() {
 void TenantLimiter::count_now(const std::string& tenant) {
   const auto row = sources_.quota(store::QuotaKind::kv, tenant);
   if (row && has_usage_limit(*row)) count(tenant, *row, true);
-}
-
-TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what) {
-  TenantUsage out;
-  if (what != UsageKind::timers) {
-    each_row(state.rows(), store::kKv, store::kKv.prefix(tenant), [&](const store::KvRow& row) {
-      ++out.kv_rows;
-      out.kv_bytes += std::ssize(row.value);
-    });
-  }
-  if (what != UsageKind::kv)
-    each_row(state.rows(), store::kTimers, store::kTimers.prefix(tenant), [&] { ++out.timers; });
-  return out;
 }
 
 }  // namespace queen::broker

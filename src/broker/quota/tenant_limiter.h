@@ -73,9 +73,6 @@ struct TenantUsage {
 };
 enum class UsageKind : std::uint8_t { kv, timers, both };
 
-// Thread-safe. Scans the tenant's rows, so call it through AdminService::post().
-TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what);
-
 // Why a request was rejected.
 struct Denied {
   enum Kind : std::uint8_t { invalid, forbidden, rate_limited, unavailable };

@@ -45,9 +45,9 @@ TEST(Admission, AdmitsWaitersInFifoOrder) {
   fixture.enter(2, 50);
   fixture.enter(3, 10);
   EXPECT_EQ(fixture.admitted, std::vector<int>{1});
+  EXPECT_EQ(fixture.admission.stats().waiting, 2U);
   fixture.release();
   EXPECT_EQ(fixture.admitted, (std::vector<int>{1, 2, 3}));
-  EXPECT_EQ(fixture.admission.stats().waited, 2U);
 }
 
 TEST(Admission, RejectsAfterJitteredHoldTime) {

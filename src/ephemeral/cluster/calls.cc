@@ -63,10 +63,7 @@ CallResult result_of(PopResult popped) {
 }
 
 CallResult execute_ack(Engine& engine, const AckCall& call) {
-  std::vector<Ack> acks;
-  acks.reserve(call.acks.size());
-  for (const AckCall::Item& item : call.acks) acks.push_back({item.id, item.status});
-  return {Delivery::done, std::nullopt, 0, {}, engine.ack(call.name, call.group, acks)};
+  return {Delivery::done, std::nullopt, 0, {}, engine.ack(call.name, call.group, call.acks)};
 }
 
 CallResult execute_queue_call(Engine& engine, const QueueCall& call) {

@@ -43,15 +43,10 @@ struct CancelCall {
 };
 BOOST_DESCRIBE_STRUCT(CancelCall, (), (pop_id))
 struct AckCall {
-  struct Item {
-    std::string id;
-    Status status = Status::done;
-  };
   QueueName name;
   std::string group;
-  std::vector<Item> acks;
+  std::vector<Ack> acks;
 };
-BOOST_DESCRIBE_STRUCT(AckCall::Item, (), (id, status))
 BOOST_DESCRIBE_STRUCT(AckCall, (), (name, group, acks))
 // A change to a queue as a whole, which every node must make.
 struct QueueCall {

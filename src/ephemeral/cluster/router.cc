@@ -90,7 +90,7 @@ void Router::ack(AckCall call, CallDone done) {
   executor_.post([self = shared_from_this(), call = std::move(call), done = std::move(done)]() mutable {
     const Owners& owners = self->host_->owners();
     std::vector<NodeId> nodes;
-    for (const AckCall::Item& item : call.acks)
+    for (const Ack& item : call.acks)
       if (const auto id = parse_message_id(item.id))
         add_once(nodes, owners.owner_of(call.name, id->partition));
     if (nodes.empty() || owners.serving().empty()) nodes = {self->self_};

@@ -28,7 +28,7 @@ struct Harness {
   static QueueName named(const std::string& queue) { return {kTenant, queue}; }
   void declare(const std::string& queue, const Declaration& declaration) {
     declared[queue] = declaration;
-    EXPECT_TRUE(engine.declare(named(queue), declaration, {}));
+    engine.declare(named(queue), declaration);
   }
   // Returns the error name, or "" on success.
   std::string push(const std::string& queue, std::vector<std::string> payloads,

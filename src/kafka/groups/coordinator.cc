@@ -116,7 +116,7 @@ Reply<void> check_group_id(std::string_view group) {
 
 Task<broker::OffsetReads::Groups> stored_groups(const Call& call) {
   co_await resume_on(call.broker().admin());
-  auto groups = broker::OffsetReads(call.state(), call.tenant).groups();
+  auto groups = call.offsets().groups();
   constexpr std::size_t kGroupBytes = 256;  // also in a list of their names
   for (const auto& [id, group] : groups) {
     call.memory.charge(kGroupBytes + 2 * id.size());

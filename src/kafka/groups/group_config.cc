@@ -66,7 +66,7 @@ std::string group_config_key(std::string_view group, const GroupConfig& config) 
 
 // A valid value needs no escapes in JSON. Anything else was written through the KV API, and is ignored.
 GroupConfigEntry read_group_config(const Call& call, std::string_view group, const GroupConfig& config) {
-  const auto json = broker::OffsetReads(call.state(), call.tenant).config(group_config_key(group, config));
+  const auto json = call.offsets().config(group_config_key(group, config));
   const std::string value = json && json->starts_with('"') ? json->substr(1, json->size() - 2) : "";
   const bool is_default = value.empty() || expected_instead(config, value);
   return {std::string(config.name), is_default ? std::string(config.default_value) : value, is_default};
@@ -157,7 +157,7 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
   std::vector<GroupConfigEntry> out;
   out.reserve(std::size(kGroupConfigs));
   for (const GroupConfig& config : kGroupConfigs) out.push_back(read_group_config(call, group, config));
-  for (const auto& limits : broker::TopicReads(call.state(), call.tenant).group_limits(group)) {
+  for (const auto& limits : call.topics().group_limits(group)) {
     if (!call.allows(offsets_in(limits.first, group))) continue;
     store::QueueRow row;
     machine::each_group_option(limits.second, row, [&](const auto& option, const auto& own, auto& value) {

@@ -51,7 +51,7 @@ void record_consumer(const Call& call, const std::string& group, const std::stri
 // The planner has the last word. This tells a client before it has consumed anything.
 Reply<void> check_kind(const Call& call, const std::string& group, const std::string& topic,
                        Sharing sharing) {
-  const auto kind = broker::OffsetReads(call.state(), call.tenant).kind(group, topic);
+  const auto kind = call.offsets().kind(group, topic);
   const bool commits = kind == store::GroupKind::kafka;
   if (!kind || commits == (sharing == Sharing::exclusive) || !call.allows(offsets_in(topic, group)))
     return {};
@@ -151,9 +151,8 @@ Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
                                     const TopicSubscription& subscription, Sharing sharing,
                                     std::vector<broker::Topic> topics) {
   const bool shared = sharing == Sharing::shared;
-  const broker::TopicReads reads(call.state(), call.tenant);
   for (const std::string& name : std::set(subscription.names.begin(), subscription.names.end()))
-    if (auto topic = reads.find(name)) topics.push_back(*std::move(topic));
+    if (auto topic = call.topics().find(name)) topics.push_back(*std::move(topic));
   SubscribedTopics out;
   for (const broker::Topic& topic : topics) {
     if (!call.allows(any_part_of(topic.name))) continue;

@@ -62,9 +62,8 @@ Task<Reply<void>> write_positions(Call& call, machine::TransactionCommand body) 
 // Like an ack, a commit frees storage, so a tenant's plan can forbid only the first one of a group.
 Reply<void> check_plan(Call& call, std::span<const machine::Position> positions) {
   if (call.policy() == nullptr) return {};
-  const broker::OffsetReads reads(call.state(), call.tenant);
   const auto registers = [&](const machine::Position& position) {
-    return !reads.kind(position.group, position.queue);
+    return !call.offsets().kind(position.group, position.queue);
   };
   return call.check_policy({.needs_storage = std::ranges::any_of(positions, registers), .consumes = true});
 }
@@ -120,14 +119,13 @@ struct OffsetFetcher {
                          ResponseArray<Result>& out) {
     if (!asked && !stored) stored = co_await stored_groups(call);
     if (const auto turn = co_await turns.next(); !turn) co_return turn;
-    const broker::TopicReads topics(call.state(), call.tenant);
-    if (require_stable) pending = topics.pending_offsets(group);
+    if (require_stable) pending = call.topics().pending_offsets(group);
     if (asked) {
       for (const Asked& topic : *asked)
         if (const auto done = co_await read_topic(group, topic, Missing::listed, out); !done) co_return done;
     } else if (const auto found = stored->find(group); found != stored->end()) {
       for (const std::string& name : found->second.topics) {
-        const auto topic = topics.find(name);
+        const auto topic = call.topics().find(name);
         if (!topic || topic->keyed || !call.allows(offsets_in(name, group))) continue;
         offset_fetch_request::OffsetFetchRequestTopics all{name, topic->id};
         all.partition_indexes.resize(static_cast<std::size_t>(topic->partitions));
@@ -155,9 +153,7 @@ struct OffsetFetcher {
       if (code == Code::unknown_topic_or_partition) code = Code::none;
       if (topic.found && pending.contains({topic.found->name, number})) code = Code::unstable_offset_commit;
       broker::OffsetReads::Committed committed;
-      if (code == Code::none && valid)
-        committed =
-            broker::OffsetReads(call.state(), call.tenant).committed(group, topic.found->name, number);
+      if (code == Code::none && valid) committed = call.offsets().committed(group, topic.found->name, number);
       if (missing == Missing::listed || code != Code::none || committed.offset >= 0)
         result.partitions.add(call.memory,
                               {number, committed.offset, -1, std::move(committed.metadata), code});

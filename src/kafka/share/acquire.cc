@@ -54,7 +54,6 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
   // A follower forwards the pop, and an older leader cannot decode one that has a limit or starts.
   const bool upgraded = !call.state().require_data_version("", machine::kKafkaStorageVersion);
   const std::int32_t limit = upgraded ? group_config_number(call, share.group, kShareDeliveryLimit) : 0;
-  const broker::OffsetReads reads(call.state(), call.tenant);
   api::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
   std::vector<Source> out;
   for (const Uuid& id : share.session()->next_topics()) {
@@ -65,12 +64,12 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
     command.queue_uuid = id;
     command.group_uuid = call.context.new_id();
     command.lease_id = call.context.new_id();
-    const auto [lease_seconds, max_deliveries] = reads.delivery_options(topic->name);
+    const auto [lease_seconds, max_deliveries] = call.offsets().delivery_options(topic->name);
     share.lease_seconds = command.lease_seconds = lock_ms > 0 ? (lock_ms + 999) / 1000 : lease_seconds;
     command.delivery_limit =
         static_cast<std::uint32_t>(max_deliveries > 0 ? std::min(limit, max_deliveries) : limit);
     // A topic that is new to the group goes first, because its first pop decides where the group starts.
-    const bool is_new = !reads.kind(share.group, topic->name);
+    const bool is_new = !call.offsets().kind(share.group, topic->name);
     summary.needs_storage |= is_new;
     const auto added =
         out.insert(is_new ? out.begin() : out.end(),

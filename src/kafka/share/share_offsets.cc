@@ -31,7 +31,7 @@ std::optional<std::size_t> number_of(const broker::Topic& topic, std::string_vie
 Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, const std::string& group,
                                                const broker::Topic& topic) {
   std::vector<Progress> out;
-  const auto kind = broker::OffsetReads(call.state(), call.tenant).kind(group, topic.name);
+  const auto kind = call.offsets().kind(group, topic.name);
   if (!kind || kind == store::GroupKind::kafka) co_return out;
   out.resize(static_cast<std::size_t>(topic.partitions));
   const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row,
@@ -186,7 +186,7 @@ Task<Reply<AlterShareGroupOffsetsResponse>> alter(Call& call, const AlterShareGr
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     const auto topic = call.topic(name, group);
     const Reply<void> alterable = check_alterable(call, group, topic);
-    registers |= alterable && !broker::OffsetReads(call.state(), call.tenant).kind(group, name);
+    registers |= alterable && !call.offsets().kind(group, name);
     auto& results = out.responses.add(call.memory, {name, topic ? topic->id : Uuid{}}).partitions;
     for (const auto& [number, offset] : partitions) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();

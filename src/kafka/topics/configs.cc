@@ -50,8 +50,7 @@ Reply<std::vector<ConfigEntry>> configs_of(const Call& call, std::int8_t type, c
   if (type == kBrokerResource) return name.empty() ? entries : describe_broker_configs(call);
   if (type == kGroupResource) {
     for (const auto& one : describe_group_config(call, name))
-      entries.push_back(
-          {std::string(one.name), std::string(one.value), false, one.is_default ? kFromDefault : kFromGroup});
+      entries.push_back({one.name, one.value, false, one.is_default ? kFromDefault : kFromGroup});
     return entries;
   }
   return Failure{Code::invalid_request, "only topics, groups and brokers have configs"};
@@ -106,8 +105,7 @@ Reply<ConfigValues> values_of(const Call& call,
     const machine::TopicConfigRule* rule = machine::find_topic_config_rule(name);
     if (rule == nullptr || rule->type != machine::ConfigType::list)
       return Failure{Code::invalid_config, fmt::format("config {:.100} is not a list; set it instead", name)};
-    const auto topic =
-        broker::TopicReads(call.state(), call.tenant).find(resource.resource_name).value_or(broker::Topic{});
+    const auto topic = call.topics().find(resource.resource_name).value_or(broker::Topic{});
     std::set<std::string> items = list_items(topic.config(name).value_or(rule->default_value));
     for (const std::string& item : list_items(*value)) {
       items.erase(item);

@@ -64,8 +64,7 @@ TopicChange creation_of(const Call& call, const create_topics_request::Creatable
                         bool validate_only) {
   if (const auto allowed = require_creation(call, topic.name); !allowed) return allowed.error();
   // Declaring an existing queue as a topic would change its options.
-  if (!call.allows(Action::alter_configs, Resource::queue(topic.name)) &&
-      broker::TopicReads(call.state(), call.tenant).find(topic.name))
+  if (!call.allows(Action::alter_configs, Resource::queue(topic.name)) && call.topics().find(topic.name))
     return Failure{Code::topic_already_exists, fmt::format("Topic '{}' already exists.", topic.name)};
   if (!topic.assignments.empty()) return manual_assignment();
   const std::int16_t asked = topic.replication_factor, voters = replication_factor(call);
@@ -82,8 +81,7 @@ TopicChange creation_of(const Call& call, const create_topics_request::Creatable
 
 void describe_created(const Call& call, const TopicCommand& command,
                       create_topics_response::CreatableTopicResult& result) {
-  const auto topic =
-      broker::TopicReads(call.state(), call.tenant).find(command.topic).value_or(broker::Topic{});
+  const auto topic = call.topics().find(command.topic).value_or(broker::Topic{});
   result.topic_id = topic.id;
   result.num_partitions = command.partitions.value();
   result.replication_factor = replication_factor(call);
@@ -166,14 +164,14 @@ DeletionResult find_deletable(Call& call, DeletionResult result) {
   if (topic) topic = Failure{Code::invalid_topic_exception, "an internal topic cannot be deleted"};
   // As in Kafka, whoever may describe a missing topic is told that it is missing.
   if (result.name && call.allows(Action::describe, any_part_of(*result.name)) &&
-      !broker::TopicReads(call.state(), call.tenant).find(*result.name))
+      !call.topics().find(*result.name))
     topic = Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
   call.report_result(result, topic);
   return result;
 }
 
 Task<Reply<void>> delete_topic(Call& call, const DeletionResult& found) {
-  const auto topic = broker::TopicReads(call.state(), call.tenant).find(found.topic_id);
+  const auto topic = call.topics().find(found.topic_id);
   if (!topic) co_return Failure{Code::unknown_topic_or_partition, "the topic has just been deleted"};
   call.report_resource(topic->name);
   const machine::QueueDeleteCommand command{topic->name, 0};
@@ -256,7 +254,7 @@ Task<std::vector<broker::Topic>> all_topics(Call& call) {
   Turns turns(call);
   turns.end_turn();
   std::ignore = co_await turns.next();
-  std::vector<broker::Topic> topics = broker::TopicReads(call.state(), call.tenant).all();
+  std::vector<broker::Topic> topics = call.topics().all();
   call.memory.charge(topics.capacity() * sizeof(broker::Topic));
   for (const broker::Topic& topic : topics) call.memory.charge(topic.name.size());
   co_return topics;

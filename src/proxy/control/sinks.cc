@@ -6,7 +6,6 @@
 #include "base/time_units.h"
 #include "broker/broker.h"
 #include "broker/encryption_keys.h"
-#include "broker/proxy_tenant.h"
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
 #include "proxy/control/control.h"

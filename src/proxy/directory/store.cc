@@ -2,9 +2,7 @@
 
 #include <fmt/format.h>
 
-#include <boost/scope/scope_exit.hpp>
-#include <deque>
-
+#include "base/async/semaphore.h"
 #include "base/time_units.h"
 #include "broker/broker.h"
 #include "broker/proxy_tenant.h"
@@ -35,8 +33,7 @@ class BrokerKv final : public ProxyKv {
       : tenant_(tenant), context_(context), broker_(broker) {}
 
   Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
-    machine::Command command;
-    command.body = machine::KvCommand{std::move(ops)};
+    machine::KvCommand command{std::move(ops)};
     auto outcome = co_await submit(std::move(command));
     if (!outcome) co_return std::move(outcome).error();
     if (auto* kv = std::get_if<machine::KvOutcome>(&outcome->body)) co_return std::move(*kv);
@@ -45,9 +42,7 @@ class BrokerKv final : public ProxyKv {
 
   Task<RequestResult<void>> barrier() override {
     if (broker_.cluster() == nullptr) co_return RequestResult<void>();
-    machine::Command command;
-    command.body = machine::BarrierCommand{};
-    auto outcome = co_await submit(std::move(command));
+    auto outcome = co_await submit(machine::BarrierCommand{});
     if (!outcome) co_return std::move(outcome).error();
     co_return RequestResult<void>();
   }
@@ -57,10 +52,9 @@ class BrokerKv final : public ProxyKv {
   }
 
  private:
-  Task<RequestResult<machine::Outcome>> submit(machine::Command command) {
-    command.tenant = tenant_;
-    command.request_id = make_uuid_v7(context_.clock.wall_us(), context_.random);
-    command.deadline_mono_us = context_.clock.mono_us() + kKvCommandTimeoutUs;
+  Task<RequestResult<machine::Outcome>> submit(decltype(machine::Command::body) body) {
+    machine::Command command{tenant_, make_uuid_v7(context_.clock.wall_us(), context_.random),
+                             std::move(body), context_.clock.mono_us() + kKvCommandTimeoutUs};
     return return_to(context_.executor, broker_.writes().submit(std::move(command)));
   }
 
@@ -105,14 +99,7 @@ class KvDirectoryStore final : public DirectoryStore {
     const std::int64_t deadline_us = context_.clock.mono_us() + kUpdateTimeoutUs;
     if (const Status status = co_await catch_up(); !status) co_return unavailable_response(status.error());
     // Updates on one node take turns, because all but one would have to start over.
-    co_await callback_result<bool>(context_.executor, [this](UniqueFunction<void(bool)> start) {
-      writers_.push_back(std::move(start));
-      if (writers_.size() == 1) writers_.front()(true);
-    });
-    const boost::scope::scope_exit end_turn([this] {
-      writers_.pop_front();
-      if (!writers_.empty()) writers_.front()(true);
-    });
+    const auto turn = co_await writers_.acquire();
     co_return co_await decide_and_write(decide, deadline_us);
   }
 
@@ -232,7 +219,7 @@ class KvDirectoryStore final : public DirectoryStore {
   std::atomic<std::int64_t> fresh_until_us_{INT64_MIN};
   mutable std::atomic<bool> in_use_{false};  // is_fresh() has been called since the last poll
   // The rest is used on the executor only. Both queues are bounded by the number of open requests.
-  std::deque<UniqueFunction<void(bool)>> writers_;  // the first one is writing
+  AsyncSemaphore writers_{context_.executor, 1};
   std::shared_ptr<Round> next_round_;
   bool catching_up_ = false, unreadable_ = false;
 };

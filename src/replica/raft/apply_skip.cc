@@ -155,13 +155,6 @@ Result<EntryPtr> marker_for(RaftDirectory& directory, const qlog::StoredEntry& e
   return make_skip_marker(entry, *decoded);
 }
 
-Result<EntryPtr> kept_entry(qlog::StoredEntry stored) {
-  auto entry = std::make_shared<LogEntry>();
-  static_cast<qlog::StoredEntry&>(*entry) = std::move(stored);
-  if (auto described = describe(*entry); !described) return std::move(described).error();
-  return EntryPtr(std::move(entry));
-}
-
 Error suffix_too_large(const LogSuffix& suffix) {
   return skip_refused(
       suffix.front()->index,
@@ -180,7 +173,7 @@ Result<LogSuffix> skipped_suffix(RaftDirectory& directory, const SkipsByTerm& sk
     next.value += read->size();
     for (qlog::StoredEntry& stored : *read) {
       auto entry = marker_for(directory, stored, skips);
-      if (entry && !*entry && !suffix.empty()) entry = kept_entry(std::move(stored));
+      if (entry && !*entry && !suffix.empty()) entry = entry_from(std::move(stored));
       if (!entry) return std::move(entry).error();
       if (*entry) bytes += suffix.emplace_back(std::move(*entry))->bytes;
     }

@@ -32,29 +32,28 @@ std::optional<store::GroupRow> GroupReads::registration(const std::string& tenan
   return store::kGroups.get(store_.read(), {tenant, queue, group});
 }
 
-void GroupReads::add_cursor(const store::View& view, const PartitionRef& partition, const CursorState& state,
-                            CursorBatch& batch) const {
+void GroupReads::add_cursor(const store::View& view, Pid pid, const store::Partition& row,
+                            const CursorState& state, CursorBatch& batch) const {
   if (batch.count == batch.cursors.size()) batch.cursors.emplace_back();
   GroupCursor& cursor = batch.cursors[batch.count++];
-  cursor.queue = view.queue(partition.row.queue)->name;
+  cursor.queue = view.queue(row.queue)->name;
   cursor.group = state.group.view();
-  cursor.partition = view.partition_name(partition.pid);
-  cursor.partition_id = partition.row.uuid;
+  cursor.partition = view.partition_name(pid);
+  cursor.partition_id = row.uuid;
   cursor.total_consumed = state.consumed;
   cursor.implied = state.implied;
-  cursor.lease_id =
-      state.lease_expires ? store::cursor_of(view, partition.pid, state.group)->worker : std::nullopt;
-  cursor.lag = static_cast<std::uint64_t>(state.backlog(partition.row));
+  cursor.lease_id = state.lease_expires ? store::cursor_of(view, pid, state.group)->worker : std::nullopt;
+  cursor.lag = static_cast<std::uint64_t>(state.backlog(row));
   cursor.oldest_us = cursor.lag > 0 ? batch.now : 0;
   cursor.lag_us = 0;
-  const std::int64_t first = state.next(partition.row);
-  if (first <= partition.row.last_offset) {
+  const std::int64_t first = state.next(row);
+  if (first <= row.last_offset) {
     // Fall back on the partition's oldest message if the exact time cannot be found.
-    cursor.oldest_us = partition.row.oldest_live_at.value_or(partition.row.created_at);
-    if (const auto append = store::append_at(view, partition.pid, first))
+    cursor.oldest_us = row.oldest_live_at.value_or(row.created_at);
+    if (const auto append = store::append_at(view, pid, first))
       cursor.oldest_us = append->created_at;
     else
-      batch.cold.push_back({batch.count - 1, partition.pid, first});
+      batch.cold.push_back({batch.count - 1, pid, first});
   }
 }
 
@@ -83,7 +82,7 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
           batch.now = scan.now_us();
           for (const CursorState& cursor : cursors) {
             if (group && cursor.group.view() != *group) continue;
-            add_cursor(view, {pid, row}, cursor, batch);
+            add_cursor(view, pid, row, cursor, batch);
             batch.used().back().limit = limits.find(view, pid, row, cursor, batch.now);
           }
           return true;
@@ -134,8 +133,7 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
       out.push_back(cursor);
       if (const auto row = registration(tenant, queue, cursor.group)) out.back().kind = row->kind;
     });
-  std::stable_sort(out.begin(), out.end(),
-                   [](const GroupCursor& a, const GroupCursor& b) { return a.lag_us > b.lag_us; });
+  std::ranges::stable_sort(out, std::greater<>(), &GroupCursor::lag_us);
   return out;
 }
 

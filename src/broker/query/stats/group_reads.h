@@ -42,10 +42,6 @@ class GroupReads final : public Groups {
     std::int64_t now = 0;
     std::span<GroupCursor> used() { return std::span(cursors).first(count); }
   };
-  struct PartitionRef {
-    Pid pid;
-    const store::Partition& row;
-  };
   using Visit = std::function<void(const GroupCursor& cursor)>;
 
   std::vector<std::string> queue_names(const std::string& tenant) const;
@@ -53,7 +49,7 @@ class GroupReads final : public Groups {
                                               const std::string& group) const;
   void each_cursor(const std::string& tenant, const std::string& queue,
                    const std::optional<std::string>& group, const Visit& visit);
-  void add_cursor(const store::View& view, const PartitionRef& partition, const CursorState& state,
+  void add_cursor(const store::View& view, Pid pid, const store::Partition& row, const CursorState& state,
                   CursorBatch& batch) const;
   void compute_lags(std::uint64_t queue_id, CursorBatch& batch);
   std::optional<PositionResponse> position_at(const store::View& view, Pid pid,

@@ -94,8 +94,7 @@ std::optional<QueueView> QueueReads::queue(const std::string& tenant, const std:
         return true;
       });
   out.segments = segments.count();
-  std::sort(out.partitions.begin(), out.partitions.end(),
-            [](const PartitionView& a, const PartitionView& b) { return a.name < b.name; });
+  std::ranges::sort(out.partitions, {}, &PartitionView::name);
   return out;
 }
 
@@ -389,11 +388,7 @@ void QueueReads::count(const std::string& tenant, QueueSummary& summary) {
 
 QueuesResponse QueueReads::queues(const std::string& tenant, QueueDetail detail) {
   QueuesResponse out;
-  each_queue(store_, tenant, [&](store::QueueKey key, store::QueueRow row) {
-    QueueSummary& summary = out.queues.emplace_back();
-    summary.name = std::move(key.queue);
-    summary.row = std::move(row);
-  });
+  for (auto& [name, row] : queues_of(tenant)) out.queues.push_back({std::move(name), std::move(row)});
   if (detail == QueueDetail::counts) {
     each_row(store_, store::kKv, store::kKv.prefix(tenant),
              [&](const store::KvKey& name, const store::KvRow& row) {
@@ -406,9 +401,7 @@ QueuesResponse QueueReads::queues(const std::string& tenant, QueueDetail detail)
                out.timer_bytes += timer.key().timer.size() + timer.value.size();
              });
   }
-  std::stable_sort(out.queues.begin(), out.queues.end(), [](const QueueSummary& a, const QueueSummary& b) {
-    return a.row.created_at > b.row.created_at;
-  });
+  std::ranges::stable_sort(out.queues, std::greater<>(), [](const auto& one) { return one.row.created_at; });
   for (auto& queue : out.queues) {
     if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
       count(tenant, queue);

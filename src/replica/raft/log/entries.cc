@@ -63,4 +63,11 @@ Status describe(LogEntry& entry) {
   return {};
 }
 
+Result<EntryPtr> entry_from(qlog::StoredEntry stored) {
+  auto entry = std::make_shared<LogEntry>();
+  static_cast<qlog::StoredEntry&>(*entry) = std::move(stored);
+  if (auto described = describe(*entry); !described) return std::move(described).error();
+  return EntryPtr(std::move(entry));
+}
+
 }  // namespace queen::replica

@@ -16,5 +16,7 @@ EntryPtr make_skip_marker(const qlog::StoredEntry& skipped, const machine::Entry
 bool is_writable(const LogEntry& entry);
 // Sets `bytes` and `membership` from the other fields. Errors: corrupt (a malformed membership).
 Status describe(LogEntry& entry);
+// Returns an entry that was read from the logs, described. Errors: those of describe().
+Result<EntryPtr> entry_from(qlog::StoredEntry stored);
 
 }  // namespace queen::replica

@@ -24,10 +24,9 @@ Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex firs
   if (!stored) return std::move(stored).error();
   std::deque<EntryPtr> out;
   for (qlog::StoredEntry& each : *stored) {
-    auto entry = std::make_shared<LogEntry>();
-    static_cast<qlog::StoredEntry&>(*entry) = std::move(each);
-    if (auto described = describe(*entry); !described) return std::move(described).error();
-    out.push_back(std::move(entry));
+    auto entry = entry_from(std::move(each));
+    if (!entry) return std::move(entry).error();
+    out.push_back(*std::move(entry));
   }
   return out;
 }

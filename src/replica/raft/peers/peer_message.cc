@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "machine/model/effects.h"
 #include "replica/raft/log/entries.h"
 #include "wire/binary.h"
 

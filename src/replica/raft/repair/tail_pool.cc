@@ -4,7 +4,7 @@
 #include <ranges>
 #include <set>
 
-#include "machine/model/control_entry.h"
+#include "machine/model/effects.h"
 #include "replica/raft/log/entries.h"
 
 namespace queen::replica {
