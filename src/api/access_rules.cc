@@ -2,7 +2,6 @@
 
 #include "api/request_policy.h"
 #include "base/log.h"
-#include "base/strings.h"
 #include "base/text.h"
 #include "broker/query/state/kv_reads.h"
 #include "machine/model/access_keys.h"

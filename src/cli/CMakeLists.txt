@@ -45,7 +45,7 @@ queen_add_module(cli
   lake/windows.cc)
 target_link_libraries(queen_cli
   PUBLIC queen_cli_framework queen_broker queen_config queen_json queen_lake queen_s3 queen_sink
-  PRIVATE PkgConfig::libarchive simdjson::simdjson zstd::libzstd)
+  PRIVATE PkgConfig::libarchive zstd::libzstd)
 
 # The commands that call a server, and the tree of all commands.
 queen_add_module(cli_commands

@@ -2,7 +2,6 @@
 
 #include <array>
 #include <boost/locale/utf.hpp>
-#include <charconv>
 #include <cmath>
 #include <cstring>
 #include <iterator>
@@ -334,13 +333,11 @@ std::optional<std::int64_t> integer_of(const JsonValue& value) {
 std::optional<std::int64_t> integral_of(const JsonValue& value) {
   if (const auto plain = integer_of(value)) return plain;
   if (value.kind != JsonKind::number) return std::nullopt;
-  double out = 0;
-  const char* end = value.text.data() + value.text.size();
-  const auto parsed = std::from_chars(value.text.data(), end, out);
+  const auto out = to_number<double>(value.text);
   // Above 2^53 a double cannot represent every integer.
   constexpr double kExactMax = 9007199254740992.0;
-  if (parsed.ec != std::errc{} || std::abs(out) > kExactMax || out != std::floor(out)) return std::nullopt;
-  return static_cast<std::int64_t>(out);
+  if (!out || std::abs(*out) > kExactMax || *out != std::floor(*out)) return std::nullopt;
+  return static_cast<std::int64_t>(*out);
 }
 
 std::optional<JsonFields> JsonFields::of(const JsonValue& value) {
@@ -393,11 +390,7 @@ std::optional<std::vector<JsonValue>> elements_of(const JsonValue& value) {
   std::vector<JsonValue> out;
   JsonScanner scanner(value.text);
   scanner.enter_array();
-  while (scanner.next_element()) {
-    JsonValue element;
-    if (!scanner.value(element)) return std::nullopt;
-    out.push_back(element);
-  }
+  for (JsonValue element; scanner.next_element() && scanner.value(element);) out.push_back(element);
   if (!scanner.ok()) return std::nullopt;
   return out;
 }

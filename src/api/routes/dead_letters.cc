@@ -3,6 +3,7 @@
 
 #include "api/decoding.h"
 #include "api/resources.h"
+#include "api/routes/operations.h"
 #include "api/routes/views.h"
 #include "crypto/envelope.h"
 
@@ -383,12 +384,8 @@ Task<RequestResult<machine::DeadLetterReplayOutcome>> submit_copy(Request& reque
   // The copy stays encrypted even if its queue is not, so the planner cannot enforce that.
   if (replay.source.stored_encrypted)
     if (const auto active = co_await request.activate_key(); !active) co_return active.error();
-  auto outcome = co_await request.submit(prepare(request, replay));
-  if (outcome || outcome.error().code != ErrorCode::encryption_required ||
-      request.settings().cipher == nullptr)
-    co_return outcome;
-  if (const auto active = co_await request.activate_key(); !active) co_return active.error();
-  co_return co_await request.submit(prepare(request, replay));
+  const auto command = [&] { return request.command(prepare(request, replay)); };
+  co_return co_await submit_encrypting<machine::DeadLetterReplayOutcome>(request, command);
 }
 
 Task<Reply<Replayed>> replay_dead_letter(Request& request, OptionalBody<ReplayTarget> in) {

@@ -102,13 +102,13 @@ RequestResult<std::vector<Bytes>> payloads_of(const EphemeralPush& in) {
   out.reserve(in.messages.size());
   for (const EphemeralPayload& message : in.messages) {
     if (message.payload.text.empty() && message.payload_base64.is_null())
-      return RequestError{ErrorCode::ephemeral_bad_request, std::string(EphemeralPayload::kError)};
+      return invalid(std::string(EphemeralPayload::kError));
     if (message.empty()) {
       out.emplace_back(message.payload.text);
       continue;
     }
     auto payload = message.encode(message.payload.text);
-    if (!payload) return RequestError{ErrorCode::ephemeral_bad_request, payload.error().error};
+    if (!payload) return invalid(payload.error().error);
     out.push_back(payload->empty() ? "null" : *std::move(payload));
   }
   return out;

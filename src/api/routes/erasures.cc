@@ -44,9 +44,8 @@ std::vector<std::string> notes_of(const store::ErasureRow& row) {
   if (row.derived_kept)
     out.emplace_back(
         "Erased data may remain. After a restore, an erased timer, dead letter or staged record may have "
-        "become "
-        "a message that cannot be removed without newer data. Erase the partition "
-        "again to remove both.");
+        "become a message that cannot be removed without newer data. Erase the partition again to remove "
+        "both.");
   if (row.removed == store::ErasedCounts() && row.lake.rows == 0 && row.staged.value_or(0) == 0)
     out.push_back(fmt::format("Nothing was removed{}. Check the names of the queue and the partition.",
                               row.lake.running() ? " so far" : ""));

@@ -165,9 +165,9 @@ struct KvOpResult {
       field("row").flatten(), field("truncated", "Of getMany or getPrefix: there are more rows.")};
 };
 BOOST_DESCRIBE_STRUCT(KvOpResult, (), (op, found, applied, reason, row, rows, missing, truncated, next_after))
-// Borrows from both arguments.
 // A write may return the value that it has found. Makes those null that the caller may not read.
 void withhold_values(const Request& request, const machine::KvCommand& command, machine::KvOutcome& outcome);
+// Borrows from both arguments.
 KvOpResult result_of(const machine::KvOp& op, const machine::KvOpOutcome& outcome);
 
 // The `required` operation that did not apply, and the current state of its key.

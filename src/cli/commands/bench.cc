@@ -1,5 +1,4 @@
 // `queenctl bench`: a quick measurement of a running server, on a queue of its own.
-#include <algorithm>
 #include <atomic>
 #include <future>
 

@@ -1,4 +1,3 @@
-#include <algorithm>
 
 #include "cli/command_tree.h"
 #include "cli/commands/groups.h"

@@ -4,7 +4,7 @@
 #include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
 #include "cli/framework/progress.h"
-#include "json/writer.h"
+#include "wire/json.h"
 
 namespace queen::cli {
 namespace {
@@ -58,9 +58,7 @@ Expected<std::string> await_redrive(Invocation& in, std::string body) {
 
 Outcome redrive_dead_letters(Invocation& in) {
   auto body = fetch_json(in, {.method = "POST", .path = "/api/v1/redrives"}, [&in](Request& request) {
-    std::string ids;
-    for (const std::string& id : in.list("id")) ids += (ids.empty() ? "[" : ",") + json_string(id);
-    if (!ids.empty()) add_field(request.body, "ids", ids + "]");
+    if (in.has("id")) add_field(request.body, "ids", wire::to_json(in.list("id")));
   });
   if (body && !in.flag("detach")) body = await_redrive(in, std::move(*body));
   if (!body) return body.error();

@@ -104,7 +104,13 @@ class Tail {
     if (!body) return body.error();
     const auto results = JsonView(*body)["entries"].elements();
     if (results.size() != ranges.size()) return {Exit::server, "the response lacks an entry"};
-    for (std::size_t i = 0; i < results.size(); ++i) use(ranges[i], results[i]);
+    for (std::size_t i = 0; i < results.size(); ++i) {
+      // Unlike the other errors, these do not mean that the rest of the range has been removed.
+      if (const std::string error = results[i]["error"].text(); error.starts_with("LAKE_"))
+        return {Exit::server, fmt::format("partition {}: {} ({})", ranges[i].partition_json,
+                                          results[i]["detail"].text(), error)};
+      use(ranges[i], results[i]);
+    }
     return {};
   }
 

@@ -4,7 +4,7 @@
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
 #include "cli/framework/json_view.h"
-#include "json/writer.h"
+#include "wire/json.h"
 
 namespace queen::cli {
 namespace {
@@ -89,10 +89,7 @@ Outcome create_key(Invocation& in) {
   const std::string key = auth::generate_api_key();
   const ApiCall call{.method = "POST", .path = "/api/cp/keys", .retry = Retry::idempotent};
   auto body = fetch_json(in, call, [&](Request& request) {
-    std::string scopes;
-    for (const std::string& scope : in.list("scope"))
-      scopes += (scopes.empty() ? "" : ",") + json_string(scope);
-    add_field(request.body, "scopes", "[" + scopes + "]");
+    add_field(request.body, "scopes", wire::to_json(in.list("scope")));
     add_field(request.body, "cluster_id", json_string(*id));
     add_field(request.body, "key_hash", json_string(auth::hash_api_key(key)));
   });
@@ -125,7 +122,7 @@ Command set_bucket_command() {
                   {"--path-style", Type::flag, "The bucket is in the path, not in the host name",
                    "pathStyle"},
                   {"--format", Type::text, "jsonl or parquet", "format"},
-                  {"--start", Type::text, "earliest or latest", "start"},
+                  {"--start", Type::text, "new, earliest or latest", "start"},
                   {"--align", Type::text, "hour, day or none", "align"},
                   {"--max-window", Type::duration, "The longest window", "maxWindowMs"},
                   {"--registry-url", Type::text, "A schema registry to decode values with; needs parquet",

@@ -141,15 +141,30 @@ std::string undecoded(BytesView value, Payloads payloads) {
   return out.str();
 }
 
-// Writes a line as `<type> {...}` or, in JSON mode, as `{"line":"<type>",...}`.
+// A key or a row that cannot be decoded is {"hex":"…"}.
+JsonObject row_fields(const store::StoredRow& stored, Payloads payloads) {
+  JsonObject out;
+  out.add("keyspace", store::name_of(stored.keyspace));
+  if (stored.keyspace == store::Keyspace::meta)
+    return out.raw("key", JsonObject().add("name", stored.key).str())
+        .raw("row", meta(stored.key, stored.value));
+  const RowPrinter printer(payloads);
+  std::string key_json = hex_of(stored.key), row_json = undecoded(stored.value, payloads);
+  store::visit_row(stored.keyspace, stored.key, stored.value, [&](const auto& key, const auto& row) {
+    if (key) key_json = printer.object(*key).str();
+    if (row) row_json = printer.object(*row).str();
+  });
+  return out.raw("key", key_json).raw("row", row_json);
+}
+
+// Writes a line as `<type> {...}` or, in JSON mode, as `{"line":"<type>",...}`. No object is empty.
 class Lines {
  public:
   Lines(bool json, const DumpLine& line) : json_(json), line_(line) {}
   void write(const char* what, const JsonObject& object) const {
     const std::string fields = object.str();
     if (!json_) return line_(fmt::format("{} {}", what, fields));
-    const bool empty = fields == "{}";
-    line_(fmt::format(R"({{"line":"{}"{}{})", what, empty ? "" : ",", fields.substr(1)));
+    line_(fmt::format(R"({{"line":"{}",{})", what, fields.substr(1)));
   }
 
  private:
@@ -281,27 +296,13 @@ Status dump_store(const std::string& directory, const DumpOptions& options, cons
   DumpDamage damage(lines);
   const auto facts = store::verify_store_file(directory, damage, [&](const store::StoredRow& row) {
     if (options.keyspace && row.keyspace != *options.keyspace) return;
-    const RowJson json = row_json(row.keyspace, row.key, row.value, options.payloads);
-    JsonObject out;
-    out.add("keyspace", store::name_of(row.keyspace)).raw("key", json.key).raw("row", json.row);
-    lines.write("row", out);
+    lines.write("row", row_fields(row, options.payloads));
   });
   if (!facts) return facts.error();
   return {};
 }
 
 }  // namespace
-
-RowJson row_json(store::Keyspace keyspace, BytesView key, BytesView value, Payloads payloads) {
-  const RowPrinter printer(payloads);
-  if (keyspace == store::Keyspace::meta) return {JsonObject().add("name", key).str(), meta(key, value)};
-  RowJson out{hex_of(key), undecoded(value, payloads)};
-  store::visit_row(keyspace, key, value, [&](const auto& parsed, const auto& row) {
-    if (parsed) out.key = printer.object(*parsed).str();
-    if (row) out.row = printer.object(*row).str();
-  });
-  return out;
-}
 
 Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpOptions& options,
                       const DumpLine& line) {

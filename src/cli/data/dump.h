@@ -18,12 +18,6 @@ namespace queen::cli {
 // With `hidden`, only the length of user data (KV values, dead letters, timers, stream state) is printed.
 enum class Payloads : bool { hidden, shown };
 
-// Two JSON objects, with the fields of the key and of the row. What cannot be decoded is {"hex":"…"}.
-struct RowJson {
-  std::string key, row;
-};
-RowJson row_json(store::Keyspace keyspace, BytesView key, BytesView value, Payloads payloads);
-
 struct DumpOptions {
   bool logs = true, store = true;
   std::vector<LogId> only_logs;  // empty: all

@@ -37,6 +37,8 @@ class JsonView {
   // True for null, false, 0 and an empty array.
   bool is_nothing() const;
   std::string_view json() const { return value_.text; }
+  // For wire::read().
+  JsonValue value() const { return value_; }
 
  private:
   explicit JsonView(JsonValue value) : value_(value) {}

@@ -1,115 +1,70 @@
 #include "cli/lake/broker_log.h"
 
 #include <fmt/format.h>
-#include <simdjson.h>
 
 #include <algorithm>
 #include <optional>
 
 #include "base/text.h"
+#include "cli/framework/json_view.h"
 #include "wire/content.h"
+#include "wire/json.h"
 
 namespace queen::cli {
 namespace {
 
-using simdjson::ondemand::object;
-
 constexpr std::uint64_t kFetchBytesMax = 8ULL << 20;
-constexpr std::size_t kDepthMax = 2048;  // 1,024 levels of payload plus the enclosing response
 constexpr std::string_view kOutOfRange = "OFFSET_OUT_OF_RANGE";
+constexpr const char* kKvListRoute = "/api/v1/resources/kv/list";
+constexpr const char* kChangedRoute = "/api/v1/partitions/changed";
+constexpr const char* kFetchRoute = "/api/v1/fetch";
 
-enum class EmptyList : bool { error, allowed };
-
-// Parses one response without exceptions. status() returns the first error.
-class ResponseParser {
- public:
-  ResponseParser(std::string path, const std::string& body) : path_(std::move(path)), body_(body) {}
-
-  // Calls `entry` with the first element of the list `name`.
-  template <class Entry>
-  Status first_of(const char* name, const Entry& entry, EmptyList empty = EmptyList::error) {
-    simdjson::ondemand::document document;
-    simdjson::ondemand::array list;
-    if (failed(parser_.allocate(body_.size(), kDepthMax)) || failed(parser_.iterate(body_).get(document)) ||
-        failed(document[name].get(list)))
-      return status();
-    for (auto element : list) {
-      object fields;
-      if (!failed(element.get(fields))) entry(fields);
-      return status();
-    }
-    if (empty == EmptyList::error) failed(simdjson::INDEX_OUT_OF_BOUNDS);
-    return status();
-  }
-  template <class T>
-  T get(object& fields, const char* name) {
-    T value{};
-    failed(fields[name].get(value));
-    return value;
-  }
-  std::string text(object& fields, const char* name) {
-    return std::string(get<std::string_view>(fields, name));
-  }
-  // Returns nullopt if the field is absent or not a string.
-  std::optional<std::string> optional_text(object& fields, const char* name) {
-    std::string_view value;
-    if (fields[name].get(value) != simdjson::SUCCESS) return std::nullopt;
-    return std::string(value);
-  }
-  std::int64_t instant(object& fields, const char* name) {
-    const auto us = parse_iso_micros_strict(text(fields, name));
-    if (!us) failed(simdjson::INCORRECT_TYPE);
-    return us.value_or(0);
-  }
-  std::string raw(object& fields, const char* name) {
-    simdjson::ondemand::value value;
-    std::string_view json;
-    if (failed(fields[name].get(value)) || failed(simdjson::to_json_string(value).get(json))) return {};
-    return std::string(json);
-  }
-  // Joins the fields of a record's content.
-  Bytes payload(object& fields) {
-    wire::ContentInput input;
-    std::string_view json;
-    if (failed(fields.reset().error())) return {};
-    for (auto field : fields) {
-      std::string_view name, text;
-      if (failed(field.escaped_key().get(name)) || failed(field.value().raw_json().get(text))) return {};
-      if (name == "payload") json = text;
-      if (JsonValue* member = input.find(name)) JsonScanner(text).value(*member);
-    }
-    auto joined = input.encode(json);
-    if (!joined || json.empty()) failed(simdjson::INCORRECT_TYPE);
-    return std::move(joined).value_or(Bytes());
-  }
-
-  template <class Each>
-  void each(object& fields, const char* name, const Each& call) {
-    simdjson::ondemand::array list;
-    if (failed(fields[name].get(list))) return;
-    for (auto element : list) {
-      object item;
-      if (failed(element.get(item))) return;
-      call(item);
-    }
-  }
-  Status status() const {
-    if (failure_ == simdjson::SUCCESS) return {};
-    return Error{Errc::corrupt, fmt::format("cannot parse the response from {}: {}", path_,
-                                            simdjson::error_message(failure_))};
-  }
-
- private:
-  bool failed(simdjson::error_code code) {
-    if (failure_ == simdjson::SUCCESS) failure_ = code;
-    return code != simdjson::SUCCESS;
-  }
-
-  const std::string path_;
-  const simdjson::padded_string body_;
-  simdjson::ondemand::parser parser_;
-  simdjson::error_code failure_ = simdjson::SUCCESS;
+struct ListedPartition {
+  static constexpr bool kAllRequired = true;
+  std::string name;
+  std::uint64_t log_start = 0;
+  std::int64_t last_offset = 0;
 };
+BOOST_DESCRIBE_STRUCT(ListedPartition, (), (name, log_start, last_offset))
+
+struct FetchedRecord : wire::ContentInput {
+  std::uint64_t offset = 0;
+  std::string transaction_id;
+  wire::Instant ts;
+  JsonValue payload;
+  static constexpr std::array kFields{wire::field("offset").required(),
+                                      wire::field("transaction_id").required(), wire::field("ts").required(),
+                                      wire::field("payload").required()};
+};
+BOOST_DESCRIBE_STRUCT(FetchedRecord, (wire::ContentInput), (offset, transaction_id, ts, payload))
+
+Error malformed_response(std::string_view route, std::string_view why) {
+  return {Errc::corrupt, fmt::format("cannot parse the response from {}: {}", route, why)};
+}
+
+JsonView first_element(JsonView list) {
+  const auto elements = list.elements();
+  return elements.empty() ? JsonView() : elements.front();
+}
+
+// wire::read() gets one record at a time, because with its payloads an entry may be nested too deeply for it.
+Result<LogBatch> log_batch_of(JsonView entry) {
+  LogBatch batch;
+  const JsonView records = entry["records"];
+  if (records.kind() != JsonKind::array) return malformed_response(kFetchRoute, "records must be an array");
+  if (const auto error = wire::read(entry["logStartOffset"].value(), batch.log_start, "logStartOffset"))
+    return malformed_response(kFetchRoute, error->error);
+  for (const JsonView json : records.elements()) {
+    FetchedRecord record;
+    if (const auto error = wire::read(json.value(), record, "a record"))
+      return malformed_response(kFetchRoute, error->error);
+    auto payload = record.encode(record.payload.text);
+    if (!payload) return malformed_response(kFetchRoute, payload.error().error);
+    batch.records.push_back(
+        {record.offset, std::move(record.transaction_id), record.ts.us, *std::move(payload)});
+  }
+  return batch;
+}
 
 class HttpBrokerLog final : public BrokerLog {
  public:
@@ -119,50 +74,35 @@ class HttpBrokerLog final : public BrokerLog {
   Result<std::optional<sink::Committed>> committed(const std::string& sink) override {
     // A key is the first of those that it is a prefix of.
     const std::string key = sink::committed_key(sink, queue_);
-    auto response =
-        post("/api/v1/resources/kv/list",
-             fmt::format(R"({{"namespace":"queen-s3","prefix":{},"limit":1}})", json_string(key)));
-    if (!response) return std::move(response).error();
-    std::string value;  // stays empty where there is no row
-    const auto read = (*response)->first_of(
-        "rows",
-        [&](object& row) {
-          if ((*response)->text(row, "key") == key) value = (*response)->raw(row, "value");
-        },
-        EmptyList::allowed);
-    if (!read) return read.error();
-    if (value.empty() || value == "null") return std::optional<sink::Committed>();
-    auto pointer = sink::parse_committed(value);
+    const auto body = post(
+        kKvListRoute, fmt::format(R"({{"namespace":"queen-s3","prefix":{},"limit":1}})", json_string(key)));
+    if (!body) return body.error();
+    const JsonView rows = JsonView(*body)["rows"], row = first_element(rows);
+    if (rows.kind() != JsonKind::array) return malformed_response(kKvListRoute, "rows must be an array");
+    if (row["key"].text() != key || row["value"].is_null()) return std::optional<sink::Committed>();
+    auto pointer = sink::parse_committed(row["value"].json());
     if (!pointer) return std::move(pointer).error();
     return std::optional(*std::move(pointer));
   }
 
   Result<std::map<std::string, LogBounds>> partitions() override {
     std::map<std::string, LogBounds> out;
-    std::optional<std::string> after;
+    std::string after = "null";  // JSON
     do {
-      auto response =
-          post("/api/v1/partitions/changed",
-               fmt::format(R"({{"entries":[{{"queue":{},"since":null,"after":{},"limit":1000}}]}})",
-                           json_string(queue_), after ? json_string(*after) : "null"));
-      if (!response) return std::move(response).error();
-      ResponseParser& page = **response;
-      std::optional<std::string> error;
-      const auto read = page.first_of("entries", [&](object& entry) {
-        error = page.optional_text(entry, "error");
-        if (error) return;
-        page.each(entry, "partitions", [&](object& row) {
-          LogBounds bounds;
-          bounds.last_offset = page.get<std::int64_t>(row, "lastOffset");
-          bounds.log_start = page.get<std::uint64_t>(row, "logStart");
-          out[page.text(row, "name")] = bounds;
-        });
-        after = page.optional_text(entry, "next");
-      });
-      if (!read) return read.error();
-      if (error)
-        return Error{Errc::not_found, fmt::format("the broker returned {} for queue {}", *error, queue_)};
-    } while (after);
+      const auto body = post(
+          kChangedRoute, fmt::format(R"({{"entries":[{{"queue":{},"since":null,"after":{},"limit":1000}}]}})",
+                                     json_string(queue_), after));
+      if (!body) return body.error();
+      const JsonView entry = first_element(JsonView(*body)["entries"]);
+      if (const JsonView error = entry["error"]; !error.is_null())
+        return Error{Errc::not_found,
+                     fmt::format("the broker returned {} for queue {}", error.text(), queue_)};
+      std::vector<ListedPartition> page;
+      if (const auto error = wire::read(entry["partitions"].value(), page, "partitions"))
+        return malformed_response(kChangedRoute, error->error);
+      for (const ListedPartition& one : page) out[one.name] = {one.log_start, one.last_offset};
+      after = entry["next"].json();
+    } while (after != "null");
     return out;
   }
 
@@ -178,40 +118,26 @@ class HttpBrokerLog final : public BrokerLog {
   }
 
  private:
-  Result<std::unique_ptr<ResponseParser>> post(const std::string& path, const std::string& body) {
+  Result<std::string> post(const std::string& path, const std::string& body) {
     auto reply = client_.send({.method = "POST", .path = path, .body = body, .retry = Retry::idempotent});
     if (!reply) return Error{Errc::unavailable, reply.error().message};
     if (reply->status != 200)
       return Error{Errc::unavailable, fmt::format("POST {} failed with status {}: {}", path, reply->status,
                                                   reply->body.substr(0, 200))};
-    return std::make_unique<ResponseParser>(path, std::move(reply->body));
+    return std::move(reply->body);
   }
 
   Result<LogBatch> fetch_once(const std::string& partition, std::uint64_t offset, std::uint64_t bytes_max,
                               std::string& error) {
-    auto response = post(
-        "/api/v1/fetch",
+    const auto body = post(
+        kFetchRoute,
         fmt::format(
             R"({{"localOnly":true,"entries":[{{"queue":{},"partition":{},"offset":{},"maxBytes":{}}}]}})",
             json_string(queue_), json_string(partition), offset, std::min(bytes_max, kFetchBytesMax)));
-    if (!response) return std::move(response).error();
-    LogBatch batch;
-    ResponseParser& page = **response;
-    const auto read = page.first_of("entries", [&](object& entry) {
-      error = page.optional_text(entry, "error").value_or("");
-      page.each(entry, "records", [&](object& row) {
-        LogRecord record;
-        record.offset = page.get<std::uint64_t>(row, "offset");
-        record.transaction_id = page.text(row, "transactionId");
-        record.ts = page.instant(row, "ts");
-        record.payload = page.payload(row);
-        batch.records.push_back(std::move(record));
-      });
-      batch.high_watermark = page.get<std::uint64_t>(entry, "highWatermark");
-      batch.log_start = page.get<std::uint64_t>(entry, "logStartOffset");
-    });
-    if (!read) return read.error();
-    return batch;
+    if (!body) return body.error();
+    const JsonView entry = first_element(JsonView(*body)["entries"]);
+    error = entry["error"].text();
+    return log_batch_of(entry);
   }
 
   HttpClient client_;

@@ -22,7 +22,7 @@ struct LogRecord {
 };
 struct LogBatch {
   std::vector<LogRecord> records;  // in offset order
-  std::uint64_t log_start = 0, high_watermark = 0;
+  std::uint64_t log_start = 0;
 };
 struct LogBounds {
   std::uint64_t log_start = 0;

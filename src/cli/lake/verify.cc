@@ -244,16 +244,17 @@ constexpr std::uint64_t kOneRecord = 1;  // a byte limit; a fetch always returns
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 
 // Treats line breaks as spaces, as JSONL does. Raw line breaks cannot occur inside JSON strings.
+// The payload of a timer may have whitespace around it, which is lost when a fetch's response is parsed.
 bool same_json(std::string_view one, std::string_view other) {
   const auto plain = [](char c) { return c == '\n' || c == '\r' ? ' ' : c; };
-  return std::ranges::equal(one, other, {}, plain, plain);
+  return one == other || std::ranges::equal(trim(one), trim(other), {}, plain, plain);
 }
 
 // Returns the part of the content in which the lake differs from the log, or null.
 const char* content_difference(const MessageContent& mirrored, BytesView payload) {
   const MessageContent logged = MessageContent::of(payload);
   if (mirrored.binary != logged.binary ||
-      (logged.binary ? mirrored.value != logged.value : !same_json(mirrored.value, logged.value)))
+      (logged.binary ? mirrored.value != logged.value : !same_json(mirrored.json(), logged.json())))
     return "payload";
   if (!mirrored.is_extended() && !lake::needs_message_columns(payload)) return nullptr;
   if (mirrored.key != logged.key) return "key";

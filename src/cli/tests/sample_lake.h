@@ -162,7 +162,6 @@ class SampleLog final : public BrokerLog {
     LogBatch batch;
     batch.log_start = log_start[partition];
     for (const LogRecord& record : records[partition]) {
-      batch.high_watermark = record.offset + 1;
       if (record.offset >= std::max(offset, batch.log_start) && batch.records.size() < 2)
         batch.records.push_back(record);
     }

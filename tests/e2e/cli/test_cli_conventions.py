@@ -114,6 +114,17 @@ def test_only_safe_requests_are_repeated(words, first, requests, status):
     assert len(seen) == requests
 
 
+def test_tail_fails_if_the_lake_cannot_serve_a_partition():
+    def respond(request, body):
+        entry = {"error": "LAKE_UNAVAILABLE", "detail": "the reason", "records": [], "logStartOffset": 0}
+        if request.path.endswith("/changed"):
+            entry = {"partitions": [{"name": "p", "id": "1", "logStart": 0, "lastOffset": 3}]}
+        return 200, {}, json.dumps({"entries": [entry]}).encode()
+
+    with scripted_server(respond) as url:
+        assert "the reason" in Ctl(url).error("tail", "q", status=2)
+
+
 @pytest.mark.parametrize("words,status", [(["tail", "q"], 503), (["backup", "-"], 503), (["backup", "-"], 429)])
 def test_tail_and_backup_do_not_wait_long(words, status):
     seen = []

@@ -1,8 +1,6 @@
 // The checks that ask the broker: its advice, and the clocks of the other members.
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "cli/commands/doctor/report.h"
 #include "cli/framework/json_view.h"
 

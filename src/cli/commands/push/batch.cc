@@ -82,13 +82,12 @@ std::string PushBatch::body_of(std::span<const PushBatch> batches) {
   return body;
 }
 
-Expected<PushCounts> PushBatch::send(HttpClient& client, const Endpoint& endpoint,
-                                     std::span<const PushBatch> batches) {
+Expected<PushCounts> PushBatch::send(HttpClient& client, std::span<const PushBatch> batches) {
   const bool binary = batches.front().encoding_ == PushEncoding::binary;
   SystemClock clock;
   // Half of the window is left for the next attempt.
   const auto may_repeat = [&, started_us = clock.mono_us()] {
-    const auto window = dedup_window_of(endpoint, batches.front().queue_, Retry::idempotent);
+    const auto window = dedup_window_of(client.endpoint(), batches.front().queue_, Retry::idempotent);
     // A new queue deduplicates, but a token that may not read the window cannot know.
     if (!window) return window.error().exit != Exit::auth;
     return clock.mono_us() - started_us < *window * kSecondUs / 2;

@@ -39,8 +39,7 @@ class PushBatch {
   // Sends the batches as one request, which is repeated if its outcome is unknown and the queue still
   // remembers its ids. Requires at least one batch, no empty one, and a single encoding. Errors: those of the
   // client, naming the lines.
-  static Expected<PushCounts> send(HttpClient& client, const Endpoint& endpoint,
-                                   std::span<const PushBatch> batches);
+  static Expected<PushCounts> send(HttpClient& client, std::span<const PushBatch> batches);
 
  private:
   void add_binary(const PushMessage& message);

@@ -107,7 +107,7 @@ void Pusher::send_batches(Connection& connection) {
     waiting.erase(waiting.begin(), end);
     changed_.notify_all();
     lock.unlock();
-    const auto sent = PushBatch::send(client, settings_.endpoint, batches);
+    const auto sent = PushBatch::send(client, batches);
     lock.lock();
     if (sent) {
       counts_.queued += sent->queued;
