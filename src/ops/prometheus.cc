@@ -1,4 +1,6 @@
 // Prometheus exposition of the broker's metrics.
+#include <malloc.h>
+
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -37,6 +39,21 @@ void write_counters(MetricsPage& out, const broker::OpCounts& total) {
   out.sample({{"result", "rejected"}}, total[Op::stream_cycles_rejected]);
 }
 
+// mallinfo(3) walks the free lists while it blocks allocations, and its counters have 32 bits. So it is
+// called only in a small process. `rss_bytes` is 0 if it is not known.
+void write_heap(MetricsPage& out, std::uint64_t rss_bytes) {
+  constexpr std::uint64_t kRssBytesMax = 512ULL << 20;
+  if (rss_bytes == 0 || rss_bytes > kRssBytesMax) return;
+#if __GLIBC_PREREQ(2, 33)
+  const auto heap = ::mallinfo2();
+#else
+  const auto heap = ::mallinfo();  // NOLINT(concurrency-mt-unsafe): mallopt() is called only at startup
+#endif
+  out.gauge(
+      "queen_process_heap_bytes", "Bytes that are allocated and not freed.",
+      std::uint64_t{static_cast<std::uint32_t>(heap.uordblks)} + static_cast<std::uint32_t>(heap.hblkhd));
+}
+
 void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers) {
   const broker::Metrics& metrics = brokers.front()->admin().metrics();
   broker::OpCounts total;
@@ -49,6 +66,7 @@ void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers
             static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
   const broker::ProcessUsage process = metrics.process();
   out.gauge("queen_process_resident_memory_bytes", "Resident memory of the process.", process.rss_bytes);
+  write_heap(out, process.rss_bytes);
   out.counter("queen_process_cpu_seconds_total", "User and system CPU time of the process.",
               static_cast<double>(process.cpu_user_us + process.cpu_system_us) / 1e6);
   write_counters(out, total);

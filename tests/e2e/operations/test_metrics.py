@@ -431,6 +431,14 @@ def test_prometheus_text_parses_and_declares_each_family_once(broker):
             "queen_raft_storage_full", "queen_raft_log_storage", "queen_consume_cold_claims_total"} <= reported
 
 
+def test_the_heap_grows_by_the_values_that_are_stored(make_broker):
+    broker = make_broker().start()
+    before = samples(broker)["queen_process_heap_bytes"]
+    for key in range(100):
+        assert broker.post("/api/v1/kv", [{"op": "put", "ns": "n", "key": str(key), "value": "x" * 50_000, "forever": True}]).ok
+    assert 4e6 < samples(broker)["queen_process_heap_bytes"] - before < 100e6
+
+
 def test_jobs_of_every_raft_group_are_listed(make_broker):
     broker = make_broker(QUEEN_RAFT_GROUPS="2", RETENTION_INTERVAL="50", QUEEN_QLOG_SCRUB_MB_PER_S="0").start()
     jobs = lambda: {(job["group"], job["name"]): job for job in broker.get("/api/v1/status").json()["jobs"]}
