@@ -115,7 +115,7 @@ class RunningAgent final : public Agent {
       const bool changed = report_due_.exchange(false) || own_report_is_outdated();
       if (periodic || changed) send_report();
       const auto now = view();
-      if (!started_) started_ = own_.revision != 0 && replicas_caught_up(*now);
+      if (!started_) started_ = own_.revision != 0 && replicas_caught_up(*now, tick);
       if (!stopping_ && !busy_[kDirectoryGroup] && (periodic || changed || !store_.is_current()))
         begin(kDirectoryGroup, lead_directory(job));
       for (LocalReplica& replica : replicas_) {
@@ -129,13 +129,16 @@ class RunningAgent final : public Agent {
     }
   }
 
-  bool replicas_caught_up(const View& now) const {
+  // A group without a leader must not keep the node from its other tenants. But a node that has just started
+  // may not have heard of the leader yet, and a replica that does not serve lacks its data.
+  bool replicas_caught_up(const View& now, std::int64_t tick) const {
+    const bool has_heard = tick >= kLiveReports * kTicksPerReport;
     return std::ranges::all_of(replicas_, [&](const LocalReplica& replica) {
       const Replica* listed = now.map.groups[replica.group()].on(self_);
       if (listed == nullptr || listed->state != ReplicaState::active) return true;
       const ReplicaReport* own = own_.of(replica.group());
       return own != nullptr &&
-             (own->ready || (!own->problem.empty() && now.leader(replica.group()) == NodeId{}));
+             (own->ready || (has_heard && own->serving && now.leader(replica.group()) == NodeId{}));
     });
   }
 

@@ -150,6 +150,21 @@ def test_an_emptied_node_is_ready_only_when_it_has_its_replicas_again(make_clust
 
 
 @pytest.mark.full
+def test_without_a_leader_only_a_node_that_has_its_data_becomes_ready(make_cluster):
+    cluster = make_cluster(7, **ONE_GROUP).start()  # group 0 survives the loss of three nodes
+    dead, emptied, intact = cluster.holders(1)
+    dead.kill9()
+    emptied.wipe()
+    emptied.spawn()
+    wait_until(lambda: emptied.snapshots_loaded and emptied.raft().get("leaderId"))
+    for _ in range(2):  # each start outlasts the wait for a leader
+        intact.restart()
+    assert not emptied.is_ready()
+    dead.start()
+    emptied.wait_ready()
+
+
+@pytest.mark.full
 def test_a_group_serves_without_the_majority_of_the_directory_group(make_cluster):
     cluster, ledger = make_cluster(6, **ONE_GROUP).start(), Ledger()
     holders, entry = cluster.holders(1), cluster.outsider(1)

@@ -230,12 +230,11 @@ def test_remote_rules_guard_the_routes_of_a_node_and_never_fail_open(placed, ent
 def test_only_an_operator_drains_while_the_default_tenant_has_no_replica(make_cluster):
     cluster = make_cluster(7, placed=True, QUEEN_RAFT_GROUPS="1").start()  # group 0 survives the loss of three nodes
     holders, node = cluster.holders(1), cluster.outsider(1)
-    assert call(node, None, "PUT", "/api/v1/access/rules/blocked", json={"grants": []}).ok
     for holder in holders:
         holder.kill9()
     node.restart(**HMAC_SETTINGS, JWT_OPERATOR_SUBJECTS="root")
     drain = f"{PLACEMENT}/nodes/{node.id}/drain"
-    refused = call(node, token(role="admin", sub="blocked"), "PUT", drain)
+    refused = call(node, token(role="admin", sub="other"), "PUT", drain)
     assert refused.status_code == 503 and "JWT_OPERATOR_SUBJECTS" in refused.text
     wait_until(lambda: call(node, ROOT, "PUT", drain).status_code, lambda status: status == 200, interval=0.25)
     assert [one["id"] for one in call(node, ROOT, path=PLACEMENT).json()["nodes"] if one["draining"]] == [node.id]
