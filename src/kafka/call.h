@@ -96,6 +96,7 @@ struct Call {
     // Stopped, on the connection's thread, when it closes or the node shuts down, and for a consumer's
     // request when `rights` are out of date. A long wait must then end.
     std::stop_token closed{};
+    bool relayed = false;  // it is connected to another node
   } client{};
 
   // Set by the handler.

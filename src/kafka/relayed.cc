@@ -54,6 +54,7 @@ Task<std::optional<Bytes>> run_relayed(ServiceState& service, Bytes request, std
 
   const auto session = std::make_shared<ClientSession>(
       service, nullptr, executor, Call::Client{"", std::string(in.address), std::string(in.local_address)});
+  session->client.relayed = true;
   session->login = {"", false, std::string(in.credential), std::string(in.actor), std::string(in.tenant)};
   const std::stop_callback on_cancel(cancelled,
                                      [session] { session->executor.post([session] { session->close(); }); });

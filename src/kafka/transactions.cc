@@ -49,11 +49,11 @@ Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProdu
   if (!id && !call.allows(any_part_of(Names::some())))
     if (const auto allowed = call.require(Action::idempotent_write, Resource::cluster()); !allowed)
       co_return allowed.error();
-  // Any node issues a plain id. A forwarded request with a transactional id could arrive after its own retry,
-  // and fence it.
+  // Any node issues a plain id. A forwarded or relayed request with a transactional id could arrive after its
+  // own retry, and fence it.
   if (id) {
     const auto term = call.context.leading_term();
-    if (!term) co_return Failure{Code::not_coordinator};
+    if (!term || call.client.relayed) co_return Failure{Code::not_coordinator};
     call.term = *term;
   }
   if (const auto allowed = call.check_policy({.needs_storage = id.has_value()}); !allowed)

@@ -77,9 +77,7 @@ class KafkaClient {
     const auto reply =
         co_await client_.call<KafkaPort::Frames>(std::move(start), kCallTimeoutUs, Protocol::kafka);
     std::vector<typename Request::Response> responses;
-    // A listener closes the connection if it does not learn the outcome of a request that it has relayed.
-    const bool relays = harness_.clients.cluster != nullptr && harness_.clients.cluster->listeners != nullptr;
-    timed_out_ = timed_out_ || !reply || (relays && reply->value.empty());
+    timed_out_ = timed_out_ || !reply;
     if (!reply) co_return responses;
     ++harness_.responses;
     for (const Bytes& frame : reply->value) {
