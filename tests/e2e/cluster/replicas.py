@@ -34,9 +34,10 @@ def write_until_purged(cluster: Cluster, index: int) -> None:
     wait_until(write_some, lambda purged: purged > index, seconds=120, interval=0.1, explain=cluster.log_tails)
 
 
-def replicated_rows(node: Node) -> dict[tuple[str, str], object]:
+def replicated_rows(node: Node, group: int) -> dict[tuple[str, str], object]:
     """The rows of a stopped node's checkpoint that must be the same on every node."""
-    done = subprocess.run([QUEENCTL, "data", "dump", "--json", "--payloads", node.directory], capture_output=True, text=True)
+    directory = node.directory / f"groups/g{group}" if group else node.directory
+    done = subprocess.run([QUEENCTL, "data", "dump", "--json", "--payloads", directory], capture_output=True, text=True)
     assert done.returncode == 0, (node, done.stderr, [line for line in done.stdout.splitlines() if '"damage"' in line][:5])
     lines = (json.loads(line) for line in done.stdout.splitlines() if line.startswith('{"line":"row"'))
     return {(line["keyspace"], json.dumps(line["key"])): line["row"] for line in lines
@@ -47,19 +48,19 @@ def applied_index_of(rows: dict[tuple[str, str], object]) -> object:
     return next(row for (table, key), row in rows.items() if table == "meta" and '"applied_index"' in key)
 
 
-def stop_at_one_index(cluster: Cluster) -> dict[Node, dict]:
+def stop_at_one_index(cluster: Cluster, group: int) -> dict[Node, dict]:
     """Kills the running nodes when their checkpoints are at the same entry, and returns their rows. The cluster must be idle."""
-    nodes = cluster.running()
+    nodes = cluster.running(group)
 
     def indexes() -> set[int]:
-        statuses = [node.get("/api/v1/raft/status").json() for node in nodes]
+        statuses = [wait_until(lambda: node.get("/api/v1/raft/status", group=group or None)).json() for node in nodes]
         return {status[field] for status in statuses for field in ("lastLogIndex", "appliedIndex", "durableIndex")}
 
     for _ in range(5):  # the leader may append an entry of its own at any moment
         wait_until(indexes, lambda found: len(found) == 1, interval=0.1, explain=cluster.log_tails)
         for node in nodes:
             node.kill9()
-        rows = {node: replicated_rows(node) for node in nodes}
+        rows = {node: replicated_rows(node, group) for node in nodes}
         if all(applied_index_of(each) == applied_index_of(rows[nodes[0]]) for each in rows.values()):
             return rows
         for node in nodes:
@@ -75,9 +76,9 @@ def differences(rows: dict[Node, dict]) -> list[tuple]:
             for key in sorted(expected.keys() | found.keys()) if expected.get(key) != found.get(key)]
 
 
-def check_replicas_equal(cluster: Cluster, upgraded: bool = False) -> None:
-    """Stops the cluster. At one index all nodes must have the same rows, and each directory must pass `queenctl data verify`."""
-    rows = stop_at_one_index(cluster)
+def check_replicas_equal(cluster: Cluster, upgraded: bool = False, group: int = 0) -> None:
+    """Stops the nodes of the group. At one index all must have the same rows, and each directory must pass `queenctl data verify`."""
+    rows = stop_at_one_index(cluster, group)
     if upgraded:  # each version computes the chain in its own way, and each node changed version at another entry
         for each in rows.values():
             del each["meta", json.dumps({"name": "digest_chain"})]

@@ -18,7 +18,8 @@ def run_scenario(bucket, make_cluster, tmp_path):
     def run(scenario: Scenario, seconds: float, runner: type[Run] = Run) -> None:
         seed = int(os.environ.get("QUEEN_TEST_SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
         print(f"QUEEN_TEST_SEED={seed}")
-        runner(scenario, make_cluster(scenario.nodes, proxied=True), bucket, seed).run(seconds, tmp_path / "histories.pickle")
+        cluster = make_cluster(scenario.nodes, proxied=True, placed=scenario.placed, QUEEN_RAFT_GROUPS="1")
+        runner(scenario, cluster, bucket, seed).run(seconds, tmp_path / "histories.pickle")
 
     return run
 

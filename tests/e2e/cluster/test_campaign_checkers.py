@@ -8,6 +8,7 @@ from campaign.scenarios import SCENARIOS, SOAK, WORKLOADS
 from campaign.soak import check_level
 from campaign.workloads.base import PROGRESS_MIN, Message, Record
 from campaign.workloads.kafka import value_of
+from campaign.workloads.paced import check_limits
 from replicas import differences
 
 OK, FAILED, UNKNOWN = Outcome.OK, Outcome.FAILED, Outcome.UNKNOWN
@@ -349,6 +350,23 @@ def test_kafka_groups(case, group):
     ops = [op("produce", 0, records=[(place, name) for place in places for name in names]),
            *(op(kind, 1, [("0", *record) for record in records]) for kind, records in polls.items())]
     assert verdict("groups", ops, {"logs": {place: [Record("", value_of(name)) for name in names] for place in places}}) == rule
+
+
+def test_deliveries_may_reach_their_limits_but_not_exceed_them():
+    def popped(at: float, partition: str, count: int = 1) -> Op:
+        return op("pop", at, [Message(partition, offset, "a", "1", "lease") for offset in range(count)])
+
+    check_limits([popped(0, "p0", 4), popped(1, "p1", 3), popped(3, "p2")])
+    with pytest.raises(Violation, match="exceed the rate"):
+        check_limits([popped(0, "p0", 4), popped(1, "p1", 4)])
+    with pytest.raises(Violation, match="exceed the concurrency"):
+        check_limits([popped(0, "p0"), popped(1, "p1"), popped(2, "p2")])
+
+
+@pytest.mark.parametrize("kept", ["bc", "ab", "c", "abc"])
+def test_a_compacted_topic_keeps_exactly_the_last_record_of_each_key(kept):
+    ops = [op("produce", 0, key=key, id=name) for key, name in ("xa", "yb", "xc")]
+    assert (verdict("compaction", ops, {"logs": {("q", "0"): [Record(name, value_of(name)) for name in kept]}}) is None) == (kept == "bc")
 
 
 def test_a_resource_may_warm_up_and_have_peaks_but_not_keep_growing():

@@ -1,4 +1,4 @@
-"""A cluster of the baseline version is upgraded node by node, under load and with the sink on. What the old version
+"""A cluster of the baseline version is upgraded node by node, under HTTP and Kafka load and with the sink on. What the old version
 wrote must then work with features that are turned on later."""
 
 import collections
@@ -7,21 +7,27 @@ import contextlib
 import itertools
 import json
 import threading
+import time
 
 import pytest
 import requests
 
+from campaign.client import Client
+from campaign.history import successful
+from campaign.workloads.kafka_groups import KafkaGroups
 from eviction import metric
 from harness import BASELINE, BINARY, new_session
-from iceberg_readers import ICEBERG, PyIceberg
+from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from lake import LakeLocation
-from replicas import check_replicas_equal
+from ledger import Ledger
+from replicas import SHORT_HOLD, check_replicas_equal, write_until_purged
 from test_lake_verify import ctl as lake_ctl
 from tokens import HMAC_SETTINGS, call, token
 from waiting import wait_until
 
 QUEUES = ["a", "b", "c"]
+TOPICS = KafkaGroups("topic").queues
 PARTITION = "0"  # Kafka's clients see only numbered ones
 UNMERGED_FILES_MAX = 2  # compaction may leave that many in an hour or day that has just ended
 MAINTENANCE = {"QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "2000", "QUEEN_S3_SNAPSHOT_DAYS": "0",
@@ -30,16 +36,43 @@ MAINTENANCE = {"QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS
 
 class Load:
     """For each queue, a producer and a consumer that send each request to the next node. The consumer acks in a transaction that also
-    counts its messages in KV and copies them to `<queue>-out`. Every tenth message becomes a dead letter instead."""
+    counts its messages in KV and copies them to `<queue>-out`. Every tenth message becomes a dead letter instead.
+
+    Beside them runs the campaign's workload of idempotent and transactional Kafka producers and three kinds of group."""
 
     def __init__(self, cluster):
         self.cluster, self.nodes = cluster, itertools.cycle(cluster.nodes)
         self.pushed = collections.Counter()
         self.consumed = collections.Counter()  # at least; a transaction may commit without a response
         self.stop_producers, self.stop_consumers = threading.Event(), threading.Event()
-        self.pool = concurrent.futures.ThreadPoolExecutor(2 * len(QUEUES))
-        self.producers = [self.pool.submit(self.produce, queue) for queue in QUEUES]
+        self.kafka = KafkaGroups("topic")
+        self.kafka.set_up(self.client(cluster.leader()), {})
+        self.pool = concurrent.futures.ThreadPoolExecutor(2 * len(QUEUES) + 1)
+        self.producers = [self.pool.submit(self.produce, queue) for queue in QUEUES] + [self.pool.submit(self.use_kafka)]
         self.consumers = [self.pool.submit(self.consume, queue) for queue in QUEUES]
+
+    def client(self, node) -> Client:
+        client = Client("client", lambda: node, self.kafka.ops, 1, lambda *response: pytest.fail(str(response)))
+        client.kafka_options["bootstrap.servers"] = bootstrap_of(*self.cluster)
+        return client
+
+    def use_kafka(self) -> None:
+        client = self.client(self.cluster[1])
+        while not self.stop_producers.wait(0.05):
+            self.kafka.step(client)
+        self.kafka.drain(client)
+
+    def check_kafka(self, bucket, committed: float, upgrading: float) -> None:
+        """What a group had read at the time `committed`, it must not get again after the time `upgrading`."""
+        self.kafka.final = {node.id: self.kafka.read_final(self.client(node)) for node in self.cluster}
+        self.kafka.check()
+        for group in ("classic", "consumer"):
+            polls = successful(self.kafka.ops, group)
+            early = {record for op in polls if op.end < committed for record in op.result}
+            assert early and not [op for op in polls if op.start > upgrading and early.intersection(op.result)]
+        self.kafka.check_tables(DuckDb(self.cluster[1].url(""), self.cluster[1].settings))
+        for topic in TOPICS:
+            verify_lake(self.cluster, bucket, topic, sum(len(log) for (name, _), log in self.kafka.agreed("logs").items() if name == topic))
 
     def send(self, session, method: str, path: str, **options) -> requests.Response | None:
         """None if the outcome is unknown."""
@@ -79,15 +112,16 @@ class Load:
                 future.result()
 
     def wait_progress(self) -> None:
-        """Waits until every queue has been consumed further and has new windows."""
+        """Waits until every queue has been consumed further and has new windows, and each Kafka client has got further."""
         def progress() -> list[int]:
             self.check_threads()
             lake = self.cluster.running()[0].get("/api/v1/lake").json()
             windows = {row["name"]: (row["lastWindow"] or {"k": 0})["k"] for row in lake["queues"]}
-            return [count for queue in QUEUES for count in (self.consumed[queue] // 20, windows.get(queue, 0))]
+            return [self.consumed[queue] // 20 for queue in QUEUES] + [windows.get(queue, 0) for queue in QUEUES + TOPICS]
 
-        before = progress()
+        before, since = progress(), time.monotonic()
         wait_until(progress, lambda now: all(new >= old + 2 for new, old in zip(now, before)), interval=0.2, explain=self.cluster.log_tails)
+        wait_until(lambda: self.kafka.lacking_progress(since, 2), lambda lacking: not lacking, interval=0.2, explain=self.check_threads)
 
     def drain(self) -> None:
         self.stop_producers.set()
@@ -103,14 +137,14 @@ class Load:
 
 
 def upgrade(cluster, node, load: Load) -> None:
-    """The node also gets a Kafka listener and lake maintenance. The data version must wait for the last node."""
+    """The node also gets lake maintenance. The data version must wait for the last node."""
     old_version = node.raft()["kinds"]
     assert [each.raft()["clusterVersion"] for each in cluster] == [old_version] * 3
     assert node.terminate() == 0
     load.wait_progress()
     assert [each.raft()["clusterVersion"] for each in cluster.running()] == [old_version] * 2, "the stopped node is still old"
     node.binary = BINARY
-    node.settings.update(kafka_env(**MAINTENANCE))
+    node.settings.update(MAINTENANCE)
     node.start()
     load.wait_progress()
     if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
@@ -131,6 +165,17 @@ def upgrade(cluster, node, load: Load) -> None:
         load.wait_progress()
 
 
+def crash_and_downgrade(node, load: Load) -> None:
+    """Old nodes must continue the windows of the only new one, and the old program its directory."""
+    wait_until(lambda: [node.sink_row(queue) or {} for queue in QUEUES + TOPICS],
+               lambda rows: any(row.get("ownedHere") and row["windowsCommitted"] > 2 for row in rows), interval=0.5, explain=node.log_tail)
+    node.kill9()
+    load.wait_progress()
+    node.binary = BASELINE / "queen"
+    node.start()
+    load.wait_progress()
+
+
 def window_files(bucket, queue: str) -> set[str]:
     return set(bucket.keys(LakeLocation(queue).data))
 
@@ -148,29 +193,42 @@ def check_queue(cluster, bucket, queue: str, count: int) -> None:
         for name in (queue, f"{queue}-out"):
             assert [record["payload"] for record in node.fetch_all(name, PARTITION)] == numbers, (name, node)
         assert node.get(f"/api/v1/kv/counts/{queue}").json()["value"] == count
-        assert sorted(dead["data"] for dead in node.get("/api/v1/dlq", queue=queue, limit=1000).json()["messages"]) == numbers[9::10]
+        pages = (node.get("/api/v1/dlq", queue=queue, limit=1000, offset=first).json() for first in range(0, count // 10 + 1, 1000))
+        assert sorted(dead["data"] for page in pages for dead in page["messages"]) == numbers[9::10]
     assert [int(record.value()) for record in Kafka(bootstrap_of(*cluster)).read(queue, count)] == numbers
     wait_until(lambda: check_table_has_no_gap(cluster[1], queue), lambda rows: rows == count, interval=0.5)
+    verify_lake(cluster, bucket, queue, count)
+
+
+def verify_lake(cluster, bucket, queue: str, count: int) -> None:
     done = lake_ctl(bucket, "verify", queue, "--json", "--url", cluster[1].url(""))
     assert done.returncode == 0, done.stdout + done.stderr
     assert (json.loads(done.stdout)["records"], json.loads(done.stdout)["recordsLost"]) == (count, 0)
 
 
 @pytest.mark.full
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("leader", ["first", "last"])
 def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket, make_cluster, leader):
     assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    settings = bucket.settings(",".join(QUEUES), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "1000"})
+    settings = bucket.settings(",".join(QUEUES + TOPICS), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "1000"})
     cluster = make_cluster(**settings, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
     for node in cluster:
         node.binary = BASELINE / "queen"
+        node.settings.update(kafka_env())
     with contextlib.closing(Load(cluster.start())) as load:
         load.wait_progress()
+        committed = time.monotonic()
+        load.wait_progress()
         old_files = {queue: wait_until(lambda: window_files(bucket, queue), lambda files: len(files) > UNMERGED_FILES_MAX) for queue in QUEUES}
+        upgrading = time.monotonic()
         for node, queue in zip(cluster.roles() if leader == "first" else reversed(cluster.roles()), QUEUES):
             for catalog in cluster:
                 check_table_has_no_gap(catalog, queue)
             upgrade(cluster, node, load)
+            if queue == QUEUES[0]:
+                crash_and_downgrade(node, load)
+                upgrade(cluster, node, load)
         new_version = cluster[1].raft()["kinds"]
         wait_until(lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3, explain=cluster.log_tails)
         options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
@@ -187,11 +245,36 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         wait_until(lambda: old_files[queue] & window_files(bucket, queue), lambda left: len(left) <= UNMERGED_FILES_MAX,
                    seconds=180, interval=1, explain=cluster.log_tails)
         check_queue(cluster, bucket, queue, load.pushed[queue])
+    load.check_kafka(bucket, committed, upgrading)
     assert all(metric(node, 'queen_s3_read_requests_total{kind="data"}') > 0 for node in cluster), "nothing was read beyond retention"
     for node in cluster:
         assert node.terminate() == 0
         node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing
     check_replicas_equal(cluster.start(), upgraded=True)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("receiver", ["old", "new"])
+def test_a_node_loads_a_snapshot_of_the_other_version(make_cluster, receiver):
+    cluster, ledger = make_cluster(**SHORT_HOLD), Ledger()
+    for node in cluster:
+        node.binary = BASELINE / "queen"
+    *senders, away = cluster.start()
+    ledger.push(away, 5)
+    for node in senders if receiver == "old" else [away]:
+        assert node.terminate() == 0
+        node.binary = BINARY
+        node.start()
+    away.kill9()
+    ledger.push(senders[0], 20)
+    write_until_purged(cluster, cluster.leader().raft()["commit"])
+    loaded = away.snapshots_loaded
+    away.spawn()
+    cluster.wait_applied()
+    ledger.push(away, 5)
+    ledger.check(cluster)
+    assert away.snapshots_loaded == loaded + 1
+    check_replicas_equal(cluster, upgraded=True)
 
 
 @pytest.mark.full

@@ -134,9 +134,10 @@ class Node(Broker):
         except requests.RequestException:
             return None
 
-    def raft(self) -> dict:
-        """The `raft` object of /health; empty if the node does not respond."""
-        return (self.try_get("/health") or {}).get("raft", {})
+    def raft(self, group: int = 0) -> dict:
+        """The `raft` object of /health, or its part for a further group; empty if the node does not respond or lacks the group."""
+        state = (self.try_get("/health") or {}).get("raft", {})
+        return next((each for each in state.get("groups", []) if each["group"] == group), {}) if group else state
 
     def is_ready(self) -> bool:
         assert self.running, f"{self} exited with {self.process.returncode}:\n{self.log_tail()}"
@@ -215,22 +216,22 @@ class Cluster:
 
     # ---- roles ----
 
-    def running(self) -> list[Node]:
-        """The nodes that run and are not paused."""
-        return [node for node in self.nodes if node.running and not node.paused]
+    def running(self, group: int = 0) -> list[Node]:
+        """The nodes that run, are not paused, and have the group."""
+        return [node for node in self.nodes if node.running and not node.paused and (group == 0 or node.raft(group))]
 
     def others(self, *nodes: Node) -> list[Node]:
         return [node for node in self.nodes if node not in nodes]
 
-    def current_leader(self, among: Iterable[Node] | None = None) -> Node | None:
+    def current_leader(self, among: Iterable[Node] | None = None, group: int = 0) -> Node | None:
         """The node that leads in the highest term that any of the nodes reports."""
-        states = {node: node.raft() for node in (self.running() if among is None else among)}
+        states = {node: node.raft(group) for node in (self.running() if among is None else among)}
         term = max((state.get("term", 0) for state in states.values()), default=0)
         return next((node for node, state in states.items() if (state.get("role"), state.get("term")) == ("leader", term)), None)
 
-    def leader(self, among: Iterable[Node] | None = None) -> Node:
+    def leader(self, among: Iterable[Node] | None = None, group: int = 0) -> Node:
         """Waits for a leader. During a partition, name the nodes of the majority in `among`."""
-        return wait_until(lambda: self.current_leader(among), interval=0.05, explain=self.log_tails)
+        return wait_until(lambda: self.current_leader(among, group), interval=0.05, explain=self.log_tails)
 
     def followers(self) -> list[Node]:
         leader = self.leader()
@@ -241,11 +242,11 @@ class Cluster:
         leader = self.leader()
         return [leader, *(node for node in self.running() if node is not leader)]
 
-    def wait_applied(self, nodes: Iterable[Node] | None = None) -> int:
+    def wait_applied(self, nodes: Iterable[Node] | None = None, group: int = 0) -> int:
         """Waits until the nodes have applied all that the leader has committed now, and returns that index."""
-        index = wait_until(lambda: self.leader().raft().get("commit"))
-        for node in self.running() if nodes is None else nodes:
-            wait_until(node.raft, lambda state: state.get("applied", 0) >= index, interval=0.05, explain=self.log_tails)
+        index = wait_until(lambda: self.leader(group=group).raft(group).get("commit"))
+        for node in self.running(group) if nodes is None else nodes:
+            wait_until(lambda: node.raft(group), lambda state: state.get("applied", 0) >= index, interval=0.05, explain=self.log_tails)
         return index
 
     # ---- links ----

@@ -53,6 +53,8 @@ def new_session() -> requests.Session:
 class Broker:
     """One broker on one data directory; settings are environment variables."""
 
+    credential: str | None = None  # the bearer token of each new session
+
     def __init__(self, directory: pathlib.Path, **settings: str):
         self.directory = pathlib.Path(directory)
         self.settings = settings
@@ -66,6 +68,8 @@ class Broker:
 
     def reset_session(self) -> None:
         self.session = new_session()
+        if self.credential:
+            self.session.headers["Authorization"] = f"Bearer {self.credential}"
         if self.ca_file:
             self.session.verify = str(self.ca_file)
 

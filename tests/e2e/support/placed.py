@@ -14,7 +14,7 @@ DEFAULT_TENANT = "00000000-0000-0000-0000-000000000001"
 
 
 class PlacedCluster(Cluster):
-    """Tenants are in groups 1 to QUEEN_RAFT_GROUPS. The inherited methods concern the directory group."""
+    """Tenants are in groups 1 to QUEEN_RAFT_GROUPS. The inherited methods concern the directory group by default."""
 
     def __init__(self, directory: pathlib.Path, size: int = 3, proxied: bool = False, **settings: str):
         super().__init__(directory, size, proxied, **{"QUEEN_RAFT_REPLICAS": "3", "QUEEN_RAFT_GROUPS": "2", **settings})
@@ -25,7 +25,8 @@ class PlacedCluster(Cluster):
         return self
 
     def placement(self, node: Node | None = None, **params) -> dict:
-        response = (node or self.leader()).get(PLACEMENT, **params)
+        # A token gets 503 while the node cannot read the access rules.
+        response = wait_until(lambda: (node or self.leader()).get(PLACEMENT, **params), lambda got: got.status_code != 503, interval=0.25)
         assert response.status_code == 200, response.text
         return response.json()
 

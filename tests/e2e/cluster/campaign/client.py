@@ -9,6 +9,7 @@ from collections.abc import Callable
 
 from campaign.history import Op, Outcome
 from cluster import Node
+from tokens import bearer
 
 TIMEOUT_SECONDS = 6
 BACKOFF_SECONDS = 0.1
@@ -36,6 +37,13 @@ class Client:
         self.connections = self.ids = 0
         self.timeout = TIMEOUT_SECONDS
         self.memory: dict = {}  # for the workload
+        self.credential: str | None = None
+        self.kafka_options: dict = {}  # of librdkafka
+
+    def log_in(self, credential: str) -> "Client":
+        self.credential = credential
+        self.kafka_options |= {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "any", "sasl.password": credential}
+        return self
 
     def new_id(self) -> str:
         self.ids += 1
@@ -65,7 +73,7 @@ class Client:
             return Outcome.FAILED, "not connected"
         try:
             self.connection.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body).encode(),
-                                    {"Content-Type": "application/json"})
+                                    {"Content-Type": "application/json", **bearer(self.credential)})
             response = self.connection.getresponse()
             text = response.read()
         except (OSError, http.client.HTTPException) as error:

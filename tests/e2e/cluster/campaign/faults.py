@@ -25,8 +25,9 @@ SNAPSHOT_CRASH_POINTS = ("snapshot.staged", "snapshot.activated", "snapshot.old_
 class Nemesis:
     """What faults act on."""
 
-    def __init__(self, cluster: Cluster, hosts: dict[Node, Host], seed: int, time_scale: float):
+    def __init__(self, cluster: Cluster, hosts: dict[Node, Host], seed: int, time_scale: float, group: int):
         self.cluster, self.hosts, self.time_scale = cluster, hosts, time_scale
+        self.group = group  # whose leader the faults aim at
         self.random = random.Random(seed)
         self.decks: dict[tuple, list] = {}
         self.began = time.monotonic()
@@ -50,7 +51,7 @@ class Nemesis:
         """`minority` and `majority` may include the leader."""
         kind = self.draw(*kinds or ("follower", "leader", "minority", "majority", "all"))
         nodes = self.random.sample(self.cluster.nodes, len(self.cluster.nodes))
-        leader = self.cluster.current_leader() or nodes[0]
+        leader = self.cluster.current_leader(group=self.group) or nodes[0]
         half = len(nodes) // 2
         return {"follower": [node for node in nodes if node is not leader][:1], "leader": [leader],
                 "minority": nodes[:half], "majority": nodes[:half + 1], "all": nodes}[kind]
@@ -387,7 +388,7 @@ def token_rotation(nemesis: Nemesis) -> Iterator:
 @fault
 def empty_voter(nemesis: Nemesis, wrong_peers: bool = False) -> Iterator:
     """A voter comes back with an empty directory, with the right peer list or one that names another third node."""
-    [node] = nemesis.targets("follower", "leader")
+    [node] = nemesis.victims("follower", "leader")
     nemesis.note(f"{node} starts on an empty directory" + (" with a wrong peer list" if wrong_peers else ""))
     node.wipe()
     nemesis.hosts[node].keep_unsynced_writes()

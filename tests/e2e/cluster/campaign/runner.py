@@ -37,9 +37,11 @@ LEAVE_SECONDS = 90
 class Run:
     def __init__(self, scenario: Scenario, cluster: Cluster, bucket: Bucket, seed: int):
         self.scenario, self.cluster, self.bucket, self.seed = scenario, cluster, bucket, seed
-        self.workloads: list[Workload] = [WORKLOADS[name](name, steady_clocks=scenario.steady_clocks) for name in scenario.workloads.split()]
+        self.group = 1 if scenario.placed else 0
+        self.workloads: list[Workload] = [WORKLOADS[name](name, steady_clocks=scenario.steady_clocks, relayed=scenario.placed)
+                                          for name in scenario.workloads.split()]
         library = build_library(cluster.directory)
-        self.nemesis = Nemesis(cluster, {node: Host(library, node.directory) for node in cluster}, seed, scenario.time_scale)
+        self.nemesis = Nemesis(cluster, {node: Host(library, node.directory) for node in cluster}, seed, scenario.time_scale, self.group)
         self.lake_queues = [queue for workload in self.workloads for queue in workload.lake_queues]
         sink = bucket.settings(",".join(self.lake_queues), **FAST) if self.lake_queues else {}
         for node in cluster:
@@ -53,16 +55,14 @@ class Run:
 
     def run(self, seconds: float, history_path: pathlib.Path) -> None:
         """Leaves the histories in `history_path`, as a pickled list of (workload name, operations, final state)."""
-        self.cluster.start()
-        for workload in self.workloads:
-            workload.set_up(self.client(workload, "setup", self.cluster.leader), self.scenario.queue_options)
-        first_term = self.cluster.leader().raft()["term"]
+        self.set_up()
+        first_term = self.term()
         try:
             began, injected = self.load_with_faults(seconds)
             self.finish()
         finally:
             history_path.write_bytes(pickle.dumps([(workload.name, workload.ops, workload.final) for workload in self.workloads]))
-        elections = self.cluster.leader().raft()["term"] - first_term
+        elections = self.term() - first_term
         self.report(injected, elections)
         self.check_no_problems()
         for workload in self.workloads:
@@ -71,7 +71,15 @@ class Run:
         require(self.resident_mib < RESIDENT_MIB_MAX, "a node used too much memory", self.resident_mib)
         require(not self.scenario.steady_leader or elections <= injected, "the leader keeps changing", elections)
         self.check_lake()
-        check_replicas_equal(self.cluster)
+        check_replicas_equal(self.cluster, group=self.group)
+
+    def set_up(self) -> None:
+        self.cluster.start()
+        for workload in self.workloads:
+            workload.set_up(self.client(workload, "setup", lambda: self.cluster.leader(group=self.group)), self.scenario.queue_options)
+
+    def term(self) -> int:
+        return self.cluster.leader(group=self.group).raft(self.group)["term"]
 
     def add_problem(self, text: str) -> None:
         self.problems.append(text)
@@ -167,13 +175,13 @@ class Run:
         # A request whose client gave up can take effect until its deadline.
         last_unknown = max((op.end for workload in self.workloads for op in workload.ops if op.possible and not op.ok), default=0)
         time.sleep(max(0, last_unknown + COMMAND_SECONDS - time.monotonic()))
-        self.cluster.wait_applied()
+        self.cluster.wait_applied(group=self.group)
         self.on_each_node(lambda workload, _, client: workload.drain(client), "drain")
-        self.cluster.wait_applied()
+        self.cluster.wait_applied(group=self.group)
         self.on_each_node(lambda workload, node, client: workload.final.update({node.id: workload.read_final(client)}), "final")
 
     def check_tables(self) -> None:
-        reader = DuckDb(self.leader.url(""), self.leader.settings)
+        reader = DuckDb(self.leader.url(""), self.leader.settings, self.leader.credential)
         for workload in self.workloads:
             workload.check_tables(reader)
 

@@ -4,6 +4,7 @@ import dataclasses
 import functools
 
 from campaign import faults as f
+from campaign.workloads.compaction import Compaction
 from campaign.workloads.dead_letters import DeadLetters
 from campaign.workloads.kafka import KafkaProducers
 from campaign.workloads.kafka_groups import KafkaGroups
@@ -11,14 +12,16 @@ from campaign.workloads.kv import Batches, Claim, Counter, Register
 from campaign.workloads.leases import LeaseQueue, Retention
 from campaign.workloads.locks import Locks
 from campaign.workloads.log import Dedup, Log
+from campaign.workloads.paced import Paced
 from campaign.workloads.pipelines import Pipeline, Streams
 from campaign.workloads.timers import Timers
 from replicas import SHORT_HOLD
+from tokens import HMAC_SETTINGS
 
 WORKLOADS = {
     "log": Log, "leases": LeaseQueue, "register": Register, "counter": Counter, "claim": Claim, "batches": Batches, "pipeline": Pipeline,
     "dedup": Dedup, "dead": DeadLetters, "retention": Retention, "streams": Streams, "timers": Timers, "locks": Locks,
-    "kafka": KafkaProducers, "groups": functools.partial(KafkaGroups, partition_count=24),
+    "kafka": KafkaProducers, "groups": functools.partial(KafkaGroups, partition_count=24), "compaction": Compaction, "paced": Paced,
     "semaphore": functools.partial(Locks, partition_count=1, limit=2),
     "leases400": functools.partial(LeaseQueue, partition_count=400), "leases2000": functools.partial(LeaseQueue, partition_count=2000),
     "locks12": functools.partial(Locks, partition_count=12), "semaphore8": functools.partial(Locks, partition_count=2, limit=8),
@@ -34,6 +37,7 @@ class Scenario:
     workloads: str  # names, separated by spaces
     faults: tuple[f.Fault, ...]  # each runs at least once
     nodes: int = 3
+    placed: bool = False  # the data is in group 1, which three of the nodes hold
     rate: int = 300  # requests per second of all clients together, at most
     clients_per_node: int = 1  # of each workload
     on_leader: bool = False  # the clients follow the leader instead of keeping to one node
@@ -48,10 +52,11 @@ SMOKE = Scenario(ALL, (f.kill_leader, f.isolate_leader, f.total_power_loss), rat
 
 # Whatever is kept for a time or up to a size reaches its limit within minutes. `claim` and `dead` are left out, because they keep their rows.
 SOAK = Scenario(
-    "log leases register counter pipeline dedup retention streams timers locks groups",
-    (*SEVEN, f.kill_leader, f.isolate_leader, f.total_power_loss, f.slow_disk), rate=150,
+    "log leases register counter pipeline dedup retention streams timers locks groups compaction paced",
+    (*BASIC, f.deaf_leader, f.power_loss, f.empty_voter, f.graceful_restart, f.kill_leader, f.isolate_leader, f.total_power_loss, f.slow_disk),
+    nodes=4, placed=True, rate=150,
     queue_options={"dedupWindowSeconds": 60, "retentionEnabled": True, "retentionSeconds": 20, "readBeyondRetention": True},
-    settings={**FILES_256K, "QUEEN_QLOG_SEAL_AGE_S": "20", "QUEEN_RAFT_LOG_CACHE_MB": "2", "QUEEN_KAFKA_EMBEDDED": "true",
+    settings={**FILES_256K, **HMAC_SETTINGS, "QUEEN_QLOG_SEAL_AGE_S": "20", "QUEEN_RAFT_LOG_CACHE_MB": "2", "QUEEN_KAFKA_EMBEDDED": "true",
               "QUEEN_MEMORY_LIMIT_MB": "1000",  # from 1 GiB, each arena of the allocator may keep up to 64 MiB of free memory
               "QUEEN_S3_READ_CACHE_MB": "8",  # so that it fills and evicts in the first half of the run
               "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_MAX_WINDOW_MS": "10000", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000",

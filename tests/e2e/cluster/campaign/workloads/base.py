@@ -41,6 +41,7 @@ class Workload:
     name: str  # also the name of its queue or key namespace
     partition_count: int = 6
     steady_clocks: bool = True  # false if wall clocks jump, so that nothing can be said about when a lease ends
+    relayed: bool = False  # a node may pass each request to another replica
     ops: list[Op] = dataclasses.field(default_factory=list, repr=False)
     final: dict[int, dict] = dataclasses.field(default_factory=dict, repr=False)  # by node
 

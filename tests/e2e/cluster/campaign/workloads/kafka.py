@@ -21,7 +21,7 @@ def value_of(record_id: str) -> dict:
 
 def connect(client: Client) -> dict:
     return {"bootstrap.servers": f"127.0.0.1:{client.target().settings['QUEEN_KAFKA_PORT']}", "logger": logging.getLogger("librdkafka"),
-            "reconnect.backoff.max.ms": 500, "socket.timeout.ms": 4000}
+            "reconnect.backoff.max.ms": 500, "socket.timeout.ms": 4000, **client.kafka_options}
 
 
 class KafkaProducers(Workload):
@@ -55,17 +55,21 @@ class KafkaProducers(Workload):
             client.memory[transactional] = producer
         return client.memory[transactional]
 
+    def send(self, producer: Producer, records: list[tuple[str, int, str, str]]) -> None:
+        """Returns when each (topic, partition, key, id) is acknowledged."""
+        errors = []
+        for topic, partition, key, record_id in records:
+            producer.produce(topic, json.dumps(value_of(record_id)), key, partition, on_delivery=lambda error, _: errors.append(error))
+        require(producer.flush(CALL_SECONDS) == 0 and not any(errors), "a producer gave up", errors)
+
     def step(self, client: Client) -> None:
         kind = client.random.choice(KafkaProducers.progress_kinds)
         places = [(queue, client.random.choice(self.partitions)) for queue in self.queues]
         records = [(client.random.choice(places), client.new_id()) for _ in range(client.random.randint(1, 12))]
-        producer, start, errors = self.producer(client, kind != "produce"), time.monotonic(), []
+        producer, start = self.producer(client, kind != "produce"), time.monotonic()
         if kind != "produce":
             producer.begin_transaction()
-        for (topic, partition), record_id in records:
-            producer.produce(topic, json.dumps(value_of(record_id)), partition, 0 if topic.endswith("-key") else int(partition),
-                             on_delivery=lambda error, _: errors.append(error))
-        require(producer.flush(CALL_SECONDS) == 0 and not any(errors), "a producer gave up", errors)
+        self.send(producer, [(topic, 0 if topic.endswith("-key") else int(key), key, record_id) for (topic, key), record_id in records])
         if kind != "produce":
             (producer.commit_transaction if kind == "commit" else producer.abort_transaction)(CALL_SECONDS)
         self.ops.append(Op(kind, {"records": records}, Outcome.FAILED if kind == "abort" else Outcome.OK, start, time.monotonic()))

@@ -26,7 +26,7 @@ class KafkaGroups(KafkaProducers):
     def set_up(self, client: Client, options: dict) -> None:
         super().set_up(client, options)
         Workload.set_up(self, client, options)
-        kafka = Kafka(bootstrap_of(client.target()))
+        kafka = Kafka(bootstrap_of(client.target()), options=client.kafka_options)
         kafka.configure_group("share", {"share.auto.offset.reset": "earliest"})
         kafka.configure_group("consumer", {"consumer.session.timeout.ms": "10000"})
 

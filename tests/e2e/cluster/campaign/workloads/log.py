@@ -11,10 +11,12 @@ from campaign.workloads.base import Logs, Workload, check_writes, fetch_entry, i
 BEHIND = ("UNKNOWN_TOPIC_OR_PARTITION", "OFFSET_OUT_OF_RANGE")
 
 
-def parse_fetch(response: dict) -> dict:
+def parse_fetch(response: dict) -> dict | None:
     entry = response["entries"][0]
     if entry.get("error") in BEHIND:
         return {"high": max(entry.get("highWatermark", 0), 0), "records": [], "behind": True}
+    if "closing its replica" in str(entry):
+        return None
     require("error" not in entry, "a fetch failed", entry)
     return {"high": entry["highWatermark"], "records": [(record["offset"], record["transactionId"]) for record in entry["records"]]}
 
@@ -52,7 +54,8 @@ class Log(Workload):
         check_writes(self.ops, logs)
         for op in successful(self.ops, "fetch"):
             check_fetch(op, logs)
-        check_own_writes_are_read(self.ops, logs)
+        if not self.relayed:
+            check_own_writes_are_read(self.ops, logs)
 
 
 def check_fetch(op: Op, logs: Logs) -> None:
