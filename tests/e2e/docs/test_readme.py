@@ -1,10 +1,21 @@
-"""Runs the client example of the README."""
+"""Runs the commands and the client example of the README."""
 
 import re
 import subprocess
 import sys
 
+from guides import Reader, Step, steps
 from harness import ROOT
+from ports import free_port
+
+
+def test_the_first_commands_reach_a_query_of_the_table(work):
+    start, query = (step.bash for step in steps("../README.md") if step.bash)
+    start = start.removeprefix("./scripts/build\nbuild/release/")
+    wait = "until curl -fs localhost:6632/health >/dev/null; do kill -0 $! || exit; sleep 0.1; done"
+    with Reader(free_port(), work) as reader:
+        reader.perform(Step(f"({start}) >&2 & {wait}", python=None, json=None, text=None))
+        reader.perform(Step(query, python=None, json='["…"] [{"partition":"customer-17","total":"42"}]', text=None))
 
 
 def test_the_client_example_pushes_consumes_and_acknowledges_in_every_run(broker):
