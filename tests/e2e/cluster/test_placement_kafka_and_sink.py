@@ -13,7 +13,9 @@ from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from lake_check import check_lake, records_of
 from proxy import Proxy, proxy_settings
+from schemas import call
 from tenant_sinks import NODE_SETTINGS, sink_body, sink_of
+from test_kafka_frames import Connection
 from test_lake_maintenance import findings, wait_table
 from waiting import wait_until
 
@@ -54,6 +56,19 @@ def repeating(step):
             done.set()
         running.result()
     step()
+
+
+def test_a_transactional_producer_is_not_initialised_through_the_relay(one_group):
+    """Such a request could run after its own retry, and fence the producer."""
+    cluster, not_coordinator = one_group(4, kafka_env), 16
+
+    def init(node, name: bytes | None) -> int:
+        with Connection(bootstrap_of(node)) as connection:
+            return call(connection, "InitProducerId", 1, transactional_id=name, transaction_timeout_ms=60_000)["error_code"]
+
+    wait_until(lambda: init(cluster.holders(1)[0], b"tx") == 0)
+    wait_until(lambda: init(cluster.outsider(1), None) == 0)
+    assert init(cluster.outsider(1), b"tx") == not_coordinator
 
 
 def test_kafka_clients_and_the_sink_of_a_tenant_follow_its_group_to_three_other_nodes(one_group, bucket):
