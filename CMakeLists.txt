@@ -7,6 +7,8 @@ option(QUEEN_FUZZ "Build the libFuzzer targets (needs Clang)" OFF)
 option(QUEEN_COVERAGE "Instrument the storage engine and the sink for gcov" OFF)
 option(QUEEN_MUTATIONS "Build a copy of src/ with the patches in tests/mutations applied" OFF)
 option(QUEEN_PRECOMPILE_HEADERS "Parse the most common headers once for all modules" OFF)
+option(QUEEN_LTO "Optimise the modules that handle every message at link time" OFF)
+set(QUEEN_PROFILE "" CACHE STRING "The stage of a profile-guided build (needs GCC): generate or use")
 set(QUEEN_HOT_PATH_OPTIONS "" CACHE STRING "Further compiler options for the modules that handle every message")
 set(QUEEN_SANITIZE "" CACHE STRING "Value of -fsanitize, for example address,undefined")
 
@@ -17,6 +19,7 @@ set(CMAKE_INSTALL_RPATH_USE_LINK_PATH ON CACHE BOOL "Installed programs find lib
 include(GNUInstallDirs)
 include(cmake/compiler_options.cmake)
 include(cmake/dependencies.cmake)
+include(cmake/profile.cmake)
 include(cmake/rust.cmake)
 include(cmake/targets.cmake)
 

@@ -6,7 +6,6 @@ The grant that allows the load is the last, and all have the same prefix. A rati
 import argparse
 import functools
 import pathlib
-import statistics
 import sys
 
 import jwt
@@ -35,9 +34,7 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
 
 
 def goals(results: dict) -> list[Goal]:
-    return [Goal(f"{workload}: CPU per message with 64 grants, µs",
-                 statistics.median(ours["cpu_us"] / plain["cpu_us"] for ours, plain in zip(runs["grants"], runs["role"])), "<=", 1.1,
-                 (report.median(runs["grants"], "cpu_us"), report.median(runs["role"], "cpu_us")))
+    return [Goal.paired(f"{workload}: CPU per message with 64 grants, µs", runs["grants"], runs["role"], "cpu_us", "<=", 1.1)
             for workload, runs in results["runs"].items()]
 
 

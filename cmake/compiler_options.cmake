@@ -11,6 +11,11 @@ if(CMAKE_UNITY_BUILD)
   # GCC treats a source that a unity file includes as a header, and warns about its anonymous namespace.
   add_compile_options($<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
 endif()
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+  # Nodes must compute the same state as on x86-64, where char is signed and a * b + c is rounded twice.
+  # -Wpsabi only reports differences from GCC 9.
+  add_compile_options(-fsigned-char -ffp-contract=off -Wno-psabi)
+endif()
 
 if(QUEEN_SANITIZE)
   add_compile_options(-fsanitize=${QUEEN_SANITIZE} -fno-sanitize-recover=all)

@@ -2,6 +2,7 @@
 find_program(QUEEN_CARGO cargo REQUIRED)
 set(QUEEN_CARGO_HOME "" CACHE PATH "Where Cargo has downloaded the crates; empty for Cargo's default")
 set(QUEEN_CARGO_TARGET_DIR ${PROJECT_BINARY_DIR}/cargo CACHE PATH "Where Cargo builds; build trees may share it")
+set(QUEEN_CARGO_TARGET "" CACHE STRING "The target triple of a cross build")
 set(QUEEN_CARGO_PROFILE release CACHE STRING "A profile of src/Cargo.toml")
 
 # queen_add_rust_library(<name> <directory>)
@@ -13,6 +14,10 @@ function(queen_add_rust_library name directory)
   if(QUEEN_CARGO_HOME)
     list(APPEND environment CARGO_HOME=${QUEEN_CARGO_HOME})
   endif()
+  if(QUEEN_CARGO_TARGET)
+    list(APPEND environment CARGO_BUILD_TARGET=${QUEEN_CARGO_TARGET})
+  endif()
+  cmake_path(APPEND QUEEN_CARGO_TARGET_DIR ${QUEEN_CARGO_TARGET} ${QUEEN_CARGO_PROFILE} OUTPUT_VARIABLE built)
 
   set(archive ${CMAKE_CURRENT_BINARY_DIR}/lib${name}.a)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${directory}/*.rs ${directory}/Cargo.toml)
@@ -21,7 +26,7 @@ function(queen_add_rust_library name directory)
     COMMAND ${CMAKE_COMMAND} -E env ${environment}
             ${QUEEN_CARGO} build --profile ${QUEEN_CARGO_PROFILE} --locked --offline --quiet
             --target-dir ${QUEEN_CARGO_TARGET_DIR}
-    COMMAND ${CMAKE_COMMAND} -E copy ${QUEEN_CARGO_TARGET_DIR}/${QUEEN_CARGO_PROFILE}/lib${name}.a ${archive}
+    COMMAND ${CMAKE_COMMAND} -E copy ${built}/lib${name}.a ${archive}
     DEPENDS ${directory}/Cargo.lock ${sources}
     WORKING_DIRECTORY ${directory}
     COMMENT "Building Rust library ${name}"

@@ -1,7 +1,8 @@
 """The operations of scripts/setup that use py-rattler.
 
-    rattler_backend.py install PREFIX SPEC...   make PREFIX hold exactly these conda packages
-    rattler_backend.py lock                     resolve tiers.toml and write lock.json (Python 3.11 or later)
+    rattler_backend.py install PREFIX PLATFORM SPEC...   make PREFIX hold exactly these conda packages
+    rattler_backend.py lock                              resolve tiers.toml and write lock.json (Python 3.11 or later)
+    rattler_backend.py lock-arm64                        the same for arm64/packages.toml
 """
 
 import asyncio
@@ -18,20 +19,20 @@ HERE = pathlib.Path(__file__).resolve().parent
 OLDEST_SYSTEM = {"__glibc": "2.28", "__linux": "4.18", "__unix": "0"}
 
 
-async def solve(specs, constraints=()):
+async def solve(specs, platform, constraints=()):
     system = [rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.package.BuildString("0"))
               for name, version in OLDEST_SYSTEM.items()]
     return await rattler.solve(["conda-forge"], [rattler.MatchSpec(spec) for spec in specs],
                                constraints=[rattler.MatchSpec(spec) for spec in constraints],
-                               platforms=["linux-64", "noarch"], virtual_packages=system)
+                               platforms=[platform, "noarch"], virtual_packages=system)
 
 
-async def install(prefix, specs):
-    await rattler.install(await solve(specs), prefix, show_progress=sys.stderr.isatty())
+async def install(prefix, platform, *specs):
+    await rattler.install(await solve(specs, platform), prefix, show_progress=sys.stderr.isatty())
 
 
-async def resolve_conda(specs, constraints=()):
-    return {f"{record.name.normalized}={record.version}={record.build}" for record in await solve(specs, constraints)}
+async def resolve_conda(specs, constraints=(), platform="linux-64"):
+    return {f"{record.name.normalized}={record.version}={record.build}" for record in await solve(specs, platform, constraints)}
 
 
 def resolve_pypi(tools, requirements, constraints=()):
@@ -49,7 +50,7 @@ async def lock():
     all_conda = await resolve_conda([spec for tier in tiers.values() for spec in tier["conda"]])
     with tempfile.TemporaryDirectory() as directory:
         tools = pathlib.Path(directory)
-        await install(tools, [pin for pin in all_conda if pin.startswith(("python=", "uv="))])
+        await install(tools, "linux-64", *[pin for pin in all_conda if pin.startswith(("python=", "uv="))])
         all_pypi = resolve_pypi(tools, [spec for tier in tiers.values() for spec in tier.get("pypi", [])])
         locked, listed, conda_specs, pypi_specs = {}, set(), [], []
         for name, tier in tiers.items():
@@ -62,7 +63,16 @@ async def lock():
     (HERE / "lock.json").write_text(json.dumps(locked, indent=2) + "\n")
 
 
+async def lock_arm64():
+    import tomllib
+
+    packages = tomllib.loads((HERE / "arm64/packages.toml").read_text())
+    for name, platform in (("tools", "linux-64"), ("libraries", "linux-aarch64")):
+        packages[name] = sorted(await resolve_conda(packages[name], platform=platform))
+    (HERE / "arm64/lock.json").write_text(json.dumps(packages, indent=2) + "\n")
+
+
 if __name__ == "__main__":
-    asyncio.run(lock() if sys.argv[1] == "lock" else install(sys.argv[2], sys.argv[3:]))
+    asyncio.run({"install": install, "lock": lock, "lock-arm64": lock_arm64}[sys.argv[1]](*sys.argv[2:]))
     # Skips interpreter shutdown, which can race with rattler's worker threads.
     os._exit(0)

@@ -10,7 +10,6 @@ import pathlib
 import tarfile
 
 MEDIA_TYPE = "application/vnd.oci.image."
-PLATFORM = {"architecture": "amd64", "os": "linux"}
 
 
 def digest_of(content: bytes) -> str:
@@ -25,8 +24,9 @@ def encode(document) -> bytes:
     return json.dumps(document).encode()
 
 
-def write(target: pathlib.Path, tag: str, layer: bytes, parameters: dict, created: str) -> None:
+def write(target: pathlib.Path, tag: str, architecture: str, layer: bytes, parameters: dict, created: str) -> None:
     """`tag` is NAME:VERSION, `layer` a gzipped tar of the root, and `parameters` the `config` of the image's configuration."""
+    platform = {"architecture": architecture, "os": "linux"}
     files = {"oci-layout": encode({"imageLayoutVersion": "1.0.0"})}
 
     def add_blob(kind: str, content: bytes) -> dict:
@@ -36,14 +36,14 @@ def write(target: pathlib.Path, tag: str, layer: bytes, parameters: dict, create
 
     root = add_blob("layer.v1.tar+gzip", layer)
     config = add_blob("config.v1+json", encode({
-        **PLATFORM, "created": created, "config": parameters, "history": [{"created": created}],
+        **platform, "created": created, "config": parameters, "history": [{"created": created}],
         "rootfs": {"type": "layers", "diff_ids": [digest_of(gzip.decompress(layer))]}}))
     manifest = add_blob("manifest.v1+json", encode({
         "schemaVersion": 2, "mediaType": MEDIA_TYPE + "manifest.v1+json", "config": config, "layers": [root]}))
     # Docker and Kubernetes expand a bare name in this way.
     names = dict.fromkeys(("io.containerd.image.name", "org.opencontainers.image.ref.name"), f"docker.io/library/{tag}")
     files["index.json"] = encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json",
-                                  "manifests": [{**manifest, "platform": PLATFORM, "annotations": names}]})
+                                  "manifests": [{**manifest, "platform": platform, "annotations": names}]})
     files["manifest.json"] = encode([{"Config": path_of(config), "RepoTags": [tag], "Layers": [path_of(root)]}])
     with tarfile.open(target, "w") as archive:
         for name, content in files.items():

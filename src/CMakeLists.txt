@@ -47,6 +47,11 @@ foreach(module base json store machine schema)
   target_compile_options(queen_${module} PRIVATE ${QUEEN_HOT_PATH_OPTIONS})
 endforeach()
 
+# The libraries in which the workloads of bench/train.py spend their time.
+queen_use_profile(queen
+  beast queen_api queen_api_common queen_base queen_broker queen_disk queen_http queen_json queen_kafka queen_lake
+  queen_machine queen_qlog queen_record_batch queen_replica queen_sink queen_store queen_wire)
+
 # The broker's interface includes every command, and Clang can instantiate its templates once for all of its users.
 if(QUEEN_PRECOMPILE_HEADERS AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
   add_library(broker_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)

@@ -3,7 +3,10 @@
 import subprocess
 import sys
 
-from harness import ROOT
+import pytest
+
+from harness import BINARY, ROOT
+from requirements import require
 
 
 def test_every_benchmark_can_be_imported():
@@ -11,3 +14,9 @@ def test_every_benchmark_can_be_imported():
     modules = sorted({path.stem for path in (ROOT / "bench").glob("*.py")} - {"page"})
     result = subprocess.run([sys.executable, "-c", f"import {', '.join(modules)}"], cwd=ROOT / "bench", capture_output=True, text=True)
     assert result.returncode == 0, result.stderr
+
+
+@pytest.mark.full
+def test_the_training_of_the_profile_runs():
+    require((ROOT / "build/release/message_load").exists(), "the load generator (scripts/build release message_load)")
+    subprocess.run([sys.executable, ROOT / "bench/train.py", BINARY, "--scale", "0.02"], check=True)

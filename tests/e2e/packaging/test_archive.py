@@ -17,7 +17,7 @@ from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.xdist_group("release")]
 
-GLIBC = re.compile(r"(linux-vdso|ld-linux-x86-64|lib(c|m|dl|rt|pthread|resolv|util))\.so")
+GLIBC = re.compile(r"(linux-vdso|ld-linux-(x86-64|aarch64)|lib(c|m|dl|rt|pthread|resolv|util))\.so")
 
 
 @pytest.fixture(scope="module")
@@ -68,7 +68,7 @@ def test_every_component_is_listed_and_comes_with_a_licence_text(unpacked, relea
     in_archive, in_image = ({(entry["name"], entry["version"]) for entry in json.loads(path.read_text())["components"]}
                             for path in sorted(release.glob("*.cdx.json")))
     assert in_archive == set(rows)
-    assert {name for name, _ in in_image ^ in_archive} == {"ca-certificates", "sysroot_linux-64"}
+    assert {name.replace("aarch64", "64") for name, _ in in_image ^ in_archive} == {"ca-certificates", "sysroot_linux-64"}
 
 
 @pytest.mark.on_disk

@@ -18,8 +18,8 @@ def shell(debian_root, private_network, release):
     """Runs a script in the booted system, in a directory that has the archive."""
     subprocess.run(["cp", *release.glob("*.tar.gz"), debian_root / "root"], check=True)
     # The root's own systemd-nspawn, because installing it on the host can upgrade the host's systemd.
-    libraries = debian_root / "usr/lib/x86_64-linux-gnu"
-    command = [libraries / "ld-linux-x86-64.so.2", "--library-path", f"{libraries}:{libraries}/systemd", debian_root / "usr/bin/systemd-nspawn",
+    [libraries] = debian_root.glob("usr/lib/*-linux-gnu")
+    command = [*libraries.glob("ld-linux-*"), "--library-path", f"{libraries}:{libraries}/systemd", debian_root / "usr/bin/systemd-nspawn",
                "--boot", "--directory", debian_root, f"--machine=queen-{secrets.token_hex(4)}", "--register=no", "--link-journal=no"]
     if not os.path.exists("/run/systemd/system"):
         command.append("--keep-unit")
