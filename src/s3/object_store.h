@@ -36,6 +36,8 @@ struct S3Error {
   std::string message;  // operation, status, code, request id and remedy; never a secret
   std::optional<std::int64_t> retry_after_us;
   bool throttled = false;  // SlowDown, 503 or 429; always transient
+
+  bool key_exists() const { return status == 412; }
 };
 
 template <class T>
@@ -68,6 +70,10 @@ struct PutOptions {
   std::string content_type;
   // Crash test hook, called between the parts of a multipart upload. It may terminate the process.
   std::function<void()> between_parts;
+  // Asks the store to fail with status 412 if the key exists (`If-None-Match: *`, RFC 9110, section 13.1.2).
+  // A retry may fail on its own earlier attempt. A store without conditional writes overwrites the object,
+  // and so does a directory, where no request outlives its caller.
+  bool if_absent = false;
 };
 
 // A client for one bucket. Every request returns immediately and calls `done` exactly once, on an unspecified
@@ -112,7 +118,7 @@ struct Attempt {
   int status = 0;       // HTTP status; 0 if there was no response
   // Both are borrowed until the callback returns.
   std::string_view key = {};       // empty for a listing
-  const S3Error* error = nullptr;  // null on success
+  const S3Error* error = nullptr;  // null on success, and if only a condition failed
 };
 
 // Where a bucket is, and how to use it.

@@ -193,7 +193,10 @@ void MemoryObjectStore::put(std::string key, std::shared_ptr<const Bytes> body, 
   }
   auto pending = std::make_shared<State::PendingFor<PutDone>>(
       Kind::put, key,
-      [key, body](State& state) { return Outcome<PutDone>{state.store(key, *body), std::nullopt}; },
+      [key, body, if_absent = options.if_absent](State& state) -> Outcome<PutDone> {
+        if (if_absent && state.objects.contains(key)) return {std::nullopt, put_rejected(412)};
+        return {state.store(key, *body), std::nullopt};
+      },
       std::move(done));
   if (options.between_parts) {
     pending->before = [hook = std::move(options.between_parts), gaps] {

@@ -35,6 +35,7 @@ CallResult<HttpResponse> Call::request(const RequestPlan& plan) {
     S3Error& error = result.error();
     if (error.failure == Failure::integrity && attempt >= kIntegrityAttemptsMax) error.retriable = false;
     if (!error.retriable || attempt == plan.attempts_max) return result;
+    if (plan.conditional && may_reject_condition(error)) return result;
     context_.log.debug("s3_attempt_failed", {{"op", plan.operation.name},
                                              {"attempt", attempt},
                                              {"status", error.status},
@@ -51,8 +52,10 @@ CallResult<HttpResponse> Call::attempt_once(const RequestPlan& plan) {
   HttpResponse response = connection_.transfer.take_response();
   if (stop_.stop_requested()) return tl::unexpected(cancelled_error());
   std::optional<S3Error> error = find_error(plan, info, response, accepted);
+  const bool failed = error && !(plan.conditional && (error->key_exists() || may_reject_condition(*error)));
   if (context_.settings.on_attempt)
-    context_.settings.on_attempt({plan.operation.name, response.status, plan.key, error ? &*error : nullptr});
+    context_.settings.on_attempt(
+        {plan.operation.name, response.status, plan.key, failed ? &*error : nullptr});
   if (error) return tl::unexpected(std::move(*error));
   return response;
 }

@@ -22,6 +22,7 @@ struct CallContext {
   Random& random;
   Logger log;
   std::atomic<std::uint64_t> downloading_bytes{0};
+  std::atomic<bool> conditional_writes{true};  // until the store has rejected one
   const std::shared_ptr<ClientCredentials> credentials = std::make_shared<ClientCredentials>(settings);
 };
 
@@ -44,6 +45,7 @@ struct RequestPlan {
   BodyLimit limit = {};
   bool key_may_be_missing = false;  // then 404 is a valid response, unless the bucket is missing
   int attempts_max = kAttemptsMax;
+  bool conditional = false;  // then a rejection of the condition is not retried
 };
 
 class Call {
@@ -67,7 +69,7 @@ class Call {
 };
 
 // The operations of ObjectStore, in blocking form.
-CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body, const PutOptions& options);
+CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body, PutOptions options);
 CallResult<std::optional<Bytes>> get_object(Call& call, const std::string& key, std::uint64_t bytes_max);
 CallResult<std::optional<Bytes>> get_object_range(Call& call, const std::string& key, ByteRange range);
 CallResult<std::optional<std::uint64_t>> head_object(Call& call, const std::string& key);

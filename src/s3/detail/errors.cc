@@ -176,9 +176,14 @@ S3Error invalid_response(const RequestInfo& info, const HttpResponse& response, 
 
 bool is_retriable(int status, std::string_view s3_code) {
   return status == 408 || status == 429 || status >= 500 ||
-         is_one_of(s3_code,
-                   {"RequestTimeout", "InternalError", "SlowDown", "ServiceUnavailable", "OperationAborted",
-                    "BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch", "RequestTimeTooSkewed"});
+         is_one_of(s3_code, {"RequestTimeout", "InternalError", "SlowDown", "ServiceUnavailable",
+                             "OperationAborted", "BadDigest", "IncompleteBody", "XAmzContentSHA256Mismatch",
+                             "RequestTimeTooSkewed", "ConditionalRequestConflict"});
+}
+
+bool may_reject_condition(const S3Error& error) {
+  return error.status == 501 ||
+         is_one_of(error.s3_code, {"NotImplemented", "NotSupported", "InvalidArgument", "InvalidRequest"});
 }
 
 std::optional<std::int64_t> parse_retry_after_us(std::string_view value) {

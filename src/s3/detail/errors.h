@@ -32,6 +32,8 @@ inline bool is_no_such_upload(const S3Error& error) {
 
 // Returns true for transient S3 codes with any status, and for statuses 408, 429 and 5xx.
 bool is_retriable(int status, std::string_view s3_code);
+// Whether a store that lacks conditional writes may answer one with this error.
+bool may_reject_condition(const S3Error& error);
 // Parses Retry-After in whole seconds (dates are not supported). Returns µs, capped at one day.
 std::optional<std::int64_t> parse_retry_after_us(std::string_view value);
 

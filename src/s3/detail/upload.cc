@@ -88,6 +88,7 @@ CallResult<PutDone> put_whole(Call& call, const std::string& key, BytesView body
   const Bytes md5 = md5_raw(body);
   auto request = creating_request<model::PutObjectRequest>(call, key, options);
   request.SetContentMD5(base64(md5));
+  if (options.if_absent) request.SetIfNoneMatch("*");
   const auto send = [&](const auto& s3) { return s3.PutObject(with_body(request, body)).IsSuccess(); };
   const auto check = [&](const RequestInfo& info, const HttpResponse& response) -> std::optional<S3Error> {
     const std::string etag = lower_ascii(without_quotes(response.header("etag")));
@@ -95,7 +96,8 @@ CallResult<PutDone> put_whole(Call& call, const std::string& key, BytesView body
     return integrity_error(info, response,
                            fmt::format("the store's ETag is {}, the body's MD5 {}", etag, hex_lower(md5)));
   };
-  auto response = call.request({kPut, key, send, check});
+  auto response = call.request(
+      {.operation = kPut, .key = key, .send = send, .check = check, .conditional = options.if_absent});
   if (!response) return tl::unexpected(std::move(response).error());
   return PutDone{};
 }
@@ -157,6 +159,7 @@ class MultipartUpload {
   CallResult<PutDone> complete() {
     auto request = request_for<model::CompleteMultipartUploadRequest>(call_, key_);
     request.WithUploadId(id_).WithMultipartUpload(parts_);
+    if (options_.if_absent) request.SetIfNoneMatch("*");
     std::string etag;
     const auto send = [&](const auto& s3) {
       const auto outcome = s3.CompleteMultipartUpload(request);
@@ -166,7 +169,11 @@ class MultipartUpload {
     const auto check = [&](const auto& info, const auto& response) {
       return require(etag, "ETag", info, response);
     };
-    auto completed = call_.request({kMultipartComplete, key_, send, check});
+    auto completed = call_.request({.operation = kMultipartComplete,
+                                    .key = key_,
+                                    .send = send,
+                                    .check = check,
+                                    .conditional = options_.if_absent});
     if (!completed) return completed_earlier(std::move(completed).error());
     const std::size_t count = parts_.GetParts().size();
     if (!contradicts_part_count(etag, count)) return PutDone{};
@@ -192,10 +199,8 @@ class MultipartUpload {
   model::CompletedMultipartUpload parts_;
 };
 
-}  // namespace
-
-CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body,
-                               const PutOptions& options) {
+CallResult<PutDone> put_whole_or_in_parts(Call& call, const std::string& key, BytesView body,
+                                          const PutOptions& options) {
   if (body.size() <= call.context().settings.multipart_threshold_bytes)
     return put_whole(call, key, body, options);
   for (int attempt = 1;; ++attempt) {
@@ -214,6 +219,20 @@ CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView bod
       return result;
     }
   }
+}
+
+}  // namespace
+
+CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body, PutOptions options) {
+  CallContext& context = call.context();
+  if (!context.conditional_writes) options.if_absent = false;
+  CallResult<PutDone> first = put_whole_or_in_parts(call, key, body, options);
+  if (first || !options.if_absent || !may_reject_condition(first.error())) return first;
+  options.if_absent = false;
+  CallResult<PutDone> second = put_whole_or_in_parts(call, key, body, options);
+  if (second && context.conditional_writes.exchange(false))
+    context.log.warn("conditional_writes_unsupported", {{"error", first.error().message}});
+  return second;
 }
 
 }  // namespace queen::s3

@@ -81,6 +81,39 @@ MultipartServer::Fault fault_at(std::string at, ServerReply reply, int times = 1
   };
 }
 
+const PutOptions kIfAbsent{.content_type = "text/plain", .between_parts = nullptr, .if_absent = true};
+
+TEST(ConditionalWrite, ReportsAnExistingKeyAndAbortsItsParts) {
+  MultipartServer store([](const std::string& kind) -> std::optional<ServerReply> {
+    if (kind != "put" && !kind.starts_with("complete")) return std::nullopt;
+    return ServerReply{412, {}, error_xml("PreconditionFailed")};
+  });
+  TestClient client(store.settings());
+  EXPECT_TRUE(client.put("k", "small", kIfAbsent).error.value().key_exists());
+  EXPECT_TRUE(client.put("k", Bytes(2 << 20, 'x'), kIfAbsent).error.value().key_exists());
+  ASSERT_THAT(store.kinds(), ElementsAre("put", "create", "part 1 of u1", "complete u1", "abort u1"));
+  EXPECT_EQ(store.server.seen()[0].header("if-none-match"), "*");
+  EXPECT_EQ(store.server.seen()[3].header("if-none-match"), "*");
+}
+
+TEST(ConditionalWrite, IsGivenUpOnlyOnceTheStoreAcceptsTheSameWriteWithoutIt) {
+  for (const int status : {400, 501}) {
+    RecordingServer server([status](const RecordedRequest& seen) {
+      if (seen.body == "invalid") return ServerReply{400, {}, error_xml("InvalidArgument")};
+      return seen.header("if-none-match") == "*" ? ServerReply{status, {}, error_xml("NotImplemented")}
+                                                 : etag_reply(seen);
+    });
+    TestClient client(test_settings(server));
+    EXPECT_FALSE(client.put("k", "invalid", kIfAbsent).ok());
+    EXPECT_TRUE(client.put("k", "first", kIfAbsent).ok());
+    EXPECT_TRUE(client.put("k", "second", kIfAbsent).ok());
+    std::vector<bool> conditional;
+    for (const RecordedRequest& seen : server.seen())
+      conditional.push_back(seen.header("if-none-match") == "*");
+    EXPECT_THAT(conditional, ElementsAre(true, false, true, false, false));
+  }
+}
+
 TEST(Multipart, CreatesSendsPartsAndCompletes) {
   MultipartServer store;
   Bytes body(kPart, 'a');

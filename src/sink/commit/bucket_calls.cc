@@ -159,7 +159,8 @@ Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context,
 }
 
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
-                                        std::shared_ptr<const Bytes> body, std::string content_type) {
+                                        std::shared_ptr<const Bytes> body, std::string content_type,
+                                        IfExists if_exists) {
   using Stop = std::optional<RunStop>;
   const auto attempt = [&]() -> Attempt<Stop> {
     while (true) {
@@ -172,6 +173,7 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
     }
     s3::PutOptions options;
     options.content_type = content_type;
+    options.if_absent = if_exists != IfExists::overwrite;
     if (context.sink.node.crash_at == CrashPoint::mid_upload)
       options.between_parts = [crash = context.sink.crash] { crash(CrashPoint::mid_upload); };
     const auto uploading = std::make_shared<const std::string>(key);
@@ -180,6 +182,13 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
     if (put.ok()) co_return Stop();
     if (lease.lost()) co_return lost_lease();
     const s3::S3Error error = *put.error;
+    if (error.key_exists() && if_exists == IfExists::end_run)
+      co_return RunStop{QueueState::fenced, fmt::format("an earlier attempt has written {}", key)};
+    if (error.key_exists() && if_exists == IfExists::overwrite_as_owner) {
+      const auto refreshed = co_await lease.refresh();
+      if (!refreshed) co_return TryAgain{};
+      co_return co_await put_object(context, lease, key, body, content_type);
+    }
     const std::string message = format_error("put " + key, error);
     context.record_error("put_failed", message);
     if (!error.retriable && error.failure != s3::Failure::cancelled)

@@ -61,8 +61,16 @@ Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(
 Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context, Lease& lease,
                                                           const std::string& key);
 
+// What a PUT does if its key exists. With the last two, a request that was stalled during a takeover cannot
+// replace what the next owner has committed, if the store has conditional writes.
+enum class IfExists : std::uint8_t {
+  overwrite,           // for keys whose content is the same for every owner
+  overwrite_as_owner,  // once a refresh of the lease has shown that no later owner wrote the object
+  end_run,             // so that the next run finds the object
+};
 // Sends requests only while the lease is valid. An interrupt ends only the uploads of maintenance.
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
-                                        std::shared_ptr<const Bytes> body, std::string content_type);
+                                        std::shared_ptr<const Bytes> body, std::string content_type,
+                                        IfExists if_exists = IfExists::overwrite);
 
 }  // namespace queen::sink

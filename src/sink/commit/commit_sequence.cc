@@ -370,6 +370,10 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
                                      : upload.decoder     ? action.plan->weight
                                                           : UINT64_MAX;
   const bool merged = format.layout == Layout::merged;
+  // The next owner may keep a stored object, so it is only ever overwritten with the bytes that it should
+  // have.
+  const IfExists if_exists =
+      !action.redo || repeats_objects(action) ? IfExists::overwrite_as_owner : IfExists::end_run;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
@@ -387,8 +391,8 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
       context_.report_memory(context_.row.buffered_bytes + built->entry.bytes -
                              std::min(built->entry.bytes, exempt_bytes));
     const std::string key = built->entry.key;
-    auto stop =
-        co_await put_object(context_, lease_, key, std::move(built->body), std::move(built->content_type));
+    auto stop = co_await put_object(context_, lease_, key, std::move(built->body),
+                                    std::move(built->content_type), if_exists);
     if (stop) co_return stop;
     add_object(manifest, std::move(built->entry));
     for (std::size_t i = 0; i < built->misfits.size(); ++i) manifest.misfits[i] += built->misfits[i];
@@ -412,7 +416,8 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
   const std::string key = manifest_key(spec.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
-  auto stop = co_await put_object(context_, lease_, key, std::move(body), "application/json");
+  auto stop = co_await put_object(context_, lease_, key, std::move(body), "application/json",
+                                  IfExists::overwrite_as_owner);
   if (stop) co_return stop;
   finished_ = Finished{key, std::move(manifest)};
   if (maybe_crash(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);

@@ -118,7 +118,10 @@ TEST(QueueTable, RedoByAnotherBuildKeepsTheObjectsAndMakesEveryLaterRedoWait) {
 }
 
 TEST(QueueTable, RedoWithOtherLibrariesCommitsTheBytesOfALateUpload) {
-  for (const Layout layout : {Layout::merged, Layout::per_partition}) {
+  for (const auto& [layout, after_wait] : {std::pair(Layout::merged, false),
+                                           {Layout::per_partition, false},
+                                           {Layout::merged, true},
+                                           {Layout::per_partition, true}}) {
     TableEnv env;
     UnitSettings unit = table_unit();
     unit.layout = layout;
@@ -136,13 +139,39 @@ TEST(QueueTable, RedoWithOtherLibrariesCommitsTheBytesOfALateUpload) {
     env.store.erase(key);
     Node node(env, quick_node(), unit);
     env.run_for(quick_node().redo_wait_us - kSecond);
+    if (after_wait) {  // and just before the second owner's upload
+      env.store.delay(kSecond / 2);
+      const std::uint64_t puts = env.store.calls(Request::put);
+      ASSERT_TRUE(env.run_until([&] { return env.store.calls(Request::put) > puts; }));
+      ASSERT_FALSE(env.store.object(key));
+      env.store.delay(0);
+    }
     env.store.insert(key, late);
+    if (after_wait) env.run_for(quick_node().lease_ttl_us + quick_node().redo_wait_us);
     ASSERT_TRUE(env.wait_for_snapshot(1));
     EXPECT_EQ(env.store.object(key), late);
     EXPECT_EQ(env.manifest(1).objects.at(0).bytes, late.size());
     EXPECT_EQ(env.manifest(1).objects.at(0).sha256, s3::sha256_hex(late));
     EXPECT_EQ(records_of(env.check_table()), 2U);
   }
+}
+
+TEST(QueueTable, StaleOwnerDoesNotOverwriteTheObjectOfItsSuccessor) {
+  TableEnv env;
+  env.crash_at(CrashPoint::mid_upload);
+  const std::string key = env.data_objects().begin()->first;
+  env.store.erase(key);
+  env.store.delay(kSecond);
+  const std::uint64_t puts = env.store.calls(Request::put);
+  NodeSettings slow = quick_node();
+  slow.lease_ttl_us = 600 * kSecond;
+  Node stale(env, slow, table_unit());
+  ASSERT_TRUE(env.run_until([&] { return env.store.calls(Request::put) > puts; }));
+  ASSERT_FALSE(env.store.object(key));
+  env.broker.rows.erase(lease_key("default", kQueue));
+  env.store.insert(key, "the successor's bytes");
+  ASSERT_TRUE(env.run_until([&] { return stale.row().state == QueueState::fenced; }));
+  EXPECT_EQ(env.store.object(key), "the successor's bytes");
 }
 
 TEST(QueueTable, IdleQueueAdoptsItsParquetWindowsAndReportsTheOthers) {

@@ -10,7 +10,7 @@ import pytest
 from ctl_runner import Ctl
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
-from s3_proxy import ErrorResponse, Proxy
+from s3_proxy import ErrorResponse, HoldRequest, Proxy
 from s3_servers import on_moto
 from sink_settings import FAST
 from test_lake_verify import ctl
@@ -317,6 +317,15 @@ def test_retention_of_partitions_in_no_checkpoint_is_a_loss(make_sink, bucket):
     assert broker.terminate() == 0
     wait_row(broker.start(), k=1, recordsLost=4)
     assert lost_ranges(bucket) == [("p 0", 3, 4), ("p 1", 0, 1)]
+
+
+def test_the_store_refuses_uploads_that_arrive_after_the_commit(make_sink, bucket, proxy):
+    held = [HoldRequest("PUT", "dt"), HoldRequest("PUT", "/windows/")]
+    proxy.inject(*held)
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_row(broker, k=1)
+    assert [request.deliver() for request in held] == [412, 412]
 
 
 def test_a_redo_after_retention_waits_for_a_late_put(make_sink, bucket):

@@ -89,6 +89,19 @@ class DelayRequest(Fault):
         handler.respond(*handler.forward(body))
 
 
+class HoldRequest(Fault):
+    """Keeps one request until the test calls `deliver()`, which returns the server's status."""
+
+    def __init__(self, method: str, path: str):
+        super().__init__(method, path, 1)
+        self.deliver = None
+
+    def apply(self, handler: "Handler", body_length: int) -> None:
+        body = handler.rfile.read(body_length)
+        self.deliver = lambda: handler.forward(body)[0]
+        handler.drop()
+
+
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 

@@ -24,14 +24,17 @@ constexpr std::array kInjectedErrors = {
     InjectedError{403, "AccessDenied", false},
 };
 
-s3::S3Error random_error(Rng& rng, const BucketFaults& faults) {
-  const InjectedError& drawn = kInjectedErrors[rng.below(kInjectedErrors.size() - (faults.denies ? 0 : 1))];
+s3::S3Error as_error(const InjectedError& drawn) {
   return {.failure = s3::Failure::status,
           .retriable = drawn.retriable,
           .status = drawn.status,
           .s3_code = drawn.code,
           .message = drawn.code,
           .retry_after_us = std::nullopt};
+}
+
+s3::S3Error random_error(Rng& rng, const BucketFaults& faults) {
+  return as_error(kInjectedErrors[rng.below(kInjectedErrors.size() - (faults.denies ? 0 : 1))]);
 }
 
 s3::S3Error no_response(s3::Failure failure) {
@@ -63,18 +66,16 @@ class SimBucketClient final : public s3::ObjectStore {
            Done<s3::PutDone> done) override {
     if (options.between_parts && body->size() > kPartBytes) options.between_parts();
     if (!*alive_) return;
-    const auto twice = [this, key, body] {
-      network_.post_after(delay(), [bucket = &bucket_, key, body] { bucket->put(key, body); });
+    const auto store = [bucket = &bucket_, key, body, if_absent = options.if_absent] {
+      return bucket->put(key, body, if_absent);
     };
-    if (scheduler_.rng().chance(bucket_.faults.duplicated_pct)) twice();
-    maybe_repeat_late([bucket = &bucket_, key, body] { bucket->put(key, body); });
-    send<s3::PutDone>(
-        key,
-        [bucket = &bucket_, key, body] {
-          bucket->put(key, body);
-          return s3::PutDone{};
-        },
-        std::move(done));
+    const auto again = [store] { store(); };
+    if (scheduler_.rng().chance(bucket_.faults.duplicated_pct)) network_.post_after(delay(), again);
+    maybe_repeat_late(again);
+    send<bool>(key, store, [done = std::move(done)](const s3::Outcome<bool>& stored) mutable {
+      if (stored.value == true) return done({.value = s3::PutDone(), .error = std::nullopt});
+      done(failed<s3::PutDone>(stored.error.value_or(as_error({412, "PreconditionFailed", false}))));
+    });
   }
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
     send<std::optional<Bytes>>(
@@ -223,10 +224,12 @@ class SimBucketClient final : public s3::ObjectStore {
 
 }  // namespace
 
-void SimBucket::put(const std::string& key, std::shared_ptr<const Bytes> body) {
+bool SimBucket::put(const std::string& key, std::shared_ptr<const Bytes> body, bool if_absent) {
+  if (if_absent && conditional_writes && objects_.contains(key)) return false;
   puts_.push_back({key, body});
   if (on_put) on_put(key, *body);
   objects_[key] = std::move(body);
+  return true;
 }
 
 void SimBucket::remove(const std::string& key) {

@@ -37,11 +37,13 @@ class SimBucket {
     std::shared_ptr<const Bytes> body;
   };
 
-  void put(const std::string& key, std::shared_ptr<const Bytes> body);
+  // Returns false if the condition fails.
+  bool put(const std::string& key, std::shared_ptr<const Bytes> body, bool if_absent = false);
   void remove(const std::string& key);
   const std::map<std::string, std::shared_ptr<const Bytes>>& objects() const { return objects_; }
   const std::vector<AppliedPut>& puts() const { return puts_; }
   BucketFaults faults;
+  bool conditional_writes = true;  // otherwise the condition of a PUT is ignored
   // Called for each put that takes effect.
   std::function<void(const std::string& key, const Bytes& body)> on_put;
   std::function<void(const std::string& key)> on_remove;
