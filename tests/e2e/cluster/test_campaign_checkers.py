@@ -1,5 +1,7 @@
 """Each checker of the campaign accepts a valid history and names the rule that an invalid one breaks."""
 
+import dataclasses
+
 import pytest
 
 from campaign.client import outcome_of
@@ -71,6 +73,18 @@ def fetched(offset: int, high: int, *records: tuple[int, str]) -> Op:
 def test_log_checker(case):
     ops, records, broken = case
     assert verdict("log", ops, {"logs": {PLACE: records}}) == broken
+
+
+@cases(
+    ([(2, 4), (4.5, 6)], "a node does not show a write that it acknowledged"),
+    ([(2, 5.005), (6, 7)], None),
+    ([(6, 7)], "no fetch of a node had a steady route"),
+)
+def test_with_placement_only_a_fetch_on_a_steady_route_must_show_own_writes(case):
+    spans, broken = case
+    current = op("fetch", 3, {"high": 2, "records": []}, place=PLACE, offset=2)
+    ops = [dataclasses.replace(each, connection="log/node1/1") for each in (A, B, current, fetched(0, 1, (0, "a")))]
+    assert verdict("log", ops, {"logs": {PLACE: log("a", "b")}}, steady_routes={1: spans}) == broken
 
 
 def test_nodes_must_agree_on_the_final_state():

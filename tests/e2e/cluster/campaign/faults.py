@@ -32,7 +32,7 @@ class Nemesis:
         self.decks: dict[tuple, list] = {}
         self.began = time.monotonic()
         self.damaged: set[Node] = set()  # these may respond with 500
-        self.spared: Node | None = None  # is never among the `victims`
+        self.spared: list[Node] = []  # are never among the `victims`
 
     def note(self, text: str) -> None:
         print(f"{time.monotonic() - self.began:6.1f} s ({time.strftime('%H:%M:%S', time.gmtime())}) {text}", flush=True)
@@ -58,7 +58,7 @@ class Nemesis:
 
     def victims(self, *kinds: str) -> list[Node]:
         """The targets of a fault that ends their processes."""
-        return [node for node in self.targets(*kinds) if node is not self.spared] or [self.random.choice(self.cluster.others(self.spared))]
+        return [node for node in self.targets(*kinds) if node not in self.spared] or [self.random.choice(self.cluster.others(*self.spared))]
 
     def stop(self, nodes: list[Node], power: bool = False) -> None:
         """Kills the nodes at the same moment; with `power`, they lose what they had not synced."""

@@ -2,6 +2,7 @@
 
 import collections
 import concurrent.futures
+import contextlib
 import json
 import pathlib
 import pickle
@@ -38,8 +39,7 @@ class Run:
     def __init__(self, scenario: Scenario, cluster: Cluster, bucket: Bucket, seed: int):
         self.scenario, self.cluster, self.bucket, self.seed = scenario, cluster, bucket, seed
         self.group = 1 if scenario.placed else 0
-        self.workloads: list[Workload] = [WORKLOADS[name](name, steady_clocks=scenario.steady_clocks, relayed=scenario.placed)
-                                          for name in scenario.workloads.split()]
+        self.workloads: list[Workload] = [WORKLOADS[name](name, steady_clocks=scenario.steady_clocks) for name in scenario.workloads.split()]
         library = build_library(cluster.directory)
         self.nemesis = Nemesis(cluster, {node: Host(library, node.directory) for node in cluster}, seed, scenario.time_scale, self.group)
         self.lake_queues = [queue for workload in self.workloads for queue in workload.lake_queues]
@@ -51,11 +51,27 @@ class Run:
         self.stopping = threading.Event()
         self.leader = cluster.nodes[0]
         self.problems: list[str] = []
+        self.failures: list[Exception] = []
         self.resident_mib = 0
 
     def run(self, seconds: float, history_path: pathlib.Path) -> None:
         """Leaves the histories in `history_path`, as a pickled list of (workload name, operations, final state)."""
         self.set_up()
+        with self.checking():
+            self.load_and_check(seconds, history_path)
+        if self.failures:
+            raise ExceptionGroup("; ".join(f"{failure!r:.100}" for failure in self.failures), self.failures)
+
+    @contextlib.contextmanager
+    def checking(self):
+        """An exception ends only the block, and fails the run after the other checks."""
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - `run` raises it
+            self.failures.append(error)
+            self.nemesis.note(f"FAILED: {error!r:.2000}")
+
+    def load_and_check(self, seconds: float, history_path: pathlib.Path) -> None:
         first_term = self.term()
         try:
             began, injected = self.load_with_faults(seconds)
@@ -64,13 +80,19 @@ class Run:
             history_path.write_bytes(pickle.dumps([(workload.name, workload.ops, workload.final) for workload in self.workloads]))
         elections = self.term() - first_term
         self.report(injected, elections)
-        self.check_no_problems()
+        with self.checking():
+            self.check_no_problems()
         for workload in self.workloads:
-            workload.check()
-            workload.check_progress(began)
-        require(self.resident_mib < RESIDENT_MIB_MAX, "a node used too much memory", self.resident_mib)
-        require(not self.scenario.steady_leader or elections <= injected, "the leader keeps changing", elections)
-        self.check_lake()
+            with self.checking():
+                workload.check()
+                workload.check_progress(began)
+        with self.checking():
+            require(self.resident_mib < RESIDENT_MIB_MAX, "a node used too much memory", self.resident_mib)
+            require(not self.scenario.steady_leader or elections <= injected, "the leader keeps changing", elections)
+        if self.lake_queues:
+            with self.checking():
+                self.check_lake()
+            self.restart_without_sink()
         check_replicas_equal(self.cluster, group=self.group)
 
     def set_up(self) -> None:
@@ -162,6 +184,7 @@ class Run:
                    lambda lacking: not lacking, interval=0.3, explain=lambda: f"{self.problems[:5]}\n{self.cluster.log_tails()}")
 
     def on_each_node(self, action: Callable[[Workload, Node, Client], None], name: str) -> None:
+        @self.checking()
         def visit(workload: Workload) -> None:
             for node in self.cluster:
                 client = self.client(workload, f"{name}{node.id}", lambda own=node: own)
@@ -183,19 +206,20 @@ class Run:
     def check_tables(self) -> None:
         reader = DuckDb(self.leader.url(""), self.leader.settings, self.leader.credential)
         for workload in self.workloads:
-            workload.check_tables(reader)
+            with self.checking():
+                workload.check_tables(reader)
 
     def check_lake(self) -> None:
-        """Afterwards the nodes run without the sink, whose leases would keep the log growing."""
-        if not self.lake_queues:
+        if self.leader.settings.get("QUEEN_S3_TABLE") == "iceberg":
+            self.check_tables()
             return
         logs = {place: [record.id for record in records] for workload in self.workloads if workload.lake_queues
                 for place, records in workload.agreed("logs").items()}
-        if self.leader.settings.get("QUEEN_S3_TABLE") == "iceberg":
-            self.check_tables()
-        else:
-            wait_for_lake(self.bucket, sum(map(len, logs.values())), self.cluster.log_tails)
-            check_lake(self.bucket, logs)
+        wait_for_lake(self.bucket, sum(map(len, logs.values())), self.cluster.log_tails)
+        check_lake(self.bucket, logs)
+
+    def restart_without_sink(self) -> None:
+        """Its leases would keep the log growing."""
         for node in self.cluster:
             node.kill9()
             node.settings["QUEEN_S3_EMBEDDED"] = "false"

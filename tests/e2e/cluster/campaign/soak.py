@@ -16,8 +16,8 @@ from campaign.history import require
 from campaign.runner import Run
 from campaign.workloads.base import Workload, item
 from cluster import Node
-from eviction import metric
 from memory import anonymous_mib
+from placed import PlacedCluster
 from test_lake_verify import ctl
 from tokens import call, token
 from waiting import wait_until
@@ -34,30 +34,71 @@ ADMIN = token(role="admin", sub="root")
 Samples = dict[str, list[tuple[float, float]]]  # by resource: the share of the run that had passed, and the value
 
 
+class Routes:
+    """Finds the times in which one replica served all requests of a node. Even a node that has a replica relays while that is not ready."""
+
+    def __init__(self, cluster: PlacedCluster, group: int):
+        self.cluster, self.group = cluster, group
+        self.steady: dict[int, list[tuple[float, float]]] = {node.id: [] for node in cluster}
+        self.since, self.term, self.relayed = 0.0, None, {}  # at the last observation
+
+    def observe(self, after_fault: bool = False) -> None:
+        """A route was steady since the last call if the node relayed nothing, or if there was neither a fault nor a new leader."""
+        until, leader = time.monotonic(), self.cluster.leader(group=self.group)
+        term = leader.raft(self.group).get("term")
+        views = [self.cluster.placement(node)["groups"][0] for node in self.cluster]
+        if not all(view["leader"] == leader.id and all(each["ready"] for each in view["replicas"]) for view in views):
+            term = None
+        calm = not after_fault and term is not None and term == self.term
+        relayed = {node: (node.process, metrics_of(node)['queen_relay_calls_total{result="answered"}']) for node in self.cluster}
+        for node in self.cluster:
+            if calm or relayed[node] == self.relayed.get(node):
+                self.steady[node.id].append((self.since, until))
+        self.cluster.wait_applied(group=self.group)  # every replica now has the writes that took another route
+        self.since, self.term, self.relayed = time.monotonic(), term, relayed
+
+
 class Soak(Run):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.samples: Samples = collections.defaultdict(list)
+        self.node_samples: Samples = collections.defaultdict(list)  # only reported, because restarts and moves change them
         self.halfway_keys: set[str] = set()  # of the bucket
-        self.compactions = collections.Counter()  # by table
+        self.routes = Routes(self.cluster, self.group)
+        for workload in self.workloads:
+            workload.steady_routes = self.routes.steady
         for node in self.cluster:
             node.credential = ADMIN
             node.reset_session()
 
-    def run(self, seconds: float, history_path: pathlib.Path) -> None:
+    def load_and_check(self, seconds: float, history_path: pathlib.Path) -> None:
         try:
-            super().run(seconds, history_path)
+            with self.checking():
+                super().load_and_check(seconds, history_path)
         finally:
-            history_path.with_name("samples.json").write_text(json.dumps(self.samples))
-        print("the histories, the tables and the replicas are valid")
+            samples = self.node_samples | self.samples
+            for name, values in samples.items():
+                print(f"{name}, median by quarter:", *(f"{median:.1f}" for median in quarter_medians(values)))
+            history_path.with_name("samples.json").write_text(json.dumps(samples))
+        if not self.failures:
+            print("the histories, the tables and the replicas are valid")
+        if trial := seconds < LEVEL_SECONDS_MIN:
+            print("this was a trial: growth and the maintenance of the lake are not checked")
+        else:
+            with self.checking():
+                check_level(self.samples)
+        self.check_maintenance(trial)
+
+    def check_maintenance(self, trial: bool) -> None:
+        lines = [line for node in self.cluster for line in node.log().splitlines() if "maintenance_committed" in line]
+        compactions = collections.Counter(re.search(r"queue=(\S+)", line)[1] for line in lines if "operation=compact" in line)
+        print(f"compactions by table: {dict(compactions)}")
+        with self.checking():
+            require(trial or all(compactions[queue] for queue in self.lake_queues), "a table was never compacted", compactions)
         old = self.halfway_keys.intersection(self.bucket.keys())
         print(f"{len(old)} of the {len(self.halfway_keys)} objects that the bucket had halfway remain")
-        if seconds < LEVEL_SECONDS_MIN:
-            print("this was a trial: growth and the maintenance of the lake are not checked")
-            return
-        require(all(self.compactions[queue] for queue in self.lake_queues), "a table was never compacted", self.compactions)
-        require(len(old) <= OLD_OBJECTS_MAX * len(self.lake_queues), "the lake keeps garbage", sorted(old))
-        check_level(self.samples)
+        require(trial or len(old) <= OLD_OBJECTS_MAX * len(self.lake_queues), "the lake keeps garbage",
+                collections.Counter(map(os.path.dirname, old)), sorted(old))
 
     def client(self, workload: Workload, name: str, target) -> Client:
         own = token(role="read-write", sub=workload.name, grants=grants_of(workload.name))
@@ -79,7 +120,7 @@ class Soak(Run):
     @contextlib.contextmanager
     def moving(self):
         """A replica begins to move to the node that has none, and has arrived after the block."""
-        node = self.nemesis.random.choice([each for each in self.cluster.holders(self.group) if each is not self.nemesis.spared])
+        node = self.nemesis.random.choice([each for each in self.cluster.holders(self.group) if each not in self.nemesis.spared])
         self.nemesis.note(f"drain {node}")
         wait_until(lambda: self.cluster.try_drain(node), interval=0.25)
         yield
@@ -90,11 +131,14 @@ class Soak(Run):
         rounds = int(seconds // FAULT_EVERY_SECONDS)
         for number in range(rounds):
             if number == rounds // 4:  # a restart or a move would hide a leak
-                self.nemesis.spared = self.cluster[self.cluster.placement()["groups"][0]["preferredLeader"]]
-                process = self.nemesis.spared.process
+                preferred = self.cluster[self.cluster.placement()["groups"][0]["preferredLeader"]]
+                self.nemesis.spared = [preferred, next(node for node in self.cluster.holders(self.group) if node is not preferred)]
+                self.nemesis.note(f"spare {self.nemesis.spared} as the leader and a follower")
+                processes = [node.process for node in self.nemesis.spared]
             with self.moving() if number % MOVE_EVERY_FAULTS == 1 else contextlib.nullcontext():
                 self.inject_next()
             self.cluster.wait_settled()
+            self.routes.observe(after_fault=True)
             self.check_rules_hold()
             repaired = time.monotonic()
             self.sample(number / rounds)
@@ -103,36 +147,39 @@ class Soak(Run):
             while time.monotonic() < began + (number + 1) * FAULT_EVERY_SECONDS:
                 time.sleep(SAMPLE_EVERY_SECONDS)
                 self.check_no_problems()
+                self.routes.observe()
                 self.sample(number / rounds)
             self.wait_for_progress(repaired, 1)
             self.nemesis.note(", ".join(f"{name} {values[-1][1]:.0f}" for name, values in self.samples.items()))
             for host in self.nemesis.hosts.values():
                 host.forget_removed_files()
             gc.freeze()  # a collection of the whole history would stall the links, which are threads of this process
-        for name, values in self.samples.items():
-            print(f"{name}, median by quarter:", *(f"{median:.1f}" for median in quarter_medians(values)))
-        require(self.nemesis.spared.process is process, "the spared node has restarted")
+        with self.checking():
+            require([node.process for node in self.nemesis.spared] == processes, "a spared node has restarted")
         return rounds
 
     def sample(self, at: float) -> None:
-        """Sums over the nodes do not depend on where the replicas are. Their memory would mostly show how recently they have restarted."""
-        usage = collections.Counter()
+        """Sums over the nodes do not depend on where the replicas are. The memory of a spared node counts while it has its usual role."""
+        usage, leader = collections.Counter(), self.cluster.leader(group=self.group)
+        usual_roles = dict(zip(self.nemesis.spared, ("leader", "follower")))
         for node in self.cluster:
             usage.update(usage_of(node))
-        leader = self.cluster.leader(group=self.group)
-        if self.nemesis.spared in (None, leader):
-            usage.update(memory_of(leader))
+            role = "leader" if node is leader else "follower"
+            for name, value in memory_of(node).items():
+                self.node_samples[f"{node} {name}"].append((at, value))
+                if role == usual_roles.get(node):
+                    usage[f"{role} {name}"] = value
         for name, value in usage.items():
             self.samples[name].append((at, value))
 
     def check_tables(self) -> None:
-        super().check_tables()
-        lines = [line for node in self.cluster for line in node.log().splitlines() if "maintenance_committed" in line]
-        self.compactions.update(re.search(r"queue=(\S+)", line)[1] for line in lines if "operation=compact" in line)
+        with self.checking():
+            super().check_tables()
         for queue in self.lake_queues:
-            done = ctl(self.bucket, "verify", queue, "--json", "--url", self.leader.url(""), QUEEN_TOKEN=ADMIN)
-            require(done.returncode == 0, "lake verify failed", queue, done.stdout, done.stderr)
-            print(f"table {queue}: {json.loads(done.stdout)['records']} rows, {self.compactions[queue]} compactions")
+            with self.checking():
+                done = ctl(self.bucket, "verify", queue, "--json", "--url", self.leader.url(""), QUEEN_TOKEN=ADMIN)
+                require(done.returncode == 0, "lake verify failed", queue, done.stdout, done.stderr)
+                print(f"table {queue}: {json.loads(done.stdout)['records']} rows")
 
 
 def grants_of(name: str) -> list[dict]:
@@ -142,10 +189,17 @@ def grants_of(name: str) -> list[dict]:
             {"kafkaGroup": "*", "ops": ["consume"]}, {"transactionalId": f"{name}.*", "ops": ["write"]}]
 
 
+def metrics_of(node: Node) -> dict[str, float]:
+    """A token gets 503 while the node cannot read the access rules."""
+    page = wait_until(lambda: node.get("/metrics/prometheus"), interval=0.25, explain=node.log_tail).text
+    return {series: float(value) for series, value in re.findall(r"^(queen_\S+) (\S+)$", page, re.M)}
+
+
 def memory_of(node: Node) -> dict[str, float]:
     """Leaves out the contents of the lake's cache, which has a limit."""
-    cached = metric(node, "queen_s3_read_cache_bytes") / MIB
-    return {"live heap MiB": metric(node, "queen_process_heap_bytes") / MIB - cached, "anonymous MiB": anonymous_mib(node) - cached}
+    metrics = metrics_of(node)
+    cached = metrics["queen_s3_read_cache_bytes"] / MIB
+    return {"live heap MiB": metrics["queen_process_heap_bytes"] / MIB - cached, "anonymous MiB": anonymous_mib(node) - cached}
 
 
 def usage_of(node: Node) -> dict[str, float]:

@@ -54,8 +54,20 @@ class Log(Workload):
         check_writes(self.ops, logs)
         for op in successful(self.ops, "fetch"):
             check_fetch(op, logs)
-        if not self.relayed:
-            check_own_writes_are_read(self.ops, logs)
+        check_own_writes_are_read(self.ops, self.steady_fetches(), logs)
+
+    def steady_fetches(self) -> list[Op]:
+        """Leaves out those that may have been served by another replica than the node's last write."""
+        fetches, steady = successful(self.ops, "fetch"), []
+        if self.steady_routes is None:
+            return fetches
+        for node, spans in self.steady_routes.items():
+            until = Maximum(spans, 0)
+            own = [op for op in fetches if f"/node{node}/" in op.connection and op.end <= until.before(op.start)]
+            require(own, "no fetch of a node had a steady route", node)
+            steady += own
+        print(f"{len(steady)} of {len(fetches)} fetches must show their node's own writes")
+        return steady
 
 
 def check_fetch(op: Op, logs: Logs) -> None:
@@ -66,13 +78,13 @@ def check_fetch(op: Op, logs: Logs) -> None:
     require([each for _, each in records] == [record.id for record in log[first:first + len(records)]], "an offset had two values", op)
 
 
-def check_own_writes_are_read(ops: list[Op], logs: Logs) -> None:
-    """A node responds to a write only after applying it."""
+def check_own_writes_are_read(ops: list[Op], fetches: list[Op], logs: Logs) -> None:
+    """A replica responds to a write only after applying it."""
     offsets = offsets_of(logs)
     written = [(op, record) for op in successful(ops, "push", "transaction") for record in op.args["records"]]
     highest = {key: Maximum(((op.end, offsets[record]) for op, record in group), -1)
                for key, group in group_by(written, lambda pair: (pair[0].connection, pair[1][0])).items()}
-    for op in successful(ops, "fetch"):
+    for op in fetches:
         if own := highest.get((op.connection, op.args["place"])):
             require(op.result["high"] > own.before(op.start), "a node does not show a write that it acknowledged", op)
 
