@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import shutil
 import signal
 import subprocess
 import tarfile
@@ -81,3 +82,16 @@ def test_a_data_directory_and_a_lake_move_to_the_other_architecture_and_back(pac
         assert rows == sorted((*place, *record) for place, record in pushed.records.items())
         subprocess.run([writer / "queenctl", "lake", "verify", "orders", "--lake", work / "lake", "--url", node.url("")], check=True)
         assert node.terminate() == 0
+
+
+def test_a_backup_is_restored_on_the_other_architecture(package, make_broker, work):
+    for number, (writer, reader) in enumerate(((package, BINARY.parent), (BINARY.parent, package))):
+        node, archive = make_broker(), work / f"{number}.tar"
+        node.binary = writer / "queen"
+        node.start().push([{"queue": "orders", "payload": "é"}])
+        subprocess.run([writer / "queenctl", "backup", archive, "--url", node.url("")], check=True)
+        node.kill9()
+        shutil.rmtree(node.directory)
+        subprocess.run([reader / "queenctl", "restore", archive, node.directory], check=True)
+        node.binary = reader / "queen"
+        assert [message["data"] for message in node.start().pop("orders")["messages"]] == ["é"]
