@@ -99,7 +99,7 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
                                                "partitions", "lost")}
     assert fixed == {"sink": "default", "tenant": TENANT, "queue": "orders", "k": 1, "format": "jsonl", "compression": "zstd",
                      "layout": "merged", "records": 3, "partitions": 2, "lost": []}
-    assert manifest["writer"].startswith("queen-s3/0.1.0 jsonl+zstd/4 (")
+    assert manifest["writer"].startswith("queen-s3/0.2.0 jsonl+zstd/4 (")
     assert manifest["minTs"] == manifest["maxTs"]
     assert ISO.fullmatch(manifest["committedAt"]) and manifest["committedAt"].endswith("000Z"), "whole milliseconds"
 
@@ -117,7 +117,7 @@ def check_demo_status(broker, bucket, manifest) -> None:
     assert list(sink) == UNIT_FIELDS
     fixed = ("tenant", "source", "cluster", "phase", "error", "restarts", "lastExit", "backoffMs", "ok", "sink", "version", "running",
              "format", "compression", "layout", "align")
-    assert [sink[name] for name in fixed] == [TENANT, "env", None, "running", None, 0, None, 0, True, "default", "0.1.0", True,
+    assert [sink[name] for name in fixed] == [TENANT, "env", None, "running", None, 0, None, 0, True, "default", "0.2.0", True,
                                               "jsonl", "zstd", "merged", "hour"]
     assert sink["instance"].startswith("node-1@") and sink["uptimeMs"] > 0
     assert list(sink["bucket"]) == BUCKET_FIELDS
