@@ -17,17 +17,4 @@ Hash128 xxh3_128(std::string_view bytes) {
   return out;
 }
 
-Xxh3Stream::Xxh3Stream() : state_(XXH3_createState()) {
-  XXH3_64bits_reset(static_cast<XXH3_state_t*>(state_));
-}
-Xxh3Stream::~Xxh3Stream() {
-  XXH3_freeState(static_cast<XXH3_state_t*>(state_));
-}
-void Xxh3Stream::update(std::string_view bytes) {
-  XXH3_64bits_update(static_cast<XXH3_state_t*>(state_), bytes.data(), bytes.size());
-}
-std::uint64_t Xxh3Stream::digest() const {
-  return XXH3_64bits_digest(static_cast<const XXH3_state_t*>(state_));
-}
-
 }  // namespace queen

@@ -28,18 +28,4 @@ struct Hash128 {
 
 Hash128 xxh3_128(std::string_view bytes);
 
-// Computes xxh3_64() incrementally.
-class Xxh3Stream {
- public:
-  Xxh3Stream();
-  ~Xxh3Stream();
-  Xxh3Stream(const Xxh3Stream&) = delete;
-  Xxh3Stream& operator=(const Xxh3Stream&) = delete;
-  void update(std::string_view bytes);
-  std::uint64_t digest() const;
-
- private:
-  void* state_;
-};
-
 }  // namespace queen

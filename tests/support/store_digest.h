@@ -16,22 +16,15 @@ inline bool meta_is_node_local(BytesView key) {
 
 // Hashes all replicated rows. Nodes at the same applied index have equal digests.
 inline std::uint64_t digest_of(const Store& store) {
-  Xxh3Stream stream;
-  Bytes lengths;
+  std::uint64_t digest = 0;
   for (const Keyspace keyspace : kKeyspaces) {
     store.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       if (keyspace == Keyspace::meta && meta_is_node_local(key)) return true;
-      // Hash the lengths so that the boundary between key and value is unambiguous.
-      lengths.assign(1, static_cast<char>(keyspace));
-      append_le(lengths, static_cast<std::uint32_t>(key.size()));
-      append_le(lengths, static_cast<std::uint32_t>(value.size()));
-      stream.update(lengths);
-      stream.update(key);
-      stream.update(value);
+      digest = xxh3_64(value, xxh3_64(key, digest + static_cast<std::uint64_t>(keyspace)));
       return true;
     });
   }
-  return stream.digest();
+  return digest;
 }
 
 }  // namespace queen::store

@@ -44,11 +44,7 @@ TEST(Bytes, BigEndianKeysSortAsNumbers) {
   EXPECT_EQ(load_be<std::uint64_t>(high.data()), 256U);
 }
 
-TEST(Hash, StreamEqualsOneShot) {
-  Xxh3Stream stream;
-  stream.update("hello ");
-  stream.update("world");
-  EXPECT_EQ(stream.digest(), xxh3_64("hello world"));
+TEST(Hash, MatchesTheSpecification) {
   EXPECT_EQ(xxh3_64(""), 0x2D06800538D394C2ULL);  // XXH3 specification, empty input, seed 0
 }
 

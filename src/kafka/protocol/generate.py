@@ -25,8 +25,6 @@ APIS = dict(
     DescribeLogDirs=5, ListPartitionReassignments=0, DescribeQuorum=2, DescribeProducers=0, DescribeTransactions=0, ListTransactions=2,
     DescribeAcls=3, CreateAcls=3, DeleteAcls=3,
 )
-# Structures that clients embed in the bytes of a message.
-EMBEDDED = dict(ConsumerProtocolSubscription=3)
 TYPES = {"bool": "bool", "string": "std::string", "bytes": "Bytes", "uuid": "Uuid", "uint16": "std::uint16_t"}
 TYPES |= {f"int{n}": f"std::int{n}_t" for n in (8, 16, 32, 64)}
 # The fields by which an element of a response names an element of the request. Those of one set mean the same.
@@ -174,10 +172,7 @@ def generate(jar):
         source += [f"{response.name} rejection({parameters}) {{", f"  {response.name} out0;"]
         filled = [field for field in response.fields if field.array or name not in WITHOUT_TOP_LEVEL_ERROR]
         source += [*reject(request.fields, filled), "  return out0;", "}", ""]
-    for name, highest in EMBEDDED.items():
-        message = Message(jar, name, highest)
-        header, source = header + message.header(), source + message.source()
-    return {name: "\n".join(lines) + "\n\n}  // namespace queen::kafka\n" for name, lines in (("messages.h", header), ("messages.cc", source))}
+    return {name: "\n".join(lines) + "\n}  // namespace queen::kafka\n" for name, lines in (("messages.h", header), ("messages.cc", source))}
 
 
 def main(jar, directory):

@@ -2344,20 +2344,4 @@ DeleteAclsResponse rejection([[maybe_unused]] const DeleteAclsRequest& in0, cons
   return out0;
 }
 
-namespace consumer_protocol_subscription {
-void visit(Codec& codec, TopicPartition& m) {
-  if (codec.version >= 1) codec(m.topic);
-  if (codec.version >= 1) codec(m.partitions);
-  codec.tagged_fields();
-}
-}
-void visit(Codec& codec, ConsumerProtocolSubscription& m) {
-  codec(m.topics);
-  codec.bytes(m.user_data);
-  if (codec.version >= 1) codec(m.owned_partitions);
-  if (codec.version >= 2) codec(m.generation_id);
-  if (codec.version >= 3) codec(m.rack_id, 3);
-  codec.tagged_fields();
-}
-
 }  // namespace queen::kafka

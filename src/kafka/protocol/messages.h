@@ -1961,20 +1961,4 @@ struct DeleteAclsRequest {
 void visit(Codec& codec, DeleteAclsRequest& m);
 DeleteAclsResponse rejection(const DeleteAclsRequest& in0, const Failure& failure, RequestMemory& memory);
 
-namespace consumer_protocol_subscription {
-struct TopicPartition {
-  std::string topic{};  // version >= 1
-  std::vector<std::int32_t> partitions{};  // version >= 1
-};
-void visit(Codec& codec, TopicPartition& m);
-}
-struct ConsumerProtocolSubscription {
-  std::vector<std::string> topics{};
-  Bytes user_data{};
-  std::vector<consumer_protocol_subscription::TopicPartition> owned_partitions{};  // version >= 1
-  std::int32_t generation_id{-1};  // version >= 2
-  std::optional<std::string> rack_id{};  // version >= 3
-};
-void visit(Codec& codec, ConsumerProtocolSubscription& m);
-
 }  // namespace queen::kafka
