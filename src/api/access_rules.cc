@@ -141,7 +141,8 @@ auth::SharedGrants AccessRules::cached(broker::Broker& broker, std::string_view 
 // again.
 void AccessRules::make_room(std::size_t grants) {
   constexpr std::size_t kGrantsMax = 16'384;  // about 10 MiB
-  if ((added_grants_ += grants) <= kGrantsMax) return;
+  added_grants_ += grants;
+  if (added_grants_ <= kGrantsMax) return;
   added_grants_ = grants;
   for (auto& [tenant, subjects] : cache_)
     std::erase_if(subjects, [](const auto& one) { return one.second.grants.use_count() <= 1; });

@@ -358,6 +358,7 @@ std::string Node::connection_metrics() const {
 std::string Node::ephemeral_metrics() const {
   const std::vector<api::SharedContext> contexts = api_->contexts().all();
   std::vector<const ephemeral::Engine*> engines;
+  engines.reserve(contexts.size());
   for (const api::SharedContext& context : contexts)
     engines.push_back(context ? &context->ephemeral.engine() : nullptr);
   return ops::ephemeral_metrics(engines, settings_.api.ephemeral.node_bytes_max,

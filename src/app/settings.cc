@@ -24,7 +24,8 @@ void read_tenant_groups(Reader& in, NodeSettings& node) {
              "port plus N. Must be the same on every node, and cannot be changed later.");
   node.placement = placement::read_settings(in, count);
   const std::size_t first = node.placement ? 1 : 0;  // after the directory group
-  if ((count += first) > broker::TenantGroups::kGroupsMax)
+  count += first;
+  if (count > broker::TenantGroups::kGroupsMax)
     in.reject(in["QUEEN_RAFT_GROUPS"], "must be below {} with QUEEN_RAFT_REPLICAS",
               broker::TenantGroups::kGroupsMax);
   out = broker::TenantGroups(count, node.placement ? node.placement->replicas : 0);

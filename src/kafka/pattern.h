@@ -2,6 +2,10 @@
 #pragma once
 
 #include <re2/re2.h>
+#ifdef __clang_analyzer__
+// RE2 only declares absl::Mutex, which clang-tidy would take for a misplaced declaration of queen::Mutex.
+#include <absl/synchronization/mutex.h>
+#endif
 
 #include "kafka/call.h"
 

@@ -25,7 +25,7 @@ class RelayedMemory {
   ~RelayedMemory() { total_ -= own_; }
 
   bool reserve(std::uint64_t bytes) {
-    if ((total_ += bytes) > bytes_max_) {
+    if (total_.fetch_add(bytes) + bytes > bytes_max_) {
       total_ -= bytes;
       return false;
     }

@@ -148,7 +148,7 @@ class RunningProxy final : public Proxy {
   void add_job(std::string name, auto run, auto... arguments) {
     ++tasks_running_;
     runner_.add(std::move(name), Runs::on_every_node, executor_, Pace::none, &RunningProxy::run_job, this,
-                Job::Body(std::bind_front(run, arguments...)));
+                Job::Body(std::bind_front(std::move(run), std::move(arguments)...)));
   }
 
   Task<void> run_job(const Job::Body& body, Job& job) {

@@ -72,7 +72,7 @@ class Lookup : public std::enable_shared_from_this<Lookup> {
                 .headers = {"Accept: application/vnd.schemaregistry.v1+json, application/json"},
                 .response_bytes_max = kResponseBytesMax,
                 .stop = stop_},
-               [self = shared_from_this()](Result<s3::HttpReply> reply) {
+               [self = shared_from_this()](const Result<s3::HttpReply>& reply) {
                  if (const Status taken = self->take(read_reply(reply)); !taken)
                    return self->done_(taken.error());
                  self->advance();

@@ -83,7 +83,7 @@ void add_rate_limit(machine::ConfigureCommand& command, const std::string& name,
   if (!limit) return;
   command.integers[name + ".seconds"] =
       thousandths(limit->seconds.value_or(0), 1, store::RateLimit::kPeriodMsMax);
-  if (limit->burst) command.integers[name + ".burst"] = *limit->burst;
+  if (limit->burst) command.integers[name + ".burst"] = limit->burst;
 }
 
 // The leader checks the options too, but it may be of an older version.

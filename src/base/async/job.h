@@ -97,7 +97,8 @@ class Jobs {
   // Calls `run(arguments..., job)` on `lane`: once, or at the start of each term in which this node leads.
   // It keeps copies of `run` and the arguments, to which the coroutine may refer.
   void add(std::string name, Runs runs, Executor& lane, Pace pace, auto run, auto... arguments) {
-    insert({std::move(name), runs == Runs::on_the_leader}, lane, pace, std::bind_front(run, arguments...));
+    insert({std::move(name), runs == Runs::on_the_leader}, lane, pace,
+           std::bind_front(std::move(run), std::move(arguments)...));
   }
   // Shows work in the status that is started, stopped and paced elsewhere. It calls ran() and fail().
   Job& list(std::string name, Executor& lane) { return insert({std::move(name)}, lane, Pace::none, nullptr); }

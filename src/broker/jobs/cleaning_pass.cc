@@ -44,7 +44,7 @@ void CleaningPass::accept(const machine::CleanOutcome& outcome) {
 }
 
 Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys_max) {
-  const std::optional<machine::CleanCommand> none;
+  std::optional<machine::CleanCommand> none;
   if (!out_) return std::optional(command(CleanStep::begin));
   if (mapped_ < job_.mapped_end) {
     if (Status mapped = map_keys(keys_max); !mapped) return mapped.error();

@@ -26,6 +26,8 @@ class Compactor final : public qlog::CompactionHost {
   // The references must outlive it.
   Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer, Clock& clock,
             qlog::CompactionSettings settings, CompactionFailure failure, Logger log);
+  Compactor(const Compactor&) = delete;
+  Compactor& operator=(const Compactor&) = delete;
 
   // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
   // that is the index of the last checkpoint. Call it before the jobs start.

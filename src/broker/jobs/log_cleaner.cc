@@ -234,7 +234,7 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
     const CleanerStep step = (*command)->step;
     const std::int64_t bytes =
         (*command)->block.empty() ? 0 : (*command)->pass.bytes - pass.job().base->pass.bytes;
-    const auto outcome = co_await send(job, **std::move(command));
+    const auto outcome = co_await send(job, std::move(**command));
     if (outcome && outcome->done) {
       written_ += static_cast<std::uint64_t>(bytes);
       pass.accept(*outcome);

@@ -85,6 +85,7 @@ Result<DumpOptions> dump_options(const Invocation& in, disk::Disk& disk) {
   options.keyspace = store::keyspace_named(keyspace);
   if (options.keyspace) return options;
   std::vector<std::string_view> names;
+  names.reserve(std::size(store::kKeyspaces));
   for (const store::Keyspace known : store::kKeyspaces) names.push_back(store::name_of(known));
   return Error{Errc::invalid,
                fmt::format("unknown keyspace {}; expected one of {}", keyspace, fmt::join(names, ", "))};

@@ -120,7 +120,7 @@ Task<broker::OffsetReads::Groups> stored_groups(const Call& call) {
   constexpr std::size_t kGroupBytes = 256;  // also in a list of their names
   for (const auto& [id, group] : groups) {
     call.memory.charge(kGroupBytes + 2 * id.size());
-    for (const std::string& topic : group.topics) call.memory.charge(sizeof topic + topic.size());
+    for (const std::string& topic : group.topics) call.memory.charge(sizeof(std::string) + topic.size());
   }
   co_await resume_on(call.context.executor);
   co_return groups;

@@ -320,6 +320,7 @@ class ProtobufDecoder final : public Decoder {
     if (!files) return files.error();
     files_ = *files;
     std::vector<const pb::Descriptor*> pending;
+    pending.reserve(static_cast<std::size_t>(files_.root->message_type_count()));
     for (int i = 0; i < files_.root->message_type_count(); ++i)
       pending.push_back(files_.root->message_type(i));
     while (!pending.empty()) {

@@ -112,7 +112,7 @@ Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std
 
 Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
                                               std::string after, KeysVisitor visit) {
-  const auto fetch = [&context, &lease, prefix](std::string from) {
+  const auto fetch = [&context, &lease, prefix = std::move(prefix)](std::string from) {
     return list_page(context, lease, prefix, std::move(from));
   };
   return each_page(fetch, std::move(after), std::move(visit));

@@ -81,7 +81,8 @@ Task<tl::expected<bool, RunStop>> lacks_last_window(QueueContext& context, Lease
   if (*size) co_return false;
   const auto marker = co_await find_later_marker(context, lease, path, pointer.k + 1);
   if (!marker) co_return tl::unexpected(marker.error());
-  co_return marker->empty();
+  const bool is_last = marker->empty();
+  co_return is_last;
 }
 
 Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease& lease,

@@ -494,7 +494,8 @@ std::int64_t delete_grace_us(const NodeSettings& node) {
 
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node) {
   s3::ClientSettings out;
-  static_cast<s3::BucketSettings&>(out) = unit;
+  const s3::BucketSettings& bucket = unit;
+  static_cast<s3::BucketSettings&>(out) = bucket;
   out.multipart_threshold_bytes = node.multipart_threshold_bytes;
   out.download_bytes_max = download_bytes_max(unit, node);
   return out;

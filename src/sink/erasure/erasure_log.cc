@@ -70,7 +70,7 @@ class ErasureSync {
     std::vector<std::pair<ErasureRecord, std::int64_t>> records;  // each with the `before` of its row
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
-        [&](store::ErasureKey key, store::ErasureRow row) {
+        [&](store::ErasureKey key, const store::ErasureRow& row) {
           // The table is scanned once, so a repetition waits for the later ones that may replace it.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))

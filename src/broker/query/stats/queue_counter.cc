@@ -109,8 +109,8 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   if (limit)
     add_backlog(view, flow->limited[*limit], pid, row, cursor.next(row),
                 std::max<std::int64_t>(cursor.backlog(row), 1));
-  if (stall) add_stall(*flow, *std::move(stall), view.partition_name(pid));
-  if (stall || limit) return;
+  if (stall) return add_stall(*flow, *std::move(stall), view.partition_name(pid));
+  if (limit) return;
   if (stored->retry_at > scan_.now_us()) return;  // no consumer can shorten a retry delay
   flow->leased_partitions += cursor.lease_expires ? 1 : 0;
   add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
