@@ -136,8 +136,10 @@ def test_retries_of_one_key_are_a_second_apart(make_broker, bucket, proxy):
     pushed = PushRecorder("paced")
     pushed.push_generated(broker, 5)
     assert_all_shipped(broker, bucket, pushed)
-    first, second = [request.at for request in proxy.requests if request.method == "PUT" and "/dt=" in request.path]
-    assert second - first >= 1
+    puts = [request for request in proxy.requests if request.method == "PUT" and "/dt=" in request.path]
+    # The retry finds the object of the first attempt, so the store refuses it and the owner overwrites.
+    assert ["if-none-match" in map(str.lower, request.headers) for request in puts] == [True, True, False]
+    assert puts[1].at - puts[0].at >= 1
 
 
 @pytest.mark.full
@@ -173,6 +175,8 @@ def test_requests_carry_exactly_the_agreed_headers(make_broker, bucket, proxy):
     for request in proxy.requests:
         names = {name.lower() for name in request.headers}
         wanted = always | ({"content-type", "content-md5", "content-length"} if request.method == "PUT" else set())
+        if request.method == "PUT" and (DATA in request.path or MANIFEST in request.path):
+            wanted.add("if-none-match")
         assert wanted <= names <= wanted | optional, (request.method, names)
 
 
