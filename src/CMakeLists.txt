@@ -62,3 +62,9 @@ if(QUEEN_PRECOMPILE_HEADERS AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
     queen queen_advice queen_api queen_api_common queen_app queen_broker queen_catalog queen_cli queen_cli_commands
     queen_kafka queen_ops queen_placement queen_proxy queen_sink)
 endif()
+
+# The loader searches the libraries in order for every symbol. Protobuf's target lists about 80 that the programs do not
+# call, and they would precede the standard libraries.
+foreach(program queen queenctl)
+  target_link_options(${program} PRIVATE LINKER:--as-needed)
+endforeach()
