@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <parquet/column_page.h>
 #include <parquet/column_reader.h>
+#include <parquet/parquet_version.h>
 #include <parquet/statistics.h>
 
 #include <algorithm>
@@ -169,8 +170,12 @@ std::shared_ptr<parquet::ColumnReader> open_chunk(BytesView bytes, std::int64_t 
                                                   const parquet::ColumnDescriptor& column,
                                                   arrow::MemoryPool& pool, PageCredit& credit) {
   constexpr std::uint32_t kPageHeaderBytesMax = 256 << 10;
-  auto pages = parquet::PageReader::Open(std::make_shared<ChunkStream>(bytes, codec, credit), values, codec,
-                                         reader_properties(&pool), column);
+  const auto stream = std::make_shared<ChunkStream>(bytes, codec, credit);
+#if PARQUET_VERSION_MAJOR >= 25
+  auto pages = parquet::PageReader::Open(stream, values, codec, reader_properties(&pool), column);
+#else
+  auto pages = parquet::PageReader::Open(stream, values, codec, reader_properties(&pool));
+#endif
   pages->set_max_page_header_size(kPageHeaderBytesMax);
   return parquet::ColumnReader::Make(&column, std::make_unique<CountedPages>(std::move(pages), credit),
                                      &pool);

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 #include <parquet/column_writer.h>
 #include <parquet/file_writer.h>
+#include <parquet/parquet_version.h>
 #include <parquet/statistics.h>
 
 #include <algorithm>
@@ -77,7 +78,8 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
       ->set_size_statistics_level(parquet::SizeStatisticsLevel::None)
       ->disable_write_page_index()
       ->disable_page_checksum();
-  if (layout.ranged) builder.enable_page_checksum();
+  // Older libraries cannot be asked for the checksum of a zstd frame.
+  if (layout.ranged || (codec == Codec::zstd && PARQUET_VERSION_MAJOR < 25)) builder.enable_page_checksum();
   for (int i = 0; i < schema.num_columns(); ++i) {
     const parquet::ColumnDescriptor& column = *schema.Column(i);
     const int id = column.schema_node()->field_id();
@@ -101,6 +103,8 @@ std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStrea
                                                       const parquet::WriterProperties& properties,
                                                       parquet::ColumnChunkMetaDataBuilder& metadata,
                                                       Effort effort) {
+  const auto codec = properties.compression(metadata.descr()->path());
+#if PARQUET_VERSION_MAJOR >= 25
   arrow::util::ZstdCodecOptions options;  // Snappy ignores them
   for (const auto& [name, value] : kZstdParameters)
     options.compression_context_params.emplace_back(name, value);
@@ -112,9 +116,12 @@ std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStrea
     options.compression_context_params.emplace_back(ZSTD_c_hashLog, 13);
     options.compression_context_params.emplace_back(ZSTD_c_minMatch, 7);
   }
+#else
+  arrow::util::CodecOptions options;
+  if (codec == parquet::Compression::ZSTD) options.compression_level = effort == Effort::low ? 1 : 3;
+#endif
   // The pages are buffered, compressed, until the chunk is closed.
-  return parquet::PageWriter::Open(std::move(file), properties.compression(metadata.descr()->path()),
-                                   &metadata, /*row_group_ordinal=*/-1,
+  return parquet::PageWriter::Open(std::move(file), codec, &metadata, /*row_group_ordinal=*/-1,
                                    /*column_chunk_ordinal=*/-1, arrow::system_memory_pool(),
                                    /*buffered_row_group=*/true, nullptr, nullptr,
                                    properties.page_checksum_enabled(), nullptr, nullptr, options);

@@ -51,7 +51,7 @@ std::vector<std::string> describe(const std::vector<ReadRecord>& records) {
 TEST(RecordReader, ReadsTheGoldenParquetFiles) {
   const Read expected = read_all("w.parquet", object_of({Format::parquet, Codec::zstd}, sample_records()));
   ASSERT_EQ(expected.records.size(), sample_records().size());
-  for (const char* codec : {"zstd", "snappy"}) {
+  for (const char* codec : {"zstd", "zstd-arrow23", "snappy"}) {
     const Read read = read_all("w.parquet", golden(fmt::format("parquet-{}-v4.hex", codec)));
     EXPECT_FALSE(read.error) << read.error->what;
     EXPECT_EQ(describe(read.records), describe(expected.records));
