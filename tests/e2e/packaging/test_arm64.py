@@ -89,7 +89,7 @@ def test_a_backup_is_restored_on_the_other_architecture(package, make_broker, wo
         node, archive = make_broker(), work / f"{number}.tar"
         node.binary = writer / "queen"
         node.start().push([{"queue": "orders", "payload": "é"}])
-        subprocess.run([writer / "queenctl", "backup", archive, "--url", node.url("")], check=True)
+        subprocess.run([writer / "queenctl", "backup", archive, "--server", node.url("")], check=True)
         node.kill9()
         shutil.rmtree(node.directory)
         subprocess.run([reader / "queenctl", "restore", archive, node.directory], check=True)
