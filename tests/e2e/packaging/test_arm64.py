@@ -86,7 +86,7 @@ def test_a_data_directory_and_a_lake_move_to_the_other_architecture_and_back(pac
 
 def test_a_backup_is_restored_on_the_other_architecture(package, make_broker, work):
     for number, (writer, reader) in enumerate(((package, BINARY.parent), (BINARY.parent, package))):
-        node, archive = make_broker(), work / f"{number}.tar"
+        node, archive = make_broker(f"data-{number}"), work / f"{number}.tar"
         node.binary = writer / "queen"
         node.start().push([{"queue": "orders", "payload": "é"}])
         subprocess.run([writer / "queenctl", "backup", archive, "--server", node.url("")], check=True)
