@@ -1,21 +1,34 @@
-if(QUEEN_PRECOMPILE_HEADERS)
-  # Targets of their own, because GCC ignores a precompiled header that was built with a macro its user lacks.
+# queen_precompile_headers(<name> <header>...)
+# Adds the precompiled header <name>_headers, and <name>_test_headers, which also has GoogleTest. They are targets of
+# their own, because GCC ignores a precompiled header that was built with a macro its user lacks.
+function(queen_precompile_headers name)
   file(CONFIGURE OUTPUT empty.cc CONTENT "")
-  set(QUEEN_COMMON_HEADERS
-    <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <coroutine> <deque> <functional> <map> <memory>
-    <mutex> <optional> <ranges> <set> <shared_mutex> <span> <string> <thread> <unordered_map> <variant> <vector>
-    <boost/describe.hpp> <boost/mp11.hpp> <fmt/format.h> <fmt/ranges.h> <tl/expected.hpp>)
-  add_library(common_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
-  target_link_libraries(common_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
-  target_precompile_headers(common_headers PRIVATE ${QUEEN_COMMON_HEADERS})
+  set(targets ${name}_headers)
   if(BUILD_TESTING)
-    add_library(test_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
-    target_link_libraries(test_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads GTest::gmock)
-    target_precompile_headers(test_headers PRIVATE ${QUEEN_COMMON_HEADERS} <filesystem> <fstream> <future> <gmock/gmock.h> <gtest/gtest.h>)
+    list(APPEND targets ${name}_test_headers)
   endif()
+  foreach(target ${targets})
+    add_library(${target} OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
+    target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)
+    target_link_libraries(${target} PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
+    target_precompile_headers(${target} PRIVATE
+      <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <coroutine> <deque> <functional> <map> <memory>
+      <mutex> <optional> <ranges> <set> <shared_mutex> <span> <string> <thread> <unordered_map> <variant> <vector>
+      <boost/describe.hpp> <boost/mp11.hpp> <fmt/format.h> <fmt/ranges.h> <tl/expected.hpp> ${ARGN})
+  endforeach()
+  if(BUILD_TESTING)
+    target_link_libraries(${name}_test_headers PRIVATE GTest::gmock)
+    target_precompile_headers(${name}_test_headers PRIVATE <filesystem> <fstream> <future> <gmock/gmock.h> <gtest/gtest.h>)
+  endif()
+endfunction()
+
+if(QUEEN_PRECOMPILE_HEADERS)
+  set(CMAKE_PCH_PROLOGUE "")  # the default would silence the warnings in Queen's headers
+  queen_precompile_headers(common)
+  queen_precompile_headers(broker <broker/broker.h> <broker/pipeline/submit.h>)  # they include every command
 endif()
 
-# queen_reuse_headers(<common_headers|broker_headers|test_headers> <target>...)
+# queen_reuse_headers(<headers> <target>...)
 # Compiles the targets with that precompiled header, if the build has them.
 function(queen_reuse_headers headers)
   if(QUEEN_PRECOMPILE_HEADERS)
@@ -53,7 +66,7 @@ function(queen_add_unit_tests name)
   add_executable(${name}_tests ${ARGN})
   target_link_libraries(${name}_tests PRIVATE queen_${name} test_support GTest::gmock_main rapidcheck)
   queen_compile_quickly(${name}_tests)
-  queen_reuse_headers(test_headers ${name}_tests)
+  queen_reuse_headers(common_test_headers ${name}_tests)
   add_test(NAME ${name}_tests COMMAND ${name}_tests)
   set_tests_properties(${name}_tests PROPERTIES
     LABELS unit

@@ -52,15 +52,12 @@ queen_use_profile(queen
   beast queen_api queen_api_common queen_base queen_broker queen_disk queen_http queen_json queen_kafka queen_lake
   queen_machine queen_qlog queen_record_batch queen_replica queen_sink queen_store queen_wire)
 
-# The broker's interface includes every command, and Clang can instantiate its templates once for all of its users.
-if(QUEEN_PRECOMPILE_HEADERS AND CMAKE_CXX_COMPILER_ID STREQUAL Clang)
-  add_library(broker_headers OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
-  target_include_directories(broker_headers PRIVATE ${QUEEN_MODULES_DIR})
-  target_link_libraries(broker_headers PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
-  target_precompile_headers(broker_headers PRIVATE ${QUEEN_COMMON_HEADERS} broker/broker.h broker/pipeline/submit.h)
-  queen_reuse_headers(broker_headers
-    queen queen_advice queen_api queen_api_common queen_app queen_broker queen_catalog queen_cli queen_cli_commands
-    queen_kafka queen_ops queen_placement queen_proxy queen_sink)
+queen_reuse_headers(broker_headers
+  queen queen_advice queen_api queen_api_common queen_app queen_broker queen_catalog queen_cli queen_cli_commands
+  queen_kafka queen_ops queen_placement queen_proxy queen_sink)
+if(BUILD_TESTING)
+  queen_reuse_headers(broker_test_headers
+    advice_tests api_tests app_tests broker_tests catalog_tests kafka_tests ops_tests placement_tests proxy_tests sink_tests)
 endif()
 
 # The loader searches the libraries in order for every symbol. Protobuf's target lists about 80 that the programs do not

@@ -93,7 +93,9 @@ add_executable(sim
   workloads/transactions.cc
   workloads/workload.cc)
 target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_scheduler queen_cli queen_kafka CLI11::CLI11)
-set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
+if(QUEEN_COVERAGE)
+  set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS QUEEN_COVERAGE)
+endif()
 
 add_test(NAME sim COMMAND sim)
 add_test(NAME sim_cluster COMMAND sim --cluster)
