@@ -343,6 +343,7 @@ def test_a_node_refuses_to_boot_if_no_peer_has_an_intact_copy(cluster):
 
 
 @pytest.mark.parametrize("file", ["store/data.mdb", "qlog/LANES", "raft/state.json"])
+@pytest.mark.sample(1)
 def test_a_member_with_a_truncated_file_says_to_empty_its_directory(cluster, file):
     ledger, node = Ledger(), cluster.followers()[0]
     ledger.push(cluster.leader(), 5)

@@ -201,6 +201,7 @@ def test_a_fetch_takes_little_memory_and_does_not_hold_the_thread(work):
 
 
 @pytest.mark.parametrize("variant", ["plain", "encrypted", "duplicate", "base64", "partitions", "transaction"])
+@pytest.mark.sample(2)
 def test_the_largest_push_that_is_accepted_stays_within_the_limit(work, variant):
     """Its payloads compress just enough to be stored that way, which takes the most copies."""
     count = 5000 if variant == "partitions" else 40

@@ -139,6 +139,7 @@ def test_a_tenant_does_not_get_the_schemas_of_another(make_broker, bucket, regis
     assert neighbour.get("/api/v1/lake/queues/orders/suggested-columns").json()["suggested"] == []
 
 
+@pytest.mark.full
 def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings).start()
     ctl, price = Ctl(node.url("")), decimal.Decimal("12.50")

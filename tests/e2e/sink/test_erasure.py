@@ -387,6 +387,7 @@ def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_a
 
 
 @pytest.mark.long
+@pytest.mark.full
 def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snapshot_returns(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)

@@ -15,16 +15,25 @@ def deadline_after(seconds: float) -> float:
     return time.monotonic() + seconds
 
 
-def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interval: float = 0.02, explain=None):
+def pauses():
+    """They grow, because a probe can cost more CPU time than what it waits for. Serial tests measure times, so theirs stay short."""
+    pause = 0.02
+    while True:
+        yield pause
+        if not runs_alone:
+            pause = min(pause * 1.15, 0.1)
+
+
+def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interval: float | None = None, explain=None):
     """Calls `probe` until `accept` is true of its result, and returns that result.
 
     Pass a shorter `seconds` only where the time limit is what the test checks. `explain()` adds to the failure message."""
     __tracebackhide__ = True
-    deadline = deadline_after(seconds)
+    deadline, pause = deadline_after(seconds), pauses()
     while not accept(value := probe()):
         if time.monotonic() > deadline:
             raise timed_out(probe, accept, seconds, value, explain)
-        time.sleep(interval)
+        time.sleep(next(pause) if interval is None else interval)
     return value
 
 
