@@ -818,6 +818,16 @@ Task<void> work_in_parallel(Turn turn) {
   return work(turn);
 }
 
+// Several pops arrive together for the only lease that the group may have.
+Task<void> contend(Turn turn) {
+  machine::ConfigureCommand body;
+  body.integers["maxConcurrency"] = 1;
+  co_await change_options(turn, std::move(body));
+  for (int others = 0; others < 3; ++others)
+    turn.stage.tasks.start(consume({turn.stage, turn.stage.new_client(), turn.where, turn.group}));
+  co_await consume(turn);
+}
+
 Task<void> consume_by_label(Turn turn) {
   machine::PopCommand pop = pop_command(turn.client, "", turn.group);
   pop.labels = machine::PopLabels{kMixedNamespace, std::nullopt};
@@ -932,6 +942,7 @@ constexpr Actor kLimitActors[] = {
     {"hold", 0, [](Turn turn) { return set_on_exhausted(turn, true); }},
     {"push-everywhere", 2, push_everywhere},
     {"work", 3, work_in_parallel},
+    {"contend", 0, contend},
     {"consume-by-label", 2, consume_by_label},
     {"exhaust", 2, exhaust},
     {"operate", 2, operate},

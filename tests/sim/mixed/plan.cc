@@ -52,7 +52,8 @@ Story draw_story(Rng& rng) {
 ActorNames draw_limit_story(Rng& rng) {
   return rng.pick<ActorNames>({
       // Pops and share fetches use up the limits, also across a seek and a change of the limits.
-      {"set-pace", "push-everywhere", "work", "share-consume", "set-pace", "work"},
+      {"push-everywhere", "contend", "set-pace", "push-everywhere", "work", "share-consume", "set-pace",
+       "work"},
       {"push-everywhere", "produce-many", "set-pace", "consume", "seek", "consume", "work", "seek", "work"},
       // Every kind of producer meets a full queue.
       {"push", "kafka-transaction", "set-max-size", "produce-many", "timer", "push", "transact", "produce",
