@@ -242,4 +242,6 @@ def test_a_million_updates_of_a_thousand_keys_leave_the_last_of_each(make_broker
     updates.latest = {key: row for key, row in updates.latest.items() if row[3] is not None or row[0] == updates.count - 1}
     updates.wait_compacted()
     assert broker.terminate() == 0
-    assert json.loads(queenctl("data", "verify", "--json", broker.directory)[0])["findings"] == []
+    # The copy of a file waits for a checkpoint before it replaces the original, so a stop can leave one.
+    for finding in json.loads(queenctl("data", "verify", "--json", broker.directory)[0])["findings"]:
+        assert finding["kind"] == "leftover_file" and finding["path"].endswith(".compact"), finding
