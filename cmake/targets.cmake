@@ -24,6 +24,8 @@ endfunction()
 
 if(QUEEN_PRECOMPILE_HEADERS)
   set(CMAKE_PCH_PROLOGUE "")  # the default would silence the warnings in Queen's headers
+  # Only some targets would get these macros, which the headers test. They select how to link on Windows.
+  set_property(TARGET Boost::container PROPERTY INTERFACE_COMPILE_DEFINITIONS "")
   queen_precompile_headers(common)
   queen_precompile_headers(broker <broker/broker.h> <broker/pipeline/submit.h>)  # they include every command
 endif()
