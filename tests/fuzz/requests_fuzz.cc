@@ -63,11 +63,16 @@ class FuzzedNode {
     const http::Handler& handler = *routes_->match(request);
     handler(std::move(request), http::Responder(client));
     const std::int64_t deadline_us = scheduler_.now_us() + 200 * kMsUs;
-    run_until(
-        [&] { return *received || (client->disconnect_callback && scheduler_.now_us() > deadline_us); });
+    UniqueFunction<void()> disconnect;
+    run_until([&] {
+      const MutexLock lock(client->mutex);
+      if (!*received && !disconnect && scheduler_.now_us() > deadline_us)
+        disconnect = std::exchange(client->disconnect_callback, {});
+      return *received || disconnect;
+    });
     if (*received) return *received;
     client->disconnected = true;
-    client->disconnect_callback();
+    disconnect();
     return std::nullopt;
   }
 
