@@ -37,6 +37,7 @@ MixedModel MixedModel::restored(const MixedModel& began, std::size_t requests) c
   out.restored_ = true;
   out.state_.index = 0;
   out.records_ = records_;
+  for (auto& [where, partition] : out.partitions_) partition.before_restore = messages(where);
   for (std::size_t i = 0; i < records_.size(); ++i) {
     const bool earlier = i < began.records_.size();
     out.records_[i].offset = earlier ? began.records_[i].offset : std::nullopt;
@@ -425,9 +426,15 @@ void MixedModel::check_debt(const Change& change, const std::string& group) {
 void MixedModel::check_bytes(const Change& change) {
   const Messages& all = messages(change.where);
   std::int64_t bytes = 0;
-  if (const auto first = all.find(change.now.start); first != all.end())
+  if (const auto first = all.find(change.now.start); first != all.end()) {
+    const std::int64_t first_us = first->second.ts_us;
+    const Messages& earlier = partitions_.at(change.where).before_restore;
+    const bool restored = earlier.contains(first->first) && earlier.at(first->first).ts_us == first_us;
+    for (const auto& [offset, message] : restored ? earlier : all)
+      if (message.ts_us == first_us && offset < change.now.end) bytes += message.frame_bytes;
     for (const auto& [offset, message] : all)
-      if (message.ts_us >= first->second.ts_us && offset < change.now.end) bytes += message.frame_bytes;
+      if (message.ts_us > first_us && offset < change.now.end) bytes += message.frame_bytes;
+  }
   if (bytes != change.now.bytes)
     harness_->trace.violate("byte counters equal the retained appends",
                             "{}/{} counts {}, and [{}, {}) has {}", change.where.queue,

@@ -128,6 +128,7 @@ class MixedModel {
   };
   struct Partition {
     Messages messages;
+    Messages before_restore;  // a backup may have only the end of an append, whose whole size still counts
     std::vector<Erasure> erasures;                                            // in order
     std::map<std::pair<std::string, std::int64_t>, std::int64_t> settled_us;  // virtual; by group and offset
     // By group: a pop passed the removed messages below this offset while the queue had no history.
