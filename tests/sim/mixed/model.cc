@@ -393,11 +393,13 @@ void MixedModel::check_debt(const Change& change, const std::string& group) {
   check_hold(change, group, old, now);
   Partition& known = partitions_.at(change.where);
   auto& settled_us = known.settled_us;
+  // After a seek, a second dead letter of a message can hold a copy although the first does not.
+  for (const auto& [offset, has_copy] : now.dead)
+    if (has_copy && known.messages.contains(offset)) known.messages.at(offset).copied = true;
   for (std::int64_t offset = 0; offset < change.now.end; ++offset) {
     if (now.dead.contains(offset) && !old.dead.contains(offset)) {
       count(MixedEvent::dead_letter);
       if (now.dead.at(offset)) count(MixedEvent::lake_dead_letter);
-      if (now.dead.at(offset) && known.messages.contains(offset)) known.messages.at(offset).copied = true;
     }
     if (now.redriven.contains(offset) && !old.redriven.contains(offset)) {
       count(MixedEvent::redriven);

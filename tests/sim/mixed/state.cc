@@ -43,7 +43,7 @@ PartitionState read_partition(const store::Store& rows, const PartitionName& whe
   rows.scan(Keyspace::dlq, store::kDlq.prefix(kDefaultTenant, where.queue), {},
             [&](BytesView, BytesView value) {
               const auto head = store::kDlq.row_of<store::DeadLetterHead>(value);
-              if (head.pid == out.pid) out.groups[std::string(head.group)].dead[head.offset] = !head.in_log;
+              if (head.pid == out.pid) out.groups[std::string(head.group)].dead[head.offset] |= !head.in_log;
               return true;
             });
   return out;
