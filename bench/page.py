@@ -17,11 +17,12 @@ import kafka
 import large_queue
 import peers
 import placement
+import profiled
 import report
 import scaling
 from servers import ROOT
 
-BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup, "kafka": kafka, "large_queue": large_queue, "placement": placement, "ceiling": ceiling}
+BENCHMARKS = {module.__name__: module for module in (peers, profiled, scaling, dedup, kafka, large_queue, placement, ceiling)}
 PAGES = (ROOT / "docs/performance.md", ROOT / "docs/operations/sizing.md")
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
 GREY = "#7d8590"
