@@ -12,6 +12,11 @@ queen_add_module(schema
 target_link_libraries(queen_schema
   PUBLIC queen_lake queen_s3
   PRIVATE queen_rust queen_wire Boost::json Boost::url protobuf::libprotobuf)
+if(QUEEN_SANITIZE STREQUAL thread)
+  # Under ThreadSanitizer, Protobuf's headers add a member to every message, which the installed library does not have.
+  set_source_files_properties(detail/proto_files.cc detail/protobuf.cc tests/decoder_test.cc
+    PROPERTIES COMPILE_OPTIONS -fno-sanitize=thread)
+endif()
 
 if(BUILD_TESTING)
   queen_add_unit_tests(schema
