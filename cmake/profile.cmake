@@ -1,10 +1,7 @@
 # queen_use_profile(<program> <library>...)
-# Applies QUEEN_PROFILE and QUEEN_LTO to static libraries of the program. GCC writes and reads the profile of an object
+# Applies QUEEN_PROFILE to static libraries of the program. GCC writes and reads the profile of an object
 # beside it. Other targets keep their options, so they come from the compiler cache.
 function(queen_use_profile program)
-  if(QUEEN_LTO)
-    set_target_properties(${program} ${ARGN} PROPERTIES INTERPROCEDURAL_OPTIMIZATION ON)
-  endif()
   if(NOT QUEEN_PROFILE)
     return()
   elseif(QUEEN_PROFILE STREQUAL "generate")
@@ -13,6 +10,7 @@ function(queen_use_profile program)
   elseif(QUEEN_PROFILE STREQUAL "use")
     # Partial training keeps code that did not run optimised for speed. The correction is for threads that run at exit.
     set(options -fprofile-use -fprofile-partial-training -fprofile-correction -Werror=missing-profile -Werror=coverage-mismatch)
+    set_target_properties(${program} ${ARGN} PROPERTIES INTERPROCEDURAL_OPTIMIZATION ON)
   else()
     message(FATAL_ERROR "QUEEN_PROFILE is '${QUEEN_PROFILE}'; it must be empty, generate or use")
   endif()
