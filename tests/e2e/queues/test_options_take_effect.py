@@ -118,6 +118,7 @@ def test_configure_names_the_fields_that_have_no_effect(broker):
     assert [warning.split("'")[1] for warning in response["warnings"]] == ["retryLimit", "leaseTme", "ttl"]
 
 
+@pytest.mark.single_node("a cluster node has another remedy")
 def test_a_boot_error_names_the_damaged_table_and_a_remedy_that_works(broker):
     broker.post("/api/v1/kv", [{"op": "put", "ns": "n", "key": "k", "value": "needle", "forever": True}])
     broker.terminate()

@@ -36,7 +36,12 @@ class Follower(Broker):
         return super().spawn(**self.identity, **extra)
 
     def start(self, timeout: float = 60, **extra: str) -> "Follower":
-        super().start(timeout, **extra)
+        self.spawn(**extra)
+        ready, _ = wait_until(lambda: (self.is_ready(), self.is_needed_to_vote()), any, seconds=timeout, interval=0.05, explain=self.log_tail)
+        if not ready:
+            self.restart_alone(**{**extra, **VOTER_TIMEOUTS})
+            wait_until(lambda: not any("doubtTerm" in (node.directory / "raft/state.json").read_text() for node in self.others))
+            self.restart_alone(**extra)
         wait_until(lambda: self.get("/health").json()["raft"]["role"] == "follower", explain=self.log_tail)
         if LAYOUT:
             placement = wait_until(lambda: self.get(PLACEMENT).json(), lambda status: status["settled"] and all(
@@ -46,6 +51,15 @@ class Follower(Broker):
         # This read waits for them.
         self.get("/api/v1/resources/tasks")
         return self
+
+    def is_needed_to_vote(self) -> bool:
+        """After a kill has torn a log, an election needs every voter. This node would not vote for its whole election timeout."""
+        return not LAYOUT and any(node.raft().get("problem") == "log_in_doubt" for node in self.others)
+
+    def restart_alone(self, **extra: str) -> None:
+        super().terminate()
+        super().spawn(**{**self.identity, **extra})
+        wait_until(self.is_ready, explain=self.log_tail)
 
     def parked_pops(self) -> dict[str, int]:
         """A relayed poll waits on the node that serves it."""
