@@ -9,6 +9,7 @@
 #include "base/crash_points.h"
 #include "base/response_budget.h"
 #include "broker/metrics/metrics.h"
+#include "machine/bounds.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
 #include "replica/raft/settings.h"
@@ -105,6 +106,7 @@ struct Settings {
   std::uint64_t admit_bytes_max = 0;  // bytes of writes waiting to be planned; 0 = no limit
   std::int64_t admit_hold_us = 15'000'000;
   bool wall_clock = false;  // log time follows only the wall clock (QUEEN_RAFT_CLOCK)
+  machine::Bounds planner_bounds;
   RetentionSettings retention;
   CleanerSettings cleaner;
   DedupSettings dedup;

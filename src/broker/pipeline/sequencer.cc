@@ -46,7 +46,7 @@ Sequencer::Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWa
       log_(node.log),
       started_at_us_(node.clock.wall_us()),
       clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
-      planner_(node.writer_store, machine::Planner::kEffectBytesMax, &ids) {}
+      planner_(node.writer_store, node.settings.planner_bounds, machine::Planner::kEffectBytesMax, &ids) {}
 
 Sequencer::~Sequencer() {
   stop();

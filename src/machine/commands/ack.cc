@@ -27,8 +27,6 @@ constexpr std::string_view kPartitionHeld =
 constexpr std::string_view kNoError = "Retries exhausted";
 // Leases held longer than this are excluded from the autopilot's throughput estimate.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
-// Limits the cold messages searched ahead of the cursor for an ack without a lease.
-constexpr std::int64_t kColdAheadMessages = 65'536;
 // Limits the cursors that one command searches for the leases of retried acks that name no group.
 constexpr std::size_t kCursorsSearchedMax = 4'096;
 
@@ -73,16 +71,16 @@ int precedence(AckStatus status) {
 
 // Like cold_ahead(), for a head cursor whose next message only the lake has. Conflated and redriven messages
 // resolve without it, but their dead letters need a copy.
-std::optional<ColdRead> lake_ahead(const View& view, const AckTarget& target, const store::CursorRow& head,
+std::optional<ColdRead> lake_ahead(const Cycle& cycle, const AckTarget& target, const store::CursorRow& head,
                                    bool live) {
-  const std::int64_t to = live ? *head.batch_end : head.committed + kColdAheadMessages;
+  const std::int64_t to = live ? *head.batch_end : head.committed + cycle.bounds.ack_cold_messages;
   const bool conflated = live && head.lease_conflated;
   const std::int64_t from = conflated ? to : head.committed + 1;
   const auto fails = [&target](std::size_t item) { return target.command.items[item].may_dead_letter(); };
   if (!target.only_in_lake(from) ||
       ((conflated || head.on_redriven()) && std::ranges::none_of(target.items, fails)))
     return std::nullopt;
-  if (head.on_redriven() && has_redriven_copy(view, target.pid, target.group.name.view(), from))
+  if (head.on_redriven() && has_redriven_copy(cycle.view, target.pid, target.group.name.view(), from))
     return std::nullopt;
   return target.read_evicted(from, to);
 }
@@ -100,11 +98,11 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
   if (target.options().read_beyond_retention) {
     store::CursorRow head = cursor;
     to_head_cursor(head);
-    if (const auto read = lake_ahead(context.cycle.view, target, head, live)) return read;
+    if (const auto read = lake_ahead(context.cycle, target, head, live)) return read;
   }
   const std::int64_t from = cursor.committed + 1;
   if (from >= target.partition.rows_start || cursor.on_redriven()) return std::nullopt;
-  if (!live) return cold_part(target, from, from + kColdAheadMessages - 1);
+  if (!live) return cold_part(target, from, from + context.cycle.bounds.ack_cold_messages - 1);
   if (cursor.lease_conflated) return std::nullopt;
   return cold_part(target, from, *cursor.batch_end);
 }

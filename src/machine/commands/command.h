@@ -8,6 +8,7 @@
 #include <string>
 
 #include "base/request_error.h"
+#include "machine/bounds.h"
 #include "machine/model/cold_read.h"
 #include "machine/model/effects.h"
 #include "wire/fields.h"

@@ -201,11 +201,12 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
   // A change of a partition updates the ready set of every group.
   const std::size_t fan_out = 1 + fan_out_of(cycle, queue.tenant, queue.name);
   const std::size_t effects_before = cycle.entry.effects.size();
-  std::size_t visits = 0, rows_left = PurgeCommand::kStep;
+  const std::size_t step = cycle.bounds.purge_rows;
+  std::size_t visits = 0, rows_left = step;
   store::each_pid(cycle.view, queue.id, Pid{out.from_pid}, [&](Pid pid) {
     if (pid.value >= out.pid_end) return false;
     out.from_pid = pid.value;
-    out.done = std::max(visits, cycle.entry.effects.size() - effects_before) < PurgeCommand::kStep &&
+    out.done = std::max(visits, cycle.entry.effects.size() - effects_before) < step &&
                purge_redriven(cycle, pid, rows_left);
     if (out.done) out.messages += static_cast<std::uint64_t>(empty_partition(cycle, queue, pid));
     visits += fan_out;
@@ -217,13 +218,14 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
 void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, PurgeOutcome& out) {
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
+  const std::size_t step = cycle.bounds.purge_rows;
   std::vector<Uuid> ids;
   store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(pid), [&](const std::vector<Uuid>& of_message) {
     std::ranges::copy(of_message, std::back_inserter(ids));
-    return ids.size() <= PurgeCommand::kStep;
+    return ids.size() <= step;
   });
-  out.done = ids.size() <= PurgeCommand::kStep;
-  out.dead_letters = std::min(ids.size(), PurgeCommand::kStep);
+  out.done = ids.size() <= step;
+  out.dead_letters = std::min(ids.size(), step);
   for (std::size_t i = 0; i < out.dead_letters; ++i) cycle.emit(DlqDelete{row.tenant, row.queue, ids[i]});
   if (!out.done) return;
   out.messages = static_cast<std::uint64_t>(row.last_offset + 1 - row.log_start);

@@ -85,14 +85,13 @@ struct PurgeCommand {
   using Outcome = struct PurgeOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::end;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
-  static constexpr std::size_t kStep = 500;  // partitions and cursors, or dead letters
   std::string queue;
   std::optional<std::string> partition = {};
   bool force = false;                       // also if a sink has not committed the messages
   std::uint64_t from_pid = 0, pid_end = 0;  // from the previous step's outcome
 
   void check(CommandRules&) const {}
-  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kStep); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kDefaultBounds.purge_rows); }
   bool grows() const { return false; }
   bool advance(const Outcome& last);
 };

@@ -20,7 +20,8 @@ DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLet
 DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLetterTrimCommand& body) {
   const store::Queue* queue = cycle.view.find_queue(command.tenant, body.queue);
   if (queue == nullptr) return {};
-  const auto ids = excess_dead_letters(cycle.view, *queue, cycle.now, DeadLetterTrimCommand::kStep);
+  const auto ids = excess_dead_letters(cycle.view, *queue, cycle.now, cycle.bounds.trim_dead_letters,
+                                       cycle.bounds.trim_bytes);
   for (const Uuid& id : ids) cycle.emit(DlqDelete{command.tenant, body.queue, id});
   if (!ids.empty())
     cycle.emit(CountsAdd{command.tenant, body.queue, 0, static_cast<std::uint32_t>(ids.size())});
@@ -52,8 +53,7 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
 }  // namespace detail
 
 std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queue& queue, std::int64_t now_us,
-                                      std::size_t limit) {
-  constexpr std::size_t kBytesMax = 1 << 20;  // a deletion decodes the row, which may hold a payload
+                                      std::size_t limit, std::size_t bytes_max) {
   if (!queue.row) return {};
   const std::int64_t count_max = queue.row->max_dead_letters;
   const std::int64_t age_us_max = queue.row->dead_letter_retention_seconds * kSecondUs;
@@ -69,7 +69,7 @@ std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queu
     if (!expired && std::ssize(ids) >= surplus) return false;
     ids.push_back(store::kDlq.parse_last(stored.encoded_key).value());
     bytes += stored.value.size();
-    return ids.size() < limit && bytes < kBytesMax;
+    return ids.size() < limit && bytes < bytes_max;
   };
   store::kDlq.each(view, store::kDlq.prefix(queue.tenant, queue.name), take);
   return ids;

@@ -30,24 +30,25 @@ struct DeadLetterDeleteOutcome {
 };
 BOOST_DESCRIBE_STRUCT(DeadLetterDeleteOutcome, (), (removed))
 
-// Deletes and counts up to kStep of the dead letters that excess_dead_letters() finds.
+// Deletes and counts one step of the dead letters that excess_dead_letters() finds.
 struct DeadLetterTrimCommand {
   static constexpr std::size_t kCommandId = 44;
   using Outcome = DeadLetterDeleteOutcome;
-  static constexpr std::size_t kStep = 256;
   std::string queue;
 
   void check(CommandRules&) const {}
-  std::uint64_t estimated_bytes() const { return kCommandBytes + kStep * (kDeletionBytes + queue.size()); }
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes + kDefaultBounds.trim_dead_letters * (kDeletionBytes + queue.size());
+  }
   bool grows() const { return false; }
 };
 BOOST_DESCRIBE_STRUCT(DeadLetterTrimCommand, (), (queue))
 
 // Returns up to `limit` of the oldest dead letters that are beyond the queue's bounds of age and count, or
-// fewer if they are large. It reads one row more than it returns, because it goes by the time in their ids.
-// Returns none while a redrive of the queue runs, which is to deliver the oldest ones.
+// fewer once they have `bytes_max`. It reads one row more than it returns, because it goes by the time in
+// their ids. Returns none while a redrive of the queue runs, which is to deliver the oldest ones.
 std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queue& queue, std::int64_t now_us,
-                                      std::size_t limit);
+                                      std::size_t limit, std::size_t bytes_max = SIZE_MAX);
 
 // Atomically appends a copy of a dead letter and deletes the original.
 struct DeadLetterReplayCommand {

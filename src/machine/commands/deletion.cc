@@ -10,9 +10,8 @@
 namespace queen::machine::detail {
 namespace {
 
-constexpr std::size_t kStep = kDeleteChunkRowsMax;
-// Partitions per DeleteChunk. Each has at least a row or two, so more would rarely fit the row limit.
-constexpr std::size_t kChunkPids = kStep / 2;
+static_assert(kDefaultBounds.deletion_rows <= kDeleteChunkRowsMax);
+
 // How long a step closes its queue. The next one may never come, if the node that submits them stops.
 constexpr std::int64_t kClosedUs = 5'000'000;
 
@@ -38,7 +37,7 @@ class PurgeStep {
     if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
     remove_first(store::kQuotas);
     // Also emitted if it has no row to remove, for the metrics history.
-    cycle_.emit(TenantPurge{tenant(), kDeleteChunkRowsMax});
+    cycle_.emit(TenantPurge{tenant(), static_cast<std::uint32_t>(cycle_.bounds.deletion_rows)});
     out_.done = !tenant_has_rows(cycle_.view, tenant());
     return out_;
   }
@@ -48,7 +47,7 @@ class PurgeStep {
 
   // Returns false if the tenant has no row in the table.
   bool remove_first(const auto& table) {
-    const std::size_t limit = table.keyspace == Keyspace::queues ? 1 : kStep;
+    const std::size_t limit = table.keyspace == Keyspace::queues ? 1 : cycle_.bounds.deletion_rows.get();
     const std::vector<Bytes> keys = table.keys_of_tenant(cycle_.view, tenant(), limit);
     for (const Bytes& key : keys)
       if (!remove(table.keyspace, table.fields_of(key))) break;
@@ -77,7 +76,8 @@ class PurgeStep {
   bool remove(Keyspace table, const store::QueueKey& key) {
     if (table == Keyspace::eph_config) return emit(EphemeralConfigDelete{key.tenant, key.queue});
     // A step of a queue's deletion takes no more than these.
-    const auto pids = partitions_of(cycle_.view, key.tenant, key.queue, 0, ~0ULL, kDeleteChunkRowsMax);
+    const auto pids =
+        partitions_of(cycle_.view, key.tenant, key.queue, 0, ~0ULL, cycle_.bounds.deletion_rows);
     plan(cycle_, command_, QueueDeleteCommand{key.queue, 0});
     for (const Pid pid : pids)
       if (!cycle_.view.partition(pid)) ++out_.partitions;
@@ -121,23 +121,24 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   const auto* row = queue_row(cycle.view, command.tenant, body.queue);
   if (!row) return {body.pid_end != 0, true, body.pid_end};
   QueueDeleteOutcome out{true, true, body.pid_end == 0 ? cycle.log.next_pid : body.pid_end};
-  const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, kStep + 1);
+  const std::size_t step = cycle.bounds.deletion_rows;
+  const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, step + 1);
   // Each partition may be in the ready set of each group.
   const std::size_t groups = std::max<std::size_t>(fan_out_of(cycle, command.tenant, body.queue), 1);
-  const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, kStep);
+  const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, step);
   auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, pids_max + 1);
   const std::uint64_t queue = store::queue_hash(command.tenant, body.queue);
-  if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= kStep) {
+  if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= step) {
     cycle.hints.reopen(queue);
     prepare_removal(cycle, pids);
     cycle.emit(QueueDelete{command.tenant, body.queue});
     return out;
   }
   out.done = false;
-  const std::size_t dead_letter_count = std::min(dead_letters.size(), kStep);
+  const std::size_t dead_letter_count = std::min(dead_letters.size(), step);
   for (std::size_t i = 0; i < dead_letter_count; ++i)
     cycle.emit(DlqDelete{command.tenant, body.queue, dead_letters[i]});
-  pids.resize(std::min({pids.size(), pids_max, kStep - dead_letter_count}));
+  pids.resize(std::min({pids.size(), pids_max, step - dead_letter_count}));
   if (pids.empty()) return out;
   if (pids.back().value >= out.pid_end) cycle.hints.closed_until(queue) = cycle.now + kClosedUs;
   prepare_removal(cycle, pids);
@@ -167,9 +168,10 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
     cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
     out.registration_deleted = true;
   }
-  const auto pids = partitions_of(cycle.view, command.tenant, body.queue, body.from_pid, ~0ULL, kStep + 1);
-  const std::size_t now = std::min(pids.size(), kStep);
-  std::size_t rows_left = kStep;
+  const std::size_t step = cycle.bounds.deletion_rows;
+  const auto pids = partitions_of(cycle.view, command.tenant, body.queue, body.from_pid, ~0ULL, step + 1);
+  const std::size_t now = std::min(pids.size(), step);
+  std::size_t rows_left = step;
   for (std::size_t i = 0; i < now; ++i) {
     const auto cursor = store::cursor_of(cycle.view, pids[i], body.group);
     if (!cursor) continue;
@@ -181,17 +183,19 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
     cycle.emit(CursorDelete{pids[i], body.group, store::queue_hash(command.tenant, body.queue)});
     ++out.cursors;
   }
-  if (pids.size() > kStep) out.resume_from = pids[kStep].value;
+  if (pids.size() > step) out.resume_from = pids[step].value;
   return out;
 }
 
 GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
   const bool more = expire_producers(cycle);
   DeleteChunk chunk;
-  chunk.limit = kDeleteChunkRowsMax;
+  chunk.limit = static_cast<std::uint32_t>(cycle.bounds.deletion_rows);
+  // Each partition has at least a row or two, so more would rarely fit the limit.
+  const std::size_t pids_max = chunk.limit / 2;
   store::kGarbage.each(cycle.view, {}, [&](const store::PidKey& key) {
     chunk.pids.push_back(key.pid);
-    return chunk.pids.size() < kChunkPids;
+    return chunk.pids.size() < pids_max;
   });
   if (chunk.pids.empty()) return {more};
   cycle.emit(std::move(chunk));

@@ -6,9 +6,10 @@
 namespace queen::machine {
 
 // The size of a step depends on the store, so it is estimated from its limit.
-inline constexpr std::uint64_t kDeletionStepBytes = kCommandBytes + kDeleteChunkRowsMax * kDeletionBytes;
+inline constexpr std::uint64_t kDeletionStepBytes =
+    kCommandBytes + kDefaultBounds.deletion_rows * kDeletionBytes;
 
-// One step of deleting a queue; the broker repeats it until `done`. A queue with up to kDeleteChunkRowsMax
+// One step of deleting a queue; the broker repeats it until `done`. A queue with up to Bounds::deletion_rows
 // partitions and dead letters takes one step.
 struct QueueDeleteCommand {
   static constexpr std::size_t kCommandId = 8;
@@ -38,7 +39,7 @@ inline bool QueueDeleteCommand::advance(const Outcome& last) {
   return !last.done;
 }
 
-// One step of deleting a group from a queue. Deletes at most kDeleteChunkRowsMax cursors.
+// One step of deleting a group from a queue. Deletes at most Bounds::deletion_rows cursors.
 struct GroupDeleteCommand {
   static constexpr std::size_t kCommandId = 9;
   using Outcome = struct GroupDeleteOutcome;
@@ -73,14 +74,14 @@ inline bool GroupDeleteCommand::advance(const Outcome& last) {
   return last.resume_from.has_value();
 }
 
-// Deletes up to kDeleteChunkRowsMax rows left by deleted partitions, and expires Kafka producers.
+// Deletes up to Bounds::deletion_rows left by deleted partitions, and expires Kafka producers.
 struct GarbageCommand {
   static constexpr std::size_t kCommandId = 10;
   using Outcome = struct GarbageOutcome;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
 
   void check(CommandRules&) const {}
-  std::uint64_t estimated_bytes() const { return kCommandBytes + kDeleteChunkRowsMax * sizeof(Pid); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes + kDefaultBounds.deletion_rows * sizeof(Pid); }
   bool grows() const { return false; }
 };
 BOOST_DESCRIBE_STRUCT(GarbageCommand, (), ())

@@ -17,11 +17,7 @@ namespace {
 
 using store::ErasureRow, store::ErasureStage, store::LakeErasureState;
 
-// Timers and staged records have no index by partition, so a step reads this much of each.
-constexpr std::size_t kScanBytesPerStep = 1 << 20;
 constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
-// Each erasure examines this many receipts, so at most about a quarter of them outlive that time.
-constexpr std::size_t kReceiptsExamined = 4;
 // As for a tombstone, this is how long the bucket may be away.
 constexpr std::int64_t kDerivedLifetimeUs = kSecondUs * 86'400 * 30;
 
@@ -210,7 +206,7 @@ class EraseStep {
   bool measure_messages() {
     if (!pid_) return true;
     ColdRead cold_read;
-    const auto removal = measure_removal(cycle_.view, body_.cold, *pid_, end_, cold_read);
+    const auto removal = measure_removal(cycle_, body_.cold, *pid_, end_, cold_read);
     if (!removal) {
       out_.cold_reads.push_back(cold_read);
       return false;
@@ -233,7 +229,7 @@ class EraseStep {
     std::vector<Effect> deletions;
     std::size_t bytes = 0;
     const auto visit = [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
-      if (bytes >= kScanBytesPerStep || deletions.size() == rows_left_) {
+      if (bytes >= cycle_.bounds.erase_scan_bytes || deletions.size() == rows_left_) {
         out_.cursor.next_timer = timer.key().timer;
         return false;
       }
@@ -259,10 +255,13 @@ class EraseStep {
       const auto transactor = stored.row();
       const std::uint64_t end = covered_originally(transactor.began_at()) ? transactor.staged.rows : 0;
       std::uint64_t number = stored.encoded_key == from ? first : 0;
-      for (; number < end && bytes < kScanBytesPerStep; ++number)
+      for (; number < end && bytes < cycle_.bounds.erase_scan_bytes; ++number)
         bytes += rewrite_staged({command_.tenant, "", transactor.producer.id, number}, rewrites);
-      bytes += stored.encoded_key.size() + stored.value.size();
-      if (bytes < kScanBytesPerStep) return true;
+      // The transactor's own row counts only once it is passed, or a large one would end every step.
+      if (bytes < cycle_.bounds.erase_scan_bytes) {
+        bytes += stored.encoded_key.size() + stored.value.size();
+        return true;
+      }
       cursor.next_transactor = stored.key().transactional_id;
       cursor.next_staged = number;
       return false;
@@ -417,7 +416,7 @@ class EraseStep {
     const auto visit = [&](store::ErasureKey key, const ErasureRow& row) {
       const bool in_use = queue_ != nullptr && cycle_.view.find_partition(queue_->id, row.partition);
       if (!in_use && row.completed_at < cycle_.now - kReceiptLifetimeUs) expired.push_back(std::move(key));
-      return ++examined < kReceiptsExamined;
+      return ++examined < cycle_.bounds.receipts_examined;
     };
     store::kErasures.each(cycle_.view,
                           store::kErasures.prefix(ErasureStage::completed, command_.tenant, body_.queue),
@@ -436,7 +435,7 @@ class EraseStep {
   store::Partition partition_;
   std::int64_t end_ = 0;  // the first offset that stays
   Removal removal_;
-  std::size_t rows_left_ = EraseCommand::kStep;
+  std::size_t rows_left_ = cycle_.bounds.erase_rows;
   EraseOutcome out_{body_.cursor};
 };
 

@@ -28,7 +28,6 @@ struct EraseCommand {
   using Outcome = struct EraseOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::end;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::reserve;
-  static constexpr std::size_t kStep = 500;           // rows
   static constexpr std::size_t kRunningMax = 10'000;  // of a tenant
   std::string queue, partition;
   // Repeats the erasure that had this ErasureRow::before, unless it or a later one is known. Later messages
@@ -40,7 +39,7 @@ struct EraseCommand {
   bool whole_partition = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
-  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kStep); }
+  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kDefaultBounds.erase_rows); }
   bool grows() const { return false; }
   bool advance(const Outcome& last);
 };

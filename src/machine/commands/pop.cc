@@ -131,7 +131,7 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
   PopOutcome out;
   out.batch = std::max<std::uint32_t>(pop.batch, 1);
   out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
-  PopBudget budget{out.batch};
+  PopBudget budget{.messages = out.batch, .bytes = cycle.bounds.pop_bytes};
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
   const auto queues = labelled_queues(cycle, command.tenant, pop);
@@ -169,7 +169,7 @@ PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop
   GroupHint& hint = cycle.hints.of(target.group_id());
   choose_dimensions(cycle, target, hint, out);
   if (!target.queue) return out;
-  PopBudget budget{out.batch};
+  PopBudget budget{.messages = out.batch, .bytes = cycle.bounds.pop_bytes};
   PopContext context{cycle, target, out, budget};
   if (!pop.partition) {
     collect_cold(context, hint);

@@ -15,8 +15,6 @@ using store::RedriveState;
 
 // A step redrives the dead letters of at most this much time, and may make up for being as late.
 constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;
-// A step ends early once the copies that it has moved have this size.
-constexpr std::size_t kRedriveStepCopyBytes = 1 << 20;
 
 bool is_running(const RedriveOutcome& redrive) {
   return redrive.key.state == RedriveState::running;
@@ -45,7 +43,7 @@ RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redr
   const std::uint64_t queue = store::queue_hash(redrive.tenant, redrive.queue);
   std::map<std::pair<Pid, std::string>, std::uint64_t> added;  // by cursor
   RedriveStepOutcome out;
-  for (std::size_t copy_bytes = 0; out.taken < ids.size() && copy_bytes < kRedriveStepCopyBytes;) {
+  for (std::size_t copy_bytes = 0; out.taken < ids.size() && copy_bytes < cycle.bounds.redrive_copy_bytes;) {
     const Uuid& id = ids[out.taken++];
     const auto found = store::kDlq.find(cycle.view, {redrive.tenant, redrive.queue, id});
     if (!found) continue;

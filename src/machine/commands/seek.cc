@@ -16,11 +16,11 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
     const auto pid = store::pid_of(cycle.view, command.tenant, seek.queue, *seek.partition);
     return pid ? std::vector<Pid>{*pid} : std::vector<Pid>{};
   }
-  auto pids = partitions_of(cycle.view, command.tenant, seek.queue, seek.from_pid, out.pid_end,
-                            SeekCommand::kStep + 1);
-  if (pids.size() <= SeekCommand::kStep) return pids;
-  out.resume_from = pids[SeekCommand::kStep].value;
-  pids.resize(SeekCommand::kStep);
+  const std::size_t step = cycle.bounds.seek_partitions;
+  auto pids = partitions_of(cycle.view, command.tenant, seek.queue, seek.from_pid, out.pid_end, step + 1);
+  if (pids.size() <= step) return pids;
+  out.resume_from = pids[step].value;
+  pids.resize(step);
   return pids;
 }
 
@@ -136,7 +136,7 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
   if (subscribe.group == kQueueMode) return out;
   std::vector<std::string> queues;
   const auto take = [&](store::QueueKey key) {
-    if (queues.size() == SubscribeCommand::kStep)
+    if (queues.size() == cycle.bounds.subscribe_queues)
       out.resume_from = std::move(key.queue);
     else
       queues.push_back(std::move(key.queue));

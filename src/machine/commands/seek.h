@@ -5,13 +5,12 @@
 
 namespace queen::machine {
 
-// One step of moving a group's cursors in a queue to a point in time. Covers at most kStep partitions.
+// One step of moving a group's cursors in a queue to a point in time. Covers at most Bounds::seek_partitions.
 struct SeekCommand {
   static constexpr std::size_t kCommandId = 17;
   using Outcome = struct SeekOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::end;  // millions of partitions can outlast any deadline
   static constexpr std::size_t kOriginalFields = 7;
-  static constexpr std::size_t kStep = 1'000;
   std::string queue, group;
   std::optional<std::string> partition;  // nullopt: all partitions
   std::optional<std::int64_t> since_us;  // nullopt: seek to the end
@@ -25,7 +24,9 @@ struct SeekCommand {
   std::optional<Subscription> share = {};
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
-  std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + (partition ? 1 : kStep)); }
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes * (1 + (partition ? 1 : kDefaultBounds.seek_partitions.get()));
+  }
   bool grows() const { return false; }
   bool advance(const Outcome& last);
   void repeat(const Outcome& last);
@@ -60,12 +61,11 @@ inline void SeekCommand::repeat(const Outcome& last) {
 }
 
 // One step of setting a group's subscription start on every queue where it is registered. Examines at most
-// kStep queues and changes at most one registration.
+// Bounds::subscribe_queues, and changes at most one registration.
 struct SubscribeCommand {
   static constexpr std::size_t kCommandId = 18;
   using Outcome = struct SubscribeOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::deadline;
-  static constexpr std::size_t kStep = 1'000;
   std::string group;
   std::int64_t from_us = 0;
   std::string from_queue;  // from the previous step's outcome

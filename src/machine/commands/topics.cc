@@ -181,7 +181,7 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   if (before <= row.log_start) return {.offset = row.log_start};
   const std::int64_t start = std::min(before, mirrored_end(cycle, pid));
   ColdRead cold_read;
-  const auto removal = measure_removal(cycle.view, body.cold, pid, start, cold_read);
+  const auto removal = measure_removal(cycle, body.cold, pid, start, cold_read);
   const bool more = !removal || removal->end < start;
   // A follower of an older version cannot read an outcome that asks for more.
   const bool can_continue = data_version(cycle.view) >= kExactRemovalVersion;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/table_hash.h"
+#include "machine/bounds.h"
 #include "machine/model/commands.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/command_budget.h"
@@ -48,6 +49,7 @@ enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
   View& view;
+  const Bounds& bounds;
   std::int64_t now = 0;
   EntryIndex index;
   std::span<const Command* const> commands;

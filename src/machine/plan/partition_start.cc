@@ -36,8 +36,9 @@ Removal removal_of_all(const store::Partition& partition) {
   return {partition.last_offset + 1, static_cast<std::uint64_t>(partition.retained_bytes)};
 }
 
-std::optional<Removal> measure_removal(const View& view, const ColdData& known, Pid pid, std::int64_t end,
+std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known, Pid pid, std::int64_t end,
                                        ColdRead& cold_read) {
+  const View& view = cycle.view;
   const store::Partition partition = view.partition(pid).value();
   INVARIANT(end <= partition.last_offset + 1, "partition {} ends at {}, before {}", pid.value,
             partition.last_offset, end);
@@ -45,7 +46,8 @@ std::optional<Removal> measure_removal(const View& view, const ColdData& known, 
   if (end > partition.last_offset) return removal_of_all(partition);
 
   // The first append that stays is visited too, for its timestamp.
-  Removal out{std::min(end, partition.log_start + kRemovalStepMessages), 0, partition.oldest_live_at};
+  Removal out{std::min(end, partition.log_start + cycle.bounds.removal_messages), 0,
+              partition.oldest_live_at};
   const std::int64_t last_evicted = std::min(out.end, partition.rows_start - 1);
   if (!known.covers(pid, partition.log_start, last_evicted)) {
     cold_read = {.kind = ColdRead::Kind::appends,

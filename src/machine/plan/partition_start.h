@@ -14,15 +14,12 @@ struct Removal {
   std::optional<std::int64_t> oldest_live_at = {};  // of the message at `end`, unless there is none
 };
 
-// The most messages that measure_removal() takes at once, unless they are all that the partition has.
-inline constexpr std::int64_t kRemovalStepMessages = 65'536;
-
 Removal removal_of_all(const store::Partition& partition);
 
-// Measures the messages before `end`, which is at most last_offset + 1. The result may end earlier, and the
-// command then needs another step. Returns nullopt and sets `cold_read` if it needs the sizes of evicted
-// appends that `known` lacks.
-std::optional<Removal> measure_removal(const View& view, const ColdData& known, Pid pid, std::int64_t end,
+// Measures the messages before `end`, which is at most last_offset + 1. The result may end earlier (see
+// Bounds::removal_messages), and the command then needs another step. Returns nullopt and sets `cold_read` if
+// it needs the sizes of evicted appends that `known` lacks.
+std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known, Pid pid, std::int64_t end,
                                        ColdRead& cold_read);
 
 // What to remove from the start of a partition. A part that is left out, or is already removed, is ignored.

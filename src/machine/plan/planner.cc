@@ -253,10 +253,17 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 }  // namespace detail
 
 struct Planner::State {
-  State(const store::Store& from, std::size_t bytes_max, const EvictedIdFilter* filter)
-      : store(from), effect_bytes_max(bytes_max), overlay(from), push{{}, {}, EvictedIdCheck(filter)} {}
+  State(const store::Store& from, const Bounds& its_bounds, std::size_t bytes_max,
+        const EvictedIdFilter* filter)
+      : store(from),
+        bounds(its_bounds),
+        effect_bytes_max(bytes_max),
+        overlay(from),
+        dedup(bounds.dedup_repeats),
+        push{{}, {}, EvictedIdCheck(filter)} {}
 
   const store::Store& store;
+  const Bounds& bounds;
   const std::size_t effect_bytes_max;
   store::Overlay overlay;
   DedupIndex dedup;
@@ -357,8 +364,9 @@ struct Planner::State {
   }
 };
 
-Planner::Planner(const store::Store& store, std::size_t effect_bytes_max, const EvictedIdFilter* filter)
-    : state_(std::make_unique<State>(store, effect_bytes_max, filter)) {}
+Planner::Planner(const store::Store& store, const Bounds& bounds, std::size_t effect_bytes_max,
+                 const EvictedIdFilter* filter)
+    : state_(std::make_unique<State>(store, bounds, effect_bytes_max, filter)) {}
 Planner::~Planner() = default;
 
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
@@ -374,8 +382,8 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   entry.effects.reserve(expected_effects(commands));
   entry.pid_base = log.next_pid;
   entry.kv_version_base = log.kv_version_next;
-  Cycle cycle{view,         entry.now_us, index, commands,        log, state_->dedup, state_->hints,
-              state_->push, entry,        {},    CycleMode::final};
+  Cycle cycle{view,          state_->bounds, entry.now_us, index, commands, log,
+              state_->dedup, state_->hints,  state_->push, entry, {},       CycleMode::final};
   cycle.node_started_at = limits.node_started_at_us;
 
   PlannedCycle out;

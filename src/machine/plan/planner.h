@@ -9,6 +9,7 @@
 #include <span>
 #include <vector>
 
+#include "machine/bounds.h"
 #include "machine/model/commands.h"
 #include "machine/model/effects.h"
 #include "store/store.h"
@@ -50,9 +51,10 @@ class Planner {
   static constexpr std::size_t kEffectBytesMax = 192U << 20;
 
   // `effect_bytes_max` bounds one entry's encoded effects and recorded outcomes, without message payloads.
-  // `filter` outlives the planner. Without one, every id that may have been evicted needs a lookup.
-  explicit Planner(const store::Store& store, std::size_t effect_bytes_max = kEffectBytesMax,
-                   const EvictedIdFilter* filter = nullptr);
+  // `bounds` and `filter` outlive the planner. Without a filter, every id that may have been evicted needs a
+  // lookup.
+  explicit Planner(const store::Store& store, const Bounds& bounds = kDefaultBounds,
+                   std::size_t effect_bytes_max = kEffectBytesMax, const EvictedIdFilter* filter = nullptr);
   ~Planner();
 
   // Plans `commands` in order into one entry with index `index`. Later calls see its effects, unless reset()

@@ -39,7 +39,7 @@ std::vector<Bytes> expired_keys(const Cycle& cycle, Keyspace table) {
                               [&](store::ProducerExpiryKey due) {
                                 if (due.expires_at > cycle.now) return false;
                                 keys.push_back(std::move(due.key));
-                                return keys.size() < kDeleteChunkRowsMax;
+                                return keys.size() < cycle.bounds.deletion_rows;
                               });
   return keys;
 }
@@ -206,11 +206,11 @@ bool expire_producers(Cycle& cycle) {
   std::uint64_t rows = 0;
   for (const Bytes& key : expired_keys(cycle, Keyspace::transactors)) {
     rows += Transactor(cycle, store::kTransactors.fields_of(key)).expire();
-    if (rows >= kDeleteChunkRowsMax) return true;
+    if (rows >= cycle.bounds.deletion_rows) return true;
   }
   const std::vector<Bytes> sequences = expired_keys(cycle, Keyspace::sequences);
   for (const Bytes& key : sequences) cycle.emit(SequenceSet{store::kSequences.fields_of(key), std::nullopt});
-  return sequences.size() == kDeleteChunkRowsMax;
+  return sequences.size() == cycle.bounds.deletion_rows;
 }
 
 }  // namespace queen::machine::detail

@@ -16,8 +16,8 @@ class TentativeCycle {
       : parent_(parent),
         rows_(parent.view),
         log_(parent.log),
-        cycle_{rows_,       parent.now, parent.index, parent.commands,     log_, parent.dedup, hints_,
-               parent.push, entry_,     {},           CycleMode::tentative} {
+        cycle_{rows_,  parent.bounds, parent.now, parent.index, parent.commands,     log_, parent.dedup,
+               hints_, parent.push,   entry_,     {},           CycleMode::tentative} {
     cycle_.partition_created_min = parent.partition_created_min;
     cycle_.budget = parent.budget;
     cycle_.node_started_at = parent.node_started_at;

@@ -7,14 +7,9 @@
 namespace queen::machine::detail {
 namespace {
 
-// A range ends once it has this size, so a lookup reads about that much.
-constexpr std::uint64_t kTimeRangeBytes = 1 << 20;
 // Records without a timestamp need no row. A few of them join one all the same, with this assumed size, or
 // alternating writers would make a row for each append.
 constexpr std::uint64_t kUntimedRecordBytes = 1 << 10;
-// The lake and a compacted base outlast any retention, so below the start each range may grow to this
-// fraction of all.
-constexpr std::uint64_t kHistoryRanges = 1024;
 
 std::optional<store::TimeRange> last_range_below(const View& view, Pid pid, std::int64_t end) {
   std::optional<store::TimeRange> found;
@@ -46,9 +41,9 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
   if (times && times->untimed) range.max_ms = std::max(range.max_ms, append.created_at / kMsUs);
   if (const auto last = last_range_below(cycle.view, append.pid, base)) {
     const std::uint64_t untimed = static_cast<std::uint64_t>(base - last->end) * kUntimedRecordBytes;
-    if (untimed > 0 && untimed < kTimeRangeBytes)
+    if (untimed > 0 && untimed < cycle.bounds.time_range_bytes)
       range.prepend({last->end, base, before.last_created_at / kMsUs, untimed});
-    if (last->bytes + untimed < kTimeRangeBytes) range.prepend(*last);
+    if (last->bytes + untimed < cycle.bounds.time_range_bytes) range.prepend(*last);
   } else if (const auto topic = topic_of(cycle.view, append.pid); !topic || topic->keyed) {
     return;
   }
@@ -74,7 +69,7 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
     const auto newest = next++;
     store::TimeRange range = *newest;
     while (next != passed.end() && next->end == range.first &&
-           next->bytes + range.bytes <= bytes / kHistoryRanges)
+           next->bytes + range.bytes <= bytes / cycle.bounds.history_time_ranges)
       range.prepend(*next++);
     if (range != *newest) cycle.emit(TimeRangeSet{pid, range});
   }
@@ -85,7 +80,7 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end) {
   const auto last = last_range_below(cycle.view, pid, end);
   if (!last) return;
-  const store::TimeRange all{0, last->end, store::TimeRange::kUnknown, kTimeRangeBytes};
+  const store::TimeRange all{0, last->end, store::TimeRange::kUnknown, cycle.bounds.time_range_bytes};
   if (*last != all) cycle.emit(TimeRangeSet{pid, all});
 }
 

@@ -14,8 +14,6 @@ namespace {
 
 // A sink deletes the tombstones that it has processed. This is for a sink that never returns.
 constexpr std::int64_t kTombstoneLifetimeUs = kSecondUs * 86'400 * 30;
-// A new row is started once the current one exceeds this size.
-constexpr std::size_t kTombstoneBytes = 32 << 10;
 
 }  // namespace
 
@@ -29,7 +27,7 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
   for (const store::PartitionRow& row : partitions) {
     if (row.last_offset < 0) continue;
     cycle.partition_created_min = std::max(cycle.partition_created_min, row.last_write_at + 1);
-    if (lists.empty() || lists.back().size() > kTombstoneBytes) lists.emplace_back();
+    if (lists.empty() || lists.back().size() > cycle.bounds.tombstone_bytes) lists.emplace_back();
     lists.back() += fmt::format(
         R"({}{{"name":{},"id":"{}","logStart":{},"lastOffset":{},"createdAt":{},"lastWriteAt":{}}})",
         lists.back().empty() ? "" : ",", json_string(row.partition), row.uuid.str(), row.log_start,

@@ -53,7 +53,7 @@ TEST(RecordedOutcome, IsInTheEntryForForwardedCommandsWithEffects) {
 // The outcome of a put repeats its value, so a forwarded put takes twice the space.
 TEST(RecordedOutcome, CountsAgainstTheSizeOfTheEntry) {
   Node node;
-  Planner planner(node.store, 1'000);
+  Planner planner(node.store, kDefaultBounds, 1'000);
   const Command local = node.command(kv_of(KvKind::put, "a", std::string(600, '1')));
   const Command large = forwarded(node.command(kv_of(KvKind::put, "b", std::string(600, '1'))));
   const Command small = forwarded(node.command(kv_of(KvKind::put, "c", std::string(120, '1'))));

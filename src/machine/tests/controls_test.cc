@@ -132,14 +132,14 @@ TEST_F(Controls, AGroupWithoutACursorHasItsHeadWhereItSubscribed) {
 
 TEST_F(Controls, PurgeTakesStepsAndSparesLaterPartitions) {
   node.pop();
-  for (std::size_t i = 0; i < PurgeCommand::kStep; ++i) node.push(std::to_string(i), {"x"});
+  for (std::size_t i = 0; i < kDefaultBounds.purge_rows; ++i) node.push(std::to_string(i), {"x"});
   auto step = node.one<PurgeOutcome>(PurgeCommand{"q"});
   ASSERT_FALSE(step.done);
   const Pid later = node.push("later", {"y"}).pid;
   std::uint64_t messages = step.messages;
   for (; !step.done; messages += step.messages)
     step = node.one<PurgeOutcome>(PurgeCommand{"q", {}, false, step.from_pid, step.pid_end});
-  EXPECT_EQ(messages, PurgeCommand::kStep + 3);
+  EXPECT_EQ(messages, kDefaultBounds.purge_rows + 3);
   EXPECT_FALSE(ack("a"));
   EXPECT_EQ(node.pop().claims.at(0).pid, later);
   EXPECT_EQ(node.entries.back().effects.size(), 1U) << "the pop has no emptied partition to visit";

@@ -32,7 +32,7 @@ class Erasure : public ::testing::Test {
   store::ErasureRow erase(const std::string& partition = "p", std::optional<std::int64_t> before = {}) {
     for (EraseCommand step{"q", partition, before};;) {
       const auto outcome = node.one<EraseOutcome>(step);
-      EXPECT_LE(node.entries.back().effects.size(), EraseCommand::kStep + 8);
+      EXPECT_LE(node.entries.back().effects.size(), kDefaultBounds.erase_rows + 8);
       if (outcome.row) return *outcome.row;
       step.cursor = outcome.cursor;
     }

@@ -56,7 +56,8 @@ inline void expect_forwardable(Command command) {
 class Node {
  public:
   store::Store store;
-  Planner planner{store};
+  Bounds bounds;
+  Planner planner{store, bounds};
   std::int64_t now = 1'700'000'000'000'000;
   StepLimits limits;
   std::uint64_t next_index = 1;

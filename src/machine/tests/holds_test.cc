@@ -300,8 +300,8 @@ TEST_F(Holds, RemovalTakesBoundedStepsAndWaitsForARedrive) {
   const Uuid job = redrive({dead_letters().at(0)}, 299);
   EXPECT_EQ(trim(), 0U);
   node.one<RedriveOutcome>(RedriveCancelCommand{job});
-  EXPECT_EQ(trim(), DeadLetterTrimCommand::kStep);
-  EXPECT_EQ(trim(), 298 - DeadLetterTrimCommand::kStep);
+  EXPECT_EQ(trim(), kDefaultBounds.trim_dead_letters.get());
+  EXPECT_EQ(trim(), 298 - kDefaultBounds.trim_dead_letters.get());
   EXPECT_EQ(pop(), 0) << "a redriven message is no longer a dead letter";
 }
 

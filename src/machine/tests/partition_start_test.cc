@@ -91,7 +91,7 @@ TEST_F(PartitionStart, ALongRemovalTakesSeveralSteps) {
   for (int i = 0; i < 7; ++i) append(10'000);
   const std::int64_t last = append(1);
   const KafkaOutcome first = delete_records(70'000);
-  EXPECT_EQ(std::pair(first.offset, first.more), std::pair(detail::kRemovalStepMessages, true));
+  EXPECT_EQ(std::pair(first.offset, first.more), std::pair(kDefaultBounds.removal_messages.get(), true));
   const KafkaOutcome second = delete_records(70'000);
   EXPECT_EQ(std::pair(second.offset, second.more), std::pair(std::int64_t{70'000}, false));
   expect_bytes(last);

@@ -57,7 +57,7 @@ TEST(Rejection, AMalformedEffectIsNotLogged) {
 
 TEST(Rejection, AnEntryStaysWithinItsSizeLimit) {
   Node node;
-  Planner planner(node.store, 1000);
+  Planner planner(node.store, kDefaultBounds, 1000);
   const Command large = node.command(FlagCommand{"a", Bytes(1000, 'x')});
   const Command first = node.command(FlagCommand{"b", Bytes(600, 'x')});
   const Command second = node.command(FlagCommand{"c", Bytes(600, 'x')});

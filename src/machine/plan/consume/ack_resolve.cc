@@ -14,13 +14,10 @@ namespace {
 
 constexpr std::int64_t kDuplicateAckSecondsMin = 900;
 constexpr std::int64_t kDuplicateAckMessages = 65'536, kDuplicateAckLakeMessages = 1'024;
-// Limits the search on either side of the cursor. Far larger than any batch.
-constexpr std::int64_t kSearchMessagesMax = 1 << 20;
+// An ack of an older message is not recognized as a repetition.
+constexpr std::int64_t kLookBackMessagesMax = 1 << 20;
 // Deriving the hash of a message in a stored batch counts as searching this many.
 constexpr std::uint64_t kDerivedHashCost = 3;
-// The backward search widens in steps, because a duplicate nearly always repeats the latest ack.
-constexpr std::array<std::int64_t, 4> kSearchDepths = {1'024, 16'384, kDuplicateAckMessages,
-                                                       kSearchMessagesMax};
 
 // Visits the message hashes in [from, to] in offset order, until `visit` returns false.
 template <class Visit>
@@ -64,7 +61,7 @@ std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, st
 }
 
 ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to) {
-  if (to - from > kSearchMessagesMax) to = from + kSearchMessagesMax;
+  if (to - from > cycle.bounds.ack_search_messages) to = from + cycle.bounds.ack_search_messages;
   return resolve_among(target, [&](const auto& visit) { for_each_hash(cycle, target, from, to, visit); });
 }
 
@@ -100,8 +97,10 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
   std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t position : positions)
     wanted.emplace(target.command.items[target.items[position]].hash, position);
-  // Search for all items in one pass, because this blocks the apply thread.
-  for (const std::int64_t depth : kSearchDepths) {
+  // Search for all items in one pass, because this blocks the apply thread. The search widens in steps,
+  // because a duplicate nearly always repeats the latest ack.
+  const std::int64_t nearest = cycle.bounds.ack_look_back_messages;
+  for (const std::int64_t depth : {nearest, 16 * nearest, kDuplicateAckMessages, kLookBackMessagesMax}) {
     if (wanted.empty()) break;
     const std::int64_t from = std::max<std::int64_t>(committed - depth + 1, target.partition.rows_start);
     for_each_hash(cycle, target, from, to,

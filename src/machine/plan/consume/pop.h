@@ -66,13 +66,10 @@ store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid
 store::CursorRow moved_to(std::optional<store::CursorRow> cursor, std::int64_t committed,
                           std::int64_t now_us);
 
-// Limits the frame bytes of one pop, because the response is built in memory. The first message is exempt.
-constexpr std::uint64_t kPopBytesMax = 32ULL << 20;
-
 // The remaining limits of a pop, across all of its queues.
 struct PopBudget {
   std::uint64_t messages = 0;
-  std::uint64_t bytes = kPopBytesMax;
+  std::uint64_t bytes = 0;
   std::size_t skipped = 0;     // ready partitions left unclaimed because a cold read is pending
   bool stopped_early = false;  // return the claims so far instead of waiting for a cold read
 };

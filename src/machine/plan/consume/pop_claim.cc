@@ -145,7 +145,7 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
   // A lookup for each message would cost as much as reading it. The broker keeps to its response budget.
   if (pop.target.pop.share && !candidate.starts_in_lake()) return last;
   pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, candidate.first, cold_end,
-                    0, kPopBytesMax});
+                    0, pop.cycle.bounds.pop_bytes});
   const auto messages = static_cast<std::uint64_t>(last - candidate.first + 1);
   pop.budget.messages -= std::min(pop.budget.messages, messages);
   use_allowance(pop, messages);
@@ -165,8 +165,9 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
     use_allowance(pop, 1);
     return std::nullopt;
   }
-  const std::int64_t capacity =
-      static_cast<std::int64_t>(std::min<std::uint64_t>(pop.budget.messages, 1ULL << 62));
+  // An ack must be able to find every message of the lease.
+  const auto searchable = static_cast<std::uint64_t>(pop.cycle.bounds.ack_search_messages);
+  const auto capacity = static_cast<std::int64_t>(std::min(pop.budget.messages, searchable));
   const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
   return candidate.starts_cold() ? within_bytes_cold(pop, candidate, last)
                                  : within_bytes(pop, candidate, last);
@@ -250,7 +251,8 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
 // already waited for their delay and window.
 void claim_redriven(PopContext& pop, Candidate& candidate) {
   candidate.first = candidate.cursor->redrive->head;
-  std::uint64_t left = pop.target.conflation ? 1 : std::min(pop.budget.messages, kRedrivenBatchMax);
+  std::uint64_t left =
+      pop.target.conflation ? 1 : std::min(pop.budget.messages, pop.cycle.bounds.redriven_per_lease.get());
   std::int64_t last = candidate.first - 1;
   std::optional<bool> copies;
   each_redriven(pop.cycle.view, candidate.pid, pop.target.pop.group, candidate.first,

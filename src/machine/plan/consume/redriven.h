@@ -10,9 +10,6 @@
 
 namespace queen::machine::detail {
 
-// The most redriven messages in one lease.
-inline constexpr std::uint64_t kRedrivenBatchMax = 1'000;
-
 // Makes a stored cursor, which must have `redrive` and no live lease, the head cursor of its lowest redriven
 // message.
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row);

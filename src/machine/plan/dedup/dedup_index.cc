@@ -14,9 +14,6 @@ namespace {
 using namespace detail;
 
 constexpr std::size_t kShardSlotsMin = 16;
-// A fingerprint gets at most this many slots. An id can be stored any number of times while deduplication is
-// off, and inserting its repeats would take quadratic time. With this many, the rows are searched instead.
-constexpr std::size_t kRepeatsMax = 32;
 
 std::uint32_t fingerprint_of(Pid pid, BytesView hash) {
   const std::uint64_t mixed = table_hash(hash) + pid.value * 0x9E3779B97F4A7C15ULL;
@@ -66,10 +63,10 @@ void DedupIndex::Shard::reserve(std::size_t count) {
     if (slot.fingerprint != 0) place(slot);
 }
 
-void DedupIndex::Shard::place(Slot slot) {
+void DedupIndex::Shard::place(Slot slot, std::size_t repeats_max) {
   std::size_t at = home_of(slot.fingerprint);
   for (std::size_t repeats = 0; slots[at].fingerprint != 0;) {
-    if (slots[at].fingerprint == slot.fingerprint && ++repeats == kRepeatsMax) return;
+    if (slots[at].fingerprint == slot.fingerprint && ++repeats == repeats_max) return;
     if (++at == slots.size()) at = 0;
   }
   slots[at] = slot;
@@ -121,7 +118,7 @@ void DedupIndex::insert(Pid pid, std::uint64_t base_offset, BytesView hashes) {
   for (std::size_t i = 0; i < fingerprints_.size(); ++i) {
     Shard& shard = shard_of(fingerprints_[i]);
     shard.reserve(++shard.used);
-    shard.place({fingerprints_[i], static_cast<std::uint32_t>(base_offset + i)});
+    shard.place({fingerprints_[i], static_cast<std::uint32_t>(base_offset + i)}, repeats_max_);
   }
   used_ += fingerprints_.size();
 }
@@ -138,7 +135,7 @@ std::optional<std::uint64_t> DedupIndex::probe(const IdQuery& query, std::size_t
   for (std::size_t at = shard.home_of(fingerprint); shard.slots[at].fingerprint != 0;
        at = at + 1 == shard.slots.size() ? 0 : at + 1) {
     if (shard.slots[at].fingerprint != fingerprint) continue;
-    if (++repeats == kRepeatsMax) return search_rows(query, hash);
+    if (++repeats == repeats_max_) return search_rows(query, hash);
     // A slot has 32 bits of the offset, and the rows of stored batches can span more.
     for (std::int64_t offset = last - (static_cast<std::uint32_t>(last) - shard.slots[at].offset);
          offset >= low; offset -= 1LL << 32)

@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/ids.h"
+#include "machine/bounds.h"
 #include "store/view.h"
 
 namespace queen::machine {
@@ -29,6 +30,11 @@ using FoundOffsets = std::vector<std::optional<std::uint64_t>>;  // one per hash
 // A partition's rows are loaded by its first find(). Not thread-safe; used only by the planner.
 class DedupIndex {
  public:
+  // A fingerprint gets at most `repeats_max` slots. An id can be stored any number of times while
+  // deduplication is off, and inserting its repeats would take quadratic time. With that many, the rows are
+  // searched instead.
+  explicit DedupIndex(std::size_t repeats_max = kDefaultBounds.dedup_repeats) : repeats_max_(repeats_max) {}
+
   // Resizes `offsets`.
   void find(const IdQuery& query, FoundOffsets& offsets);
   // Starts loading the slot of the first hash into the cache.
@@ -38,7 +44,7 @@ class DedupIndex {
   // The rows of this many messages are gone. Once a third of the slots are stale, the index is cleared.
   // Messages of stored batches have no slots, so they only make that happen sooner.
   void removed(Pid pid, std::int64_t messages);
-  void clear() { *this = {}; }
+  void clear() { *this = DedupIndex(repeats_max_); }
 
   std::size_t bytes() const;
 
@@ -54,7 +60,7 @@ class DedupIndex {
 
     std::size_t home_of(std::uint32_t fingerprint) const;
     void reserve(std::size_t count);
-    void place(Slot slot);
+    void place(Slot slot, std::size_t repeats_max = SIZE_MAX);
   };
   static constexpr unsigned kShardBits = 6;
 
@@ -65,6 +71,7 @@ class DedupIndex {
   void insert(Pid pid, std::uint64_t base_offset, BytesView hashes);
   std::optional<std::uint64_t> probe(const IdQuery& query, std::size_t index);
 
+  std::size_t repeats_max_;
   std::array<Shard, 1U << kShardBits> shards_;
   boost::unordered_flat_map<std::uint64_t, std::uint64_t> loaded_;  // a bit per partition, by pid / 64
   std::size_t used_ = 0, stale_ = 0;                                // slots
