@@ -26,20 +26,22 @@ struct AtLeast {
 template <std::integral T>
 class Bound {
  public:
-  constexpr Bound(std::int64_t value, AtLeast minimum) : value_(value), minimum_(minimum.value) {}
+  constexpr Bound(std::int64_t value, AtLeast minimum)
+      : value_(value), declared_(value), minimum_(minimum.value) {}
 
   constexpr operator T() const { return get(); }  // NOLINT: implicit by design
   constexpr T get() const { return static_cast<T>(value_); }
+  constexpr std::int64_t declared() const { return declared_; }
   constexpr std::int64_t minimum() const { return minimum_; }
 
-  // For tests. A bound never grows, so estimates and formats may rely on its declared value.
+  // For tests. A bound never exceeds its declared value, so estimates and formats may rely on that.
   void shrink_to(std::int64_t value) {
-    INVARIANT(minimum_ <= value && value <= value_, "{} is outside {} to {}", value, minimum_, value_);
+    INVARIANT(minimum_ <= value && value <= declared_, "{} is outside {} to {}", value, minimum_, declared_);
     value_ = value;
   }
 
  private:
-  std::int64_t value_, minimum_;
+  std::int64_t value_, declared_, minimum_;
 };
 
 }  // namespace queen

@@ -268,8 +268,8 @@ Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   const auto existed = has_checkpoint(settings);
   if (!existed) return existed.error();
   using store::Store;
-  opened.store =
-      std::make_unique<Store>(settings.store_verify_reads ? store::VerifyReads::yes : store::VerifyReads::no);
+  opened.store = std::make_unique<Store>(
+      settings.store_verify_reads ? store::VerifyReads::yes : store::VerifyReads::no, settings.store_bounds);
   if (*existed) {
     if (auto loaded = load_store(settings, opened, clock, log); !loaded) return loaded;
   }

@@ -232,7 +232,7 @@ class Node final : public Broker, WriteService, AdminService {
   NodeMetrics metrics_;
   const Submitter& submitter_ = pipeline_.submitter();
   RequestMetrics counts_{metrics_, node_.store, node_.clock};
-  const Reader reader_{node_.store, node_.logs, node_.settings.cipher, &history_};
+  const Reader reader_{node_.store, node_.logs, node_.settings.cipher, &history_, node_.settings.bounds};
   Queries queries_{submitter_, reader_, history_};
   PopFlow pops_{submitter_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
   NodeJobs jobs_;

@@ -8,12 +8,14 @@
 #include "base/async/pacer.h"
 #include "base/crash_points.h"
 #include "base/response_budget.h"
+#include "broker/bounds.h"
 #include "broker/metrics/metrics.h"
 #include "machine/bounds.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
 #include "replica/raft/settings.h"
 #include "replica/replicator.h"
+#include "store/bounds.h"
 
 namespace queen::config {
 class Reader;
@@ -32,7 +34,6 @@ namespace queen::broker {
 struct RetentionSettings {
   std::int64_t interval_us = 5'000'000;                 // between the starts of two rounds
   std::int64_t partitions_per_s = 50'000;               // scan rate; at least 1
-  std::size_t batch_appends = 1'000;                    // per partition and step; at least 1
   std::int64_t txn_window_min_us = 900'000'000;         // minimum lifetime of dedup hashes
   std::int64_t cleanup_us = 30LL * 86'400 * 1'000'000;  // idle time until removal; 0 = never
   bool rows_window = true;  // evict append rows from RAM when their dedup window ends
@@ -69,9 +70,8 @@ struct TraceSettings {
 };
 
 struct TimerSettings {
-  std::int64_t tick_us = 50'000;              // 0 = timers never fire
-  std::size_t fire_batch = 256;               // timers per step
-  std::uint64_t fire_bytes_max = 4ULL << 20;  // per step; at least one timer is fired
+  std::int64_t tick_us = 50'000;  // 0 = timers never fire
+  std::size_t fire_batch = 256;   // timers per step
   std::int64_t backoff_min_us = 1'000'000, backoff_max_us = 60'000'000;
   std::int64_t transient_backoff_us = 1'000'000;
   std::uint32_t attempts_max = 5;  // permanent failures before a timer is dead-lettered
@@ -86,10 +86,7 @@ struct Settings {
   std::uint64_t scrub_rows_per_s = 2000;
   std::int64_t durable_every_us = 1'000'000;
   std::uint64_t durable_every_bytes = 256ULL << 20;
-  std::size_t batch_commands_max = 4096;
   std::uint64_t batch_bytes_max = 4ULL << 20;
-  std::uint64_t batch_work_max = 32'768;  // rows read and written, after which a planning step ends
-  std::size_t index_step = 8'192;         // see store::View::index_step()
   std::size_t groups_per_queue_max = 1'000;
   std::size_t pipeline = 8;  // entries in flight
   // On a single node, commands that total less than this wait until no entry is in flight.
@@ -106,7 +103,9 @@ struct Settings {
   std::uint64_t admit_bytes_max = 0;  // bytes of writes waiting to be planned; 0 = no limit
   std::int64_t admit_hold_us = 15'000'000;
   bool wall_clock = false;  // log time follows only the wall clock (QUEEN_RAFT_CLOCK)
-  machine::Bounds planner_bounds;
+  Bounds bounds = {};
+  machine::Bounds planner_bounds = {};
+  store::Bounds store_bounds = {};
   RetentionSettings retention;
   CleanerSettings cleaner;
   DedupSettings dedup;

@@ -14,9 +14,6 @@
 namespace queen::store {
 namespace {
 
-// Rows copied per lock acquisition while collecting a delta. Blocks apply for about 100 microseconds.
-constexpr std::size_t kRowsPerSlice = 256;
-
 // Counters are fields of other rows in memory.
 bool has_typed_size(Keyspace keyspace) {
   return kind_of(keyspace) == TableKind::typed && keyspace != Keyspace::counters;
@@ -79,8 +76,8 @@ struct Store::State {
   }
 };
 
-Store::Store(VerifyReads verify_reads)
-    : TypedTables(verify_reads), state_(std::make_unique<State>(verify_reads)) {}
+Store::Store(VerifyReads verify_reads, const Bounds& bounds)
+    : TypedTables(verify_reads), SharedStore(bounds), state_(std::make_unique<State>(verify_reads)) {}
 Store::~Store() = default;
 
 ReadView SharedStore::read() const {
@@ -254,6 +251,7 @@ void Store::State::take(Keyspace keyspace, std::span<const BytesView> keys) {
 
 Delta Store::collect(Locked locked) {
   INVARIANT(state_->delta_pending, "collect_delta() called without begin_delta()");
+  const std::size_t slice_rows = bounds().delta_rows;
   const auto with_lock = [&](const auto& slice) {
     if (locked == Locked::no) state_->mutex.lock_low_priority();
     slice();
@@ -262,12 +260,12 @@ Delta Store::collect(Locked locked) {
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     const std::vector<BytesView> keys = changed.sorted();
-    for (std::size_t from = 0; from < keys.size(); from += kRowsPerSlice) {
-      const auto some = std::span(keys).subspan(from, std::min(kRowsPerSlice, keys.size() - from));
+    for (std::size_t from = 0; from < keys.size(); from += slice_rows) {
+      const auto some = std::span(keys).subspan(from, std::min(slice_rows, keys.size() - from));
       with_lock([&] { state_->take(static_cast<Keyspace>(i), some); });
     }
   }
-  for (bool more = true; more;) with_lock([&] { more = collect_typed(kRowsPerSlice); });
+  for (bool more = true; more;) with_lock([&] { more = collect_typed(slice_rows); });
   Delta out = std::exchange(state_->delta, {});
   // Otherwise it would grow with every attempt while the volume is full.
   if (state_->delta_repeats) out.compact();

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/result.h"
+#include "store/bounds.h"
 #include "store/delta.h"
 #include "store/integrity.h"
 #include "store/typed/typed_tables.h"
@@ -33,11 +34,15 @@ class SharedStore {
   // Takes the write lock permanently so that a corrupt store serves no more requests. The caller must not
   // hold the lock, and must terminate the process.
   void poison() const;
+  // Needs no lock.
+  const Bounds& bounds() const { return bounds_; }
 
  private:
   friend class Store;
-  SharedStore() = default;
+  explicit SharedStore(const Bounds& bounds) : bounds_(bounds) {}
   ~SharedStore() = default;
+
+  const Bounds bounds_;
 };
 
 // The store as its one writer has it. The writer reads without a lock. Once other threads have the
@@ -45,7 +50,7 @@ class SharedStore {
 // of one. Writers have priority, so readers cannot starve apply. No lock may be held across I/O.
 class Store final : public TypedTables, public SharedStore {
  public:
-  explicit Store(VerifyReads verify_reads = VerifyReads::no);
+  explicit Store(VerifyReads verify_reads = VerifyReads::no, const Bounds& bounds = {});
   ~Store() override;
 
   class WriteLock;

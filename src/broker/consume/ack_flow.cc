@@ -40,7 +40,7 @@ OutcomeTask run_ack(const Submitter& submitter, machine::Command& command) {
   if (acked != nullptr && !acked->look_back.empty()) {
     co_await resume_on(*node.threads.readers);
     if (node.lake != nullptr) co_await node.lake->look_back(acks_of(command).front(), *acked);
-    ignore(ColdLog(node.logs).look_back(acks_of(command).front(), *acked),
+    ignore(ColdLog(node.logs, node.settings.bounds).look_back(acks_of(command).front(), *acked),
            "the items keep the planner's results");
   }
   co_return result;

@@ -20,8 +20,6 @@ constexpr std::int64_t kWakeStepUs = 100'000;
 // How long after a recheck time a pop claims. With a burst of 1, what a paced pop is late is lost to its
 // rate.
 constexpr std::int64_t kMarginUs = 1000, kPacedMarginUs = 20;
-// The most pops of a group that are woken at a time. Each one that claims messages wakes another.
-constexpr std::size_t kWokenMax = 8;
 // What a response has for each message besides its payload, transaction id, partition and group.
 constexpr std::uint64_t kMessageMetadataBytes = 300;
 
@@ -257,9 +255,9 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
     waiters_.disarm_wake(name, at);
     for (const auto& [group, paced] : waiters_.count_wake(name)) {
       if (paced)
-        wake_ready(name, group, kWokenMax);
+        wake_ready(name, group, node_.settings.bounds.woken_pops);
       else
-        waiters_.wake_oldest(name, group, kWokenMax);
+        waiters_.wake_oldest(name, group, node_.settings.bounds.woken_pops);
     }
     waiters_.wake_pinned(name);
   });
@@ -439,7 +437,8 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
 }
 
 void PopFlow::wake(const QueueName& name) {
-  for (const PopWaiters::Line& line : waiters_.count_wake(name)) wake_ready(name, line.group, kWokenMax);
+  for (const PopWaiters::Line& line : waiters_.count_wake(name))
+    wake_ready(name, line.group, node_.settings.bounds.woken_pops);
   waiters_.wake_pinned(name);
 }
 
@@ -460,7 +459,9 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
   for (const auto& [queue, count] : partitions) {
     const QueueName name{std::string(queue.first), std::string(queue.second)};
     for (const auto& [group, paced] : waiters_.count_wake(name))
-      if (!paced) submitted |= waiters_.wake_oldest(name, group, std::min(count, kWokenMax));
+      if (!paced)
+        submitted |=
+            waiters_.wake_oldest(name, group, std::min(count, node_.settings.bounds.woken_pops.get()));
   }
   return submitted;
 }

@@ -7,12 +7,6 @@
 #include "machine/model/retention_policy.h"
 
 namespace queen::broker {
-namespace {
-
-constexpr std::size_t kIdsPerLock = 1'024;  // and the rest of the last append
-constexpr std::size_t kAppendsPerRead = 256;
-
-}  // namespace
 
 Status IdReader::read() {
   entries_.clear();
@@ -24,7 +18,7 @@ Status IdReader::read() {
 std::optional<IdReader::Evicted> IdReader::read_rows() {
   const auto view = node_.store.read();
   const std::int64_t evicted_before = machine::evicted_before_us(view);
-  for (std::size_t i = 0; i < kPartitionsPerStep; ++i, move_to(Pid{pid_.value + 1})) {
+  for (std::size_t i = 0; i < node_.store.bounds().scan_partitions; ++i, move_to(Pid{pid_.value + 1})) {
     const auto pid = view->next_pid(pid_);
     done_ = !pid;
     if (done_) break;
@@ -54,7 +48,8 @@ std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& pa
 
 // Returns false if the partition has more ids or rows than fit in this call.
 bool IdReader::read_appends(const store::View& view, LogId queue) {
-  for (std::size_t rows = 0; rows < kIdsPerLock && entries_.size() < kIdsPerLock; ++rows) {
+  const std::size_t ids_max = node_.settings.bounds.indexed_ids;
+  for (std::size_t rows = 0; rows < ids_max && entries_.size() < ids_max; ++rows) {
     const auto append = view.next_append(pid_, offset_);
     if (!append || append->created_at >= run_.until_us) return true;
     add(queue, static_cast<std::uint64_t>(append->base), append->hashes);
@@ -68,7 +63,7 @@ Status IdReader::read_log(const Evicted& evicted) {
   const auto first = node_.logs.offset_for_timestamp(log, pid_, static_cast<std::uint64_t>(offset_),
                                                      evicted.end, evicted.since_us);
   if (!first) return first.error();
-  const auto appends = node_.logs.locate(log, pid_, *first, kAppendsPerRead);
+  const auto appends = node_.logs.locate(log, pid_, *first, node_.settings.bounds.located_appends);
   if (!appends) return appends.error();
   offset_ =
       static_cast<std::int64_t>(appends->empty() ? evicted.end : std::min(evicted.end, appends->back().end));

@@ -15,11 +15,8 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::size_t kPartsMax = 16;  // files of one run that are open while it is sorted
 // A run is merged with the newer ones once they are this many times as large.
 constexpr std::uint64_t kMergeRatio = 3;
-// 1 GiB. Limits the time for which a merge delays eviction, and the disk space that it needs.
-constexpr std::uint64_t kMergedEntriesMax = 64ULL << 20;
 
 Error indexing_cancelled() {
   return {Errc::busy, "this node is stopping"};
@@ -38,7 +35,8 @@ std::uint64_t needed_entries(const IdRun& run, const IdCutoffs& cutoffs) {
 }
 
 // Returns the range of runs to merge next, as its first index and its length. The length is 0 if none is due.
-std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutoffs& cutoffs) {
+std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutoffs& cutoffs,
+                                               std::uint64_t entries_max) {
   for (std::size_t i = 0; i < runs.size(); ++i) {
     if (needed_entries(*runs[i], cutoffs) * 2 < runs[i]->entries()) return {i, 1};
     if (i > 0 && runs[i - 1]->entries() + runs[i]->entries() == 0) return {i - 1, 2};
@@ -46,7 +44,7 @@ std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutof
   std::size_t first = runs.size();
   std::uint64_t newer = 0;
   for (std::size_t i = runs.size(); i-- > 0;) {
-    if (newer + runs[i]->entries() > kMergedEntriesMax) break;
+    if (newer + runs[i]->entries() > entries_max) break;
     if (runs[i]->entries() > 0 && runs[i]->entries() * kMergeRatio <= newer) first = i;
     newer += runs[i]->entries();
   }
@@ -130,7 +128,7 @@ Status RunChain::extend(std::int64_t until) {
 }
 
 Status RunChain::spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts) {
-  if (parts.size() == kPartsMax) {
+  if (parts.size() == node_.settings.bounds.run_parts) {
     const auto merged = merge(parts, nullptr);
     if (!merged) return merged.error();
     for (const auto& part : std::exchange(parts, {*merged}))
@@ -151,7 +149,7 @@ Status RunChain::compact() {
   if (runs_.empty()) return {};
   const IdCutoffs cutoffs = id_cutoffs(node_);
   for (;;) {
-    const auto [first, count] = next_merge(runs_, cutoffs);
+    const auto [first, count] = next_merge(runs_, cutoffs, node_.settings.bounds.merged_entries);
     if (count == 0) return {};
     auto merged = merge(std::span(runs_).subspan(first, count), &cutoffs);
     if (merged) merged = publish(**merged);

@@ -59,7 +59,7 @@ Task<RequestResult<void>> ColdLake::serve(ColdData& facts, std::vector<ColdRead>
       continue;
     }
     co_await resume_on(*node_.threads.readers);
-    if (const Status read = ColdLog(node_.logs).read({&rest, 1}, facts); !read)
+    if (const Status read = ColdLog(node_.logs, node_.settings.bounds).read({&rest, 1}, facts); !read)
       co_return RequestError{ErrorCode::internal, read.error().what};
     facts.starts.back().cold_read = lookup;
   }
@@ -125,7 +125,6 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
 // Partitions that have expired altogether tend to be neighbours, and each round of the planner writes an
 // entry.
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const PartitionHistory& expired) {
-  constexpr int kPartitionsPerRound = 256;
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
     const auto view = node_.store.read();
     const store::Group* group = view->find_group(expired.row.queue, pop.group);
@@ -133,7 +132,7 @@ Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const Partitio
     return view->next_ready(group->id, Pid{after.value + 1}, store::kPidEnd, machine::safe_time_us(view)).pid;
   };
   auto pid = next_ready(expired.pid);
-  for (int i = 0; pid && i < kPartitionsPerRound; ++i, pid = next_ready(*pid)) {
+  for (int i = 0; pid && i < node_.settings.bounds.expired_partitions; ++i, pid = next_ready(*pid)) {
     const auto partition = history_.of(*pid);
     if (!partition) break;
     const auto first = co_await history_.find(*partition, 0);

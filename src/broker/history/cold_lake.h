@@ -48,7 +48,7 @@ class ColdLake {
 
   const NodeContext& node_;
   const History& history_;
-  ReplayOrder order_{node_.store, history_};
+  ReplayOrder order_{node_.store, history_, node_.settings.bounds};
 };
 
 }  // namespace queen::broker

@@ -4,12 +4,6 @@
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
-namespace {
-
-// The cache has room for a row group of each of this many partitions.
-constexpr std::int64_t kUnorderedPartitionsMax = 16;
-
-}  // namespace
 
 std::string ReplayOrder::key_of(const std::string& group, const PartitionHistory& any) {
   return std::to_string(any.row.queue.value) + "/" + group;
@@ -72,8 +66,7 @@ Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead loo
 // Keeps some of the earlier runs, whose partitions are leased.
 std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::GroupId id,
                                                       const LakeStep& step) {
-  constexpr std::size_t kKeptRunsMax = 1024;
-  replay.unread.resize(std::min(replay.unread.size(), kKeptRunsMax));
+  replay.unread.resize(std::min(replay.unread.size(), bounds_.kept_runs.get()));
   std::map<Pid, Run> earlier = std::exchange(replay.runs, {});
   for (const Pid pid : replay.unread) replay.runs.insert(earlier.extract(pid));
   std::optional<machine::ColdRead> behind;
@@ -127,7 +120,7 @@ Task<std::vector<machine::ColdRead>> ReplayOrder::choose(const std::string& grou
     const auto view = store_.read();
     const store::Group* found = view->find_group(first.row.queue, group);
     if (found == nullptr || !view->partition(first.pid) ||
-        view->counters(first.row.queue).partitions <= kUnorderedPartitionsMax)
+        view->counters(first.row.queue).partitions <= bounds_.unordered_partitions)
       co_return out;
     id = found->id;
   }

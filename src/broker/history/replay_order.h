@@ -7,6 +7,7 @@
 
 #include "base/lru_cache.h"
 #include "base/mutex.h"
+#include "broker/bounds.h"
 #include "broker/history/history.h"
 #include "machine/commands/pop.h"
 
@@ -15,7 +16,8 @@ namespace queen::broker {
 // Thread-safe. It follows the 64 most recent groups, and keeps one step of LakeReader::scan() for each.
 class ReplayOrder {
  public:
-  ReplayOrder(const store::SharedStore& store, const History& history) : store_(store), history_(history) {}
+  ReplayOrder(const store::SharedStore& store, const History& history, const Bounds& bounds)
+      : store_(store), history_(history), bounds_(bounds) {}
 
   // Returns the lookups to serve in place of those of `asked`, or none. `first` is the partition of its
   // first.
@@ -51,6 +53,7 @@ class ReplayOrder {
 
   const store::SharedStore& store_;
   const History& history_;
+  const Bounds& bounds_;
   Mutex mutex_;  // for the contents of every Replay; taken before the store's lock
   LruCache<std::string, Replay> replays_{64};
 };

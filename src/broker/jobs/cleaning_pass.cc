@@ -96,11 +96,10 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
 
 // Returns at least one message, and no gap. Whole appends are read, since each is decoded in full.
 Result<qlog::ReadBatch> CleaningPass::read_log(std::int64_t from, std::int64_t end) const {
-  constexpr std::uint32_t kMessagesMax = 65'536;
   const auto first = static_cast<std::uint64_t>(from);
-  auto batch = node_.logs.read(
-      log_, job_.pid, first,
-      {static_cast<std::uint64_t>(end), kMessagesMax, node_.settings.cleaner.block_bytes, true});
+  auto batch = node_.logs.read(log_, job_.pid, first,
+                               {static_cast<std::uint64_t>(end), node_.settings.bounds.cleaner_read_messages,
+                                node_.settings.cleaner.block_bytes, true});
   if (batch &&
       (batch->messages.empty() || batch->messages.back().offset - first + 1 != batch->messages.size()))
     return Error{Errc::corrupt, fmt::format("pid {} lacks a record from offset {} on", job_.pid.value, from)};
@@ -155,9 +154,8 @@ void CleaningPass::charge_input() {
 
 // Adds up what the partition is charged for the appends whose last record is in [from, end).
 Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
-  constexpr std::size_t kAppendsPerLookup = 64;
   for (auto next = static_cast<std::uint64_t>(from); std::cmp_less(next, end);) {
-    const auto appends = node_.logs.locate(log_, job_.pid, next, kAppendsPerLookup);
+    const auto appends = node_.logs.locate(log_, job_.pid, next, node_.settings.bounds.read_appends);
     if (!appends) return appends.error();
     if (appends->empty()) return Error{Errc::corrupt, "the index of the log lacks a record"};
     for (const qlog::AppendInfo& append : *appends) {

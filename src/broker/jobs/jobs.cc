@@ -44,7 +44,7 @@ void NodeJobs::start(NodeMetrics* metrics) {
   const Sweep traces{node_, submit_,
                      machine::TraceExpireCommand{settings.traces.retention_us, settings.traces.trim_limit}};
   const StoreScrub scrub{node_, [this](const Error& damage) { abort_on_corruption(node_.store, damage); }};
-  const RedriveRunner redrives(submit_, node_.store, node_.random);
+  const RedriveRunner redrives(submit_, node_.store, node_.random, settings.bounds);
 
   // None of these may wait for the disk.
   jobs_.add("timers", on_the_leader, punctual, Pace::none, &TimerFiring::run, &timers_);
@@ -100,13 +100,13 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
            [this] { return pipeline_.memory().closed(); },
            [this] { return pipeline_.watermark().closed(); }}),
       retention_(
-          node.store, breaches_, node.logs, node.clock, node.random, node.settings.retention, submit_,
-          [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
+          node.store, breaches_, node.logs, node.clock, node.random, node.settings.retention,
+          node.settings.bounds, submit_, [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
           [this] { return pipeline_.sequencer().clock_lead_us(); }, node.log),
       timers_(submit_,
               {state_, node.clock, node.random, [this] { return pipeline_.sequencer().clock_lead_us(); },
                node.log, node.clock.wall_us()},
-              node.settings.timers, node.settings.entry_bytes_max),
+              node.settings.timers, node.settings.entry_bytes_max, node.settings.bounds),
       sampler_(std::bind_front(sample_state, std::cref(node_), std::ref(idle_counts_)),
                node.settings.metrics.sample_us(), node.settings.metrics.series_max) {
   compactor_.set_releases(releases_);

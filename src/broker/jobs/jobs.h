@@ -61,7 +61,7 @@ class NodeJobs {
   const StateReads state_{node_.store};
   Pacer own_pacer_{node_.clock};  // unless the settings have one
   Jobs jobs_;
-  ReleaseTracker releases_{node_.writer_store, node_.logs.layout()};
+  ReleaseTracker releases_{node_.writer_store, node_.logs.layout(), node_.settings.bounds.tracked_releases};
   Compactor compactor_;
   Eraser eraser_{node_, pipeline_, compactor_};
   RowEvictor evictor_;

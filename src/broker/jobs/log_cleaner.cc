@@ -77,7 +77,7 @@ Task<void> LogCleaner::run(Job& job) {
           node_.clock.mono_us() +
           std::max(settings.interval_us, kCleanerRestFactor * (node_.clock.thread_cpu_us() - cpu_us));
     }
-    if (term.passes.size() < kPassesMax) begin_pass(job, term);
+    if (term.passes.size() < node_.settings.bounds.cleaner_passes) begin_pass(job, term);
     if (term.passes.empty()) continue;
     const std::int64_t began_us = node_.clock.mono_us();
     const std::uint64_t written = written_;

@@ -16,8 +16,6 @@ namespace queen::broker {
 // block, so a large partition delays only its own tenant's.
 class LogCleaner {
  public:
-  static constexpr std::size_t kPassesMax = 4;
-
   // The references outlive it. For `majority_lacks_space`, see replica::Replicator.
   LogCleaner(const NodeContext& node, HeldMemory& memory, Submit submit,
              std::function<bool()> majority_lacks_space)
@@ -25,7 +23,7 @@ class LogCleaner {
         memory_(memory),
         submit_(std::move(submit)),
         majority_lacks_space_(std::move(majority_lacks_space)),
-        reader_(node.store, node.logs, node.settings.cipher) {}
+        reader_(node.store, node.logs, node.settings.cipher, nullptr, node.settings.bounds) {}
 
   Task<void> run(Job& job);
   // Thread-safe.

@@ -12,10 +12,12 @@ constexpr std::int64_t kRedrivePauseUs = 2'000;   // before each step; leaves mo
 // A push may have to wait for a step's work, and for its sync. So steps are small where commands are fast,
 // and rare where they are slow: each has the dead letters of this many times the duration of the one before.
 constexpr std::int64_t kStepIntervalFactor = 15, kStepIntervalUsMin = 10 * kMsUs;
-// A selection scans all dead letters of the queue, so it is made to last, at 16 bytes for each id.
-constexpr std::size_t kSelectionSeconds = 60, kSelectionMax = 32'768;
+// A selection scans all dead letters of the queue, so it is made to last.
+constexpr std::size_t kSelectionSeconds = 60;
 // A scan holds up other tenants and retention, so its tenant waits this many times as long for the next one.
 constexpr std::int64_t kScanRestFactor = 4;
+
+static_assert(kDefaultBounds.redrive_step <= machine::RedriveStepCommand::kStep);
 
 }  // namespace
 
@@ -66,7 +68,7 @@ std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Byt
     if (!row) return std::nullopt;
     row->filter.to_us = std::min(row->filter.to_us.value_or(store::kNever), row->created_at);
     selection = select_for_redrive(store_, name.tenant, name.queue, row->filter,
-                                   std::min(row->rate * kSelectionSeconds, kSelectionMax));
+                                   std::min(row->rate * kSelectionSeconds, bounds_.redrive_selection.get()));
     redrive.taken = 0;
     redrive.rate = row->rate;
     const std::int64_t now_us = clock.mono_us();
@@ -75,7 +77,7 @@ std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Byt
   const auto left = std::span(selection.oldest).subspan(redrive.taken);
   const std::int64_t interval_us = std::max(kStepIntervalFactor * redrive.step_took_us, kStepIntervalUsMin);
   const auto count = std::clamp(static_cast<std::size_t>(redrive.rate * interval_us / kSecondUs),
-                                std::size_t{1}, machine::RedriveStepCommand::kStep);
+                                std::size_t{1}, bounds_.redrive_step.get());
   const auto ids = left.first(std::min(left.size(), count));
   machine::RedriveStepCommand step{std::move(name.queue), name.id, std::vector<Uuid>(ids.begin(), ids.end()),
                                    selection.later + left.size() - ids.size(), selection.skipped};

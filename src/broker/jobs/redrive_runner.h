@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "broker/bounds.h"
 #include "broker/pipeline/submit.h"
 #include "broker/query/browse/redrive_selection.h"
 
@@ -13,8 +14,8 @@ namespace queen::broker {
 class RedriveRunner {
  public:
   // The references outlive it.
-  RedriveRunner(Submit submit, const store::SharedStore& store, Random& random)
-      : submit_(std::move(submit)), store_(store), random_(random) {}
+  RedriveRunner(Submit submit, const store::SharedStore& store, Random& random, const Bounds& bounds)
+      : submit_(std::move(submit)), store_(store), random_(random), bounds_(bounds) {}
   Task<void> run(Job& job);
 
  private:
@@ -31,6 +32,7 @@ class RedriveRunner {
   const Submit submit_;
   const store::SharedStore& store_;
   Random& random_;
+  const Bounds& bounds_;
   std::map<Bytes, Redrive> redrives_;                      // by key in `redrives`
   std::map<std::string, std::int64_t> next_scan_mono_us_;  // of the tenants that must wait
 };

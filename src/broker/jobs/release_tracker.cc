@@ -6,15 +6,12 @@
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
-namespace {
 
-void add_release(ReleaseTracker::Releases& to, const ReleaseTracker::Release& release) {
+void ReleaseTracker::add_release(Releases& to, const Release& release) const {
   if (!to || (!to->empty() && to->back() == release)) return;
-  if (to->size() == ReleaseTracker::kReleasesMax) return to.reset();
+  if (to->size() == releases_max_) return to.reset();
   to->push_back(release);
 }
-
-}  // namespace
 
 void ReleaseTracker::before_apply(const machine::Entry& entry) {
   const auto add_deleted = [this](Pid pid) {

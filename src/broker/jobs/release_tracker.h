@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "broker/bounds.h"
 #include "machine/model/effects.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
@@ -18,10 +19,11 @@ class ReleaseTracker {
  public:
   using Release = qlog::CompactionHost::Release;
   using Releases = std::optional<std::vector<Release>>;  // nullopt = any record may have died
-  static constexpr std::size_t kReleasesMax = 16'384;    // more become nullopt
 
-  // `store` outlives it.
-  ReleaseTracker(const store::Store& store, qlog::Layout layout) : store_(store), layout_(layout) {}
+  // `store` outlives it. More than `releases_max` become nullopt.
+  ReleaseTracker(const store::Store& store, qlog::Layout layout,
+                 std::size_t releases_max = kDefaultBounds.tracked_releases)
+      : store_(store), layout_(layout), releases_max_(releases_max) {}
 
   // Call both for each entry, on the apply thread and without the store lock.
   void before_apply(const machine::Entry& entry);
@@ -32,9 +34,11 @@ class ReleaseTracker {
 
  private:
   void add(Pid pid, std::uint64_t end);
+  void add_release(Releases& to, const Release& release) const;
 
   const store::Store& store_;
   const qlog::Layout layout_;
+  const std::size_t releases_max_;
   Releases applying_{std::in_place};
   Mutex mutex_;
   Releases applied_ GUARDED_BY(mutex_){std::in_place};

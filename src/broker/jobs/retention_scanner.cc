@@ -16,8 +16,8 @@ namespace {
 using machine::Completion;
 using machine::Cutoffs;
 
-// Limits how long the scan holds the store lock, which delays apply and the planner.
-constexpr std::size_t kPartitionsPerLock = 256;
+static_assert(kDefaultBounds.retention_moves <= machine::RetentionCommand::kMovesMax);
+
 // A healthy sink holds messages over a limit until its window closes, which is not worth reporting.
 constexpr std::int64_t kLimitsHoldReportedUs = 10 * kMinuteUs;
 
@@ -72,14 +72,16 @@ struct RetentionScanner::Held {
 
 RetentionScanner::RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches,
                                    qlog::QueueLogs& logs, Clock& clock, Random& random,
-                                   RetentionSettings settings, Submit submit, std::function<bool()> stopped,
-                                   std::function<std::int64_t()> clock_lead_us, Logger log)
+                                   RetentionSettings settings, const Bounds& bounds, Submit submit,
+                                   std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us,
+                                   Logger log)
     : store_(store),
       breaches_(breaches),
       logs_(logs),
       clock_(clock),
       random_(random),
       settings_(settings),
+      bounds_(bounds),
       submit_(std::move(submit)),
       stopped_(std::move(stopped)),
       clock_lead_us_(std::move(clock_lead_us)),
@@ -98,7 +100,8 @@ Task<void> RetentionScanner::run(Job& job) {
     co_await job.rest_until(std::min(scan_at_us, catch_up_at_us));
     if (stopped_()) co_return;
     if (catch_up_at_us < scan_at_us) {
-      const auto some = std::span(backlog_).first(std::min(backlog_.size(), kPartitionsPerStep));
+      const auto some =
+          std::span(backlog_).first(std::min(backlog_.size(), bounds_.retention_partitions.get()));
       co_await visit(job, some);
       backlog_.erase(backlog_.begin(), backlog_.begin() + std::ssize(some));
       catch_up_at_us = INT64_MAX;
@@ -108,10 +111,10 @@ Task<void> RetentionScanner::run(Job& job) {
         schedule_->begin_round(log_time_us(), breaches_.take());
         if (backlog_.empty()) ++settled_rounds_;
       }
-      const std::vector<Pid> due = schedule_->next_due(log_time_us(), kPartitionsPerStep);
+      const std::vector<Pid> due = schedule_->next_due(log_time_us(), bounds_.retention_partitions);
       const std::vector<Held> held = co_await visit(job, due);
       for (const Held& one : held) count_held(one);
-      in_round = due.size() == kPartitionsPerStep;
+      in_round = due.size() == bounds_.retention_partitions;
       if (!in_round) holds_.end_round();
       const std::int64_t now_us = clock_.mono_us();
       scan_at_us = in_round ? now_us + std::ssize(due) * kSecondUs / settings_.partitions_per_s
@@ -128,9 +131,10 @@ Task<std::vector<RetentionScanner::Held>> RetentionScanner::visit(Job& job, std:
   std::vector<Held> held;
   PolicyCache cache;
   const std::int64_t now_us = log_time_us();
-  for (std::size_t at = 0; at < pids.size(); at += kPartitionsPerLock) {
+  const std::size_t per_lock = store_.bounds().scan_partitions;
+  for (std::size_t at = 0; at < pids.size(); at += per_lock) {
     const auto view = store_.read();
-    for (const Pid pid : pids.subspan(at, std::min(kPartitionsPerLock, pids.size() - at))) {
+    for (const Pid pid : pids.subspan(at, std::min(per_lock, pids.size() - at))) {
       ++visits_;
       const auto partition = view->partition(pid);
       const Policy* policy = partition ? policy_of(view, partition->queue, cache) : nullptr;
@@ -266,10 +270,9 @@ void RetentionScanner::count_held(const Held& held) {
 
 // Each append that is removed may cost a read of the log, so other jobs get their turn in between.
 Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidates) {
-  constexpr std::size_t kAppendsPerStep = 4'096;
   std::size_t appends = 0;  // an upper bound
   for (const Candidate& candidate : candidates) {
-    if (appends >= kAppendsPerStep) {
+    if (appends >= bounds_.retention_turn_appends) {
       appends = 0;
       co_await job.rest(0);
     }
@@ -286,8 +289,8 @@ Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& can
         schedule_->postpone(store_.read(), candidate.pid, log_time_us(), proposal->hashes_at);
       continue;
     }
-    appends +=
-        std::min(static_cast<std::size_t>(move.log_start - move.log_start_from), settings_.batch_appends);
+    appends += std::min(static_cast<std::size_t>(move.log_start - move.log_start_from),
+                        bounds_.retention_appends.get());
     proposals_.push_back(std::move(*proposal));
   }
 }
@@ -393,13 +396,13 @@ Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::
   Walk out;
   out.start = from;
   for (std::size_t count = 1;;
-       count = std::min(count * kGrowth, settings_.batch_appends + 1 - out.appends.size())) {
+       count = std::min(count * kGrowth, bounds_.retention_appends + 1 - out.appends.size())) {
     auto appends = appends_from(at, out.start, count);
     if (!appends) return appends.error();
     for (Append& append : *appends) {
       const auto is_due = due(append);
       if (!is_due) return is_due.error();
-      out.more = *is_due && out.appends.size() == settings_.batch_appends;
+      out.more = *is_due && out.appends.size() == bounds_.retention_appends;
       if (!*is_due || out.more) {
         out.next_timestamp = append.created_at;
         return out;
@@ -437,7 +440,7 @@ Task<void> RetentionScanner::send(Job& job) {
   command.txn_window_min_us = settings_.txn_window_min_us;
   command.cleanup_us = settings_.cleanup_us;
   command.rows_window = settings_.rows_window;
-  while (!proposals_.empty() && command.moves.size() < machine::RetentionCommand::kMovesMax) {
+  while (!proposals_.empty() && command.moves.size() < bounds_.retention_moves) {
     if (proposals_.front().more) unfinished.push_back(proposals_.front().move.pid);
     command.moves.push_back(std::move(proposals_.front().move));
     proposals_.pop_front();
@@ -446,7 +449,7 @@ Task<void> RetentionScanner::send(Job& job) {
       co_await submit_for(job, submit_(internal_command(std::move(command), clock_, random_)));
   if (failure_of(result)) co_return;
   for (const Pid pid : unfinished)
-    if (backlog_.size() < kBacklogMax) backlog_.push_back(pid);
+    if (backlog_.size() < bounds_.retention_backlog) backlog_.push_back(pid);
 }
 
 void RetentionHolds::add(const std::string& tenant, const std::string& queue, const std::string& sink,

@@ -59,14 +59,14 @@ class RetentionHolds {
 // Steps read the log index from disk, without the store lock.
 class RetentionScanner {
  public:
-  static constexpr std::size_t kPartitionsPerStep = 2'048;
-  static constexpr std::size_t kBacklogMax = 8'192;
   static constexpr std::int64_t kCatchUpUs = 40'000;
 
-  // The scan ends once `stopped` returns true. `clock_lead_us` returns log time minus wall time.
+  // The references outlive it. The scan ends once `stopped` returns true. `clock_lead_us` returns log time
+  // minus wall time.
   RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches, qlog::QueueLogs& logs,
-                   Clock& clock, Random& random, RetentionSettings settings, Submit submit,
-                   std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us, Logger log);
+                   Clock& clock, Random& random, RetentionSettings settings, const Bounds& bounds,
+                   Submit submit, std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us,
+                   Logger log);
 
   // Thread-safe.
   const RetentionHolds& holds() const { return holds_; }
@@ -126,6 +126,7 @@ class RetentionScanner {
   Clock& clock_;
   Random& random_;
   const RetentionSettings settings_;
+  const Bounds& bounds_;
   const Submit submit_;
   const std::function<bool()> stopped_;
   const std::function<std::int64_t()> clock_lead_us_;

@@ -61,7 +61,7 @@ std::vector<store::QueueId> RetentionSchedule::take_changed_queues() {
   std::vector<store::QueueId> changed;
   for (auto queue = queues_.begin(); queue != queues_.end();) {
     const auto view = store_.read();
-    for (std::size_t i = 0; i < kRowsPerStep && queue != queues_.end(); ++i, ++queue)
+    for (std::size_t i = 0; i < store_.bounds().scan_rows && queue != queues_.end(); ++i, ++queue)
       if (lifetimes_of(view, queue->first) != queue->second) changed.push_back(queue->first);
   }
   for (const store::QueueId queue : changed) queues_.erase(queue);

@@ -12,7 +12,6 @@ namespace queen::broker {
 namespace {
 
 constexpr std::uint64_t kPressureDivisor = 8;  // of the budget, under memory pressure
-constexpr std::uint32_t kEvictedRowsPerStep = 2'048;
 constexpr std::int64_t kMaintainEveryUs = 10 * kSecondUs;
 constexpr std::int64_t kHeldRetryUs = 5 * kSecondUs;
 constexpr std::int64_t kIndexRetryUs = kSecondUs;
@@ -86,10 +85,12 @@ std::uint64_t RowEvictor::counted_bytes() {
 // Small steps keep the latency of other commands low. Large ones are for when those do not keep up with
 // pushes, but each can take tens of megabytes. Returns false if a step failed.
 Task<bool> RowEvictor::evict(Job& job) {
+  static_assert(kDefaultBounds.evicted_rows_behind <= machine::EvictRowsCommand::kRowsMax);
+  const Bounds& bounds = node_.settings.bounds;
   bool held = false;
   for (machine::EvictRowsCommand step{older_half_us_, 0, 0};;) {
     const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
-    step.rows_max = behind ? machine::EvictRowsCommand::kRowsMax : kEvictedRowsPerStep;
+    step.rows_max = behind ? bounds.evicted_rows_behind : bounds.evicted_rows;
     const auto result =
         co_await submit_for(job, host_.submit(internal_command(step, node_.clock, node_.random)));
     const auto* out = result ? std::get_if<machine::EvictRowsOutcome>(&result->body) : nullptr;

@@ -15,7 +15,7 @@
 namespace queen::broker {
 namespace {
 
-// Smaller than kRowsPerStep, because a timer or a row of stream state may be large.
+// Fewer than other scans visit, because a timer or a row of stream state may be large.
 constexpr std::size_t kLargeRowsPerStep = 64;
 
 void add_queue_series(const store::SharedStore& store, const store::QueueKey& name, const QueueCounts& counts,
@@ -149,7 +149,8 @@ std::optional<QueueCounts> IdleCounts::find(const store::QueueKey& name) {
 
 // Time alone changes which limit a backlog waits for. A small queue is not worth the memory.
 void IdleCounts::keep(const store::QueueKey& name, const QueueCounts& counts) {
-  if (counts.flows.empty() && counts.partitions > kPartitionsPerStep)
+  constexpr std::int64_t kSmallPartitionsMax = 256;
+  if (counts.flows.empty() && counts.partitions > kSmallPartitionsMax)
     counts_[{name.tenant, name.queue}] = counts;
 }
 

@@ -7,8 +7,6 @@
 namespace queen::broker {
 namespace {
 
-// A step holds the store's read lock, or the checkpoint thread, for about 50 µs.
-constexpr std::uint64_t kRowsPerStepMax = 256;
 // Spreads the work evenly at low rates.
 constexpr std::uint64_t kStepsPerSecond = 10;
 constexpr std::size_t kRowsAtOnce = 4096;
@@ -20,7 +18,8 @@ Task<void> StoreScrub::run(Job& job) {
   const std::uint64_t rows_per_s = node.settings.scrub_rows_per_s;
   if (every_us == 0) co_return;
   Logger log = node.log;
-  const std::size_t step_rows = std::clamp<std::uint64_t>(rows_per_s / kStepsPerSecond, 1, kRowsPerStepMax);
+  const std::size_t step_rows =
+      std::clamp<std::uint64_t>(rows_per_s / kStepsPerSecond, 1, node.settings.bounds.scrub_rows);
   store::Scrub scrub(node.store, node.checkpoint);
   auto rest_us = static_cast<std::int64_t>(node.random.next() % static_cast<std::uint64_t>(every_us));
   while (true) {

@@ -16,11 +16,12 @@
 namespace queen::broker {
 
 TimerFiring::TimerFiring(Submit submit, Dependencies deps, TimerSettings settings,
-                         std::uint64_t entry_bytes_max)
+                         std::uint64_t entry_bytes_max, const Bounds& bounds)
     : submit_(std::move(submit)),
       deps_(std::move(deps)),
       settings_(settings),
-      entry_bytes_max_(entry_bytes_max) {}
+      entry_bytes_max_(entry_bytes_max),
+      bounds_(bounds) {}
 
 void TimerFiring::scheduled(std::int64_t due_us) {
   std::int64_t earliest_us = scheduled_us_;
@@ -50,7 +51,7 @@ Task<void> TimerFiring::run(Job& job) {
     const bool starting = deps_.clock.mono_us() < erasures_until_us;
     waiting.scheduled(scheduled_us_.exchange(store::kNever));
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
-                               starting ? deps_.node_started_at_us : 0, &waiting);
+                               starting ? deps_.node_started_at_us : 0, &waiting, bounds_);
     if (due.tenants.empty()) {
       constexpr std::int64_t kRestPerHeldTimerUs = 2;  // because every step reads them again
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
@@ -93,16 +94,17 @@ constexpr std::uint64_t kTimerWeight = 32 + sizeof(Hash128) + machine::PushBatch
 // Groups timers into one command per tenant and one batch per partition.
 class Step {
  public:
-  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max)
-      : settings_(settings), entry_bytes_max_(entry_bytes_max) {}
+  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max, const Bounds& bounds)
+      : settings_(settings),
+        entry_bytes_max_(entry_bytes_max),
+        bytes_max_(std::min(bounds.timer_fire_bytes.get(), entry_bytes_max)) {}
 
   // Returns false if the timer does not fit in this step.
   bool add(store::TimerKey name, const store::TimerRow& row) {
     const std::string message = row.raw ? raw_message(row.payload) : std::string(row.payload);
     const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
                                  row.producer_sub.value_or(std::string()).size();
-    const std::uint64_t bytes_max = std::min(settings_.fire_bytes_max, entry_bytes_max_);
-    if (count_ > 0 && weight_ + weight > bytes_max) return false;
+    if (count_ > 0 && weight_ + weight > bytes_max_) return false;
     weight_ += weight;
     ++count_;
     machine::TimerFireCommand& fire = command_of(name.tenant);
@@ -179,7 +181,7 @@ class Step {
   }
 
   const TimerSettings& settings_;
-  const std::uint64_t entry_bytes_max_;
+  const std::uint64_t entry_bytes_max_, bytes_max_;
   DueTimers out_;
   std::map<std::string, std::size_t> tenants_;
   std::map<std::tuple<std::string, std::string, std::string>, OpenBatch> batches_;
@@ -264,10 +266,11 @@ void WaitingTimers::scheduled(std::int64_t due_us) {
 }
 
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max, std::int64_t restored_at, WaitingTimers* waiting) {
+                     std::uint64_t entry_bytes_max, std::int64_t restored_at, WaitingTimers* waiting,
+                     const Bounds& bounds) {
   WaitingTimers none;
   return DueSearch{store, now_us, restored_at, waiting != nullptr ? *waiting : none,
-                   Step(settings, entry_bytes_max)}
+                   Step(settings, entry_bytes_max, bounds)}
       .run();
 }
 

@@ -37,13 +37,13 @@ struct WaitingTimers {
   void scheduled(std::int64_t due_us);
 };
 
-// Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
+// Returns the earliest timers due at `now_us` (log time), within the limits of `settings`, `bounds` and
 // `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
 // queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would be
 // delivered. A queue with a maxSize gets as many timers as it has room for.
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
-                     WaitingTimers* waiting = nullptr);
+                     WaitingTimers* waiting = nullptr, const Bounds& bounds = kDefaultBounds);
 
 // Returns a timer's raw payload as JSON: `{"_raw_b64":"…"}`.
 std::string raw_message(BytesView payload);
@@ -60,7 +60,8 @@ class TimerFiring {
     Logger log;
     std::int64_t node_started_at_us = 0;  // wall time
   };
-  TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max);
+  TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max,
+              const Bounds& bounds = kDefaultBounds);
   Task<void> run(Job& job);
   // Reports that a timer due at `due_us` (log time) has been applied. Thread-safe.
   void scheduled(std::int64_t due_us);
@@ -75,6 +76,7 @@ class TimerFiring {
   Dependencies deps_;
   const TimerSettings settings_;
   const std::uint64_t entry_bytes_max_;
+  const Bounds& bounds_;
   std::atomic<Job*> job_{nullptr};
   std::atomic<bool> holding_{false};
   std::atomic<std::int64_t> scheduled_us_{store::kNever};  // the earliest due time since the last step

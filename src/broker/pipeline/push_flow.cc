@@ -11,32 +11,33 @@
 namespace queen::broker {
 namespace {
 
+static_assert(kDefaultBounds.push_slice_fan_out <= machine::kFanOutMax);
+
 using PlannedStatus = machine::PushItemOutcome::Status;
 
-std::span<machine::PushBatch> first_slice(std::span<machine::PushBatch> batches) {
-  constexpr machine::PushWidth kMax{.partitions = 2'048, .queues = 128};
-  if (batches.size() <= kMax.queues) return batches;
+std::span<machine::PushBatch> first_slice(std::span<machine::PushBatch> batches, const Bounds& bounds) {
+  batches = batches.first(std::min(batches.size(), bounds.push_slice_partitions.get()));
+  if (batches.size() <= bounds.push_slice_queues) return batches;
   std::set<std::string_view> queues;
   std::size_t count = 0;
-  for (; count < std::min(batches.size(), kMax.partitions); ++count) {
+  for (; count < batches.size(); ++count) {
     queues.insert(batches[count].queue);
-    if (queues.size() > kMax.queues) break;
+    if (queues.size() > bounds.push_slice_queues) break;
   }
   return batches.first(count);
 }
 
 // Returns the first batches whose queues have few enough groups in total, and at least one.
 std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std::string_view tenant,
-                                            std::span<machine::PushBatch> batches) {
-  constexpr std::size_t kSliceFanOutMax = machine::kFanOutMax / 4;
+                                            std::span<machine::PushBatch> batches, std::size_t fan_out_max) {
   if (batches.size() < 2) return batches;
   const auto view = store.read();
-  if (view->rows(store::Keyspace::groups) * batches.size() <= kSliceFanOutMax) return batches;
+  if (view->rows(store::Keyspace::groups) * batches.size() <= fan_out_max) return batches;
   std::size_t fan_out = 0, count = 0;
   for (; count < batches.size(); ++count) {
     if (const store::Queue* queue = view->find_queue(tenant, batches[count].queue))
       fan_out += static_cast<std::size_t>(view->counters(queue->id).groups);
-    if (fan_out > kSliceFanOutMax) break;
+    if (fan_out > fan_out_max) break;
   }
   return batches.first(std::max<std::size_t>(count, 1));
 }
@@ -46,8 +47,9 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
 std::optional<machine::Command> take_slice(machine::Command& command, std::size_t done,
                                            const Submitter& submitter, const store::SharedStore& store) {
   auto& push = std::get<machine::PushCommand>(command.body);
-  const auto batches =
-      limit_fan_out(store, command.tenant, first_slice(std::span(push.batches).subspan(done)));
+  const Bounds& bounds = submitter.node().settings.bounds;
+  const auto widest = first_slice(std::span(push.batches).subspan(done), bounds);
+  const auto batches = limit_fan_out(store, command.tenant, widest, bounds.push_slice_fan_out);
   if (batches.size() == push.batches.size()) return std::nullopt;
   repack_for_entry(batches);
   machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},

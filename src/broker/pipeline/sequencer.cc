@@ -64,7 +64,7 @@ void Sequencer::start(EntryIndex next, const replica::Factory& make_replicator) 
     checkpoint_if_due();
     apply_committed();
   });
-  store_.set_index_step(settings_.index_step);
+  store_.set_index_step(store_.bounds().index_step);
   replicator_->start();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
@@ -247,7 +247,7 @@ bool Sequencer::has_batch_to_plan() const {
   if (applier_.stalled() || queue_.empty() || in_flight_.size() >= settings_.pipeline) return false;
   if (draining_) return in_flight_.empty();
   return in_flight_.empty() || settings_.raft ||
-         queue_.size() >= std::min(settings_.batch_commands_max, settings_.command_queue_depth) ||
+         queue_.size() >= std::min(settings_.bounds.batch_commands.get(), settings_.command_queue_depth) ||
          queue_.bytes() >= std::min(settings_.pipelined_bytes_min, settings_.batch_bytes_max);
 }
 
@@ -292,7 +292,7 @@ void Sequencer::run_planner() {
 }
 
 void Sequencer::take_batch() {
-  auto skipped = queue_.take_batch(batch_, settings_.batch_commands_max, settings_.batch_bytes_max,
+  auto skipped = queue_.take_batch(batch_, settings_.bounds.batch_commands, settings_.batch_bytes_max,
                                    threads_.apply->clock().mono_us());
   // The callbacks must not run under the lock.
   for (Pending& late : skipped)
@@ -510,7 +510,7 @@ bool Sequencer::apply_is_stalled() const {
 
 machine::StepLimits Sequencer::step_limits() const {
   return {.result_bytes_max = settings_.responses->large_bytes_left(),
-          .work_max = settings_.batch_work_max,
+          .work_max = settings_.bounds.batch_work,
           .groups_max = settings_.groups_per_queue_max,
           .free_bytes = memory_.free_bytes(),
           .tenant_bytes_max = [bytes = settings_.memory.tenant_bytes_max](

@@ -95,7 +95,7 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
         if (pop != nullptr) rounds_max = kLakeRoundsMax;
         co_await resume_on(*node_.threads.readers);
       }
-      const Status read = ColdLog(node_.logs).read(rows.lookups, *rows.into);
+      const Status read = ColdLog(node_.logs, node_.settings.bounds).read(rows.lookups, *rows.into);
       if (read) continue;
       const bool too_many_acks = read.error().code == Errc::full && !acks_of(command).empty();
       const ErrorCode code = too_many_acks ? ErrorCode::bad_request : ErrorCode::internal;

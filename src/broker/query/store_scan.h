@@ -2,6 +2,7 @@
 // A visitor runs under the lock, and may take the store::View as its first parameter.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string>
 
@@ -10,9 +11,6 @@
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
-
-inline constexpr std::size_t kRowsPerStep = 1024;
-inline constexpr std::size_t kPartitionsPerStep = 256;
 
 // Returns null for a deleted partition.
 inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) {
@@ -24,9 +22,14 @@ inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) 
 template <class Key, class Row>
 class RowScan {
  public:
+  // A step visits at most store::Bounds::scan_rows. `rows_per_step` lowers that, for large rows.
   RowScan(const store::SharedStore& store, const store::Table<Key, Row>& table, BytesView prefix,
-          std::size_t rows_per_step = kRowsPerStep)
-      : store_(store), table_(table), rows_per_step_(rows_per_step), prefix_(prefix), from_(prefix) {}
+          std::size_t rows_per_step = SIZE_MAX)
+      : store_(store),
+        table_(table),
+        rows_per_step_(std::min(rows_per_step, store.bounds().scan_rows.get())),
+        prefix_(prefix),
+        from_(prefix) {}
   // The first row is at or above `from`.
   void start_at(BytesView from) { from_ = Bytes(from); }
 
@@ -81,7 +84,7 @@ class PartitionScan {
     const auto view = store_.read();
     for (std::size_t scanned = 0;; ++scanned) {
       const auto pid = next(*view);
-      if (!pid || scanned == kPartitionsPerStep) return pid.has_value();
+      if (!pid || scanned == store_.bounds().scan_partitions) return pid.has_value();
       from_ = Pid{pid->value + 1};
       if (const auto partition = view->partition(*pid);
           partition && !store::call_visitor(view, visit, *pid, *partition))
@@ -119,7 +122,7 @@ void each_name(const store::SharedStore& store, const store::Table<Key, Row>& ta
   const Bytes prefix = table.prefix(tenant);
   for (Bytes from = prefix;;) {
     const auto view = store.read();
-    for (std::size_t step = 0; step < kRowsPerStep; ++step) {
+    for (std::size_t step = 0; step < store.bounds().scan_rows; ++step) {
       const auto key = table.first(view, prefix, from);
       if (!key || !store::call_visitor(view, visit, (*key).*field)) return;
       from = after_name(table.prefix(tenant, (*key).*field));

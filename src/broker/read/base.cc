@@ -56,7 +56,7 @@ Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId
 
 }  // namespace
 
-std::optional<Reader::Bounds> Reader::with_base(const store::View& view, std::optional<Bounds> at) {
+std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::optional<Offsets> at) {
   if (!at || at->log_start == 0) return at;
   const auto base = store::kBases.get(view, at->pid);
   if (!base || std::cmp_equal(base->start, at->log_start)) return at;
@@ -67,10 +67,10 @@ std::optional<Reader::Bounds> Reader::with_base(const store::View& view, std::op
 
 // Reads `at` again, and returns whether its base or its start has changed. It keeps its end, unless a pass
 // has gone beyond that, since the records before it may then all be gone.
-bool Reader::renew(std::optional<Bounds>& at) const {
-  const Bounds old = *at;
+bool Reader::renew(std::optional<Offsets>& at) const {
+  const Offsets old = *at;
   const auto view = store_.read();
-  at = with_base(view, bounds_in(view, old.pid));
+  at = with_base(view, offsets_in(view, old.pid));
   if (!at) return true;
   const bool changed = at->log_start != old.log_start || !at->base != !old.base ||
                        (at->base && at->base->blocks.pid != old.base->blocks.pid);
@@ -83,7 +83,7 @@ bool Reader::renew(std::optional<Bounds>& at) const {
 
 // A pass replaces the base and moves log_start at any time, and the former records then disappear. So a read
 // that fails starts again if that has happened.
-Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Bounds>& at, std::uint64_t from,
+Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Offsets>& at, std::uint64_t from,
                                                               qlog::ReadLimits limits) const {
   while (at && from >= at->first_readable) {
     const bool in_base = at->base && from < at->log_start;
@@ -106,7 +106,7 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Boun
 }
 
 // The log is searched first. Records only move from there to the base, so none is missed.
-Result<Reader::Position> Reader::earlier_in_base(std::optional<Bounds> at, std::int64_t time_us,
+Result<Reader::Position> Reader::earlier_in_base(std::optional<Offsets> at, std::int64_t time_us,
                                                  Position in_log) const {
   for (renew(at); at && at->base;) {
     const auto found = search_base(logs_, log_of(at->pid, at->queue_id), *at->base, time_us);

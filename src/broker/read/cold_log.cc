@@ -1,7 +1,6 @@
 #include "broker/read/cold_log.h"
 
 #include <algorithm>
-#include <array>
 #include <vector>
 
 namespace queen::broker {
@@ -10,10 +9,6 @@ namespace {
 using machine::ColdAppend;
 using machine::ColdData;
 using machine::ColdRead;
-
-constexpr std::size_t kAppendsPerLookup = 256;
-// Search backwards in growing steps, because a repeated ack is nearly always a recent one.
-constexpr std::array<std::int64_t, 3> kLookBackSteps = {1'024, 16'384, 65'536};
 
 }  // namespace
 
@@ -48,7 +43,8 @@ Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left
   std::uint64_t bytes = 0;
   std::int64_t next = lookup.from;
   while (next <= lookup.to && (lookup.bytes_max == 0 || bytes < lookup.bytes_max)) {
-    const auto locations = logs_.locate(log, lookup.pid, static_cast<std::uint64_t>(next), kAppendsPerLookup);
+    const auto locations =
+        logs_.locate(log, lookup.pid, static_cast<std::uint64_t>(next), bounds_.located_appends);
     if (!locations) return locations.error();
     if (locations->empty()) break;
     for (const qlog::AppendInfo& location : *locations) {
@@ -75,7 +71,7 @@ Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left
       facts.appends.insert_or_assign({lookup.pid, base}, std::move(append));
       next = static_cast<std::int64_t>(location.end);
     }
-    if (locations->size() < kAppendsPerLookup ||
+    if (locations->size() < bounds_.located_appends ||
         static_cast<std::int64_t>(locations->back().base_offset) > lookup.to)
       break;
   }
@@ -89,7 +85,9 @@ Status ColdLog::look_back(const machine::AckCommand& ack, machine::AckOutcome& o
     std::vector<std::size_t> items = look_back.items;
     const ColdRead& range = look_back.range;
     std::int64_t to = range.to;
-    for (const std::int64_t step : kLookBackSteps) {
+    // Search backwards in growing steps, because a repeated ack is nearly always a recent one.
+    const std::int64_t nearest = bounds_.look_back_messages;
+    for (const std::int64_t step : {nearest, 16 * nearest, range.to - range.from + 1}) {
       if (items.empty() || to < range.from) break;
       ColdRead part = range;
       part.from = std::max(range.from, range.to - step + 1);

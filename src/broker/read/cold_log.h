@@ -5,6 +5,7 @@
 #include <span>
 
 #include "base/result.h"
+#include "broker/bounds.h"
 #include "machine/model/cold_read.h"
 #include "machine/model/commands.h"
 #include "qlog/queue_logs.h"
@@ -14,7 +15,9 @@ namespace queen::broker {
 // Thread-safe. Blocks on the disk: do not call it on a pipeline thread or under the store lock.
 class ColdLog {
  public:
-  explicit ColdLog(qlog::QueueLogs& logs) : logs_(logs) {}
+  // The arguments outlive it.
+  explicit ColdLog(qlog::QueueLogs& logs, const Bounds& bounds = kDefaultBounds)
+      : logs_(logs), bounds_(bounds) {}
 
   // Adds the results of the lookups to `facts`. A corrupt append is added without hashes; the error is
   // reported when its messages are read. Errors: full (over kMessagesMax), corrupt (an index), unavailable.
@@ -32,6 +35,7 @@ class ColdLog {
                       machine::ColdData& facts) const;
 
   qlog::QueueLogs& logs_;
+  const Bounds& bounds_;
 };
 
 }  // namespace queen::broker

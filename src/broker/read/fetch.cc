@@ -56,7 +56,7 @@ void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, 
 }  // namespace
 
 // A partition that does not exist is empty.
-void Reader::describe(const std::optional<Bounds>& at, const FetchEntry& entry, FetchEntryResponse& result) {
+void Reader::describe(const std::optional<Offsets>& at, const FetchEntry& entry, FetchEntryResponse& result) {
   result = {};
   if (at) result = {"", {}, at->end, at->log_start, at->first_readable, at->id};
   result.compacted = at && at->base;
@@ -67,8 +67,8 @@ void Reader::describe(const std::optional<Bounds>& at, const FetchEntry& entry, 
 
 RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntry& entry,
                                       std::uint64_t bytes_max, const FetchLimits& limits,
-                                      std::optional<Bounds> at, FetchEntryResponse& result) const {
-  const qlog::ReadLimits most{at->end, kMessagesMax, bytes_max, entry.whole_appends,
+                                      std::optional<Offsets> at, FetchEntryResponse& result) const {
+  const qlog::ReadLimits most{at->end, bounds_.read_messages, bytes_max, entry.whole_appends,
                               entry.stored_batches ? at->log_start : UINT64_MAX};
   auto batch = limits.log_only ? read_log(at, entry.offset, most) : read_with_base(at, entry.offset, most);
   if (!batch) return log_error(batch.error());
@@ -86,7 +86,7 @@ RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntr
 RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<const FetchEntry> entries,
                                           const FetchLimits& limits) const {
   FetchResults out(entries.size());
-  std::vector<std::optional<Bounds>> bounds(entries.size());
+  std::vector<std::optional<Offsets>> offsets(entries.size());
   {
     // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
     const auto view = store_.read();
@@ -96,9 +96,9 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
         out[i].error = kUnknownQueue;
         continue;
       }
-      bounds[i] = bounds_in(view, view->find_partition(queue->id, entries[i].partition));
-      if (!limits.log_only) bounds[i] = with_base(view, std::move(bounds[i]));
-      describe(bounds[i], entries[i], out[i]);
+      offsets[i] = offsets_in(view, view->find_partition(queue->id, entries[i].partition));
+      if (!limits.log_only) offsets[i] = with_base(view, std::move(offsets[i]));
+      describe(offsets[i], entries[i], out[i]);
     }
   }
   // The entries may request up to 8 GiB, or each a message of any size, so they share the limits.
@@ -111,7 +111,7 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
     if (!out[i].error.empty() || entry.bounds_only || entry.offset == out[i].high_watermark) continue;
     const std::uint64_t bytes_max =
         std::max<std::uint64_t>(std::min({left, response_left, entry.bytes_max}), 1);
-    if (const auto fetched = fetch_one(tenant, entry, bytes_max, limits, bounds[i], out[i]); !fetched) {
+    if (const auto fetched = fetch_one(tenant, entry, bytes_max, limits, offsets[i], out[i]); !fetched) {
       // A fetch of one queue fails as a whole, which sends the client to a node that may have the key.
       const auto same_queue = [&entry](const FetchEntry& other) { return other.queue == entry.queue; };
       if (fetched.error().code != ErrorCode::encryption_key_missing ||
@@ -194,12 +194,12 @@ Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& te
                                                            const OffsetEntry& entry,
                                                            const Resume& resume) const {
   OffsetEntryResponse out;
-  std::optional<Bounds> at;
+  std::optional<Offsets> at;
   {
     const auto view = store_.read();
     const store::Queue* queue = view->find_queue(tenant, entry.queue);
     if (queue != nullptr && queue->row)
-      at = with_base(view, bounds_in(view, view->find_partition(queue->id, entry.partition)));
+      at = with_base(view, offsets_in(view, view->find_partition(queue->id, entry.partition)));
     else
       out.error = kUnknownQueue;
   }

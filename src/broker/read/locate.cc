@@ -184,10 +184,9 @@ Task<RequestResult<std::vector<MessageLocation>>> Reader::newest(const NewestQue
 }
 
 // Searches the append rows first, because the evicted ones must be read from the log.
-RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Bounds& at,
+RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Offsets& at,
                                                                std::string_view transaction_id,
                                                                FunctionRef<bool()> is_late) const {
-  constexpr std::size_t kAppendRowsPerStep = 256, kLocatedPerStep = 64;
   std::optional<std::int64_t> found;
   const auto search = [&, hash = xxh3_128(transaction_id)](std::int64_t base, BytesView hashes) {
     if (const auto index = AppendIds{hashes}.find(transaction_id, hash))
@@ -196,7 +195,7 @@ RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Bounds& at,
   std::int64_t evicted_end = 0;
   for (std::optional next = static_cast<std::int64_t>(at.log_start); next && !found;) {
     const auto view = store_.read();
-    for (std::size_t i = 0; i < kAppendRowsPerStep && next && !found; ++i) {
+    for (std::size_t i = 0; i < bounds_.find_append_rows && next && !found; ++i) {
       const auto append = view->next_append(at.pid, *next);
       if (append) search(append->base, append->hashes);
       next = append ? std::optional(append->end + 1) : std::nullopt;
@@ -206,7 +205,7 @@ RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Bounds& at,
   const LogId log = log_of(at.pid, at.queue_id);
   for (std::uint64_t next = at.log_start; !found && std::cmp_less(next, evicted_end);) {
     if (is_late()) return RequestError{ErrorCode::timeout, "timed out searching the partition's log"};
-    const auto appends = logs_.locate(log, at.pid, next, kLocatedPerStep);
+    const auto appends = logs_.locate(log, at.pid, next, bounds_.read_appends);
     if (!appends) return log_error(appends.error());
     if (appends->empty()) break;
     for (auto append = appends->begin(); append != appends->end() && !found; ++append) {
@@ -224,7 +223,7 @@ Task<RequestResult<std::optional<MessageLocation>>> Reader::find(Pid pid, std::s
                                                                  FunctionRef<bool()> is_late,
                                                                  const Resume& resume) const {
   std::optional<MessageLocation> out;
-  const auto at = bounds_of(pid);
+  const auto at = offsets_of(pid);
   if (!at) co_return out;
   const auto offset = find_in_log(*at, transaction_id, is_late);
   if (!offset) co_return offset.error();

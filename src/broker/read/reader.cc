@@ -56,37 +56,37 @@ void append_messages(Messages& to, qlog::ReadBatch batch) {
   to.buffers.insert(to.buffers.end(), batch.buffers.begin(), batch.buffers.end());
 }
 
-std::optional<Reader::Bounds> Reader::bounds_in(const store::View& view, std::optional<Pid> pid) {
+std::optional<Reader::Offsets> Reader::offsets_in(const store::View& view, std::optional<Pid> pid) {
   const auto row = pid ? view.partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
-  return Bounds{*pid,
-                row->uuid,
-                view.queue(row->queue)->hash,
-                static_cast<std::uint64_t>(store::first_readable(view, *row)),
-                static_cast<std::uint64_t>(row->log_start),
-                static_cast<std::uint64_t>(row->last_offset + 1)};
+  return Offsets{*pid,
+                 row->uuid,
+                 view.queue(row->queue)->hash,
+                 static_cast<std::uint64_t>(store::first_readable(view, *row)),
+                 static_cast<std::uint64_t>(row->log_start),
+                 static_cast<std::uint64_t>(row->last_offset + 1)};
 }
 
-std::optional<Reader::Bounds> Reader::bounds_of(Pid pid) const {
-  return bounds_in(store_.read(), pid);
+std::optional<Reader::Offsets> Reader::offsets_of(Pid pid) const {
+  return offsets_in(store_.read(), pid);
 }
 
 bool Reader::retains(Pid pid, std::int64_t offset) const {
-  const auto at = bounds_of(pid);
+  const auto at = offsets_of(pid);
   return at && std::cmp_less_equal(at->log_start, offset);
 }
 
 // Returns nullopt if the log does not retain `from`. The start may have passed it since `at` was read, which
 // looks like a gap or damage. `at` then gets the new start and keeps its end, or is emptied if the partition
 // has been deleted.
-Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Bounds>& at, std::uint64_t from,
+Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Offsets>& at, std::uint64_t from,
                                                         const qlog::ReadLimits& limits) const {
   if (!at || from < at->log_start) return std::optional<qlog::ReadBatch>();
   auto batch = logs_.read(log_of(at->pid, at->queue_id), at->pid, from, limits);
   const bool consecutive =
       batch && !batch->messages.empty() && batch->messages.back().offset - from + 1 == batch->messages.size();
   if (!consecutive) {
-    const auto now = bounds_of(at->pid);
+    const auto now = offsets_of(at->pid);
     if (!now) {
       at.reset();
       return std::optional<qlog::ReadBatch>();
@@ -102,7 +102,7 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Bounds>& a
 Task<RequestResult<Reader::Position>> Reader::first_at_or_after(Pid pid, std::uint64_t from,
                                                                 std::int64_t time_us,
                                                                 const Resume& resume) const {
-  const auto at = bounds_of(pid);
+  const auto at = offsets_of(pid);
   Position out{at ? std::max(from, at->log_start) : from};
   if (at && out.offset < at->end) {
     const auto end = static_cast<std::int64_t>(at->end);
@@ -126,14 +126,14 @@ Task<RequestResult<Reader::Position>> Reader::first_at_or_after(Pid pid, std::ui
 
 Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, const Resume& resume,
                                                   Visit visit) const {
-  std::optional<Bounds> at;
+  std::optional<Offsets> at;
   std::string tenant;
   {
     const auto view = store_.read();
-    at = bounds_in(view, pid);
+    at = offsets_in(view, pid);
     if (at) tenant = queue_of_partition(view, pid)->tenant;
   }
-  const auto batch = read_log(at, range.from, {range.end, kMessagesMax, range.bytes_max, true});
+  const auto batch = read_log(at, range.from, {range.end, bounds_.read_messages, range.bytes_max, true});
   if (!batch && batch.error().code != Errc::corrupt) co_return log_error(batch.error());
   if (batch && *batch && !(*batch)->messages.empty())
     co_return visit_batch(tenant, range.from, **batch, visit);
@@ -187,7 +187,8 @@ Messages Reader::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std
   const LogId log = log_of(pid, queue_id);
   std::uint64_t next = first;
   for (std::uint64_t bytes = 0; next <= last && bytes < bytes_max; bytes = out.bytes()) {
-    const auto left = static_cast<std::uint32_t>(std::min<std::uint64_t>(last - next + 1, kMessagesMax));
+    const auto left =
+        static_cast<std::uint32_t>(std::min<std::uint64_t>(last - next + 1, bounds_.read_messages));
     auto batch = logs_.read(log, pid, next, {last + 1, left, bytes_max - bytes});
     if (!batch || batch->messages.empty() || batch->messages.front().offset != next) break;
     if (next != first && batch->messages.front().frame.payload.size() > bytes_max - bytes) break;

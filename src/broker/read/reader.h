@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/function_ref.h"
+#include "broker/bounds.h"
 #include "broker/history/history.h"
 #include "broker/query/payload_decryptor.h"
 #include "broker/query/stats/partition_stats.h"
@@ -59,10 +60,12 @@ class Reader {
  public:
   // The arguments outlive it. `cipher` is null on a node without a key. Without `history` there is no lake.
   Reader(const store::SharedStore& store, qlog::QueueLogs& logs,
-         const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr)
-      : store_(store), logs_(logs), decryptor_(cipher, store), history_(history) {}
+         const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr,
+         const Bounds& bounds = kDefaultBounds)
+      : store_(store), logs_(logs), decryptor_(cipher, store), history_(history), bounds_(bounds) {}
 
   const store::SharedStore& store() const { return store_; }
+  const Bounds& bounds() const { return bounds_; }
   const PayloadDecryptor& decryptor() const { return decryptor_; }
 
   // See QueryService. The `resume` of read() must have a `post`.
@@ -136,7 +139,7 @@ class Reader {
 
  private:
   class NewestScan;
-  struct Bounds {
+  struct Offsets {
     Pid pid;
     Uuid id;
     std::uint64_t queue_id = 0;
@@ -146,7 +149,6 @@ class Reader {
   struct AppendStart {
     std::int64_t base = 0, created_at = 0;
   };
-  static constexpr std::uint32_t kMessagesMax = 10'000;  // in one read of the log
 
   static RequestError log_error(const Error& error) { return {ErrorCode::internal, error.what}; }
   template <class T>
@@ -163,32 +165,33 @@ class Reader {
   std::optional<PartitionHistory> history_of(Pid pid) const {
     return history_ != nullptr ? history_->of(pid) : std::nullopt;
   }
-  static std::optional<Bounds> bounds_in(const store::View& view, std::optional<Pid> pid);
-  std::optional<Bounds> bounds_of(Pid pid) const;
-  Result<std::optional<qlog::ReadBatch>> read_log(std::optional<Bounds>& at, std::uint64_t from,
+  static std::optional<Offsets> offsets_in(const store::View& view, std::optional<Pid> pid);
+  std::optional<Offsets> offsets_of(Pid pid) const;
+  Result<std::optional<qlog::ReadBatch>> read_log(std::optional<Offsets>& at, std::uint64_t from,
                                                   const qlog::ReadLimits& limits) const;
-  static std::optional<Bounds> with_base(const store::View& view, std::optional<Bounds> at);
-  bool renew(std::optional<Bounds>& at) const;
-  Result<Position> earlier_in_base(std::optional<Bounds> at, std::int64_t time_us, Position in_log) const;
-  Result<std::optional<qlog::ReadBatch>> read_with_base(std::optional<Bounds>& at, std::uint64_t from,
+  static std::optional<Offsets> with_base(const store::View& view, std::optional<Offsets> at);
+  bool renew(std::optional<Offsets>& at) const;
+  Result<Position> earlier_in_base(std::optional<Offsets> at, std::int64_t time_us, Position in_log) const;
+  Result<std::optional<qlog::ReadBatch>> read_with_base(std::optional<Offsets>& at, std::uint64_t from,
                                                         qlog::ReadLimits limits) const;
   Result<std::optional<AppendStart>> append_at(Pid pid, std::uint64_t queue_id, std::int64_t offset) const;
   Scanned visit_batch(const std::string& tenant, std::uint64_t from, const qlog::ReadBatch& batch,
                       Visit visit) const;
 
-  static void describe(const std::optional<Bounds>& at, const FetchEntry& entry, FetchEntryResponse& result);
+  static void describe(const std::optional<Offsets>& at, const FetchEntry& entry, FetchEntryResponse& result);
   RequestResult<void> fetch_one(const std::string& tenant, const FetchEntry& entry, std::uint64_t bytes_max,
-                                const FetchLimits& limits, std::optional<Bounds> at,
+                                const FetchLimits& limits, std::optional<Offsets> at,
                                 FetchEntryResponse& result) const;
   void continue_in_log(const std::string& tenant, FetchEntry entry, FetchEntryResponse& result,
                        std::uint64_t& left) const;
-  RequestResult<std::optional<std::int64_t>> find_in_log(const Bounds& at, std::string_view transaction_id,
+  RequestResult<std::optional<std::int64_t>> find_in_log(const Offsets& at, std::string_view transaction_id,
                                                          FunctionRef<bool()> is_late) const;
 
   const store::SharedStore& store_;
   qlog::QueueLogs& logs_;
   PayloadDecryptor decryptor_;
   const History* history_;
+  const Bounds& bounds_;
 };
 
 }  // namespace queen::broker

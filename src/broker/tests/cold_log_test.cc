@@ -38,7 +38,7 @@ class TestNode {
     settings_.disk_high_pct = 100;
     settings_.durable_every_us = 50'000;
     settings_.retention.interval_us = 5'000;
-    settings_.retention.batch_appends = 7;
+    settings_.bounds.retention_appends.shrink_to(7);
     settings_.retention.rows_window = rows_window;
     open();
   }

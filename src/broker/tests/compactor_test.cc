@@ -282,7 +282,7 @@ TEST_F(TrackedCompaction, ScansAllFilesOfTheLogAfterADeletion) {
 }
 
 TEST_F(TrackedCompaction, ScansAllFilesAfterTooManyReleases) {
-  for (std::size_t i = 0; i <= ReleaseTracker::kReleasesMax; ++i) {
+  for (std::size_t i = 0; i <= kDefaultBounds.tracked_releases; ++i) {
     announce(watermark(i % 2 == 0 ? 1 : 2));
     releases_.after_apply();
   }

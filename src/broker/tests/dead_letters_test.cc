@@ -98,7 +98,7 @@ TEST_F(DeadLettersTest, ArePagedWithTheTotalOfAll) {
 // More than one step of the scan.
 TEST_F(DeadLettersTest, CountsAcrossScanSteps) {
   partition(1, "a", "p");
-  const std::uint64_t count = 3 * kRowsPerStep + 1;
+  const std::uint64_t count = 3 * store::Bounds().scan_rows + 1;
   for (std::uint64_t i = 1; i <= count; ++i) add_dead_letter(i, 1, "a", "g", static_cast<std::int64_t>(i));
   std::uint64_t total = 0;
   EXPECT_EQ(page({}, {1, 0}, &total), Numbers{count});

@@ -36,7 +36,7 @@ class RetentionScan : public ::testing::Test {
   }
   void begin() {
     scanner_.emplace(
-        store_, breaches_, *logs_, clock_, random_, settings_,
+        store_, breaches_, *logs_, clock_, random_, settings_, bounds_,
         submit_to([this](machine::Command submitted, Callback<machine::Outcome> done) {
           auto command = std::get<machine::RetentionCommand>(submitted.body);
           commands_.push_back(command);
@@ -127,6 +127,7 @@ class RetentionScan : public ::testing::Test {
   machine::Planner planner_{store_};
   LimitBreaches breaches_{store_};
   RetentionSettings settings_;
+  Bounds bounds_;
   std::optional<RetentionScanner> scanner_;
   std::vector<machine::RetentionCommand> commands_;
   std::vector<std::pair<machine::RetentionCommand, Callback<machine::Outcome>>> held_;
@@ -262,7 +263,7 @@ TEST_F(RetentionScan, HoldsTheProposalsOfOneStepAtMost) {
   begin();
   executor_.run_for(30 * kSecond);
   ASSERT_EQ(held_.size(), 1U);
-  EXPECT_EQ(scanner_->visits(), RetentionScanner::kPartitionsPerStep);
+  EXPECT_EQ(scanner_->visits(), bounds_.retention_partitions.get());
   defer_responses_ = false;
   auto [command, done] = std::move(held_.front());
   run(std::move(command));
@@ -273,7 +274,7 @@ TEST_F(RetentionScan, HoldsTheProposalsOfOneStepAtMost) {
 }
 
 TEST_F(RetentionScan, RevisitsBackloggedPartitionAfter40Ms) {
-  settings_.batch_appends = 100;
+  bounds_.retention_appends.shrink_to(100);
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   for (int i = 0; i < 250; ++i) push({"a"});
   begin();
@@ -507,7 +508,7 @@ TEST_F(RetentionScan, AProposalDoesNotOutliveTheLimitThatItWasMadeFor) {
 }
 
 TEST_F(RetentionScan, ALongPartitionComesDownToItsLimitWithinARound) {
-  settings_.batch_appends = 20;
+  bounds_.retention_appends.shrink_to(20);
   for (int i = 0; i < 200; ++i) push({"a"});
   configure({{"retentionMessages", 5}});
   begin();

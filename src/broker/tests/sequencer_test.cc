@@ -90,7 +90,7 @@ class SequencerTest : public ::testing::Test {
 
 TEST_F(SequencerTest, NoMoreEntriesThanThePipelineAreInFlight) {
   settings_.pipeline = 2;
-  settings_.batch_commands_max = 1;
+  settings_.bounds.batch_commands.shrink_to(1);
   open();
   for (int i = 0; i < 10; ++i) put("k" + std::to_string(i));
   // All these entries are of one size, whatever groups they were written in.
@@ -131,7 +131,7 @@ TEST_F(SequencerTest, PlansDuringASyncOnlyOnceEnoughIsQueued) {
 
 TEST_F(SequencerTest, AFullCommandQueueMakesCallersWait) {
   settings_.pipeline = 1;
-  settings_.batch_commands_max = 1;
+  settings_.bounds.batch_commands.shrink_to(1);
   settings_.command_queue_depth = 4;
   open();
   for (int i = 0; i < 20; ++i) put("k" + std::to_string(i));
@@ -143,7 +143,7 @@ TEST_F(SequencerTest, AFullCommandQueueMakesCallersWait) {
 
 TEST_F(SequencerTest, RejectsBeyondTwiceTheQueueDepth) {
   settings_.pipeline = 1;
-  settings_.batch_commands_max = 1;
+  settings_.bounds.batch_commands.shrink_to(1);
   settings_.command_queue_depth = 4;
   open();
   for (int i = 0; i < 30; ++i) put("k" + std::to_string(i), clock_.mono_us() + 60'000'000);
@@ -158,7 +158,7 @@ TEST_F(SequencerTest, RejectsBeyondTwiceTheQueueDepth) {
 // Deadlines apply even while the disk is stalled.
 TEST_F(SequencerTest, SerialCommandsBeyondTheDepthEndAtTheirOwnDeadlines) {
   settings_.pipeline = 1;
-  settings_.batch_commands_max = 1;
+  settings_.bounds.batch_commands.shrink_to(1);
   settings_.command_queue_depth = 4;
   open();
   put("held");

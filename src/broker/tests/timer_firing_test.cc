@@ -55,13 +55,16 @@ std::vector<qlog::MessageFrame> frames_of(const machine::PushBatch& batch) {
 
 class DueTimersTest : public ::testing::Test {
  protected:
-  DueTimers due(std::int64_t now) { return due_timers(store_, now, settings_, entry_bytes_max_); }
+  DueTimers due(std::int64_t now) {
+    return due_timers(store_, now, settings_, entry_bytes_max_, 0, nullptr, bounds_);
+  }
   std::vector<std::string> keys(std::int64_t now) {
     const DueTimers step = due(now);
     return step.tenants.empty() ? std::vector<std::string>() : keys_of(step.tenants.front().fire);
   }
   store::Store store_;
   TimerSettings settings_;
+  Bounds bounds_;
   std::uint64_t entry_bytes_max_ = 96ULL << 20;
 };
 
@@ -116,9 +119,9 @@ TEST_F(DueTimersTest, StepRespectsCountAndByteLimits) {
   settings_.fire_batch = 3;
   EXPECT_THAT(keys(9), ElementsAre("0", "1", "2"));
   settings_.fire_batch = 256;
-  settings_.fire_bytes_max = 700;
+  bounds_.timer_fire_bytes.shrink_to(700);
   EXPECT_THAT(keys(9), ElementsAre("0", "1"));
-  settings_.fire_bytes_max = 1;
+  bounds_.timer_fire_bytes.shrink_to(1);
   EXPECT_THAT(keys(9), ElementsAre("0"));
 }
 

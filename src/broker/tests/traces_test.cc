@@ -77,7 +77,7 @@ TEST_F(TracesTest, AreListedNewestFirstWithTheTotal) {
 
 // More than one step of the scan.
 TEST_F(TracesTest, CountsAcrossScanSteps) {
-  const std::size_t count = 2 * kRowsPerStep + 5;
+  const std::size_t count = 2 * store::Bounds().scan_rows + 5;
   for (std::size_t i = 0; i < count; ++i) trace("t" + std::to_string(i % 3), Pid{1}, {"n"});
   EXPECT_EQ(data_of(traces_.by_name(kOwner, "n", {1, 0})),
             std::to_string(count) + " of " + std::to_string(count));
@@ -102,8 +102,8 @@ TEST_F(TracesTest, NamesAreListedInOrderWithTheirMessages) {
 
 // One more name than a step of the scan covers.
 TEST_F(TracesTest, CountsNamesAcrossScanSteps) {
-  for (std::size_t i = 0; i <= kRowsPerStep; ++i) trace("t", Pid{1}, {"n" + std::to_string(i)});
-  EXPECT_EQ(traces_.names(kOwner, {1, 0}).total, kRowsPerStep + 1);
+  for (std::size_t i = 0; i <= store::Bounds().scan_rows; ++i) trace("t", Pid{1}, {"n" + std::to_string(i)});
+  EXPECT_EQ(traces_.names(kOwner, {1, 0}).total, store::Bounds().scan_rows + 1);
 }
 
 TEST_F(TracesTest, IncludeQueuePartitionAndTransactionId) {

@@ -74,7 +74,7 @@ class WriteStallTest : public ::testing::Test {
     settings.directory = directory_ + "/" + std::to_string(node);
     settings.disk_high_pct = 100;
     settings.logs.prealloc_bytes = 0;
-    settings.batch_commands_max = 1;
+    settings.bounds.batch_commands.shrink_to(1);
     settings.memory = {kLimitBytes, 85, 75, [] { return 0; }};
     settings.checkpoint_home = &checkpoints_[node];
     replica::RaftSettings& raft = settings.raft.emplace();

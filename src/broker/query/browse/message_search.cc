@@ -135,7 +135,7 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
     return !is_full() && !((expanded || decoded) && must_stop());
   };
   const Reader::ScanRange range{static_cast<std::uint64_t>(at_.offset), static_cast<std::uint64_t>(end),
-                                kReadBytes};
+                                reader_.bounds().search_read_bytes};
   const auto scanned = co_await reader_.scan(at_.pid, range, resume_, examine);
   if (!scanned) co_return scanned.error();
   if (key_error) co_return *std::move(key_error);

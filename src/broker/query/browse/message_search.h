@@ -60,11 +60,9 @@ struct SearchThread {
 };
 
 // One step, on the search thread. It blocks on the disk, holds the store lock for one partition's row at a
-// time, and keeps about kReadBytes of messages in memory, or one larger append.
+// time, and keeps about Bounds::search_read_bytes of messages in memory, or one larger append.
 class MessageSearch {
  public:
-  static constexpr std::uint64_t kReadBytes = 256 << 10;
-
   // Returns the view of a decrypted match, or nullopt if its partition has been deleted.
   using Describe = FunctionRef<std::optional<MessageView>(Pid pid, const Message& message)>;
 

@@ -153,7 +153,7 @@ std::vector<PositionResponse> GroupReads::requested_positions(
   std::vector<PositionResponse> out;
   out.reserve(requested.size());
   while (out.size() < requested.size()) {
-    const std::size_t end = std::min(requested.size(), out.size() + kRowsPerStep);
+    const std::size_t end = std::min(requested.size(), out.size() + store_.bounds().scan_rows);
     const auto view = store_.read();
     for (std::size_t i = out.size(); i < end; ++i) {
       const auto pid = store::pid_of(view, tenant, requested[i].queue, requested[i].partition);
