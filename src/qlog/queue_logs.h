@@ -19,6 +19,7 @@
 #include "base/log.h"
 #include "base/result.h"
 #include "disk/disk.h"
+#include "qlog/bounds.h"
 #include "qlog/format/record.h"
 #include "qlog/verify/scrub.h"
 
@@ -74,6 +75,8 @@ struct Options {
   bool keeps_all_cuts = false;  // otherwise a new cut removes the oldest ones
   // If not 0, what follows unreadable bytes counts as a record only with this Stamp::marker.
   std::uint64_t marker = 0;
+
+  Bounds bounds = {};
 };
 
 // The state of the logs as recorded by the last store checkpoint.

@@ -53,13 +53,13 @@ class CompactionImpl final : public LogCompaction {
   DirectoryBuilder directories_{logs_, [this] { return host_.should_continue(); }};
   std::int64_t next_release_us_ = 0;
   std::vector<Removal> removals_;
+  const std::uint32_t steps_max_ = logs_.shared().options.bounds.idle_steps;
   LogId next_;                   // where the next pass resumes
   bool marker_written_ = false;  // the REMOVED marker is durable
 };
 
 namespace {
 
-constexpr std::uint32_t kStepsMax = 64;  // seals and removals per pass
 // On a full disk, smaller files still wait for their age, because a seal takes blocks for two new files.
 constexpr std::uint64_t kEarlySealBytesMin = 64 << 10;
 // An index that is not searched for this long has its resident pages released.
@@ -102,7 +102,7 @@ Result<IdleReport> CompactionImpl::idle_pass(std::int64_t now_us, const SealLimi
   for (std::size_t i = 0; i < ids.size(); ++i) {
     const LogId id = ids[(static_cast<std::size_t>(start) + i) % ids.size()];
     next_ = id;
-    if (report.sealed + report.removed + planned >= kStepsMax) return report;
+    if (report.sealed + report.removed + planned >= steps_max_) return report;
     if (logs_.poisoned() || !host_.should_continue()) return report;
     const auto log = logs_.find(id);
     if (!log) continue;
@@ -154,7 +154,7 @@ bool CompactionImpl::plan_removal(Log& log) {
 
 Status CompactionImpl::finish_removals(IdleReport& report) {
   for (auto next = removals_.begin(); next != removals_.end();) {
-    if (logs_.poisoned() || !host_.should_continue() || report.removed >= kStepsMax) break;
+    if (logs_.poisoned() || !host_.should_continue() || report.removed >= steps_max_) break;
     if (next->checkpoints_begun >= host_.checkpoints_durable()) {
       ++next;
       continue;
@@ -244,7 +244,7 @@ void CompactionImpl::sweep(LogId log) {
 Result<bool> CompactionImpl::purge_pass(std::int64_t now_us) {
   const auto unsealed = reclaimer_.request_seals();
   std::uint32_t steps = 0;
-  for (auto log = unsealed.begin(); log != unsealed.end() && steps < kStepsMax && !logs_.poisoned(); ++log) {
+  for (auto log = unsealed.begin(); log != unsealed.end() && steps < steps_max_ && !logs_.poisoned(); ++log) {
     const auto sealed = seal(**log, now_us);
     if (!sealed) return sealed;
     if (*sealed) ++steps;

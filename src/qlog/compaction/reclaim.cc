@@ -10,8 +10,6 @@ namespace queen::qlog::detail {
 namespace {
 
 constexpr std::size_t kSampleRecords = 32;
-// Lookups are batched because the host holds a lock that blocks apply while it serves them.
-constexpr std::size_t kLookupBatchSize = 256;
 
 // The copy is synced in chunks, so that the writer's syncs never queue behind a whole file of dirty pages.
 constexpr std::size_t kPieceBytes = 4ULL << 20;
@@ -56,10 +54,7 @@ Status copy_records(SharedState& shared, const FileKey& from, const std::vector<
   return copier.flush();
 }
 
-constexpr std::uint32_t kFilesMax = 256;
-constexpr std::uint64_t kLookupsMax = 262'144;
 constexpr std::int64_t kPassUs = 200'000;
-constexpr std::size_t kLogsMax = 4096;  // per pass; most logs have no sealed file and are cheap to visit
 // Delay before a file is examined again.
 constexpr std::int64_t kRecheckUs = 5'000'000;
 // Each live partition costs a lookup of about a microsecond, so this keeps the scans of a file to 1% of a
@@ -91,8 +86,9 @@ bool LivenessScan::expired(const IndexRecord& record,
 
 double LivenessScan::sample_dead_pct(CompactionHost& host, ReclaimBudget& budget) const {
   const std::size_t left = index_->count() - dead_prefix_;
-  const std::size_t count = std::min({kSampleRecords, left, budget.lookups_left});
-  if (count == 0) return 100;
+  const std::size_t count = std::min(kSampleRecords, left);
+  // A smaller sample could miss the dead records in every pass. The complete scan can be suspended.
+  if (count == 0 || count > budget.lookups_left) return 100;
   std::vector<IndexRecord> sample;
   std::vector<Pid> pids;
   for (std::size_t i = 0; i < count; ++i) {
@@ -126,7 +122,7 @@ std::vector<LivenessScan::Run> LivenessScan::next_runs(std::size_t limit) const 
 bool LivenessScan::advance(CompactionHost& host, ReclaimBudget& budget) {
   while (at_ < index_->count()) {
     if (budget.spent()) return false;
-    const auto runs = next_runs(std::min(kLookupBatchSize, budget.lookups_left));
+    const auto runs = next_runs(std::min(budget.lookups_at_once, budget.lookups_left));
     std::vector<Pid> pids;
     pids.reserve(runs.size());
     for (const auto& run : runs) pids.push_back(run.pid);
@@ -248,7 +244,7 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
 }
 
 Reclaimer::Reclaimer(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings)
-    : logs_(logs), host_(host), settings_(settings) {
+    : logs_(logs), host_(host), settings_(settings), bounds_(logs.shared().options.bounds) {
   for (const LogId id : logs_.log_ids())
     if (const auto log = logs_.find(id))
       for (const auto file : log->obsolete_files()) unlisted_.emplace_back(id, file);
@@ -260,7 +256,10 @@ double Reclaimer::min_dead_pct() const {
 
 ReclaimReport Reclaimer::pass() {
   report_ = {};
-  budget_ = {.lookups_left = kLookupsMax, .deadline_us = now() + kPassUs, .clock = settings_.clock};
+  budget_ = {.lookups_left = bounds_.reclaim_lookups,
+             .lookups_at_once = bounds_.reclaim_lookups_at_once,
+             .deadline_us = now() + kPassUs,
+             .clock = settings_.clock};
   if (!settings_.reclaim || stopped()) return report_;
   for (const auto& key : std::exchange(dropped_, {})) logs_.shared().drop(key);
   hide_obsolete();
@@ -271,7 +270,7 @@ ReclaimReport Reclaimer::pass() {
     examine_unlisted();
     walk();
   }
-  report_.lookups = kLookupsMax - budget_.lookups_left;
+  report_.lookups = bounds_.reclaim_lookups - budget_.lookups_left;
   return report_;
 }
 
@@ -302,7 +301,7 @@ void Reclaimer::hide_obsolete() {
 
 void Reclaimer::unlink_obsolete() {
   std::erase_if(obsolete_, [&](const ObsoleteFile& obsolete) {
-    return obsolete.hidden && report_.unlinked < kFilesMax && !stopped() && unlink(obsolete);
+    return obsolete.hidden && report_.unlinked < bounds_.reclaim_files && !stopped() && unlink(obsolete);
   });
 }
 
@@ -390,7 +389,7 @@ std::int64_t Reclaimer::newest_released_us(const CompactionHost::Release& releas
 // Re-examines files that were obsolete but not yet unlinked when the node last stopped. A file that turns out
 // to have live records is kept.
 void Reclaimer::examine_unlisted() {
-  for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < kFilesMax; --left) {
+  for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < bounds_.reclaim_files; --left) {
     const auto [id, file_id] = unlisted_.front();
     unlisted_.pop_front();
     const std::uint64_t floor = host_.recovery_floor().value;  // read first, as in walk_log()
@@ -412,7 +411,7 @@ void Reclaimer::examine_unlisted() {
 
 void Reclaimer::walk() {
   bool began_round = false;
-  for (std::size_t logs = 0; logs < kLogsMax && !stopped(); ++logs) {
+  for (std::size_t logs = 0; logs < bounds_.reclaim_logs && !stopped(); ++logs) {
     if (walk_.at >= walk_.logs.size()) {
       if (began_round) return;
       began_round = true;
@@ -434,7 +433,7 @@ bool Reclaimer::walk_log(Log& log) {
     if (file.id <= walk_.last_file_id || lists_file(obsolete, file.id)) continue;
     if (file.highest_seq > floor) continue;  // its entries may still be replayed, read or truncated
     if (!is_candidate(log.key_of(file))) continue;
-    if (report_.examined >= kFilesMax || budget_.spent()) return false;
+    if (report_.examined >= bounds_.reclaim_files || budget_.spent()) return false;
     walk_.last_file_id = file.id;
     if (!examine(log, file)) return false;
   }

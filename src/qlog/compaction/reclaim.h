@@ -18,6 +18,7 @@ namespace queen::qlog::detail {
 // The work remaining to one reclaim pass.
 struct ReclaimBudget {
   std::uint64_t lookups_left = 0;
+  std::uint64_t lookups_at_once = 0;
   std::int64_t deadline_us = 0;  // monotonic
   Clock* clock = nullptr;
 
@@ -170,6 +171,7 @@ class Reclaimer {
   QueueLogsImpl& logs_;
   CompactionHost& host_;
   const CompactionSettings& settings_;
+  const Bounds& bounds_;
 
   std::deque<std::pair<LogId, std::uint32_t>> unlisted_;  // examined before all other files
   std::vector<ObsoleteFile> obsolete_;

@@ -9,10 +9,6 @@
 namespace queen::qlog::detail {
 namespace {
 
-constexpr std::size_t kBuildFilesMin = 16;
-constexpr std::size_t kBuildFilesMax = 64;  // per build, not counting merged directories
-constexpr std::uint64_t kMergedRowsMax = 8'000'000;
-constexpr std::size_t kLogsPerPass = 4096;
 constexpr std::size_t kWriteBytes = 1ULL << 20;
 
 // Returns the next row of one index or one existing directory, in ascending order.
@@ -134,7 +130,8 @@ void DirectoryBuilder::pass() {
     round_ = logs_.log_ids();
     at_ = 0;
   }
-  for (std::size_t left = kLogsPerPass; left > 0 && at_ < round_.size() && should_continue_(); --left) {
+  for (std::size_t left = logs_.shared().options.bounds.directory_logs;
+       left > 0 && at_ < round_.size() && should_continue_(); --left) {
     const auto log = logs_.find(round_[at_++]);
     if (log && !failed_.contains(log->id()) && maybe_build(*log)) return;
   }
@@ -145,8 +142,9 @@ bool DirectoryBuilder::maybe_build(Log& log) {
   drop_stale(log);
   const std::uint64_t swaps = log.swaps();
   const auto sealed = log.sealed_files();
-  Plan next = plan(*sealed, *log.directories());
-  if (next.files.size() < kBuildFilesMin) return false;
+  const Bounds& bounds = logs_.shared().options.bounds;
+  Plan next = plan(*sealed, *log.directories(), bounds);
+  if (next.files.size() < bounds.uncovered_files) return false;
   next.swaps = swaps;
   auto done = build(log, next);
   // A build that failed because a file was concurrently changed or removed is retried later.
@@ -158,19 +156,19 @@ bool DirectoryBuilder::maybe_build(Log& log) {
 
 // Picks the first long enough run of files that no directory covers, and merges in adjacent older directories
 // less than twice its size. This keeps the number of directories logarithmic in the number of files.
-DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed,
-                                              const SealedDirectories& directories) {
+DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed, const SealedDirectories& directories,
+                                              const Bounds& bounds) {
   Plan plan;
   auto dir = directories.begin();
   for (const auto& file : sealed) {
     while (dir != directories.end() && file.id > (*dir)->last()) ++dir;
     const bool covered = dir != directories.end() && (*dir)->covers(file.id);
-    if (covered && plan.files.size() >= kBuildFilesMin) break;
+    if (covered && plan.files.size() >= bounds.uncovered_files) break;
     if (covered) plan.files.clear();
     if (!covered) plan.files.push_back(file);
-    if (plan.files.size() == kBuildFilesMax) break;
+    if (plan.files.size() == bounds.uncovered_files + bounds.directory_extra_files) break;
   }
-  if (plan.files.size() < kBuildFilesMin) return plan;
+  if (plan.files.size() < bounds.uncovered_files) return plan;
   std::size_t files = plan.files.size();
   std::uint64_t rows = 0;
   auto before = std::ranges::lower_bound(directories, plan.files.front().id, {},
@@ -181,7 +179,7 @@ DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed,
     const bool has_gap = std::ranges::any_of(
         sealed, [&](const SealedFile& file) { return file.id > older->last() && file.id < next; });
     rows += older->rows();
-    if (has_gap || older->files().size() >= 2 * files || rows > kMergedRowsMax) break;
+    if (has_gap || older->files().size() >= 2 * files || rows > bounds.directory_merged_rows) break;
     files += older->files().size();
     next = older->first();
     plan.merged.insert(plan.merged.begin(), older);

@@ -29,7 +29,7 @@ class DirectoryBuilder {
 
   bool maybe_build(Log& log);
   void drop_stale(Log& log);
-  static Plan plan(const SealedFiles& sealed, const SealedDirectories& directories);
+  static Plan plan(const SealedFiles& sealed, const SealedDirectories& directories, const Bounds& bounds);
   Status build(Log& log, const Plan& plan);
   Status publish(Log& log, const Plan& plan, const DirectoryHeader& header);
   void replace(Log& log, const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built)

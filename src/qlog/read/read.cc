@@ -11,8 +11,6 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Limits the index records copied per acquisition of Log::mutex_.
-constexpr std::size_t kRunRecordsMax = 32;
 // A read that takes this long is assumed to have missed the page cache, and turns on read-ahead.
 constexpr std::int64_t kSlowReadUs = 100;
 constexpr std::uint64_t kReadAheadBytesMax = 4ULL << 20;
@@ -105,8 +103,9 @@ class PartitionReader {
       // The index that run_ continues in may belong to a file that has been replaced or truncated.
       const std::uint64_t swaps = log_.swaps();
       if (std::exchange(swaps_, swaps) != swaps) run_ = {};
-      auto run = log_.find_next(run_, {.pid = pid_.value, .offset = next_},
-                                std::min<std::size_t>(limits_.messages_max, kRunRecordsMax));
+      auto run =
+          log_.find_next(run_, {.pid = pid_.value, .offset = next_},
+                         std::min<std::size_t>(limits_.messages_max, shared_.options.bounds.read_records));
       if (!run && log_.swaps() != swaps_) continue;
       if (!run && batch_.empty()) return std::move(run).error();
       if (!run || run->records.empty()) break;
@@ -208,9 +207,6 @@ Status QueueLogsImpl::replay(const std::function<Status(const RecoveredEntry&)>&
 
 namespace {
 
-// Limits the index records copied per acquisition of Log::mutex_.
-constexpr std::size_t kLookupRecordsMax = 256;
-
 AppendInfo append_info_of(const IndexRecord& at) {
   const std::size_t overhead = kRecordFixedBytes + std::size_t{16} * at.count;
   return {.base_offset = at.base_offset,
@@ -280,7 +276,8 @@ Result<std::vector<AppendInfo>> QueueLogsImpl::locate(LogId log, Pid pid, std::u
   if (found == nullptr) return appends;
   RecordRun last;
   for (std::uint64_t next = from_offset; appends.size() < appends_max;) {
-    const std::size_t limit = std::min(appends_max - appends.size(), kLookupRecordsMax);
+    const std::size_t limit =
+        std::min(appends_max - appends.size(), shared_->options.bounds.lookup_records.get());
     auto run = retry_on_file_swap(
         *found, [&] { return found->find_next(last, {.pid = pid.value, .offset = next}, limit); });
     if (!run) return std::move(run).error();

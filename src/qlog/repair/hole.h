@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "qlog/bounds.h"
 #include "qlog/index/index_file.h"
 #include "qlog/queue_logs.h"
 
@@ -70,11 +71,12 @@ struct RecordRange {
 // The files that a log must have, with their lengths (0 = unknown). The directory alone cannot tell a file
 // that compaction has removed from one that was lost.
 using ExpectedFiles = std::map<std::uint32_t, std::uint64_t>;
-// Reads the records from `first_seq` to `last_seq`, and stops at the first seq after 4 MiB. It needs no open
-// logs, tolerates damage, and may run while the logs are in use. Blocks. Errors: unavailable.
+// Reads the records from `first_seq` to `last_seq`, and stops at the first seq after
+// Bounds::repair_page_bytes. It needs no open logs, tolerates damage, and may run while the logs are in use.
+// Blocks. Errors: unavailable.
 Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root, LogId log,
                                       const ExpectedFiles& expected, std::uint64_t first_seq,
-                                      std::uint64_t last_seq);
+                                      std::uint64_t last_seq, const Bounds& bounds = {});
 
 // Fills `hole` from `range`, which covers its seqs. `committed` is what the range's node knew to be committed
 // before it read them. Later records are used only if `term_at`, which is this node's, shows that they are

@@ -10,12 +10,11 @@ namespace queen::qlog {
 namespace detail {
 namespace {
 
-constexpr std::size_t kRangePageBytes = 4ULL << 20;
-
 // The other node replaces what an intact range lacks by padding, so every doubt must clear `intact`.
 class RangeReader {
  public:
-  RangeReader(std::uint64_t first_seq, std::uint64_t last_seq) : first_seq_(first_seq), last_seq_(last_seq) {}
+  RangeReader(std::uint64_t first_seq, std::uint64_t last_seq, std::size_t page_bytes)
+      : first_seq_(first_seq), last_seq_(last_seq), page_bytes_(page_bytes) {}
 
   // `next_first_seq` is that of the following file, or nullopt for the active file.
   Status read(disk::File& file, const FileHeader& header, std::optional<std::uint64_t> next_first_seq,
@@ -59,7 +58,7 @@ class RangeReader {
   bool add(const ScanResult& found) {
     const Record& record = found.record;
     end_loss(record.seq);
-    const bool page_full = range_.records.size() >= kRangePageBytes && record.seq != added_seq_;
+    const bool page_full = range_.records.size() >= page_bytes_ && record.seq != added_seq_;
     if (page_full && record.seq <= last_seq_) range_.next_seq = added_seq_ + 1;
     finished_ = page_full || record.seq > last_seq_;
     if (finished_) return false;
@@ -71,6 +70,7 @@ class RangeReader {
   }
 
   const std::uint64_t first_seq_, last_seq_;
+  const std::size_t page_bytes_;
   RecordRange range_;
   std::uint64_t seq_ = 0;  // the lowest that the next record can have
   std::uint64_t added_seq_ = 0;
@@ -120,18 +120,18 @@ Result<RecordRange> QueueLogsImpl::read_record_range(LogId id, std::uint64_t fir
     for (const auto& file : log->files())
       if (file.bytes == kFileHeaderBytes || (file.highest_seq >= first_seq && file.first_seq <= last_seq))
         expected[file.id] = file.bytes;
-  return qlog::read_record_range(shared_->disk, shared_->options.directory, id, expected, first_seq,
-                                 last_seq);
+  return qlog::read_record_range(shared_->disk, shared_->options.directory, id, expected, first_seq, last_seq,
+                                 shared_->options.bounds);
 }
 
 }  // namespace detail
 
 Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root, LogId log,
                                       const ExpectedFiles& expected, std::uint64_t first_seq,
-                                      std::uint64_t last_seq) {
+                                      std::uint64_t last_seq, const Bounds& bounds) {
   const auto files = detail::list_range_files(disk, root, log);
   if (!files) return files.error();
-  detail::RangeReader reader(first_seq, last_seq);
+  detail::RangeReader reader(first_seq, last_seq, bounds.repair_page_bytes);
   for (std::size_t i = 0; i < files->size() && (*files)[i].first_seq <= last_seq && !reader.finished(); ++i) {
     const auto next_first_seq =
         i + 1 < files->size() ? std::optional((*files)[i + 1].first_seq) : std::nullopt;

@@ -13,7 +13,6 @@ namespace queen::qlog {
 namespace detail {
 namespace {
 
-constexpr std::size_t kTailPageBytes = 4ULL << 20;
 constexpr std::uint64_t kTailBlockBytes = 4096;
 
 using TailPaths = std::map<TailFile, std::string>;
@@ -120,13 +119,13 @@ Result<TailPaths> list_tail(const TailDirectories& at, const TailQuery& query) {
   return paths;
 }
 
-// Adds the records of one file to a page, of which `page_bytes` are used.
+// Adds the records of one file to a page, which has room for `bytes_left` more.
 Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& query, TailPage& page,
-                std::size_t& page_bytes) {
+                std::size_t& bytes_left) {
   const TailFile& id = from.file;
   TailRun& run = page.runs.emplace_back(TailRun{id, false, {}});
   FileScanner scanner(file, file.bytes(), from.position);
-  while (page_bytes < kTailPageBytes) {
+  while (bytes_left > 0) {
     const auto found = scanner.next();
     if (!found) return found.error();
     if (found->outcome == Scan::record) {
@@ -134,7 +133,7 @@ Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& que
       if (id.cut == 0 && record.seq > query.last_seq) return {};
       if (id.id != 0 && (record.seq < query.first_seq || record.stamp.marker != query.marker)) continue;
       append_record(run.records, record, record.body);
-      page_bytes += found->bytes;
+      bytes_left -= std::min<std::size_t>(bytes_left, found->bytes);
       continue;
     }
     const auto garbage = first_non_zero(file, file.bytes(), scanner.position());
@@ -155,11 +154,12 @@ Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& que
 }  // namespace
 }  // namespace detail
 
-Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& query) {
+Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& query,
+                           std::size_t page_bytes) {
   const auto paths = detail::list_tail(directories, query);
   if (!paths) return paths.error();
   TailPage page;
-  std::size_t bytes = 0;
+  std::size_t bytes_left = page_bytes;
   for (auto each = paths->lower_bound(query.from.file); each != paths->end() && !page.more; ++each) {
     const auto& [id, path] = *each;
     auto file = detail::SalvagedFile::open(directories.disk, path);
@@ -168,7 +168,7 @@ Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& 
     if (!file) continue;
     const std::uint64_t from = std::max<std::uint64_t>(id == query.from.file ? query.from.position : 0,
                                                        id.cut == 0 ? kFileHeaderBytes : 0);
-    if (auto done = detail::read_run(*file, {id, from}, query, page, bytes); !done)
+    if (auto done = detail::read_run(*file, {id, from}, query, page, bytes_left); !done)
       return std::move(done).error();
   }
   // A disk that has failed as a whole may come back with all its records.

@@ -58,9 +58,10 @@ struct TailDirectories {
   std::string logs, cuts;
 };
 
-// Returns about 4 MiB of records at most, or one larger record, in the order of TailFile. It needs no open
-// logs, and skips damage, which includes whatever the disk repeatedly fails to read. Blocks. Errors:
+// Returns `page_bytes` of records at most, plus the rest of the last one, in the order of TailFile. It needs
+// no open logs, and skips damage, which includes whatever the disk repeatedly fails to read. Blocks. Errors:
 // unavailable (the process lacks resources, or the whole disk has failed).
-Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& query);
+Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& query,
+                           std::size_t page_bytes);
 
 }  // namespace queen::qlog

@@ -35,7 +35,7 @@ class Tail : public ::testing::Test {
     std::string text;
     for (TailPage page{{}, true}; page.more; ++pages_) {
       auto next = read_tail({node_.disk, node_.options.directory, "/data/cut"},
-                            {first_seq, last_seq, page.next, kMarker});
+                            {first_seq, last_seq, page.next, kMarker}, 4 << 20);
       if (!next) return "error";
       page = std::move(*next);
       for (const TailRun& run : page.runs) {

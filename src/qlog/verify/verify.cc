@@ -11,6 +11,7 @@
 
 #include "base/hash.h"
 #include "base/message_content.h"
+#include "qlog/bounds.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
@@ -89,8 +90,6 @@ namespace {
 constexpr std::size_t kSectorBytes = 512;
 // Position in the header of the row count, which is followed by the file count.
 constexpr std::size_t kRowsAt = 16;
-// A node builds a directory once this many files are uncovered (index/directory_builder.cc).
-constexpr std::size_t kUncoveredFilesMax = 16;
 
 bool all_zeros(BytesView bytes) {
   return bytes.find_first_not_of('\0') == BytesView::npos;
@@ -269,7 +268,7 @@ void DirectoryCheck::report_uncovered(const LogImage& image) const {
     run = covered ? 0 : run + 1;
     longest = std::max(longest, run);
   }
-  if (longest >= kUncoveredFilesMax)
+  if (longest >= Bounds().uncovered_files)
     policy_.report(Severity::note, {FindingKind::directory_file_coverage, log_directory(root_, log_), {}},
                    fmt::format("{} sealed files have no directory file: the node will build one", longest));
 }

@@ -47,7 +47,7 @@ RaftNode::RaftNode(const Parts& parts)
       tail_repair_({context_,
                     peers_,
                     parts.loader,
-                    {parts.raft.disk, parts.raft.directory},
+                    {parts.raft.disk, parts.raft.directory, parts.raft.settings.bounds.tail_page_bytes},
                     parts.raft.recovered.sole_cut}),
       offers_(context_, parts.snapshots,
               {parts.on_snapshot_failed, [this](const SnapshotOffer& offer) { install(offer); },

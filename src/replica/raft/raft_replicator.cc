@@ -24,7 +24,8 @@ class RaftReplicator final : public Replicator, private Cluster {
         snapshots_(Snapshots::make(
             {parts_.disk, parts_.directory, parts_.snapshot_storage, *snapshot_thread_, parts_.random,
              [this](NodeId to, BytesView bytes) { return links_.send(to, SnapshotData{bytes}); },
-             host_.log.with_target("raft"), parts_.crash_points, parts_.settings.snapshot_bytes_per_s})),
+             host_.log.with_target("raft"), parts_.crash_points, parts_.settings.snapshot_bytes_per_s,
+             parts_.settings.bounds})),
         repair_({parts_.settings, *snapshot_thread_, links_, parts_.random, host_.log.with_target("raft")},
                 repaired_node()),
         node_({host_, parts_, *thread_, *loader_, links_, *snapshots_, [this] { examine_all_files(); }}) {}
@@ -112,7 +113,7 @@ class RaftReplicator final : public Replicator, private Cluster {
             [this] { return node_.log().applied(); },
             parts_.applied_term_at,
             [this] { return status().membership; },
-            {parts_.disk, parts_.directory},
+            {parts_.disk, parts_.directory, parts_.settings.bounds.tail_page_bytes},
             [this] { return node_.tail_repair().on_asked(); }};
   }
   void repair_damaged_files() {

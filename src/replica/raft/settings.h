@@ -8,6 +8,7 @@
 
 #include "machine/model/effects.h"
 #include "peer/transport.h"
+#include "replica/bounds.h"
 
 namespace queen::config {
 class Reader;
@@ -48,6 +49,7 @@ struct RaftSettings {
   std::uint64_t cache_bytes_max = 128ULL << 20;
   std::uint64_t promote_lag_max = 1000;    // entries
   std::uint64_t snapshot_bytes_per_s = 0;  // of each snapshot that this node receives; 0 = no limit
+  Bounds bounds = {};
 
   // Returns the node that should lead, or 0 for any. Thread-safe. If it is empty, the groups take the voters
   // in turn.

@@ -10,8 +10,6 @@
 namespace queen::replica {
 namespace {
 
-constexpr std::uint64_t kLoadBytes = 4ULL << 20;
-constexpr std::uint64_t kLoadEntriesMax = 4096;
 constexpr std::int64_t kLoadRetryUs = 20'000;
 
 // The proposer's decoded form about doubles what an entry without payloads takes.
@@ -19,8 +17,9 @@ std::uint64_t memory_of(const LogEntry& entry) {
   return 512 + entry.bytes + entry.entry.size() + 256 * entry.messages.size();
 }
 
-Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex first, EntryIndex last) {
-  auto stored = logs.read_entries(first, last, kLoadBytes);
+Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex first, EntryIndex last,
+                                          std::uint64_t bytes_max) {
+  auto stored = logs.read_entries(first, last, bytes_max);
   if (!stored) return std::move(stored).error();
   std::deque<EntryPtr> out;
   for (qlog::StoredEntry& each : *stored) {
@@ -31,10 +30,6 @@ Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex firs
   return out;
 }
 
-// Committed entries beyond this, or beyond half of a smaller cache, stay on the disk until apply has caught
-// up.
-constexpr std::uint64_t kUnappliedBytesMax = 32ULL << 20;
-constexpr std::uint64_t kDeliveryBytes = 4ULL << 20;
 // Kept on every node, so that a new leader rarely has to read the disk.
 constexpr std::uint64_t kCacheBytesMin = 4ULL << 20;
 constexpr std::int64_t kPurgeIntervalUs = 2'000'000;
@@ -76,14 +71,15 @@ std::vector<EntryPtr> EntryReader::read(EntryIndex first, EntryIndex last, std::
     if (!loaded.empty()) loaded.pop_front();
   }
   if (next <= last)
-    load(next, EntryIndex{std::min({last.value, cached.value - 1, next.value + kLoadEntriesMax})});
+    load(next,
+         EntryIndex{std::min({last.value, cached.value - 1, next.value + source_.bounds.load_entries})});
   return out;
 }
 
 void EntryReader::load(EntryIndex first, EntryIndex last) {
   if (std::exchange(loaded_->loading, true)) return;
   source_.loader.post([&source = source_, weak = std::weak_ptr(loaded_), first, last] {
-    auto entries = load_entries(source.logs, first, last);
+    auto entries = load_entries(source.logs, first, last, source.bounds.load_bytes);
     const std::int64_t delay_us = entries ? 0 : kLoadRetryUs;
     source.thread.post_after(delay_us, [&source, weak, first, entries = std::move(entries)]() mutable {
       const auto loaded = weak.lock();
@@ -119,7 +115,8 @@ std::optional<RaftMessage> AppendStream::next(const Consensus& consensus) {
     reset();
     return std::nullopt;
   }
-  if (may_send_entries) append.entries = reader_.read(EntryIndex{next_}, EntryIndex{end_ - 1}, kMessageBytes);
+  if (may_send_entries)
+    append.entries = reader_.read(EntryIndex{next_}, EntryIndex{end_ - 1}, bounds_.append_bytes);
   if (!std::exchange(requested_, false) && append.entries.empty()) return std::nullopt;
   if (append.entries.empty()) return append;
   next_ += append.entries.size();
@@ -149,7 +146,11 @@ RaftLog::RaftLog(RaftContext& context, const PeerTracker& peers, Parts parts, Ev
       parts_(std::move(parts)),
       events_(std::move(events)),
       cache_(parts_.writer.last),
-      source_{cache_, parts_.writer.logs, context.thread, parts_.loader,
+      source_{cache_,
+              parts_.writer.logs,
+              context.settings.bounds,
+              context.thread,
+              parts_.loader,
               [this](EntryIndex first, const Status& status) { on_loaded(first, status); }},
       delivered_(parts_.applied),
       applied_(parts_.applied.value),
@@ -221,10 +222,14 @@ void RaftLog::deliver(EntryIndex commit) {
   for (const EntryIndex done = applied(); !unapplied_.empty() && unapplied_.front().last <= done;
        unapplied_.pop_front())
     unapplied_bytes_ -= unapplied_.front().bytes;
-  const std::uint64_t bytes_max =
-      std::clamp(context_.settings.cache_bytes_max / 2, kDeliveryBytes, kUnappliedBytesMax);
+
+  // With a small cache, fewer entries may wait for apply.
+  const Bounds& bounds = context_.settings.bounds;
+  const std::uint64_t cached_max =
+      std::max(context_.settings.cache_bytes_max / 2, bounds.delivery_bytes.get());
+  const std::uint64_t bytes_max = std::min(cached_max, bounds.unapplied_bytes.get());
   while (delivered_ < commit && unapplied_bytes_ < bytes_max) {
-    auto entries = delivery_reader_.read(EntryIndex{delivered_.value + 1}, commit, kDeliveryBytes);
+    auto entries = delivery_reader_.read(EntryIndex{delivered_.value + 1}, commit, bounds.delivery_bytes);
     if (entries.empty()) return;
     delivered_ = entries.back()->index;
     Delivery& delivery = unapplied_.emplace_back(Delivery{.last = delivered_});

@@ -12,6 +12,7 @@
 
 #include "base/async/executor.h"
 #include "disk/disk.h"
+#include "replica/bounds.h"
 #include "replica/log_entry.h"
 #include "replica/log_writer.h"
 #include "replica/raft/consensus/consensus.h"
@@ -49,6 +50,7 @@ class EntryReader {
   struct Source {
     const EntryCache& cache;
     qlog::QueueLogs& logs;
+    const Bounds& bounds;
     Executor& thread;  // the Raft thread
     Executor& loader;  // may block on the disk
     // A load that began at `first` has ended. After `busy`, it is tried again by the next read().
@@ -76,10 +78,7 @@ class EntryReader {
 // Valid for one term of leadership. Use it on the Raft thread.
 class AppendStream {
  public:
-  static constexpr std::uint64_t kMessageBytes = 1ULL << 20;  // a larger entry is sent alone
-  static constexpr std::uint64_t kWindowBytes = 16ULL << 20;
-
-  explicit AppendStream(const EntryReader::Source& source) : reader_(source) {}
+  explicit AppendStream(const EntryReader::Source& source) : bounds_(source.bounds), reader_(source) {}
 
   // See ConsensusHost::replicate().
   void request(const RaftMessage& append, std::uint64_t count);
@@ -94,8 +93,9 @@ class AppendStream {
   struct Sent {
     std::uint64_t last = 0, bytes = 0;
   };
-  std::uint64_t window_bytes() const { return probing_ ? 1 : kWindowBytes; }
+  std::uint64_t window_bytes() const { return probing_ ? 1 : bounds_.append_window_bytes.get(); }
 
+  const Bounds& bounds_;
   EntryReader reader_;
   RaftMessage append_;  // the latest request
   // Entries in [first_, next_) were sent, and those in [next_, end_) are still to be sent. All 0 after

@@ -202,7 +202,7 @@ LogRepair::Node BootRepair::node() {
           [this] { return EntryIndex{parts_.durable.durable_index}; },
           [this](EntryIndex index) { return applied_term_at(parts_.store, index); },
           [this] { return membership_; },
-          {parts_.directory.disk, parts_.directory.path},
+          {parts_.directory.disk, parts_.directory.path, parts_.directory.settings.bounds.tail_page_bytes},
           [version = parts_.random.next() | 1] { return version; }};
 }
 
@@ -222,7 +222,7 @@ Result<qlog::RecordRange> BootRepair::read_records(const RecordRequest& request)
   if (const auto listed = parts_.durable.files.find(request.log); listed != parts_.durable.files.end())
     for (const std::uint32_t id : listed->second) expected[id] = 0;
   return qlog::read_record_range(parts_.directory.disk, parts_.logs.directory, request.log, expected,
-                                 request.first_seq, request.last_seq);
+                                 request.first_seq, request.last_seq, parts_.logs.bounds);
 }
 
 Status BootRepair::on_message(NodeId from, Bytes bytes) {

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "replica/bounds.h"
 #include "replica/raft/peers/peer_message.h"
 
 namespace queen::replica {
@@ -10,6 +11,7 @@ namespace queen::replica {
 struct TailReader {
   disk::Disk& disk;
   std::string directory;
+  std::size_t page_bytes = Bounds().tail_page_bytes;
 
   // `version` is that of the response. Blocks. Errors: see qlog::read_tail().
   Result<TailResponse> read(const TailRequest& request, std::uint64_t version) const;

@@ -13,15 +13,17 @@ constexpr std::uint64_t kStagedUnsyncedBytesMax = 16ULL << 20;
 
 }  // namespace
 
+static_assert(Bounds().chunk_bytes <= kChunkBytesMax && Bounds().chunk_pieces <= kChunkPiecesMax);
+
 Status ChunkedFiles::add(const TreeEntry& entry) {
   if (entry.kind != TreeEntry::Kind::file) return {};
   const auto size = file_bytes(disk_, entry.path);
   if (!size) return size.error();
   std::uint64_t offset = 0;
   do {
-    const std::uint64_t bytes = std::min<std::uint64_t>(*size - offset, kChunkBytesMax);
-    if (chunks_.empty() || chunks_.back().pieces == kChunkPiecesMax ||
-        chunks_.back().bytes + bytes > kChunkBytesMax)
+    const std::uint64_t bytes = std::min<std::uint64_t>(*size - offset, chunk_bytes_max_);
+    if (chunks_.empty() || chunks_.back().pieces == pieces_max_ ||
+        chunks_.back().bytes + bytes > chunk_bytes_max_)
       chunks_.push_back({.first_file = files_.size(), .first_offset = offset});
     ++chunks_.back().pieces;
     chunks_.back().bytes += bytes;
@@ -42,7 +44,7 @@ Result<Chunk> ChunkedFiles::read(std::uint64_t number) const {
     const std::uint64_t offset = piece == 0 ? extent.first_offset : 0;
     const auto file = disk_.open(directory_ + "/" + path, disk::Open::read);
     if (!file) return file.error();
-    Bytes bytes(std::min<std::uint64_t>(size - offset, kChunkBytesMax), '\0');
+    Bytes bytes(std::min<std::uint64_t>(size - offset, chunk_bytes_max_), '\0');
     if (const auto got = (*file)->pread(offset, bytes); !got) return got.error();
     chunk.pieces.push_back({path, offset, std::move(bytes)});
   }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "disk/disk.h"
+#include "replica/bounds.h"
 #include "replica/raft/snapshot/file_tree.h"
 #include "replica/raft/snapshot/snapshot_format.h"
 
@@ -19,7 +20,11 @@ struct SnapshotFile {
 // Not thread-safe. add() and read() block on the disk.
 class ChunkedFiles {
  public:
-  ChunkedFiles(disk::Disk& disk, std::string directory) : disk_(disk), directory_(std::move(directory)) {}
+  ChunkedFiles(disk::Disk& disk, std::string directory, const Bounds& bounds = {})
+      : disk_(disk),
+        directory_(std::move(directory)),
+        chunk_bytes_max_(bounds.chunk_bytes),
+        pieces_max_(bounds.chunk_pieces) {}
 
   // A TreeVisitor for directory(). It fixes the length of the file, although a linked log file may still
   // grow.
@@ -43,6 +48,8 @@ class ChunkedFiles {
 
   disk::Disk& disk_;
   std::string directory_;
+  std::uint64_t chunk_bytes_max_;
+  std::size_t pieces_max_;
   std::vector<SnapshotFile> files_;
   std::vector<Extent> chunks_;
   std::uint64_t bytes_ = 0;

@@ -14,7 +14,6 @@
 namespace queen::replica {
 
 inline constexpr std::size_t kChunkBytesMax = 1 << 20;  // file contents in one chunk
-// Bounds the files that are opened and synced in one task.
 inline constexpr std::size_t kChunkPiecesMax = 64;
 inline constexpr std::size_t kSnapshotPathBytesMax = 255;
 inline constexpr std::size_t kFailureTextBytesMax = 1024;

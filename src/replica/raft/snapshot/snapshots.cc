@@ -63,8 +63,8 @@ void SnapshotSender::prepare(NodeId to, EntryIndex index_min,
   release(to);
   const std::uint64_t id = parts_.random.next();
   const std::string directory = outgoing_directory(parts_.directory, id);
-  const auto outgoing = std::make_shared<Outgoing>(
-      Outgoing{to, {.id = id, .index = {}}, ChunkedFiles(parts_.disk, directory), std::move(done)});
+  const auto outgoing = std::make_shared<Outgoing>(Outgoing{
+      to, {.id = id, .index = {}}, ChunkedFiles(parts_.disk, directory, parts_.bounds), std::move(done)});
   outgoing_[to] = outgoing;
   if (auto made = parts_.disk.make_dirs(directory); !made) return finish_preparing(outgoing, made);
   parts_.storage.create(
@@ -175,7 +175,6 @@ class SnapshotReceiver {
   std::unique_ptr<Fetch> fetch_;  // null while none is running
 };
 
-constexpr std::uint64_t kFetchWindowChunks = 4;  // requested and not yet written
 constexpr std::int64_t kFetchTickUs = 250'000;
 constexpr std::uint32_t kFetchRetryTicksMin = 2, kFetchRetryTicksMax = 16;
 constexpr std::uint32_t kFetchIdleTicksMax = 60;
@@ -190,7 +189,7 @@ void SnapshotReceiver::fetch(NodeId from, const SnapshotOffer& offer, Done done)
   fetch_->retry_ticks = kFetchRetryTicksMin;
   fetch_->done = std::move(done);
   if (auto begun = begin_staging(); !begun) return fail(std::move(begun).error());
-  for (std::uint64_t number = 0; number < kFetchWindowChunks; ++number) request(number);
+  for (std::uint64_t number = 0; number < parts_.bounds.chunks_in_flight; ++number) request(number);
   schedule_tick();
 }
 
@@ -254,14 +253,14 @@ void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk&& chunk) {
   Fetch& fetch = *fetch_;
   // A duplicate postpones the next repeated request too, because the link is still busy.
   const bool prompt = std::exchange(fetch.waited_ticks, 0) == 0;
-  if (number < fetch.next_chunk || number >= fetch.next_chunk + kFetchWindowChunks) return;
+  if (number < fetch.next_chunk || number >= fetch.next_chunk + parts_.bounds.chunks_in_flight) return;
   if (!fetch.early.try_emplace(number, std::move(chunk)).second) return;
   if (prompt) fetch.retry_ticks = kFetchRetryTicksMin;
   fetch.idle_ticks = 0;
   while (auto next = fetch.early.extract(fetch.next_chunk)) {
     if (auto written = write_chunk(next.mapped()); !written) return fail(std::move(written).error());
     if (next.mapped().last) return verify();
-    request_paced(fetch.next_chunk++ + kFetchWindowChunks, next.mapped());
+    request_paced(fetch.next_chunk++ + parts_.bounds.chunks_in_flight, next.mapped());
   }
 }
 

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "disk/disk.h"
 #include "peer/node_id.h"
+#include "replica/bounds.h"
 #include "wire/fields.h"
 
 namespace queen::replica {
@@ -57,6 +58,7 @@ class Snapshots {
     Logger log;
     CrashPoints* crash_points = nullptr;
     std::uint64_t fetch_bytes_per_s = 0;  // after the first few chunks; 0 = no limit
+    Bounds bounds = {};
   };
   static std::unique_ptr<Snapshots> make(Parts parts);
   virtual ~Snapshots() = default;
