@@ -118,12 +118,12 @@ Task<Reply<void>> begin(Call& call, std::size_t elements) {
 // Calls `visit(principal, acl)` for each ACL of the tenant, in a step of its own.
 template <class Visit>
 Task<Reply<void>> visit_acls(Call& call, const Visit& visit) {
-  constexpr std::uint32_t kSubjectsPerStep = 4;
   Turns turns(call);
   turns.end_turn();
   for (std::string after;;) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn;
-    const auto page = api::AccessRules::list(call.broker(), call.tenant, after, kSubjectsPerStep);
+    const auto page =
+        api::AccessRules::list(call.broker(), call.tenant, after, call.context.settings.bounds.acl_subjects);
     if (page.empty()) co_return Reply<void>();
     for (const api::SubjectRules& rules : page) {
       const std::string principal = std::string(kUser) + rules.subject;

@@ -206,9 +206,8 @@ void Turns::post(Executor::Work work) {
 
 // Steps are counted too, because without tail calls each task that never waits adds to the stack.
 Reply<void> Turns::begin_step() {
-  constexpr int kStepsMax = 256;
   if (steps_left_ == 0) {
-    steps_left_ = kStepsMax;
+    steps_left_ = call_.context.settings.bounds.turn_steps;
     ends_us_ = call_.context.clock.mono_us() + kMsUs;
   }
   if ((on_ == On::readers || call_.large) && call_.client.closed.stop_requested())

@@ -37,7 +37,6 @@ class TopicFinder {
   }
 
   Task<Reply<broker::Topic>> find(const metadata_request::MetadataRequestTopic& asked) {
-    constexpr int kCreationsMax = 100;  // the client asks again for the others
     const bool by_id = asked.topic_id != Uuid() && asked.name.value_or("").empty();
     const std::string name = asked.name.value_or("");
     auto found = by_id ? call_.topic(asked.topic_id, {}, Names::some()) : call_.topic(any_part_of(name));
@@ -49,7 +48,8 @@ class TopicFinder {
     }
     if (!*may_create_) co_return Failure{Code::unknown_topic_or_partition};
     if (const auto allowed = require_creation(call_, name); !allowed) co_return allowed.error();
-    if (++creations_ > kCreationsMax) co_return Failure{Code::leader_not_available};
+    if (++creations_ > call_.context.settings.bounds.created_topics)
+      co_return Failure{Code::leader_not_available};
     const Reply<void> created = co_await create_default_topic(call_, name);
     if (auto topic = call_.topic(any_part_of(name))) co_return topic;
     co_return created ? Failure{Code::leader_not_available} : created.error();

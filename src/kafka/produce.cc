@@ -366,8 +366,6 @@ class ProduceJob {
   }
 
   Task<machine::Command> encode() {
-    // A share group takes one record of a key at a time, and each time decodes the whole append around it.
-    constexpr std::size_t kKeyedAppendBytes = 32 << 10;
     Context& context = call_.context;
     const broker::PayloadEncryptor encryptor(context.cipher, call_.state(), call_.tenant);
     const auto limits = call_.broker().writes().options();
@@ -380,7 +378,7 @@ class ProduceJob {
     for (; !batches_.empty(); batches_.pop_front()) {
       if (call_.large || !submitted_.empty()) std::ignore = co_await turns_.next();
       DecodedBatch& batch = batches_.front();
-      options.split_bytes = batch.head.keyed ? kKeyedAppendBytes : SIZE_MAX;
+      options.split_bytes = batch.head.keyed ? context.settings.bounds.keyed_append_bytes.get() : SIZE_MAX;
       batch.head.push = batch.stored ? broker::encode_stored_batch(*batch.stored, options)
                                      : broker::encode_push(batch.items, options).command;
       body.batches.push_back(std::move(batch.head));

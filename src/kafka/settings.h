@@ -5,6 +5,8 @@
 #include <optional>
 #include <string>
 
+#include "kafka/bounds.h"
+
 namespace queen::config {
 class Reader;
 }
@@ -21,6 +23,7 @@ struct Settings {
   bool auto_create_topics = true;
   std::int32_t default_partitions = 1;
   std::int64_t group_initial_delay_us = 3'000'000;
+  Bounds bounds = {};
 };
 
 // Returns nullopt unless QUEEN_KAFKA_EMBEDDED is true.

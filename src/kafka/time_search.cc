@@ -53,7 +53,6 @@ class TimeSearch {
 
   // Goes through the index from the partition's end to its start.
   Task<Reply<void>> list_ranges() {
-    constexpr std::size_t kRowsPerStep = 1024;
     for (std::int64_t below = end_; below > start_;) {
       if (const auto turn = co_await turns_.next(); !turn) co_return turn;
       std::vector<TimeRange> rows;
@@ -65,7 +64,7 @@ class TimeSearch {
         indexed_since_us_ = machine::detail::number_flag(view, machine::kTimeIndexFlag);
         store::each_time_range(view, *pid, below, [&](const TimeRange& row) {
           rows.push_back(row);
-          return rows.size() < kRowsPerStep && row.first > start_;
+          return rows.size() < call_.context.settings.bounds.time_index_rows && row.first > start_;
         });
       }
       if (rows.empty()) rows.push_back({start_, start_});

@@ -29,10 +29,11 @@ RecordView record_of(const broker::Message& message, BytesView incarnation) {
 
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
                      const ChangedRequest& request, ChangedPage& page) {
+  constexpr std::uint32_t kRowsMax = 32;  // each lists many partitions
   const broker::KvListQuery query{.ns = std::string(kKvNamespace),
                                   .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
                                   .after = request.tombstones_after,
-                                  .limit = std::min(request.limit, kTombstonesPerCall)};
+                                  .limit = std::min(request.limit, kRowsMax)};
   const auto listed = broker::KvReads(broker.queries().state()).list(tenant, query, 0);
   for (const auto& found : listed.rows)
     page.tombstones.push_back(parse_tombstone(found.key, found.row.value));

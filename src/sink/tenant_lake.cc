@@ -14,6 +14,7 @@ TenantLake::TenantLake(std::string tenant, UnitSettings settings, const NodeSett
                        MakeStore make_store, std::shared_ptr<TenantSchemas> schemas)
     : tenant_(std::move(tenant)),
       settings_(std::move(settings)),
+      bounds_(node.bounds),
       client_(client_settings(settings_, node)),
       read_bytes_max_(
           std::clamp(client_.download_bytes_max / kReaderRequestsMax, kReadBytesMin, kReadBytesMax)),

@@ -27,6 +27,7 @@ class TenantLake {
 
   // They include the credentials.
   const UnitSettings& settings() const { return settings_; }
+  const Bounds& bounds() const { return bounds_; }
   LakePath path(std::string queue) const { return {settings_.prefix, tenant_, std::move(queue)}; }
   // The memory for downloading and parsing one object. The requests in flight share the sink's download
   // limit.
@@ -40,6 +41,7 @@ class TenantLake {
  private:
   const std::string tenant_;
   const UnitSettings settings_;
+  const Bounds bounds_;
   s3::ClientSettings client_;
   const std::uint64_t read_bytes_max_;
   const MakeStore make_store_;

@@ -173,7 +173,6 @@ Task<void> move_start(Call& call, machine::SeekCommand seek, AlteredPartition& r
 
 // Each partition is a seek of its own, which succeeds or fails alone.
 Task<Reply<AlterShareGroupOffsetsResponse>> alter(Call& call, const AlterShareGroupOffsetsRequest& request) {
-  constexpr std::size_t kSeeksAtOnce = 100;
   if (has_too_many_offsets(call, request))
     co_return Failure{Code::invalid_request,
                       fmt::format("a request may alter {} offsets; split it", machine::kTopicPartitionsMax)};
@@ -207,7 +206,7 @@ Task<Reply<AlterShareGroupOffsetsResponse>> alter(Call& call, const AlterShareGr
       std::ignore = co_await turns.next();
       const Reply<void> empty = check_empty(call, group);
       std::vector<Task<void>> seeks;
-      for (; p < partitions.size() && seeks.size() < kSeeksAtOnce; ++p) {
+      for (; p < partitions.size() && seeks.size() < call.context.settings.bounds.share_seeks; ++p) {
         AlteredPartition& result = out.responses[t].partitions[p];
         call.report_result(result, empty);
         if (result.error_code != Code::none) continue;

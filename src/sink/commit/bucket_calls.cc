@@ -8,7 +8,6 @@ namespace {
 
 // Minimum delay between requests for the same key, even while draining.
 constexpr std::int64_t kStoreWaitUs = kSecondUs;
-constexpr int kKeysPerPage = 1000;
 constexpr std::int64_t kListFailingUs = 15 * kSecondUs;
 constexpr int kListRetriesMax = 6;  // for a bucket so slow that every HEAD seems to have been retried
 
@@ -34,7 +33,7 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
   int retries = 0;
   const auto attempt = [&]() -> Attempt<ListedPage> {
     if (lease.lost()) co_return tl::unexpected(lost_lease());
-    auto page = co_await context.sink.store.list(prefix, after, kKeysPerPage);
+    auto page = co_await context.sink.store.list(prefix, after, context.sink.node.bounds.listed_keys);
     if (page.ok()) co_return ListedPage(std::move(page.value));
     if (lease.lost()) co_return tl::unexpected(lost_lease());
     const std::string message = format_error("list", *page.error);

@@ -20,7 +20,6 @@
 namespace queen::sink {
 namespace {
 
-constexpr int kListPage = 1000;
 constexpr int kListRetries = 3, kListRetriesAfterExpiry = 8, kRefusalRetriesMax = 4;
 
 using Rows = std::vector<machine::KvFound>;
@@ -225,7 +224,8 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
   retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
   const std::function fetch = [&](std::string after) -> Task<ListedPage> {
     while (!interrupted(context, lease)) {
-      auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
+      auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after,
+                                                   context.sink.node.bounds.listed_keys);
       if (page.ok()) co_return std::move(page.value);
       const bool again = co_await retries.wait(context, lease, *page.error);
       if (again) continue;

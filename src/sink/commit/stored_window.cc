@@ -35,14 +35,13 @@ class ObjectDecoder {
       : key_(key), body_(body), layout_(layout), memory_bytes_max_(memory_bytes_max) {}
 
   // Returns nullopt if it needs another step.
-  Result<std::optional<StoredObject>> step() {
-    constexpr std::uint64_t kStepBytes = 2 << 20;
+  Result<std::optional<StoredObject>> step(std::uint64_t bytes_max) {
     if (!reader_) {
       auto opened = lake::open_object(key_, body_, memory_bytes_max_);
       if (!opened) return std::move(opened).error();
       reader_ = *std::move(opened);
     }
-    for (const std::uint64_t before = decoded_bytes_; decoded_bytes_ - before < kStepBytes;) {
+    for (const std::uint64_t before = decoded_bytes_; decoded_bytes_ - before < bytes_max;) {
       auto next = reader_->next();
       if (!next) return std::move(next).error();
       if (!*next) return finish();
@@ -119,7 +118,8 @@ Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lea
   if (!body) co_return tl::unexpected(std::move(body.error()));
   if (!*body) co_return tl::unexpected(cannot_read(key, "no such key"));
   ObjectDecoder decoder(key, **body, layout, decoding_bytes_max(context.sink));
-  const auto step = [&decoder] { return decoder.step(); };
+  const std::uint64_t step_bytes = context.sink.node.bounds.decoded_bytes;
+  const auto step = [&decoder, step_bytes] { return decoder.step(step_bytes); };
   while (true) {
     auto object = co_await on_builder(context.sink, step);
     if (!object) co_return tl::unexpected(cannot_read(key, object.error().what));

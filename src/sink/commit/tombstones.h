@@ -9,8 +9,6 @@
 
 namespace queen::sink {
 
-inline constexpr std::uint32_t kTombstonesPerCall = 32;
-
 // Keys of the rows that subscribe a sink to the tombstones of one queue or of all queues.
 std::string mirror_key(std::string_view sink, std::string_view queue);
 std::string mirror_all_key(std::string_view sink);

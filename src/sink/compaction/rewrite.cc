@@ -14,7 +14,6 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::size_t kRewriteOpensMax = 8;  // concurrent requests
 constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
 // Of records. Long steps cost less, because they seldom change threads. A short one delays a request less.
 constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
@@ -189,7 +188,8 @@ class Rewrite {
       if (i == scans_.size()) {
         if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
         TaskGroup opens(sink_.executor);
-        for (std::size_t next = i; next < std::min(inputs_.size(), i + kRewriteOpensMax); ++next) {
+        for (std::size_t next = i; next < std::min(inputs_.size(), i + draft_.bounds().opened_files);
+             ++next) {
           scans_.emplace_back(inputs_[next].object, download_bytes_max(sink_.unit, sink_.node));
           opens.start(open_input(next, failures[next]));
         }
@@ -359,7 +359,8 @@ CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool close
       };
   return {.target_bytes = compacted_file_bytes(sink),
           .settled = closed || (!group.empty() && group.back().max_ts + idle_us <= draft.complete_through),
-          .has_old_columns = has_old_columns};
+          .has_old_columns = has_old_columns,
+          .files_max = sink.node.bounds.merged_files};
 }
 
 }  // namespace

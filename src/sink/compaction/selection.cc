@@ -16,7 +16,7 @@ constexpr std::uint64_t kTierGrowthMin = 4;
 FileRun mergeable_prefix(FileRun files, const CompactionPolicy& policy) {
   std::size_t count = 0;
   for (std::uint64_t bytes = 0;
-       count < std::min(files.size(), kMergeFilesMax) && bytes < kMergeTargetsMax * policy.target_bytes;
+       count < std::min(files.size(), policy.files_max) && bytes < kMergeTargetsMax * policy.target_bytes;
        ++count)
     bytes += files[count].object.bytes;
   return files.first(count);

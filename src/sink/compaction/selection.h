@@ -6,11 +6,11 @@
 #include <span>
 #include <vector>
 
+#include "sink/bounds.h"
 #include "sink/format/inventory.h"
 
 namespace queen::sink {
 
-inline constexpr std::size_t kMergeFilesMax = 128;
 // A merge takes no more files once it has this many times the target size.
 inline constexpr std::uint64_t kMergeTargetsMax = 4;
 
@@ -18,6 +18,7 @@ struct CompactionPolicy {
   std::uint64_t target_bytes = 0;  // a file below it is small
   bool settled = false;            // no more files are expected soon
   std::function<bool(const LiveFile&)> has_old_columns;
+  std::size_t files_max = kDefaultBounds.merged_files;  // in a merge
 };
 
 using FileRun = std::span<const LiveFile>;

@@ -12,6 +12,7 @@
 #include "lake/record_writer.h"
 #include "s3/http_client.h"
 #include "s3/object_store.h"
+#include "sink/bounds.h"
 #include "sink/format/layout.h"
 #include "sink/window/window_engine.h"
 
@@ -90,11 +91,11 @@ struct NodeSettings {
   std::int64_t lease_ttl_us = 30'000'000;
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   std::uint64_t checkpoint_every = 20;
-  std::size_t named_partitions_max = 1024;  // see WindowEngine::limit_named_partitions(); no variable sets it
   std::int64_t maintenance_interval_us = 300'000'000;
   std::int64_t delete_grace_us = 3'600'000'000;
   std::string instance;  // never blank
   CrashPoint crash_at = CrashPoint::never;
+  Bounds bounds = {};
 };
 
 struct SinkSettings {

@@ -11,8 +11,6 @@ namespace {
 
 using store::LakeErasureState;
 
-// One entity can be in every file, so erasures share a scan of the table.
-constexpr std::size_t kTableErasuresMax = 2'000;
 // After this long the scan commits its progress, and other queues get their turn.
 constexpr std::int64_t kErasureSliceUs = 120 * kSecondUs;
 
@@ -26,7 +24,7 @@ std::vector<TableErasure> due_erasures(const QueueContext& context, std::int64_t
                                               row.lake.state > LakeErasureState::pending &&
                                               row.lake.state < LakeErasureState::erased)
                                             due.push_back({std::move(row.partition), row.before});
-                                          return due.size() < kTableErasuresMax;
+                                          return due.size() < context.sink.node.bounds.table_erasures;
                                         });
   return due;
 }
@@ -80,7 +78,7 @@ class ErasureScan {
     const bool resumes = std::ranges::any_of(erasures_, &TableErasure::scanning);
     if (!resumes)
       for (TableErasure& due : due_erasures(draft_.context, draft_.complete_through))
-        if (erasures_.size() < kTableErasuresMax &&
+        if (erasures_.size() < draft_.bounds().table_erasures &&
             std::ranges::count(erasures_, due.partition, &TableErasure::partition) == 0)
           erasures_.push_back(std::move(due));
     const SinkContext& sink = draft_.context.sink;

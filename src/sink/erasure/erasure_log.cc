@@ -37,7 +37,6 @@ class ErasureSync {
 
  private:
   using State = store::LakeErasureState;
-  static constexpr std::size_t kBatch = 1000;
 
   bool failed(const std::string& message) {
     if (interrupt_.stopping()) return false;
@@ -76,7 +75,7 @@ class ErasureSync {
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
             records.emplace_back(ErasureRecord{std::move(key.queue), row.partition, row.requested_at()},
                                  row.before);
-          return records.size() < kBatch;
+          return records.size() < sink_.node.bounds.recorded_erasures;
         });
     for (auto& [record, before] : records) {
       const bool stored = co_await store_record(record);
@@ -129,7 +128,7 @@ class ErasureSync {
       ok = !interrupt_.stopping();
       if (!ok) co_return ListedPage();
       after = std::max(after, folder + erasures_from(document_.known_before));
-      auto page = co_await sink_.store.list(folder, after, int{kBatch});
+      auto page = co_await sink_.store.list(folder, after, sink_.node.bounds.listed_keys);
       if (page.ok()) co_return std::move(page.value);
       if (page.error->status == 403 && folder != folder_)
         sink_.log.warn("listing_skipped", {{"prefix", folder}, {"error", format_error("list", *page.error)}});

@@ -37,7 +37,6 @@ struct FilePage {
   std::size_t size() const { return files.size() + lost.size(); }
   bool operator==(const FilePage&) const = default;
 };
-inline constexpr std::size_t kPageEntriesMax = 256;
 FilePage page_of(const Manifest& window);
 
 // Describes a stored FilePage.

@@ -8,8 +8,6 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::uint64_t kIndexStepBytes = 1ULL << 30, kIndexStepFiles = 4096;
-constexpr std::uint64_t kSliceBytes = 64 << 20;
 constexpr std::size_t kSkippedSpansMax = 16;
 
 // The root is small, because every pass rewrites it. Siblings differ, so that they do not all fill at once.
@@ -59,7 +57,8 @@ class Indexer {
         if (file.max_ts < from_) continue;
         // The outputs of a merge share their times, so a step cannot end between them.
         const bool full =
-            (bytes >= kIndexStepBytes || files >= kIndexStepFiles) && file.min_ts >= index.before;
+            (bytes >= draft_.bounds().indexed_bytes || files >= draft_.bounds().indexed_files) &&
+            file.min_ts >= index.before;
         if (full || (files == 0 && !worth_a_window(file))) co_return JobResult<void>();
         bytes += file.object.bytes;
         ++files;
@@ -72,7 +71,8 @@ class Indexer {
   }
 
   Task<JobResult<void>> add_file(const LiveFile& file) {
-    if (index.slice_bytes >= kSliceBytes || file.min_ts / kHourUs != (index.before - 1) / kHourUs) {
+    if (index.slice_bytes >= draft_.bounds().slice_bytes ||
+        file.min_ts / kHourUs != (index.before - 1) / kHourUs) {
       ++index.slice;
       index.slice_bytes = 0;
     }

@@ -14,7 +14,6 @@ constexpr std::int64_t kLakeCallUs = 15 * kSecondUs, kLakeRequestUs = 10 * kSeco
 constexpr std::uint64_t kWholeObjectBytes = 256 << 10;
 // Of a file without a hash of its footer. Compaction rewrites the larger ones with a hash.
 constexpr std::uint64_t kWholeUnhashedBytes = 1 << 20;
-constexpr std::size_t kReadAheadGroups = 8;
 constexpr std::uint64_t kReadAheadBytesMax = 8 << 20;
 constexpr std::size_t kSearchedFilesMax = 32'768;
 constexpr std::uint64_t kTurnBytes = 1 << 20;  // are hashed or decoded in one turn
@@ -383,8 +382,9 @@ LakeView::Load LakeView::load_rows(const LiveFile& file, const FileLayout& layou
   if (group.decoded_bytes > value_bytes_max())
     co_return Error{Errc::full, fmt::format("a row group of {} bytes is more than half of the cache",
                                             group.decoded_bytes)};
-  const std::size_t first = index - index % kReadAheadGroups;
-  const lake::RowGroup& last = layout.groups[std::min(first + kReadAheadGroups, layout.groups.size()) - 1];
+  const std::size_t ahead = bounds().read_ahead_groups;
+  const std::size_t first = index - index % ahead;
+  const lake::RowGroup& last = layout.groups[std::min(first + ahead, layout.groups.size()) - 1];
   s3::ByteRange range{layout.groups[first].position,
                       last.position + last.bytes - layout.groups[first].position};
   Cached<Bytes> stored = layout.whole;

@@ -47,10 +47,11 @@ class LakeView {
   Task<Cached<FileLayout>> layout(const LiveFile& file);
   Task<Cached<DecodedRows>> rows(const LiveFile& file, const FileLayout& layout, std::size_t group);
 
+  const Bounds& bounds() const { return lake_->bounds(); }
   std::uint64_t requests() const { return requests_; }
   std::uint64_t cache_bytes() const { return cache_bytes_; }
 
-  bool read_ahead = false;  // rows() fetches eight row groups with one request
+  bool read_ahead = false;  // rows() fetches several row groups with one request
 
  private:
   struct Loaded {

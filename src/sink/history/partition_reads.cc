@@ -7,8 +7,6 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::size_t kConcurrentLookups = 8;
-constexpr std::size_t kPlannedStepsMax = 65'536;
 // From this many ranges, or this many bytes of one, neighbouring row groups are likely to be needed too.
 constexpr std::size_t kBulkRanges = 16;
 constexpr std::uint64_t kBulkBytes = 2 << 20;
@@ -101,7 +99,8 @@ class RangeReader {
   Task<std::vector<Result<broker::LakeMessages>>> run() {
     for (std::size_t i = 0; i < reads_.size();) {
       std::vector<Task<void>> lookups;
-      while (i < reads_.size() && lookups.size() < kConcurrentLookups) lookups.push_back(plan(reads_[i++]));
+      while (i < reads_.size() && lookups.size() < view_.bounds().concurrent_lookups)
+        lookups.push_back(plan(reads_[i++]));
       co_await when_all(std::move(lookups));
     }
     co_await take_steps();
@@ -141,7 +140,7 @@ class RangeReader {
         Extents{{0, read.range.located.value_or(times), read.next(), read.end() - 1, 1}};
     if (!read.range.located && !times.empty()) extents = co_await view_.extents(read.range.partition, times);
     if (!extents) read.error = extents.error();
-    std::size_t left = kPlannedStepsMax / reads_.size() + 1;
+    std::size_t left = view_.bounds().planned_extents / reads_.size() + 1;
     std::uint64_t slice = 0;
     for (std::size_t i = 0; extents && i < extents->size() && left > 0; ++i) {
       Extent extent = (*extents)[i];
@@ -176,7 +175,8 @@ class RangeReader {
   Task<std::size_t> prefetch(std::size_t i) {
     constexpr std::uint64_t kCacheBytesEach = 8 << 20;
     const std::uint64_t each = bytes_ / count_ + 1;
-    const std::size_t loads_max = std::min(kConcurrentLookups, view_.cache_bytes() / kCacheBytesEach);
+    const std::size_t loads_max =
+        std::min(view_.bounds().concurrent_lookups.get(), view_.cache_bytes() / kCacheBytesEach);
     std::vector<Task<Status>> loads;
     for (std::uint64_t count = 0; i < steps_.size() && loads.size() < loads_max; ++i) {
       const Read& read = *steps_[i].read;

@@ -12,8 +12,6 @@ namespace {
 
 constexpr int kCallsPerTenant = 8, kRequestsPerTenant = 4;
 constexpr std::int64_t kTurnWaitUs = 5 * kSecondUs;
-constexpr std::size_t kScanGroupsMax = 32, kScanRunsMax = 16'384;
-constexpr std::uint64_t kScanBytesMax = 32 << 20;
 
 // Collects the runs of one LakeReader::scan().
 class ScanStep {
@@ -24,7 +22,8 @@ class ScanStep {
     view_.read_ahead = true;
     // Any number of outputs of merges may share the position's time.
     auto files = co_await view_.files(view_.live({at_.ts_us, at_.ts_us}));
-    if (files) files = co_await view_.files(view_.live({at_.ts_us}), files->size() + kScanGroupsMax);
+    if (files)
+      files = co_await view_.files(view_.live({at_.ts_us}), files->size() + view_.bounds().scan_groups);
     if (!files) co_return files.error();
     auto file = std::ranges::find(*files, at_.file, [](const FileRef& one) { return one->object.key; });
     if (file == files->end()) file = files->begin();
@@ -39,8 +38,9 @@ class ScanStep {
 
  private:
   bool full() const {
-    return groups_ >= kScanGroupsMax || runs_.size() >= kScanRunsMax ||
-           bytes_ >= std::min(kScanBytesMax, view_.cache_bytes() / 8);
+    const Bounds& bounds = view_.bounds();
+    return groups_ >= bounds.scan_groups || runs_.size() >= bounds.scan_runs ||
+           bytes_ >= std::min(bounds.scan_bytes.get(), view_.cache_bytes() / 8);
   }
 
   Task<Status> add(const LiveFile& file) {

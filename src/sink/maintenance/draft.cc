@@ -104,7 +104,7 @@ Task<JobResult<void>> Draft::add_windows() {
     new_entries += std::max<std::size_t>(older->size(), 1);
     append_page(*older, std::move(unwritten));
     unwritten = std::move(*older);
-    if (unwritten.size() < kPageEntriesMax) continue;
+    if (unwritten.size() < bounds().page_entries) continue;
     const auto pages = co_await upload_pages(std::exchange(unwritten, FilePage()), lost_ts);
     if (!pages) co_return tl::unexpected(pages.error());
     inventory.pages.insert(inventory.pages.begin() + std::ptrdiff_t(at), pages->begin(), pages->end());
@@ -177,7 +177,7 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
   std::vector<PageEntry> out;
   for (std::size_t next = 0; next < content.size();) {
     FilePage part;
-    for (; next < content.size() && part.size() < kPageEntriesMax; ++next) {
+    for (; next < content.size() && part.size() < bounds().page_entries; ++next) {
       if (next < content.lost.size())
         part.lost.push_back(std::move(content.lost[next]));
       else
@@ -204,7 +204,7 @@ Task<JobResult<void>> Draft::store_pages() {
     std::size_t end = index + 1;
     for (std::uint64_t entries = pages[index].entries; end < pages.size(); ++end) {
       entries += pages[end].entries;
-      if (entries > kPageEntriesMax) break;
+      if (entries > bounds().page_entries) break;
     }
     if (end == index + 1 && !changed_.contains(index)) {
       stored.push_back(pages[index++]);

@@ -18,9 +18,6 @@ namespace queen::sink {
 template <class T>
 using JobResult = tl::expected<T, RunStop>;
 
-// A job stops adding to a draft once it has removed this many files, which bounds the cost of the commit.
-inline constexpr std::size_t kRemovedFilesMax = 2048;
-
 // A hash of what maintenance relies on and the table also has: key, sizes, and the bounds of the fixed
 // columns.
 std::uint64_t fingerprint_of(const ManifestObject& object);
@@ -48,7 +45,8 @@ class Draft {
   Task<JobResult<void>> replace(std::vector<LiveFile> inputs, std::vector<LiveFile> outputs);
   // Replaces a page. The caller keeps `removed` and `added` in step.
   void set_page(std::size_t index, FilePage content);
-  bool full() const { return removed.size() >= kRemovedFilesMax; }
+  const Bounds& bounds() const { return context.sink.node.bounds; }
+  bool full() const { return removed.size() >= bounds().removed_files; }
   // Set once the job must end, because the run does. Check it between steps that take long.
   std::optional<RunStop> stopped() const;
   // Uploads the changed pages and the root, and returns the root's key.

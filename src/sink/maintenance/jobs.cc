@@ -14,7 +14,7 @@ namespace {
 
 // After this long, compaction commits what it has, and other queues get their turn.
 constexpr std::int64_t kCompactionSliceUs = 30 * kSecondUs;
-constexpr std::size_t kFilesCheckedPerPass = 32, kMissingFilesShownMax = 10;
+constexpr std::size_t kMissingFilesShownMax = 10;
 
 using ObjectKeys = std::vector<std::string>;
 
@@ -72,7 +72,7 @@ class PartitionScan {
     return spec == iceberg::Partitioning::hour ? Align::hour : Align::day;
   }
   bool joins_group(const LiveFile& file) const {
-    return !group_.empty() && group_.size() < kRemovedFilesMax && file.parquet() &&
+    return !group_.empty() && group_.size() < draft_.bounds().removed_files && file.parquet() &&
            period_of(file) == period_of(group_.front());
   }
 
@@ -168,7 +168,7 @@ Task<JobResult<ObjectKeys>> find_missing_files(QueueContext& context, Lease& lea
   std::ranges::stable_sort(manifests, {}, &iceberg::ManifestFile::oldest_snapshot_id);
   TableStore store(context, lease);
   std::set<std::string> chosen(known.begin(), known.end());
-  const std::uint64_t from = schedule.files_checked, to = from + kFilesCheckedPerPass;
+  const std::uint64_t from = schedule.files_checked, to = from + context.sink.node.bounds.checked_files;
   std::uint64_t end = 0;
   for (const iceberg::ManifestFile& manifest : manifests) {
     std::uint64_t position = std::exchange(end, end + manifest.files());

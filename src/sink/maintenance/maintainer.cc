@@ -18,8 +18,6 @@ namespace {
 // How soon an operator's request is noticed.
 constexpr std::int64_t kPolicyPollUs = 10 * kSecondUs;
 constexpr std::int64_t kTurnPollUs = 100'000;
-// The inventory is written for this many new windows or files, even if no job has changed it.
-constexpr std::size_t kSummarizeEntries = 32;
 
 // Bounds the delay if a setting changes while the table of a deleted queue is idle.
 constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
@@ -275,7 +273,7 @@ class Maintainer::Pass {
       succeeded(co_await run_job(job, draft));
     }
     if (unused()) schedule_.next_job = 0;
-    if (unused() && (draft.new_entries >= kSummarizeEntries || draft.new_losses ||
+    if (unused() && (draft.new_entries >= draft.bounds().unsummarized_entries || draft.new_losses ||
                      snapshots_expire_at() <= from_.complete_through || !new_columns_.empty()))
       draft.operation = Operation::summarize;
   }

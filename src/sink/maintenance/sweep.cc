@@ -8,8 +8,6 @@
 namespace queen::sink {
 namespace {
 
-// Half of a client's connections, which leaves the others to mirroring.
-constexpr std::size_t kDeletesInFlightMax = 8;
 constexpr std::uint64_t kKeptKeyBytes = 32;
 
 class Sweep {
@@ -108,7 +106,8 @@ class Sweep {
       for (const std::string& key : keys)
         if (std::string selected = select(key); !selected.empty()) pending_.push_back(std::move(selected));
       TaskGroup workers(context_.sink.executor);
-      for (std::size_t i = std::min(kDeletesInFlightMax, pending_.size()); i > 0; --i)
+      for (std::size_t i = std::min(context_.sink.node.bounds.deletes_in_flight.get(), pending_.size());
+           i > 0; --i)
         workers.start(remove_pending());
       co_await workers.join();
       co_return !stop_;

@@ -10,31 +10,32 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::uint32_t kPresencePageRows = 1000;
 constexpr std::int64_t kPresenceWarnEveryUs = 30 * kSecondUs;
 
-machine::KvOp page_op(const std::string& sink, std::string after) {
+machine::KvOp page_op(const std::string& sink, std::string after, std::uint32_t rows) {
   machine::KvOp op = kv_list(presence_prefix(sink));
   op.after = std::move(after);
-  op.limit = kPresencePageRows;
+  op.limit = rows;
   op.keys_only = true;
   return op;
 }
 
 }  // namespace
 
-Presence::Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log)
+Presence::Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log,
+                   const Bounds& bounds)
     : calls_(calls),
       names_(std::move(names)),
       lease_ttl_us_(lease_ttl_us),
       random_(random),
-      log_(std::move(log)) {}
+      log_(std::move(log)),
+      page_rows_(bounds.presence_rows) {}
 
 Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   const std::string key = presence_key(names_.sink, names_.instance);
   const LeaseRow row{.instance = names_.instance, .incarnation = names_.incarnation, .since_ms = since_ms_};
   std::vector<machine::KvOp> ops{kv_put(key, encode(row), ttl_seconds_of(lease_ttl_us_)),
-                                 page_op(names_.sink, "")};
+                                 page_op(names_.sink, "", page_rows_)};
   wrote_ = true;  // even a failed call may have written the row
   auto done = co_await calls_.kv(std::move(ops));
   if (!done) co_return tl::unexpected(done.error());
@@ -48,7 +49,7 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
     // A cursor that does not advance also ends the count.
     if (!page.truncated || !page.next_after || *page.next_after <= after) co_return others + 1;
     after = *page.next_after;
-    auto next = co_await calls_.kv_one(page_op(names_.sink, after));
+    auto next = co_await calls_.kv_one(page_op(names_.sink, after, page_rows_));
     if (!next) co_return tl::unexpected(next.error());
     page = std::move(*next);
   }

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/log.h"
+#include "sink/bounds.h"
 #include "sink/runtime/backoff.h"
 #include "sink/runtime/calls.h"
 
@@ -18,7 +19,8 @@ class Presence {
     std::string instance;
     std::string incarnation;
   };
-  Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log);
+  Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log,
+           const Bounds& bounds = {});
 
   // Refreshes this node's row every third of the TTL, until stopped. Each heartbeat sets `nodes` to the
   // number of nodes that run this sink, including this one.
@@ -36,6 +38,7 @@ class Presence {
   std::int64_t lease_ttl_us_;
   Random& random_;
   Logger log_;
+  const std::uint32_t page_rows_;
   LogRateLimiter limit_;
   std::int64_t since_ms_ = 0;
   bool wrote_ = false;

@@ -42,8 +42,11 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   out.fetch_call_bytes_max =
       std::min(out.fetch_call_bytes_max, sink.node.memory_bytes / kPartsOfBudget / out.fetch_calls_max);
   constexpr std::size_t kEntriesMin = 64;
-  out.fetch_entries_max = std::clamp<std::size_t>(out.fetch_call_bytes_max / kFetchEntryBytesMin, kEntriesMin,
-                                                  out.fetch_entries_max);
+  const auto entries_that_fit =
+      std::max<std::size_t>(out.fetch_call_bytes_max / kFetchEntryBytesMin, kEntriesMin);
+  out.fetch_entries_max = std::min(entries_that_fit, sink.node.bounds.fetch_entries.get());
+  out.fetch_bytes_max = sink.node.bounds.fetch_entry_bytes;
+  out.discovery_page = sink.node.bounds.discovery_page;
   // Seek probes share the read semaphore. Use large batches, because each step scans all waiting partitions.
   out.seeks_max = out.fetch_entries_max;
   out.checkpoint_every = sink.node.checkpoint_every;
@@ -313,11 +316,12 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
 
 // Deletes tombstones whose records are all committed or reported lost. A later step retries failures.
 Task<void> QueueRun::delete_tombstones() {
+  const std::size_t per_call = context_.sink.node.bounds.deleted_tombstones;
   auto& keys = tombstones_.keys;
   while (!keys.empty() && engine_->accounted_for(keys.begin()->first) && !context_.interrupt.any()) {
     std::vector<machine::KvOp> ops;
     auto at = keys.begin();
-    for (; at != keys.end() && engine_->accounted_for(at->first) && ops.size() < kTombstonesPerCall; ++at)
+    for (; at != keys.end() && engine_->accounted_for(at->first) && ops.size() < per_call; ++at)
       ops.push_back(kv_delete(at->second, std::nullopt));
     const auto deleted = co_await lease_.write_fenced(std::move(ops));
     if (!deleted) co_return;
@@ -472,7 +476,7 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     if (context_.sink.calls.reads_checkpoint_parts())
-      engine_->limit_named_partitions(context_.sink.node.named_partitions_max);
+      engine_->limit_named_partitions(context_.sink.node.bounds.named_partitions);
     engine_->on_discovered(*page);
     last_safe_time_ = page->safe_time;
     if (page->error.empty()) {

@@ -3,8 +3,7 @@
 namespace queen::sink {
 
 Task<void> SinkContext::run_for_partitions(std::size_t partitions, std::function<void()> work) {
-  constexpr std::size_t kInlinePartitionsMax = 10'000;
-  if (partitions <= kInlinePartitionsMax) co_return work();
+  if (partitions <= node.bounds.inline_partitions) co_return work();
   std::exception_ptr failure;
   co_await builder_turn();
   try {

@@ -42,7 +42,7 @@ SinkUnit::SinkUnit(SinkContext& sink)
                 {.sink = sink.unit.sink,
                  .instance = sink.node.instance,
                  .incarnation = make_incarnation(sink.random)},
-                sink.node.lease_ttl_us, sink.random, sink.log),
+                sink.node.lease_ttl_us, sink.random, sink.log, sink.node.bounds),
       tasks_(sink.executor) {}
 
 Task<void> SinkUnit::run(Registration registration) {
@@ -110,7 +110,6 @@ Task<void> SinkUnit::run_queue(std::string queue) {
 
 // Runs before the probe, so that it covers queues created or deleted while the bucket is unreachable.
 Task<void> SinkUnit::register_sink(const Registration& registration) {
-  constexpr std::size_t kRowsPerBatch = 64;
   const UnitSettings& unit = sink_.unit;
   const std::int64_t started_at_us = co_await start_time(registration);
   std::vector<std::string> keys;
@@ -120,7 +119,7 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
   for (const std::string& key : keys) {
-    if (batch.size() == kRowsPerBatch) {
+    if (batch.size() == sink_.node.bounds.registered_rows) {
       co_await write_until_done(batch, registration);
       batch.clear();
     }

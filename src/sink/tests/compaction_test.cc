@@ -24,7 +24,7 @@ struct SizeModel {
   }
 
   // Rewrites the last of the chosen runs, or as much of it as `inputs_max` allows, until none is chosen.
-  void compact(bool settled, std::size_t inputs_max = kMergeFilesMax) {
+  void compact(bool settled, std::size_t inputs_max = kDefaultBounds.merged_files) {
     const CompactionPolicy policy{kTarget, settled,
                                   [](const LiveFile& file) { return file.columns_hash == 1; }};
     for (int round = 0; round < 1000; ++round) {

@@ -11,7 +11,7 @@ constexpr int kPartitions = 600;
 class LargeQueue : public ::testing::Test, public TableEnv {
  protected:
   LargeQueue() {
-    settings.named_partitions_max = 4;
+    settings.bounds.named_partitions.shrink_to(4);
     settings.checkpoint_every = 1;
     push_to_all();
   }
@@ -109,7 +109,7 @@ TEST_F(LargeQueue, ADamagedPartIsReplacedWithoutRereadingIdlePartitions) {
   store.insert(parts().at(0), store.object(parts().at(1)).value());
   log().entries_fetched = 0;
   restart();
-  EXPECT_EQ(log().entries_fetched, settings.named_partitions_max);
+  EXPECT_EQ(log().entries_fetched, settings.bounds.named_partitions.get());
   commit_windows(1);
   EXPECT_EQ(parts().size(), 10U);
   EXPECT_TRUE(check_lake().ok()) << check_lake().text();

@@ -102,11 +102,12 @@ TEST_F(Maintenance, KeepsTheOrderAcrossPages) {
   UnitSettings unit = table_unit();
   unit.layout = Layout::per_partition;
   run_windows(1, unit);
-  for (std::size_t i = 0; i < kPageEntriesMax; ++i) broker.push(kQueue, fmt::format("a{}", i), "1");
+  for (std::size_t i = 0; i < kDefaultBounds.page_entries.get(); ++i)
+    broker.push(kQueue, fmt::format("a{}", i), "1");
   run_windows(2, unit);
   maintain();
   EXPECT_THAT(offsets(), ElementsAre(0, 1, 2));
-  EXPECT_EQ(metadata().snapshots.back().total.records, kPageEntriesMax + 6);
+  EXPECT_EQ(metadata().snapshots.back().total.records, kDefaultBounds.page_entries.get() + 6);
   EXPECT_LE(keys(".parquet").size(), 2U);
 }
 
@@ -494,7 +495,7 @@ TEST_F(Maintenance, ExpiryWaitsForTheWindowOfALoss) {
 TEST_F(Maintenance, FindsRecordsThatWereMergedIntoAPageBeforeALoss) {
   maintain(3);
   const auto name = [](std::size_t i) { return fmt::format("a{}", i); };
-  for (std::size_t i = 0; i < kPageEntriesMax; ++i) {
+  for (std::size_t i = 0; i < kDefaultBounds.page_entries.get(); ++i) {
     for (int n = 0; n < 2; ++n) broker.push(kQueue, name(i), "1");
     broker.at(kQueue).partitions.at(name(i)).created_at = pointer().t_end;
     broker.at(kQueue).trim(name(i), 1);
@@ -509,7 +510,7 @@ TEST_F(Maintenance, FindsRecordsThatWereMergedIntoAPageBeforeALoss) {
   broker.at(kQueue).trim(name(0), 2);
   const Node node(*this, eager(), maintained());
   run_for(kGraceUs);
-  EXPECT_EQ(node.row().records_lost, kPageEntriesMax);
+  EXPECT_EQ(node.row().records_lost, kDefaultBounds.page_entries.get());
 }
 
 TEST_F(Maintenance, RepairKeepsTheLostRangesOfADestroyedPage) {

@@ -12,6 +12,7 @@
 #include <variant>
 #include <vector>
 
+#include "sink/bounds.h"
 #include "sink/broker_port.h"
 #include "sink/format/checkpoint.h"
 #include "sink/format/documents.h"
@@ -33,13 +34,13 @@ struct EngineSettings {
   std::int64_t guard_us = 5'000'000;
   Align align = Align::hour;
   StartFrom start = StartFrom::latest;
-  std::size_t fetch_calls_max = 4;             // in flight
-  std::size_t seeks_max = 4;                   // in flight
-  std::size_t fetch_entries_max = 1024;        // per call
-  std::uint64_t fetch_bytes_max = 1ULL << 20;  // per entry
+  std::size_t fetch_calls_max = 4;                                   // in flight
+  std::size_t seeks_max = 4;                                         // in flight
+  std::size_t fetch_entries_max = kDefaultBounds.fetch_entries;      // per call
+  std::uint64_t fetch_bytes_max = kDefaultBounds.fetch_entry_bytes;  // per entry
   // Payload bytes per call, divided among its entries. Bounds the memory used by in-flight fetches.
   std::uint64_t fetch_call_bytes_max = 32ULL << 20;
-  std::uint32_t discovery_page = 1000;
+  std::uint32_t discovery_page = kDefaultBounds.discovery_page;
   std::int64_t discovery_slack_us = 2'000'000;
   std::uint64_t checkpoint_every = 20;  // windows; 0 = no checkpoints
   TrimErased trim_erased = {};
