@@ -64,6 +64,7 @@ add_executable(sim
   models/recreate_model.cc
   models/timer_model.cc
   runtime/backup.cc
+  runtime/bounds.cc
   runtime/bucket.cc
   runtime/damage.cc
   runtime/faulty_broker.cc

@@ -37,9 +37,6 @@ sink::SinkSettings sink_settings(Rng& rng, const MessagesPlan& messages) {
   out.node.checkpoint_every = rng.pick<std::uint64_t>({1, 2, 5});
   out.node.shutdown_grace_us = rng.pick({kSecondUs, 10 * kSecondUs});
   out.node.redo_wait_us = kBucketDelayUsMax + out.node.lease_ttl_us;
-  // Two thirds of the sinks treat a queue of two or three partitions as large.
-  if (out.node.fetch_concurrency <= 2)
-    out.node.named_partitions_max = static_cast<std::size_t>(out.node.fetch_concurrency);
   out.node.instance = "node-1@sim";
   return out;
 }
@@ -253,7 +250,7 @@ void make_pipelined(Rng& rng, HistoryPlan& plan) {
   broker.timers.tick_us = kIdleTickUs;
   broker.pipeline = 8;
   broker.pipelined_bytes_min = 0;
-  broker.batch_commands_max = 1;
+  broker.bounds.batch_commands.shrink_to(1);
   broker.logs.layout_if_new.shards = 0;
   broker.logs.layout_if_new.lanes = 4;
   broker.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 65536});
@@ -298,7 +295,7 @@ broker::Settings broker_settings(Rng& rng) {
   out.logs.directories = rng.chance(70);
   out.durable_every_us = rng.pick({50 * kMsUs, 300 * kMsUs, kSecondUs, 3 * kSecondUs});
   out.durable_every_bytes = rng.pick<std::uint64_t>({4096, 1ULL << 28});
-  out.batch_commands_max = static_cast<std::size_t>(rng.pick({1, 4, 4096}));
+  out.bounds.batch_commands.shrink_to(rng.pick({1, 4, 4096}));
   out.batch_bytes_max = rng.pick<std::uint64_t>({2048, 4ULL << 20});
   out.pipeline = static_cast<std::size_t>(rng.pick({1, 2, 8}));
   out.pipelined_bytes_min = static_cast<std::uint64_t>(rng.pick({0, 0, 0, 1024}));
@@ -307,7 +304,7 @@ broker::Settings broker_settings(Rng& rng) {
   out.disk_check_us = 500 * kMsUs;
   out.dedup.check_us = 5 * kSecondUs;
   out.retention.interval_us = rng.pick({kSecondUs, 5 * kSecondUs});
-  out.retention.batch_appends = static_cast<std::size_t>(rng.pick({1, 7, 1000}));
+  out.bounds.retention_appends.shrink_to(rng.pick({1, 7, 1000}));
   out.retention.rows_window = rng.chance(70);
   out.retention.txn_window_min_us = kSecondUs;
   out.timers.tick_us = rng.pick({50 * kMsUs, 200 * kMsUs});
@@ -365,6 +362,11 @@ LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
   return out;
 }
 
+void limit_named_partitions(HistoryPlan& plan) {
+  if (plan.lake.sink && plan.lake.sink->node.fetch_concurrency <= 2)
+    plan.node.sink_bounds.named_partitions.shrink_to(plan.lake.sink->node.fetch_concurrency);
+}
+
 void draw_table(std::uint64_t seed, sink::UnitSettings& unit) {
   const bool wanted = unit.kind.format == lake::Format::parquet && Rng(seed, "table").chance(60);
   unit.table = wanted ? sink::TableFormat::iceberg : sink::TableFormat::none;
@@ -386,8 +388,8 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   const bool small = size != Size::large;
   out.node.broker = broker_settings(rng);
   out.node.broker.memory.tenant_bytes_max = kTenantBytesMax;
-  if (Rng(seed, "step work").chance(30)) out.node.broker.batch_work_max = 10;
-  if (Rng(seed, "index step").chance(30)) out.node.broker.index_step = 1;
+  if (Rng(seed, "step work").chance(30)) out.node.broker.bounds.batch_work.shrink_to(10);
+  if (Rng(seed, "index step").chance(30)) out.node.broker.store_bounds.index_step.shrink_to(1);
   if (rng.chance(50)) out.node.weights = rng.next();
   out.drift_ppm = rng.pick<std::int64_t>({0, 0, -300, 300});
   out.encrypted = rng.chance(30);
@@ -406,6 +408,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   if (small && out.state.any() && rng.chance(70)) out.messages.queues.clear();
   if (small && out.state.any_rare() && Rng(seed, "rare").chance(70)) out.messages.queues.clear();
   if (!out.messages.queues.empty() && rng.chance(small ? 35 : 60)) out.lake = lake_plan(rng, out.messages);
+  limit_named_partitions(out);
   out.active_us =
       small ? rng.pick({300 * kMsUs, kSecondUs, 3 * kSecondUs}) : rng.pick({5 * kSecondUs, 20 * kSecondUs});
   if (rng.chance(30))

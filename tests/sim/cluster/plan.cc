@@ -64,6 +64,7 @@ void draw_messages(Rng& rng, HistoryPlan& plan) {
 
 void draw_lake(Rng& rng, HistoryPlan& plan) {
   plan.lake = lake_plan(rng, plan.messages);
+  limit_named_partitions(plan);
   sink::SinkSettings& sink = *plan.lake.sink;
   sink.environment->max_window_us = rng.pick({200 * kMsUs, 500 * kMsUs});
   sink.node.discovery_interval_us = rng.pick({100 * kMsUs, 300 * kMsUs});
@@ -330,8 +331,8 @@ HistoryPlan draw_cluster(Rng& rng, std::uint64_t seed, bool& same_clocks) {
   for (int left = seed % 64 == 0 ? 4 : rng.pick({1, 1, 1, 2}); left > 0; --left)
     draw_workload(rng, out, same_clocks);
   out.node.broker.memory.tenant_bytes_max = kTenantBytesMax;
-  if (Rng(seed, "step work").chance(30)) out.node.broker.batch_work_max = 10;
-  if (Rng(seed, "index step").chance(30)) out.node.broker.index_step = 1;
+  if (Rng(seed, "step work").chance(30)) out.node.broker.bounds.batch_work.shrink_to(10);
+  if (Rng(seed, "index step").chance(30)) out.node.broker.store_bounds.index_step.shrink_to(1);
   if (Rng(seed, "tenant memory").chance(8)) out.state.tenant_memory = {8, 40'000, pause_for(out, 8)};
   if (Rng own(seed, "controls"); own.chance(12)) {
     out.active_us = std::max(out.active_us, 2 * kSecondUs);

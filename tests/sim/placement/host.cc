@@ -110,6 +110,7 @@ void SimHost::start() {
                                       *run.relay_lane, run.random, logger("relay")});
   run.relay->serve(placement::RelayService::http, std::bind_front(&SimHost::run_relayed, this));
   kafka::ServiceParts parts{directory.calls(), run.random, logger("kafka")};
+  parts.settings.bounds = stage_.plan.node.kafka_bounds;
   parts.tenants = stage_.tenants;
   parts.cipher = stage_.cipher.get();
   parts.relay = run.relay.get();
@@ -126,6 +127,7 @@ void SimHost::start_sink() {
       [&run](UniqueFunction<void()> fetch) { run.read_lane->post(std::move(fetch)); }});
   sink::ServedReplicas* served = run.sink_replicas.get();
   sink::SinkSettings settings = *stage_.plan.lake.sink;
+  settings.node.bounds = stage_.plan.node.sink_bounds;
   settings.node.instance = fmt::format("node-{}@sim", machine_.id().value);
   BrokerPortControls& controls = replica(kDefaultGroup).sink_port();
   controls.erasures = settings.environment->maintenance;

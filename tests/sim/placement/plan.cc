@@ -54,6 +54,8 @@ void adopt_mixed(HistoryPlan& plan) {
   plan.bucket = mixed.bucket;
   plan.encrypted = mixed.encrypted;
   plan.node.broker = mixed.node.broker;
+  plan.node.sink_bounds = mixed.node.sink_bounds;
+  plan.node.kafka_bounds = mixed.node.kafka_bounds;
   plan.node.registry_seed = mixed.node.registry_seed;
   plan.cluster->haste = mixed.cluster->haste;
 }
@@ -74,6 +76,7 @@ void draw_tenant_load(Rng& rng, HistoryPlan& plan) {
   const std::uint64_t choice = rng.below(100);
   if (choice >= 40) return;
   plan.lake.sink = maintained_lake_plan(rng, Nodes::one, plan.active_us).lake.sink;
+  limit_named_partitions(plan);
   plan.bucket.delay_us_max = 5 * kMsUs;
   if (choice < 12) {
     plan.lake.lifecycle = {.pushes = 4,

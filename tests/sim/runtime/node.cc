@@ -38,6 +38,7 @@ Status SimNode::boot(const NodePlan& plan) {
   ++boots_;
   request_us_ = plan.request_us;
   cipher_ = plan.cipher;
+  kafka_bounds_ = plan.kafka_bounds;
   open_calls_ = 0;
   env_.trace.note("sim", "boot {}", boots_);
   alive_flag_ = std::make_shared<bool>(true);
@@ -89,6 +90,7 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
   instance.builder =
       std::make_unique<SimExecutor>(env_.scheduler, env_.clock, fmt::format("queen-s3-b-{}", number));
   sink::SinkSettings settings = *plan.sink;
+  settings.node.bounds = plan.sink_bounds;
   const auto& raft = plan.broker.raft;
   settings.node.instance =
       fmt::format("node-{}@sim", raft ? raft->self.value : static_cast<std::uint64_t>(number) + 1);
@@ -126,6 +128,7 @@ KafkaPort& SimNode::kafka() {
   if (shared_kafka_ != nullptr) return *shared_kafka_;
   if (kafka_) return *kafka_;
   kafka::ServiceParts parts{*calls_, *random_, Logger(log_, "kafka")};
+  parts.settings.bounds = kafka_bounds_;
   parts.cipher = cipher_;
   kafka_ = std::make_unique<KafkaPort>(std::move(parts), *broker_);
   return *kafka_;

@@ -25,15 +25,17 @@ namespace queen::sim {
 
 struct NodePlan {
   std::string directory = kDataDirectory;
-  broker::Settings broker;  // directory, executors and checkpoint_home are filled in
-  std::optional<sink::SinkSettings> sink;
-  int sinks = 1;              // instances that share the queues, as if on several nodes
-  bool tenant_sinks = false;  // also run the sinks defined by the control plane
+  broker::Settings broker;                 // directory, executors and checkpoint_home are filled in
+  std::optional<sink::SinkSettings> sink;  // its bounds are filled in
+  int sinks = 1;                           // instances that share the queues, as if on several nodes
+  bool tenant_sinks = false;               // also run the sinks defined by the control plane
   const crypto::PayloadCipher* cipher = nullptr;
   std::uint64_t weights = 0;        // seeds the lane speeds
   bool lmdb = false;                // checkpoint to a real LMDB file, not the simulated disk
   std::int64_t request_us = 0;      // the deadline of client requests; 0 = none
   std::uint64_t registry_seed = 0;  // see make_registry_client()
+  sink::Bounds sink_bounds = {};
+  kafka::Bounds kafka_bounds = {};
 };
 
 // The effect of a crash on unsynced data. With `none` only the process dies, and the data stays unsynced.
@@ -136,6 +138,7 @@ class SimNode {
   crash::DiskCheckpoints checkpoints_;
   std::unique_ptr<LmdbDirectory> home_;
   const crypto::PayloadCipher* cipher_ = nullptr;
+  kafka::Bounds kafka_bounds_;
   KafkaPort* shared_kafka_ = nullptr;
   sink::SinkManager* shared_sink_ = nullptr;
   Lane* shared_sink_lane_ = nullptr;

@@ -142,7 +142,6 @@ sink::SinkSettings round_trip_settings(Trace& trace, const sink::SinkSettings& w
   if (mistake != 0) expect_rejected(trace, variables, kInvalidSettings[mistake % kInvalidSettings.size()]);
   settings->environment->target_bytes = wanted.environment->target_bytes;
   settings->node.memory_bytes = wanted.node.memory_bytes;
-  settings->node.named_partitions_max = wanted.node.named_partitions_max;
   return *settings;
 }
 

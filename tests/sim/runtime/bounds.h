@@ -1,0 +1,17 @@
+// Makes the bounds of a node small (see base/bound.h), so that short histories reach them.
+#pragma once
+
+#include <string>
+
+#include "sim/runtime/node.h"
+
+namespace queen::sim {
+
+// Leaves each bound of each module alone, or draws it small, often at its minimum. It never raises one. The
+// bounds of Raft are drawn only if `node` has its settings already.
+void draw_bounds(Rng& rng, NodePlan& node);
+
+// Lists the bounds that differ from their declared values, as in "machine.seek_partitions=1". May be empty.
+std::string describe_bounds(const NodePlan& node);
+
+}  // namespace queen::sim
