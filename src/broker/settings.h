@@ -21,6 +21,10 @@ namespace queen::config {
 class Reader;
 }
 
+namespace queen::machine {
+struct Command;
+}
+
 namespace queen::store {
 class CheckpointFactory;
 }
@@ -130,6 +134,8 @@ struct Settings {
   std::function<bool(EntryIndex)> only_members_have_files;
   // Runs before an entry is applied, and can make it fail. For tests; may be empty.
   std::function<Status(const machine::Entry&)> apply_fault;
+  // Runs for each command that has been planned. For tests; may be empty.
+  std::function<void(const machine::Command&)> on_planned;
   Executors* executors = nullptr;                       // outlives the broker; null = threads of its own
   Pacer* pacer = nullptr;                               // outlives the broker; null = one of its own
   CrashPoints* crash_points = nullptr;                  // outlives the broker; null = none

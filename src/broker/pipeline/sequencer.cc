@@ -326,6 +326,7 @@ void Sequencer::plan(const replica::Epoch& epoch) {
   waiters.reserve(batch_.size());
   for (std::size_t i = 0; i < batch_.size(); ++i) {
     auto& call = batch_[i];
+    if (settings_.on_planned) settings_.on_planned(call.command);
     if (!cycle.outcomes[i].id_lookups.empty()) {
       look_up_ids(std::move(call), std::move(cycle.outcomes[i].id_lookups));
       continue;
