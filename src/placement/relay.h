@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "base/request_error.h"
 #include "peer/transport.h"
+#include "placement/bounds.h"
 #include "placement/map.h"
 
 namespace queen::placement {
@@ -28,6 +29,7 @@ class Relay {
     Executor& timers;
     Random& random;
     Logger log;
+    Bounds bounds = {};
   };
   static std::unique_ptr<Relay> make(Parts parts);
   virtual ~Relay() = default;

@@ -66,13 +66,14 @@ bool RelayLink::send_piece(Channel channel, RelayTrailer trailer, BytesView piec
 
 // The transport consumes even a message that it drops. Sending in pieces keeps the copy for it small.
 void RelayLink::flush(Step& step, Channel channel) {
-  constexpr std::size_t kPieceBytes = 256 << 10, kTurnBytes = 4 * kPieceBytes;
   constexpr std::int64_t kRetryUs = 10'000;
+  const Bounds& bounds = parts_.bounds;
   Lane& to = lane(channel);
   std::size_t bytes = 0;
-  while (!to.queue.empty() && bytes < kTurnBytes) {
+  while (!to.queue.empty() && bytes < bounds.turn_bytes) {
     auto& [trailer, payload] = to.queue.front();
-    const BytesView piece = payload ? BytesView(*payload).substr(trailer.offset, kPieceBytes) : BytesView();
+    const BytesView piece =
+        payload ? BytesView(*payload).substr(trailer.offset, bounds.piece_bytes) : BytesView();
     if (is_obsolete(trailer)) {
       // The other node discards the pieces that it has.
     } else if (up_ && send_piece(channel, trailer, piece)) {
@@ -93,11 +94,12 @@ void RelayLink::flush(Step& step, Channel channel) {
   }
   to.retrying = !to.queue.empty();
   if (!to.retrying) return;
-  parts_.timers.post_after(bytes < kTurnBytes ? kRetryUs : 0, [this, self = shared_from_this(), channel] {
-    Step next;
-    const MutexLock lock(mutex_);
-    flush(next, channel);
-  });
+  parts_.timers.post_after(bytes < bounds.turn_bytes ? kRetryUs : 0,
+                           [this, self = shared_from_this(), channel] {
+                             Step next;
+                             const MutexLock lock(mutex_);
+                             flush(next, channel);
+                           });
 }
 
 // Its sender has been told that it was not delivered, so it must not be.

@@ -106,8 +106,9 @@ void SimHost::start() {
                                       machine_.disk(), *run.agent_lane, run.random, logger("placement")});
   run.process.lane("queen-placement").after_task = [this] { watch_agent(); };
   run.relay_transport = listen(stage_.groups.size());
-  run.relay = placement::Relay::make({[&run] { return run.agent->view(); }, *run.relay_transport,
-                                      *run.relay_lane, run.random, logger("relay")});
+  run.relay =
+      placement::Relay::make({[&run] { return run.agent->view(); }, *run.relay_transport, *run.relay_lane,
+                              run.random, logger("relay"), stage_.plan.node.placement_bounds});
   run.relay->serve(placement::RelayService::http, std::bind_front(&SimHost::run_relayed, this));
   kafka::ServiceParts parts{directory.calls(), run.random, logger("kafka")};
   parts.settings.bounds = stage_.plan.node.kafka_bounds;

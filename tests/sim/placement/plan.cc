@@ -56,6 +56,7 @@ void adopt_mixed(HistoryPlan& plan) {
   plan.node.broker = mixed.node.broker;
   plan.node.sink_bounds = mixed.node.sink_bounds;
   plan.node.kafka_bounds = mixed.node.kafka_bounds;
+  plan.node.placement_bounds = mixed.node.placement_bounds;
   plan.node.registry_seed = mixed.node.registry_seed;
   plan.cluster->haste = mixed.cluster->haste;
 }

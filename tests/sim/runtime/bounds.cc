@@ -26,7 +26,9 @@ void each_bound(auto& node, const auto& visit) {
   each_bound_of("broker", node.broker.bounds, visit);
   each_bound_of("sink", node.sink_bounds, visit);
   each_bound_of("kafka", node.kafka_bounds, visit);
-  if (node.broker.raft) each_bound_of("replica", node.broker.raft->bounds, visit);
+  if (!node.broker.raft) return;
+  each_bound_of("replica", node.broker.raft->bounds, visit);
+  each_bound_of("placement", node.placement_bounds, visit);
 }
 
 // A history has few of anything, so counts must be close to the minimum to matter. Sizes in bytes matter at

@@ -8,7 +8,7 @@
 namespace queen::sim {
 
 // Leaves each bound of each module alone, or draws it small, often at its minimum. It never raises one. The
-// bounds of Raft are drawn only if `node` has its settings already.
+// bounds of a cluster are drawn only if `node` has its Raft settings already.
 void draw_bounds(Rng& rng, NodePlan& node);
 
 // Lists the bounds that differ from their declared values, as in "machine.seek_partitions=1". May be empty.

@@ -11,6 +11,7 @@
 #include "broker/settings.h"
 #include "crash/disk_checkpoint.h"
 #include "crypto/payload_cipher.h"
+#include "placement/bounds.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/faulty_broker.h"
 #include "sim/runtime/kafka_port.h"
@@ -36,6 +37,7 @@ struct NodePlan {
   std::uint64_t registry_seed = 0;  // see make_registry_client()
   sink::Bounds sink_bounds = {};
   kafka::Bounds kafka_bounds = {};
+  placement::Bounds placement_bounds = {};
 };
 
 // The effect of a crash on unsynced data. With `none` only the process dies, and the data stays unsynced.
