@@ -155,6 +155,21 @@ TEST_F(StagedErasure, RewritesOpenTransactionsInSeveralSteps) {
   EXPECT_FALSE(store::pid_of(node.store, kTenant, "q", "staged"));
 }
 
+TEST_F(StagedErasure, PassesATransactorWhoseRowIsLargerThanAStep) {
+  node.bounds.erase_scan_bytes.shrink_to(1);
+  stage("a", 2);
+
+  EraseOutcome last;
+  for (int steps = 0; steps < 20 && !last.row; ++steps) {
+    EraseCommand step{"q", "staged"};
+    if (steps > 0) step.cursor = last.cursor;
+    last = node.one<EraseOutcome>(step);
+  }
+
+  ASSERT_TRUE(last.row);
+  EXPECT_EQ(last.row->staged, 2U);
+}
+
 TEST_F(StagedErasure, ARepetitionKeepsTheRecordsOfALaterTransaction) {
   const auto earlier = stage("a", 1);
   const std::int64_t before = node.now + kSecond;

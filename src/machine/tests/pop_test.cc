@@ -418,5 +418,15 @@ TEST_F(Pop, RetentionMovesTheStartAndAnEmptiedPartitionMovesTheCursor) {
   EXPECT_FALSE(node.pending(pid));
 }
 
+TEST(PopBounds, ClaimsNoMoreThanAnAckSearches) {
+  Node node;
+  node.bounds.ack_search_messages.shrink_to(2);
+  node.push("p", {"a", "b", "c", "d", "e"});
+
+  const PopOutcome popped = node.pop(5);
+
+  EXPECT_EQ(popped.claims.at(0).last, 1U);
+}
+
 }  // namespace
 }  // namespace queen::machine::pop_test

@@ -264,6 +264,25 @@ TEST(Reclaim, SamplingAvoidsFullScan) {
   EXPECT_EQ(report.rewritten, 1u);
 }
 
+// The first record is live, so a sample of that one alone would find nothing dead, in every pass.
+TEST(Reclaim, ScansAFileWhoseSampleExceedsThePass) {
+  CompactionNode node;
+  node.settings.min_dead_pct = 50;
+  node.options.bounds.reclaim_lookups.shrink_to(1);
+  node.must_start();
+  TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
+  for (std::uint64_t pid = 1; pid <= 10; ++pid) entry.messages.push_back({{5}, {pid}, 0, {"x"}});
+  node.host.partitions[1] = {.log = {5}, .txns_start = 0};
+  ASSERT_TRUE(node.put({entry}));
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  node.checkpoint();
+
+  std::uint64_t rewritten = 0;
+  for (int pass = 0; pass < 20; ++pass) rewritten += node.pass().rewritten;
+
+  EXPECT_EQ(rewritten, 1u);
+}
+
 // A crash left an obsolete file behind. It is examined before any listed file.
 TEST(Reclaim, UnlistedFilesAreExaminedFirst) {
   CompactionNode node;
