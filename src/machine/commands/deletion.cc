@@ -146,8 +146,8 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   return out;
 }
 
-// A group's deletion removes its rows from the first three. Its dead letters stay, and so do offsets that an
-// open transaction has staged for it, which end with that transaction.
+// A group's deletion removes its rows from the first three. Its dead letters stay, and its redriven messages
+// join them. Offsets that an open transaction has staged for it end with that transaction.
 constexpr store::TableList<store::kGroups, store::kCursors, store::kRedriven, store::kDlqByPos,
                            store::kStaged, store::kGroupRates>
     kTablesOfGroups{};
@@ -175,7 +175,7 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
   for (std::size_t i = 0; i < now; ++i) {
     const auto cursor = store::cursor_of(cycle.view, pids[i], body.group);
     if (!cursor) continue;
-    if (cursor->redrive) rows_left -= drop_redriven(cycle, pids[i], body.group, rows_left);
+    if (cursor->redrive) rows_left -= return_redriven(cycle, command, pids[i], body.group, rows_left);
     if (rows_left == 0) {
       out.resume_from = pids[i].value;
       return out;

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "machine/model/message_place.h"
+#include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -141,10 +142,14 @@ std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_vie
 }
 
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter) {
-  if (dead_letter.offset < 0 || !store::cursor_of(view, dead_letter.pid, dead_letter.group)) return false;
+  if (dead_letter.offset < 0 || !detail::is_of_current_group(view, dead_letter)) return false;
+
+  // A Kafka consumer group reads only the log, so it would never get the message.
+  const store::Partition partition = view.partition(dead_letter.pid).value();
+  if (view.find_group(partition.queue, dead_letter.group)->commits_offsets()) return false;
+
   if (dead_letter.in_log || detail::data_version(view) >= kExactRemovalVersion) return true;
   // Until every node can read a redriven row with a copy, the log must be able to replace the copy.
-  const store::Partition partition = view.partition(dead_letter.pid).value();
   return has_record(place_of(*view.queue(partition.queue), partition, dead_letter.offset));
 }
 

@@ -68,6 +68,16 @@ class Redrive : public ::testing::Test {
     acks.items.push_back(node.ack_item(pid, std::to_string(offset), status, lease));
     return node.one<AckOutcome>(acks).items.at(0);
   }
+  void delete_group(bool keep_registration = false) {
+    GroupDeleteCommand deletion{.queue = "q", .group = group, .keep_registration = keep_registration};
+    while (deletion.advance(node.one<GroupDeleteOutcome>(deletion))) {
+    }
+  }
+  std::vector<Uuid> stored_ids() const {
+    std::vector<Uuid> found;
+    store::kDlq.each(node.store, {}, [&](const store::DlqKey& key) { found.push_back(key.dlq_id); });
+    return found;
+  }
   void seek_to_start() { node.one<SeekOutcome>(SeekCommand{"q", group, {}, 0, 0, 0, {}}); }
   ErrorCode code_of(auto body) { return node.run({node.command(std::move(body))}).at(0).code; }
   std::size_t waiting() const { return node.store.rows(Keyspace::redriven); }
@@ -227,7 +237,7 @@ TEST_F(Redrive, BoundsTheRedrivesOfATenant) {
   EXPECT_EQ(node.store.rows(Keyspace::redrives), RedriveStartCommand::kKeptMax);
 }
 
-TEST_F(Redrive, GroupDeletionDropsTheMessagesInSteps) {
+TEST_F(Redrive, GroupDeletionTurnsTheMessagesIntoDeadLettersInSteps) {
   redrive_many();
   GroupDeleteCommand deletion;
   deletion.queue = "q";
@@ -236,6 +246,62 @@ TEST_F(Redrive, GroupDeletionDropsTheMessagesInSteps) {
   EXPECT_EQ(waiting(), 100U);
   EXPECT_EQ(node.one<GroupDeleteOutcome>(deletion).cursors, 1U);
   EXPECT_EQ(waiting(), 0U);
+  EXPECT_EQ(node.dead_letters(), 1100U);
+}
+
+TEST_F(Redrive, ANewGroupOfTheSameNameDoesNotGetTheDeadLetters) {
+  delete_group();
+  ASSERT_EQ(pop(1), Range(0, 0));
+
+  redrive(ids);
+  EXPECT_EQ(waiting(), 0U);
+  EXPECT_EQ(node.dead_letters(), 5U);
+}
+
+TEST_F(Redrive, ANewGroupOfTheSameNameDoesNotDeleteTheDeadLettersThatItCompletes) {
+  delete_group();
+  ASSERT_EQ(pop(), Range(0, 5));
+
+  ASSERT_TRUE(ack(5).success);
+  EXPECT_EQ(node.dead_letters(), 5U);
+}
+
+TEST_F(Redrive, AGroupThatKeepsItsRegistrationKeepsItsDeadLetters) {
+  delete_group(/*keep_registration=*/true);
+  ASSERT_EQ(pop(1), Range(0, 0));
+
+  redrive(ids);
+  EXPECT_EQ(waiting(), 5U);
+}
+
+TEST_F(Redrive, MessagesReturnedByADeletionAreNotThoseOfAGroupThatTheSameEntryCreates) {
+  redrive(ids);
+  node.run(
+      {node.command(GroupDeleteCommand{.queue = "q", .group = group}), node.command(node.pop_command(1))});
+  ASSERT_TRUE(store::cursor_of(node.store, pid, group));
+
+  redrive(stored_ids());
+  EXPECT_EQ(waiting(), 0U);
+  EXPECT_EQ(node.dead_letters(), 5U);
+}
+
+// Log time cannot tell these two groups apart.
+TEST_F(Redrive, AKafkaGroupGetsNoDeadLetterOfTheEntryThatCreatesIt) {
+  PopCommand first_pop = node.pop_command(1);
+  first_pop.group = "g";
+  first_pop.subscription.mode = Subscription::Mode::all;
+  ASSERT_EQ(node.one<PopOutcome>(first_pop).claims.size(), 1U);
+  const AckCommand failure{"g", {node.ack_item(pid, "0", AckStatus::dlq, node.last_lease)}, {}};
+  TransactionCommand commit;
+  commit.positions.push_back(kafka_position("q", 0, "g", 1, ""));
+  commit.positions.back().partition = "p";
+  node.run({node.command(failure), node.command(GroupDeleteCommand{.queue = "q", .group = "g"}),
+            node.command(commit)});
+  ASSERT_TRUE(store::group_of(node.store, kTenant, "q", "g")->commits_offsets());
+
+  redrive({failure.items[0].dlq_id});
+  EXPECT_EQ(waiting(), 0U);
+  EXPECT_EQ(node.dead_letters(), 6U);
 }
 
 TEST_F(Redrive, PurgeDropsTheMessagesInSteps) {

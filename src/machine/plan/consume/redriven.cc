@@ -1,5 +1,7 @@
 #include "machine/plan/consume/redriven.h"
 
+#include <fmt/format.h>
+
 #include "machine/plan/consume/pop.h"
 
 namespace queen::machine::detail {
@@ -24,6 +26,18 @@ void turn_to_unread(store::CursorRow& row) {
 }
 
 }  // namespace
+
+bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter) {
+  const auto cursor = store::cursor_of(view, dead_letter.pid, dead_letter.group);
+  if (!cursor) return false;
+  // A pinned pop creates a cursor without a registration, and a group can lose its cursors and stay
+  // registered.
+  if (cursor->created_at <= dead_letter.failed_at) return true;
+
+  const store::Group* group =
+      view.find_group(view.partition(dead_letter.pid).value().queue, dead_letter.group);
+  return group->row && group->row->registered_at <= dead_letter.failed_at;
+}
 
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
                    FunctionRef<bool(std::int64_t, const store::RedrivenHead&)> visit) {
@@ -120,11 +134,17 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   const std::int64_t delivered =
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
   const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
+
   std::vector<Effect> deletions;
+  const auto is_own = [&](const Uuid& id) {
+    const auto found = store::kDlq.find(cycle.view, {queue.tenant, queue.name, id});
+    return found && is_of_current_group(cycle.view, store::kDlq.row_of<store::DeadLetterHead>(*found));
+  };
   const auto visit = [&](const store::Stored<store::DlqByPosKey, std::vector<Uuid>>& ids) {
     const std::int64_t offset = ids.key().offset;
     if (offset <= last && completed(offset))
-      for (const Uuid& id : ids.row()) deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
+      for (const Uuid& id : ids.row())
+        if (is_own(id)) deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
     return offset < last;
   };
   store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(set.pid, set.group.view()),
@@ -160,6 +180,37 @@ std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::
   cycle.emit(RedrivenDelete{pid, group.str(), 0, last, queue});
   cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue});
   return count;
+}
+
+std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
+                            std::size_t limit) {
+  constexpr std::size_t kBytesPerRow = 1024;
+  if (limit == 0) return 0;
+
+  std::vector<store::DeadLetterRow> rows;
+  std::size_t spent = 0;
+  each_redriven(cycle.view, pid, group, 0, [&](std::int64_t offset, const store::RedrivenHead& message) {
+    rows.push_back({.pid = pid,
+                    .group = group.str(),
+                    .offset = offset,
+                    .message_id = message.message_id,
+                    .transaction_id = std::string(message.transaction_id),
+                    .payload = Bytes(message.payload),
+                    .error = "the group was deleted before it completed the redriven message",
+                    .failed_at = cycle.now - 1,  // before any group that this entry creates
+                    .in_log = !message.has_copy});
+    spent += 1 + (message.transaction_id.size() + message.payload.size()) / kBytesPerRow;
+    return spent < limit;
+  });
+
+  const store::Queue& queue = *cycle.view.queue(cycle.view.partition(pid).value().queue);
+  const std::string purpose = fmt::format("redriven message of partition {}", pid.value);
+  drop_redriven(cycle, pid, group, rows.size());
+  for (store::DeadLetterRow& row : rows) {
+    const Uuid id = derived_uuid(command.request_id, purpose, static_cast<std::uint64_t>(row.offset));
+    cycle.emit(DlqInsert{id, queue.tenant, queue.name, std::move(row)});
+  }
+  return std::min(spent, limit);
 }
 
 }  // namespace queen::machine::detail

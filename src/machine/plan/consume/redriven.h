@@ -10,6 +10,17 @@
 
 namespace queen::machine::detail {
 
+// Returns whether the group that failed the message still exists, and has a cursor in its partition.
+//
+// A dead letter outlives its group, whose name can then be used again, also for another kind of group. Log
+// time tells the two apart: it increases with every entry, a group fails messages only after it was created,
+// and its successor is created after the last of those failures. If one entry holds the failure, the deletion
+// and the creation, the commands were concurrent, and the dead letter counts as the successor's.
+//
+// Queues and partitions need no such rule. Their dead letters are deleted with them, and no pid is used
+// twice.
+bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter);
+
 // Makes a stored cursor, which must have `redrive` and no live lease, the head cursor of its lowest redriven
 // message.
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row);
@@ -41,5 +52,10 @@ bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter);
 
 // Deletes up to `limit` of the group's redriven messages, and ends a lease on them. Returns their number.
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
+// Like drop_redriven(), for a group that is being deleted: the messages become its dead letters again,
+// because they may have no other copy. Returns how much of `limit` it has spent; a large copy counts as
+// several.
+std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
+                            std::size_t limit);
 
 }  // namespace queen::machine::detail
