@@ -1,6 +1,9 @@
 #include "broker/jobs/compactor.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <utility>
 
 #include "base/invariant.h"
 #include "broker/pipeline/log_clock.h"
@@ -98,6 +101,12 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
   return partitions;
 }
 
+bool Compactor::make_room(std::uint64_t bytes) {
+  const bool fits = failure_.make_room(bytes);
+  if (!fits) refused_copy_bytes_ = bytes;
+  return fits;
+}
+
 void Compactor::stop_node(Job& job, const Error& cause) {
   job.fail(cause.what);
   failure_.stop_node(cause);
@@ -120,6 +129,9 @@ Task<void> Compactor::reclaim(Job& job) {
     co_await job.rest(kReclaimPassUs);
     if (!should_continue()) co_return;
     const auto report = compaction_->reclaim_pass();
+    if (const auto bytes = std::exchange(refused_copy_bytes_, std::nullopt))
+      job.fail(fmt::format(
+          "rewriting a log file needs {} bytes of disk; add disk space, or shorten retention", *bytes));
     if (!purged_) {
       const std::int64_t now_us = log_time_us(store_.read(), clock_);
       const auto done = compaction_->purge_pass(now_us);

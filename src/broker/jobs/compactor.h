@@ -17,7 +17,8 @@ namespace queen::broker {
 struct CompactionFailure {
   std::function<bool()> node_is_healthy;  // thread-safe; false once it has failed or stops, which ends a pass
   std::function<void(Error)> stop_node;   // called on the compaction thread if a seal fails
-  std::function<bool()> disk_is_full = [] { return false; };  // thread-safe
+  std::function<bool()> disk_is_full = [] { return false; };                          // thread-safe
+  std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };  // see DiskWatermark
 };
 
 // Everything runs on the one lane of its jobs.
@@ -54,6 +55,7 @@ class Compactor final : public qlog::CompactionHost {
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }
   bool should_continue() override { return failure_.node_is_healthy(); }
   bool disk_is_full() override { return failure_.disk_is_full(); }
+  bool make_room(std::uint64_t bytes) override;
 
  private:
   void stop_node(Job& job, const Error& cause);
@@ -70,6 +72,7 @@ class Compactor final : public qlog::CompactionHost {
   Logger log_;
   std::unique_ptr<qlog::LogCompaction> compaction_;
   bool purged_ = true;
+  std::optional<std::uint64_t> refused_copy_bytes_;  // during the current pass
 };
 
 }  // namespace queen::broker

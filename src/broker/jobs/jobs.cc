@@ -92,7 +92,8 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
                   // One failed write also closes the watermark, until the next check.
                   [&disk = pipeline.watermark()] {
                     return disk.closed() && disk.used_pct() >= disk.limits().low_pct;
-                  }},
+                  },
+                  [&disk = pipeline.watermark()](std::uint64_t bytes) { return disk.make_room(bytes); }},
                  node.log),
       evictor_(
           node, pipeline.ids(),

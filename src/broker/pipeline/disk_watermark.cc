@@ -23,7 +23,9 @@ void DiskWatermark::check() {
       100.0 - 100.0 * static_cast<double>(free_bytes_) / static_cast<double>(usage->total_bytes);
   used_pct_ = pct;
   set(closed() ? pct >= limits_.low_pct : pct >= limits_.high_pct, pct);
-  reserve_.restore(*usage);
+
+  if (!closed()) reserve_lent_ = false;
+  if (!reserve_lent_) reserve_.restore(*usage);
 }
 
 void DiskWatermark::set(bool closed, double used_pct) {
@@ -41,6 +43,16 @@ bool DiskWatermark::volume_full() {
   check();
   const auto usage = disk_.volume(directory_);
   return usage && usage->free_bytes >= kRetryFreeBytesMin;
+}
+
+bool DiskWatermark::make_room(std::uint64_t bytes) {
+  const auto usage = disk_.volume(directory_);
+  const std::uint64_t needed = bytes + kRetryFreeBytesMin;
+  if (!usage || usage->total_bytes == 0 || usage->free_bytes >= needed) return true;
+  if (usage->free_bytes + reserve_.held_bytes() < needed) return false;
+
+  reserve_lent_ = true;
+  return volume_full();
 }
 
 std::string DiskWatermark::error_text(std::string_view what) const {
@@ -79,6 +91,11 @@ bool DiskReserve::release() {
   }
   log_.warn("reserve_released", {{"bytes", bytes_}});
   return true;
+}
+
+std::uint64_t DiskReserve::held_bytes() const {
+  const MutexLock lock(mutex_);
+  return held_ ? bytes_ : 0;
 }
 
 void DiskReserve::restore(const disk::VolumeUse& usage) {

@@ -22,6 +22,8 @@ class DiskReserve {
 
   // Deletes the file. Returns false if no space was released.
   bool release();
+  // Returns the size of the file, or 0 if it has been released.
+  std::uint64_t held_bytes() const;
   // Recreates the file if at least twice its size is free.
   void restore(const disk::VolumeUse& usage);
   // Returns the free bytes minus those needed to recreate the reserve. A volume smaller than twice the
@@ -63,6 +65,9 @@ class DiskWatermark {
   // Call it when a write fails for lack of space. Releases the reserve and closes the watermark. Returns true
   // if there is now space for writes that do not grow the data.
   bool volume_full();
+  // Returns whether a copy of `bytes`, which will replace a larger file, fits on the volume and leaves room
+  // for acks and deletions. Releases the reserve if that makes it fit, until the watermark opens.
+  bool make_room(std::uint64_t bytes);
 
  private:
   void set(bool closed, double used_pct);
@@ -73,6 +78,7 @@ class DiskWatermark {
   Logger log_;
   DiskReserve reserve_;
   std::atomic<bool> closed_{false};
+  std::atomic<bool> reserve_lent_{false};  // by make_room()
   std::atomic<double> used_pct_{0};
   std::atomic<std::uint64_t> free_bytes_{0};
   mutable Mutex mutex_;

@@ -72,7 +72,8 @@ class CompactorTest : public ::testing::Test {
       checkpointer_->applied(EntryIndex{tail}, {log}, 0);
     checkpointer_->applied(EntryIndex{written_}, {}, 0);
     const CompactionFailure failure{[this] { return healthy_; }, [this](const Error&) { healthy_ = false; },
-                                    [this] { return disk_is_full_; }};
+                                    [this] { return disk_is_full_; },
+                                    [this](std::uint64_t) { return has_room_; }};
     compaction_ =
         std::make_unique<Compactor>(*logs_, *store_, *checkpointer_, clock_, settings_, failure, log_);
     jobs_.emplace(*executor_);
@@ -167,7 +168,7 @@ class CompactorTest : public ::testing::Test {
   Logger log_{null_log(), "rsm"};
   qlog::CompactionSettings settings_;
   FlakyCheckpoint file_;
-  bool healthy_ = true, disk_is_full_ = false;
+  bool healthy_ = true, disk_is_full_ = false, has_room_ = true;
   std::uint64_t written_ = 0, segment_bytes_ = 4096;
   std::unique_ptr<store::Store> store_;
   std::unique_ptr<qlog::QueueLogs> logs_;
@@ -220,6 +221,22 @@ TEST_F(CompactorTest, AFullDiskReclaimsALargeActiveFileBeforeItsSealAge) {
   put_partition({7}, 901);
   run(15);
   EXPECT_EQ(messages({7}, 0), 1U);  // its file is too small
+}
+
+TEST_F(CompactorTest, ARewriteWaitsUntilItsCopyFits) {
+  segment_bytes_ = 64 << 20;
+  open();
+  put_partition({7}, 0);
+  for (std::uint64_t i = 0; i < 100; ++i) ASSERT_TRUE(append({7}, i));
+  put_partition({7}, 90);
+
+  has_room_ = false;
+  run(120);
+  EXPECT_EQ(messages({7}, 0), 100U);
+
+  has_room_ = true;
+  run(15);
+  EXPECT_EQ(messages({7}, 0), 10U);
 }
 
 // The compactor is the host of a second compaction, whose passes the tests run and count.

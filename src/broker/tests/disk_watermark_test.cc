@@ -87,6 +87,26 @@ TEST(DiskWatermark, TheSpaceOfTheReserveIsNotFreeForGrowth) {
   EXPECT_TRUE(fixture.reserve_exists());
 }
 
+TEST(DiskWatermark, LendsTheReserveOnlyToACopyThatThenFits) {
+  Fixture fixture;
+  DiskWatermark watermark(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  watermark.check();
+  fixture.disk.usage.free_bytes = 10 * kMiB;
+  watermark.check();
+
+  EXPECT_TRUE(watermark.make_room(9 * kMiB));
+  EXPECT_FALSE(watermark.make_room(14 * kMiB));
+  EXPECT_TRUE(fixture.reserve_exists());
+
+  EXPECT_TRUE(watermark.make_room(13 * kMiB));
+  watermark.check();
+  EXPECT_FALSE(fixture.reserve_exists()) << "the copy still needs its space";
+
+  fixture.use_pct(50);
+  watermark.check();
+  EXPECT_TRUE(fixture.reserve_exists());
+}
+
 TEST(DiskWatermark, AVolumeTooSmallForAReserveHasNone) {
   Fixture fixture;
   fixture.disk.usage = {24 * kMiB, 20 * kMiB};

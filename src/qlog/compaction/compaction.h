@@ -56,6 +56,9 @@ class CompactionHost {
   virtual bool should_continue() = 0;
   // While this is true, idle_pass() seals all but small files without waiting for the seal age.
   virtual bool disk_is_full() { return false; }
+  // Called before a rewrite copies `bytes`. If it returns false, they do not fit, and the file is left for
+  // later. Unlike the other methods, it may wait for the disk.
+  virtual bool make_room(std::uint64_t /*bytes*/) { return true; }
 };
 
 struct CompactionSettings {

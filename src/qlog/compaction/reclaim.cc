@@ -523,7 +523,17 @@ void Reclaimer::rewrite(Log& log, const LivenessScan& scan) {
   INVARIANT(!scan.all_dead(), "file {} is copied without a live record", scan.file().id);
   const SealedFile& file = scan.file();
   SharedState& shared = logs_.shared();
-  auto copy = copy_live(shared, log.id(), file, scan.live(), [this] { return !stopped(); });
+  const std::vector<IndexRecord> live = scan.live();
+
+  // A copy that ran out of space would first fail the acks and deletions that can free some.
+  std::uint64_t live_bytes = 0;
+  for (const IndexRecord& record : live) live_bytes += record.length;
+  if (!host_.make_room(live_bytes)) {
+    file_states_[log.key_of(file)].recheck_at_us = now() + kRecheckUs;
+    return;
+  }
+
+  auto copy = copy_live(shared, log.id(), file, live, [this] { return !stopped(); });
   if (!copy) {
     file_states_[log.key_of(file)].recheck_at_us = now() + kRecheckAfterFailureUs;
     shared.log.warn("rewrite_failed",
