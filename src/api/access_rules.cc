@@ -4,7 +4,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "broker/query/state/kv_reads.h"
-#include "machine/model/access_keys.h"
+#include "machine/model/system_namespaces.h"
 #include "store/schema/tables.h"
 #include "wire/json.h"
 
@@ -199,12 +199,10 @@ Task<RequestResult<SubjectRules>> AccessRules::change(broker::Broker& broker, Ch
           "after this change you could no longer change rules; grant yourself alter on the "
           "cluster, or let another administrator make it"};
     const std::string json = wire::to_json(rules.grants);
-    const broker::NodeGauges node = broker.admin().metrics().gauges();
-    if ((node.memory_pressure || node.storage_full) && grows(broker, change.tenant, subject, rules.grants))
-      co_return RequestError{node.storage_full ? ErrorCode::storage_full : ErrorCode::memory_pressure,
-                             "this node is short of disk space or memory, so rules can only be removed"};
+    machine::KvCommand command = put_if_unchanged(rules, json);
+    command.by_broker = !grows(broker, change.tenant, subject, rules.grants);
 
-    const auto outcome = co_await change.submit(put_if_unchanged(rules, json));
+    const auto outcome = co_await change.submit(std::move(command));
     invalidate();
     const auto* put = outcome ? &std::get<machine::KvOutcome>(outcome->body).ops.at(0) : nullptr;
     if (put != nullptr && !put->applied) {

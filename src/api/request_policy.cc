@@ -2,9 +2,8 @@
 
 #include "base/strings.h"
 #include "base/text.h"
-#include "broker/pipeline/growth.h"
 #include "json/reader.h"
-#include "machine/model/sink_keys.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::api {
 
@@ -36,7 +35,7 @@ void RequestSummary::add(const machine::KvCommand& kv) {
   grows = grows || kv.grows();
   for (const machine::KvOp& op : kv.ops) {
     if (!op.value.empty()) stored_bytes += std::ssize(op.key) + std::ssize(op.value);
-    uses_sink_state = uses_sink_state || op.ns == machine::kSinkNamespace;
+    uses_sink_state = uses_sink_state || !machine::access_to(op.ns).through_proxy;
   }
 }
 

@@ -1,9 +1,9 @@
 #include "api/resources.h"
 
 #include "api/route.h"
-#include "broker/locks/lock_protocol.h"
 #include "broker/query/partition_lookup.h"
 #include "machine/model/row_lookup.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::api {
 namespace {
@@ -86,7 +86,7 @@ void require(Decision& decision, const machine::KvCommand& kv) {
       for (const std::string& key : op.keys) decision.require(Action::read, Resource::kv(op.ns, key));
     } else if (op.kind == get_prefix) {
       decision.require(Action::read, Resource::kv(op.ns, Names::starting_with(op.prefix)));
-    } else if (op.ns == broker::kLocksNamespace) {  // the guard of a lock, whose key ends with a slot
+    } else if (op.ns == machine::kLocksNamespace) {  // the guard of a lock, whose key ends with a slot
       decision.require(Action::write, Resource::kv(op.ns, op.key.substr(0, op.key.find('#'))));
     } else {
       decision.require(op.kind == get || op.kind == check ? Action::read : Action::write,

@@ -391,8 +391,10 @@ Task<Reply<LakeContinuation>> request_continuation(Request& request) {
   const auto error = lake->pointer(queue).value_or(std::nullopt) ? std::nullopt : check_mirrors(*lake, queue);
   if (error) co_return *error;
   if (auto rejection = request.check_policy({})) co_return *rejection;
+  // A sink that waits for this row holds retention back. There is one row for each mirrored queue.
   machine::KvCommand put{
-      {sink::kv_put(sink::continue_key(lake->settings().sink, queue), "null", kRequestSeconds)}};
+      .ops = {sink::kv_put(sink::continue_key(lake->settings().sink, queue), "null", kRequestSeconds)},
+      .by_broker = true};
   const auto outcome = co_await write_documents(request, std::move(put));
   if (!outcome) co_return outcome.error();
   co_return LakeContinuation{to_valid_utf8(queue)};

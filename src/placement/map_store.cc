@@ -5,12 +5,12 @@
 #include "broker/cluster_service.h"
 #include "broker/proxy_tenant.h"
 #include "broker/query/state/kv_reads.h"
+#include "machine/model/system_namespaces.h"
 #include "wire/binary.h"
 
 namespace queen::placement {
 namespace {
 
-constexpr const char* kMapNamespace = "placement";
 constexpr const char* kMapKey = "map";
 constexpr std::int64_t kMapCommandUs = 3 * kSecondUs;
 
@@ -34,9 +34,9 @@ MapStore::MapStore(broker::Broker& directory, std::size_t groups, Executor& exec
 }
 
 void MapStore::refresh(std::uint64_t cluster_id) {
-  const broker::KvListPage page =
-      broker::KvReads(directory_.queries().state())
-          .list(std::string(broker::kProxyTenant), {kMapNamespace, kMapKey, "", 1}, 0);
+  const broker::KvListPage page = broker::KvReads(directory_.queries().state())
+                                      .list(std::string(broker::kProxyTenant),
+                                            {std::string(machine::kPlacementNamespace), kMapKey, "", 1}, 0);
   const bool same_cluster = std::exchange(map_.cluster_id, cluster_id) == cluster_id;
   if (page.rows.empty() || (page.rows.front().row.version == map_.revision && same_cluster)) return;
   auto stored = decode_map(page.rows.front().row.value, map_.groups.size());
@@ -77,9 +77,11 @@ Task<RequestResult<void>> MapStore::catch_up() {
 
 Task<RequestResult<void>> MapStore::replace(Map next) {
   machine::Command command;
-  machine::KvOp& put = command.body.emplace<machine::KvCommand>().ops.emplace_back();
+  machine::KvCommand& kv = command.body.emplace<machine::KvCommand>();
+  kv.by_broker = true;
+  machine::KvOp& put = kv.ops.emplace_back();
   put.kind = next.revision == 0 ? machine::KvKind::put_if_absent : machine::KvKind::put;
-  put.ns = kMapNamespace;
+  put.ns = machine::kPlacementNamespace;
   put.key = kMapKey;
   put.value = encode_map(next);
   if (next.revision != 0) put.expect = next.revision;

@@ -11,6 +11,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "broker/query/state/kv_reads.h"
 #include "machine/model/sink_keys.h"
+#include "machine/model/system_namespaces.h"
 #include "sink/commit/tombstones.h"
 
 namespace queen::sink {
@@ -30,7 +31,7 @@ RecordView record_of(const broker::Message& message, BytesView incarnation) {
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
                      const ChangedRequest& request, ChangedPage& page) {
   constexpr std::uint32_t kRowsMax = 32;  // each lists many partitions
-  const broker::KvListQuery query{.ns = std::string(kKvNamespace),
+  const broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
                                   .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
                                   .after = request.tombstones_after,
                                   .limit = std::min(request.limit, kRowsMax)};
@@ -150,7 +151,8 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
 
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
     const Uuid request_id = make_uuid_v7(clock_.wall_us(), random_);
-    start(run_kv(broker_, {tenant_, request_id, machine::KvCommand{.ops = std::move(ops)}}), std::move(done));
+    machine::KvCommand command{.ops = std::move(ops), .by_broker = true};
+    start(run_kv(broker_, {tenant_, request_id, std::move(command)}), std::move(done));
   }
 
   bool reads_beyond_retention(const std::string& queue) const override {

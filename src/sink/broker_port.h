@@ -23,8 +23,6 @@ class ErasureReads;
 
 namespace queen::sink {
 
-// Namespace of every KV document of the sink.
-inline constexpr std::string_view kKvNamespace = "queen-s3";
 // Per-entry errors that the engine handles. It retries any other error.
 inline constexpr std::string_view kErrorUnknown = "UNKNOWN_TOPIC_OR_PARTITION";
 inline constexpr std::string_view kErrorOutOfRange = "OFFSET_OUT_OF_RANGE";

@@ -2,6 +2,7 @@
 
 #include <simdjson.h>
 
+#include "machine/model/system_namespaces.h"
 #include "wire/json.h"
 
 namespace queen::sink {
@@ -29,7 +30,7 @@ class KvControlPlane final : public ControlPlanePort {
 
   Task<CallOutcome<SinkRowPage>> page(std::string after) override {
     machine::KvOp op = kv_list(std::string(kSinkRowPrefix));
-    op.ns = kSinkRowNamespace;
+    op.ns = machine::kProxySinksNamespace;
     op.after = std::move(after);
     op.limit = kPage;
     auto response = co_await calls_.kv_one(std::move(op));

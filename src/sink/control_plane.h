@@ -17,8 +17,7 @@
 
 namespace queen::sink {
 
-// The KV namespace of the proxy's tenant in which the rows are stored.
-inline constexpr std::string_view kSinkRowNamespace = "px.s3sinks";
+// The rows are in machine::kProxySinksNamespace.
 inline constexpr std::string_view kSinkRowPrefix = "#";  // a key is this and the cluster id
 
 // The status of a cluster or its owner, ordered from least to most restricted.

@@ -4,12 +4,11 @@
 #include <set>
 
 #include "api/resources.h"
-#include "broker/locks/lock_protocol.h"
 #include "broker/query/state/kv_reads.h"
-#include "broker/query/state/offset_reads.h"
 #include "machine/model/decimal.h"
 #include "machine/model/erasures.h"
 #include "machine/model/sink_keys.h"
+#include "machine/model/system_namespaces.h"
 #include "store/schema/tables.h"
 #include "wire/client_forms.h"
 
@@ -53,23 +52,27 @@ bool adds_row(KvKind kind) {
   return kind == KvKind::put || kind == KvKind::put_if_absent || kind == KvKind::incr;
 }
 
-// Decides who may use the namespaces in which the broker keeps its own state. Those of the proxy need no
-// rule, because no request reaches its tenant.
+// Applies the rules of the namespaces in which the broker keeps its own state.
 Rejection check_namespace(const Request& request, std::string_view ns, KvKind kind) {
-  const auto forbidden = [](std::string detail) {
-    return OperationError{ErrorCode::kv_forbidden, "kv_reserved_namespace", std::move(detail)};
+  using machine::KvCallers;
+  const machine::KvAccess access = machine::access_to(ns);
+  const KvCallers callers = kind == KvKind::check ? access.check
+                            : is_write(kind)      ? access.write
+                                                  : access.read;
+  if (callers == KvCallers::anyone) return std::nullopt;
+
+  const auto forbidden = [ns](std::string_view rule) {
+    return OperationError{ErrorCode::kv_forbidden, "kv_reserved_namespace",
+                          fmt::format("ns {} holds state of the broker{}", ns, rule)};
   };
-  if (ns == machine::kSinkNamespace && is_write(kind) && kind != KvKind::check &&
-      request.route.permission.scope != Scope::node)
-    return forbidden("ns queen-s3 holds the state of the S3 sink; only POST /api/v1/system/kv may change it");
-  const bool is_lock_guard = ns == broker::kLocksNamespace && kind == KvKind::check;
-  const bool is_own =
-      ns == machine::kSinkNamespace || ns == broker::kLocksNamespace || ns == broker::kGroupConfigNamespace;
-  if (!is_own || is_lock_guard || !request.http.principal ||
-      (request.http.principal->admin && !request.restricted()))
-    return std::nullopt;
-  return forbidden(fmt::format("ns {} holds state of the broker and needs the role admin{}", ns,
-                               request.restricted() ? " without grants" : ""));
+  if (callers == KvCallers::nobody) return forbidden("; use another");
+  if (callers == KvCallers::system_route && request.route.permission.scope != Scope::node)
+    return forbidden("; only POST /api/v1/system/kv may change it");
+
+  const bool is_admin = !request.http.principal || (request.http.principal->admin && !request.restricted());
+  if (is_admin) return std::nullopt;
+  return forbidden(request.restricted() ? " and needs the role admin without grants"
+                                        : " and needs the role admin");
 }
 
 // Every value in a response comes from here. The row with the secret that signs erasures shows as null.
@@ -408,7 +411,7 @@ Task<Reply<KvList>> list(Request& request) {
   query.keep = [&](std::string_view key) {
     return request.rights().allows(Action::read, Resource::kv(query.ns, key));
   };
-  if (auto rejection = request.check_policy({.uses_sink_state = query.ns == machine::kSinkNamespace}))
+  if (auto rejection = request.check_policy({.uses_sink_state = !machine::access_to(query.ns).through_proxy}))
     co_return *rejection;
   if (const auto denied = request.context->limiter.kv_console(request.tenant))
     co_return denied_response(*denied);

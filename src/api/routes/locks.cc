@@ -4,6 +4,7 @@
 
 #include "api/routes/kv.h"
 #include "broker/locks/lock_protocol.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::api::lock_routes {
 namespace {
@@ -139,7 +140,7 @@ Rejection read_operations(std::string_view body, std::vector<broker::LockOp>& ou
 }
 
 struct LockGuard {
-  std::string_view op = "check", ns = broker::kLocksNamespace;
+  std::string_view op = "check", ns = machine::kLocksNamespace;
   std::string key;
   std::uint64_t expect;
   bool required = true;
@@ -228,7 +229,7 @@ Task<Reply<LockResults>> locks(Request& request) {
   const auto names = [&](Decision& decision) {
     for (const broker::LockOp& op : ops)
       decision.require(op.kind == LockKind::get ? Action::read : Action::write,
-                       Resource::kv(broker::kLocksNamespace, op.name));
+                       Resource::kv(machine::kLocksNamespace, op.name));
   };
   if (auto refusal = request.authorize(names)) co_return *refusal;
   const auto acquires = std::ranges::count(ops, LockKind::acquire, &broker::LockOp::kind);

@@ -1,8 +1,30 @@
 #include "broker/cluster/command_intake.h"
 
+#include <algorithm>
+
+#include "broker/proxy_tenant.h"
 #include "machine/model/command_codec.h"
+#include "machine/model/row_lookup.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::broker {
+namespace {
+
+// Before kKvWriterVersion no forwarded command has the mark, so its namespaces decide, as in release 0.2.
+void infer_kv_writer(machine::Command& command, const store::SharedStore& store) {
+  auto* kv = std::get_if<machine::KvCommand>(&command.body);
+  if (kv == nullptr || machine::detail::data_version(store.read()) >= machine::kKvWriterVersion) return;
+
+  const auto may_be_the_brokers = [&](const machine::KvOp& op) {
+    const machine::SystemNamespace* system = machine::find_system_namespace(op.ns);
+    if (system == nullptr || system->in_reserved_tenant != (command.tenant == kProxyTenant)) return false;
+    const bool acquires_lock = op.ns == machine::kLocksNamespace && op.kind == machine::KvKind::put_if_absent;
+    return !acquires_lock;
+  };
+  kv->by_broker = std::ranges::all_of(kv->ops, may_be_the_brokers);
+}
+
+}  // namespace
 
 // Returns null unless this node leads in `term`.
 CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::uint64_t term) {
@@ -32,6 +54,7 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
         RequestError{ErrorCode::internal, "the leader cannot decode the command: " + command.error().what});
     return std::move(command).error();
   }
+  infer_kv_writer(*command, node_.store);
   command->origin = message.origin;
   command->deadline_mono_us = node_.clock.mono_us() + message.timeout_us;
   admit_({std::move(*command),

@@ -106,8 +106,16 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
     for (machine::PushBatch& batch : push->batches)
       if (batch.times && machine::detail::data_version(node_.store.read()) < machine::kKafkaStorageVersion)
         batch.times.reset();
+  // The mark stays for a later attempt, which may be on this node.
+  auto* kv = std::get_if<machine::KvCommand>(&call.command->body);
+  const bool hides_mark = kv != nullptr && kv->by_broker &&
+                          machine::detail::data_version(node_.store.read()) < machine::kKvWriterVersion;
+
   Bytes message = encode_broker_message(header);
+  if (hides_mark) kv->by_broker = false;
   machine::encode_command(message, *call.command);
+  if (hides_mark) kv->by_broker = true;
+
   const bool sent = sequencer_.cluster()->send(leader, message);
   const MutexLock lock(mutex_);
   if (!calls_.contains(header.origin.sequence) || call.state != Call::State::sending) return;

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "json/reader.h"
 #include "json/writer.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::broker {
 namespace {
@@ -77,7 +78,7 @@ std::string owner_value(const std::optional<std::string>& owner) {
 KvOp slot_op(KvKind kind, const LockOp& lock, std::uint32_t slot) {
   KvOp op;
   op.kind = kind;
-  op.ns = kLocksNamespace;
+  op.ns = machine::kLocksNamespace;
   op.key = lock_key(lock.name, slot);
   return op;
 }
@@ -211,6 +212,9 @@ std::optional<machine::KvCommand> LockBatch::next_command() {
     command.ops.push_back(std::move(requests_[i].op));
   }
   if (sent_.empty()) return std::nullopt;
+
+  // Clients decide how many locks they acquire. The other operations add no row.
+  command.by_broker = writes && std::ranges::count(command.ops, KvKind::put_if_absent, &KvOp::kind) == 0;
   return command;
 }
 

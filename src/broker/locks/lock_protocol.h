@@ -11,7 +11,6 @@
 
 namespace queen::broker {
 
-inline constexpr std::string_view kLocksNamespace = "queen-locks";
 inline constexpr std::uint32_t kLockSlotsMax = 1024;  // holders of one lock
 
 enum class LockKind : std::uint8_t { acquire, renew, release, get };
@@ -43,7 +42,7 @@ struct LockResult {
   std::vector<LockPermit> holders{};
 };
 
-// The KV key of a slot, in kLocksNamespace.
+// The KV key of a slot, in machine::kLocksNamespace.
 std::string lock_key(std::string_view name, std::uint32_t slot);
 
 // Runs lock operations side by side, so that their KV operations share commands. The caller runs each

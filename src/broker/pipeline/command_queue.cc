@@ -4,7 +4,6 @@
 
 #include "base/reuse.h"
 #include "base/small_vector.h"
-#include "broker/pipeline/growth.h"
 
 namespace queen::broker {
 namespace {
@@ -106,7 +105,7 @@ std::vector<Pending> CommandQueue::take_late(std::int64_t now_mono_us) {
 }
 
 std::vector<Pending> CommandQueue::take_growing() {
-  return take_if([](const Pending& pending) { return grows(pending.command); });
+  return take_if([](const Pending& pending) { return pending.command.grows(); });
 }
 
 std::vector<Pending> CommandQueue::take_all() {

@@ -84,7 +84,7 @@ void Pipeline::submit_to_leader(Pending&& pending) {
 }
 
 void Pipeline::admit_to(Pending&& pending, void (Pipeline::*next)(Pending&&)) {
-  const bool growing = grows(pending.command);
+  const bool growing = pending.command.grows();
   // In a cluster the leader decides, because every member stores what it accepts.
   if (growing && !cluster_ && watermark_.closed())
     return pending.done(

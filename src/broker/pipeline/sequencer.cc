@@ -8,7 +8,6 @@
 #include "base/invariant.h"
 #include "base/reuse.h"
 #include "base/small_vector.h"
-#include "broker/pipeline/growth.h"
 #include "broker/pipeline/placement.h"
 #include "broker/quota/held_memory.h"
 #include "broker/quota/tenant_memory.h"
@@ -127,11 +126,11 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   // Its origin forwards a command again once a later term has begun without it.
   if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
   if (command.leader_term != 0 && command.leader_term != epoch_->term) return not_leader_error();
-  if (watermark_.closed() && grows(command))
+  if (watermark_.closed() && command.grows())
     return RequestError{
         ErrorCode::storage_full,
         watermark_.error_text("disk usage of the data directory is above the high watermark")};
-  if (replicator_->majority_lacks_space() && grows(command))
+  if (replicator_->majority_lacks_space() && command.grows())
     return RequestError{ErrorCode::storage_full,
                         "disk usage is above the high watermark on a majority of the voters"};
   // Up to twice the depth may be queued. Internal commands, which have no deadline, are exempt: they are few
@@ -336,7 +335,7 @@ void Sequencer::plan(const replica::Epoch& epoch) {
     const std::uint64_t result_bytes = machine::result_charge(waiters.back().outcome);
     if (result_bytes >= ResponseBudget::kChargedBytesMin)
       waiters.back().charge = settings_.responses->charge(result_bytes);
-    const bool may_retry = !call.retried && !grows(call.command);
+    const bool may_retry = !call.retried && !call.command.grows();
     if (call.keep) *call.keep = std::move(call.command);
     // The buffers of a command are freed before the entry makes copies of its own.
     if (!may_retry)

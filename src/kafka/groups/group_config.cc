@@ -8,6 +8,7 @@
 #include "broker/query/state/topic_reads.h"
 #include "kafka/groups/coordinator.h"
 #include "machine/model/queue_options.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::kafka {
 namespace {
@@ -89,7 +90,7 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
     const auto given = change.values.find(std::string(config.name));
     if (given == change.values.end() && !change.replace) continue;
     machine::KvOp& op = out.ops.emplace_back();
-    op.ns = broker::kGroupConfigNamespace;
+    op.ns = machine::kGroupConfigNamespace;
     op.key = group_config_key(group, config);
     if (given != change.values.end() && given->second) op.value = json_string(*given->second);
     op.kind = op.value.empty() ? machine::KvKind::del : machine::KvKind::put;

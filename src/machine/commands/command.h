@@ -9,6 +9,7 @@
 
 #include "base/request_error.h"
 #include "machine/bounds.h"
+#include "machine/model/charged_up_to.h"
 #include "machine/model/cold_read.h"
 #include "machine/model/effects.h"
 #include "wire/fields.h"
@@ -48,7 +49,8 @@ class CommandRules {
 };
 
 // No part has a default, so that a new command does not compile until somebody has decided each. It also
-// needs an overload of detail::plan() that returns its Outcome, or a RequestResult of it.
+// needs an overload of detail::plan() that returns its Outcome, or a RequestResult of it. If its rows may
+// exceed the tenant's limit, it says how far in a constant `kChargedUpTo` or a member `charged_up_to()`.
 template <class T>
 concept CommandBody = requires(const T& body, CommandRules& rules) {
   // The numbers under which it and its outcome are encoded. Both count from 0 without gaps, and never change.
@@ -87,14 +89,6 @@ template <class T>
 concept ColdCommand = requires(T& body, const typename T::Outcome& outcome) {
   body.cold;
   outcome.cold_reads;
-};
-
-// How far the rows that a command adds may take its tenant's account. A command for which it is not `limit`
-// says so in a constant `kChargedUpTo`.
-enum class ChargedUpTo : std::uint8_t {
-  limit,
-  reserve,    // half as much again, which is for consuming
-  unlimited,  // it is needed to free memory, and may add a few rows to do so
 };
 
 // The commands of one header.

@@ -62,6 +62,7 @@ inline bool EraseCommand::advance(const Outcome& last) {
 struct ErasureProgressCommand {
   static constexpr std::size_t kCommandId = 42;
   using Outcome = Nothing;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;  // it replaces one row
   std::string queue, partition;
   std::int64_t before = 0;
   store::LakeErasure lake = {};

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <limits>
 
-#include "machine/model/access_keys.h"
 #include "machine/model/decimal.h"
+#include "machine/model/system_namespaces.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -272,6 +272,25 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
 
 }  // namespace detail
 
+namespace {
+
+// Returns the limits that every operation of the command passes.
+KvExemption exemption_of(const KvCommand& command) {
+  KvExemption common = detail::kPassesEveryLimit;
+  for (const KvOp& op : command.ops) {
+    if (!op.grows()) continue;
+    const SystemNamespace* system = command.by_broker ? find_system_namespace(op.ns) : nullptr;
+    if (system == nullptr) return {};
+
+    common.disk = common.disk && system->exemption.disk;
+    common.memory = common.memory && system->exemption.memory;
+    common.quota = std::min(common.quota, system->exemption.quota);
+  }
+  return common;
+}
+
+}  // namespace
+
 void KvCommand::check(CommandRules& rules) const {
   for (const KvOp& op : ops) {
     rules.within("ttl_seconds", op.ttl_seconds.value_or(0), 0);
@@ -289,7 +308,15 @@ std::uint64_t KvCommand::estimated_bytes() const {
 }
 
 bool KvCommand::grows() const {
-  return std::ranges::any_of(ops, [](const KvOp& op) { return op.grows() && op.ns != kAccessNamespace; });
+  return !exemption_of(*this).disk;
+}
+
+bool KvCommand::grows_memory() const {
+  return !exemption_of(*this).memory;
+}
+
+ChargedUpTo KvCommand::charged_up_to() const {
+  return exemption_of(*this).quota;
 }
 
 }  // namespace queen::machine

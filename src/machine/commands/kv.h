@@ -30,14 +30,21 @@ BOOST_DESCRIBE_STRUCT(KvOp, (),
 
 struct KvCommand {
   static constexpr std::size_t kCommandId = 5;
+  static constexpr std::size_t kOriginalFields = 1;
   using Outcome = struct KvOutcome;
   std::vector<KvOp> ops;
+  // The broker has made these operations, and they add a bounded number of rows. Only then do the exemptions
+  // of their namespaces apply; see machine/model/system_namespaces.h.
+  bool by_broker = false;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   bool grows() const;
+  // Like grows(), for the memory watermark.
+  bool grows_memory() const;
+  ChargedUpTo charged_up_to() const;
 };
-BOOST_DESCRIBE_STRUCT(KvCommand, (), (ops))
+BOOST_DESCRIBE_STRUCT(KvCommand, (), (ops, by_broker))
 
 struct KvFound {
   std::string key, value;

@@ -86,6 +86,10 @@ struct ProducerCommand {
   // A commit replaces rows in memory, and must not fail for lack of space that Produce has granted. Offsets
   // must not wait for admission, or a rebalance could overtake them.
   bool grows() const { return step == Step::init; }
+  // The records were charged when they were staged, and the end of their transaction frees them.
+  ChargedUpTo charged_up_to() const {
+    return step == Step::commit || step == Step::abort ? ChargedUpTo::unlimited : ChargedUpTo::limit;
+  }
 };
 BOOST_DESCRIBE_ENUM(ProducerCommand::Step, init, begin, offsets, commit, abort)
 BOOST_DESCRIBE_STRUCT(ProducerCommand, (),

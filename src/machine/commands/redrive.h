@@ -12,6 +12,8 @@ namespace queen::machine {
 struct RedriveStartCommand {
   static constexpr std::size_t kCommandId = 34;
   using Outcome = struct RedriveOutcome;
+  // Dead letters fill the reserve, so their redrive must begin without it. It adds one of kKeptMax rows.
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kRunningMax = 16, kKeptMax = 100;  // per tenant
   static constexpr std::uint32_t kRateMax = 10'000, kIdsMax = 1'000, kTextBytesMax = 1'024;
 
@@ -81,7 +83,8 @@ using RedriveFamily = Family<RedriveStartCommand, RedriveStepCommand, RedriveCan
 
 // Returns the tenant's redrives, newest first.
 std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_view tenant);
-// Returns false for a timer, for a group that was deleted, and for a message that the log may have lost.
+// Returns false for a timer, for a group that was deleted or leases nothing, and for a message that the log
+// may have lost.
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter);
 
 namespace detail {

@@ -80,6 +80,7 @@ struct DeleteRecordsCommand {
   using Outcome = KafkaOutcome;
   static constexpr std::size_t kOriginalFields = 3;
   static constexpr StopsAt kStopsAt = StopsAt::deadline;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
 
   std::string topic;
   std::int32_t partition = 0;

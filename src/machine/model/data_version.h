@@ -10,7 +10,7 @@ namespace queen::machine {
 // This build opens directories, snapshots and backups from kDataVersionMin, which is that of release 0.1, to
 // kDataVersion. An entry carries the lowest version that has its effects, so entries of any version occur.
 inline constexpr std::uint32_t kDataVersionMin = 12;
-inline constexpr std::uint32_t kDataVersion = 16;
+inline constexpr std::uint32_t kDataVersion = 17;
 // DeleteRecords takes several steps and reads the sizes of evicted appends, and a redriven message keeps the
 // copy that its dead letter had.
 inline constexpr std::uint32_t kExactRemovalVersion = 13;
@@ -26,6 +26,8 @@ inline constexpr std::uint32_t kAccessRulesVersion = 16;
 inline constexpr std::uint32_t kSchemaDecodingVersion = 16;
 // The outcome of a pop says that a ready set is being built.
 inline constexpr std::uint32_t kSteppedIndexVersion = 16;
+// A forwarded KV command says whether the broker has made it.
+inline constexpr std::uint32_t kKvWriterVersion = 17;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

@@ -7,11 +7,11 @@
 #include "base/hash.h"
 #include "base/strings.h"
 #include "base/text.h"
+#include "machine/model/system_namespaces.h"
 #include "store/schema/keyspace.h"
 
 namespace queen::machine {
 
-inline constexpr std::string_view kSinkNamespace = "queen-s3";
 inline constexpr std::size_t kSinkNameBytesMax = 64;
 
 // Whether `name` is valid as the option `retentionSinkHold`, where an empty name means no hold.

@@ -4,9 +4,6 @@
 
 #include <algorithm>
 
-#include "machine/model/access_keys.h"
-#include "machine/model/sink_keys.h"
-
 namespace queen::machine::detail {
 namespace {
 
@@ -19,31 +16,26 @@ bool is_one_of(const auto& variant) {
 }
 
 ChargedUpTo charged_up_to(const Command& command) {
-  const auto declared = []<class Body>(const Body&) {
+  const auto declared = []<class Body>([[maybe_unused]] const Body& body) {
     if constexpr (requires { Body::kChargedUpTo; })
       return Body::kChargedUpTo;
+    else if constexpr (requires { body.charged_up_to(); })
+      return body.charged_up_to();
     else
       return ChargedUpTo::limit;
   };
   return std::visit(declared, command.body);
 }
 
-// The sink must commit before retention removes its messages. A Kafka transaction was charged when it was
-// staged.
 bool is_exempt(const Command& command) {
-  if (const auto* step = std::get_if<ProducerCommand>(&command.body))
-    return step->step == ProducerCommand::Step::commit;
-  if (const auto* kv = std::get_if<KvCommand>(&command.body))
-    return std::ranges::all_of(kv->ops, [](const KvOp& op) { return op.ns == kSinkNamespace; });
   return charged_up_to(command) == ChargedUpTo::unlimited;
 }
 
-// A queue's options are among these, because they turn on retention, and so are the rules that stop a client.
+// The options of queues and topics are among these, because they turn on retention.
 bool may_use_reserve(const Effect& effect) {
-  if (const auto* put = std::get_if<KvPut>(&effect)) return put->ns == kAccessNamespace;
-  return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, KvDelete,
-                   TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet, CountsAdd,
-                   GroupRateSet>(effect);
+  return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, TopicSet,
+                   KvDelete, TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet,
+                   CountsAdd, GroupRateSet>(effect);
 }
 
 // Only the metadata of a position can make a cursor grow by more than a lease and an error.

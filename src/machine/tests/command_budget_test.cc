@@ -1,6 +1,7 @@
 // The accounts of memory, and the limits of a planning step.
 #include <gmock/gmock.h>
 
+#include "machine/model/system_namespaces.h"
 #include "machine/model/topic.h"
 #include "machine/tests/harness.h"
 #include "support/store_digest.h"
@@ -142,6 +143,26 @@ TEST_F(Budget, BeyondTheReserveExistingCursorsStillMove) {
   EXPECT_EQ(code_of(ack("n", AckStatus::dlq)), kOverQuota);
   EXPECT_TRUE(node.one<AckOutcome>(ack("n", AckStatus::completed), kGuest).items.at(0).success);
   EXPECT_EQ(code_of(QueueDeleteCommand{"q", 0}), ErrorCode::none);
+}
+
+TEST_F(Budget, BeyondTheReserveOnlyTheSinkItselfWritesItsNamespace) {
+  limit = 1;
+  KvCommand put = kv(KvKind::put, "k", 100);
+  put.ops[0].ns = kSinkNamespace;
+  EXPECT_EQ(code_of(put), kOverQuota);
+
+  put.by_broker = true;
+  EXPECT_EQ(code_of(put), ErrorCode::none);
+}
+
+TEST_F(Budget, BeyondTheReserveARedriveStarts) {
+  ASSERT_EQ(code_of(push_to(1)), ErrorCode::none);
+  ASSERT_EQ(code_of(pop("g")), ErrorCode::none);
+  ASSERT_EQ(code_of(ack("m", AckStatus::dlq)), ErrorCode::none);
+
+  limit = 1;
+  const RedriveStartCommand start{.queue = "q", .id = numbered_uuid(77), .filter = {}, .remaining = 1};
+  EXPECT_EQ(code_of(start), ErrorCode::none);
 }
 
 TEST_F(Budget, BeyondTheReserveATimerThatWouldAddAPartitionIsPostponed) {

@@ -8,6 +8,7 @@
 #include "broker/encryption_keys.h"
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
+#include "machine/model/system_namespaces.h"
 #include "proxy/control/control.h"
 #include "sink/config/tenant_document.h"
 
@@ -31,7 +32,7 @@ struct SinkRowRead {
 };
 
 machine::KvOp sink_row_op(machine::KvKind kind, std::string_view cluster_id) {
-  return kv_op(kind, sink::kSinkRowNamespace, fmt::format("{}{}", sink::kSinkRowPrefix, cluster_id));
+  return kv_op(kind, machine::kProxySinksNamespace, fmt::format("{}{}", sink::kSinkRowPrefix, cluster_id));
 }
 
 // Fails unless the row still has the version that was read.

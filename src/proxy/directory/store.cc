@@ -33,7 +33,7 @@ class BrokerKv final : public ProxyKv {
       : tenant_(tenant), context_(context), broker_(broker) {}
 
   Task<RequestResult<machine::KvOutcome>> run(std::vector<machine::KvOp> ops) override {
-    machine::KvCommand command{std::move(ops)};
+    machine::KvCommand command{.ops = std::move(ops), .by_broker = true};
     auto outcome = co_await submit(std::move(command));
     if (!outcome) co_return std::move(outcome).error();
     if (auto* kv = std::get_if<machine::KvOutcome>(&outcome->body)) co_return std::move(*kv);

@@ -5,14 +5,12 @@
 #include <charconv>
 #include <map>
 
+#include "machine/model/system_namespaces.h"
 #include "wire/json.h"
 
 namespace queen::proxy {
 namespace {
 
-constexpr const char* kMetaNamespace = "px.meta";
-constexpr const char* kRowNamespace = "px.directory";
-constexpr const char* kChangeNamespace = "px.changes";
 constexpr const char* kLayoutVersion = "1";
 // Change records hold copies of rows, which must not outlast a deleted tenant by much.
 constexpr std::int64_t kChangeTtlSeconds = 600;
@@ -76,20 +74,20 @@ std::string slot_of(std::uint64_t revision) {
   return fmt::format("{:03}", revision % kChangeLogSlots);
 }
 
-std::optional<std::string> read_value(ProxyKv& kv, const char* ns, const std::string& key) {
-  broker::KvListPage page = kv.list({.ns = ns, .prefix = key, .after = {}, .limit = 1});
+std::optional<std::string> read_value(ProxyKv& kv, std::string_view ns, const std::string& key) {
+  broker::KvListPage page = kv.list({.ns = std::string(ns), .prefix = key, .after = {}, .limit = 1});
   if (page.rows.empty() || page.rows[0].key != key) return std::nullopt;
   return std::move(page.rows[0].row.value);
 }
 
 Result<std::uint64_t> read_revision(ProxyKv& kv) {
-  const std::string layout = read_value(kv, kMetaNamespace, "layout").value_or(kLayoutVersion);
+  const std::string layout = read_value(kv, machine::kProxyMetaNamespace, "layout").value_or(kLayoutVersion);
   if (layout != kLayoutVersion)
     return Error{Errc::corrupt,
                  fmt::format("the proxy's directory has layout {}, and this build reads only layout {}; "
                              "upgrade this node",
                              layout, kLayoutVersion)};
-  const std::string text = read_value(kv, kMetaNamespace, "revision").value_or("0");
+  const std::string text = read_value(kv, machine::kProxyMetaNamespace, "revision").value_or("0");
   std::uint64_t revision = 0;
   if (std::from_chars(text.data(), text.data() + text.size(), revision).ec != std::errc{})
     return Error{Errc::corrupt, "the revision of the proxy's directory is not a number"};
@@ -107,7 +105,7 @@ BOOST_DESCRIBE_STRUCT(ChangeRecord, (), (revision, id, rows))
 // Applies the change that produced `revision` to `rows`, and returns its id, or nullopt if it is not in the
 // log.
 std::optional<std::string> replay_change(ProxyKv& kv, std::uint64_t revision, RowTexts& rows) {
-  const std::string text = read_value(kv, kChangeNamespace, slot_of(revision)).value_or("");
+  const std::string text = read_value(kv, machine::kProxyChangesNamespace, slot_of(revision)).value_or("");
   const auto change = wire::from_json<ChangeRecord>(text, "the change");
   if (!change || change->revision != revision) return std::nullopt;
   for (const auto& [key, value] : change->rows) rows[key] = value.text;
@@ -123,7 +121,8 @@ bool replay_changes(ProxyKv& kv, std::uint64_t since, std::uint64_t until, RowTe
 
 RowTexts scan_rows(ProxyKv& kv) {
   RowTexts rows;
-  broker::KvListQuery query{.ns = kRowNamespace, .prefix = {}, .after = {}, .limit = 1000};
+  broker::KvListQuery query{
+      .ns = std::string(machine::kProxyDirectoryNamespace), .prefix = {}, .after = {}, .limit = 1000};
   while (true) {
     const broker::KvListPage page = kv.list(query);
     for (const broker::KvListed& listed : page.rows) rows[listed.key] = listed.row.value;
@@ -152,15 +151,17 @@ std::vector<machine::KvOp> encode_change(std::uint64_t revision, const std::stri
   std::vector<machine::KvOp> ops = changes.other;
   for (const auto& [key, text] : rows) {
     record.rows[key] = wire::raw(text);
-    ops.push_back(text == kRemovedRow ? kv_op(KvKind::del, kRowNamespace, key)
-                                      : kv_op(KvKind::put, kRowNamespace, key, text));
+    ops.push_back(text == kRemovedRow ? kv_op(KvKind::del, machine::kProxyDirectoryNamespace, key)
+                                      : kv_op(KvKind::put, machine::kProxyDirectoryNamespace, key, text));
   }
-  if (revision == 1) ops.push_back(kv_op(KvKind::put, kMetaNamespace, "layout", kLayoutVersion));
+  if (revision == 1)
+    ops.push_back(kv_op(KvKind::put, machine::kProxyMetaNamespace, "layout", kLayoutVersion));
 
-  ops.push_back(kv_op(KvKind::put, kChangeNamespace, slot_of(revision), wire::to_json(record)));
+  ops.push_back(
+      kv_op(KvKind::put, machine::kProxyChangesNamespace, slot_of(revision), wire::to_json(record)));
   ops.back().ttl_seconds = kChangeTtlSeconds;
 
-  machine::KvOp& increment = ops.emplace_back(kv_op(KvKind::incr, kMetaNamespace, "revision"));
+  machine::KvOp& increment = ops.emplace_back(kv_op(KvKind::incr, machine::kProxyMetaNamespace, "revision"));
   increment.delta = "1";
   increment.min = increment.max = std::to_string(revision);
   increment.required = true;

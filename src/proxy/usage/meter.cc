@@ -5,6 +5,7 @@
 #include "base/time_units.h"
 #include "broker/broker.h"
 #include "broker/proxy_tenant.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::proxy {
 namespace {
@@ -21,7 +22,7 @@ class KvUsageStore final : public UsageStore {
 
   Page read(const std::string& prefix, const std::string& after) const override {
     const broker::KvReads reads(context_.own_broker.queries().state());
-    const broker::KvListQuery query{std::string(kUsageNamespace), prefix, after, kPageRows};
+    const broker::KvListQuery query{std::string(machine::kProxyUsageNamespace), prefix, after, kPageRows};
     Page page;
     for (auto& listed : reads.list(std::string(broker::kProxyTenant), query, context_.clock.wall_us()).rows)
       page.emplace_back(std::move(listed.key), std::move(listed.row.value));
@@ -188,7 +189,7 @@ Task<Status> Meter::remove(std::string cluster_id) {
   for (std::string after;;) {
     std::vector<machine::KvOp> deletes;
     for (auto& row : store_.read(usage_prefix(cluster_id), after))
-      deletes.push_back(kv_op(machine::KvKind::del, kUsageNamespace, std::move(row.first)));
+      deletes.push_back(kv_op(machine::KvKind::del, machine::kProxyUsageNamespace, std::move(row.first)));
     if (deletes.empty()) co_return Status();
     after = deletes.back().key;
     Status written = co_await store_.write(std::move(deletes));
@@ -202,7 +203,7 @@ std::vector<Meter::Change> Meter::changes() const {
   for (const auto& [cluster_id, usage] : clusters_) {
     for (const auto& [id, own] : usage.rows) {
       if (own.version == own.stored_version) continue;
-      machine::KvOp put = kv_op(machine::KvKind::put, kUsageNamespace, key_of(cluster_id, id));
+      machine::KvOp put = kv_op(machine::KvKind::put, machine::kProxyUsageNamespace, key_of(cluster_id, id));
       put.value = encode_usage_row(own.row);
       if (id.first == Period::minute) put.ttl_seconds = keep_days_ * (kDayUs / kSecondUs);
       out.push_back({std::move(put), id, own.version});

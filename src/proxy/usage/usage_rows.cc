@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
+#include "machine/model/system_namespaces.h"
 #include "proxy/directory/store.h"
 
 namespace queen::proxy {
@@ -99,7 +100,8 @@ std::optional<std::vector<machine::KvOp>> decode_usage_spool(std::string_view te
   std::vector<machine::KvOp> puts;
   for (auto& [key, value, ttl_seconds] : *rows) {
     if (!decode_usage_row(value)) return std::nullopt;
-    puts.push_back(kv_op(machine::KvKind::put, kUsageNamespace, std::move(key), std::move(value)));
+    puts.push_back(
+        kv_op(machine::KvKind::put, machine::kProxyUsageNamespace, std::move(key), std::move(value)));
     puts.back().ttl_seconds = ttl_seconds;
   }
   return puts;

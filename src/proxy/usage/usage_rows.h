@@ -15,8 +15,6 @@
 
 namespace queen::proxy {
 
-inline constexpr std::string_view kUsageNamespace = "px.usage";
-
 using auth::Operation;
 
 struct Counts {

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "iceberg/file_names.h"
+#include "machine/model/system_namespaces.h"
 #include "sink/commit/stored_window.h"
 #include "sink/decoding/schema_lookup.h"
 #include "sink/format/live_files.h"
@@ -237,7 +238,7 @@ class Continuation {
   // `queenctl lake restore` leaves its cursors in this namespace. They do not name their queues.
   Task<std::optional<RunStop>> check_not_refilled() {
     machine::KvOp list = kv_list("");
-    list.ns = "queen-restore";
+    list.ns = machine::kRestoreNamespace;
     list.limit = 1;
     const auto read = co_await context_.sink.calls.kv_one(std::move(list));
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};

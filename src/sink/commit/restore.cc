@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "machine/model/system_namespaces.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/continuation.h"
 #include "sink/commit/last_window.h"
@@ -27,7 +28,7 @@ using Rows = std::vector<machine::KvFound>;
 Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& lease) {
   machine::KvOp op;
   op.kind = machine::KvKind::get_many;
-  op.ns = kKvNamespace;
+  op.ns = machine::kSinkNamespace;
   op.keys = {intent_key(context.sink.unit.sink, context.queue),
              committed_key(context.sink.unit.sink, context.queue),
              start_key(context.sink.unit.sink, context.queue),

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "machine/model/system_namespaces.h"
 #include "sink/format/layout.h"
 
 namespace queen::sink {
@@ -32,7 +33,7 @@ Task<CallOutcome<T>> call_with_timeout(Executor& executor, std::int64_t timeout_
 machine::KvOp sink_op(machine::KvKind kind, std::string key) {
   machine::KvOp op;
   op.kind = kind;
-  op.ns = kKvNamespace;
+  op.ns = machine::kSinkNamespace;
   op.key = std::move(key);
   return op;
 }

@@ -39,7 +39,7 @@ def test_no_response_has_the_secret(make_broker, bucket):
 def test_the_namespaces_of_the_broker_need_admin_except_for_a_guard(make_broker):
     broker, client = make_broker(**HMAC_SETTINGS).start(), token(role="read-write")
     [lock] = call(broker, client, "POST", "/api/v1/locks", json=[{"op": "acquire", "name": "k", "ttlSeconds": 3600}]).json()["results"]
-    for ns in ("queen-s3", "queen-kafka", "queen-locks"):
+    for ns in ("queen-s3", "queen-kafka", "queen-locks", "queen-restore"):
         for method, path, body in reads_of(ns, "k") + [("PUT", f"/api/v1/kv/{ns}/k", {"value": 1, "forever": True}), ("DELETE", f"/api/v1/kv/{ns}/k", None)]:
             is_guard = ns == "queen-locks" and "check" in str(body)
             assert call(broker, client, method, path, json=body).status_code == (200 if is_guard else 403), (path, body)

@@ -2,6 +2,7 @@
 
 #include "base/text.h"
 #include "broker/query/state/kv_reads.h"
+#include "machine/model/system_namespaces.h"
 #include "s3/digests.h"
 #include "sim/checkers/lake_oracle.h"
 #include "sim/workloads/traffic.h"
@@ -112,7 +113,7 @@ Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string
   for (;;) {
     machine::KvOp put;
     put.kind = machine::KvKind::put;
-    put.ns = sink::kSinkRowNamespace;
+    put.ns = machine::kProxySinksNamespace;
     put.key = key;
     put.value = value;
     machine::KvCommand body;
@@ -157,7 +158,7 @@ void TenantsWorkload::drain() {
 std::optional<sink::Committed> TenantsWorkload::pointer() {
   const broker::KvReads rows(harness_.node.broker().queries().state());
   broker::KvListQuery query;
-  query.ns = sink::kKvNamespace;
+  query.ns = machine::kSinkNamespace;
   query.prefix = sink::committed_key(kSink, plan_.queue);
   for (const auto& one : rows.list(kTenant, query, 0).rows) {
     if (one.key != query.prefix) continue;

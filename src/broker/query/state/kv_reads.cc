@@ -4,7 +4,7 @@
 
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
-#include "machine/model/access_keys.h"
+#include "machine/model/system_namespaces.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {
@@ -18,7 +18,8 @@ std::vector<KvNamespace> KvReads::namespaces(
     const std::string& tenant, const std::function<bool(std::string_view, std::string_view)>& keep) const {
   std::vector<KvNamespace> out;
   each_row(store_, store::kKv, store::kKv.prefix(tenant), [&](store::KvKey name) {
-    if (name.ns == machine::kAccessNamespace || (keep && !keep(name.ns, name.key))) return;
+    const bool hidden = machine::access_to(name.ns).read == machine::KvCallers::nobody;
+    if (hidden || (keep && !keep(name.ns, name.key))) return;
     if (out.empty() || out.back().name != name.ns) out.push_back({std::move(name.ns), 0});
     ++out.back().keys;
   });

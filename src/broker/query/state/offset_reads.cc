@@ -1,6 +1,7 @@
 #include "broker/query/state/offset_reads.h"
 
 #include "broker/query/store_scan.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::broker {
 
@@ -27,7 +28,7 @@ OffsetReads::DeliveryOptions OffsetReads::delivery_options(std::string_view topi
 }
 
 std::optional<std::string> OffsetReads::config(std::string_view key) const {
-  auto row = store::kKv.get(store_.read(), {tenant_, kGroupConfigNamespace, key});
+  auto row = store::kKv.get(store_.read(), {tenant_, machine::kGroupConfigNamespace, key});
   return row ? std::optional(std::move(row->value)) : std::nullopt;
 }
 

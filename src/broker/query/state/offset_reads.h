@@ -7,9 +7,6 @@
 
 namespace queen::broker {
 
-// Holds the configs of Kafka's groups, which can be set before a group exists (docs/formats/store.md).
-inline constexpr std::string_view kGroupConfigNamespace = "queen-kafka";
-
 // Thread-safe and cheap to construct. It reads memory only, and sees what this node has applied.
 class OffsetReads {
  public:
@@ -28,7 +25,7 @@ class OffsetReads {
     std::int32_t max_deliveries = 0;  // 0 = off
   };
   DeliveryOptions delivery_options(std::string_view topic) const;
-  // Returns the JSON text of a key in kGroupConfigNamespace.
+  // Returns the JSON text of a key in machine::kGroupConfigNamespace.
   std::optional<std::string> config(std::string_view key) const;
 
   struct Group {

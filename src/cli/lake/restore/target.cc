@@ -11,12 +11,12 @@
 #include "base/text.h"
 #include "cli/framework/json_view.h"
 #include "json/writer.h"
+#include "machine/model/system_namespaces.h"
 #include "wire/content.h"
 
 namespace queen::cli {
 namespace {
 
-constexpr std::string_view kCursorNamespace = "queen-restore";
 // A request of a killed run may still be in flight, and then makes the first attempt fail.
 constexpr int kClaimAttempts = 3;
 
@@ -94,7 +94,7 @@ Expected<bool> TargetQueue::load(std::string_view source) {
   const std::string identity =
       fmt::format("{} {} {}", source, json_string(queue_), JsonView(queue->body)["createdAt"].text());
   key_ = hex_lower(xxh3_128(identity).view());
-  const auto row = client_.call({.path = fmt::format("/api/v1/kv/{}/{}", kCursorNamespace, key_)});
+  const auto row = client_.call({.path = fmt::format("/api/v1/kv/{}/{}", machine::kRestoreNamespace, key_)});
   if (!row) return row.error();
   if (const Outcome adopted = adopt(*row); !adopted.ok()) return adopted;
   return true;
@@ -114,7 +114,7 @@ Outcome TargetQueue::adopt(std::string_view row) {
   cursor_ = parse_cursor(JsonView(row)["value"]);
   if (cursor_ || version_ == 0) return {};
   return {Exit::user, fmt::format("key {} in namespace {} is not the cursor of a restore; delete it", key_,
-                                  kCursorNamespace)};
+                                  machine::kRestoreNamespace)};
 }
 
 std::string TargetQueue::body_of(std::size_t records, const RestoreCursor& next) const {
@@ -123,7 +123,7 @@ std::string TargetQueue::body_of(std::size_t records, const RestoreCursor& next)
   out.open('{').name("operations").open('[');
   for (std::size_t i = 0; i < records; ++i) out.raw(pending_[i].operation);
   out.close(']').name("kv").open('[').open('{').name("op").text("put");
-  out.name("ns").text(kCursorNamespace).name("key").text(key_);
+  out.name("ns").text(machine::kRestoreNamespace).name("key").text(key_);
   out.name("value").raw(encode_cursor(next, queue_, run_)).name("forever").boolean(true);
   out.name("expect").number(version_).name("required").boolean(true).close('}').close(']').close('}');
   return body;

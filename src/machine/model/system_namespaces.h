@@ -1,0 +1,138 @@
+// The KV namespaces in which the broker and its tools keep their own state, and every rule about them.
+//
+// The problem. Some of these rows must be written before a resource can be freed. Retention waits for the
+// sink's commit pointer, so a full disk that refuses the sink's lease stays full for ever. But whatever
+// passes a limit can also be used to exceed it.
+//
+// The rule. A namespace declares the limits that its writes pass. That applies only to a command that is
+// marked KvCommand::by_broker, which the KV routes never do. So the same put is exempt if the sink makes it,
+// and refused if an operator does. Deletions and reads add nothing, and need no exemption.
+//
+// Why it is safe. The broker marks only writes of a bounded number of rows; the table gives each bound. The
+// entries of those writes are reclaimed like any other, so repeating them takes no more space over time.
+//
+// docs/reference/system-namespaces.md has the same table for users.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+#include "machine/model/charged_up_to.h"
+#include "store/schema/table.h"
+
+namespace queen::machine {
+
+inline constexpr std::string_view kSinkNamespace = "queen-s3";
+inline constexpr std::string_view kLocksNamespace = "queen-locks";
+inline constexpr std::string_view kGroupConfigNamespace = "queen-kafka";
+inline constexpr std::string_view kRestoreNamespace = "queen-restore";
+inline constexpr std::string_view kAccessNamespace = "_access";
+inline constexpr std::string_view kProxyMetaNamespace = "px.meta";
+inline constexpr std::string_view kProxyDirectoryNamespace = "px.directory";
+inline constexpr std::string_view kProxyChangesNamespace = "px.changes";
+inline constexpr std::string_view kProxyUsageNamespace = "px.usage";
+inline constexpr std::string_view kProxySinksNamespace = "px.s3sinks";
+inline constexpr std::string_view kPlacementNamespace = "placement";
+
+// Who may use a namespace through the KV routes, in addition to what the route and the grants require.
+enum class KvCallers : std::uint8_t {
+  anyone,
+  admin,         // the role admin, without grants
+  system_route,  // an admin, and only through POST /api/v1/system/kv
+  nobody,
+};
+
+struct KvAccess {
+  KvCallers read = KvCallers::nobody;
+  KvCallers check = KvCallers::nobody;
+  KvCallers write = KvCallers::nobody;
+  bool through_proxy = false;
+};
+
+// The limits that a write passes. The default passes none.
+struct KvExemption {
+  bool disk = false;    // the disk watermark, and admission control
+  bool memory = false;  // the memory watermark
+  ChargedUpTo quota = ChargedUpTo::limit;
+};
+
+struct SystemNamespace {
+  std::string_view name;
+  // It is in the reserved tenant, which no request reaches. In other tenants the name is an ordinary one.
+  bool in_reserved_tenant = false;
+  KvAccess access = {};
+  KvExemption exemption = {};
+  // `reported` if a row can name an erased partition. The receipt says that KV entries remain.
+  store::OnErase on_erase = store::OnErase::unaffected;
+};
+
+namespace detail {
+
+inline constexpr KvAccess kForAdmins{
+    .read = KvCallers::admin, .check = KvCallers::admin, .write = KvCallers::admin, .through_proxy = true};
+inline constexpr KvExemption kPassesEveryLimit{.disk = true, .memory = true, .quota = ChargedUpTo::unlimited};
+
+// An operator must be able to revoke the keys of a tenant that has filled a node, to remove that tenant, and
+// to move its replicas.
+constexpr SystemNamespace in_reserved_tenant(std::string_view name) {
+  return {.name = name, .in_reserved_tenant = true, .exemption = kPassesEveryLimit};
+}
+
+}  // namespace detail
+
+inline constexpr std::array kSystemNamespaces{
+    // Retention and the sink's buffers wait for these rows. There are a few for each queue and node, and
+    // at most 16 MiB of schemas. They describe the nodes, which the proxy hides from tenants.
+    SystemNamespace{.name = kSinkNamespace,
+                    .access = {.read = KvCallers::admin,
+                               .check = KvCallers::admin,
+                               .write = KvCallers::system_route,
+                               .through_proxy = false},
+                    .exemption = detail::kPassesEveryLimit,
+                    .on_erase = store::OnErase::reported},
+    // A check is the guard of a lock. Only a renewal is exempt, and it replaces a row.
+    SystemNamespace{.name = kLocksNamespace,
+                    .access = {.read = KvCallers::admin,
+                               .check = KvCallers::anyone,
+                               .write = KvCallers::admin,
+                               .through_proxy = true},
+                    .exemption = {.memory = true},
+                    .on_erase = store::OnErase::reported},
+    // The configs of Kafka's groups, which can be set before a group exists.
+    SystemNamespace{.name = kGroupConfigNamespace, .access = detail::kForAdmins},
+    // The cursors of `queenctl lake restore`. Without one, the restore pushes its records again, and the sink
+    // continues a lake that already has them.
+    SystemNamespace{.name = kRestoreNamespace, .access = detail::kForAdmins},
+    // Only taking access away is exempt, so that the client that fills a node can be stopped. It adds at most
+    // 1,000 empty rows.
+    SystemNamespace{.name = kAccessNamespace,
+                    .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve}},
+    detail::in_reserved_tenant(kProxyMetaNamespace),       // two rows
+    detail::in_reserved_tenant(kProxyDirectoryNamespace),  // a row for each tenant, user and key
+    detail::in_reserved_tenant(kProxyChangesNamespace),    // 256 rows
+    detail::in_reserved_tenant(kProxyUsageNamespace),  // a row for each tenant and period, until it is old
+    detail::in_reserved_tenant(kProxySinksNamespace),  // a row for each tenant
+    detail::in_reserved_tenant(kPlacementNamespace),   // one row
+};
+static_assert(std::ranges::count(kSystemNamespaces, store::OnErase::removed, &SystemNamespace::on_erase) == 0,
+              "an erasure has no step that removes KV rows");
+
+// Returns null if no tenant has a system namespace of this name.
+constexpr const SystemNamespace* find_system_namespace(std::string_view name) {
+  for (const SystemNamespace& one : kSystemNamespaces)
+    if (one.name == name) return &one;
+  return nullptr;
+}
+
+// Returns who may use the namespace in a tenant that requests can reach.
+constexpr KvAccess access_to(std::string_view name) {
+  const SystemNamespace* system = find_system_namespace(name);
+  if (system != nullptr && !system->in_reserved_tenant) return system->access;
+  return {.read = KvCallers::anyone,
+          .check = KvCallers::anyone,
+          .write = KvCallers::anyone,
+          .through_proxy = true};
+}
+
+}  // namespace queen::machine
