@@ -9,7 +9,7 @@
 namespace queen::advice {
 
 inline std::string_view remedy_for_warning(std::string_view code) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 8> kRemedies = {{
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 9> kRemedies = {{
       {"disk", "Enlarge the volume, or shorten the retention of the largest queues (queenctl queue list)."},
       {"damaged",
        "Check the disk. A member of a cluster copies the records from another within seconds; if it cannot, "
@@ -18,6 +18,7 @@ inline std::string_view remedy_for_warning(std::string_view code) {
        "all nodes from a backup."},
       {"descriptors", "Raise the limit on open files (LimitNOFILE or ulimit -n) and restart the node."},
       {"retention_hold", "Repair the sink (queenctl s3 status), or clear retentionSinkHold of its queues."},
+      {"sink", "queenctl s3 status shows the error. Check that the cluster has a leader and accepts writes."},
       {"encryption_key", "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS and restart the node."},
       {"jwks", "Check that the node can reach JWT_JWKS_URL and QUEEN_OIDC_ISSUER."},
       {"timers_held", "Start the S3 sink, and check that it can list its bucket."},

@@ -62,7 +62,7 @@ void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
              "queenctl s3 status", lake.bucket.error});
   } else if (lake.error) {
     out.add({Rule::lake_unavailable, Severity::failure, Subject(), "The sink is not running",
-             "Correct its settings.", "queenctl s3 status", lake.error});
+             "Correct its settings, or what the error names.", "queenctl s3 status", lake.error});
   }
   for (const MirrorFacts& queue : lake.queues) {
     advise_on_mirror(queue, out);

@@ -405,6 +405,7 @@ void Node::serve() {
   extensions.warnings = [this](auto& warnings) {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
     if (auto text = security_.jwks_warning()) warnings.emplace_back("jwks", std::move(*text));
+    if (auto text = sink_ ? sink_->warning() : std::nullopt) warnings.emplace_back("sink", std::move(*text));
   };
   extensions.placement = brokers_.agent();
   ops::add_routes(*routes, brokers_.replicas(), std::string(kVersion), std::move(extensions));

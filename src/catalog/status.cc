@@ -128,6 +128,13 @@ bool is_bucket_error(std::string_view message) {
   return std::ranges::any_of(kOperations, [&](const char* start) { return message.starts_with(start); });
 }
 
+constexpr const char* kHiddenError = "an error in the broker; the operator can see it in /status";
+
+std::string kv_error_of(const Request& request, const sink::SinkStatus& status) {
+  const std::string& error = status.board.health.kv_error;
+  return error.empty() || request.policy() == nullptr ? to_valid_utf8(error) : kHiddenError;
+}
+
 struct LastWindow {
   std::uint64_t k;
   Instant end;
@@ -212,8 +219,7 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   if (report.error.empty()) return out;
   const bool hidden =
       (request.policy() != nullptr || !api::visible_to(request)({})) && !is_bucket_error(report.error);
-  out.last_error = {report.error_at_us,
-                    hidden ? "an error in the broker; the operator can see it in /status" : report.error};
+  out.last_error = {report.error_at_us, hidden ? kHiddenError : report.error};
   return out;
 }
 
@@ -257,7 +263,7 @@ Reply<LakeStatus> combine(const Request& request, const broker::Visibility& visi
         error.empty() || visible({}) ? error : "the error is shown to those who may read every queue");
   };
   LakeStatus out{.configured = true, .source = local.unit.source, .phase = local.unit.phase, .ok = false};
-  out.error.emplace(shown(local.unit.error));
+  out.error.emplace(shown(local.unit.error.empty() ? kv_error_of(request, local) : local.unit.error));
   out.unreachable_nodes.emplace();
   for (const auto& [node, report] : reports)
     if (!report) out.unreachable_nodes->push_back(node.value);
@@ -275,7 +281,7 @@ Reply<LakeStatus> combine(const Request& request, const broker::Visibility& visi
   out.bucket = LakeBucket{settings.bucket,     settings.endpoint, settings.region,    settings.prefix,
                           settings.path_style, bucket.reachable,  shown(bucket.error)};
   out.lag_alarm_seconds = seconds_of(local.board.health.limit_us);
-  out.ok = bucket.reachable.value_or(true);
+  out.ok = bucket.reachable.value_or(true) && local.board.health.kv_error.empty();
   std::map<std::string, QueueStatus> queues = combine_queues(reports, settings);
   set_losses(queues, *lake);
   for (const auto& [name, status] : queues) {

@@ -353,6 +353,13 @@ class Manager final : public SinkManager {
     return healthy;
   }
 
+  std::optional<std::string> warning() const override {
+    std::size_t failing = 0;
+    each_unit([&](const SinkSupervisor& unit) { failing += unit.kv_is_failing() ? 1 : 0; });
+    if (failing == 0) return std::nullopt;
+    return fmt::format("sinks that mirror nothing, because their calls to the KV keep failing: {}", failing);
+  }
+
   std::optional<SinkStatus> status(std::string_view tenant) const override {
     std::optional<SinkStatus> out;
     each_unit([&](const SinkSupervisor& unit) {

@@ -87,6 +87,8 @@ class SinkManager {
   virtual std::string metrics_text() const = 0;
   // Returns whether every queue on this node keeps up and every bucket is reachable.
   virtual bool healthy() const = 0;
+  // Returns a warning for /health while the KV calls of a sink keep failing. It names no tenant or queue.
+  virtual std::optional<std::string> warning() const { return std::nullopt; }
   // Returns the state of the tenant's sink on this node, or nullopt if the tenant has none.
   virtual std::optional<SinkStatus> status(std::string_view tenant) const = 0;
   // Returns true while the node has yet to find out whether the tenant has a sink, or to create it. Once it

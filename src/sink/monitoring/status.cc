@@ -68,6 +68,7 @@ std::string health_json(const HealthStatus& health, const UnknownLosses& losses)
   if (health.ok) return out.add("queues", health.queues).str();
   out.text("queue", health.queue).add("staleMs", health.stale_us / 1000);
   out.add("limitMs", health.limit_us / 1000);
+  if (!health.kv_error.empty()) out.text("kvError", health.kv_error);
   if (!losses.empty()) out.raw("lossUnknown", unknown_losses_json(losses));
   return out.str();
 }
@@ -130,6 +131,51 @@ BucketFailures StatusBoard::failures() const {
 void StatusBoard::forget_failures() {
   const MutexLock lock(mutex_);
   failures_ = {.count = failures_.count};
+}
+
+void StatusBoard::record_kv_call(bool puts, const std::string& error, Clock& clock) {
+  const MutexLock lock(mutex_);
+  std::optional<KvFailures>& failures = puts ? failed_puts_ : failed_reads_;
+  if (error.empty()) return failures.reset();
+
+  const std::int64_t now_us = clock.mono_us();
+  if (!failures) failures = KvFailures{.first_us = now_us};
+  failures->last_us = now_us;
+  failures->error = {.at_us = clock.wall_us(), .message = error};
+}
+
+void StatusBoard::forget_kv_calls() {
+  const MutexLock lock(mutex_);
+  failed_puts_.reset();
+  failed_reads_.reset();
+}
+
+const StatusBoard::KvFailures* StatusBoard::lasting_kv_failures() const {
+  const auto have_lasted = [](const std::optional<KvFailures>& calls) {
+    return calls && calls->last_us - calls->first_us >= kKvFailingUs;
+  };
+  if (have_lasted(failed_puts_)) return &*failed_puts_;
+  return have_lasted(failed_reads_) ? &*failed_reads_ : nullptr;
+}
+
+bool StatusBoard::kv_is_failing() const {
+  const MutexLock lock(mutex_);
+  return lasting_kv_failures() != nullptr;
+}
+
+// Without the KV no queue can be claimed or committed, so only those that another node holds can be healthy.
+void StatusBoard::add_kv_failures(Snapshot& snapshot) const {
+  const KvFailures* failures = lasting_kv_failures();
+  if (failures == nullptr) return;
+
+  snapshot.health.ok = false;
+  snapshot.health.kv_error = failures->error.message;
+  for (auto& [name, row] : snapshot.queues) {
+    if (row.state == QueueState::held || row.state == QueueState::missing) continue;
+    row.failing = true;
+    row.healthy = false;
+    row.last_error = failures->error;
+  }
 }
 
 void StatusBoard::set_yielding(bool yielding) {
@@ -202,6 +248,7 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
     // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
   }
+  add_kv_failures(out);
   // A deleted queue loses its row, but its losses must stay visible.
   QueueRow deleted;
   deleted.state = QueueState::missing;

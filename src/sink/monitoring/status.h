@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/clock.h"
 #include "base/mutex.h"
 #include "sink/config/settings.h"
 #include "sink/format/documents.h"
@@ -106,6 +107,7 @@ struct HealthStatus {
   std::string queue = {};  // if not ok, the first stale queue by name
   std::int64_t stale_us = 0;
   std::int64_t limit_us = 0;
+  std::string kv_error = {};  // the last error, if the sink's KV calls keep failing
 };
 
 // The reports that no operator has deleted yet, by KV key.
@@ -124,6 +126,13 @@ class StatusBoard {
   void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);
   BucketFailures failures() const;
   void forget_failures();
+  // Records the result of a KV call; `error` is empty on success. Once calls have failed for kKvFailingUs,
+  // the sink is unhealthy, even if it holds no queue. Calls with `puts` count separately, because a node that
+  // refuses them still serves the others.
+  static constexpr std::int64_t kKvFailingUs = 5'000'000;
+  void record_kv_call(bool puts, const std::string& error, Clock& clock);
+  void forget_kv_calls();
+  bool kv_is_failing() const;
   // While it is set, snapshots show the bucket as unreachable, even if it responds with errors.
   void set_yielding(bool yielding);
   void set_placement(PlacementState placement);
@@ -137,7 +146,7 @@ class StatusBoard {
   // Beginning again keeps the last report.
   void health_begin(const std::string& queue, std::int64_t now_us);
   void health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
-  // For a queue that is held elsewhere, fenced, drained or missing. Failed queues stay tracked.
+  // For a queue that is held elsewhere, drained or missing. Failed and fenced queues stay tracked.
   void health_forget(const std::string& queue);
 
   // A consistent copy of everything, for the status, the metrics and tests.
@@ -156,6 +165,16 @@ class StatusBoard {
     std::int64_t stale_us(std::int64_t now_us) const { return us + (now_us - reported_at_us); }
   };
 
+  // The calls that have failed since the last one that succeeded. Times are monotonic.
+  struct KvFailures {
+    std::int64_t first_us = 0, last_us = 0;
+    LastError error = {};
+  };
+
+  // Returns null unless calls have failed for kKvFailingUs.
+  const KvFailures* lasting_kv_failures() const REQUIRES(mutex_);
+  void add_kv_failures(Snapshot& snapshot) const REQUIRES(mutex_);
+
   const std::int64_t stale_us_max_;
   mutable Mutex mutex_;
   std::map<std::string, QueueRow> queues_ GUARDED_BY(mutex_);
@@ -163,6 +182,8 @@ class StatusBoard {
       GUARDED_BY(mutex_);  // the latest, by QueueRow::key_segment
   BucketState bucket_ GUARDED_BY(mutex_);
   BucketFailures failures_ GUARDED_BY(mutex_);
+  std::optional<KvFailures> failed_puts_ GUARDED_BY(mutex_);
+  std::optional<KvFailures> failed_reads_ GUARDED_BY(mutex_);  // and deletions
   bool yielding_ GUARDED_BY(mutex_) = false;
   PlacementState placement_ GUARDED_BY(mutex_);
   std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);  // of the tracked queues

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "machine/model/system_namespaces.h"
 #include "sink/format/layout.h"
 
@@ -66,6 +68,7 @@ Task<CallOutcome<machine::Nothing>> BrokerCalls::erase(ErasureChange change) {
 
 Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp> ops) {
   const std::size_t requested = ops.size();
+  const bool puts = std::ranges::any_of(ops, &machine::KvOp::grows);
   CallOutcome<machine::KvOutcome> out = co_await call_with_timeout<machine::KvOutcome>(
       executor_, kKvTimeoutUs, "kv", [&](auto done) { port_.kv(std::move(ops), std::move(done)); });
   const bool readable = !out || out->failed_index || out->ops.size() == requested;
@@ -73,6 +76,8 @@ Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp>
     auto text = fmt::format("received {} results for {} operations", out->ops.size(), requested);
     out = tl::unexpected(make_call_error(CallClass::body, 0, std::move(text)));
   }
+
+  if (on_kv_) on_kv_(puts, out ? std::string() : format_error("kv", out.error()));
   co_return out;
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -17,7 +18,11 @@ namespace queen::sink {
 // other calls after 30 s, with a transport error. Late responses are dropped.
 class BrokerCalls {
  public:
-  BrokerCalls(BrokerPort& port, Executor& executor) : port_(port), executor_(executor) {}
+  // Is told the result of every KV call: whether it had a put, and its error, which is empty on success.
+  using OnKv = std::function<void(bool puts, const std::string& error)>;
+
+  BrokerCalls(BrokerPort& port, Executor& executor, OnKv on_kv = nullptr)
+      : port_(port), executor_(executor), on_kv_(std::move(on_kv)) {}
   Task<CallOutcome<FetchResponse>> fetch(std::string queue, std::vector<FetchRequest> requests);
   Task<CallOutcome<ChangedPage>> changed(std::string queue, ChangedRequest request);
   Task<CallOutcome<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops);
@@ -37,6 +42,7 @@ class BrokerCalls {
  private:
   BrokerPort& port_;
   Executor& executor_;
+  const OnKv on_kv_;
 };
 
 // Requests to the bucket; each resumes on the executor.

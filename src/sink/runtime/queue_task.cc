@@ -174,6 +174,7 @@ Task<void> QueueTask::wait_after_failure(const CallError& error) {
   SinkContext& sink = context_.sink;
   const std::int64_t ttl = sink.node.lease_ttl_us;
   context_.record_error("cannot_claim", format_error("lease claim", error));
+  sink.board.health_begin(context_.queue, context_.now_us());  // for all it knows, no node mirrors the queue
   failures_ = std::min(failures_ + 1, 16);
   std::int64_t wait =
       std::min(kSecondUs << (failures_ - 1), ttl) + random_delay_us(sink.random, kClaimJitterUs);
@@ -280,7 +281,9 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
   SinkContext& sink = context_.sink;
   context_.set_absent(stop.state == QueueState::missing);
   context_.row.failing = stop.state == QueueState::failed;
-  if (stop.state != QueueState::failed) sink.board.health_forget(context_.queue);
+  // A queue that is fenced again and again makes no progress, so it is tracked until another node holds it.
+  if (stop.state != QueueState::failed && stop.state != QueueState::fenced)
+    sink.board.health_forget(context_.queue);
   if (stop.state == QueueState::drained && !context_.interrupt.stopping()) {
     context_.interrupt.hand_off_done();
     handed_off_at_us_ = context_.now_us();

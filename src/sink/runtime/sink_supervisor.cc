@@ -45,7 +45,10 @@ struct SinkSupervisor::Instance {
       : broker(std::move(port)),
         store(parts.store(observed_client(parts, owner, settings, board))),
         glue(settings.glue.database.empty() ? nullptr : parts.glue(glue_client_settings(settings))),
-        calls(*broker, parts.executor),
+        calls(*broker, parts.executor,
+              [&parts, &board](bool puts, const std::string& error) {
+                board.record_kv_call(puts, error, parts.executor.clock());
+              }),
         requests(*store, parts.executor),
         sink{.unit = settings,
              .node = parts.node,
@@ -132,8 +135,12 @@ Task<void> SinkSupervisor::stand_by(Duty duty) {
     state.backoff_us = 0;
   });
   const SinkStatus last = status();
-  for (const auto& [queue, row] : last.board.queues) board_.forget_queue(queue);
+  for (const auto& [queue, row] : last.board.queues) {
+    board_.forget_queue(queue);
+    board_.health_forget(queue);
+  }
   board_.forget_failures();
+  board_.forget_kv_calls();
   board_.set_bucket({});
   board_.set_placement({});
   board_.set_unknown_losses({});

@@ -54,6 +54,7 @@ class SinkSupervisor {
   SinkStatus status() const;
   std::string status_json() const;
   bool healthy() const;
+  bool kv_is_failing() const { return board_.kv_is_failing(); }
 
  private:
   struct Instance;

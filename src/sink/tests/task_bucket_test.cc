@@ -121,6 +121,38 @@ TEST(Requests, IdleQueueStaysHealthyAndAdvances) {
   EXPECT_EQ(env.committed_k(), 1U);
 }
 
+TEST(Requests, UnhealthyWhileKvCallsFailFromTheStart) {
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
+  env.broker.fail_kv = 1'000'000;
+  ManagerNode node(env, quick_unit(), "node-1@a");
+  env.run_for(10 * kSecond);
+  EXPECT_FALSE(node.manager().healthy());
+  EXPECT_THAT(node.status(), HasSubstr(R"("kvError":"kv: status 503)"));
+
+  env.broker.fail_kv = 0;
+  ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 1; }));
+  EXPECT_TRUE(node.manager().healthy());
+}
+
+TEST(Requests, StaysUnhealthyWhileKvCallsFail) {
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
+  ManagerNode node(env, quick_unit(), "node-1@a");
+  ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 1; }));
+
+  env.broker.fail_kv = 1'000'000;
+  env.broker.push(kQueue, "p", "2");
+  env.run_for(10 * kSecond);
+  for (int second = 0; second < 120; ++second, env.run_for(kSecond))
+    ASSERT_FALSE(node.manager().healthy()) << second;
+  EXPECT_TRUE(node.manager().warning());
+
+  env.broker.fail_kv = 0;
+  ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 2 && node.manager().healthy(); }));
+  EXPECT_FALSE(node.manager().warning());
+}
+
 TEST(Requests, UnhealthyWhilePutsFail) {
   for (const int status : {503, 403}) {
     TestEnv env;
