@@ -98,6 +98,7 @@ if(BUILD_TESTING)
     tests/kafka_groups_test.cc
     tests/kv_incr_test.cc
     tests/kv_test.cc
+    tests/leased_range_test.cc
     tests/pacing_test.cc
     tests/pop_test.cc
     tests/produce_test.cc

@@ -14,7 +14,7 @@ struct Bounds {
   Bound<std::uint64_t> pop_bytes{32 << 20, AtLeast{1}};
   // Redriven messages in a lease. The next lease has the rest.
   Bound<std::uint64_t> redriven_per_lease{1'000, AtLeast{1}};
-  // Messages after the cursor that an ack searches. No claim is longer; an ack without a lease fails beyond.
+  // Messages after the cursor that an ack without a lease searches. It fails for a later one.
   Bound<std::int64_t> ack_search_messages{1 << 20, AtLeast{1}};
   // Evicted messages after the cursor that an ack without a lease reads. It fails for a later one.
   Bound<std::int64_t> ack_cold_messages{65'536, AtLeast{1}};

@@ -17,7 +17,8 @@ constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
 constexpr std::string_view kNoCopy =
-    "the dead letters were not all copied from the lake; repeat the acknowledgment, with fewer messages";
+    "the dead letters were not all copied from the log or the lake; repeat the acknowledgment, with fewer "
+    "messages";
 constexpr std::string_view kSearchTooLong =
     "the request names too many messages that are far from their cursors; send this one in a smaller request";
 constexpr std::string_view kTooManyFailures =
@@ -69,57 +70,74 @@ int precedence(AckStatus status) {
   return 0;
 }
 
-// Like cold_ahead(), for a head cursor whose next message only the lake has. Conflated and redriven messages
-// resolve without it, but their dead letters need a copy.
-std::optional<ColdRead> lake_ahead(const Cycle& cycle, const AckTarget& target, const store::CursorRow& head,
-                                   bool live) {
-  const std::int64_t to = live ? *head.batch_end : head.committed + cycle.bounds.ack_cold_messages;
-  const bool conflated = live && head.lease_conflated;
-  const std::int64_t from = conflated ? to : head.committed + 1;
-  const auto fails = [&target](std::size_t item) { return target.command.items[item].may_dead_letter(); };
-  if (!target.only_in_lake(from) ||
-      ((conflated || head.on_redriven()) && std::ranges::none_of(target.items, fails)))
-    return std::nullopt;
-  if (head.on_redriven() && has_redriven_copy(cycle.view, target.pid, target.group.name.view(), from))
-    return std::nullopt;
-  return target.read_evicted(from, to);
+void request_read(const AckContext& context, const std::optional<ColdRead>& read) {
+  if (read && !context.ack.cold.covers(read->pid, read->from, read->to))
+    context.out.cold_reads.push_back(*read);
 }
 
-// Returns a read for the cold offsets that resolve_ahead() or accept_retried_ack() will search, if any.
-std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& target) {
+// Asks for the evicted hashes of a live lease. A settled message is only looked for if its ack is repeated,
+// which cold_look_back() does above txns_start.
+void request_leased_hashes(const AckContext& context, const AckTarget& target) {
+  const store::CursorRow& cursor = target.cursor;
+  if (has_own_hashes(cursor) || cursor.on_redriven()) return;
+
+  const LeasedRange delivered = delivered_range(cursor);
+  const std::int64_t last_forgotten = target.partition.txns_start - 1;
+  request_read(context, target.read_evicted(delivered.first, std::min(cursor.committed, last_forgotten)));
+  request_read(context, target.read_evicted(std::max(delivered.first, cursor.committed + 1), delivered.last));
+}
+
+// Asks for the messages of a live lease that may become dead letters, and that a new one cannot pin.
+void request_copies(const AckContext& context, const AckTarget& target) {
+  const store::CursorRow& cursor = target.cursor;
+  const LeasedRange delivered = delivered_range(cursor);
+  const std::int64_t from = std::max(delivered.first, cursor.committed + 1);
+  if (from > delivered.last || has_record(target.place(from))) return;
+
+  const auto lacks_copy = [&](std::size_t index) {
+    const AckItem& item = context.ack.items[index];
+    return !item.payload && makes_dead_letter(target, item);
+  };
+  if (std::ranges::none_of(target.items, lacks_copy)) return;
+  // A redriven message has its own pin or copy, unless release 0.1 redrove it from the lake.
+  if (cursor.on_redriven() &&
+      (!target.only_in_lake(from) ||
+       has_redriven_copy(context.cycle.view, target.pid, target.group.name.view(), from)))
+    return;
+
+  ColdRead read = target.read_evicted(from, std::min(delivered.last, target.partition.txns_start - 1));
+  read.since_us = ColdRead::kWithCopies;
+  if (!context.ack.cold.copied(read)) context.out.cold_reads.push_back(read);
+}
+
+// Asks for what ack_target() needs of the cold messages, unless the command has it.
+void request_cold_reads(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const bool live = lease_live(cursor, context.cycle.now);
   if (target.fenced && !(live && *cursor.worker == target.lease)) {
     const auto& released = cursor.released;
-    if (context.retries == AckRetries::rejected || !released || released->worker != target.lease)
-      return std::nullopt;
-    return cold_part(target, released->first, released->last);
+    if (context.retries == AckRetries::accepted && released && released->worker == target.lease)
+      request_read(context, cold_part(target, released->first, released->last));
+    return;
   }
-  if (target.options().read_beyond_retention) {
-    store::CursorRow head = cursor;
-    to_head_cursor(head);
-    if (const auto read = lake_ahead(context.cycle, target, head, live)) return read;
+
+  if (live) {
+    request_leased_hashes(context, target);
+    return request_copies(context, target);
   }
+
+  if (cursor.on_redriven()) return;
   const std::int64_t from = cursor.committed + 1;
-  if (from >= target.partition.rows_start || cursor.on_redriven()) return std::nullopt;
-  if (!live) return cold_part(target, from, from + context.cycle.bounds.ack_cold_messages - 1);
-  if (cursor.lease_conflated) return std::nullopt;
-  return cold_part(target, from, *cursor.batch_end);
+  const std::int64_t to = cursor.committed + context.cycle.bounds.ack_cold_messages;
+  request_read(context,
+               target.only_in_lake(from) ? target.read_evicted(from, to) : cold_part(target, from, to));
 }
 
 // Resolves the target's items to offsets above the committed offset.
 ItemOffsets resolve_ahead(const AckContext& context, const AckTarget& target, bool leased) {
-  const store::CursorRow& cursor = target.cursor;
-  const std::int64_t from = cursor.committed + 1;
-  if (cursor.on_redriven()) return resolve_redriven(context.cycle, target);
-  if (!leased) return resolve_between(context.cycle, target, from, target.partition.last_offset);
-  if (!cursor.lease_conflated) return resolve_between(context.cycle, target, from, *cursor.batch_end);
-  // A conflated lease delivered only its last message.
-  ItemOffsets offsets(target.items.size());
-  for (std::size_t i = 0; i < offsets.size(); ++i)
-    if (std::ranges::count(cursor.delivered, context.ack.items[target.items[i]].hash) > 0)
-      offsets[i] = cursor.batch_end;
-  return offsets;
+  if (target.cursor.on_redriven()) return resolve_redriven(context.cycle, target);
+  if (leased) return resolve_leased(context.cycle, target);
+  return resolve_between(context.cycle, target, target.cursor.committed + 1, target.partition.last_offset);
 }
 
 PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
@@ -139,6 +157,11 @@ PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget&
   return resolved;
 }
 
+// Returns whether a dead letter of the message holds the copy that its item has.
+bool takes_copy(const AckTarget& target, std::int64_t offset) {
+  return target.cursor.on_redriven() ? target.only_in_lake(offset) : !has_record(target.place(offset));
+}
+
 void add_dead_letter(const AckContext& context, const AckTarget& target, const ResolvedAck& message) {
   if (context.cycle.rejection) return;
   DlqInsert effect;
@@ -149,7 +172,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.row.group = target.group.name;
   effect.row.offset = message.offset;
   effect.row.transaction_id = message.item->transaction_id;
-  effect.row.in_log = !(message.item->payload && target.only_in_lake(message.offset));
+  effect.row.in_log = !message.item->payload || !takes_copy(target, message.offset);
   if (!effect.row.in_log) {
     effect.row.message_id = message.item->message_id;
     effect.row.payload = *message.item->payload;
@@ -242,16 +265,20 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   return true;
 }
 
-// Returns why the messages cannot become dead letters, or nothing.
-std::string_view check_dead_letters(const AckTarget& target,
-                                    const std::vector<const ResolvedAck*>& messages) {
-  if (messages.empty() || target.cursor.on_redriven()) return {};
-  const auto lacks_copy = [&target](const ResolvedAck* message) {
-    return target.only_in_lake(message->offset) && !message->item->payload;
+// Drops the failed messages that have expired from the lake during their lease, because nothing is left to
+// keep. Returns false if another one lacks the copy that its dead letter needs.
+bool prepare_dead_letters(const AckTarget& target, Settlement& settlement) {
+  if (settlement.dead_lettered.empty() || target.cursor.on_redriven()) return true;
+
+  const std::int64_t history_start = target.command.cold.history_start(target.pid);
+  const auto is_gone = [&](const ResolvedAck* message) {
+    return takes_copy(target, message->offset) && message->offset < history_start;
   };
-  if (target.only_in_lake(messages.front()->offset))
-    return std::ranges::any_of(messages, lacks_copy) ? kNoCopy : std::string_view();
-  return has_record(target.place(messages.front()->offset)) ? std::string_view() : kUnresolvable;
+  settlement.dropped += static_cast<std::uint32_t>(std::erase_if(settlement.dead_lettered, is_gone));
+
+  return std::ranges::none_of(settlement.dead_lettered, [&target](const ResolvedAck* message) {
+    return takes_copy(target, message->offset) && !message->item->payload;
+  });
 }
 
 void ack_target(const AckContext& context, AckTarget& target) {
@@ -270,8 +297,7 @@ void ack_target(const AckContext& context, AckTarget& target) {
   if (!resolved.empty())
     settlement =
         live ? settle_leased(target, resolved, context.cycle.now) : settle_unleased(target, resolved);
-  if (const std::string_view error = check_dead_letters(target, settlement.dead_lettered); !error.empty())
-    return context.fail(target.items, error);
+  if (!prepare_dead_letters(target, settlement)) return context.fail(target.items, kNoCopy);
   if (!live && passes_too_many_failures(context.cycle, target.pid, target.group.name.view(),
                                         std::max(target.cursor.committed + 1,
                                                  store::first_readable(target.queue, target.partition)),
@@ -402,8 +428,8 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
   for (const auto& [pid, items] : runs) {
     auto target = loader.load(pid, items);
     if (!target) continue;
-    const auto range = cold_ahead(context, *target);
-    if (range && !ack.cold.covers(range->pid, range->from, range->to)) out.cold_reads.push_back(*range);
+    to_head_cursor(target->cursor);
+    request_cold_reads(context, *target);
     targets.push_back(std::move(*target));
   }
   // Change nothing until the cold data of every target is available.
@@ -412,8 +438,10 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
       std::ranges::adjacent_find(ack.items, std::not_equal_to(), &AckItem::lease_id) != ack.items.end();
   for (AckTarget& target : targets) {
     // An earlier target, with another lease in the same partition, may have moved the cursor.
-    if (several_leases) target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
-    to_head_cursor(target.cursor);
+    if (several_leases) {
+      target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
+      to_head_cursor(target.cursor);
+    }
     ack_target(context, target);
   }
   return out;

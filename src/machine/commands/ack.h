@@ -18,7 +18,7 @@ struct AckItem {
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
   Uuid dlq_id;  // generated for every item that is not completed
-  // The original message, if the item may be dead-lettered and only the lake has it.
+  // The original message, if the item may be dead-lettered and its id is forgotten.
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
   // With `dlq`: no consumer asked for that, but the message has used up its deliveries, so OnExhausted::hold

@@ -347,11 +347,13 @@ class EraseStep {
     emit_all(std::move(deletions), removed().stream_state);
   }
 
-  // A consumer's error may quote the message.
+  // A consumer's error may quote the message, and a lease keeps its messages even after a partial ack.
   void move_cursors() {
     std::vector<CursorSet> moves;
     cycle_.view.each_cursor(*pid_, [&](const store::Group& group, const store::CursorRow& cursor) {
-      store::CursorRow row = cursor.committed < end_ - 1 ? moved_to(cursor, end_ - 1, cycle_.now) : cursor;
+      const bool affected = cursor.committed < end_ - 1 || cursor.batch_start.value_or(end_) < end_;
+      store::CursorRow row =
+          affected ? moved_to(cursor, std::max(cursor.committed, end_ - 1), cycle_.now) : cursor;
       if (row.failure && row.failure->offset < end_) row.failure.reset();
       if (row != cursor) moves.push_back({*pid_, group.name, std::move(row), 0, queue_->hash});
       return true;

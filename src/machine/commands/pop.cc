@@ -99,6 +99,7 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
 }
 
 struct LabelledQueue {
+  static constexpr std::int64_t kUnreadable = INT64_MIN;  // as `priority`; see PopCommand::unreadable_queues
   std::string name;
   std::int64_t priority = 0;
 };
@@ -111,7 +112,7 @@ std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant
     if (!pop.labels->match(row)) return;
     const bool unreadable =
         std::ranges::binary_search(pop.unreadable_queues, store::queue_hash(tenant, key.queue));
-    queues.push_back({key.queue, unreadable ? INT64_MIN : std::int64_t{row.priority}});
+    queues.push_back({key.queue, unreadable ? LabelledQueue::kUnreadable : std::int64_t{row.priority}});
   };
   store::kQueues.each(cycle.view, store::kQueues.prefix(tenant), visit);
   std::ranges::stable_sort(queues, std::greater(), &LabelledQueue::priority);
@@ -125,23 +126,15 @@ std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant
   return queues;
 }
 
-// Plans a discovery pop. It claims nothing until the group is registered on every matching queue;
-// otherwise a group that subscribes to new messages would miss those pushed before a pop reaches the queue.
-PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop) {
-  PopOutcome out;
-  out.batch = std::max<std::uint32_t>(pop.batch, 1);
-  out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
+// Claims from the queues in their order, except those on which the group is not registered.
+void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& pop,
+                      const std::vector<LabelledQueue>& queues, PopOutcome& out) {
   PopBudget budget{.messages = out.batch, .bytes = cycle.bounds.pop_bytes};
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
-  const auto queues = labelled_queues(cycle, command.tenant, pop);
-  for (std::size_t visits = 0; const LabelledQueue& queue : queues)
-    if (!register_in_step(cycle, {command.tenant, pop, queue.name}, out, visits)) out.indexing = true;
-  if (out.indexing) {
-    out.recheck_at = cycle.now;
-    return out;
-  }
   for (const auto& [name, priority] : queues) {
+    // Its reads would fail together with those of the others.
+    if (priority == LabelledQueue::kUnreadable && !out.cold_reads.empty()) return;
     PopTarget target{command.tenant, pop, name};
     if (prepare_target(cycle, target, out).has_value()) continue;
     PopContext context{cycle, target, out, budget};
@@ -156,9 +149,32 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
     for (const SharedBytes shared = name; claims < out.claims.size(); ++claims)
       out.claims[claims].queue = shared;
   }
+}
+
+// Plans a discovery pop. It claims nothing until the group is registered on every matching queue that can
+// take it; otherwise a group that subscribes to new messages would miss those pushed before a pop reaches the
+// queue. One queue never stops the others: its refusal is returned only if there is nothing else to do.
+PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop) {
+  PopOutcome out;
+  out.batch = std::max<std::uint32_t>(pop.batch, 1);
+  out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
+  const std::size_t effects_before = cycle.entry.effects.size();
+  const auto queues = labelled_queues(cycle, command.tenant, pop);
   // If no queue matches, report the conflation setting that registration would store.
-  const bool named = pop.group != kQueueMode;
-  if (queues.empty()) out.conflation = named && pop.conflation.value_or(false);
+  if (queues.empty()) out.conflation = pop.group != kQueueMode && pop.conflation.value_or(false);
+
+  RegistrationStep step;
+  for (const LabelledQueue& queue : queues)
+    register_in_step(cycle, {command.tenant, pop, queue.name}, out, step);
+  if (step.more) {
+    out.indexing = true;
+    out.recheck_at = cycle.now;
+    return out;
+  }
+
+  collect_labelled(cycle, command, pop, queues, out);
+  const bool idle = cycle.entry.effects.size() == effects_before && out.cold_reads.empty() && !out.indexing;
+  if (idle) cycle.reject(std::move(step.refusal));
   return out;
 }
 

@@ -55,7 +55,7 @@ struct PopCommand {
   std::uint32_t delivery_limit = 0;
   // If the pop registers the group: the offsets at which it starts in the partitions "0", "1" and so on.
   std::vector<std::int64_t> starts = {};
-  // For a discovery pop: the ids, ascending, of the queues whose claims the node has failed to read. They are
+  // For a discovery pop: the ids, ascending, of the queues that the node has failed to read. They are
   // served last, whatever their priority. Needs kPacedDeliveryVersion.
   std::vector<std::uint64_t> unreadable_queues = {};
 

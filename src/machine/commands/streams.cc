@@ -216,6 +216,7 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
       result.status = StreamsClaimOutcome::Status::busy;
     if (result.status != StreamsClaimOutcome::Status::claimed) continue;
     clear_lease(*cursor);
+    pass_removed(*cursor, store::first_readable(*queue, cycle.view.partition(pid).value()));
     cursor->batch_end = cursor->committed;
     cursor->worker = store::LeaseId{body.lease_id};
     cursor->lease_acquired = cycle.now;

@@ -60,12 +60,15 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
   return out;
 }
 
+bool starts_in_base(const store::View& view, Pid pid, GroupStart start) {
+  const auto base = store::kBases.get(view, pid);
+  return base && base->blocks.records > 0 && start.offset <= base->blocks.last_offset &&
+         start.since_us <= base->blocks.newest_at;
+}
+
 std::optional<RequestError> check_starts_in_log(const store::View& view, Pid pid, std::string_view group,
                                                 GroupStart start) {
-  const auto base = store::kBases.get(view, pid);
-  if (!base || base->blocks.records == 0 || start.offset > base->blocks.last_offset ||
-      start.since_us > base->blocks.newest_at)
-    return std::nullopt;
+  if (!starts_in_base(view, pid, start)) return std::nullopt;
   const store::Partition partition = view.partition(pid).value();
   return RequestError{
       ErrorCode::conflict,

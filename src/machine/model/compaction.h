@@ -36,7 +36,9 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
 struct GroupStart {
   std::int64_t offset = 0, since_us = 0;
 };
-// Returns a conflict if the group would miss records of the partition's base.
+// Returns whether the group would miss records of the partition's base.
+bool starts_in_base(const store::View& view, Pid pid, GroupStart start);
+// Returns a conflict if so.
 std::optional<RequestError> check_starts_in_log(const store::View& view, Pid pid, std::string_view group,
                                                 GroupStart start);
 

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 
+#include "machine/model/leased_range.h"
 #include "store/schema/rows.h"
 
 namespace queen::machine {
@@ -35,9 +36,9 @@ store::DeliveryFailure reported_failure(std::int64_t offset, std::string_view er
 // lease that it still holds.
 std::optional<store::DeliveryFailure> last_failure(const store::CursorRow& cursor, std::int64_t now_us);
 
-// Makes a stored cursor a head cursor (plan/consume/redriven.h). It changes only if it is on_redriven().
+// Makes a stored cursor a head cursor (plan/consume/redriven.h).
 inline void to_head_cursor(store::CursorRow& row) {
-  if (!row.on_redriven()) return;
+  if (!row.on_redriven()) return move_to_lease(row);
   row.committed = row.redrive->head - 1;
   if (row.worker) row.batch_end = row.redrive->batch_end;
 }

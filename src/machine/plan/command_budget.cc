@@ -87,9 +87,11 @@ std::optional<RequestError> CommandBudget::reserve_dead_letter(std::size_t row_b
 
 std::optional<RequestError> CommandBudget::reserve(std::int64_t bytes) {
   if (is_one_of<ProducerCommand>(command_.body) && is_exempt(command_)) return std::nullopt;
-  reserved_bytes_ += bytes;
-  if (auto rejection = check_account(reserved_bytes_, bytes_max_ + bytes_max_ / 2)) return rejection;
-  return check_node(reserved_bytes_);
+  const std::int64_t total = reserved_bytes_ + bytes;
+  if (auto rejection = check_account(total, bytes_max_ + bytes_max_ / 2)) return rejection;
+  if (auto rejection = check_node(total)) return rejection;
+  reserved_bytes_ = total;
+  return std::nullopt;
 }
 
 std::optional<RequestError> CommandBudget::check(std::span<const Effect> effects,

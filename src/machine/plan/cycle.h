@@ -111,6 +111,8 @@ std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view q
 // Emits the registration of a new group of an existing queue. Returns false, and rejects the command, if it
 // exceeds a limit.
 bool register_group(Cycle& cycle, GroupUpsert group);
+// Returns the error for a key of `bytes`, which exceeds store::kKeyBytesMax.
+RequestError key_too_long(Keyspace keyspace, std::size_t bytes);
 // Returns the error message for `what`, whose size `bytes` exceeds the entry size limit `bytes_max`.
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max);
 

@@ -147,12 +147,6 @@ std::string_view key_fields(store::Keyspace keyspace) {
   }
 }
 
-RequestError key_too_long(store::Keyspace keyspace, std::size_t bytes) {
-  return {ErrorCode::name_too_long,
-          fmt::format("the storage key for {} would have {} bytes and the limit is {}; shorten by {}",
-                      key_fields(keyspace), bytes, store::kKeyBytesMax, bytes - store::kKeyBytesMax)};
-}
-
 // Keeps effects that apply would reject out of the log. Such an entry would stop every node that applies it,
 // and stop it again in every replay. The effect has just been run with the result `ran`. Codes:
 // name_too_long, or internal for a bug in the planner.
@@ -217,6 +211,12 @@ void Cycle::emit(Effect effect) {
 std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue) {
   const store::Queue* found = cycle.view.find_queue(tenant, queue);
   return found != nullptr ? static_cast<std::size_t>(cycle.view.counters(found->id).groups) : 0;
+}
+
+RequestError key_too_long(store::Keyspace keyspace, std::size_t bytes) {
+  return {ErrorCode::name_too_long,
+          fmt::format("the storage key for {} would have {} bytes and the limit is {}; shorten by {}",
+                      key_fields(keyspace), bytes, store::kKeyBytesMax, bytes - store::kKeyBytesMax)};
 }
 
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max) {

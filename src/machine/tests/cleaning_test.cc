@@ -152,6 +152,21 @@ TEST_F(Cleaning, APopByNamespaceSkipsTheTopicOnlyWhileItsGroupWouldStartInTheBas
   EXPECT_EQ(one<PopOutcome>(pop).claims.at(0).first, 5U);
 }
 
+TEST_F(Cleaning, ASubscriptionInTheBaseDoesNotStopTheOtherQueuesOfAPop) {
+  ASSERT_TRUE(clean(kPid, 5, {1, 3}));
+  PopCommand pop = pop_of("g", Subscription::Mode::fresh);
+  one<PopOutcome>(pop);
+  one<SubscribeOutcome>(SubscribeCommand{"g", 0, {}});
+  EXPECT_EQ(submit(pop).code, ErrorCode::conflict);
+
+  push("p", {"x"}, "z");
+  pop = pop_of("g", Subscription::Mode::all);
+  pop.queue.clear();
+  pop.labels = PopLabels{};
+  EXPECT_EQ(one<PopOutcome>(pop).claims.at(0).queue, "z");
+  EXPECT_TRUE(one<PopOutcome>(pop).claims.empty());
+}
+
 TEST_F(Cleaning, AKafkaGroupSeeksInTheBase) {
   ASSERT_TRUE(clean(kPid, 5, {1, 3}));
   commit("kafka", 6, true);

@@ -100,6 +100,30 @@ TEST_F(Discovery, AHigherPriorityDoesNotResetTheTurnOfLowerOnes) {
   EXPECT_EQ(order, "zazbzazb");
 }
 
+TEST_F(Discovery, AQueueWithTooManyGroupsIsAnErrorOnlyIfTheOthersAreEmpty) {
+  fill("n.a", 1, 1);
+  fill("n.b", 0, 1);
+  node.limits.groups_max = 1;
+  PopCommand other = node.pop_command();
+  other.queue = "n.a";
+  other.group = "other";
+  run(other);
+
+  EXPECT_EQ(served(1, by("n")), "b");
+  EXPECT_EQ(node.run({node.command(by("n"))}).at(0).code, ErrorCode::too_many_groups);
+}
+
+TEST_F(Discovery, AQueueWhoseNameLeavesNoRoomForTheGroupStopsNoOther) {
+  fill("n." + std::string(400, 'a'), 1, 1);
+  fill("n.b", 0, 1);
+  PopCommand pop = by("n");
+  pop.group = std::string(200, 'g');
+  pop.subscription.mode = Subscription::Mode::all;
+
+  EXPECT_EQ(served(1, pop), "b");
+  EXPECT_EQ(node.run({node.command(pop)}).at(0).code, ErrorCode::name_too_long);
+}
+
 TEST_F(Discovery, PopsWithOtherLabelsDoNotResetTheTurn) {
   for (const char* queue : {"ns.a", "ns.b", "other.z"}) fill(queue, 0, 2);
   std::string order;

@@ -79,13 +79,44 @@ TEST_F(BeyondRetention, ADeadLetterNeedsACopy) {
   pop_with(from_lake(0));
   AckCommand body;
   body.items = {ack_item(kPid, "a", AckStatus::dlq, last_lease)};
-  EXPECT_EQ(one<AckOutcome>(body).cold_reads.size(), 1U);
-  body.cold = from_lake(0);
   const auto copy = std::exchange(body.items[0].payload, std::nullopt);
-  EXPECT_FALSE(one<AckOutcome>(body).items[0].success);
+  const ColdRead read = one<AckOutcome>(body).cold_reads.at(0);
+  EXPECT_TRUE(read.wants_copies());
+
+  body.cold.set_copied(read);
+  const auto without_copy = one<AckOutcome>(body);
+  EXPECT_TRUE(without_copy.cold_reads.empty());
+  EXPECT_FALSE(without_copy.items[0].success);
+
   body.items[0].payload = copy;
   EXPECT_TRUE(one<AckOutcome>(body).items[0].dlq);
   EXPECT_EQ(std::get<DlqInsert>(entries.back().effects.front()).row.payload, *copy);
+}
+
+TEST_F(BeyondRetention, AnAckNeedsNoLakeUnlessItMakesADeadLetter) {
+  pop_with(from_lake(0));
+  const auto ack = [this](const std::string& id, AckStatus status) {
+    AckCommand body{.items = {ack_item(kPid, id, status, last_lease)}, .cold = {}};
+    body.items[0].payload.reset();
+    return one<AckOutcome>(body).items.at(0);
+  };
+
+  EXPECT_TRUE(ack("b", AckStatus::completed).success);
+  EXPECT_TRUE(ack("a", AckStatus::completed).noop);
+  EXPECT_TRUE(ack("c", AckStatus::failed).lease_released);
+  EXPECT_EQ(cursor(kPid)->committed, 1);
+}
+
+TEST_F(BeyondRetention, AMessageThatExpiresDuringItsLeaseLeavesNoDeadLetter) {
+  pop_with(from_lake(0));
+  AckCommand body{.items = {ack_item(kPid, "a", AckStatus::dlq, last_lease)}, .cold = {}};
+  body.items[0].payload.reset();
+  body.cold = from_lake(1);
+  body.cold.set_copied(one<AckOutcome>(body).cold_reads.at(0));
+
+  EXPECT_TRUE(one<AckOutcome>(body).items[0].success);
+  EXPECT_EQ(cursor(kPid)->committed, 0);
+  EXPECT_EQ(dead_letters(), 0U);
 }
 
 TEST_F(BeyondRetention, ARedrivenMessageKeepsItsCopyForItsNextDeadLetter) {

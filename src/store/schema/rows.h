@@ -308,7 +308,7 @@ struct CursorRow {
   std::uint32_t attempt_count = 0;
   std::uint64_t total_consumed = 0;
   bool lease_conflated = false;
-  std::vector<Hash128> delivered;  // conflated leases only: hashes of the delivered transaction ids
+  std::vector<Hash128> delivered;  // of the ids of a lease that is conflated, redriven or from the lake
   std::int64_t created_at = 0;
   std::string metadata;                   // version 2; empty = none
   std::optional<ReleasedLease> released;  // version 3

@@ -46,13 +46,18 @@ std::optional<ColdRead> cold_look_back(const AckTarget& target);
 // Returns each item's offset within [from, to], or nullopt if not found. The k-th item with the same id
 // resolves to the k-th message with that id, or to the last one if there are fewer.
 ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to);
+// Like resolve_between(), among the unsettled messages of the cursor's lease, however many they are.
+ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target);
 // Like resolve_between(), among the redriven messages that were delivered last.
 ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target);
 
 // Returns, for each item, whether the group recently committed a message with its id. Checks only the items
-// at `positions`, and only against append rows in the store.
+// at `positions`, and only against the cursor's lease and the append rows in the store.
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
                                   const std::vector<std::size_t>& positions);
+
+// Returns whether the item, under a live lease, makes its message a dead letter if it settles it.
+bool makes_dead_letter(const AckTarget& target, const AckItem& item);
 
 // An acked message. If several items resolve to it, the status with the highest precedence wins.
 struct ResolvedAck {

@@ -36,6 +36,19 @@ void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t fro
   cycle.budget->add_searched_ids(searched);
 }
 
+// Like for_each_hash(), for a part of the cursor's lease.
+template <class Visit>
+void for_each_leased_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
+                          const Visit& visit) {
+  if (!has_own_hashes(target.cursor)) return for_each_hash(cycle, target, from, to, visit);
+
+  const std::vector<Hash128>& hashes = target.cursor.delivered;
+  const std::int64_t first = delivered_range(target.cursor).first;
+  const std::int64_t last = std::min(to, first + std::ssize(hashes) - 1);
+  for (std::int64_t offset = std::max(from, first); offset <= last; ++offset)
+    if (!visit(offset, hashes[static_cast<std::size_t>(offset - first)], cycle.now)) return;
+}
+
 // `each_hash(visit)` visits the messages as for_each_hash() does.
 ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
   ItemOffsets out(target.items.size());
@@ -63,6 +76,13 @@ std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, st
 ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to) {
   if (to - from > cycle.bounds.ack_search_messages) to = from + cycle.bounds.ack_search_messages;
   return resolve_among(target, [&](const auto& visit) { for_each_hash(cycle, target, from, to, visit); });
+}
+
+ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target) {
+  const LeasedRange delivered = delivered_range(target.cursor);
+  const std::int64_t from = std::max(delivered.first, target.cursor.committed + 1);
+  return resolve_among(
+      target, [&](const auto& visit) { for_each_leased_hash(cycle, target, from, delivered.last, visit); });
 }
 
 // Retention may have removed their hashes, so their rows have the ids.
@@ -97,20 +117,23 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
   std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t position : positions)
     wanted.emplace(target.command.items[target.items[position]].hash, position);
+  const auto check = [&](std::int64_t offset, const Hash128& seen, std::int64_t timestamp) {
+    if (timestamp < since && committed - offset >= kDuplicateAckMessages) return true;
+    const auto [first, last] = wanted.equal_range(seen);
+    for (auto at = first; at != last; ++at) finished[at->second] = true;
+    wanted.erase(first, last);
+    return !wanted.empty();
+  };
+
+  if (target.cursor.batch_start) for_each_leased_hash(cycle, target, *target.cursor.batch_start, to, check);
+
   // Search for all items in one pass, because this blocks the apply thread. The search widens in steps,
   // because a duplicate nearly always repeats the latest ack.
   const std::int64_t nearest = cycle.bounds.ack_look_back_messages;
   for (const std::int64_t depth : {nearest, 16 * nearest, kDuplicateAckMessages, kLookBackMessagesMax}) {
     if (wanted.empty()) break;
     const std::int64_t from = std::max<std::int64_t>(committed - depth + 1, target.partition.rows_start);
-    for_each_hash(cycle, target, from, to,
-                  [&](std::int64_t offset, const Hash128& seen, std::int64_t timestamp) {
-                    if (timestamp < since && committed - offset >= kDuplicateAckMessages) return true;
-                    const auto [first, last] = wanted.equal_range(seen);
-                    for (auto at = first; at != last; ++at) finished[at->second] = true;
-                    wanted.erase(first, last);
-                    return !wanted.empty();
-                  });
+    for_each_hash(cycle, target, from, to, check);
     to = from - 1;
     if (to < target.partition.rows_start) break;
   }

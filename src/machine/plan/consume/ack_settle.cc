@@ -36,6 +36,15 @@ bool has_no_retries_left(const AckTarget& target) {
   return retries_left(target.options(), target.cursor) == 0;
 }
 
+// These two are about a message that has had its last attempt.
+bool holds_partition(const AckTarget& target, const AckItem& item) {
+  return holds_exhausted(target.options()) && (item.status == AckStatus::failed || item.exhausted);
+}
+bool keeps_dead_letter(const AckTarget& target, const AckItem& item) {
+  return item.status == AckStatus::dlq || target.command.delivery_limited ||
+         keeps_dead_letters(target.options());
+}
+
 struct BatchSettler {
   const AckTarget& target;
   const PerItem<ResolvedAck>& resolved;
@@ -43,16 +52,10 @@ struct BatchSettler {
   const ResolvedAck* held = nullptr;  // set by settle_from()
 
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
-    if (message.status == AckStatus::dlq || target.command.delivery_limited ||
-        keeps_dead_letters(target.options()))
+    if (keeps_dead_letter(target, *message.item))
       out.dead_lettered.push_back(&message);
     else
       ++out.dropped;
-  }
-
-  bool holds(const ResolvedAck& message) const {
-    return holds_exhausted(target.options()) &&
-           (message.status == AckStatus::failed ? retries_exhausted : message.item->exhausted);
   }
 
   // Settles the message at index `head` and consecutive ones after it, and returns the last settled offset.
@@ -68,7 +71,7 @@ struct BatchSettler {
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
       if (message.status == AckStatus::failed && !retries_exhausted) return settled;
-      if (holds(message)) {
+      if (holds_partition(target, *message.item)) {
         held = &message;
         return settled;
       }
@@ -80,6 +83,12 @@ struct BatchSettler {
 };
 
 }  // namespace
+
+bool makes_dead_letter(const AckTarget& target, const AckItem& item) {
+  const bool last_attempt =
+      item.status == AckStatus::dlq || (item.status == AckStatus::failed && has_no_retries_left(target));
+  return last_attempt && !holds_partition(target, item) && keeps_dead_letter(target, item);
+}
 
 void advance_cursor(store::CursorRow& row, std::int64_t to) {
   if (to <= row.committed) return;

@@ -28,6 +28,23 @@ void resolve_names(const View& view, PopTarget& target) {
   if (target.pop.partition) target.pinned = view.find_partition(queue->id, *target.pop.partition);
 }
 
+// Returns why the queue cannot have this new group. Its ready set may get every partition at once, so the
+// memory is reserved beforehand.
+std::optional<RequestError> reserve_registration(Cycle& cycle, const store::Queue& queue,
+                                                 std::string_view group) {
+  const std::size_t key_bytes = store::kGroups.key(queue.tenant, queue.name, group).size();
+  if (key_bytes > store::kKeyBytesMax) return key_too_long(Keyspace::groups, key_bytes);
+
+  const std::size_t groups_max = cycle.budget->groups_max();
+  const store::QueueCounters counters = cycle.view.counters(queue.id);
+  if (std::cmp_greater_equal(counters.groups, groups_max))
+    return RequestError{ErrorCode::too_many_groups,
+                        fmt::format("queue {} has reached QUEEN_GROUPS_PER_QUEUE_MAX ({}); use one of its "
+                                    "consumer groups, or delete one",
+                                    queue.name, groups_max)};
+  return cycle.budget->reserve_group(static_cast<std::size_t>(counters.partitions));
+}
+
 bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row) {
   if (!register_group(cycle, {target.queue->tenant, target.queue->name, target.pop.group, row})) return false;
   resolve_names(cycle.view, target);
@@ -136,19 +153,10 @@ store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid
   return row;
 }
 
-// The ready set of the group may get every partition at once, so its memory is checked beforehand.
 bool register_group(Cycle& cycle, GroupUpsert group) {
   if (cycle.rejection) return false;
-  const std::size_t groups_max = cycle.budget->groups_max();
-  const store::QueueCounters queue =
-      cycle.view.counters(cycle.view.find_queue(group.tenant, group.queue)->id);
-  if (std::cmp_greater_equal(queue.groups, groups_max))
-    return !cycle.reject(
-        RequestError{ErrorCode::too_many_groups,
-                     fmt::format("queue {} has reached QUEEN_GROUPS_PER_QUEUE_MAX ({}); use one of its "
-                                 "consumer groups, or delete one",
-                                 group.queue, groups_max)});
-  if (cycle.reject(cycle.budget->reserve_group(static_cast<std::size_t>(queue.partitions)))) return false;
+  const store::Queue& queue = *cycle.view.find_queue(group.tenant, group.queue);
+  if (cycle.reject(reserve_registration(cycle, queue, group.group))) return false;
   cycle.emit(std::move(group));
   return true;
 }
@@ -159,6 +167,8 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
   if (auto error = check_target(target)) return error;
   if (pop.partition) {
     if (pinned_registers(cycle, target)) register_pinned(cycle, target, out);
+  } else if (pop.labels) {
+    if (!target.registration) return RequestError{ErrorCode::not_found, "the group is not registered"};
   } else {
     if (!target.queue) {
       cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue,
@@ -174,20 +184,32 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
   return std::nullopt;
 }
 
-bool register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, std::size_t& visits) {
+void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, RegistrationStep& step) {
   resolve_names(cycle.view, target);
-  if (target.registration || data_version(cycle.view) < kSteppedIndexVersion) return true;
-  const store::QueueCounters queue = cycle.view.counters(target.queue->id);
+  if (target.registration || check_target(target) || check_bases(cycle, target)) return;
+
   // A group that starts after the last push has nothing to index; see may_have_ready() and recount_group().
+  const store::GroupRow row = registration(cycle, target);
+  const store::QueueCounters queue = cycle.view.counters(target.queue->id);
   const bool indexes = target.group != nullptr || (target.options().max_size > 0 && queue.groups == 0) ||
-                       queue.last_push_us >= store::subscription_start_us(registration(cycle, target));
+                       queue.last_push_us >= store::subscription_start_us(row);
   const std::size_t partitions = indexes ? static_cast<std::size_t>(queue.partitions) : 0;
-  if (visits > 0 && partitions > 0 && visits + partitions > cycle.view.index_step()) {
-    cycle.reject(cycle.budget->reserve_group(partitions));
-    return false;
+
+  if (auto refusal = reserve_registration(cycle, *target.queue, target.pop.group)) {
+    if (!step.refusal) step.refusal = std::move(refusal);
+    return;
   }
-  if (!prepare_target(cycle, target, out).has_value()) visits += partitions;
-  return true;
+  const bool fits =
+      step.visits == 0 || partitions == 0 || step.visits + partitions <= cycle.view.index_step();
+  if (!fits && data_version(cycle.view) >= kSteppedIndexVersion) {
+    step.more = true;
+    return;
+  }
+
+  cycle.emit(GroupUpsert{target.queue->tenant, target.queue->name, target.pop.group, row});
+  step.visits += partitions;
+  resolve_names(cycle.view, target);
+  decide_policy(target, out);
 }
 
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,

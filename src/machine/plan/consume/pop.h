@@ -29,14 +29,20 @@ struct PopTarget {
 };
 
 // Loads the queue, group and pinned partition into `target`, creates the queue and group where the pop
-// implies it, and sets the conflation policy. Registers nothing if it requests a cold read.
+// implies it, and sets the conflation policy. Registers nothing if it requests a cold read, or for a pop by
+// label.
 // Returns why the group cannot pop from this queue, if so.
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
-// Registers the group of a pop by label on an existing queue, if it is new there, and adds the partitions
-// that this indexes to `visits`. Returns false, and only checks the memory, if that must wait for another
-// step.
-bool register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, std::size_t& visits);
+// The registrations of one attempt of a pop by label.
+struct RegistrationStep {
+  std::size_t visits = 0;  // of the partitions that they index
+  bool more = false;       // a queue must wait for another step
+  // The first limit that kept the group from a queue. The pop still serves the others.
+  std::optional<RequestError> refusal = {};
+};
+// Registers the group on an existing queue, if it is new there and the step has room.
+void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, RegistrationStep& step);
 
 // Returns why the group, with this cursor or none, cannot pop from a compacted partition.
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
@@ -107,6 +113,9 @@ void try_claim(PopContext& pop, Pid pid);
 // Must follow the last try_claim() of a queue.
 void end_claims(PopContext& pop);
 
+// Moves the cursor past the messages before `oldest`, which can no longer be read. They do not count as
+// consumed. Every claim starts with this (machine/model/leased_range.h).
+void pass_removed(store::CursorRow& row, std::int64_t oldest);
 // Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);
 // Settles the messages up to and including `to`, and moves the attempt marker to the next one.

@@ -68,6 +68,35 @@ std::uint32_t next_attempt(const store::CursorRow& row, std::int64_t first) {
   return row.attempt_offset == first ? row.attempt_count + 1 : 1;
 }
 
+// Gives a new lease the hashes that its acks will not find in the log (machine/model/leased_range.h).
+void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& candidate) {
+  row.delivered.clear();
+  if (!row.lease_conflated && !row.on_redriven() && !candidate.starts_in_lake()) return;
+
+  const LeasedRange range = delivered_range(row);
+  const auto count = static_cast<std::size_t>(range.last - range.first + 1);
+  row.delivered.reserve(count);
+  if (row.on_redriven()) {
+    each_redriven(pop.cycle.view, candidate.pid, pop.target.pop.group, range.first,
+                  [&](std::int64_t, const store::RedrivenHead& message) {
+                    row.delivered.push_back(xxh3_128(message.transaction_id));
+                    return row.delivered.size() < count;
+                  });
+    return;
+  }
+
+  for_each_append(pop.cycle.view, pop.target.pop.cold, candidate.pid, range.first, range.last,
+                  [&](const store::AppendView& append) {
+                    if (append.hashes.empty()) return false;
+                    const std::int64_t last = std::min(range.last, append.end);
+                    for (std::int64_t offset = std::max(range.first, append.base); offset <= last; ++offset)
+                      row.delivered.push_back(append.hash_at(offset));
+                    return true;
+                  });
+  // A node of release 0.2 reads the lake without hashes. The acks then read it again.
+  if (row.delivered.size() != count) row.delivered.clear();
+}
+
 void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candidate, std::int64_t last) {
   const PopCommand& command = pop.target.pop;
   INVARIANT(!lease_live(row, pop.cycle.now), "partition {} is leased twice", candidate.pid.value);
@@ -84,13 +113,7 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
   row.lease_acquired = pop.cycle.now;
   row.lease_expires = pop.cycle.now + lease_us(command, pop.target.options());
   row.lease_conflated = pop.target.conflation;
-  row.delivered.clear();
-  if (!pop.target.conflation) return;
-  for_each_append(pop.cycle.view, command.cold, candidate.pid, last, last,
-                  [&](const store::AppendView& append) {
-                    if (!append.hashes.empty()) row.delivered.push_back(append.hash_at(last));
-                    return false;
-                  });
+  keep_hashes(pop, row, candidate);
 }
 
 // Returns the highest offset up to `last` that fits the byte budget, and charges the budget. Each message
@@ -165,9 +188,7 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
     use_allowance(pop, 1);
     return std::nullopt;
   }
-  // An ack must be able to find every message of the lease.
-  const auto searchable = static_cast<std::uint64_t>(pop.cycle.bounds.ack_search_messages);
-  const auto capacity = static_cast<std::int64_t>(std::min(pop.budget.messages, searchable));
+  const auto capacity = static_cast<std::int64_t>(pop.budget.messages);
   const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
   return candidate.starts_cold() ? within_bytes_cold(pop, candidate, last)
                                  : within_bytes(pop, candidate, last);
@@ -294,54 +315,89 @@ std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
   return head->created_at + seconds * kSecondUs;
 }
 
+// Returns whether the group's lease, retry delay or rate keeps it from the partition for now.
+bool must_wait(PopContext& pop, const store::CursorRow& cursor) {
+  std::int64_t until = bucket_of(pop, cursor).next_at();
+  if (lease_live(cursor, pop.cycle.now))
+    until = *cursor.lease_expires;
+  else if (cursor.retry_at > pop.cycle.now)
+    until = *cursor.retry_at;
+
+  if (until > pop.cycle.now) pop.schedule_recheck(until);
+  return until > pop.cycle.now;
+}
+
+// Returns the first offset that the log or the lake can deliver, or nullopt if the group must not go on. A
+// compacted topic refuses a pop of that topic, but one by namespace or task has other queues to serve.
+std::optional<std::int64_t> oldest_deliverable(PopContext& pop, const Candidate& candidate) {
+  const PopCommand& command = pop.target.pop;
+  const std::int64_t log_start = candidate.partition.log_start;
+  const bool has_history = store::first_readable(*pop.target.queue, candidate.partition) < log_start;
+  if (has_history && command.cold.unreadable(candidate.pid)) return std::nullopt;
+
+  const std::int64_t next = candidate.cursor ? candidate.cursor->committed + 1 : 0;
+  if (next < log_start) {
+    if (auto error = check_next_in_log(pop.cycle, pop.target, candidate.pid, candidate.cursor)) {
+      if (!command.labels) pop.cycle.reject(std::move(error));
+      return std::nullopt;
+    }
+  }
+  return has_history ? std::min(command.cold.history_start(candidate.pid), log_start) : log_start;
+}
+
+// Claims the messages from `candidate.first` on that neither the window buffer nor the delay holds back.
+void claim_due(PopContext& pop, Candidate& candidate) {
+  const std::int32_t window = pop.target.options().window_buffer;
+  const std::int64_t quiet_at = candidate.partition.last_created_at + std::int64_t{window} * kSecondUs;
+  if (window > 0 && quiet_at > pop.cycle.now) {
+    const std::int64_t ends = std::min(quiet_at, window_limit(pop, candidate));
+    if (ends > pop.cycle.now) return pop.schedule_recheck(ends);
+  }
+
+  const auto newest = newest_due(pop, candidate);
+  if (!newest) return;
+  if (*newest < candidate.first) return pop.schedule_recheck(due_at(pop, candidate));
+  claim(pop, candidate, *newest);
+}
+
 }  // namespace
 
 void try_claim(PopContext& pop, Pid pid) {
   const auto partition = pop.cycle.view.partition(pid);
   if (!partition || partition->last_offset < 0) return;
   Candidate candidate{pid, *partition, pop.cycle.view.cursor(pid, pop.target.group_id()), 0, std::nullopt};
-  const store::QueueRow& queue = pop.target.options();
-  const std::int64_t quiet_at =
-      candidate.partition.last_created_at + std::int64_t{std::max(queue.window_buffer, 0)} * kSecondUs;
-  const bool in_window = queue.window_buffer > 0 && quiet_at > pop.cycle.now;
-  const bool paused = pop.target.paused() || queue.pauses.stops(pid);
+  const bool is_new_cursor = !candidate.cursor;
+
+  const bool paused = pop.target.paused() || pop.target.options().pauses.stops(pid);
   // Without a cursor, a pinned pop goes on to record where its group starts.
   if (paused && candidate.cursor) return;
-  if (candidate.cursor && lease_live(*candidate.cursor, pop.cycle.now))
-    return pop.schedule_recheck(*candidate.cursor->lease_expires);
-  if (candidate.cursor && candidate.cursor->retry_at > pop.cycle.now)
-    return pop.schedule_recheck(*candidate.cursor->retry_at);
-  if (const std::int64_t at = candidate.cursor ? bucket_of(pop, *candidate.cursor).next_at() : 0;
-      at > pop.cycle.now)
-    return pop.schedule_recheck(at);
-  std::int64_t oldest = store::first_readable(*pop.target.queue, candidate.partition);
-  const bool has_history = oldest < candidate.partition.log_start;
-  if (has_history && pop.target.pop.cold.unreadable(pid)) return;
-  if (has_history) oldest = std::min(pop.target.pop.cold.history_start(pid), candidate.partition.log_start);
-  if ((candidate.cursor ? candidate.cursor->committed + 1 : 0) < candidate.partition.log_start &&
-      pop.cycle.reject(check_next_in_log(pop.cycle, pop.target, pid, candidate.cursor)))
-    return;
-  const bool is_new_cursor = !candidate.cursor;
+  if (candidate.cursor && must_wait(pop, *candidate.cursor)) return;
+
+  const auto oldest = oldest_deliverable(pop, candidate);
+  if (!oldest) return;
   if (is_new_cursor) {
     ColdRead cold_read;
     candidate.cursor = first_cursor(pop.cycle, pop.target, pid, candidate.partition, cold_read);
     if (!candidate.cursor) return pop.request_read(cold_read);
   }
-  if (candidate.cursor->redrive)
-    turn_to_redriven(pop.cycle.view, pid, pop.target.pop.group, *candidate.cursor);
-  if (candidate.cursor->on_redriven()) return claim_redriven(pop, candidate);
-  candidate.first = std::max(candidate.cursor->committed + 1, oldest);
+
+  store::CursorRow& cursor = *candidate.cursor;
+  if (cursor.redrive) turn_to_redriven(pop.cycle.view, pid, pop.target.pop.group, cursor);
+  if (cursor.on_redriven()) return claim_redriven(pop, candidate);
+
+  move_to_lease(cursor);
+  candidate.first = std::max(cursor.committed + 1, *oldest);
   if (candidate.first > candidate.partition.last_offset) return skip_to_end(pop, candidate, is_new_cursor);
   if (paused) return;
-  if (has_history) candidate.cursor->committed = candidate.first - 1;  // acks search from here
-  if (in_window) {
-    const std::int64_t ends = std::min(quiet_at, window_limit(pop, candidate));
-    if (ends > pop.cycle.now) return pop.schedule_recheck(ends);
-  }
-  const auto newest = newest_due(pop, candidate);
-  if (!newest) return;
-  if (*newest < candidate.first) return pop.schedule_recheck(due_at(pop, candidate));
-  claim(pop, candidate, *newest);
+  pass_removed(cursor, candidate.first);
+  claim_due(pop, candidate);
+}
+
+void pass_removed(store::CursorRow& row, std::int64_t oldest) {
+  if (oldest <= row.committed + 1) return;
+  row.committed = oldest - 1;
+  // The next message does not inherit the retries of one that is gone.
+  if (!row.failure || row.failure->offset < oldest) row.batch_retry_count = 0;
 }
 
 void end_claims(PopContext& pop) {

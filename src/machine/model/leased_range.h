@@ -1,0 +1,72 @@
+// The messages of a lease, and what is kept for their acks.
+//
+// An ack names a message by its transaction id, and a streams cycle by a count from the cursor. Both go wrong
+// if they depend on the start of the partition, which retention and DeleteRecords move at any time: before
+// the claim, so that removed messages lie between the cursor and the batch, or during the lease, so that the
+// ids of the batch are forgotten.
+//
+// So a lease is self-contained:
+//
+// - A claim first moves the cursor past the messages that can no longer be read. The unsettled messages of a
+//   lease are therefore exactly those after `committed`, up to `batch_end`.
+// - A lease of messages from the log pins their records, as a dead letter does. Below `txns_start`, an ack
+//   reads their ids there, and a copy of each message that becomes a dead letter.
+// - A lease of messages from the lake, or of redriven ones, has their hashes in `delivered`.
+//
+// No watermark waits for a lease. However often it is renewed, it keeps only the appends of one batch, and an
+// erasure of any of its messages ends it.
+//
+// The pin needs no entry of its own. A claim from the log starts at or above log_start, so every replica has
+// the records when it applies the claim. It drops the pin once its applied log time has reached the expiry,
+// and no later entry can renew the lease or accept an ack under it.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+
+#include "machine/model/lease_expiry.h"
+
+namespace queen::machine {
+
+struct LeasedRange {
+  std::int64_t first = 0, last = 0;  // offsets, both inclusive
+};
+
+// Release 0.2 left the cursor behind the removed messages when it claimed later ones. This moves it to the
+// start of such a lease, which may have expired. The acks of earlier leases may have failed for that reason
+// alone, so their expiries no longer count against the message.
+inline void move_to_lease(store::CursorRow& row) {
+  if (!row.batch_end || !row.attempt_offset || row.on_redriven()) return;
+  const std::int64_t first = *row.attempt_offset;
+  if (first <= row.committed + 1 || first > *row.batch_end) return;
+
+  row.committed = first - 1;
+  row.attempt_count = std::min(row.attempt_count, 1U);
+  row.expiries.reset();
+}
+
+// Returns the delivered messages, including those that a partial ack has settled, which may be acknowledged
+// again. `head` is a head cursor with a lease.
+inline LeasedRange delivered_range(const store::CursorRow& head) {
+  const std::int64_t last = *head.batch_end;
+  return {.first = head.lease_conflated ? last : head.batch_start.value_or(head.committed + 1), .last = last};
+}
+
+// Returns whether `delivered` has the hash of each message of delivered_range(), in order.
+inline bool has_own_hashes(const store::CursorRow& row) {
+  return !row.delivered.empty();
+}
+
+// Returns the messages whose records the lease of a stored cursor keeps in the log. A conflated lease has its
+// hash, but may need the record for a dead letter.
+inline std::optional<LeasedRange> pinned_range(store::CursorRow row, std::int64_t now_us) {
+  if (!detail::lease_live(row, now_us) || row.on_redriven()) return std::nullopt;
+  if (has_own_hashes(row) && !row.lease_conflated) return std::nullopt;
+
+  move_to_lease(row);
+  const LeasedRange range = delivered_range(row);
+  return range.first <= range.last ? std::optional(range) : std::nullopt;
+}
+
+}  // namespace queen::machine
