@@ -65,6 +65,14 @@ void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& g
              stall.error.empty() ? std::nullopt : std::optional(stall.error)});
   };
   switch (stall.cause) {
+    case broker::StallCause::compacted:
+      return out.add(
+          {Rule::unreadable_message, Severity::failure, Subject{queue.name, group, stall.partition},
+           fmt::format("The next record of {} in {} is compacted{}", who, place,
+                       others_label(stall.partitions)),
+           "Pops cannot read compacted records. Those of the topic are refused, and those by namespace or "
+           "task pass over the partition. Seek the group to a later message, or read the records with fetch.",
+           queenctl("partition describe", {queue.name, stall.partition})});
     case broker::StallCause::hold:
       return add(
           Rule::held_partition,
@@ -295,12 +303,22 @@ void advise_on_size(const std::string& name, const broker::BoundedSize& size, Ad
                            : "Consume or remove its messages")});
 }
 
+void advise_on_read_failure(const broker::ReadFailure& failure, AdviceList& out) {
+  out.add({Rule::unreadable_message, Severity::failure,
+           Subject{failure.queue, failure.group, failure.partition},
+           fmt::format("A pop by namespace or task could not read {}/{} for {} in the last minute",
+                       failure.queue, failure.partition, group_label(failure.group)),
+           "It serves the other queues instead, so its consumers may see no error. Fix the cause.",
+           queenctl("partition describe", {failure.queue, failure.partition}), failure.error});
+}
+
 }  // namespace
 
 void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
   const broker::QueueSummaryView& summary = queue.summary;
   advise_on_pauses(summary, out);
   advise_on_drops(summary, out);
+  for (const broker::ReadFailure& failure : queue.read_failures) advise_on_read_failure(failure, out);
   if (summary.size) advise_on_size(summary.name, *summary.size, out);
   if (summary.dead_letters > 0)
     out.add({Rule::dead_letters, Severity::warning, Subject{summary.name},

@@ -36,6 +36,7 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
   if (!in.queue || !lake->queues.empty()) advise_on_lake(*lake, out);
   broker::Resources& resources = request.broker().admin().resources();
   const auth::Rights& rights = request.rights();
+  const std::vector<broker::ReadFailure> failures = request.broker().admin().read_failures(request.tenant);
   std::size_t heads_read = 0;
   for (const auto& queue : resources.summaries(request.tenant, in.queue)) {
     // Its advice may name any of its partitions and groups.
@@ -49,7 +50,10 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
       return report && !report->groups.empty() &&
              report->groups.front().state == broker::DeliveryState::unreadable;
     };
-    advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete, is_unreadable},
+    const auto read_failures =
+        std::ranges::equal_range(failures, queue.name, {}, &broker::ReadFailure::queue);
+    advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete, is_unreadable,
+                     read_failures},
                     out);
   }
   co_return out;

@@ -67,6 +67,7 @@ struct QueueFacts {
   bool consumers_complete = true;                     // see broker::ConsumerList
   // Tells whether the head message is unreadable. It reads the log.
   FunctionRef<bool(const std::string& group, const std::string& partition)> is_unreadable;
+  std::span<const broker::ReadFailure> read_failures = {};  // of this queue, on this node
 };
 void advise_on_queue(const QueueFacts& queue, AdviceList& out);
 

@@ -65,6 +65,7 @@ queen_add_module(broker
   pipeline/step_meter.cc
   pipeline/stepped.cc
   pipeline/submitter.cc
+  pipeline/unreadable_queues.cc
   query/browse/dead_letters.cc
   query/browse/error_signature.cc
   query/browse/message_reads.cc
@@ -94,6 +95,7 @@ queen_add_module(broker
   quota/settings.cc
   quota/tenant_footprint.cc
   quota/tenant_limiter.cc
+  read/ack_reads.cc
   read/base.cc
   read/base_block.cc
   read/cold_log.cc

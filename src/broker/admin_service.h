@@ -19,6 +19,7 @@ class HeldMemory;
 class Resources;
 class SnapshotSource;
 class Traces;
+struct ReadFailure;
 
 struct QueueSummary {
   std::string name;
@@ -50,6 +51,9 @@ class AdminService {
   virtual Consumers& consumers() = 0;
   virtual const DeadLetters& dead_letters() const = 0;
   virtual const Traces& traces() const = 0;
+
+  // Returns what pops by namespace or task have lately failed to read on this node, ordered by queue.
+  virtual std::vector<ReadFailure> read_failures(const std::string& tenant) const = 0;
 
   virtual const Metrics& metrics() const = 0;
   virtual Health health() = 0;

@@ -136,6 +136,9 @@ class Node final : public Broker, WriteService, AdminService {
   Consumers& consumers() override { return consumers_; }
   const DeadLetters& dead_letters() const override { return dead_letters_; }
   const Traces& traces() const override { return traces_; }
+  std::vector<ReadFailure> read_failures(const std::string& tenant) const override {
+    return submitter_.unreadable_queues().list(tenant);
+  }
   const Metrics& metrics() const override { return metrics_; }
   Health health() override;
   HeldMemory& held_memory() override { return pipeline_.held_memory(); }

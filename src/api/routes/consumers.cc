@@ -115,6 +115,9 @@ std::string explain(const GroupDelivery& group) {
     case DeliveryState::delayed:
       return "The queue's delayedProcessing or windowBuffer delays the head message.";
     case DeliveryState::unreadable:
+      if (group.source.in_base)
+        return "The group's next record is compacted, and pops cannot read it. Seek the group to a later "
+               "message.";
       return "The head message cannot be read from this node's log. A cluster repairs the record; on a "
              "single node, skip the message or restore a backup.";
     case DeliveryState::no_consumer:

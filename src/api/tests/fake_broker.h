@@ -262,6 +262,7 @@ class FakeBroker final : public broker::Broker,
     if (!holds_work) return work();
     held_work.push_back(std::move(work));
   }
+  std::vector<broker::ReadFailure> read_failures(const std::string&) const override { return {}; }
   const broker::Metrics& metrics() const override { return fake_metrics; }
   broker::HeldMemory& held_memory() override { return held; }
   broker::Health health() override { return {}; }

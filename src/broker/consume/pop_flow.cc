@@ -101,20 +101,25 @@ machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& re
   return out;
 }
 
-// Removes the parts without messages. Returns the error of the last one that could not be read, if any. For a
-// pop by namespace or task, adds the ids of their queues to `queues`.
-std::optional<RequestError> remove_unread(PopResponse& response, std::set<std::uint64_t>& queues) {
-  std::optional<RequestError> error;
+struct UnreadParts {
+  std::optional<RequestError> error;  // of the last one that could not be read
+  bool other_queues_first = false;    // a pop by namespace or task should try again
+};
+
+// Removes the parts without messages.
+UnreadParts remove_unread(PopResponse& response, PopCommand& pop, UnreadableQueues& queues) {
+  UnreadParts out;
   for (const auto& [claim, messages, over_budget, key_error] : response.parts) {
     if (!messages.empty() || over_budget) continue;
-    if (!claim.queue.empty()) queues.insert(claim.queue_id);
-    error = key_error.value_or(RequestError{
+    out.error = key_error.value_or(RequestError{
         ErrorCode::internal,
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
                     claim.partition.view(), claim.first)});
+    queues.record(pop, claim.pid, *out.error);
+    out.other_queues_first |= queues.serve_last(pop, claim.pid);
   }
   std::erase_if(response.parts, [](const PopPart& part) { return part.messages.empty(); });
-  return error;
+  return out;
 }
 
 }  // namespace
@@ -148,7 +153,7 @@ bool PopFlow::should_queue_up(const PopCall& pop) const {
 Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machine::Command& command,
                                                             bool wait) {
   const auto give_up = [this, &pop] { return !may_claim(pop) || pop.client.cancelled.stop_requested(); };
-  std::set<std::uint64_t> unreadable_queues;
+  submitter_.unreadable_queues().avoid_outages(command.tenant, std::get<PopCommand>(command.body));
   if (const std::uint64_t wakes = wait ? waiters_.wakes(pop.name) : 0; wait && should_queue_up(pop)) {
     const PopWake why = co_await waiters_.park(pop, wakes, node_.clock.mono_us() + kWakeStepUs);
     if (why == PopWake::interrupted) co_return PopResponse{};
@@ -167,10 +172,7 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
       co_return empty_response(outcome);
     }
     if (!outcome.claims.empty()) {
-      if (auto response = co_await deliver(pop, body, outcome, unreadable_queues))
-        co_return *std::move(response);
-      if (machine::detail::data_version(reader_.store().read()) >= machine::kPacedDeliveryVersion)
-        body.unreadable_queues.assign(unreadable_queues.begin(), unreadable_queues.end());
+      if (auto response = co_await deliver(pop, body, outcome)) co_return *std::move(response);
       continue;
     }
     if (!wait && outcome.indexing && outcome.recheck_at) {
@@ -343,9 +345,8 @@ void PopFlow::on_appended(std::span<const qlog::MessageToWrite> records) {
     recent_.add(records);
 }
 
-Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& pop, const PopCommand& body,
-                                                                 PopOutcome& outcome,
-                                                                 std::set<std::uint64_t>& unreadable_queues) {
+Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& pop, PopCommand& body,
+                                                                 PopOutcome& outcome) {
   count_claims(pop, outcome);
   // More may be ready than this pop took.
   if (waiters_.has_parked(pop.name, pop.group)) wake_ready(pop.name, pop.group, 1);
@@ -353,7 +354,8 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   if (std::ranges::any_of(response.parts, is_exhausted)) {
     const auto acked = co_await dead_letter_exhausted(pop, body, response);
     std::erase_if(response.parts, is_exhausted);
-    if (response.parts.empty() && !acked) co_return acked.error();
+    // Its partition stays leased, so another attempt gets to the other queues.
+    if (response.parts.empty() && !acked && !body.labels) co_return acked.error();
     if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
   }
   // With commit_on_delivery too, the messages are only leased until the command below.
@@ -375,12 +377,10 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
     for (const Pid lost : released->lost)
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
-  const std::size_t known = unreadable_queues.size();
-  auto unreadable = remove_unread(response, unreadable_queues);
-  if (!response.parts.empty() || !unreadable) co_return response;
-  // Another attempt of a pop by namespace or task tries the other queues first.
-  if (unreadable_queues.size() > known && may_claim(pop)) co_return std::nullopt;
-  co_return *std::move(unreadable);
+  UnreadParts unread = remove_unread(response, body, submitter_.unreadable_queues());
+  if (!response.parts.empty() || !unread.error) co_return response;
+  if (unread.other_queues_first && may_claim(pop)) co_return std::nullopt;
+  co_return *std::move(unread.error);
 }
 
 // One ack per message, because several dead letters together may exceed the entry limit. If an ack fails, the
@@ -404,7 +404,10 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
                      : fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
     item.dlq_id = make_uuid_v7(node_.clock.wall_us(), node_.random);
     machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
-    if (auto failure = failure_of(co_await run_ack(submitter_, command))) co_return *std::move(failure);
+    auto failure = failure_of(co_await run_ack(submitter_, command));
+    if (!failure) continue;
+    submitter_.unreadable_queues().record(body, part.claim.pid, *failure);
+    co_return *std::move(failure);
   }
   co_return {};
 }

@@ -83,9 +83,8 @@ class PopFlow {
   Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, const machine::PopCommand& body,
                                                      std::uint64_t wakes_before,
                                                      const machine::PopOutcome& outcome);
-  Task<std::optional<RequestResult<PopResponse>>> deliver(const PopCall& pop, const machine::PopCommand& body,
-                                                          machine::PopOutcome& outcome,
-                                                          std::set<std::uint64_t>& unreadable_queues);
+  Task<std::optional<RequestResult<PopResponse>>> deliver(const PopCall& pop, machine::PopCommand& body,
+                                                          machine::PopOutcome& outcome);
   PopResponse read_claims(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome,
                           const RecentMessages::Copy& recent, ColdLake::Claimed from_lake);
   Task<PopResponse> read_messages(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);

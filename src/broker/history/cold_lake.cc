@@ -1,9 +1,7 @@
 #include "broker/history/cold_lake.h"
 
-#include "broker/query/dead_letter_payload.h"
 #include "broker/read/cold_log.h"
 #include "broker/read/reader.h"
-#include "crypto/payload_cipher.h"
 #include "machine/apply/apply.h"
 
 namespace queen::broker {
@@ -13,7 +11,7 @@ using machine::ColdData;
 using machine::ColdRead;
 
 // Adds consecutive messages as one append, except for those that `facts` has from an earlier round.
-void add_lake_appends(ColdData& facts, Pid pid, std::span<const Message> messages, const ColdRead& lookup) {
+void add_lake_appends(ColdData& facts, Pid pid, std::span<const Message> messages) {
   machine::ColdAppend* append = nullptr;
   for (const Message& message : messages) {
     const auto offset = static_cast<std::int64_t>(message.offset);
@@ -26,7 +24,7 @@ void add_lake_appends(ColdData& facts, Pid pid, std::span<const Message> message
     append->end = offset;
     append->created_at = message.ts_us;
     append->raw_bytes += message.transaction_id.size() + message.payload.size();
-    if (lookup.bytes_max == 0) append->hashes += xxh3_128(message.transaction_id).view();
+    append->hashes += xxh3_128(message.transaction_id).view();
   }
 }
 
@@ -59,8 +57,10 @@ Task<RequestResult<void>> ColdLake::serve(ColdData& facts, std::vector<ColdRead>
       continue;
     }
     co_await resume_on(*node_.threads.readers);
-    if (const Status read = ColdLog(node_.logs, node_.settings.bounds).read({&rest, 1}, facts); !read)
+    if (const Status read = ColdLog(node_.logs, node_.settings.bounds).read({&rest, 1}, facts); !read) {
+      facts.set_unreadable(lookup.pid);
       co_return RequestError{ErrorCode::internal, read.error().what};
+    }
     facts.starts.back().cold_read = lookup;
   }
   co_return RequestResult<void>();
@@ -86,7 +86,7 @@ Task<RequestResult<void>> ColdLake::serve(machine::PopCommand& pop, const machin
   });
   const auto searched = co_await serve(pop.cold, lookups);
   const auto measured = co_await serve_sizes(pop, lookups);
-  co_return searched ? measured : searched;
+  co_return measured ? searched : measured;
 }
 
 Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::vector<ColdRead>& lookups) {
@@ -115,7 +115,7 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
     const std::vector<Message>& messages = results[i]->read.messages;
     if (first > served[i].from) pop.cold.set_history_start(pid, first);
     if (!messages.empty()) pop.cold.covered.push_back({pid, first, first + std::ssize(messages) - 1});
-    add_lake_appends(pop.cold, pid, messages, served[i]);
+    add_lake_appends(pop.cold, pid, messages);
   }
   if (out && !results.empty() && pop.cold.appends.empty() && !pop.partition)
     co_await skip_expired_after(pop, partitions.back());
@@ -142,13 +142,13 @@ Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const Partitio
 }
 
 Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<ColdRead>& lookups) {
-  std::uint64_t attached = 0;
+  DeadLetterCopies copies(node_, ack);
   const std::vector<ColdRead> all = std::exchange(lookups, {});
   for (ColdRead lookup : all) {
     // The log has the hashes from txns_start on.
     if (const auto partition = history_for(lookup); partition && lookup.from < partition->row.txns_start) {
       const auto last = static_cast<std::uint64_t>(std::min(lookup.to, partition->row.txns_start - 1));
-      const auto served = co_await serve_hashes(ack, partition->only(partition->range.from, last), attached);
+      const auto served = co_await serve_hashes(ack, partition->only(partition->range.from, last), copies);
       if (!served) co_return served;
       ack.cold.covered.push_back({lookup.pid, lookup.from, lookup.to});
       lookup.from = partition->row.txns_start;
@@ -158,33 +158,25 @@ Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<
   co_return RequestResult<void>();
 }
 
-// Reads until every item is found. As in the planner, the k-th item with an id is the k-th such message.
+// Reads until every item is found.
 Task<RequestResult<void>> ColdLake::serve_hashes(machine::AckCommand& ack, PartitionHistory partition,
-                                                 std::uint64_t& attached) {
-  std::multimap<std::string_view, machine::AckItem*> wanted;
-  for (machine::AckItem& item : ack.items)
-    if (parse_pid(item.partition_id) == partition.pid) wanted.emplace(item.transaction_id.view(), &item);
+                                                 DeadLetterCopies& copies) {
+  copies.begin(partition.pid);
   LakeRange& range = partition.range;
-  range.count_max = wanted.size();
-  for (std::uint64_t bytes = 0; !wanted.empty() && range.from < range.end && bytes < 8 * range.bytes_max;) {
+  range.count_max = copies.items_left();
+  for (std::uint64_t bytes = 0;
+       copies.items_left() > 0 && range.from < range.end && bytes < 8 * range.bytes_max;) {
     PartitionHistory part = partition;
     order_.narrow(ack.group, part);
     const auto found = co_await history_.read(std::move(part));
     if (!found) co_return found.error();
-    add_lake_appends(ack.cold, partition.pid, found->read.messages, ColdRead());
-    for (const Message& message : found->read.messages) {
-      const auto match = wanted.lower_bound(message.transaction_id);
-      if (match == wanted.end() || match->first != message.transaction_id) continue;
-      machine::AckItem& item = *wanted.extract(match).mapped();
-      const bool fits =
-          attached == 0 || attached + 2 * message.payload.size() < node_.settings.entry_bytes_max / 2;
-      if (!item.may_dead_letter() || !fits) continue;
-      auto copy = stored_copy(partition, message);
-      if (!copy) co_return copy.error();
-      attached += copy->size();
-      item.message_id = message.id;
-      item.payload = *std::move(copy);
-    }
+
+    if (found->start > range.from)
+      ack.cold.set_history_start(partition.pid, static_cast<std::int64_t>(found->start));
+    add_lake_appends(ack.cold, partition.pid, found->read.messages);
+    for (const Message& message : found->read.messages)
+      if (auto copied = copies.offer(message, DeadLetterCopies::Source::lake); !copied) co_return copied;
+
     bytes += found->read.bytes();
     range.from = found->start + found->read.messages.size();
     range.count_max = std::min(4 * range.count_max, LakeRange().count_max);
@@ -203,22 +195,10 @@ Task<void> ColdLake::look_back(const machine::AckCommand& ack, machine::AckOutco
     co_await resume_on(*node_.threads.readers);
     if (!found) break;
     ColdData facts;
-    add_lake_appends(facts, range.pid, found->read.messages, range);
+    add_lake_appends(facts, range.pid, found->read.messages);
     machine::resolve_duplicate_acks(ack, range, facts, search.items, outcome);
     range.from = partition->row.txns_start;
   }
-}
-
-// The lake has plaintext.
-RequestResult<Bytes> ColdLake::stored_copy(const PartitionHistory& partition, const Message& message) const {
-  const BytesView text = message.null_payload ? "null" : message.payload;
-  if (!partition.encrypted) return DeadLetterPayload{text, false}.encode();
-  if (node_.settings.cipher == nullptr)
-    return RequestError{ErrorCode::encryption_key_missing,
-                        "a dead letter of this queue needs QUEEN_ENCRYPTION_KEY; set it on this node"};
-  return DeadLetterPayload{node_.settings.cipher->encrypt({crypto::Purpose::payload, partition.tenant}, text),
-                           true}
-      .encode();
 }
 
 Task<RequestResult<machine::UnblockCommand::Message>> ColdLake::dead_letter(Pid pid, std::uint64_t queue_id,
@@ -230,7 +210,7 @@ Task<RequestResult<machine::UnblockCommand::Message>> ColdLake::dead_letter(Pid 
     if (!found) co_return found.error();
     if (!found->read.messages.empty()) {
       const Message& message = found->read.messages.front();
-      auto copy = stored_copy(*partition, message);
+      auto copy = plaintext_copy(node_, partition->tenant, partition->encrypted, message);
       if (!copy) co_return copy.error();
       co_return machine::UnblockCommand::Message{pid, offset, std::string(message.transaction_id), message.id,
                                                  *std::move(copy)};

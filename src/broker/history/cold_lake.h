@@ -4,6 +4,7 @@
 
 #include "broker/history/replay_order.h"
 #include "broker/node_context.h"
+#include "broker/read/ack_reads.h"
 #include "machine/model/commands.h"
 
 namespace queen::broker {
@@ -19,7 +20,8 @@ class ColdLake {
   std::optional<PartitionHistory> history_for(const machine::ColdRead& lookup) const;
 
   // These three add what the lake has to the command's facts, and leave in `lookups` what the log must add.
-  // After an error, a pop can still be submitted: it passes over the partitions that failed.
+  // After an error, a pop can still be submitted: it passes over the partitions that failed. The error is
+  // that of the last one.
   Task<RequestResult<void>> serve(machine::PopCommand& pop, const machine::PopOutcome& asked,
                                   std::vector<machine::ColdRead>& lookups);
   // Also attaches the messages that may become dead letters, which the log cannot keep for them.
@@ -43,8 +45,7 @@ class ColdLake {
   Task<RequestResult<void>> serve_sizes(machine::PopCommand& pop, std::vector<machine::ColdRead>& lookups);
   Task<void> skip_expired_after(machine::PopCommand& pop, const PartitionHistory& expired);
   Task<RequestResult<void>> serve_hashes(machine::AckCommand& ack, PartitionHistory partition,
-                                         std::uint64_t& attached);
-  RequestResult<Bytes> stored_copy(const PartitionHistory& partition, const Message& message) const;
+                                         DeadLetterCopies& copies);
 
   const NodeContext& node_;
   const History& history_;

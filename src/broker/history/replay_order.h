@@ -10,6 +10,7 @@
 #include "broker/bounds.h"
 #include "broker/history/history.h"
 #include "machine/commands/pop.h"
+#include "store/view.h"
 
 namespace queen::broker {
 

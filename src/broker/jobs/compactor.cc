@@ -8,6 +8,8 @@
 #include "base/invariant.h"
 #include "broker/pipeline/log_clock.h"
 #include "broker/query/store_scan.h"
+#include "machine/apply/apply.h"
+#include "machine/model/leased_range.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
 #include "store/schema/tables.h"
@@ -32,6 +34,19 @@ qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout
     }
   });
   return limits;
+}
+
+// Returns the messages that leases keep in the log. The time is that of the applied entries: by this node's
+// clock, a lease may have expired that the leader has renewed.
+std::vector<machine::LeasedRange> ranges_pinned_by_leases(const store::View& view, Pid pid) {
+  std::vector<machine::LeasedRange> ranges;
+  view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
+    if (!cursor.worker) return true;
+    if (const auto range = machine::pinned_range(cursor, machine::safe_time_us(view)))
+      ranges.push_back(*range);
+    return true;
+  });
+  return ranges;
 }
 
 }  // namespace
@@ -59,9 +74,11 @@ std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(const sto
   }
   INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
   const LogId queue{view.queue(row->queue)->hash};
+  const bool has_pins =
+      row->txns_start > 0 && (next_pin(view, pid, {}) || !ranges_pinned_by_leases(view, pid).empty());
   return Partition{.log = logs_.layout().of_partition(queue, pid),
                    .txns_start = static_cast<std::uint64_t>(row->txns_start),
-                   .has_pins = row->txns_start > 0 && next_pin(view, pid, {}).has_value()};
+                   .has_pins = has_pins};
 }
 
 // A message moves between the two tables, in both directions and with the same key, so they must be read
@@ -80,6 +97,11 @@ std::optional<Bytes> Compactor::next_pin(const store::View& view, Pid pid, Bytes
 std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
   const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
   std::vector<std::uint64_t> offsets;
+  const std::vector<machine::LeasedRange> leased = ranges_pinned_by_leases(store_.read(), pid);
+  for (const machine::LeasedRange& range : leased)
+    for (std::int64_t offset = std::max(range.first, first); offset <= std::min(range.last, last); ++offset)
+      offsets.push_back(static_cast<std::uint64_t>(offset));
+
   for (Bytes next;;) {
     const auto view = store_.read();
     const auto key = next_pin(view, pid, next);

@@ -1,6 +1,7 @@
 #include "broker/pipeline/submitter.h"
 
 #include "broker/history/cold_lake.h"
+#include "broker/read/ack_reads.h"
 #include "broker/read/cold_log.h"
 
 namespace queen::broker {
@@ -11,18 +12,34 @@ constexpr int kEvictedRoundsMax = 16;
 // A pop may pass many partitions whose history has expired or is lost.
 constexpr int kLakeRoundsMax = 4096;
 
-// The failed lake reads of a pop, which returns the first only if it claims nothing else.
-struct LakeFailures {
+// The failed reads of a pop, which returns the first only if it claims nothing else.
+struct ReadFailures {
   static constexpr int kOutagesMax = 3;  // each takes long
-  std::vector<RequestError> all;
+  // Before a pop by namespace or task turns to its other queues.
+  static constexpr std::size_t kLostPartitionsMax = 3;
+  UnreadableQueues& queues;
+  std::vector<RequestError> all = {};
   int outages = 0;
   bool exhausted = false;
 
   // An error names its partition, so one that repeats shows that the pop has been round the queue.
-  void add(const RequestError& error) {
-    if (error.code != ErrorCode::lake_range_lost) ++outages;
-    exhausted = outages == kOutagesMax || std::ranges::count(all, error.error, &RequestError::error) > 0;
+  void add_lake_failure(machine::PopCommand& pop, const RequestError& error) {
+    const bool lost = error.code == ErrorCode::lake_range_lost;
+    const bool repeated = std::ranges::count(all, error.error, &RequestError::error) > 0;
     all.push_back(error);
+
+    const Pid pid = pop.cold.last_unreadable();
+    queues.record(pop, pid, error);
+    if ((!lost || repeated || all.size() >= kLostPartitionsMax) && queues.serve_last(pop, pid)) return;
+    if (!lost) ++outages;
+    exhausted = outages == kOutagesMax || repeated;
+  }
+
+  // Returns whether the pop has other queues to try.
+  bool add_log_failure(machine::PopCommand& pop, Pid pid, const RequestError& error) {
+    all.push_back(error);
+    queues.record(pop, pid, error);
+    return queues.serve_last(pop, pid);
   }
 };
 
@@ -57,24 +74,62 @@ bool needs_lake(const ColdLake* lake, const EvictedRows& rows) {
          });
 }
 
-Task<RequestResult<void>> read_lake(ColdLake& lake, machine::Command& command,
-                                    const machine::Outcome& outcome, EvictedRows& rows) {
-  if (auto* pop = std::get_if<machine::PopCommand>(&command.body))
-    return lake.serve(*pop, std::get<machine::PopOutcome>(outcome.body), rows.lookups);
+// Starts and ends on the readers. A failure of the lake only makes the pop pass over a partition.
+Task<RequestResult<void>> read_for_pop(const NodeContext& node, machine::PopCommand& pop,
+                                       const machine::PopOutcome& asked, EvictedRows& rows,
+                                       ReadFailures& failures) {
+  if (needs_lake(node.lake, rows)) {
+    const auto served = co_await node.lake->serve(pop, asked, rows.lookups);
+    co_await resume_on(*node.threads.readers);
+    if (!served) failures.add_lake_failure(pop, served.error());
+  }
+
+  for (const machine::ColdRead& lookup : rows.lookups) {
+    const Status read = ColdLog(node.logs, node.settings.bounds).read({&lookup, 1}, pop.cold);
+    if (read) continue;
+    const RequestError error{ErrorCode::internal, read.error().what};
+    if (!failures.add_log_failure(pop, lookup.pid, error)) co_return error;
+    break;
+  }
+  co_return RequestResult<void>();
+}
+
+// The same for any other command. `ack` is null unless the rows are those of an ack.
+Task<RequestResult<void>> read_evicted_rows(const NodeContext& node, machine::AckCommand* ack,
+                                            EvictedRows& rows) {
+  if (ack != nullptr)
+    if (auto pinned = read_pinned(node, *ack, rows.lookups); !pinned) co_return pinned;
+
+  if (needs_lake(node.lake, rows)) {
+    auto reading =
+        ack != nullptr ? node.lake->serve(*ack, rows.lookups) : node.lake->serve(*rows.into, rows.lookups);
+    const auto served = co_await std::move(reading);
+    if (!served) co_return served;
+    co_await resume_on(*node.threads.readers);
+  }
+
+  const Status read = ColdLog(node.logs, node.settings.bounds).read(rows.lookups, *rows.into);
+  if (read) co_return RequestResult<void>();
+  const bool too_many_acks = read.error().code == Errc::full && ack != nullptr;
+  co_return RequestError{too_many_acks ? ErrorCode::bad_request : ErrorCode::internal, read.error().what};
+}
+
+machine::AckCommand* ack_of(machine::Command& command, const EvictedRows& rows) {
   for (machine::AckCommand& ack : acks_of(command))
-    if (&ack.cold == rows.into) return lake.serve(ack, rows.lookups);
-  return lake.serve(*rows.into, rows.lookups);
+    if (&ack.cold == rows.into) return &ack;
+  return nullptr;
 }
 
 }  // namespace
 
 OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give_up) const {
-  LakeFailures failures;
+  ReadFailures failures{.queues = unreadable_queues_};
   for (int round = 0, rounds_max = kEvictedRoundsMax;; ++round) {
     auto result = co_await completion<RequestResult<machine::Outcome>>(
         // NOLINTNEXTLINE(bugprone-use-after-move): the pipeline moves `command` back for another round
         [&](auto done) { send_({std::move(command), std::move(done), &command}); });
     if (!result || !result->ok()) co_return result;
+
     std::vector<EvictedRows> evicted = evicted_rows_of(command, *result);
     const auto* pop = std::get_if<machine::PopOutcome>(&result->body);
     const bool ends = evicted.empty() || (give_up && give_up()) || failures.exhausted;
@@ -85,22 +140,22 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
       const std::string what = acks_of(command).empty() ? "partitions" : "partition";
       co_return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});
     }
+
     co_await resume_on(*node_.threads.readers);
-    for (EvictedRows& rows : evicted) {
-      if (needs_lake(node_.lake, rows)) {
-        const auto served = co_await read_lake(*node_.lake, command, *result, rows);
-        if (!served && pop == nullptr) co_return refusal_of(command, served.error());
-        if (!served && give_up && give_up()) co_return served.error();
-        if (!served) failures.add(served.error());
-        if (pop != nullptr) rounds_max = kLakeRoundsMax;
-        co_await resume_on(*node_.threads.readers);
+    if (pop == nullptr) {
+      for (EvictedRows& rows : evicted) {
+        const auto read = co_await read_evicted_rows(node_, ack_of(command, rows), rows);
+        if (!read) co_return refusal_of(command, read.error());
       }
-      const Status read = ColdLog(node_.logs, node_.settings.bounds).read(rows.lookups, *rows.into);
-      if (read) continue;
-      const bool too_many_acks = read.error().code == Errc::full && !acks_of(command).empty();
-      const ErrorCode code = too_many_acks ? ErrorCode::bad_request : ErrorCode::internal;
-      co_return refusal_of(command, {code, read.error().what});
+      continue;
     }
+
+    if (needs_lake(node_.lake, evicted.front()) || !failures.all.empty()) rounds_max = kLakeRoundsMax;
+    const std::size_t failed_before = failures.all.size();
+    auto& body = std::get<machine::PopCommand>(command.body);
+    const auto read = co_await read_for_pop(node_, body, *pop, evicted.front(), failures);
+    if (!read) co_return read.error();
+    if (failures.all.size() > failed_before && give_up && give_up()) co_return failures.all.back();
   }
 }
 

@@ -7,6 +7,7 @@
 #include "broker/node_context.h"
 #include "broker/pipeline/command_queue.h"
 #include "broker/pipeline/submit.h"
+#include "broker/pipeline/unreadable_queues.h"
 
 namespace queen::broker {
 
@@ -18,6 +19,7 @@ class Submitter {
       : node_(node), send_(std::move(send)) {}
 
   const NodeContext& node() const { return node_; }
+  UnreadableQueues& unreadable_queues() const { return unreadable_queues_; }
   Uuid new_request_id() const { return make_uuid_v7(node_.clock.wall_us(), node_.random); }
 
   // Submits `command`, and again for as long as the planner asks for append rows that were evicted from RAM,
@@ -38,6 +40,7 @@ class Submitter {
  private:
   const NodeContext& node_;
   const std::function<void(Pending)> send_;
+  mutable UnreadableQueues unreadable_queues_{node_};
 };
 
 // The acks of an AckCommand or a TransactionCommand; empty for other commands.

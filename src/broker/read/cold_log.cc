@@ -22,6 +22,22 @@ Status ColdLog::read(std::span<const ColdRead> lookups, ColdData& facts) const {
   return {};
 }
 
+Result<bool> ColdLog::has_all(const ColdRead& lookup) const {
+  const LogId log = logs_.layout().of_partition(LogId{lookup.queue_id}, lookup.pid);
+  const auto last = static_cast<std::uint64_t>(lookup.to);
+  for (auto next = static_cast<std::uint64_t>(lookup.from); next <= last;) {
+    const auto locations = logs_.locate(log, lookup.pid, next, bounds_.located_appends);
+    if (!locations) return locations.error();
+    if (locations->empty()) return false;
+    for (const qlog::AppendInfo& location : *locations) {
+      if (next > last) break;
+      if (location.base_offset > next) return false;
+      next = location.end;
+    }
+  }
+  return true;
+}
+
 Status ColdLog::read_start(const ColdRead& lookup, ColdData& facts) const {
   const LogId log = logs_.layout().of_partition(LogId{lookup.queue_id}, lookup.pid);
   const auto end = static_cast<std::uint64_t>(lookup.to + 1);

@@ -23,6 +23,9 @@ class ColdLog {
   // reported when its messages are read. Errors: full (over kMessagesMax), corrupt (an index), unavailable.
   Status read(std::span<const machine::ColdRead> lookups, machine::ColdData& facts) const;
 
+  // Returns whether the log has a record for every offset of the lookup. Errors: corrupt, unavailable.
+  Result<bool> has_all(const machine::ColdRead& lookup) const;
+
   // Searches the log for the ack items that matched no row, and updates `outcome` for those that repeat an
   // ack of a completed message. Errors: as read().
   Status look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) const;

@@ -205,6 +205,36 @@ TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
   EXPECT_EQ(kept(), (std::vector<std::uint64_t>{3, 90, 91, 199}));
 }
 
+TEST_F(CompactorTest, KeepsTheRecordsOfALeaseUntilAnAppliedEntryHasPassedItsExpiry) {
+  constexpr std::int64_t kExpiresUs = 5;  // long ago, by this node's clock
+  put_partition({7}, 0);
+  for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
+  {
+    const auto store_lock = store_->write_lock();
+    const store::GroupId group{store_->next_id()};
+    store_->put_group({group, store_->partition({7})->queue, std::string(kDefaultTenant),
+                       std::string_view("g"), std::nullopt});
+    store::CursorRow cursor;
+    cursor.committed = 89;
+    cursor.batch_end = 92;
+    cursor.worker.emplace();
+    cursor.lease_expires = kExpiresUs;
+    store_->put_cursor({7}, group, cursor);
+  }
+
+  put_partition({7}, 200);
+  run(120);
+  EXPECT_EQ(logs_->locate(log_of({7}), {7}, 0, 1000).value().size(), 3U);
+  EXPECT_EQ(messages({7}, 90), 3U);
+
+  {
+    const auto store_lock = store_->write_lock();
+    store_->put(store::Keyspace::meta, store::kMetaLastNowUs, store::encode_meta_i64(kExpiresUs));
+  }
+  run(30);
+  EXPECT_TRUE(logs_->locate(log_of({7}), {7}, 0, 1000).value().empty());
+}
+
 TEST_F(CompactorTest, AFullDiskReclaimsALargeActiveFileBeforeItsSealAge) {
   segment_bytes_ = 64 << 20;
   settings_.seal_age_us = 600 * kSecond;

@@ -27,6 +27,21 @@ TEST(Stalls, ALeaseIsReportedSoonerTheMoreItDelays) {
   EXPECT_TRUE(is_held(2, 2, 3600));
 }
 
+// Release 0.2 left the cursor behind the removed messages, and then refused every ack.
+TEST(Stalls, TheExpiriesOfALeaseFarFromItsCursorAreNotBlamedOnTheMessage) {
+  store::Partition partition;
+  partition.log_start = partition.last_offset = 2'000'000;
+  store::CursorRow row;
+  row.worker.emplace();
+  row.lease_expires = 0;
+  row.attempt_offset = row.batch_end = partition.log_start;
+  row.expiries = store::LeaseExpiries{.first = partition.log_start, .last = partition.log_start, .count = 5};
+  EXPECT_FALSE(find_stall(partition, {}, row, kSecondUs));
+
+  row.committed = partition.log_start - 1;
+  EXPECT_EQ(find_stall(partition, {}, row, kSecondUs).value().cause, StallCause::expired_leases);
+}
+
 TEST(Stalls, ASecondExpiryMovesAPartitionOutOfTheConsumersBacklog) {
   testing::TestBroker node;
   node.push("q", "a", {"1"});

@@ -27,8 +27,8 @@ class CompactionHost {
   };
   // Returns a consistent snapshot in the order of `pids`, with nullopt for partitions that do not exist.
   virtual std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) = 0;
-  // Returns the pinned offsets in [from, end) of a partition that has pins, in ascending order. An offset
-  // cannot become pinned once it is below `txns_start`.
+  // Returns the pinned offsets in [from, end) of a partition that has pins, in ascending order. A pin that
+  // begins when its offset is below `txns_start` may come too late.
   virtual std::vector<std::uint64_t> pinned_offsets(Pid /*pid*/, std::uint64_t /*from*/,
                                                     std::uint64_t /*end*/) {
     return {};

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "broker/query/stats/partition_stats.h"
+#include "broker/query/stats/stalls.h"
 #include "broker/read/reader.h"
 #include "store/typed/pacing.h"
 
@@ -39,6 +40,7 @@ struct GroupReporter {
   DeliveryState state_of(const GroupReport& group, const store::CursorRow& row) const {
     if (!group.paused_by.empty()) return DeliveryState::paused;
     if (row.held()) return DeliveryState::held;
+    if (group.in_base) return DeliveryState::unreadable;
     if (!group.head) return DeliveryState::caught_up;
     if (group.lease && !group.lease->expired) return DeliveryState::leased;
     if (row.retry_at > partition.now_us) return DeliveryState::retry_delay;
@@ -65,6 +67,7 @@ struct GroupReporter {
     GroupReport out;
     out.name = cursor.group.str();
     out.paused_by = paused_by(out.name);
+    out.in_base = is_stuck_in_base(view, partition.pid, partition.row, group);
     out.offset = cursor.next(partition.row);
     out.processing = cursor.processing();
     out.pending = cursor.backlog(partition.row) - out.processing;

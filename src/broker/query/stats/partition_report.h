@@ -36,6 +36,7 @@ struct GroupReport {
 
   std::string name;
   DeliveryState state = DeliveryState::ready;
+  bool in_base = false;  // it is `unreadable` because of is_stuck_in_base()
   std::vector<PausedBy> paused_by;
   std::optional<Limit> limit;                // if it is held or throttled
   std::optional<std::int64_t> ready_at;      // the end of the lease or delay, or the turn under a rate limit

@@ -83,6 +83,10 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
     add_unread(view, *registration.backlog, registration, pid, row);
     GroupFlow* flow = flow_of(view, group->name, pid, row);
     if (flow == nullptr) continue;
+    if (is_stuck_in_base(view, pid, row, *group)) {
+      add_stall(*flow, {.cause = StallCause::compacted}, view.partition_name(pid));
+      continue;
+    }
     const CursorState unread{.group = group->name, .beyond_log = row.log_start > row.last_offset};
     const auto limit = limits_.find(view, pid, row, unread, scan_.now_us());
     add_unread(view, limit ? flow->limited[*limit] : flow->backlog, registration, pid, row);
@@ -102,6 +106,8 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   GroupFlow* flow = flow_of(view, cursor.group, pid, row);
   const auto stored = store::cursor_of(view, pid, cursor.group);
   if (flow == nullptr || !stored) return;
+  if (is_stuck_in_base(view, pid, row, *view.find_group(row.queue, cursor.group)))
+    return add_stall(*flow, {.cause = StallCause::compacted}, view.partition_name(pid));
   auto stall = find_stall(row, cursor, *stored, scan_.now_us());
   const auto limit =
       stall && !cursor.held ? std::nullopt : limits_.find(view, pid, row, cursor, scan_.now_us());

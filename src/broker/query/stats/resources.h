@@ -25,7 +25,13 @@ struct Backlog {
   std::string oldest_partition;
 };
 
-enum class StallCause : std::uint8_t { held_lease, expired_leases, failures, hold };
+// With `compacted`, the group takes leases and its next record is in the base, which pops cannot read.
+enum class StallCause : std::uint8_t { held_lease, expired_leases, failures, hold, compacted };
+
+// A read that made a pop by namespace or task turn to other queues (pipeline/unreadable_queues.h).
+struct ReadFailure {
+  std::string queue, group, partition, error;
+};
 
 // The partitions in which a group is stalled for one cause (stalls.h).
 struct Stall {

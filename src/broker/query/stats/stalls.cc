@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/time_units.h"
+#include "machine/model/compaction.h"
 
 namespace queen::broker {
 namespace {
@@ -37,6 +38,16 @@ std::optional<Stall> find_stall(const store::Partition& partition, const CursorS
   if (attempts.failures >= (row.retry_at > now_us + kMinuteUs ? 1 : kStallAttemptsMin))
     return stall(StallCause::failures, attempts.failures);
   return std::nullopt;
+}
+
+bool is_stuck_in_base(const store::View& view, Pid pid, const store::Partition& partition,
+                      const store::Group& group) {
+  if (partition.log_start == 0 || group.commits_offsets()) return false;
+  if (const auto cursor = view.cursor(pid, group.id))
+    return cursor->committed + 1 < partition.log_start &&
+           machine::starts_in_base(view, pid, {.offset = cursor->committed + 1});
+  return group.row &&
+         machine::starts_in_base(view, pid, {.since_us = store::subscription_start_us(*group.row)});
 }
 
 void add_stall(GroupFlow& flow, Stall stall, std::string_view partition) {

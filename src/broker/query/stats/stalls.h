@@ -10,6 +10,11 @@ namespace queen::broker {
 std::optional<Stall> find_stall(const store::Partition& partition, const CursorState& cursor,
                                 const store::CursorRow& row, std::int64_t now_us);
 
+// Returns whether the group takes leases and would next read a record of the partition's base. A change of
+// its subscription, or a position, can put it there.
+bool is_stuck_in_base(const store::View& view, Pid pid, const store::Partition& partition,
+                      const store::Group& group);
+
 // Counts `stall` among those of its cause, and keeps the details of the one that holds up the most messages.
 void add_stall(GroupFlow& flow, Stall stall, std::string_view partition);
 

@@ -1,0 +1,57 @@
+// The queues that pops by namespace or task have lately failed to read on this node.
+//
+// Such a pop serves the other queues instead, so its client may never see the error. The operator sees it
+// here, through the advice, and in the log. None of it is replicated or stored.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/mutex.h"
+#include "base/time_units.h"
+#include "broker/node_context.h"
+#include "broker/query/stats/resources.h"
+#include "machine/commands/pop.h"
+
+namespace queen::broker {
+
+// Thread-safe. Call it without the store's lock.
+class UnreadableQueues {
+ public:
+  static constexpr std::int64_t kListedUs = kMinuteUs;
+  // A read of a bucket that is away can take all the time that a pop has, so the next pops start elsewhere.
+  static constexpr std::int64_t kOutageUs = 10 * kSecondUs;
+  static constexpr std::size_t kPerTenantMax = 256;  // pairs of a queue and a group; others are not listed
+
+  // `node` outlives it.
+  explicit UnreadableQueues(const NodeContext& node) : node_(node) {}
+
+  // Records that `pop` could not read the partition. Does nothing for a pop of one queue.
+  void record(const machine::PopCommand& pop, Pid pid, const RequestError& error);
+  // Makes the next attempt of `pop` serve the partition's queue after all others. Returns false if that
+  // changes nothing.
+  bool serve_last(machine::PopCommand& pop, Pid pid) const;
+  // Does that for the queues whose lake has just been unavailable.
+  void avoid_outages(const std::string& tenant, machine::PopCommand& pop) const;
+
+  // Returns the latest failure of each queue and group, ordered by queue.
+  std::vector<ReadFailure> list(const std::string& tenant) const;
+
+ private:
+  struct Entry {
+    ReadFailure failure;
+    bool outage = false;
+    std::int64_t mono_us = 0;
+  };
+  using Entries = std::map<std::pair<std::string, std::string>, Entry>;  // by queue and group
+
+  void forget_old(std::int64_t now_us) REQUIRES(mutex_);
+
+  const NodeContext& node_;
+  mutable Mutex mutex_;
+  std::map<std::string, Entries> tenants_ GUARDED_BY(mutex_);
+};
+
+}  // namespace queen::broker
