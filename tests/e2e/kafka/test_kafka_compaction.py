@@ -54,6 +54,30 @@ def test_updates_and_then_their_tombstone_are_compacted(queen_kafka):
     assert list_offset(queen_kafka, topic, OffsetSpec.earliest()) == 0
 
 
+def test_a_subscription_among_compacted_records_stops_no_other_queue_and_is_reported(make_broker):
+    kafka = start(make_broker)
+    node, topic = kafka.queen, kafka.topic(config=PROMPT)
+    kafka.produce(topic, [{"key": key, "value": "1"} for key in "aabc"], {"linger.ms": 100})
+    wait_until(lambda: kafka.read(topic, 1)[0].offset() == 1, interval=0.1)
+    for queue in (topic, "other"):
+        configure(kafka, queue, namespace="shop")
+    assert node.get("/api/v1/pop", namespace="shop", consumerGroup="g").status_code == 204
+    assert node.post("/api/v1/consumer-groups/g/subscription", {"subscriptionTimestamp": "2020-01-01T00:00:00Z"}).ok
+    node.push([{"queue": "other", "payload": "served"}])
+
+    popped = node.get("/api/v1/pop", namespace="shop", consumerGroup="g", partitions=8)
+
+    assert popped.status_code == 200, popped.text
+    assert [message["data"] for message in popped.json()["messages"]] == ["served"]
+    [stuck] = wait_until(lambda: advice(kafka, "unreadable_message"), interval=0.1)
+    assert (stuck["queue"], stuck["group"], stuck["partition"]) == (topic, "g", "0")
+    assert "compacted" in stuck["title"]
+    assert node.get(f"/api/v1/resources/queues/{topic}/partitions/0").json()["groups"][0]["state"] == "unreadable"
+
+    assert node.post(f"/api/v1/consumer-groups/g/queues/{topic}/seek", {"toEnd": True}).ok
+    wait_until(lambda: not advice(kafka, "unreadable_message"), interval=0.1)
+
+
 def test_a_record_without_a_key_is_refused(kafka):
     topic = kafka.topic(config={"cleanup.policy": "compact,delete"})
     assert kafka.produce(topic, [{"value": "1"}]) == ["INVALID_RECORD"]

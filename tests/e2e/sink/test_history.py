@@ -136,6 +136,48 @@ def test_an_outage_or_a_lost_file_is_an_error_and_stops_no_other_partition(start
         proxy.stop()
 
 
+@pytest.mark.parametrize("fault", [(403, "AccessDenied"), (404, "NoSuchKey")], ids=["outage", "lost"])
+def test_a_queue_whose_history_cannot_be_read_stops_no_other_and_is_reported(start, bucket, fault):
+    proxy = Proxy(bucket.server_info["endpoint"]).start()
+    try:
+        broker = start(QUEEN_S3_ENDPOINT=proxy.endpoint)
+        configure(broker, namespace="shop", priority=1)
+        push(broker, [f"p{n}" for n in range(200)], range(1))
+        empty_the_log(broker)
+        broker.push([{"queue": "shop.mail", "payload": "served"}])
+        proxy.inject(ErrorResponse("GET", ".parquet", 10**6, *fault))
+
+        popped = broker.get("/api/v1/pop", namespace="shop", consumerGroup="g", subscriptionMode="all")
+
+        assert popped.status_code == 200, popped.text
+        assert [message["data"] for message in popped.json()["messages"]] == ["served"]
+        advice = broker.get("/api/v1/advice", queue="orders").json()["advice"]
+        [stuck] = [one for one in advice if one["rule"] == "unreadable_message"]
+        assert ".parquet" in stuck["error"]
+    finally:
+        proxy.stop()
+
+
+def test_leases_are_settled_after_the_table_has_expired_their_messages(start):
+    broker = start()
+    configure(broker, leaseTime=3600)
+    push(broker, ["ada"], range(2))
+    from_log = broker.pop("orders", consumerGroup="log", subscriptionMode="all")
+    empty_the_log(broker)
+    from_lake = broker.pop("orders", consumerGroup="lake", subscriptionMode="all")
+    assert broker.session.put(broker.url("/api/v1/lake/queues/orders/retention"), json={"retentionSeconds": 1}).ok
+    wait_until(lambda: fetch(broker, "ada").json()["entries"][0]["logStartOffset"] == 2)
+
+    def settle(leased: dict, group: str) -> dict:
+        first, second = leased["messages"]
+        assert broker.ack_all({"messages": [first]}, group)[0]["success"]
+        return broker.ack_all({"messages": [second]}, group, "dlq")[0]
+
+    assert settle(from_log, "log").items() >= {"success": True, "dlq": True}.items()
+    assert settle(from_lake, "lake").items() >= {"success": True, "dlq": False}.items()
+    assert [letter["data"] for letter in broker.get("/api/v1/dlq", queue="orders").json()["messages"]] == [{"n": 1}]
+
+
 class HoldRequest(Fault):
     """Forwards the request once `released` is set."""
 
