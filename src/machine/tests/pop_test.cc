@@ -418,14 +418,16 @@ TEST_F(Pop, RetentionMovesTheStartAndAnEmptiedPartitionMovesTheCursor) {
   EXPECT_FALSE(node.pending(pid));
 }
 
-TEST(PopBounds, ClaimsNoMoreThanAnAckSearches) {
+TEST(PopBounds, AnAckSearchesItsWholeLease) {
   Node node;
   node.bounds.ack_search_messages.shrink_to(2);
   node.push("p", {"a", "b", "c", "d", "e"});
 
   const PopOutcome popped = node.pop(5);
 
-  EXPECT_EQ(popped.claims.at(0).last, 1U);
+  AckCommand ack;
+  ack.items.push_back(node.ack_item(popped.claims.at(0).pid, "e", AckStatus::completed, node.last_lease));
+  EXPECT_TRUE(node.one<AckOutcome>(ack).items.at(0).lease_released);
 }
 
 }  // namespace
