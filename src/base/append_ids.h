@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/ids.h"
+#include "base/record_forms.h"
 
 namespace queen {
 
@@ -24,6 +25,7 @@ struct AppendIds {
   static std::array<char, kBatchBytes> of_batch(const Uuid& first, std::uint32_t count);
 
   bool is_batch() const { return bytes.size() == kBatchBytes; }
+  RecordForm form() const { return is_batch() ? RecordForm::stored_batch : RecordForm::message; }
   std::size_t count() const {
     return is_batch() ? load_le<std::uint32_t>(bytes.data() + sizeof(Uuid)) : bytes.size() / sizeof(Hash128);
   }
@@ -32,7 +34,7 @@ struct AppendIds {
     return (is_batch() || bytes.size() % sizeof(Hash128) == 0) && count() == messages;
   }
   // The hashes that pushes are deduplicated against. A batch has none: its sequence numbers do that.
-  BytesView deduplicated() const { return is_batch() ? BytesView() : bytes; }
+  BytesView deduplicated() const { return form_allows(form(), RecordUse::deduplicate) ? bytes : BytesView(); }
 
   // Returns the id of a message of a batch. Its text is the message's transaction id.
   Uuid id_at(std::size_t index) const;

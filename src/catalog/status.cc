@@ -180,6 +180,7 @@ BOOST_DESCRIBE_STRUCT(LakeQueue, (),
 
 // The log cleaner waits for a sink's commit pointer, so only a base that is older has records that it missed.
 bool lacks_compacted(const Request& request, const Lake& lake, const std::string& name) {
+  if (form_allows(RecordForm::compacted, RecordUse::mirror)) return false;
   const auto pointer = lake.pointer(name).value_or(std::nullopt);
   const auto view = request.broker().queries().state().rows().read();
   const store::Queue* queue = view->find_queue(request.tenant, name);

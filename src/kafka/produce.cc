@@ -188,7 +188,7 @@ class ProduceJob {
       return taken.error();
     const auto summary = summarize(*batch, records);
     if (!summary) return failure_of(summary.error());
-    if (summary->keyless && !topic.keyed && machine::asks_for_compaction(topic))
+    if (summary->keyless && topic.compacted)
       return Failure{Code::invalid_record,
                      fmt::format("the compacted topic {} takes no record without a key", topic.name)};
     if (const auto timely = check_times(topic, *summary, now_ms); !timely) return timely.error();
@@ -205,7 +205,7 @@ class ProduceJob {
                         *summary});
     DecodedBatch& out = batches_.back();
     out.head.append_time_ms = batch->append_time_ms.value_or(-1);
-    if (keeps_batches(topic) && is_regular(*batch, *summary, records.size())) {
+    if (has_stored_batches_ && topic.allows_stored_batches && is_regular(*batch, *summary, records.size())) {
       out.stored =
           broker::BatchToStore{out.head.topic, out.number, *batch, records.size(), summary->time_ms_max};
     } else {
@@ -233,11 +233,6 @@ class ProduceJob {
       return Failure{Code::topic_authorization_failed,
                      "this producer id was issued to a sender without grants; create a new producer"};
     return {};
-  }
-
-  bool keeps_batches(const broker::Topic& topic) const {
-    return has_stored_batches_ && !topic.keyed && !topic.encrypted &&
-           !TopicCompression::setting_of(topic).fixed;
   }
 
   // Returns whether every consumer reads the batch as the messages that it is decoded to. A record without a

@@ -25,7 +25,7 @@ class TopicCompression {
 
   static Setting setting_of(const machine::Topic& topic) {
     constexpr std::array<std::string_view, 5> kNames{"uncompressed", "gzip", "snappy", "lz4", "zstd"};
-    const auto named = std::ranges::find(kNames, topic.config("compression.type").value_or(""));
+    const auto named = std::ranges::find(kNames, topic.config(machine::kCompressionConfig).value_or(""));
     if (named == kNames.end()) return {topic.id, std::nullopt};
     return {topic.id, static_cast<Compression>(named - kNames.begin())};
   }

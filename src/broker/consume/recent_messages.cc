@@ -44,8 +44,8 @@ void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
   for (const qlog::MessageToWrite& record : records)
     prefetch_bytes(&index_[set_of(recent_hash(record.pid, record.base_offset))], 1);
   for (const qlog::MessageToWrite& record : records) {
-    if (sizeof(Append) + record.payload.size() > block_bytes_ || AppendIds{record.hashes}.is_batch())
-      continue;
+    if (sizeof(Append) + record.payload.size() > block_bytes_) continue;
+    if (!form_allows(AppendIds{record.hashes}.form(), RecordUse::cache)) continue;
     Append append{record.pid,
                   record.base_offset,
                   record.created_at,

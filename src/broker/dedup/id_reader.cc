@@ -85,7 +85,7 @@ Status IdReader::read_log(const Evicted& evicted) {
 }
 
 void IdReader::add(LogId queue, std::uint64_t base_offset, BytesView hashes) {
-  if (AppendIds{hashes}.is_batch()) return;
+  if (!form_allows(AppendIds{hashes}.form(), RecordUse::deduplicate)) return;
   for (std::size_t i = 0; i * machine::kHashBytes < hashes.size(); ++i) {
     const BytesView hash = hashes.substr(i * machine::kHashBytes, machine::kHashBytes);
     entries_.push_back(

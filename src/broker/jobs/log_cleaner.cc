@@ -107,7 +107,8 @@ void LogCleaner::find_due(Term& term) {
   };
   std::vector<store::QueueKey> topics;
   each_row(node_.store, store::kTopics, {}, [&](store::QueueKey name, const store::TopicRow& topic) {
-    if (machine::asks_for_compaction(topic) && !topic.keyed) topics.push_back(std::move(name));
+    // visit() also considers the options of the queue.
+    if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
   });
   for (const store::QueueKey& topic : topics)
     each_partition(

@@ -7,6 +7,7 @@
 #include "machine/model/queue_options.h"
 #include "machine/model/retention_policy.h"
 #include "machine/model/sink_keys.h"
+#include "machine/model/topic.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -158,6 +159,19 @@ RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& com
   return ConfigureOutcome{std::move(row)};
 }
 
+// Refuses new options that the queue's compacted records, present or future, would not allow.
+std::optional<RequestError> check_allows_compacted(const store::View& view, const store::Queue& queue,
+                                                   const store::QueueRow& options) {
+  const auto excludes_them = [](const store::QueueRow& row) {
+    return unmet_use(RecordForm::compacted, store::TopicRow(), row).has_value();
+  };
+  if (!excludes_them(options) || excludes_them(*queue.row)) return std::nullopt;
+  if (!cleaning_policy(view, queue).compacts && bases_of(view, queue).empty()) return std::nullopt;
+  return RequestError{ErrorCode::bad_request,
+                      "readBeyondRetention cannot be set on a topic that is compacted or has compacted "
+                      "records; set cleanup.policy=delete, and let retention or DeleteRecords remove them"};
+}
+
 }  // namespace
 
 RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
@@ -182,13 +196,9 @@ RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
   }
   if (const std::string_view conflict = conflict_of(row); !conflict.empty())
     return RequestError{ErrorCode::bad_request, std::string(conflict)};
-  if (old && row.read_beyond_retention && !old->read_beyond_retention) {
+  if (old) {
     const store::Queue& queue = *cycle.view.find_queue(command.tenant, configure.queue);
-    if (cleaning_policy(cycle.view, queue).compacts || !bases_of(cycle.view, queue).empty())
-      return RequestError{
-          ErrorCode::bad_request,
-          "readBeyondRetention cannot be set on a topic that is compacted or has compacted "
-          "records; set cleanup.policy=delete, and let retention or DeleteRecords remove them"};
+    if (auto error = check_allows_compacted(cycle.view, queue, row)) return *std::move(error);
   }
   if (old) keep_history_times(row, *old, cycle.now);
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});

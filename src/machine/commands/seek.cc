@@ -66,12 +66,12 @@ RequestResult<std::optional<std::int64_t>> seek_in_base(const Cycle& cycle, cons
       (seek.offset ? *seek.offset < base->start || *seek.offset >= partition.log_start : !seek.since_us))
     return elsewhere;
   const GroupStart start = seek.offset ? GroupStart{*seek.offset, 0} : GroupStart{0, *seek.since_us};
-  const auto error = check_starts_in_log(cycle.view, pid, seek.group, start);
-  const store::Group* group = cycle.view.find_group(partition.queue, seek.group);
-  if (error && (group == nullptr || !group->commits_offsets())) return *error;
+  if (auto error = check_starts_in_log(cycle.view, pid, seek.group, start)) return *std::move(error);
   if (seek.offset) return std::optional(*seek.offset - 1);
-  if (!error) return elsewhere;
+  if (!starts_in_base(cycle.view, pid, start)) return elsewhere;
   if (*seek.since_us <= base->blocks.oldest_at) return std::optional(base->start - 1);
+
+  static_assert(!form_allows(RecordForm::compacted, RecordUse::seek_by_time));
   return RequestError{
       ErrorCode::conflict,
       fmt::format("the time is among the compacted records of {}/{}; seek to an offset, which "

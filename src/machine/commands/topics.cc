@@ -97,13 +97,13 @@ KafkaOutcome check_keeps_messages(const Topic& topic, const Topic& queue) {
 
 KafkaOutcome check_can_compact(const Cycle& cycle, const Command& command, const Topic& topic) {
   if (!asks_for_compaction(topic)) return {};
-  if (topic.keyed)
-    return {KafkaCode::invalid_config,
-            "a keyed topic cannot be compacted; set its queue's retentionMessages to 1 instead"};
-  if (const auto* queue = queue_row(cycle.view, command.tenant, topic.name);
-      queue && queue->read_beyond_retention)
-    return {KafkaCode::invalid_config, "a topic with readBeyondRetention cannot be compacted; turn that off"};
-  return {};
+  const store::QueueRow* queue = queue_row(cycle.view, command.tenant, topic.name);
+  const auto unmet = unmet_use(RecordForm::compacted, topic, queue != nullptr ? *queue : store::QueueRow());
+  if (!unmet) return {};
+  return {KafkaCode::invalid_config,
+          *unmet == RecordUse::split_by_key
+              ? "a keyed topic cannot be compacted; set its queue's retentionMessages to 1 instead"
+              : "a topic with readBeyondRetention cannot be compacted; turn that off"};
 }
 
 void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic,

@@ -24,7 +24,7 @@ CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queu
     constexpr std::int64_t kMsMax = (std::int64_t{1} << 60) / kMsUs;  // so that sums of times cannot overflow
     return std::min(to_number<std::int64_t>(text(name)).value_or(kMsMax), kMsMax) * kMsUs;
   };
-  out.compacts = asks_for_compaction(*topic) && !topic->keyed && !queue.row->read_beyond_retention;
+  out.compacts = is_compacted(*topic, *queue.row);
   out.lag_us_min = duration_us("min.compaction.lag.ms");
   out.lag_us_max = duration_us("max.compaction.lag.ms");
   out.tombstone_us = duration_us("delete.retention.ms");
@@ -51,11 +51,11 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
     out.before_us =
         std::min(out.before_us, mirrored_before_us(view, queue.tenant, queue.name, sink, now_us).value_or(0));
   view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
-    if (!group.commits_offsets()) out.end = std::min(out.end, cursor.committed + 1);
+    if (!reads_compacted(&group)) out.end = std::min(out.end, cursor.committed + 1);
     return true;
   });
   for (const RegisteredGroup& one : registered_groups(view, queue))
-    if (!view.group(one.group)->commits_offsets() && !view.cursor(pid, one.group))
+    if (!reads_compacted(view.group(one.group)) && !view.cursor(pid, one.group))
       out.before_us = std::min(out.before_us, one.wanted_us);
   return out;
 }
@@ -70,6 +70,7 @@ std::optional<RequestError> check_starts_in_log(const store::View& view, Pid pid
                                                 GroupStart start) {
   if (!starts_in_base(view, pid, start)) return std::nullopt;
   const store::Partition partition = view.partition(pid).value();
+  if (reads_compacted(view.find_group(partition.queue, group))) return std::nullopt;
   return RequestError{
       ErrorCode::conflict,
       fmt::format("group {} takes leases, so it cannot read the compacted records of {}/{}, which are below "

@@ -2,6 +2,7 @@
 // rechecks its work. See docs/internals/compaction.md. Times are log times in µs.
 #pragma once
 
+#include "base/record_forms.h"
 #include "base/request_error.h"
 #include "store/schema/base_rows.h"
 #include "store/view.h"
@@ -20,8 +21,13 @@ struct CleaningPolicy {
 BOOST_DESCRIBE_STRUCT(CleaningPolicy, (),
                       (compacts, lag_us_min, lag_us_max, tombstone_us, segment_us, dirty_ppm_min,
                        retention_us, retention_messages, retention_bytes))
-// A keyed topic, and one that is read beyond retention, is never compacted.
 CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queue);
+
+// Returns whether the group can read the records of a base. Null is a group that its first pop will create.
+inline bool reads_compacted(const store::Group* group) {
+  const bool fetches = group != nullptr && group->commits_offsets();
+  return form_allows(RecordForm::compacted, fetches ? RecordUse::fetch : RecordUse::lease);
+}
 
 // A record may leave the log for the base if it is below `end` and older than `before_us`. Sinks and groups
 // that take leases read only the log, and the last record stays so that consumers reach the end offset.
@@ -32,7 +38,7 @@ struct CleaningLimit {
 CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPolicy& policy,
                              std::int64_t now_us);
 
-// Where a group that takes leases would begin: at the first record from both the offset and the time on.
+// Where a group would begin: at the first record from both the offset and the time on.
 struct GroupStart {
   std::int64_t offset = 0, since_us = 0;
 };

@@ -43,7 +43,7 @@ constexpr auto kStoredConfigRules = [] {
       one_of(kCleanupConfig, list, "delete", "delete|compact|compact,delete|delete,compact"),
       no_effect(one_of("compression.gzip.level", int32, "-1", "-1|1|2|3|4|5|6|7|8|9")),
       no_effect({"compression.lz4.level", int32, "9", 1, 17}),
-      one_of("compression.type", string, "producer", "producer|uncompressed|gzip|snappy|lz4|zstd"),
+      one_of(kCompressionConfig, string, "producer", "producer|uncompressed|gzip|snappy|lz4|zstd"),
       no_effect({"compression.zstd.level", int32, "3", -131'072, 22}),
       {"delete.retention.ms", int64, "86400000"},
       only_default("errors.deadletterqueue.group.enable", boolean, "false"),
@@ -159,6 +159,17 @@ bool Topic::deletes() const {
   return config(kCleanupConfig) != "compact";
 }
 
+std::optional<RecordUse> unmet_use(RecordForm form, const store::TopicRow& topic,
+                                   const store::QueueRow& queue) {
+  const bool recompresses = topic.config(kCompressionConfig).value_or("producer") != "producer";
+  for (const auto& [use, asked] : {std::pair(RecordUse::split_by_key, topic.keyed),
+                                   std::pair(RecordUse::encrypt, queue.encryption_enabled),
+                                   std::pair(RecordUse::recompress, recompresses),
+                                   std::pair(RecordUse::read_from_lake, queue.read_beyond_retention)})
+    if (asked && !form_allows(form, use)) return use;
+  return std::nullopt;
+}
+
 bool is_topic_name(std::string_view name) {
   return !name.empty() && name.size() <= 249 && name != "." && name != ".." && name != kOffsetsTopic &&
          is_alphanumeric_or(name, "._-");
@@ -173,13 +184,18 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
     if (!is_topic_name(name)) return std::nullopt;
     row = store::TopicRow{.partitions = count_numbers(view, queue->id)};
   }
+
+  const bool compacted = is_compacted(*row, *queue->row);
+  const bool allows_stored_batches = !unmet_use(RecordForm::stored_batch, *row, *queue->row);
   return Topic{std::move(*row),
                queue->name,
                queue->row->uuid,
                declared,
                queue->row->retention_enabled ? std::max(queue->row->retention_seconds, 0) : 0,
                queue->row->encryption_enabled,
-               queue->row->retention_bytes};
+               queue->row->retention_bytes,
+               compacted,
+               allows_stored_batches};
 }
 
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,

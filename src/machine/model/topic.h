@@ -3,6 +3,7 @@
 
 #include <span>
 
+#include "base/record_forms.h"
 #include "base/request_error.h"
 #include "store/schema/topic_rows.h"
 #include "store/view.h"
@@ -13,8 +14,8 @@ inline constexpr std::int32_t kTopicPartitionsMax = 10'000;
 inline constexpr std::string_view kPartitioningConfig = "queen.partitioning",
                                   kRetentionConfig = "retention.ms",
                                   kRetentionBytesConfig = "retention.bytes",
-                                  kCleanupConfig = "cleanup.policy", kSegmentBytesConfig = "segment.bytes",
-                                  kSegmentMsConfig = "segment.ms",
+                                  kCleanupConfig = "cleanup.policy", kCompressionConfig = "compression.type",
+                                  kSegmentBytesConfig = "segment.bytes", kSegmentMsConfig = "segment.ms",
                                   kTimestampAfterConfig = "message.timestamp.after.max.ms",
                                   kTimestampBeforeConfig = "message.timestamp.before.max.ms";
 
@@ -33,7 +34,9 @@ struct Topic : store::TopicRow {
   bool declared = false;
   std::int32_t retention_seconds = 0;  // the queue's; 0 = off
   bool encrypted = false;
-  std::int64_t retention_bytes = 0;  // the queue's; 0 = no limit
+  std::int64_t retention_bytes = 0;    // the queue's; 0 = no limit
+  bool compacted = false;              // see is_compacted()
+  bool allows_stored_batches = false;  // see unmet_use()
 
   bool is_internal() const { return name == kOffsetsTopic; }
   bool has_partition(std::int32_t number) const { return number >= 0 && number < partitions; }
@@ -48,6 +51,15 @@ struct Topic : store::TopicRow {
 // Returns whether `cleanup.policy` has `compact`.
 inline bool asks_for_compaction(const store::TopicRow& topic) {
   return topic.config(kCleanupConfig).value_or("delete") != "delete";
+}
+
+// Returns something that the configuration of a topic asks of its records, and that `form` does not allow.
+// Records may take that form only if there is nothing.
+std::optional<RecordUse> unmet_use(RecordForm form, const store::TopicRow& topic,
+                                   const store::QueueRow& queue);
+// Release 0.1 accepted `compact` on any topic, so it may ask for compaction and not allow it.
+inline bool is_compacted(const store::TopicRow& topic, const store::QueueRow& queue) {
+  return asks_for_compaction(topic) && !unmet_use(RecordForm::compacted, topic, queue);
 }
 
 // Kafka's rule: 1 to 249 of A-Z a-z 0-9 . _ -, other than ".", ".." and kOffsetsTopic.

@@ -86,6 +86,8 @@ std::optional<store::Partition> MessageSearch::next_partition() {
   const auto pid = scope_.only ? scope_.only : view->next_partition(scope_.queue, at_.pid);
   const auto row = pid && *pid >= at_.pid ? view->partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
+  static_assert(!form_allows(RecordForm::compacted, RecordUse::search),
+                "the search would have to begin in the base");
   at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, store::first_readable(view, *row));
   at_.pid = *pid;
   return row;
