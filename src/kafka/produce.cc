@@ -1,58 +1,20 @@
 // Produce. The records of a request become one command, without an allocation for each. A batch is stored as
 // it arrived where consumers can get it that way. Otherwise its records are encoded like those of a push.
-#include <fmt/ranges.h>
+#include <fmt/format.h>
 
 #include <list>
 #include <memory_resource>
-#include <numeric>
 
-#include "api/names.h"
-#include "base/hash.h"
-#include "base/text.h"
 #include "base/time_units.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
+#include "kafka/key_names.h"
 #include "machine/model/producer_id.h"
 
 namespace queen::kafka {
 namespace {
 
 using ProduceResult = produce_response::PartitionProduceResponse;
-
-// With a number, it names a partition of the records without a key in a keyed topic. No key gets such a name.
-constexpr std::string_view kKeylessPrefix = "queen-keyless:";
-
-// Returns the numbers of the partitions over which such records are spread; at least one. Half of a plan's
-// quota is left for keys, and a topic that is near the quota uses the partitions that it has.
-std::vector<std::uint64_t> keyless_partitions(const Call& call, std::string_view topic) {
-  constexpr std::uint64_t kMax = 64;
-  const std::uint64_t quota = call.policy() != nullptr ? call.policy()->partitions_max : UINT64_MAX;
-  std::vector<std::uint64_t> out(std::clamp<std::uint64_t>(quota / 2, 1, kMax));
-  std::iota(out.begin(), out.end(), std::uint64_t{0});
-  const auto view = call.state().rows().read();
-  const store::Queue* queue = view->find_queue(call.tenant, topic);
-  if (queue == nullptr ||
-      static_cast<std::uint64_t>(view->counters(queue->id).partitions) + out.size() < quota)
-    return out;
-  out.clear();
-  for (std::uint64_t number = 0; number < kMax; ++number)
-    if (view->find_partition(queue->id, fmt::format("{}{}", kKeylessPrefix, number))) out.push_back(number);
-  if (out.empty()) out.push_back(0);
-  return out;
-}
-
-// Appends the name of the Queen partition of a key, with at most `bytes_max` bytes.
-void append_partition_name(Bytes& out, BytesView key, std::size_t bytes_max) {
-  if (!key.empty() && key.size() <= bytes_max && key.find('\0') == BytesView::npos && is_utf8(key) &&
-      !key.starts_with(kKeylessPrefix)) {
-    out += key;
-  } else if (4 + 2 * key.size() <= bytes_max) {
-    fmt::format_to(std::back_inserter(out), "hex:{:02x}",
-                   fmt::join(std::span(reinterpret_cast<const std::uint8_t*>(key.data()), key.size()), ""));
-  } else {
-    fmt::format_to(std::back_inserter(out), "xxh3:{:02x}", fmt::join(xxh3_128(key).canonical, ""));
-  }
-}
 
 // KIP-937. Records without a timestamp pass.
 Reply<void> check_times(const broker::Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
@@ -296,21 +258,14 @@ class ProduceJob {
   // The records have been validated.
   void read_items(const RecordBatch& batch, BytesView records, DecodedBatch& out) const {
     const auto count = static_cast<std::size_t>(batch.count);
-    const std::size_t name_bytes_max = api::kNameBudgetBytes - call_.tenant.size() - out.head.topic.size();
     out.bytes.reserve(records.size() + count * (out.head.keyed ? 48 : 8) + 16);
     std::size_t at = 0;
     std::vector<std::pair<std::size_t, std::size_t>>
         ends;  // of each name and payload; `bytes` may still move
     ends.reserve(count);
-    // Any start will do: a repeated batch is recognized by its sequence number, wherever its records went.
-    std::vector<std::uint64_t> spread;
-    if (out.head.keyed && out.summary.keyless) spread = keyless_partitions(call_, out.head.topic);
-    std::uint64_t keyless = spread.empty() ? 0 : call_.context.random.next() % spread.size();
+    KeyNames names(call_, out.head.topic);
     std::ignore = read_records(batch, records, [&](const MessageContent& content) {
-      if (out.head.keyed && content.key) append_partition_name(out.bytes, *content.key, name_bytes_max);
-      if (out.head.keyed && !content.key)
-        fmt::format_to(std::back_inserter(out.bytes), "{}{}", kKeylessPrefix,
-                       spread[keyless++ % spread.size()]);
+      if (out.head.keyed) names.append(out.bytes, content.key);
       const std::size_t name_end = out.bytes.size();
       content.append_to(out.bytes);
       ends.emplace_back(name_end, out.bytes.size());

@@ -147,6 +147,7 @@ class ProducePlanner {
       return room;
     }
 
+    if (batch.keyed) note_distinct_key_names();
     KafkaOutcome stored = transactor ? stage(*transactor, batch, cost) : append(batch, records);
     if (!stored.ok()) return stored;
     stored.append_time_ms = batch.append_time_ms;
@@ -159,6 +160,13 @@ class ProducePlanner {
     if (sequence) std::move(*sequence).record(stored.offset, staged);
     if (!std::exchange(topic_->declared, true)) declare_topic(cycle_, command_, *topic_);
     return stored;
+  }
+
+  // See kafka/key_names.h. The partitions of the first such batch are not older than the flag.
+  void note_distinct_key_names() {
+    if (data_version(cycle_.view) < kDistinctKeyNamesVersion) return;
+    if (!store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag))
+      cycle_.emit(FlagSet{std::string(kDistinctKeyNamesFlag), store::encode_i64_row(cycle_.now)});
   }
 
   // Older builds cannot read the rows that count a transaction's records and keep their times.

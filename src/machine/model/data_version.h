@@ -28,6 +28,8 @@ inline constexpr std::uint32_t kSchemaDecodingVersion = 16;
 inline constexpr std::uint32_t kSteppedIndexVersion = 16;
 // A forwarded KV command says whether the broker has made it.
 inline constexpr std::uint32_t kKvWriterVersion = 17;
+// Different keys get different partitions. An older leader would write such a key to another partition.
+inline constexpr std::uint32_t kDistinctKeyNamesVersion = 17;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

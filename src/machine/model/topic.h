@@ -24,6 +24,8 @@ inline constexpr std::string_view kOffsetsTopic = "__consumer_offsets";
 
 // Holds the log time from which on the appends to numbered partitions are in the time index, as an i64 row.
 inline constexpr std::string_view kTimeIndexFlag = "time_index";
+// Holds the log time from which on no new partition of a keyed topic is shared by two keys, as an i64 row.
+inline constexpr std::string_view kDistinctKeyNamesFlag = "distinct_key_names";
 
 // Every queue with a valid topic name is a topic. Until a Kafka client creates it, alters it or produces to
 // it, it is not declared: it is then numbered, up to the highest of its partitions "0" to "63" and those that
