@@ -40,6 +40,8 @@ class FrameSession {
  public:
   virtual ~FrameSession() = default;
   virtual void receive(RequestFrame frame) = 0;
+  // While this is true, no further request is read. It is asked again after each response.
+  virtual bool holds_back() const = 0;
   // Returns whether the next request may have this size. If not, the connection is closed.
   virtual bool accepts(std::uint32_t bytes) = 0;
   // Returns the tenant to which its requests are charged, together with those over HTTP. Empty = the default.

@@ -69,6 +69,9 @@ struct Call {
     virtual Task<Reply<void>> authorize(auth::Permission permission) = 0;
     // Lets the connection start the next request, if that is of the same API. Call it on its thread.
     virtual void allow_next() = 0;
+    // Instead of allow_next(), for a request that may wait long: until it ends, later ones are not even read,
+    // and so take no memory.
+    virtual void hold_back() = 0;
     // Returns a function that closes the connection once its running requests have their responses, and logs
     // `reason`, a literal. It may be called on any thread, also after the connection has closed.
     virtual UniqueFunction<void()> closer(const char* reason) = 0;

@@ -1,5 +1,11 @@
 // Produce. The records of a request become one command, without an allocation for each. A batch is stored as
 // it arrived where consumers can get it that way. Otherwise its records are encoded like those of a push.
+//
+// A client sends further requests before it has a response. If a full queue refused one batch and had room
+// for the next, that would overtake it. Sequence numbers prevent this for an idempotent producer. For any
+// other, a request to a topic with a maxSize runs alone on its connection, and a refused batch waits for room
+// until the request's timeout. The order is then that of the connection, because nothing behind it has
+// started.
 #include <fmt/format.h>
 
 #include <list>
@@ -10,6 +16,7 @@
 #include "kafka/call.h"
 #include "kafka/key_names.h"
 #include "machine/model/producer_id.h"
+#include "store/typed/backlog.h"
 
 namespace queen::kafka {
 namespace {
@@ -71,18 +78,16 @@ class ProduceJob {
     if (batches_.empty()) co_return std::move(response_);
     const Reply<void> admitted = co_await admit();
     if (!admitted) co_return admitted.error();
-    machine::Command command = co_await encode();
+    machine::ProduceCommand body = co_await encode();
     // The requests of a connection keep their order, because its thread submits them.
     if (call_.large) co_await resume_on(call_.host.executor());
     call_.large = submitted_.size() > kInline.batches;  // for the work that is left
 
+    if (may_wait_) co_return co_await submit_in_order(std::move(body));
     call_.host.allow_next();
-    const auto outcome = co_await call_.submit(std::move(command));
-    if (outcome) co_return respond(std::get<machine::ProduceOutcome>(outcome->body));
-    // Encryption was enabled after the records had been encoded.
-    const bool raced =
-        outcome.error().code == ErrorCode::encryption_required && call_.context.cipher != nullptr;
-    co_return call_.failure({raced ? ErrorCode::retry : outcome.error().code, outcome.error().error});
+    const auto outcome = co_await call_.submit(command_of(std::move(body)));
+    if (!outcome) co_return failure_of_command(outcome.error());
+    co_return respond(std::get<machine::ProduceOutcome>(outcome->body).batches);
   }
 
  private:
@@ -95,6 +100,10 @@ class ProduceJob {
   static constexpr Limits kInline{2 << 20, 10'000, 1000};
 
   enum class Decoded : bool { yes, needs_parsers };
+  struct Submitted {
+    ProduceResult* result = nullptr;
+    std::size_t records = 0;
+  };
 
   // Gives an invalid batch its error. Returns false, with no effect, if it is too much for this thread.
   bool decode(const Reply<broker::Topic>& topic, BytesView bytes, ProduceResult& result) {
@@ -178,6 +187,7 @@ class ProduceJob {
       return allowed.error();
     }
     call_.context.compression.received(topic.id, batch->compression);
+    may_wait_ |= topic.bounded && producer.id < 0;
     return Decoded::yes;
   }
 
@@ -315,7 +325,7 @@ class ProduceJob {
     co_return {};
   }
 
-  Task<machine::Command> encode() {
+  Task<machine::ProduceCommand> encode() {
     Context& context = call_.context;
     const broker::PayloadEncryptor encryptor(context.cipher, call_.state(), call_.tenant);
     const auto limits = call_.broker().writes().options();
@@ -332,26 +342,108 @@ class ProduceJob {
       batch.head.push = batch.stored ? broker::encode_stored_batch(*batch.stored, options)
                                      : broker::encode_push(batch.items, options).command;
       body.batches.push_back(std::move(batch.head));
-      submitted_.emplace_back(&batch.result, batch.stored
-                                                 ? static_cast<std::size_t>(batch.stored->batch.count)
-                                                 : batch.items.size());
+      const std::size_t records =
+          batch.stored ? static_cast<std::size_t>(batch.stored->batch.count) : batch.items.size();
+      submitted_.push_back({.result = &batch.result, .records = records});
     }
-    machine::Command command = call_.command(std::move(body));
-    command.leader_term = call_.term;  // forwarding could reorder the requests of a connection
-    co_return command;
+    co_return body;
   }
 
-  ProduceResponse respond(const machine::ProduceOutcome& outcome) {
-    for (std::size_t i = 0; i < submitted_.size(); ++i) {
-      const machine::KafkaOutcome& batch = outcome.batches.at(i);
-      Failure result{static_cast<Code>(batch.code), batch.error};
-      if (batch.code == machine::KafkaCode::not_enough_replicas && call_.rights.restricted())
-        result.message = api::kQueueFullWithoutNames;
-      set_result(*submitted_[i].first, result, batch.offset);
-      if (batch.ok()) call_.report.records += submitted_[i].second;
-      submitted_[i].first->log_append_time_ms = batch.append_time_ms;
+  machine::Command command_of(machine::ProduceCommand body) const {
+    machine::Command command = call_.command(std::move(body));
+    command.leader_term = call_.term;  // forwarding could reorder the requests of a connection
+    return command;
+  }
+
+  Failure failure_of_command(const RequestError& error) const {
+    // Encryption was enabled after the records had been encoded.
+    const bool raced = error.code == ErrorCode::encryption_required && call_.context.cipher != nullptr;
+    return call_.failure({raced ? ErrorCode::retry : error.code, error.error});
+  }
+
+  // Submits the batches, and again those that a full queue refuses, whenever it has room.
+  Task<Reply<ProduceResponse>> submit_in_order(machine::ProduceCommand body) {
+    call_.host.hold_back();
+    const std::int64_t deadline_us = call_.context.clock.mono_us() + request_.timeout_ms * kMsUs;
+    std::vector<machine::KafkaOutcome> refusals;
+    for (bool has_room = true; has_room;) {
+      const auto outcome = co_await call_.submit(command_of(body));
+      if (!outcome) {
+        const Failure failure = failure_of_command(outcome.error());
+        if (refusals.empty()) co_return failure;
+        // An earlier attempt may have stored the other batches.
+        for (const Submitted& batch : submitted_) set_result(*batch.result, failure, -1);
+        co_return std::move(response_);
+      }
+
+      refusals = keep_refused(body, std::get<machine::ProduceOutcome>(outcome->body).batches);
+      if (refusals.empty()) co_return std::move(response_);
+      has_room = co_await wait_for_room(body, deadline_us);
     }
+
+    // The requests that a closing connection has received would still run, and could overtake this one.
+    if (call_.client.closed.stop_requested())
+      call_.report.fatal = "it ended while a batch waited for room: " + refusals.front().error;
+    co_return respond(refusals);
+  }
+
+  // Leaves only the batches that wait for room in `body` and `submitted_`, and returns their outcomes. The
+  // others get their results.
+  std::vector<machine::KafkaOutcome> keep_refused(machine::ProduceCommand& body,
+                                                  std::span<const machine::KafkaOutcome> outcomes) {
+    std::vector<machine::ProduceBatch> batches = std::exchange(body.batches, {});
+    const std::vector<Submitted> submitted = std::exchange(submitted_, {});
+    std::vector<machine::KafkaOutcome> refusals;
+    for (std::size_t i = 0; i < batches.size(); ++i) {
+      if (outcomes[i].code == machine::KafkaCode::not_enough_replicas && batches[i].producer.id < 0) {
+        body.batches.push_back(std::move(batches[i]));
+        submitted_.push_back(submitted[i]);
+        refusals.push_back(outcomes[i]);
+      } else {
+        report(submitted[i], outcomes[i]);
+      }
+    }
+    return refusals;
+  }
+
+  // Returns false at the deadline, and once the connection closes or this node no longer leads. It polls,
+  // because acks, commits, seeks, retention, deletions and new options all make room.
+  Task<bool> wait_for_room(const machine::ProduceCommand& body, std::int64_t deadline_us) {
+    constexpr std::int64_t kPauseUsMax = kThrottleStepMs * kMsUs;
+    for (std::int64_t pause_us = kMsUs;; pause_us = std::min(2 * pause_us, kPauseUsMax)) {
+      const std::int64_t left_us = deadline_us - call_.context.clock.mono_us();
+      if (left_us <= 0) co_return false;
+      co_await sleep_for(call_.host.executor(), std::min(pause_us, left_us));
+      if (call_.large) co_await resume_on(call_);
+
+      if (call_.client.closed.stop_requested() || call_.context.leading_term() != call_.term) co_return false;
+      if (any_topic_has_room(body)) co_return true;
+    }
+  }
+
+  bool any_topic_has_room(const machine::ProduceCommand& body) const {
+    std::string_view checked;
+    for (const machine::ProduceBatch& batch : body.batches) {
+      if (std::exchange(checked, batch.topic) == batch.topic) continue;
+      const auto backlog = store::bounded_backlog(call_.state().rows().read(), call_.tenant, batch.topic);
+      if (!backlog || !backlog->full()) return true;
+    }
+    return false;
+  }
+
+  // `outcomes` are those of `submitted_`.
+  ProduceResponse respond(const std::vector<machine::KafkaOutcome>& outcomes) {
+    for (std::size_t i = 0; i < submitted_.size(); ++i) report(submitted_[i], outcomes.at(i));
     return std::move(response_);
+  }
+
+  void report(const Submitted& batch, const machine::KafkaOutcome& outcome) {
+    Failure result{static_cast<Code>(outcome.code), outcome.error};
+    if (outcome.code == machine::KafkaCode::not_enough_replicas && call_.rights.restricted())
+      result.message = api::kQueueFullWithoutNames;
+    set_result(*batch.result, result, outcome.offset);
+    batch.result->log_append_time_ms = outcome.append_time_ms;
+    if (outcome.ok()) call_.report.records += batch.records;
   }
 
   void set_result(ProduceResult& result, const Failure& failure, std::int64_t offset) {
@@ -371,8 +463,9 @@ class ProduceJob {
       !call_.state().require_data_version("a stored batch", machine::kKafkaStorageVersion);
   compression::Decompressor decompressor_;
   std::pmr::monotonic_buffer_resource batch_memory_{16 * sizeof(DecodedBatch)};
-  std::pmr::list<DecodedBatch> batches_{&batch_memory_};           // their items refer to them
-  std::vector<std::pair<ProduceResult*, std::size_t>> submitted_;  // with the numbers of their records
+  std::pmr::list<DecodedBatch> batches_{&batch_memory_};  // their items refer to them
+  std::vector<Submitted> submitted_;  // in the order of the command, until they have their results
+  bool may_wait_ = false;             // a batch without sequence numbers is for a topic with a maxSize
 };
 
 Task<Reply<ProduceResponse>> produce(Call& call, const ProduceRequest& request) {

@@ -34,6 +34,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
   ClientSession(ServiceState& state, Transport* transport, Executor& runs_on, Call::Client peer);
 
   void receive(RequestFrame frame) override;
+  bool holds_back() const override { return !running_.empty() && running_.back().holds_back; }
   bool accepts(std::uint32_t bytes) override;
   std::string_view account() const override {
     return login.tenant == kDefaultTenant ? "" : std::string_view(login.tenant);
@@ -58,6 +59,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
   Task<Reply<std::int64_t>> log_in(BytesView message);
   // For the request that has started last. The next one never starts inside this call.
   void allow_next();
+  void hold_back() { running_.back().holds_back = true; }
   // Closes the connection after a request that cannot have a response.
   void fail(std::string_view reason);
   void close();
@@ -71,7 +73,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
   // A request that has started.
   struct Slot {
     std::int16_t key = 0;
-    bool allows_next = false;
+    bool allows_next = false, holds_back = false;
     Bytes response;
     UniqueFunction<void()> written;  // set once it has ended
   };
@@ -112,6 +114,7 @@ class Exchange final : public Call::Host, public std::enable_shared_from_this<Ex
   Task<Reply<void>> admit() override;
   Task<Reply<void>> authorize(auth::Permission permission) override;
   void allow_next() override { session->allow_next(); }
+  void hold_back() override { session->hold_back(); }
   UniqueFunction<void()> closer(const char* reason) override;
   Executor& executor() override { return session->executor; }
   void audit_change(const std::string& resource) override;

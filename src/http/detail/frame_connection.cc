@@ -95,7 +95,10 @@ void FrameConnection::process() {
 }
 
 bool FrameConnection::begin_frame() {
-  if (buffer_.size() < kFrameSizeBytes || in_flight_.size() == kFramesInFlightMax) return false;
+  if (buffer_.size() < kFrameSizeBytes) return false;
+  awaits_response_ = in_flight_.size() == kFramesInFlightMax || session_->holds_back();
+  if (awaits_response_) return false;
+
   const auto size = load_be<std::uint32_t>(buffer_.view().data());
   if (!session_->accepts(size)) return close(), false;
   buffer_.consume(kFrameSizeBytes);
@@ -159,7 +162,7 @@ void FrameConnection::send() {
     }
     UniqueFunction<void()> written = std::move(first.written);
     outgoing_.pop_front();
-    if (in_flight_.size() == kFramesInFlightMax) schedule();
+    if (std::exchange(awaits_response_, false)) schedule();
     in_flight_.pop_front();
     if (in_flight_.empty()) slot->note_idle(written_us_);
     written();

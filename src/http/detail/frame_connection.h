@@ -64,6 +64,7 @@ class FrameConnection final : public WorkerConnection,
   std::deque<Outgoing> outgoing_;
   std::int64_t read_us_ = 0, written_us_ = 0;  // of the last progress
   bool scheduled_ = false, draining_ = false, evicted_ = false;
+  bool awaits_response_ = false;  // the request in the buffer does not begin before one
 };
 
 }  // namespace queen::http::detail

@@ -194,6 +194,7 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
                queue->row->retention_enabled ? std::max(queue->row->retention_seconds, 0) : 0,
                queue->row->encryption_enabled,
                queue->row->retention_bytes,
+               queue->row->max_size > 0,
                compacted,
                allows_stored_batches};
 }

@@ -37,6 +37,7 @@ struct Topic : store::TopicRow {
   std::int32_t retention_seconds = 0;  // the queue's; 0 = off
   bool encrypted = false;
   std::int64_t retention_bytes = 0;    // the queue's; 0 = no limit
+  bool bounded = false;                // the queue has a maxSize
   bool compacted = false;              // see is_compacted()
   bool allows_stored_batches = false;  // see unmet_use()
 
