@@ -11,7 +11,6 @@
 #include "machine/apply/apply.h"
 #include "machine/model/control_entry.h"
 #include "machine/model/erasures.h"
-#include "machine/model/sink_keys.h"
 #include "replica/raft/log/entries.h"
 
 namespace queen::broker {
@@ -66,15 +65,6 @@ class GroupRestore {
   EntryIndex next_index() const { return EntryIndex{storage_.last.value + 1}; }
   std::int64_t now_us() const { return log_time_us(*storage_.store, parts_.clock); }
 
-  bool had_sink() const {
-    bool found = false;
-    store::kKv.each(*storage_.store, {}, [&found](const store::KvKey& name) {
-      found = name.ns == machine::kSinkNamespace && name.key == machine::kErasureSyncKey;
-      return !found;
-    });
-    return found;
-  }
-
   // Writes and applies `entry`, writes a checkpoint and closes the logs.
   Status append_last(const replica::LogEntry& entry) {
     const qlog::EntryToWrite record = entry.to_write();
@@ -86,8 +76,7 @@ class GroupRestore {
     if (auto applied = machine::apply_entry(*storage_.store, entry.index, entry.term, *decoded); !applied)
       return std::move(applied).error();
 
-    if (had_sink())
-      store::kFlags.put(*storage_.store, machine::kRestoredAtFlag, store::encode_i64_row(entry.now_us));
+    store::kFlags.put(*storage_.store, machine::kRestoredAtFlag, store::encode_i64_row(entry.now_us));
     ThreadExecutor stopped("queen-restore", parts_.clock);  // finish() runs on this thread
     stopped.stop();
     Checkpointer checkpointer(*storage_.store, *storage_.checkpoint, *storage_.logs, stopped, stopped,

@@ -50,6 +50,7 @@ class SequenceCheck {
       expected = sequence_after(row_->batches.back().last, 1);
     }
     if (batch_.sequence == expected) return std::nullopt;
+    if (resumes_after_restore() && (!continues_row() || is_ahead_of(expected))) return std::nullopt;
     return KafkaOutcome{
         KafkaCode::out_of_order_sequence_number,
         fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
@@ -82,10 +83,12 @@ class SequenceCheck {
 
   // Makes the batch, which is refused for now, the only one that can be stored next.
   void keep_place() && {
-    if (!takes_any_sequence()) return;
+    const bool resumes = resumes_after_restore();
+    if (!takes_any_sequence() && !resumes) return;
     // No batch begins at -1, so none is taken for a repetition of this one.
     store::SequenceRow row{cycle_.now + kSequenceExpiryUs, batch_.topic_id, batch_.producer.epoch};
     row.batches.push_back({-1, sequence_after(batch_.sequence, INT32_MAX), -1});
+    if (resumes) row.written_at = cycle_.now;
     cycle_.emit(SequenceSet{std::move(key_), std::move(row)});
   }
 
@@ -95,6 +98,16 @@ class SequenceCheck {
   bool takes_any_sequence() const {
     if (row_) return row_->topic_id != batch_.topic_id;
     return ProducerId{batch_.producer.id}.issued_by_us(cycle_.now) < cycle_.now - kSequenceExpiryUs;
+  }
+  // The batches since the backup are lost, so the first one after a restore may leave a gap. That of a
+  // transaction may not, because its commit would then store only a part of it.
+  bool resumes_after_restore() const {
+    return !batch_.transactional &&
+           may_have_lost_batches(cycle_, batch_.producer.id, row_ ? row_->written_at : 0);
+  }
+  // Sequence numbers wrap around.
+  bool is_ahead_of(std::int32_t expected) const {
+    return ((batch_.sequence - expected) & INT32_MAX) < INT32_MAX / 2;
   }
   bool continues_row() const {
     return row_ && row_->topic_id == batch_.topic_id && row_->epoch == batch_.producer.epoch;

@@ -10,7 +10,8 @@ inline constexpr std::string_view kErasedThroughFlag = "erased_through";
 
 // A tenant's sink rewrites this KV row whenever it has repeated the erasures in its bucket.
 inline constexpr std::string_view kErasureSyncKey = "erasures";
-// A flag with the log time of the restore, as an i64 row, if the backup had such a row.
+// A flag with the log time of the restore, as an i64 row. Release 0.2 set it only if the backup had such a
+// row.
 inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 
 // A derived message is one that the broker makes from stored data: a timer, a dead letter or a staged record.

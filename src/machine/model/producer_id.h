@@ -23,6 +23,10 @@ struct ProducerId {
     const std::int64_t days_ago = (day_of(now_us) + kDays - (value >> kRandomBits) % kDays) % kDays;
     return (now_us / kDayUs - days_ago + 1) * kDayUs;
   }
+  // Returns a time at or before its issue, if that was less than 16 days ago.
+  constexpr std::int64_t issued_from_us(std::int64_t now_us) const {
+    return is_secret() ? issued_by_us(now_us) - kDayUs : value;
+  }
 
   std::int64_t value;
 

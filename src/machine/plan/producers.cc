@@ -5,10 +5,17 @@
 
 #include <algorithm>
 
+#include "machine/model/erasures.h"
+#include "machine/model/producer_id.h"
+
 namespace queen::machine::detail {
 namespace {
 
 using store::TransactorState;
+
+// Flags with the last id that was issued, and with the first one since the last restore, as i64 rows.
+constexpr std::string_view kLastProducerIdFlag = "last_producer_id",
+                           kFirstRestoredIdFlag = "first_restored_producer_id";
 
 // All other clients wait while a commit is planned and applied, and each topic costs a sync.
 constexpr std::uint64_t kCommitWritesMax = 100'000, kCommitTopicsMax = 512, kCommitGroupsMax = 64;
@@ -47,10 +54,24 @@ std::vector<Bytes> expired_keys(const Cycle& cycle, Keyspace table) {
 }  // namespace
 
 store::Producer new_producer(Cycle& cycle) {
-  constexpr std::string_view kFlag = "last_producer_id";
-  const std::int64_t id = std::max(number_flag(cycle.view, kFlag) + 1, cycle.now);
-  cycle.emit(FlagSet{std::string(kFlag), store::encode_i64_row(id)});
+  const std::int64_t last_id = number_flag(cycle.view, kLastProducerIdFlag);
+  const std::int64_t id = std::max(last_id + 1, cycle.now);
+  if (last_id < number_flag(cycle.view, kRestoredAtFlag))
+    cycle.emit(FlagSet{std::string(kFirstRestoredIdFlag), store::encode_i64_row(id)});
+  cycle.emit(FlagSet{std::string(kLastProducerIdFlag), store::encode_i64_row(id)});
   return {id, 0};
+}
+
+bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at) {
+  const std::int64_t restored_at = number_flag(cycle.view, kRestoredAtFlag);
+  // Before that version, no row says when it was written.
+  if (written_at >= restored_at || data_version(cycle.view) < kKafkaStorageVersion) return false;
+
+  // The old broker may go on issuing ids after the backup has been restored elsewhere, until it is stopped.
+  // So only ids from the first that this one has issued are known to be its own.
+  if (number_flag(cycle.view, kLastProducerIdFlag) < restored_at) return true;
+  const std::int64_t first_own_id = std::max(restored_at, number_flag(cycle.view, kFirstRestoredIdFlag));
+  return ProducerId{producer_id}.issued_from_us(cycle.now) < first_own_id;
 }
 
 void commit_offsets(Cycle& cycle, const Command& command, const std::string& group,

@@ -53,6 +53,9 @@ class Transactor {
 // An id is the time at which it was issued, or the next free number. It is therefore not issued again even
 // after an older backup has been restored.
 store::Producer new_producer(Cycle& cycle);
+// Returns whether a restore may have lost batches of the producer in a partition. `written_at` is when its
+// last known one was stored there, or 0 if none is known.
+bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at);
 // Sets the group's cursors. May reject the command.
 void commit_offsets(Cycle& cycle, const Command& command, const std::string& group,
                     const store::StagedRow& row);
