@@ -21,7 +21,8 @@ inline std::string_view remedy_for_warning(std::string_view code) {
       {"sink", "queenctl s3 status shows the error. Check that the cluster has a leader and accepts writes."},
       {"encryption_key", "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS and restart the node."},
       {"jwks", "Check that the node can reach JWT_JWKS_URL and QUEEN_OIDC_ISSUER."},
-      {"timers_held", "Start the S3 sink, and check that it can list its bucket."},
+      {"timers_held",
+       "Start the S3 sink and check that it can list its bucket, or give the leader its encryption key."},
       {"clock_lead", "Synchronize the clocks of all nodes with NTP."},
   }};
   const auto* found = std::ranges::find_if(kRemedies, [&](const auto& row) { return row.first == code; });

@@ -106,7 +106,7 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
           [this] { return pipeline_.sequencer().clock_lead_us(); }, node.log),
       timers_(submit_,
               {state_, node.clock, node.random, [this] { return pipeline_.sequencer().clock_lead_us(); },
-               node.log, node.clock.wall_us()},
+               node.log, node.clock.wall_us(), node.settings.cipher},
               node.settings.timers, node.settings.entry_bytes_max, node.settings.bounds),
       sampler_(std::bind_front(sample_state, std::cref(node_), std::ref(idle_counts_)),
                node.settings.metrics.sample_us(), node.settings.metrics.series_max) {

@@ -7,9 +7,11 @@
 #include "base/hash.h"
 #include "base/message_content.h"
 #include "base/text.h"
+#include "broker/encryption_keys.h"
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/state/erasure_reads.h"
 #include "broker/query/store_scan.h"
+#include "crypto/payload_cipher.h"
 #include "qlog/format/record.h"
 #include "store/typed/backlog.h"
 
@@ -31,7 +33,11 @@ void TimerFiring::scheduled(std::int64_t due_us) {
 }
 
 std::optional<std::string> TimerFiring::warning() const {
-  if (!holding_) return std::nullopt;
+  const Hold hold = hold_;
+  if (hold == Hold::none) return std::nullopt;
+  if (hold == Hold::key)
+    return "timers that were scheduled before their queue was encrypted wait until the leader can encrypt "
+           "them; give it the QUEEN_ENCRYPTION_KEY that is in use";
   return "timers of mirrored queues wait until the sink has read from its bucket the erasures since the "
          "restored backup; start the sink, or delete the row `erasures` in the KV namespace queen-s3 to fire "
          "them anyway";
@@ -40,7 +46,8 @@ std::optional<std::string> TimerFiring::warning() const {
 Task<void> TimerFiring::run(Job& job) {
   if (settings_.tick_us == 0) co_return;
   job_ = &job;
-  holding_ = false;
+  hold_ = Hold::none;
+  const EncryptionKeys keys(deps_.cipher, deps_.state);
   // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
   WaitingTimers waiting;
@@ -51,12 +58,18 @@ Task<void> TimerFiring::run(Job& job) {
     const bool starting = deps_.clock.mono_us() < erasures_until_us;
     waiting.scheduled(scheduled_us_.exchange(store::kNever));
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
-                               starting ? deps_.node_started_at_us : 0, &waiting, bounds_);
+                               starting ? deps_.node_started_at_us : 0, &waiting, bounds_,
+                               keys.active() ? keys.cipher() : nullptr);
+    if (due.lacks_key && keys.cipher() != nullptr) {
+      const Uuid request_id = make_uuid_v7(deps_.clock.wall_us(), deps_.random);
+      const auto activated = co_await job.wait(keys.activate(submit_, request_id));
+      if (!activated) job.fail("a command failed: " + std::string(name_of(activated.error().code)));
+    }
+
     if (due.tenants.empty()) {
       constexpr std::int64_t kRestPerHeldTimerUs = 2;  // because every step reads them again
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
-      if (!starting && !holding_.exchange(due.held > 0) && due.held > 0)
-        deps_.log.warn("timers_held", {{"reason", *warning()}});
+      if (!starting) note_hold(due);
       continue;
     }
     std::vector<OutcomeTask> step;
@@ -67,6 +80,13 @@ Task<void> TimerFiring::run(Job& job) {
     const auto responses = co_await job.wait(when_all(std::move(step)));
     for (const auto& response : responses) progressed |= record(job, response);
   }
+}
+
+void TimerFiring::note_hold(const DueTimers& due) {
+  const Hold reason = due.lacks_key ? Hold::key : Hold::erasures;
+  const Hold hold = due.held > 0 ? reason : Hold::none;
+  if (hold_.exchange(hold) != hold && hold != Hold::none)
+    deps_.log.warn("timers_held", {{"reason", *warning()}});
 }
 
 // Returns true if a timer was removed or rescheduled. The failure of a whole command is caused by the node,
@@ -99,9 +119,12 @@ class Step {
         entry_bytes_max_(entry_bytes_max),
         bytes_max_(std::min(bounds.timer_fire_bytes.get(), entry_bytes_max)) {}
 
-  // Returns false if the timer does not fit in this step.
-  bool add(store::TimerKey name, const store::TimerRow& row) {
-    const std::string message = row.raw ? raw_message(row.payload) : std::string(row.payload);
+  // Returns false if the timer does not fit in this step. `cipher` is null unless the queue is encrypted.
+  bool add(store::TimerKey name, store::TimerRow row, const crypto::PayloadCipher* cipher) {
+    std::string message = row.raw ? raw_message(row.payload) : std::string(row.payload);
+    if (cipher != nullptr && !std::exchange(row.encrypted, true))
+      message = cipher->encrypt({crypto::Purpose::payload, name.tenant}, message);
+
     const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
                                  row.producer_sub.value_or(std::string()).size();
     if (count_ > 0 && weight_ + weight > bytes_max_) return false;
@@ -112,6 +135,7 @@ class Step {
     auto& frame_ends = fire.push.batches[batch.index].frame_ends;
     const auto item = static_cast<std::uint32_t>(frame_ends.size());
     append(batch, row, message);
+    fire.push.batches[batch.index].encrypted &= row.encrypted;
     auto& times = fire.push.batches[batch.index].times;
     if (row.encrypted) times.reset();
     if (times) times->add(MessageContent::of(message).timestamp_ms);
@@ -162,7 +186,7 @@ class Step {
       machine::PushBatch& batch = batches.emplace_back();
       batch.queue = name.queue;
       batch.partition = partition;
-      batch.encrypted = true;  // encryption was decided when the timer was scheduled
+      batch.encrypted = true;  // until a timer is not
       batch.times.emplace();
     }
     return at->second;
@@ -194,16 +218,19 @@ struct DueSearch {
   using QueueName = WaitingTimers::QueueName;
   // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
   struct QueueState {
-    bool lacks_erasures = false;
+    bool is_held = false;
     std::int64_t room = 0;
+    bool encrypts = false;
   };
 
   const store::SharedStore& rows;
   const std::int64_t now_us, restored_at;
   WaitingTimers& waiting;
+  const crypto::PayloadCipher* const cipher;
   Step step;
   std::map<QueueName, QueueState> states = {};
   std::int64_t held = 0;
+  bool lacks_key = false;
 
   DueTimers run() {
     // The clock may have been set back.
@@ -213,15 +240,17 @@ struct DueSearch {
       at = has_room && !scan(at->second, &at->first) ? waiting.queues.erase(at) : std::next(at);
     }
     scan(waiting.others_from_us, nullptr);
-    return {step.take().tenants, held};
+    return {.tenants = step.take().tenants, .held = held, .lacks_key = lacks_key};
   }
 
   QueueState& state_of(const store::View& view, const QueueName& name) {
     const auto [at, fresh] = states.try_emplace(name);
     if (!fresh) return at->second;
     const auto backlog = store::bounded_backlog(view, name.first, name.second);
-    return at->second = {may_lack_erasures(view, name.first, name.second, restored_at),
-                         backlog ? backlog->room() : INT64_MAX};
+    const store::Queue* queue = view.find_queue(name.first, name.second);
+    return at->second = {.is_held = may_lack_erasures(view, name.first, name.second, restored_at),
+                         .room = backlog ? backlog->room() : INT64_MAX,
+                         .encrypts = queue != nullptr && queue->row && queue->row->encryption_enabled};
   }
 
   // Takes the due timers of `only`, or if that is null, of the queues that do not wait. Advances `from_us` to
@@ -237,7 +266,7 @@ struct DueSearch {
       if (only != nullptr ? queue != *only : waiting.queues.contains(queue)) return true;
       found = true;
       QueueState& state = state_of(view, queue);
-      if (state.lacks_erasures) {
+      if (state.is_held) {
         ++held;
         return true;
       }
@@ -248,7 +277,12 @@ struct DueSearch {
       store::TimerKey name{std::move(queue.first), std::move(queue.second), std::move(due.timer)};
       auto row = store::kTimers.get(view, name);
       INVARIANT(row.has_value(), "a timers_due row has no timer");
-      return step.add(std::move(name), *std::move(row));
+      if (state.encrypts && !row->encrypted && cipher == nullptr) {
+        state.is_held = lacks_key = true;
+        ++held;
+        return true;
+      }
+      return step.add(std::move(name), *std::move(row), state.encrypts ? cipher : nullptr);
     });
     return found;
   }
@@ -267,11 +301,15 @@ void WaitingTimers::scheduled(std::int64_t due_us) {
 
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at, WaitingTimers* waiting,
-                     const Bounds& bounds) {
+                     const Bounds& bounds, const crypto::PayloadCipher* cipher) {
   WaitingTimers none;
-  return DueSearch{store, now_us, restored_at, waiting != nullptr ? *waiting : none,
-                   Step(settings, entry_bytes_max, bounds)}
-      .run();
+  DueSearch search{.rows = store,
+                   .now_us = now_us,
+                   .restored_at = restored_at,
+                   .waiting = waiting != nullptr ? *waiting : none,
+                   .cipher = cipher,
+                   .step = Step(settings, entry_bytes_max, bounds)};
+  return search.run();
 }
 
 }  // namespace queen::broker

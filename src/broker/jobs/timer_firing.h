@@ -24,6 +24,7 @@ struct DueTimers {
   };
   std::vector<TenantTimers> tenants;  // one command per tenant, ordered by earliest timer
   std::int64_t held = 0;              // due timers that were passed over
+  bool lacks_key = false;             // some of them because they must be encrypted
 };
 
 // Where the searches for due timers resume, so that those of a full queue are not read again in every step.
@@ -40,10 +41,12 @@ struct WaitingTimers {
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings`, `bounds` and
 // `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
 // queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would be
-// delivered. A queue with a maxSize gets as many timers as it has room for.
+// delivered. A queue with a maxSize gets as many timers as it has room for. A plaintext timer of a queue that
+// has since been encrypted is encrypted with `cipher`; if that is null, the rest of its queue is passed over.
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
-                     WaitingTimers* waiting = nullptr, const Bounds& bounds = kDefaultBounds);
+                     WaitingTimers* waiting = nullptr, const Bounds& bounds = kDefaultBounds,
+                     const crypto::PayloadCipher* cipher = nullptr);
 
 // Returns a timer's raw payload as JSON: `{"_raw_b64":"…"}`.
 std::string raw_message(BytesView payload);
@@ -58,7 +61,8 @@ class TimerFiring {
     Random& random;
     std::function<std::int64_t()> lead_us;  // log time minus wall time
     Logger log;
-    std::int64_t node_started_at_us = 0;  // wall time
+    std::int64_t node_started_at_us = 0;            // wall time
+    const crypto::PayloadCipher* cipher = nullptr;  // null on a node without a key
   };
   TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max,
               const Bounds& bounds = kDefaultBounds);
@@ -69,7 +73,10 @@ class TimerFiring {
   std::optional<std::string> warning() const;
 
  private:
+  enum class Hold : std::uint8_t { none, erasures, key };
+
   std::int64_t now_us() const { return deps_.clock.wall_us() + deps_.lead_us(); }
+  void note_hold(const DueTimers& due);
   bool record(Job& job, const RequestResult<machine::Outcome>& response);
 
   Submit submit_;
@@ -78,7 +85,7 @@ class TimerFiring {
   const std::uint64_t entry_bytes_max_;
   const Bounds& bounds_;
   std::atomic<Job*> job_{nullptr};
-  std::atomic<bool> holding_{false};
+  std::atomic<Hold> hold_{Hold::none};
   std::atomic<std::int64_t> scheduled_us_{store::kNever};  // the earliest due time since the last step
   std::int64_t retry_at_ = 0;
   ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success

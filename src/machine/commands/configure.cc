@@ -172,6 +172,26 @@ std::optional<RequestError> check_allows_compacted(const store::View& view, cons
                       "records; set cleanup.policy=delete, and let retention or DeleteRecords remove them"};
 }
 
+// Nothing is appended to an encrypted queue as plaintext. The commit of a Kafka transaction only moves what
+// was staged, and must not fail, because its client may already have recorded it as done.
+std::optional<RequestError> check_nothing_staged(const store::View& view, const store::Queue& queue) {
+  bool staged = false;
+  view.scan(Keyspace::staged, store::kStaged.prefix(queue.tenant, ""), {},
+            [&](BytesView key, BytesView value) {
+              if (store::staged_topic(value) != queue.name) return true;
+              const store::StagedRow row = store::kStaged.get(view, store::Encoded{key}).value();
+              staged = row.topic_id == queue.row->uuid && !row.appends.empty();
+              return !staged;
+            });
+  if (!staged) return std::nullopt;
+  return RequestError{
+      ErrorCode::conflict,
+      fmt::format("encryptionEnabled cannot be turned on while an open Kafka transaction has "
+                  "records for {}, which would be stored as plaintext; stop its transactional "
+                  "producers, and retry when their transactions have ended",
+                  queue.name)};
+}
+
 }  // namespace
 
 RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
@@ -199,6 +219,8 @@ RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
   if (old) {
     const store::Queue& queue = *cycle.view.find_queue(command.tenant, configure.queue);
     if (auto error = check_allows_compacted(cycle.view, queue, row)) return *std::move(error);
+    if (row.encryption_enabled && !old->encryption_enabled)
+      if (auto error = check_nothing_staged(cycle.view, queue)) return *std::move(error);
   }
   if (old) keep_history_times(row, *old, cycle.now);
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});

@@ -84,7 +84,7 @@ class TimerFirePlanner {
     for (const TimerFireCommand::Timer& timer : fire_.timers) {
       auto row = store::kTimers.get(cycle_.view, {command_.tenant, timer.queue, timer.key});
       if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax ||
-          !take_room(timer.queue)) {
+          lacks_encryption(timer, *row) || !take_room(timer.queue)) {
         ++out_.skipped;
         continue;
       }
@@ -105,6 +105,13 @@ class TimerFirePlanner {
       due.item = item_at[due.batch][due.item];
       due.batch = batch_at[due.batch];
     }
+  }
+
+  // Encryption was turned on after the timer had been read. It is encrypted when it is read again.
+  bool lacks_encryption(const TimerFireCommand::Timer& timer, const store::TimerRow& row) const {
+    if (row.encrypted || fire_.push.batches[timer.batch].encrypted) return false;
+    const store::QueueRow* queue = queue_row(cycle_.view, command_.tenant, timer.queue);
+    return queue != nullptr && queue->encryption_enabled;
   }
 
   // Returns false if the queue's maxSize leaves no room for another timer, which then stays as it is.
@@ -137,7 +144,7 @@ class TimerFirePlanner {
     PushBatch& batch = push_.batches.emplace_back();
     batch.queue = from.queue;
     batch.partition = from.partition;
-    batch.encrypted = true;  // encryption was checked when the timer was scheduled
+    batch.encrypted = true;  // lacks_encryption() has checked each timer
     batch.times = from.times;
     std::uint32_t begin = 0;
     Bytes hashes, frames;
