@@ -37,6 +37,7 @@ queen_add_module(cli
   lake/report.cc
   lake/restore/restore.cc
   lake/restore/target.cc
+  lake/restore/target_log.cc
   lake/show.cc
   lake/table/check.cc
   lake/table/files.cc

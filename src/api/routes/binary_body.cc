@@ -10,7 +10,7 @@
 namespace queen::api {
 namespace {
 
-constexpr unsigned kCompressed = 1, kCountsOnly = 2, kWithIds = 4, kFramed = 8;
+constexpr unsigned kCompressed = 1, kCountsOnly = 2, kWithIds = 4, kFramed = 8, kVerbatim = 16;
 class BinaryBodyParser {
  public:
   static constexpr std::size_t kMagicBytes = 4;
@@ -38,7 +38,8 @@ class BinaryBodyParser {
     if (in.left() > kPushBodyBytesMax) return too_large("bytes", kPushBodyBytesMax);
     const bool transaction = is_binary_transaction(in.take(kMagicBytes));
     flags_ = in.le<std::uint8_t>();
-    const unsigned allowed = transaction ? kCountsOnly : kCompressed | kCountsOnly | kWithIds | kFramed;
+    const unsigned allowed =
+        transaction ? kCountsOnly | kVerbatim : kCompressed | kCountsOnly | kWithIds | kFramed;
     if ((flags_ & ~allowed) != 0)
       return reject(
           bad_body(fmt::format("flags {:#x} are not supported; use only the bits {:#x}", flags_, allowed)));
@@ -109,16 +110,22 @@ class BinaryBodyParser {
       return reject(
           bad_body(fmt::format("the payload of message {} must be one UTF-8 JSON value of at most {} levels",
                                out_.items.size(), kNestingMax)));
-    item.null_payload = value->is_null();
-    if (!item.null_payload) item.payload = value->text;
+    item.payload = stored_json(payload, *value);
+    item.null_payload = item.payload.empty();
     out_.items.push_back(item);
   }
 
-  // It is stored as it is, so it must be what a JSON push would have stored.
+  // Returns what is stored of `json`, which has `value`: nothing for null.
+  std::string_view stored_json(std::string_view json, const JsonValue& value) const {
+    const std::string_view text = (flags_ & kVerbatim) != 0 ? json : value.text;
+    return text == "null" ? std::string_view() : text;
+  }
+
+  // It is stored as it is, so its value must be in the stored form.
   void add_extended(broker::PushItem item, BytesView payload) {
     const auto content = MessageContent::decode(payload);
     const auto value = body_value(content ? content->json() : "");
-    if (!value || (!content->binary && content->value != (value->is_null() ? "" : value->text)))
+    if (!value || (!content->binary && content->value != stored_json(content->json(), *value)))
       return reject(
           bad_body(fmt::format("the extended payload of message {} is malformed", out_.items.size())));
     if (auto error = wire::check_limits(*content)) return reject(*std::move(error));

@@ -4,7 +4,9 @@
 #include <zstd.h>
 
 #include <algorithm>
+#include <ranges>
 
+#include "base/append_ids.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/ids.h"
@@ -55,26 +57,17 @@ std::string describe_record(std::uint64_t window, std::string_view partition, st
   return fmt::format("offset {} of partition {} in window {}", offset, json_string(partition), window);
 }
 
-// Returns `head` and one push operation as a binary transaction (docs/formats/wire.md).
-std::string binary_transaction(std::string_view head, const JsonView& push, BytesView payload) {
-  SystemRandom random;
-  Bytes frame(1, '\0');
-  frame += make_uuid_v7(SystemClock().wall_us(), random).view();
-  append_sized16(frame, push["transactionId"].text());
-  frame += payload;
+// Appends a group of one message to a binary transaction (docs/formats/wire.md).
+void append_group_of_one(Bytes& body, std::string_view queue, std::string_view partition, BytesView frame) {
   Bytes frames;
   append_sized32(frames, frame);
   Bytes compressed(ZSTD_compressBound(frames.size()), '\0');
   compressed.resize(ZSTD_compress(compressed.data(), compressed.size(), frames.data(), frames.size(), 1));
 
-  Bytes body("QTB1\0", 5);
-  append_sized32(body, head);
-  append_le<std::uint32_t>(body, 1);  // groups
-  append_sized16(body, push["queue"].text());
-  append_sized16(body, push["partition"].text());
-  append_le<std::uint32_t>(body, 1);  // messages
+  append_sized16(body, queue);
+  append_sized16(body, partition);
+  append_le<std::uint32_t>(body, 1);
   append_sized32(body, compressed);
-  return body;
 }
 
 Outcome taken_over() {
@@ -91,6 +84,8 @@ Expected<bool> TargetQueue::load(std::string_view source) {
   if (!queue) return queue.error();
   if (queue->status == 404) return false;
   if (!queue->ok()) return failure_of(*queue);
+  deduplicates_ = JsonView(queue->body)["options.dedupWindowSeconds"].integer() > 0;
+
   const std::string identity =
       fmt::format("{} {} {}", source, json_string(queue_), JsonView(queue->body)["createdAt"].text());
   key_ = hex_lower(xxh3_128(identity).view());
@@ -129,15 +124,38 @@ std::string TargetQueue::body_of(std::size_t records, const RestoreCursor& next)
   return body;
 }
 
+std::string TargetQueue::binary_body_of(std::size_t records, const RestoreCursor& next, bool verbatim) const {
+  constexpr char kVerbatimFlag = 16;  // release 0.2 refuses it
+  Bytes body = "QTB1";
+  body += verbatim ? kVerbatimFlag : '\0';
+  append_sized32(body, body_of(0, next));
+  append_le(body, static_cast<std::uint32_t>(records));
+
+  // The message ids ascend, like those of a stored batch.
+  SystemRandom random;
+  const Uuid first_id = make_uuid_v7(SystemClock().wall_us(), random);
+  const auto id_bytes = AppendIds::of_batch(first_id, static_cast<std::uint32_t>(records));
+  const AppendIds ids{{id_bytes.data(), id_bytes.size()}};
+  for (std::size_t i = 0; i < records; ++i) {
+    Bytes frame(1, '\0');
+    frame += ids.id_at(i).view();
+    append_sized16(frame, pending_[i].transaction_id);
+    frame += pending_[i].payload;
+    append_group_of_one(body, queue_, pending_[i].partition, frame);
+  }
+  return body;
+}
+
 Expected<TargetQueue::Commit> TargetQueue::commit(std::size_t records, const RestoreCursor& next) {
   Request request{.method = "POST",
                   .path = "/api/v1/transaction",
                   .body = body_of(records, next),
                   .retry = Retry::idempotent};
-  // A JSON transaction adds three levels of its own, so it cannot hold the deepest payloads that a push can.
-  if (records == 1 && !is_json(request.body)) {
-    request.body =
-        binary_transaction(body_of(0, next), JsonView(pending_.front().operation), pending_.front().payload);
+  // A JSON transaction drops the white space around a value. It also adds three levels of its own, so it
+  // cannot hold the deepest payloads that a push can.
+  const bool verbatim = std::ranges::any_of(pending_ | std::views::take(records), &Pending::has_outer_space);
+  if (verbatim || (records == 1 && !is_json(request.body))) {
+    request.body = binary_body_of(records, next, verbatim);
     request.content_type = "application/x-queen-push";
   }
   const auto response = client_.send(request);
@@ -185,11 +203,22 @@ Outcome TargetQueue::save(const RestoreCursor& next) {
 
 Outcome TargetQueue::add(LakePosition position, const lake::ReadRecord& record) {
   const MessageContent content = record.content();
+  const JsonView value(content.json());
   // The payload is copied into the request, where anything but one JSON value could add operations.
-  if (trim(content.json()) != "null" && JsonView(content.json()).is_null())
+  if (trim(content.json()) != "null" && value.is_null())
     return {Exit::damaged, fmt::format("the payload at {} is not JSON",
                                        describe_record(position.window, record.partition, record.offset))};
-  Pending pending{position, record.partition, record.offset, {}, record.payload.value_or("null")};
+  Expected<bool> is_in_target = false;
+  if (deduplicates_ || on_duplicate_ == OnDuplicate::skip) is_in_target = log_.has(record);
+  if (!is_in_target) return is_in_target.error();
+
+  Pending pending{.position = position,
+                  .partition = record.partition,
+                  .transaction_id = record.transaction_id,
+                  .offset = record.offset,
+                  .payload = record.payload.value_or("null"),
+                  .has_outer_space = value.json() != content.json(),
+                  .is_in_target = *is_in_target};
   JsonWriter out(pending.operation);
   out.open('{').name("type").text("push").name("queue").text(queue_).name("partition").text(record.partition);
   out.name("transactionId").text(record.transaction_id).name("payload");
@@ -227,7 +256,12 @@ Outcome TargetQueue::flush() {
 
 // A rejection does not say which record caused it, so the batch is halved until it is that record alone.
 Outcome TargetQueue::write_batch() {
-  const std::size_t records = std::min(batch_records_, pending_.size());
+  const bool is_in_target = pending_.front().is_in_target;
+  const auto run_end = std::ranges::find(pending_, !is_in_target, &Pending::is_in_target);
+  const auto run = static_cast<std::size_t>(run_end - pending_.begin());
+  if (is_in_target) return handle_duplicates(run);
+
+  const std::size_t records = std::min(batch_records_, run);
   RestoreCursor next = *cursor_;
   next.next = pending_[records - 1].after();
   next.restored += records;
@@ -238,7 +272,7 @@ Outcome TargetQueue::write_batch() {
   batch_records_ = std::clamp<std::size_t>(stored ? batch_records_ * 2 : records / 2, 1, kBatchRecordsMax);
   if (stored || records > 1) return {};
   const Pending& record = pending_.front();
-  if (*committed == Commit::duplicate) return handle_duplicate(record);
+  if (*committed == Commit::duplicate) return handle_duplicates(1);
   return {
       Exit::user,
       fmt::format(
@@ -249,11 +283,12 @@ Outcome TargetQueue::write_batch() {
 
 // The broker checks for duplicates before it checks the cursor, so this may be a record that this or another
 // run has just stored. Writing the cursor finds that out.
-Outcome TargetQueue::handle_duplicate(const Pending& record) {
+Outcome TargetQueue::handle_duplicates(std::size_t records) {
+  const Pending& record = pending_.front();
   RestoreCursor next = *cursor_;
   if (on_duplicate_ == OnDuplicate::skip) {
-    next.next = record.after();
-    ++next.skipped;
+    next.next = pending_[records - 1].after();
+    next.skipped += records;
   }
   if (Outcome saved = save(next); !saved.ok() || record.position < cursor_->next) return saved;
   return {Exit::user,

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "cli/framework/http_client.h"
+#include "cli/lake/restore/target_log.h"
 #include "lake/record_reader.h"
 
 namespace queen::cli {
@@ -33,7 +34,7 @@ struct RestoreCursor {
   std::string inventory = {};               // that `next` counts records in; compaction changes their order
 };
 
-// What to do with a record whose transaction id the target partition remembers.
+// What to do with a record whose transaction id the target partition remembers, or that TargetLog finds.
 enum class OnDuplicate : bool { stop, skip };
 
 // Every call blocks. Errors are those of HttpClient, unless noted. Not thread-safe.
@@ -63,10 +64,12 @@ class TargetQueue {
 
   struct Pending {
     LakePosition position;
-    std::string partition;
+    std::string partition, transaction_id;
     std::uint64_t offset = 0;
-    std::string operation;  // JSON
+    std::string operation = {};  // JSON
     Bytes payload;
+    bool has_outer_space = false;  // around its JSON value
+    bool is_in_target = false;     // so it is not sent
     LakePosition after() const { return {position.window, position.record + 1}; }
   };
   // After `stored`, cursor_ is the one that this run wrote last, possibly by a request whose response was
@@ -74,17 +77,20 @@ class TargetQueue {
   enum class Commit : std::uint8_t { stored, taken_over, duplicate, rejected };
 
   std::string body_of(std::size_t records, const RestoreCursor& next) const;
+  std::string binary_body_of(std::size_t records, const RestoreCursor& next, bool verbatim) const;
   Expected<Commit> commit(std::size_t records, const RestoreCursor& next);
   Outcome adopt(std::string_view row);
   Outcome save(const RestoreCursor& next);
   Outcome flush();
   Outcome write_batch();
-  Outcome handle_duplicate(const Pending& record);
+  Outcome handle_duplicates(std::size_t records);
 
   HttpClient& client_;
   const std::string queue_;
   const OnDuplicate on_duplicate_;
   const std::string run_;  // unique to this object
+  TargetLog log_{client_, queue_};
+  bool deduplicates_ = false;  // the queue has a deduplication window
   std::string key_;
   std::int64_t version_ = 0;  // of the cursor's row; 0 if there is none
   std::optional<RestoreCursor> cursor_;
