@@ -186,7 +186,7 @@ TEST_F(DueTimersTest, FramePreservesTimerFields) {
   EXPECT_TRUE(frames[1].null_payload);
   EXPECT_FALSE(frames[2].null_payload);
   EXPECT_EQ(frames[2].payload, R"({"_raw_b64":"bnVsbA=="})");
-  EXPECT_TRUE(batch.encrypted);
+  EXPECT_FALSE(batch.encrypted) << "two of its timers are not";
 }
 
 TEST_F(DueTimersTest, LastAttemptCarriesDeadLetterPayload) {

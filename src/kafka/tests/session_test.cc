@@ -58,6 +58,77 @@ TEST_F(KafkaSession, ProduceWithoutAcksClosesTheConnectionAfterAnError) {
   EXPECT_TRUE(client_.closed);
 }
 
+// The topic `t` has a maxSize and is full.
+class KafkaFullTopic : public KafkaSession {
+ protected:
+  KafkaFullTopic() {
+    set_max_size("2");
+    node_.call(produce_);
+    waiting_.timeout_ms = 5000;
+  }
+
+  void set_max_size(const char* size) {
+    constexpr std::int8_t kTopicResource = 2;
+    const AlterConfigsRequest request{{{kTopicResource, "t", {{"queen.max.size", size}}}}};
+    EXPECT_EQ(node_.call(request).responses.at(0).error_code, Code::none);
+  }
+  produce_response::PartitionProduceResponse result(std::size_t response, std::size_t topic = 0) const {
+    const auto read = read_response<ProduceRequest>(client_.responses.at(response)).value();
+    return read.responses.at(topic).partition_responses.at(0);
+  }
+
+  ProduceRequest waiting_ = produce_;
+};
+
+TEST_F(KafkaFullTopic, BatchesWaitForRoomInTheirOrder) {
+  for (int i = 0; i < 2; ++i) client_.request(waiting_);
+  node_.run_for(kSecondUs);
+  EXPECT_TRUE(client_.responses.empty());
+  EXPECT_TRUE(client_.session->holds_back());
+
+  set_max_size("100");
+  node_.run_for(100 * kMsUs);
+  EXPECT_EQ(result(0).base_offset, 2);
+  EXPECT_EQ(result(1).base_offset, 4);
+  EXPECT_FALSE(client_.session->holds_back());
+}
+
+TEST_F(KafkaFullTopic, ABatchIsRefusedAtItsTimeoutAndTheOthersOfItsRequestAreStoredOnce) {
+  node_.create_topic("other", 1);
+  waiting_.topic_data.push_back({"other", {{0, batch_}}});
+  waiting_.topic_data.push_back({"t", {{1, batch_}}});
+  client_.request(waiting_);
+  node_.run_for(kSecondUs);
+  set_max_size("3");  // for one more batch
+  node_.run_for(3 * kSecondUs);
+  EXPECT_TRUE(client_.responses.empty());
+
+  node_.run_for(2 * kSecondUs);
+  EXPECT_EQ(result(0, 0).base_offset, 2);
+  EXPECT_EQ(result(0, 1).base_offset, 0);
+  EXPECT_EQ(result(0, 2).error_code, Code::not_enough_replicas);
+  EXPECT_EQ(node_.call(produce_request_for("other", batch_)).responses[0].partition_responses[0].base_offset,
+            2);
+}
+
+TEST_F(KafkaFullTopic, NothingOvertakesABatchWhoseConnectionCloses) {
+  for (int i = 0; i < 2; ++i) client_.request(waiting_);
+  node_.run_for(kSecondUs);
+  client_.session->disconnect();
+  set_max_size("100");
+  node_.run_for(kSecondUs);
+  EXPECT_EQ(fetch(fetch_from(0)).high_watermark, 2);
+}
+
+TEST_F(KafkaFullTopic, AnIdempotentBatchIsRefusedAtOnce) {
+  const auto producer = node_.call(InitProducerIdRequest{std::nullopt});
+  const Bytes batch = batch_of({{"1"}}, {producer.producer_id, producer.producer_epoch, 0});
+  waiting_.topic_data = {{"t", {{0, batch}}}};
+  client_.request(waiting_);
+  node_.run_for(kSecondUs);
+  EXPECT_EQ(result(0).error_code, Code::not_enough_replicas);
+}
+
 TEST_F(KafkaSession, AClientThatDoesNotReadHoldsOneResponse) {
   client_.reads = false;
   for (int i = 0; i < 3; ++i) client_.request(fetch_from(0));

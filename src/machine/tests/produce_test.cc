@@ -1,6 +1,7 @@
 // Tests Kafka topics, sequence numbers and transactions in the planner.
 #include <gtest/gtest.h>
 
+#include "machine/model/erasures.h"
 #include "machine/model/retention_policy.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/topic.h"
@@ -62,6 +63,11 @@ class Kafka : public ::testing::Test {
     node.now += us;
     node.one<GarbageOutcome>(GarbageCommand{});
   }
+  void restore() {
+    node.now += kSecond;
+    node.run({node.command(FlagCommand{std::string(kRestoredAtFlag), store::encode_i64_row(node.now)})});
+    node.now += kSecond;
+  }
 
   Node node;
   std::string id;
@@ -97,6 +103,48 @@ TEST_F(Kafka, AProducerGoesOnAfterItsRowHasExpiredAndItsSequenceWraps) {
   EXPECT_EQ(node.store.rows(Keyspace::sequences), 0U);
   EXPECT_EQ(produce(INT32_MAX).offset, 2);
   EXPECT_EQ(produce(1).offset, 4);
+}
+
+TEST_F(Kafka, OnlyTheFirstBatchAfterARestoreMaySkipAhead) {
+  step(Step::init);
+  produce(0);
+  produce(2);
+  restore();
+
+  EXPECT_EQ(produce(2).offset, 2) << "a repetition";
+  EXPECT_EQ(produce(1).code, out_of_order_sequence_number);
+  EXPECT_EQ(produce(10).offset, 4);
+  EXPECT_EQ(produce(14).code, out_of_order_sequence_number);
+}
+
+TEST_F(Kafka, AfterARestoreOnlyTheProducersOfTheOldBrokerMayStartAnywhere) {
+  restore();
+  const store::Producer of_old_broker{node.now, 0};  // which was still running
+  node.now += kSecond;
+
+  step(Step::init);
+  EXPECT_EQ(produce(10).code, out_of_order_sequence_number);
+  producer = of_old_broker;
+  EXPECT_EQ(produce(10).offset, 0);
+}
+
+TEST_F(Kafka, ABatchThatAFullTopicRefusesAfterARestoreIsNotOvertaken) {
+  step(Step::init);
+  produce(0);
+  node.configure({{"maxSize", 1}});
+  restore();
+
+  EXPECT_EQ(produce(10).code, not_enough_replicas);
+  node.configure({{"maxSize", 0}});
+  EXPECT_EQ(produce(12).code, out_of_order_sequence_number);
+  EXPECT_EQ(produce(10).offset, 2);
+}
+
+TEST_F(Kafka, ATransactionThatLostBatchesInARestoreCannotGoOn) {
+  begin();
+  produce(0);
+  restore();
+  EXPECT_EQ(produce(4).code, out_of_order_sequence_number);
 }
 
 TEST_F(Kafka, ARecreatedTopicHasANewIdAndNoDuplicates) {

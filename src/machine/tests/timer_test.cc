@@ -355,7 +355,7 @@ TEST_F(Timers, BackOffWithoutDeadLetterPayload) {
   EXPECT_TRUE(row("k"));
 }
 
-TEST_F(Timers, EncryptedQueueRejectsPlaintextButFiresEarlierTimers) {
+TEST_F(Timers, EncryptedQueueRejectsPlaintextAndFiresEarlierTimersOnlyEncrypted) {
   schedule("before", 0);
   node.configure({{"encryptionEnabled", 1}});
   const std::size_t entries = node.entries.size();
@@ -366,7 +366,11 @@ TEST_F(Timers, EncryptedQueueRejectsPlaintextButFiresEarlierTimers) {
   encrypted.encrypted = true;
   EXPECT_EQ(run({encrypted})[0].status, Status::scheduled);
   pass(1);
-  EXPECT_EQ(fire({"before", "encrypted"}).fired, 2U);
+  EXPECT_EQ(fire({"before", "encrypted"}).fired, 1U);
+
+  TimerFireCommand again = fire_of({"before"});
+  again.push.batches.at(0).encrypted = true;
+  EXPECT_EQ(node.one<TimerFireOutcome>(again).fired, 1U);
 }
 
 TEST_F(Timers, AreScopedToTenant) {

@@ -1,8 +1,9 @@
 """The queue option maxSize, with librdkafka."""
 
+import pytest
 from confluent_kafka import KafkaError, Producer, TopicPartition
 
-from kafka_support import poll
+from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from waiting import wait_until
 
 
@@ -23,10 +24,46 @@ def test_an_idempotent_producer_waits_for_committed_offsets_and_keeps_its_order(
         for committed in range(0, 40, 10):
             received += poll(consumer, 10)
             assert consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1] <= committed + 11  # the last batch may exceed it
-            assert queen_kafka.produce(topic, [{"value": "x"}], {"retries": 0}) == ["NOT_ENOUGH_REPLICAS"]
+            assert queen_kafka.produce(topic, [{"value": "x"}], {"retries": 0, "request.timeout.ms": 50}) == ["NOT_ENOUGH_REPLICAS"]
             consumer.commit(offsets=[TopicPartition(topic, 0, committed + 10)], asynchronous=False)
     assert producer.flush(60) == 0 and errors == [None] * 40
     assert [int(message.value()) for message in received] == list(range(40))
+
+
+@pytest.mark.parametrize("acks", ["all", "0"])
+def test_a_producer_without_idempotence_is_held_back_and_keeps_its_order(queen_kafka, acks):
+    """Without retries, a refused batch would be missing."""
+    topic, broker, received = bounded_topic(queen_kafka, 4), queen_kafka.queen, []
+    producer = Producer({**queen_kafka.options, "acks": acks, "retries": 0, "batch.num.messages": 1, "linger.ms": 0})
+    for number in range(40):
+        producer.produce(topic, str(number))
+    wait_until(lambda: len(broker.fetch_all(topic, "0")) == 4)
+    assert queen_kafka.produce(queen_kafka.topic(), [{"value": "another connection"}]) == [0]
+
+    def consume() -> int:
+        if popped := broker.pop(topic, batch=3):
+            received.extend(message["data"] for message in popped["messages"])
+            broker.ack_all(popped)
+        return len(received)
+
+    wait_until(consume, lambda count: count == 40, seconds=20)
+    assert received == list(range(40))
+
+
+def test_the_requests_behind_a_waiting_batch_take_no_memory(make_broker):
+    """Together they exceed the budget, so reading them would end the connection or stall other clients."""
+    broker = make_broker(**kafka_env(QUEEN_HTTP_BODY_BUDGET_MB="8")).start()
+    kafka, errors = Kafka(bootstrap_of(broker), broker), []
+    topic = bounded_topic(kafka, 1)
+    producer = Producer({**kafka.options, "retries": 0, "batch.num.messages": 1, "linger.ms": 0})
+    for _ in range(16):
+        producer.produce(topic, b"x" * 900_000, on_delivery=lambda error, _: errors.append(error))
+    producer.flush(0.5)
+
+    broker.push([{"queue": "other", "payload": "x" * 2_000_000}])
+    broker.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 0}}).raise_for_status()
+    assert producer.flush(60) == 0
+    assert errors == [None] * 16
 
 
 def test_a_transaction_is_judged_at_produce(queen_kafka):

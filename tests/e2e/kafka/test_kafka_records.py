@@ -14,6 +14,7 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 from cluster import Cluster
 from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
+from erasures import erase
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from test_kafka_transactions import begin
 from waiting import wait_until
@@ -77,6 +78,21 @@ def test_a_keyed_topic_has_a_partition_for_each_key_and_no_offsets(queen_kafka):
         assert [record["payload"] for record in queen_kafka.queen.fetch_all(topic, name)] == [0, 1]
     assert queen_kafka.read(topic, 1)[0].error().name() == "TOPIC_EXCEPTION"
     assert "use a share consumer" in queen_kafka.queen.log()
+
+
+def test_a_key_that_is_spelled_like_the_name_of_another_has_its_own_partition(queen_kafka):
+    broker, long = queen_kafka.queen, b"k" * 500
+    topic = queen_kafka.topic(name="orders", config={"queen.partitioning": "key"})
+    hashed = "xxh3:" + xxhash.xxh3_128_hexdigest(long)
+    names = {b"\xff": "hex:ff", b"": "hex:", long: hashed, b"hex:text": "hex:text"}
+    names |= {key.encode(): "hex:" + key.encode().hex() for key in ("hex:ff", "hex:6865783a6666", "hex:", hashed)}
+    # The second time, the partitions exist.
+    for number in range(2):
+        queen_kafka.produce(topic, [{"key": key, "value": b"%d" % number} for key in names])
+    assert {name: len(broker.fetch_all(topic, name)) for name in names.values()} == dict.fromkeys(names.values(), 2)
+
+    assert erase(broker, "hex:ff")["removed"]["messages"] == 2
+    assert [record["key"] for record in broker.fetch_all(topic, names[b"hex:ff"])] == ["hex:ff"] * 2
 
 
 def test_settings_choose_the_advertised_address_and_how_topics_appear(make_broker):

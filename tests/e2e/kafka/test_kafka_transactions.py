@@ -125,3 +125,25 @@ def test_large_transactions_commit_one_at_a_time_under_a_memory_limit(make_broke
         while concurrent.futures.wait(commits, 0.002).not_done:
             assert anonymous_mib(broker) < staged_mib + 56  # two copies of one transaction, and the entry of the last
     assert kafka.produce(topic, [{"value": "next"}]) == [9 * 17]
+
+
+def test_encryption_is_not_turned_on_while_a_transaction_has_plaintext_for_the_topic(make_broker):
+    broker = make_broker(**kafka_env(QUEEN_ENCRYPTION_KEY="7" * 64)).start()
+    kafka = Kafka(bootstrap_of(broker), broker)
+    topic, other = kafka.topic(), kafka.topic()
+
+    def encrypt(queue: str):
+        return broker.post("/api/v1/configure", {"queue": queue, "options": {"encryptionEnabled": True}})
+
+    producer = begin(kafka, topic, "staged-before")
+    refused = encrypt(topic)
+    assert refused.status_code == 409 and "open Kafka transaction" in refused.text
+    assert encrypt(other).ok
+    producer.commit_transaction(60)
+    assert encrypt(topic).ok
+
+    begin(kafka, topic, "staged-after", producer=producer)
+    assert encrypt(topic).ok  # which changes nothing
+    producer.commit_transaction(60)
+    assert values(kafka, topic, 2) == ["staged-before", "staged-after"]
+    assert broker.files_with("qlog", "staged-after") == []

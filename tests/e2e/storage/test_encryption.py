@@ -156,6 +156,33 @@ def test_dead_letters_and_their_copies_stay_encrypted(make_broker):
     assert_nowhere(broker, MARK)
 
 
+def schedule_and_then_encrypt(broker):
+    assert broker.post("/api/v1/system/kv-timers", {"timersFire": False}).ok
+    assert broker.post("/api/v1/timers", [timer("vault", json.dumps(payload(1)))]).ok
+    set_encryption(broker, "vault")
+    assert broker.post("/api/v1/system/kv-timers", {"timersFire": True}).ok
+
+
+def test_a_timer_from_before_the_option_is_encrypted_when_it_fires(make_broker):
+    broker = keyed(make_broker).start()
+    schedule_and_then_encrypt(broker)
+    assert wait_until(lambda: fetched(broker, "vault")) == [payload(1)]
+    assert broker.terminate() == 0
+    assert len(stored_envelopes(broker)) == 1
+
+
+def test_a_timer_from_before_the_option_waits_for_a_key(make_broker):
+    broker = make_broker().start()
+    schedule_and_then_encrypt(broker)
+    wait_until(lambda: "timers_held" in broker.get("/health").text, seconds=30, interval=0.2)
+    assert "QUEEN_ENCRYPTION_KEY" in broker.log()
+    assert fetched(broker, "vault") == []
+
+    assert broker.terminate() == 0
+    broker.start(QUEEN_ENCRYPTION_KEY=KEY)
+    assert wait_until(lambda: fetched(broker, "vault")) == [payload(1)]
+
+
 def test_a_dead_lettered_timer_stays_encrypted(make_broker):
     """The timer fails because the entry size limit is lowered while firing is paused."""
     broker = keyed(make_broker, QUEEN_SWEEPER_MAX_ATTEMPTS="1").start()
