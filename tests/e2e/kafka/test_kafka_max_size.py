@@ -57,7 +57,7 @@ def test_the_requests_behind_a_waiting_batch_take_no_memory(make_broker):
     topic = bounded_topic(kafka, 1)
     producer = Producer({**kafka.options, "retries": 0, "batch.num.messages": 1, "linger.ms": 0})
     for _ in range(16):
-        producer.produce(topic, b"x" * 900_000, on_delivery=lambda error, _: errors.append(error))
+        producer.produce(topic, b"x" * 900_000, on_delivery=lambda error, _: errors.append(error and error.name()))
     producer.flush(0.5)
 
     broker.push([{"queue": "other", "payload": "x" * 2_000_000}])

@@ -12,9 +12,9 @@ from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 
 from cluster import Cluster
+from erasures import erase
 from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
-from erasures import erase
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from test_kafka_transactions import begin
 from waiting import wait_until
@@ -192,3 +192,21 @@ def test_producers_that_exhaust_the_body_budget_lose_nothing(make_broker, codec)
     with concurrent.futures.ThreadPoolExecutor(6) as pool:
         offsets = pool.map(lambda n: server.produce(f"t{n}", records, {"enable.idempotence": True, "compression.type": codec}), range(6))
         assert list(offsets) == [list(range(len(records)))] * 6
+
+
+@pytest.mark.full
+def test_a_key_keeps_the_partition_that_an_older_release_gave_it(make_broker):
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    broker = make_broker(**kafka_env())
+    broker.binary = BASELINE / "queen"
+    kafka = Kafka(bootstrap_of(broker.start()), broker)
+    topic = kafka.topic(config={"queen.partitioning": "key"})
+    kafka.produce(topic, [{"key": "hex:ff", "value": "0"}])
+    assert broker.terminate() == 0
+
+    broker.binary = BINARY
+    broker.start()
+    for number in ("1", "2"):
+        kafka.produce(topic, [{"key": key, "value": number} for key in ("hex:ff", b"\xfe", "hex:fe")])
+    assert [record["payload"] for record in broker.fetch_all(topic, "hex:ff")] == [0, 1, 2]
+    assert [record["payload"] for record in broker.fetch_all(topic, "hex:fe")] == [1, 2]

@@ -46,7 +46,7 @@ def test_idempotent_producers_go_on_after_a_restore(make_broker, work):
     options = {**old.options, "enable.idempotence": True, "reconnect.backoff.max.ms": 100}
 
     def send(producer: Producer, value: str) -> None:
-        producer.produce("orders", value, on_delivery=lambda error, _: errors.append(error))
+        producer.produce("orders", value, on_delivery=lambda error, _: errors.append(error and error.name()))
         assert producer.flush(60) == 0
 
     before = Producer(options)
@@ -89,7 +89,7 @@ def test_a_restore_from_the_lake_does_not_bring_back_what_compaction_has_removed
     old = start_mirrored(make_broker, bucket)
     old.topic(name="orders", config=PROMPT)
     old.produce("orders", [{"key": "k", "value": value} for value in ("1", "2", "3")])
-    wait_until(lambda: [record["payload"] for record in old.queen.fetch_all("orders", "0")] == [3], interval=0.1)
+    wait_until(lambda: values(old) == [b"3"], interval=0.1)
     archive = back_up(old.queen, work / "queen.tar")
     stop_when_mirrored(old, 3)
 
