@@ -42,7 +42,7 @@ std::optional<Stall> find_stall(const store::Partition& partition, const CursorS
 
 bool is_stuck_in_base(const store::View& view, Pid pid, const store::Partition& partition,
                       const store::Group& group) {
-  if (partition.log_start == 0 || group.commits_offsets()) return false;
+  if (partition.log_start == 0 || machine::reads_compacted(&group)) return false;
   if (const auto cursor = view.cursor(pid, group.id))
     return cursor->committed + 1 < partition.log_start &&
            machine::starts_in_base(view, pid, {.offset = cursor->committed + 1});
