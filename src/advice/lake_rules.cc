@@ -45,9 +45,10 @@ void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
   if (queue.records_skipped == 0) return;
   out.add({Rule::lake_skipped, Severity::warning, Subject{queue.name},
            fmt::format("The sink skipped {} of {}", counted(queue.records_skipped, "record"), queue.name),
-           "They are older than the point at which it began the queue. QUEEN_S3_START=new copies new queues "
-           "from their first record. To copy these while the log has them, start a new lake with "
-           "QUEEN_S3_START=earliest; otherwise acknowledge them.",
+           "They are older than the point at which it began the queue, or had been compacted by then. "
+           "QUEEN_S3_START=new copies new queues "
+           "from their first record. A new lake with QUEEN_S3_START=earliest copies those that the log has "
+           "and that are not compacted; otherwise acknowledge them.",
            queenctl("s3 ack-loss", {queue.name})});
 }
 

@@ -382,8 +382,15 @@ struct LakeContinuation {
 };
 BOOST_DESCRIBE_STRUCT(LakeContinuation, (), (queue))
 
+struct ContinuationQuery {
+  bool accept_loss = false;
+  static constexpr std::array kFields{
+      field("accept_loss", "Go on even if the log has records that the lake lacks, and count them as lost.")};
+};
+BOOST_DESCRIBE_STRUCT(ContinuationQuery, (), (accept_loss))
+
 // The request expires, so that a backup cannot carry it to a later restore.
-Task<Reply<LakeContinuation>> request_continuation(Request& request) {
+Task<Reply<LakeContinuation>> request_continuation(Request& request, api::Query<ContinuationQuery> in) {
   constexpr std::int64_t kRequestSeconds = 300;
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
@@ -392,8 +399,9 @@ Task<Reply<LakeContinuation>> request_continuation(Request& request) {
   if (error) co_return *error;
   if (auto rejection = request.check_policy({})) co_return *rejection;
   // A sink that waits for this row holds retention back. There is one row for each mirrored queue.
+  const std::string document = sink::encode(sink::ContinueRequest{.accept_loss = in.accept_loss});
   machine::KvCommand put{
-      .ops = {sink::kv_put(sink::continue_key(lake->settings().sink, queue), "null", kRequestSeconds)},
+      .ops = {sink::kv_put(sink::continue_key(lake->settings().sink, queue), document, kRequestSeconds)},
       .by_broker = true};
   const auto outcome = co_await write_documents(request, std::move(put));
   if (!outcome) co_return outcome.error();
@@ -466,7 +474,8 @@ std::vector<api::Route> queue_routes() {
           .consistent()
           .describe(
               "continueLake", "Continue a lake after restoring an older backup",
-              "If the bucket is ahead, or lacks the last window, the queue's owner goes on within seconds.")
+              "If the bucket is ahead, or lacks the last window, the queue's owner goes on within seconds. "
+              "If it refuses, the queue's `lastError` says why.")
           .responds(404, kNoSink),
       route<check_signature>(get, "/api/v1/lake/queues/:queue/signature", api::kRead, api::kMessagesInPath,
                              bounded)

@@ -10,6 +10,7 @@ queen_add_module(sink
   commit/commit_sequence.cc
   commit/continuation.cc
   commit/last_window.cc
+  commit/log_comparison.cc
   commit/loss_check.cc
   commit/restore.cc
   commit/stored_window.cc
@@ -98,6 +99,7 @@ if(BUILD_TESTING)
     tests/task_adapter_test.cc
     tests/task_bucket_test.cc
     tests/task_columns_test.cc
+    tests/task_continuation_test.cc
     tests/task_crash_test.cc
     tests/task_decoding_test.cc
     tests/task_lake_checker_test.cc

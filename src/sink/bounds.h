@@ -21,6 +21,8 @@ struct Bounds {
   Bound<std::size_t> inline_partitions{10'000, AtLeast{0}};
   // Bytes of a stored window that are decoded in one turn, plus the rest of a record. Another turn follows.
   Bound<std::uint64_t> decoded_bytes{2 << 20, AtLeast{1}};
+  // Memory for the records that a continuation looks up together, plus one fetch. Another batch follows.
+  Bound<std::uint64_t> compared_bytes{64 << 20, AtLeast{1}};
 
   // Keys in a page of a listing of the bucket. Another page is requested.
   Bound<int> listed_keys{1'000, AtLeast{1}};
@@ -72,11 +74,11 @@ struct Bounds {
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),
                       (discovery_page, fetch_entries, fetch_entry_bytes, named_partitions, inline_partitions,
-                       decoded_bytes, listed_keys, presence_rows, registered_rows, deleted_tombstones,
-                       recorded_erasures, table_erasures, page_entries, unsummarized_entries, removed_files,
-                       merged_files, opened_files, checked_files, deletes_in_flight, indexed_files,
-                       indexed_bytes, slice_bytes, scan_groups, scan_runs, scan_bytes, planned_extents,
-                       concurrent_lookups, read_ahead_groups))
+                       decoded_bytes, compared_bytes, listed_keys, presence_rows, registered_rows,
+                       deleted_tombstones, recorded_erasures, table_erasures, page_entries,
+                       unsummarized_entries, removed_files, merged_files, opened_files, checked_files,
+                       deletes_in_flight, indexed_files, indexed_bytes, slice_bytes, scan_groups, scan_runs,
+                       scan_bytes, planned_extents, concurrent_lookups, read_ahead_groups))
 
 inline constexpr Bounds kDefaultBounds;
 

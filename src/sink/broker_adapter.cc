@@ -10,6 +10,7 @@
 #include "broker/pipeline/submit.h"
 #include "broker/query/state/erasure_reads.h"
 #include "broker/query/state/kv_reads.h"
+#include "machine/model/compaction.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/system_namespaces.h"
 #include "sink/commit/tombstones.h"
@@ -158,6 +159,16 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   bool reads_beyond_retention(const std::string& queue) const override {
     const broker::History* history = broker_.queries().history();
     return history != nullptr && history->enabled(tenant_, queue);
+  }
+
+  std::uint64_t compacted_records(const std::string& name) const override {
+    const auto view = broker_.queries().state().rows().read();
+    const store::Queue* queue = view->find_queue(tenant_, name);
+    if (queue == nullptr) return 0;
+    std::uint64_t records = 0;
+    for (const auto& [pid, base] : machine::bases_of(view, *queue))
+      records += static_cast<std::uint64_t>(base.blocks.records);
+    return records;
   }
 
   std::optional<std::string> why_no_decoding() const override {

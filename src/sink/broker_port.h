@@ -125,6 +125,9 @@ class BrokerPort {
   virtual ErasurePort* erasures() { return nullptr; }
   // Returns at once whether the queue has this option in the applied state.
   virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
+  // Returns at once how many records the queue has in the bases of a compacted topic, where no fetch of a
+  // sink finds them.
+  virtual std::uint64_t compacted_records(const std::string& /*queue*/) const { return 0; }
   // Returns at once why the data version of the cluster does not allow decoded values yet.
   virtual std::optional<std::string> why_no_decoding() const { return std::nullopt; }
   // Returns at once whether every node can read compressed table metadata.

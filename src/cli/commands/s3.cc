@@ -40,7 +40,8 @@ Outcome show_sink(Invocation& in) {
   const auto has_skipped = [](JsonView queue) { return queue["recordsSkipped"].integer() > 0; };
   if (in.out().format() == Format::table && std::ranges::any_of(sink["queues"].elements(), has_skipped))
     in.out().note(
-        "Skipped records are not in the lake. QUEEN_S3_START=new or earliest avoids that; `queenctl s3 "
+        "Skipped records are not in the lake. QUEEN_S3_START=new or earliest avoids that, except for what "
+        "was compacted before; `queenctl s3 "
         "ack-loss QUEUE` acknowledges them.");
   for (const JsonView queue : sink["queues"].elements())
     if (in.out().format() == Format::table && queue["lossUnknown"].is_true())

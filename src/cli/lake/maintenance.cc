@@ -37,7 +37,11 @@ Group with_lake_maintenance(Group group) {
         .details = kInBackground},
        {.name = "continue",
         .summary = "Continue a queue's lake after restoring an older backup or bucket",
-        .options = {kQueueArgument, kYesOption},
+        .options = {kQueueArgument,
+                    {"--accept-loss", Type::flag,
+                     "Go on even if the log has records that the lake lacks, and count them as lost",
+                     "?acceptLoss"},
+                    kYesOption},
         .examples = {"queenctl lake continue orders --yes"},
         .run = calls(
             {.method = "POST",
@@ -45,7 +49,8 @@ Group with_lake_maintenance(Group group) {
              .retry = Retry::idempotent,
              .confirm = "Continue the lake of {QUEUE}, whose former broker has stopped",
              .done = "Requested continuation of {QUEUE}; if its table had a retention, set that again"}),
-        .details = "The lake keeps all its records. New ones may repeat their offsets, with a later ts."},
+        .details = "The lake keeps all its records. New ones may repeat their offsets, with a later ts. "
+                   "If the sink refuses, `queenctl s3 status` says why."},
        {.name = "drop",
         .summary = "Drop the table of a deleted queue, and delete its files",
         .options = {kQueueArgument, kYesOption},

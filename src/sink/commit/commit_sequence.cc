@@ -239,6 +239,12 @@ Task<std::optional<RunStop>> CommitSequence::write_skipped(std::uint64_t records
   return fenced_put("kv skipped count", key, encode(LossCount{context_.queue, records}), std::nullopt);
 }
 
+Task<std::optional<RunStop>> CommitSequence::end_continuation() {
+  Committed next = pointer_;
+  next.unreported_from.reset();
+  return write_pointer(std::move(next));
+}
+
 Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ranges) {
   INVARIANT(!ranges.empty(), "a loss without a range");
   const OffsetRange& first = ranges.front();
@@ -485,7 +491,11 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   redo_records_ = intent.details.records - unlisted_erased_max(context_, intent);
   auto stop = co_await keep_stored_objects(action, upload);
   if (const StoredObject* object = find_shorter_object(*action.plan, upload.kept))
-    co_return bucket_ahead(spec.path, object->entry.key);
+    co_return intent.details.records == 0 && intent.details.other_writer
+        ? cannot_read(
+              object->entry.key,
+              "another broker left it without a manifest, and it lacks records of this log; remove it")
+        : bucket_ahead(spec.path, object->entry.key);
   // A complete redo does not need the stored objects, and replaces any that are unreadable.
   if (repeats_objects(action) && (!stop || stop->state == QueueState::failed)) {
     upload.kept.clear();
@@ -521,19 +531,20 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
     auto decoder = co_await restore_decoder(context_, lease_, *action.plan, format);
     if (!decoder) co_return std::move(decoder.error());
     decoder_ = std::move(*decoder);
+
+    auto found = co_await find_finished(context_, lease_, pointer_, *action.redo);
+    if (!found) co_return std::move(found.error());
+    if (*found) {
+      decoder_.reset();
+      adopt(**found);
+      adopted = true;
+      co_return std::nullopt;
+    }
   }
   upload.decoder = std::exchange(decoder_, std::nullopt);
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   upload.reserved_slot = slot.reserved;
   if (action.redo) {
-    const Intent intent = *action.redo;
-    auto found = co_await find_finished(context_, lease_, intent);
-    if (!found) co_return std::move(found.error());
-    if (*found) {
-      adopt(**found);
-      adopted = true;
-      co_return std::nullopt;
-    }
     auto stop = co_await prepare_redo(action, upload);
     if (stop) co_return stop;
   }

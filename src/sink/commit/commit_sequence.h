@@ -30,6 +30,8 @@ class CommitSequence {
 
   Task<std::optional<RunStop>> write_start(std::int64_t t_start);
   Task<std::optional<RunStop>> write_skipped(std::uint64_t records);
+  // Clears Committed::unreported_from.
+  Task<std::optional<RunStop>> end_continuation();
   Task<std::optional<RunStop>> write_baseline(Baseline baseline);
   // Logs and stores ranges that may be lost, replacing the queue's earlier report. `ranges` is not empty.
   Task<std::optional<RunStop>> write_unknown_loss(OffsetRanges ranges);

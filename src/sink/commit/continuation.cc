@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include <charconv>
-#include <numeric>
 
 #include "base/text.h"
 #include "iceberg/file_names.h"
 #include "machine/model/system_namespaces.h"
+#include "sink/commit/log_comparison.h"
 #include "sink/commit/stored_window.h"
 #include "sink/decoding/schema_lookup.h"
 #include "sink/format/live_files.h"
@@ -46,46 +46,55 @@ Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& 
 
 class Continuation {
  public:
-  Continuation(QueueContext& context, Lease& lease, const Restored& stored)
-      : context_(context),
-        lease_(lease),
-        stored_(stored),
-        pointer_(stored.point.committed.value_or(Committed())) {}
+  Continuation(QueueContext& context, Lease& lease, const Restored& stored, ContinueRequest request)
+      : context_(context), lease_(lease), stored_(stored), request_(request) {}
 
   Task<std::optional<RunStop>> run() {
-    const std::uint64_t stored_k = pointer_.k;
-    auto stop = co_await find_last_window();
-    const bool moves = pointer_.k > stored_k;
-    if (!stop && moves && stored_k == 0) stop = co_await check_not_refilled();
-    if (!stop && moves) stop = co_await read_last_window();
-    if (!stop && moves) stop = co_await read_maintenance();
-    if (!stop && moves) stop = co_await read_hint();
-    if (!stop) stop = co_await find_unfinished_window();
-    abandoned_.to = unfinished_ ? unfinished_->bounds.t_end : pointer_.t_end;
-    if (!stop && (moves || unfinished_)) stop = co_await find_end_of_backup();
-    if (!stop && (moves || unfinished_)) stop = replace_documents();
-    if (!stop && moves) stop = co_await count_losses();
-    if (!stop && moves) stop = co_await update_columns();
-    if (!stop && (moves || unfinished_)) stop = co_await drop_old_policy();
+    auto stop = co_await find_end_of_lake();
+    const bool is_ahead = has_newer_windows() || unfinished_;
+    if (!stop && is_ahead) stop = co_await compare_with_log();
+    if (!stop && is_ahead) stop = co_await rewrite_state();
     if (stop && stop->state != QueueState::failed) co_return stop;
+
+    // A request that fails is used up too, so that the queue's status shows why.
     if (stop) {
       ops_.clear();
       stop->continuable = true;  // so that the next request is noticed at once
     }
-    // A request that fails is used up too, so that the queue's status shows why.
     ops_.push_back(kv_delete(continue_key(unit().sink, context_.queue), std::nullopt));
     const auto written = co_await lease_.write_fenced(std::move(ops_));
     if (!written) co_return RunStop{QueueState::fenced, format_error("kv continue", written.error())};
-    if (!stop && (moves || unfinished_))
-      context_.log.info("lake_continued", {{"from_k", stored_k},
+
+    if (!stop && is_ahead)
+      context_.log.info("lake_continued", {{"from_k", old_.k},
                                            {"k", pointer_.continued_k},
                                            {"abandoned_from", iso_micros(abandoned_.from)},
-                                           {"abandoned_to", iso_micros(abandoned_.to)}});
+                                           {"abandoned_to", iso_micros(abandoned_.to)},
+                                           {"records_given_up", comparison_.missing}});
     co_return stop;
   }
 
  private:
   const UnitSettings& unit() const { return context_.sink.unit; }
+  bool has_newer_windows() const { return pointer_.k > old_.k; }
+
+  // Reading the bucket.
+
+  Task<std::optional<RunStop>> find_end_of_lake() {
+    auto stop = co_await find_last_window();
+    if (!stop && has_newer_windows()) stop = co_await adopt_newer_windows();
+    if (stop) co_return stop;
+    co_return co_await find_unfinished_window();
+  }
+
+  Task<std::optional<RunStop>> adopt_newer_windows() {
+    std::optional<RunStop> stop;
+    if (old_.k == 0) stop = co_await check_not_refilled();
+    if (!stop) stop = co_await read_last_window();
+    if (!stop) stop = co_await read_maintenance();
+    if (stop) co_return stop;
+    co_return co_await read_hint();
+  }
 
   Task<std::optional<RunStop>> find_last_window() {
     const std::string first = manifest_key(context_.path, pointer_.k);
@@ -133,8 +142,7 @@ class Continuation {
     if (!inventory) co_return inventory.error();
     pointer_.expired_before = inventory->expired_before;
     std::uint64_t& k = pointer_.maintained_k;
-    if (stored_.point.committed && stored_.point.committed->inventory == pointer_.inventory)
-      co_return std::nullopt;
+    if (old_.inventory == pointer_.inventory) co_return std::nullopt;
     for (k = std::min(inventory->through_k + 1, pointer_.k); k < pointer_.k; ++k) {
       const auto window = co_await read_manifest(context_, lease_, manifest_key(context_.path, k));
       if (!window) co_return window.error();
@@ -180,61 +188,6 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // The backup ends with the log's last record that is older than the lake's end.
-  Task<std::optional<RunStop>> find_end_of_backup() {
-    for (ChangedRequest request{abandoned_.from, ""};;) {
-      const auto page = co_await context_.sink.calls.changed(context_.queue, request);
-      if (!page) co_return RunStop{QueueState::fenced, format_error("discovery", page.error())};
-      for (const ChangedRow& row : page->partitions) {
-        auto stop = co_await find_end_of_backup(row);
-        if (stop) co_return stop;
-      }
-      if (!page->next) co_return std::nullopt;
-      request.after = *page->next;
-    }
-  }
-
-  Task<std::optional<RunStop>> find_end_of_backup(const ChangedRow& row) {
-    const auto in_backup = [this](std::int64_t ts) {
-      if (ts < abandoned_.to) abandoned_.from = std::max(abandoned_.from, ts + 1);
-      return ts < abandoned_.to;
-    };
-    if (in_backup(row.last_write_at) || row.created_at >= abandoned_.to) co_return std::nullopt;
-    for (auto low = row.log_start, high = static_cast<std::uint64_t>(row.last_offset + 1); low < high;) {
-      if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
-      const std::uint64_t middle = std::midpoint(low, high);
-      std::vector<FetchRequest> probe{{row.name, middle, 1}};
-      const auto read = co_await context_.sink.calls.fetch(context_.queue, std::move(probe));
-      if (!read) co_return RunStop{QueueState::fenced, format_error("fetch", read.error())};
-      const RecordList& records = read->entries.front().records;
-      if (records.empty() || in_backup(records.front().ts))
-        low = middle + 1;
-      else
-        high = middle;
-    }
-    co_return std::nullopt;
-  }
-
-  std::optional<RunStop> replace_documents() {
-    pointer_.continued_k = pointer_.k;
-    pointer_.abandoned.push_back(abandoned_);
-    if (abandoned_.to > context_.sink.started_at_us)
-      return RunStop{QueueState::failed,
-                     fmt::format("the lake cannot be continued: another broker wrote it until {}, after this "
-                                 "node had started, and messages "
-                                 "pushed here before that would be left out. Stop that broker; then start a "
-                                 "new lake, or accept this by restarting the nodes",
-                                 iso_micros(abandoned_.to))};
-    const std::string intent = intent_key(unit().sink, context_.queue);
-    ops_.push_back(unfinished_ ? kv_put(intent, encode(*unfinished_), std::nullopt)
-                               : kv_delete(intent, std::nullopt));
-    ops_.push_back(kv_delete(maintenance_state_key(unit().sink, context_.queue), std::nullopt));
-    if (pointer_.k > 0)
-      ops_.push_back(kv_put_required(committed_key(unit().sink, context_.queue), encode(pointer_),
-                                     std::nullopt, stored_.committed_version));
-    return std::nullopt;
-  }
-
   // `queenctl lake restore` leaves its cursors in this namespace. They do not name their queues.
   Task<std::optional<RunStop>> check_not_refilled() {
     machine::KvOp list = kv_list("");
@@ -249,29 +202,120 @@ class Continuation {
         "restore`, so records could be in it twice. Set another QUEEN_S3_PREFIX"};
   }
 
-  // What the old broker lost after the backup stays out of the lake, even if this log has it. An inventory
-  // does not say which of its losses are that new, so it gives the total.
-  Task<std::optional<RunStop>> count_losses() {
-    const Committed old = stored_.point.committed.value_or(Committed());
-    const bool only_new = old.inventory == pointer_.inventory;
-    LossCount count{context_.queue, only_new ? stored_.lost.records - stored_.lost.uncommitted : 0, 0,
-                    pointer_.k};
-    for (LiveFiles files(pointer_, only_new ? old.k : 0); !files.done();) {
+  // Comparing it with the log.
+
+  Task<std::optional<RunStop>> compare_with_log() {
+    const std::int64_t lake_end = unfinished_ ? unfinished_->bounds.t_end : pointer_.t_end;
+    if (lake_end > context_.sink.started_at_us)
+      co_return RunStop{
+          QueueState::failed,
+          fmt::format("the lake cannot be continued: another broker wrote it until {}, after this "
+                      "node had started. Stop that broker, restart the nodes of this one and "
+                      "continue again, or start a new lake",
+                      iso_micros(lake_end))};
+
+    // What `latest` skipped is counted already. The losses of an earlier continuation may not be reported
+    // yet.
+    const std::int64_t own_end = old_.k > 0 ? old_.t_end : stored_.chosen_start.value_or(0);
+    const std::int64_t from = std::min(own_end, old_.unreported_from.value_or(own_end));
+    const RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
+    auto compared = co_await compare_log_with_lake(context_, lease_, pointer_, from, lake_end);
+    if (!compared) co_return std::move(compared.error());
+    comparison_ = *std::move(compared);
+    if (comparison_.missing > 0 && !request_.accept_loss) co_return refuse_loss();
+
+    const std::int64_t parted_at = comparison_.newest_shared ? *comparison_.newest_shared + 1 : own_end;
+    abandoned_ = {.from = std::max(own_end, parted_at), .to = lake_end};
+    pointer_.unreported_from =
+        std::min({abandoned_.from, comparison_.oldest_unreported, old_.unreported_from.value_or(INT64_MAX)});
+    co_return std::nullopt;
+  }
+
+  RunStop refuse_loss() const {
+    return {QueueState::failed,
+            fmt::format(
+                "the lake cannot be continued: the lake lacks {} of the log's records, such as offset {} of "
+                "partition {}, and the windows of that time are written. To keep them, start a new lake "
+                "with a new QUEEN_S3_SINK, a new QUEEN_S3_PREFIX and QUEEN_S3_START=earliest. To count "
+                "them as lost, run `queenctl lake continue --accept-loss`",
+                comparison_.missing, comparison_.example.from, json_string(comparison_.example.partition))};
+  }
+
+  // Rewriting the KV documents.
+
+  Task<std::optional<RunStop>> rewrite_state() {
+    std::optional<RunStop> stop;
+    if (has_newer_windows()) stop = co_await read_newer_windows();
+    if (!stop && has_newer_windows()) stop = co_await update_columns();
+    if (!stop) stop = co_await drop_old_policy();
+    if (stop) co_return stop;
+
+    count_losses();
+    replace_documents();
+    co_return std::nullopt;
+  }
+
+  // Finds what the other broker lost, and the restores that it and this log have in common.
+  Task<std::optional<RunStop>> read_newer_windows() {
+    // An inventory does not say which of its losses are new, so it gives the total.
+    const bool only_new = old_.inventory == pointer_.inventory;
+    lost_in_lake_ = only_new ? stored_.lost.records - stored_.lost.uncommitted : 0;
+
+    std::vector<AbandonedSpan> spans;  // as of the window with the last shared record
+    for (LiveFiles files(pointer_, only_new ? old_.k : 0); !files.done();) {
       if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
       const auto text = co_await get_manifest_text(context_, lease_, files.next_key());
       if (!text) co_return text.error();
       const auto page = files.read(*text);
       if (!page) break;  // `lake verify` and maintenance report it
-      count.records += count_of(page->lost);
+
+      lost_in_lake_ += count_of(page->lost);
+      const std::optional<Manifest>& window = files.window();
+      if (window && (window->bounds.k == pointer_.k || window->bounds.t_end >= abandoned_.from))
+        spans = window->abandoned;
     }
-    if (count.records > stored_.lost.records)
-      ops_.push_back(kv_put(loss_total_key(unit().sink, context_.queue), encode(count), std::nullopt));
+
+    // A backup that was taken between a restore and its continuation does not know the span of that restore.
+    for (const AbandonedSpan& span : spans)
+      if (span.to > old_.t_end && span.to <= abandoned_.from)
+        pointer_.abandoned.push_back({.from = std::max(span.from, old_.t_end), .to = span.to});
     co_return std::nullopt;
+  }
+
+  void count_losses() {
+    const std::uint64_t given_up = count_of(comparison_.unreported);
+    const LossCount lost{.queue = context_.queue,
+                         .records = std::max(lost_in_lake_, stored_.lost.records) + given_up,
+                         .uncommitted = given_up,
+                         .k = pointer_.k,
+                         .ranges = std::move(comparison_.unreported)};
+    if (lost.records > stored_.lost.records)
+      ops_.push_back(kv_put(loss_total_key(unit().sink, context_.queue), encode(lost), std::nullopt));
+
+    // Otherwise the run that begins a queue counts these.
+    const LossCount skipped{
+        .queue = context_.queue,
+        .records = old_.k == 0 ? context_.sink.calls.compacted_records(context_.queue) : 0};
+    if (skipped.records > stored_.skipped)
+      ops_.push_back(
+          kv_put(loss_total_key(unit().sink, context_.queue, Loss::skipped), encode(skipped), std::nullopt));
+  }
+
+  void replace_documents() {
+    pointer_.continued_k = pointer_.k;
+    pointer_.abandoned.push_back(abandoned_);
+    const std::string intent = intent_key(unit().sink, context_.queue);
+    ops_.push_back(unfinished_ ? kv_put(intent, encode(*unfinished_), std::nullopt)
+                               : kv_delete(intent, std::nullopt));
+    ops_.push_back(kv_delete(maintenance_state_key(unit().sink, context_.queue), std::nullopt));
+    if (pointer_.k > 0)
+      ops_.push_back(kv_put_required(committed_key(unit().sink, context_.queue), encode(pointer_),
+                                     std::nullopt, stored_.committed_version));
   }
 
   // The columns document has to follow the lake's columns, or the sink would ignore it.
   Task<std::optional<RunStop>> update_columns() {
-    const lake::Columns seen = stored_.point.committed.value_or(Committed()).columns;
+    const lake::Columns& seen = old_.columns;
     if (seen == pointer_.columns) co_return std::nullopt;
     const std::string key = columns_key(context_.queue);
     const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
@@ -308,16 +352,21 @@ class Continuation {
   QueueContext& context_;
   Lease& lease_;
   const Restored& stored_;
-  Committed pointer_;
-  AbandonedSpan abandoned_{pointer_.t_end};
+  const ContinueRequest request_;
+  const Committed old_ = stored_.point.committed.value_or(Committed());
+  Committed pointer_ = old_;
+  LogComparison comparison_;
+  AbandonedSpan abandoned_;         // from where the log parted from the lake to the lake's end
+  std::uint64_t lost_in_lake_ = 0;  // records that its manifests name
   std::optional<Intent> unfinished_;
   std::vector<machine::KvOp> ops_;
 };
 
 }  // namespace
 
-Task<std::optional<RunStop>> continue_lake(QueueContext& context, Lease& lease, const Restored& stored) {
-  Continuation continuation(context, lease, stored);
+Task<std::optional<RunStop>> continue_lake(QueueContext& context, Lease& lease, const Restored& stored,
+                                           ContinueRequest request) {
+  Continuation continuation(context, lease, stored, request);
   co_return co_await continuation.run();
 }
 

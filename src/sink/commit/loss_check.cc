@@ -42,19 +42,24 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
 
 void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
-    // The log has given these offsets to other records.
-    const auto has_it = [&](const AbandonedSpan& span) {
-      return range.ts_min >= span.from && range.ts_min < span.to;
-    };
-    if (std::ranges::any_of(abandoned_, has_it)) continue;
+    // A lost range is dated by the creation of its partition, which only an abandoned log may have had.
+    const bool abandoned = source == Source::lost && is_abandoned(abandoned_, range.ts_min);
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
+      if (abandoned && candidate.range.ts_min != range.ts_min) continue;
       candidate.found = true;
       if (source == Source::file) candidate.in_file = true;
       candidate.range.from = std::max(candidate.range.from, range.to + 1);
     }
   }
+}
+
+// Leaves out abandoned rows, whose offsets the log has given to other records. They can directly follow its
+// own rows, in the window in which its backup ends.
+Task<tl::expected<StoredObject, RunStop>> LossCheck::read_own_rows(std::string key) {
+  const auto is_own = [this](const lake::ReadRecord& row) { return !is_abandoned(abandoned_, row.ts); };
+  return read_object(context_, lease_, std::move(key), Layout::merged, is_own);
 }
 
 void LossCheck::limit_caches(std::uint64_t bytes_max) {
@@ -92,7 +97,7 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
       apply(objects_[object.key], open);
       continue;
     }
-    auto read = co_await read_object(context_, lease_, object.key, Layout::merged);
+    auto read = co_await read_own_rows(object.key);
     if (!read) co_return std::move(read.error());
     apply(read->offsets, open);
     cached_bytes_ += memory_bytes_of(read->offsets);
@@ -141,7 +146,7 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
       if (std::ranges::none_of(open, may_have)) continue;
       if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
       if (!file->object.run && ++files_read > kWindowsSearchedMax) co_return std::nullopt;
-      const auto read = co_await read_object(context_, lease_, file->object.key, Layout::merged);
+      const auto read = co_await read_own_rows(file->object.key);
       if (!read) co_return read.error();
       apply(read->offsets, open);
     }

@@ -45,6 +45,7 @@ class LossCheck {
 
   enum class Source : bool { file, lost };
   void apply(const OffsetRanges& committed, Candidates& open, Source source = Source::file) const;
+  Task<tl::expected<StoredObject, RunStop>> read_own_rows(std::string key);
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
   using Attempt = std::function<Task<std::optional<RunStop>>()>;
   Task<std::optional<RunStop>> with_retries(std::uint64_t k, const Attempt& read);

@@ -13,6 +13,7 @@
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/continuation.h"
 #include "sink/commit/last_window.h"
+#include "sink/commit/log_comparison.h"
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/json_limit.h"
@@ -106,7 +107,7 @@ void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
     if (!baseline) context.log.warn("baseline_unreadable", {{"error", baseline.error().what}});
     out.baseline = baseline.value_or(Baseline());
   }
-  if (start) out.mirrored_since = *start;
+  if (start) out.chosen_start = out.mirrored_since = *start;
 }
 
 // Call it after load_pointers(). The total continues from the acknowledged count if its own row is unusable.
@@ -375,9 +376,31 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
   }
 }
 
+// The window of another data directory can have the same bounds as `intent`, for example at the end of an
+// hour.
+Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, Lease& lease,
+                                                         const Committed& pointer, const Intent& intent,
+                                                         const Manifest& finished) {
+  // After a continuation, a window may report records as lost that the log still has.
+  if (!finished.lost.empty() && !pointer.unreported_from) {
+    auto ahead = co_await check_lost_are_gone(context, lease, finished);
+    if (ahead) co_return ahead;
+  }
+
+  // A redo has fewer records only if the log has lost them. The intent of a continuation has no count.
+  if (finished.records == intent.details.records || intent.details.records == 0) co_return std::nullopt;
+  const WindowBounds& bounds = finished.bounds;
+  const Committed window{
+      .k = bounds.k, .t_end = bounds.t_end, .manifest = manifest_key(context.redo_path, bounds.k)};
+  const auto compared = co_await compare_log_with_lake(context, lease, window, bounds.t_start, bounds.t_end);
+  if (!compared) co_return compared.error();
+  if (compared->missing > 0) co_return bucket_ahead(context.redo_path, window.manifest);
+  co_return std::nullopt;
+}
+
 // `queenctl lake continue` applies to a bucket that is ahead, and otherwise to one that is behind.
 Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& lease, const Restored& stored,
-                                                 std::uint64_t unexplained_k) {
+                                                 ContinueRequest request, std::uint64_t unexplained_k) {
   const Committed pointer = stored.point.committed.value_or(Committed());
   const auto lacks = co_await lacks_last_window(context, lease, pointer);
   if (!lacks) co_return lacks.error();
@@ -386,7 +409,7 @@ Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& l
     if (!ahead) co_return co_await accept_missing_window(context, lease, pointer, EarlierWindows::given_up);
     if (!ahead->continuable) co_return ahead;
   }
-  co_return co_await continue_lake(context, lease, stored);
+  co_return co_await continue_lake(context, lease, stored, request);
 }
 
 }  // namespace
@@ -439,17 +462,19 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
   if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
   load_loss_count(context, *rows, out);
+  load_coverage(context, *rows, out);
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
   // A pending intent explains one more manifest, under its own prefix.
   const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
   const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
-  if (std::ranges::count(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key) >
-      0) {
-    auto failure = co_await continue_on_request(context, lease, out, unexplained_k);
+  const auto request =
+      std::ranges::find(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key);
+  if (request != rows->end()) {
+    auto failure = co_await continue_on_request(context, lease, out, parse_continue_request(request->value),
+                                                unexplained_k);
     if (failure) co_return tl::unexpected(std::move(*failure));
     co_return co_await restore(context, lease);
   }
-  load_coverage(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
   if (!stop) resolve_redo_path(context, out.point);
   if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)
@@ -474,7 +499,7 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
 }
 
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
-                                                                   Intent intent) {
+                                                                   const Committed& pointer, Intent intent) {
   const std::string key = manifest_key(context.redo_path, intent.bounds.k);
   auto text = co_await get_manifest_text(context, lease, key);
   if (!text) co_return tl::unexpected(std::move(text.error()));
@@ -485,13 +510,11 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
     co_return tl::unexpected(bucket_ahead(context.redo_path, key));
   if (!manifest || !matches(*manifest, intent, context.sink.unit.sink, context.path))
     co_return std::optional<Manifest>();
-  if (!manifest->lost.empty()) {
-    auto ahead = co_await check_lost_are_gone(context, lease, *manifest);
-    if (ahead) co_return tl::unexpected(std::move(*ahead));
-  }
   const auto missing = co_await find_missing_object(context, lease, manifest->objects);
   if (!missing) co_return tl::unexpected(missing.error());
   if (!missing->empty()) co_return std::optional<Manifest>();
+  auto ahead = co_await check_written_from_this_log(context, lease, pointer, intent, *manifest);
+  if (ahead) co_return tl::unexpected(std::move(*ahead));
   co_return std::optional<Manifest>(std::move(*manifest));
 }
 

@@ -18,6 +18,8 @@ struct Restored {
   std::uint64_t intent_version = 0;     // KV version of the intent, even if it is corrupt
   // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
   std::int64_t mirrored_since = INT64_MAX;
+  // Where `latest` began, also if the setting has changed since. Log time, µs.
+  std::optional<std::int64_t> chosen_start;
   std::optional<Baseline> baseline;
   LossCount lost;
   std::uint64_t skipped = 0;                     // the stored count of Loss::skipped
@@ -42,10 +44,11 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease);
 
 // Returns the manifest of the finished upload of `intent`, or nullopt if none matches or one of its objects
-// is missing. Transient errors are retried, never treated as absence. Fails if the manifest has different
-// bounds, which means that the bucket is ahead of the data directory.
+// is missing. Transient errors are retried, never treated as absence. Fails if the manifest was written from
+// another data directory, which means that the bucket is ahead. The caller holds the recovery permit, and no
+// window slot.
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
-                                                                   Intent intent);
+                                                                   const Committed& pointer, Intent intent);
 
 // Warns, once per task, if the last committed window and the current alignment disagree on `hour=` in keys,
 // because readers would see two partitioning schemes. Read errors are ignored.

@@ -30,9 +30,10 @@ std::uint64_t range_bytes(std::string_view partition) {
 // Describes a data object, in steps that are short enough for a builder.
 class ObjectDecoder {
  public:
-  // Borrows `key` and `body`.
-  ObjectDecoder(const std::string& key, const Bytes& body, Layout layout, std::uint64_t memory_bytes_max)
-      : key_(key), body_(body), layout_(layout), memory_bytes_max_(memory_bytes_max) {}
+  // Borrows `key`, `body` and `counts`.
+  ObjectDecoder(const std::string& key, const Bytes& body, const RowFilter& counts, Layout layout,
+                std::uint64_t memory_bytes_max)
+      : key_(key), body_(body), counts_(counts), layout_(layout), memory_bytes_max_(memory_bytes_max) {}
 
   // Returns nullopt if it needs another step.
   Result<std::optional<StoredObject>> step(std::uint64_t bytes_max) {
@@ -52,19 +53,23 @@ class ObjectDecoder {
 
  private:
   Status add(const lake::ReadRecord& record) {
-    const std::size_t ranges = out_.offsets.size();
-    append_offset(out_.offsets, record.partition, record.offset, record.ts);
-    if (out_.offsets.size() > ranges) held_bytes_ += range_bytes(record.partition);
+    if (!counts_ || counts_(record)) count(record);
     decoded_bytes_ += sizeof(record.offset) + sizeof(record.ts) + record.partition.size() +
                       record.transaction_id.size() + (record.payload ? record.payload->size() : 0);
     decoded_bytes_ += record.decoded.size() / kJsonPerDecodedByte;
-    if (record.content().binary && record.decoded.empty()) ++out_.undecoded;
     if (held_bytes_ > memory_bytes_max_ || decoded_bytes_ / kDecodedPerMemoryByte > memory_bytes_max_)
       return Error{Errc::corrupt, fmt::format("its records exceed the size limit{}", kSizeLimitRemedy)};
+    return {};
+  }
+
+  void count(const lake::ReadRecord& record) {
+    const std::size_t ranges = out_.offsets.size();
+    append_offset(out_.offsets, record.partition, record.offset, record.ts);
+    if (out_.offsets.size() > ranges) held_bytes_ += range_bytes(record.partition);
+    if (record.content().binary && record.decoded.empty()) ++out_.undecoded;
     if (record.payload && is_extended_payload(*record.payload)) out_.message_columns = true;
     out_.min_ts = std::min(out_.min_ts.value_or(record.ts), record.ts);
     out_.max_ts = std::max(out_.max_ts.value_or(record.ts), record.ts);
-    return {};
   }
 
   Result<std::optional<StoredObject>> finish() {
@@ -81,6 +86,7 @@ class ObjectDecoder {
 
   const std::string& key_;
   const Bytes& body_;
+  const RowFilter& counts_;
   const Layout layout_;
   const std::uint64_t memory_bytes_max_;
   std::unique_ptr<lake::RecordReader> reader_;
@@ -113,11 +119,11 @@ std::uint64_t memory_bytes_of(const OffsetRanges& ranges) {
 }
 
 Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lease& lease, std::string key,
-                                                      Layout layout) {
+                                                      Layout layout, RowFilter counts) {
   auto body = co_await get_object(context, lease, key, kStoredObjectBytesMax);
   if (!body) co_return tl::unexpected(std::move(body.error()));
   if (!*body) co_return tl::unexpected(cannot_read(key, "no such key"));
-  ObjectDecoder decoder(key, **body, layout, decoding_bytes_max(context.sink));
+  ObjectDecoder decoder(key, **body, counts, layout, decoding_bytes_max(context.sink));
   const std::uint64_t step_bytes = context.sink.node.bounds.decoded_bytes;
   const auto step = [&decoder, step_bytes] { return decoder.step(step_bytes); };
   while (true) {

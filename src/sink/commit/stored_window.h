@@ -2,11 +2,13 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
 #include <tl/expected.hpp>
 
+#include "lake/record_reader.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/format/inventory.h"
 #include "sink/runtime/sink_context.h"
@@ -29,10 +31,14 @@ struct StoredObject {
   bool message_columns = false;                // a record has a value in one of them
 };
 
+// Returns whether a row counts towards the offsets, records and times of a StoredObject. It is called once
+// for each row, on a builder thread.
+using RowFilter = std::function<bool(const lake::ReadRecord&)>;
+
 // Downloads and decodes one object, manifest or part of an inventory. Retries transient errors. Fails if it
 // is absent or damaged.
 Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lease& lease, std::string key,
-                                                      Layout layout);
+                                                      Layout layout, RowFilter counts = nullptr);
 
 Task<tl::expected<Inventory, RunStop>> read_inventory(QueueContext& context, Lease& lease, std::string key);
 Task<tl::expected<FilePage, RunStop>> read_file_page(QueueContext& context, Lease& lease, std::string key);

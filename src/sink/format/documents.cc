@@ -12,6 +12,7 @@
 namespace queen::sink {
 
 BOOST_DESCRIBE_STRUCT(LeaseRow, (), (instance, incarnation, since_ms))
+BOOST_DESCRIBE_STRUCT(ContinueRequest, (), (accept_loss))
 BOOST_DESCRIBE_STRUCT(UnknownLoss, (), (queue, ranges, partition, from, to))
 BOOST_DESCRIBE_STRUCT(MaintenanceIntent, (),
                       (k, operation, bucket, prefix, writer, inventory, at, expired_before))
@@ -63,11 +64,12 @@ struct PointerDocument {
   wire::Omitted<std::vector<AbandonedSpan>> abandoned{};
   wire::Omitted<std::vector<std::uint64_t>> misfits{};
   wire::Omitted<DecodingResult> decoding{};
+  wire::Omitted<std::int64_t> unreported_from{};
 };
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
                       (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns,
                        inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits,
-                       decoding))
+                       decoding, unreported_from))
 
 struct CountedRange {
   static constexpr bool kAllRequired = true;
@@ -236,6 +238,7 @@ std::string encode(const Committed& committed) {
   }
   if (!committed.misfits.empty()) out.misfits = committed.misfits;
   if (committed.decoding != DecodingResult()) out.decoding = committed.decoding;
+  out.unreported_from = committed.unreported_from;
   return stored_form(out, columns_or_empty(committed.columns));
 }
 
@@ -269,7 +272,21 @@ Result<Committed> parse_committed(std::string_view json) {
                    in->continued_k.value_or(0),
                    in->abandoned.value_or(std::vector<AbandonedSpan>()),
                    in->misfits.value_or(std::vector<std::uint64_t>()),
-                   in->decoding.value_or(DecodingResult())};
+                   in->decoding.value_or(DecodingResult()),
+                   in->unreported_from};
+}
+
+bool is_abandoned(const std::vector<AbandonedSpan>& spans, std::int64_t ts) {
+  return std::ranges::any_of(spans,
+                             [ts](const AbandonedSpan& span) { return span.from <= ts && ts < span.to; });
+}
+
+std::string encode(const ContinueRequest& request) {
+  return stored_form(request);
+}
+
+ContinueRequest parse_continue_request(std::string_view json) {
+  return wire::from_json<ContinueRequest>(json, "the request to continue").value_or(ContinueRequest());
 }
 
 std::string encode(const MaintenanceIntent& intent) {

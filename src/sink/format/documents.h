@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "lake/record_writer.h"
@@ -143,6 +144,12 @@ struct AbandonedSpan {
   bool operator==(const AbandonedSpan&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(AbandonedSpan, (), (from, to))
+bool is_abandoned(const std::vector<AbandonedSpan>& spans, std::int64_t ts);
+
+// An operator's request to continue the lake.
+struct ContinueRequest {
+  bool accept_loss = false;  // go on without the records that only the log has, and count them as lost
+};
 
 // The commit pointer.
 struct Committed {
@@ -161,11 +168,14 @@ struct Committed {
   std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
   bool dropped = false;             // there is no table until a window has records again
   std::uint64_t continued_k = 0;    // the last window that was taken over after a restore
-  std::vector<AbandonedSpan> abandoned = {};  // one for each restore, in order
+  std::vector<AbandonedSpan> abandoned = {};  // in order; at least one for each restore
   // For each of `columns`, the values that did not fit since its pointer, type or unit last changed. Empty if
   // all are 0.
   std::vector<std::uint64_t> misfits = {};
   DecodingResult decoding = {};
+  // Set by a continuation. The windows that it took over may lack records of the log from this time on (µs),
+  // and no manifest says so yet. See sink/commit/continuation.h.
+  std::optional<std::int64_t> unreported_from = {};
 
   // Takes the columns of the next window, unless they cannot follow these, and adds its misfits.
   void advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits);
@@ -183,6 +193,10 @@ std::string encode(const Committed& committed);
 Result<LeaseRow> parse_lease_row(std::string_view json);
 Result<Intent> parse_intent(std::string_view json);
 Result<Committed> parse_committed(std::string_view json);
+
+std::string encode(const ContinueRequest& request);
+// Anything but an explicit acceptance, such as `null`, accepts no loss.
+ContinueRequest parse_continue_request(std::string_view json);
 
 // The start document of a queue or of a sink: one time, in µs. Errors: corrupt.
 std::string encode_start(std::int64_t t_start);

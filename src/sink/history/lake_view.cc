@@ -204,8 +204,7 @@ Task<Status> LakeView::open(std::string queue, std::string pointer) {
 }
 
 bool LakeView::abandoned(std::int64_t ts) const {
-  return std::ranges::any_of(pointer_.abandoned,
-                             [ts](const auto& span) { return span.from <= ts && ts < span.to; });
+  return is_abandoned(pointer_.abandoned, ts);
 }
 
 LakeView::Load LakeView::load_windows() {

@@ -57,6 +57,12 @@ void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_u
       if (row.owned_here || row.records_lost > 0)
         out.sample(tenant_labels(tenant, {{"queue", queue}}), row.records_lost);
   });
+  out.family("queen_s3_unacknowledged_skipped_records", Type::Gauge,
+             "Records from before the sink began a queue that it did not copy, until an operator "
+             "acknowledges them.");
+  gauge_of_queues(out, running, [](const QueueRow& row) {
+    return row.unacknowledged_skipped > 0 ? std::optional(row.unacknowledged_skipped) : std::nullopt;
+  });
   out.family("queen_s3_safe_lag_seconds", Type::Gauge,
              "How far the applied log is behind the clock of this node.");
   std::optional<std::int64_t> safe;

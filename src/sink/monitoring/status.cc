@@ -198,9 +198,9 @@ void StatusBoard::set_unknown_losses(UnknownLosses losses) {
   unknown_losses_ = std::move(losses);
 }
 
-void StatusBoard::add_loss_count(std::string_view key, std::string_view json) {
+void StatusBoard::add_loss_count(std::string_view key, std::string_view json, Loss kind) {
   const MutexLock lock(mutex_);
-  loss_counts_.add(key, json);
+  (kind == Loss::skipped ? skipped_counts_ : loss_counts_).add(key, json);
 }
 
 void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {
@@ -259,6 +259,8 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   }
   for (const auto& [queue, records] : loss_counts_.unacknowledged())
     out.queues.try_emplace(queue, deleted).first->second.records_lost = records;
+  for (const auto& [queue, records] : skipped_counts_.unacknowledged())
+    out.queues.try_emplace(queue, deleted).first->second.unacknowledged_skipped = records;
   return out;
 }
 

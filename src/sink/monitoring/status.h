@@ -68,7 +68,8 @@ struct QueueRow {
   std::optional<std::uint64_t> swept_partitions;  // known after the last complete discovery pass
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
-  std::uint64_t records_skipped = 0;             // older than the starting point of `latest`
+  std::uint64_t records_skipped = 0;             // by this node, when it began the queue
+  std::uint64_t unacknowledged_skipped = 0;      // in snapshots: by any node
   std::string key_segment;                       // `queue=…`, to match requests to the queue
   bool failing = false;                          // a run or a schema lookup failed, and no retry succeeded
   std::optional<bool> healthy;                   // in snapshots, for a queue that runs or failed on this node
@@ -140,7 +141,7 @@ class StatusBoard {
   void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
   void set_unknown_losses(UnknownLosses losses);
   // See LossCounts::add().
-  void add_loss_count(std::string_view key, std::string_view json);
+  void add_loss_count(std::string_view key, std::string_view json, Loss kind = Loss::removed);
 
   // A tracked queue is stale by its last reported lag plus the age of that report. Times are monotonic.
   // Beginning again keeps the last report.
@@ -189,6 +190,7 @@ class StatusBoard {
   std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);  // of the tracked queues
   UnknownLosses unknown_losses_ GUARDED_BY(mutex_);
   LossCounts loss_counts_ GUARDED_BY(mutex_);
+  LossCounts skipped_counts_ GUARDED_BY(mutex_);
 };
 
 // The supervisor's view of one sink.

@@ -33,6 +33,7 @@ class BrokerCalls {
   const broker::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
   Task<CallOutcome<machine::Nothing>> erase(ErasureChange change);
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
+  std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
   // Both came with the same data version.

@@ -9,6 +9,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/last_window.h"
+#include "sink/commit/log_comparison.h"
 #include "sink/commit/tombstones.h"
 #include "sink/decoding/schema_lookup.h"
 #include "sink/erasure/erase_job.h"
@@ -104,6 +105,7 @@ Task<RunStop> QueueRun::run() {
       stop = co_await verify_lost();
       if (!stop) stop = co_await sequence_.count_lost(*engine_);
       if (!stop) stop = co_await record_baseline();
+      if (!stop) stop = co_await end_continuation();
       if (!stop) co_await delete_tombstones();
       // A redo may yet find that the bucket is ahead, and then nothing must have been written.
       if (!stop && !engine_->redo())
@@ -168,18 +170,13 @@ Task<std::optional<RunStop>> QueueRun::start() {
   }
   sequence_.restored(*restored);
   if (restored->maintenance) {
-    auto stop = co_await sequence_.commit_maintenance(*restored->maintenance, CommitSequence::Redo::yes);
-    if (stop) co_return stop;
+    auto unfinished =
+        co_await sequence_.commit_maintenance(*restored->maintenance, CommitSequence::Redo::yes);
+    if (unfinished) co_return unfinished;
     restored->point.committed = sequence_.pointer();
   }
-  skipped_stored_ = restored->skipped;
-  recounts_skipped_ = restored->point.start.has_value();
-  // A change to `earliest` before the first window mirrors the skipped records after all.
-  if (skipped_stored_ > 0 && restored->start == StartFrom::earliest && !restored->point.committed &&
-      !restored->point.intent) {
-    auto stop = co_await sequence_.write_skipped(0);
-    if (stop) co_return stop;
-  }
+  auto stop = co_await restore_skipped(*restored);
+  if (stop) co_return stop;
   loss_check_.restored(*restored);
   baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
   const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
@@ -200,21 +197,62 @@ Task<std::optional<RunStop>> QueueRun::start() {
                                        {"redo", engine_->redo().has_value()},
                                        {"checkpoint_k", checkpoint_k},
                                        {"positions", positions}});
-  if (engine_->redo()) {
-    const Intent intent = *engine_->redo();
-    RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
-    auto found = co_await find_finished(context_, lease_, intent);
-    if (!found) co_return std::move(found.error());
-    if (*found) {
-      recovery_ = std::move(permit);
-      sequence_.adopt(**found);
-      engine_->adopt_finished();
-    } else if (auto unsupported = sequence_.check_redo_supported(intent)) {
-      co_return unsupported;
-    }
-  }
+  stop = co_await find_given_up();
+  if (!stop && engine_->redo()) stop = co_await prepare_redo();
+  if (stop) co_return stop;
   if (last && !lease_.lost()) co_await warn_if_alignment_changed(context_, std::move(*last));
   publish();
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> QueueRun::restore_skipped(const Restored& restored) {
+  const bool from_earliest = restored.start == StartFrom::earliest;
+  skipped_stored_ = restored.skipped;
+  recounts_skipped_ = restored.point.start || from_earliest;
+  if (restored.point.committed) co_return std::nullopt;
+
+  // The log cleaner waits for a sink's first window, so until then the bases have only what it never reads.
+  compacted_ = context_.sink.calls.compacted_records(context_.queue);
+
+  // A change to `earliest` before the first window mirrors the other skipped records after all.
+  const bool changed = from_earliest && restored.chosen_start && !restored.point.intent;
+  if (!changed || skipped_stored_ <= compacted_) co_return std::nullopt;
+  skipped_stored_ = compacted_;
+  co_return co_await sequence_.write_skipped(compacted_);
+}
+
+// The engine does not read the times that a continuation took over. It finds only what has left the log.
+Task<std::optional<RunStop>> QueueRun::find_given_up() {
+  const Committed& pointer = sequence_.pointer();
+  if (!pointer.unreported_from) co_return std::nullopt;
+  const RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
+  auto compared =
+      co_await compare_log_with_lake(context_, lease_, pointer, *pointer.unreported_from, pointer.t_end);
+  if (!compared) co_return std::move(compared.error());
+  given_up_ = std::move(compared->unreported);
+  engine_->add_lost(given_up_);
+  co_return std::nullopt;
+}
+
+// Once a manifest has named all that the windows of a continuation lack, no later run has to look again.
+Task<std::optional<RunStop>> QueueRun::end_continuation() {
+  const bool examined = engine_->missing() || engine_->positions_known();
+  if (!sequence_.pointer().unreported_from || !examined || !engine_->between_windows() ||
+      engine_->uncommitted_lost() > 0)
+    co_return std::nullopt;
+  co_return co_await sequence_.end_continuation();
+}
+
+Task<std::optional<RunStop>> QueueRun::prepare_redo() {
+  const Intent intent = *engine_->redo();
+  RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
+  const auto found = co_await find_finished(context_, lease_, sequence_.pointer(), intent);
+  if (!found) co_return found.error();
+  if (!*found) co_return sequence_.check_redo_supported(intent);
+
+  recovery_ = std::move(permit);
+  sequence_.adopt(**found);
+  engine_->adopt_finished();
   co_return std::nullopt;
 }
 
@@ -265,7 +303,7 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
     if (stop) co_return stop;
     loss_check_.set_mirrored_since(*chosen);
   }
-  const std::uint64_t skipped = context_.skipped_before + engine_->records_skipped();
+  const std::uint64_t skipped = context_.skipped_before + compacted_ + engine_->records_skipped();
   if (skipped <= context_.row.records_skipped) co_return std::nullopt;
   const std::uint64_t total = recounts_skipped_ ? std::max(skipped_stored_, skipped)
                                                 : skipped_stored_ + skipped - context_.row.records_skipped;
@@ -273,8 +311,10 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
   if (unwritten) co_return unwritten;
   skipped_stored_ = total;
   context_.row.records_skipped = skipped;
-  context_.log.warn("records_skipped", {{"records", context_.row.records_skipped},
-                                        {"reason", "older than the starting point; see QUEEN_S3_START"}});
+  context_.log.warn(
+      "records_skipped",
+      {{"records", context_.row.records_skipped},
+       {"reason", "older than the starting point (see QUEEN_S3_START), or compacted before it"}});
   co_return std::nullopt;
 }
 
@@ -310,12 +350,13 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
     auto stop = co_await sequence_.write_unknown_loss(std::move(losses->unknown));
     if (stop) co_return stop;
   }
-  engine_->add_lost(std::move(losses->lost));
+  engine_->add_lost(given_up_.empty() ? std::move(losses->lost) : subtract(losses->lost, given_up_));
   co_return std::nullopt;
 }
 
 // Deletes tombstones whose records are all committed or reported lost. A later step retries failures.
 Task<void> QueueRun::delete_tombstones() {
+  if (sequence_.pointer().unreported_from) co_return;
   const std::size_t per_call = context_.sink.node.bounds.deleted_tombstones;
   auto& keys = tombstones_.keys;
   while (!keys.empty() && engine_->accounted_for(keys.begin()->first) && !context_.interrupt.any()) {

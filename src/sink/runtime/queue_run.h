@@ -49,6 +49,10 @@ class QueueRun {
   Task<AsyncSemaphore::Permit> acquire_read_permit();
   Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
   Task<void> fetch(FetchAction action);
+  Task<std::optional<RunStop>> restore_skipped(const Restored& restored);
+  Task<std::optional<RunStop>> find_given_up();
+  Task<std::optional<RunStop>> prepare_redo();
+  Task<std::optional<RunStop>> end_continuation();
   Task<std::optional<RunStop>> record_start();
   Task<std::optional<RunStop>> verify_lost();
   Task<std::optional<RunStop>> record_baseline();
@@ -77,7 +81,9 @@ class QueueRun {
     std::multimap<std::int64_t, std::string> keys;  // not yet deleted, by newest timestamp
   } tombstones_;
   std::uint64_t skipped_stored_ = 0;
-  bool recounts_skipped_ = false;  // an earlier run chose the starting point, and may have counted them
+  bool recounts_skipped_ = false;  // an earlier run had the same starting point, and may have counted them
+  std::uint64_t compacted_ = 0;    // skipped records that were in a base when the sink began the queue
+  OffsetRanges given_up_;  // lost, but still in the log when this run began; see Committed::unreported_from
   bool baseline_due_ = false;
   bool acted_ = false;                         // the last step had something to do
   std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step

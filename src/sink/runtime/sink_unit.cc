@@ -217,12 +217,12 @@ Task<void> SinkUnit::watch_queues() {
   }
 }
 
-Task<void> SinkUnit::load_loss_counts() {
-  machine::KvOp list = kv_list(loss_count_prefix(sink_.unit.sink));
+Task<void> SinkUnit::load_loss_counts(Loss kind) {
+  machine::KvOp list = kv_list(loss_count_prefix(sink_.unit.sink, kind));
   for (bool more = true; more && !interrupt_.stopping();) {
     const auto response = co_await sink_.calls.kv_one(list);
     if (!response || response->rows.empty()) co_return;
-    for (const machine::KvFound& row : response->rows) sink_.board.add_loss_count(row.key, row.value);
+    for (const machine::KvFound& row : response->rows) sink_.board.add_loss_count(row.key, row.value, kind);
     list.after = response->rows.back().key;
     more = response->truncated;
   }
@@ -242,7 +242,8 @@ Task<void> SinkUnit::watch_losses() {
         losses[row.key] = parse_unknown_loss(row.value).value_or(UnknownLoss());
       sink_.board.set_unknown_losses(std::move(losses));
     }
-    co_await load_loss_counts();
+    co_await load_loss_counts(Loss::removed);
+    co_await load_loss_counts(Loss::skipped);
     co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
   }
 }

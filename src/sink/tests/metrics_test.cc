@@ -30,6 +30,7 @@ TEST(SinkMetrics, DeclaresEachFamilyOnceAlsoWithoutASample) {
       {"queen_s3_lag_seconds", "gauge"},
       {"queen_s3_healthy", "gauge"},
       {"queen_s3_unacknowledged_lost_records", "gauge"},
+      {"queen_s3_unacknowledged_skipped_records", "gauge"},
       {"queen_s3_safe_lag_seconds", "gauge"},
       {"queen_s3_windows_committed_total", "counter"},
       {"queen_s3_records_written_total", "counter"},

@@ -47,6 +47,7 @@ void WindowEngine::State::restore(RestorePoint point) {
     k = point.committed->k;
     committed_end = point.committed->t_end;
     t_prev = point.committed->t_end;
+    unreported_from = point.committed->unreported_from.value_or(kForever);
   }
   if (point.intent && point.intent->bounds.k == k + 1) redo = std::move(point.intent);
   if (!point.committed && settings.start == StartFrom::earliest) t_prev = kNever;
@@ -196,7 +197,7 @@ void WindowEngine::State::committed() {
 // again under the same name has no record below it.
 void WindowEngine::State::queue_not_found(const ChangedPage& page) {
   const std::int64_t safe_time = page.safe_time;
-  table.merge_tombstones(page, t_prev.value_or(kForever));
+  table.merge_tombstones(page, std::min(t_prev.value_or(kForever), std::exchange(unreported_from, kForever)));
   deleted = true;
   table.drop_unread(safe_time);
   missing = all_committed();
@@ -222,8 +223,9 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.rows += page.partitions.size();
   // A partition absent from the first pass was created during this run, so it needs no seek.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
-  const detail::PageContext context{page.safe_time, pass.attempt, from_log_start, t_prev,
-                                    pass.completed == 0 && (k > 0 || redo)};
+  const detail::PageContext context{
+      page.safe_time, pass.attempt, from_log_start, t_prev, pass.completed == 0 && (k > 0 || redo),
+      unreported_from};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
   // Choose the starting point for `latest` after the merge, so that this page's partitions start at their
   // ends. It must follow every skipped record, and those may be at or after the page's safe time. Otherwise a
@@ -237,7 +239,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
     pass.after = *page.next;
     return;
   }
-  table.merge_tombstones(page, *t_prev);
+  table.merge_tombstones(page, std::min(*t_prev, std::exchange(unreported_from, kForever)));
   if (pass.completed == 0) table.forget_undiscovered();
   pass.complete();
   pass.swept = table.size();

@@ -96,6 +96,7 @@ struct WindowEngine::State {
   std::optional<std::int64_t>
       t_prev;  // start of the open window; unset until `latest` has chosen a starting point
   std::int64_t ceiling = detail::kForever;  // exclusive limit on buffered timestamps under memory pressure
+  std::int64_t unreported_from = detail::kForever;  // see Committed; only until the first complete pass
   std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
   WindowBounds closing;                         // the window being committed

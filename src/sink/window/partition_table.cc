@@ -81,7 +81,7 @@ bool PartitionTable::add_row(Partition& partition, const ChangedRow& row, const 
   } else {
     set_position(partition, row, page);
     partition.replaying = (page.inherited && !partition.caught_up()) || partition.position_pending;
-    if (page.t_prev && row.last_write_at >= *page.t_prev) check_trimmed(row);
+    if (page.t_prev && row.last_write_at >= std::min(*page.t_prev, page.unreported_from)) check_trimmed(row);
   }
   const bool idle = row.last_write_at < page.t_prev && (was_idle || partitions_.size() > rows_max_);
   if (idle) {

@@ -24,9 +24,10 @@ namespace queen::sink::detail {
 struct PageContext {
   std::int64_t safe_time = 0;
   std::uint64_t attempt = 0;
-  bool from_log_start = false;         // applies to partitions without a checkpoint position
-  std::optional<std::int64_t> t_prev;  // start of the open window, before this page
-  bool inherited = false;              // an earlier run may have committed records of its partitions
+  bool from_log_start = false;              // applies to partitions without a checkpoint position
+  std::optional<std::int64_t> t_prev;       // start of the open window, before this page
+  bool inherited = false;                   // an earlier run may have committed records of its partitions
+  std::int64_t unreported_from = kForever;  // see Committed
 };
 
 // The last complete discovery pass.

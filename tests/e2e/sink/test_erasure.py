@@ -513,6 +513,8 @@ def test_continuing_counts_the_old_brokers_losses_and_refuses_a_queue_filled_fro
     wait_rows(broker.start(), 2)
     broker.terminate()
     continue_lake(restored.start())
+    wait_until(lambda: "--accept-loss" in restored.get("/api/v1/lake").text, explain=restored.log_tail)
+    queenctl("lake", "continue", "orders", "--accept-loss", "--yes", "--server", restored.url(""))
     assert wait_rows(restored, 2)["recordsLost"] == 1
     restored.terminate()
 

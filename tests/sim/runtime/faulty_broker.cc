@@ -58,6 +58,9 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
   }
   std::optional<std::string> why_no_decoding() const override { return port_->why_no_decoding(); }
   bool reads_gzip_metadata() const override { return port_->reads_gzip_metadata(); }
+  std::uint64_t compacted_records(const std::string& queue) const override {
+    return port_->compacted_records(queue);
+  }
   bool reads_beyond_retention(const std::string& queue) const override {
     return port_->reads_beyond_retention(queue);
   }

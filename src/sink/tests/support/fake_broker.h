@@ -35,6 +35,7 @@ class FakeBroker final : public BrokerPort {
   std::int64_t log_time_lag_us = 0;  // how far the time that a KV write returns is behind the wall clock
   std::optional<std::int64_t> pinned_safe;
   bool has_history = false;
+  std::uint64_t compacted = 0;
   std::uint64_t peak_fetch_bytes = 0;  // the largest total byte limit of a fetch
   std::uint64_t payload_bytes_read = 0;
   std::uint64_t fetch_calls = 0, changed_calls = 0, kv_calls = 0, kv_writes = 0;
@@ -117,6 +118,7 @@ class FakeBroker final : public BrokerPort {
   }
 
   bool reads_beyond_retention(const std::string&) const override { return has_history; }
+  std::uint64_t compacted_records(const std::string&) const override { return compacted; }
   std::optional<std::string> why_no_decoding() const override { return no_decoding; }
   void list_queues(CallDone<std::vector<std::string>> done) override {
     auto respond = [this, done = std::move(done)]() mutable {

@@ -33,7 +33,7 @@
   <Alert tone="warn">
     The lake lacks {plural(queue.recordsSkipped, 'record')} from before the sink began this queue.
     <code>QUEEN_S3_START=new</code> copies new queues from their first record. To copy these while the log has
-    them, start a new lake with <code>earliest</code>.
+    them, start a new lake with <code>earliest</code>. No sink copies records that are already compacted.
   </Alert>
 {/if}
 {#if (hasLoss || queue.recordsSkipped > 0) && session.may('remove', { queue: name })}

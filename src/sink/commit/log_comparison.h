@@ -1,0 +1,45 @@
+// Compares the log with windows that another data directory may have written.
+//
+// A window has all the records of its interval, so a sink normally needs only a time, the end of its last
+// window, to know what the lake has. That holds only for the log that wrote the window. After a restore there
+// are two logs with a common beginning, and each may have records that the other never had: in a partition of
+// its own, or at the same offsets. A window of one says nothing about the records of the other.
+//
+// So before a sink takes such windows over, it looks up each of its records of that time in their files. A
+// record is identified by its partition, offset and timestamp. Two logs assign the same three only to a
+// record from before they parted.
+//
+// The log is read once, in batches of bounded size, and for each batch the files that overlap it in time.
+// After an ordinary restore these are the one or two windows that the backup had yet to mirror.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <tl/expected.hpp>
+
+#include "sink/format/documents.h"
+#include "sink/runtime/sink_context.h"
+
+namespace queen::sink {
+
+struct LogComparison {
+  // The records that the log has and the lake lacks. A file that cannot be read has no records.
+  std::uint64_t missing = 0;
+  OffsetRange example = {};  // one of them
+  // Those of them that no manifest names as lost, and the time of the oldest.
+  OffsetRanges unreported = {};
+  std::int64_t oldest_unreported = INT64_MAX;
+  // The time of the newest record that both have. Its window was written from a log that equalled this one
+  // up to then.
+  std::optional<std::int64_t> newest_shared = {};
+};
+
+// Compares the records of the times [from, to), in µs, with the lake that ends at `lake`. Records that its
+// table has expired count as shared, and so do those after its end, which a later window will have. The
+// caller holds the recovery permit. Fails if the broker cannot be read, the lease is lost or the task is
+// interrupted.
+Task<tl::expected<LogComparison, RunStop>> compare_log_with_lake(QueueContext& context, Lease& lease,
+                                                                 Committed lake, std::int64_t from,
+                                                                 std::int64_t to);
+
+}  // namespace queen::sink
