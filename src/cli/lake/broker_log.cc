@@ -72,17 +72,20 @@ class HttpBrokerLog final : public BrokerLog {
       : client_(std::move(endpoint)), queue_(std::move(queue)) {}
 
   Result<std::optional<sink::Committed>> committed(const std::string& sink) override {
-    // A key is the first of those that it is a prefix of.
-    const std::string key = sink::committed_key(sink, queue_);
-    const auto body = post(
-        kKvListRoute, fmt::format(R"({{"namespace":"queen-s3","prefix":{},"limit":1}})", json_string(key)));
-    if (!body) return body.error();
-    const JsonView rows = JsonView(*body)["rows"], row = first_element(rows);
-    if (rows.kind() != JsonKind::array) return malformed_response(kKvListRoute, "rows must be an array");
-    if (row["key"].text() != key || row["value"].is_null()) return std::optional<sink::Committed>();
-    auto pointer = sink::parse_committed(row["value"].json());
+    const auto row = document(sink::committed_key(sink, queue_));
+    if (!row) return row.error();
+    if (!*row) return std::optional<sink::Committed>();
+    auto pointer = sink::parse_committed(**row);
     if (!pointer) return std::move(pointer).error();
     return std::optional(*std::move(pointer));
+  }
+
+  Result<std::uint64_t> counted(const std::string& sink, sink::Loss kind) override {
+    const auto row = document(sink::loss_total_key(sink, queue_, kind));
+    if (!row) return row.error();
+    const auto count = *row ? sink::parse_loss_count(**row) : sink::LossCount();
+    if (!count) return count.error();
+    return count->records;
   }
 
   Result<std::map<std::string, LogBounds>> partitions() override {
@@ -125,6 +128,18 @@ class HttpBrokerLog final : public BrokerLog {
       return Error{Errc::unavailable, fmt::format("POST {} failed with status {}: {}", path, reply->status,
                                                   reply->body.substr(0, 200))};
     return std::move(reply->body);
+  }
+
+  // Returns the JSON of one of the sink's KV rows, if it exists.
+  Result<std::optional<std::string>> document(const std::string& key) {
+    // A key is the first of those that it is a prefix of.
+    const auto body = post(
+        kKvListRoute, fmt::format(R"({{"namespace":"queen-s3","prefix":{},"limit":1}})", json_string(key)));
+    if (!body) return body.error();
+    const JsonView rows = JsonView(*body)["rows"], row = first_element(rows);
+    if (rows.kind() != JsonKind::array) return malformed_response(kKvListRoute, "rows must be an array");
+    if (row["key"].text() != key || row["value"].is_null()) return std::optional<std::string>();
+    return std::optional(std::string(row["value"].json()));
   }
 
   Result<LogBatch> fetch_once(const std::string& partition, std::uint64_t offset, std::uint64_t bytes_max,

@@ -36,6 +36,8 @@ class BrokerLog {
   virtual ~BrokerLog() = default;
   // Returns the sink's commit pointer, or nullopt before its first commit.
   virtual Result<std::optional<sink::Committed>> committed(const std::string& sink) = 0;
+  // Returns how many records of the queue the sink has ever counted as lost, or as skipped.
+  virtual Result<std::uint64_t> counted(const std::string& sink, sink::Loss kind) = 0;
   // Returns the offset bounds of every partition.
   virtual Result<std::map<std::string, LogBounds>> partitions() = 0;
   // Returns about `bytes_max` bytes of records from `offset`, and at least one if any exists. An offset below

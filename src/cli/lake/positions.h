@@ -24,7 +24,6 @@ struct PartitionOffsets {
   std::vector<sink::LostRange> lost;  // declared lost, and not yet matched to a gap
   bool recreated = false;             // an earlier incarnation was seen
 
-  std::uint64_t first() const { return runs.begin()->first; }
   std::uint64_t end() const { return runs.rbegin()->second; }
 };
 
@@ -53,7 +52,6 @@ class LakePositions {
   void begin_window(const sink::Manifest& manifest);
   void add_record(const lake::ReadRecord& record);
   void end_window();
-  const std::map<std::string, PartitionOffsets>& partitions() const { return partitions_; }
   // The records at which a recreated partition returned to the offsets of a backup.
   const Records& restored() const { return restored_; }
 

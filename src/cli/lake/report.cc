@@ -1,4 +1,6 @@
 // The report of `queenctl lake verify` as text and as JSON.
+#include <algorithm>
+
 #include "base/text.h"
 #include "cli/lake/verify.h"
 #include "json/writer.h"
@@ -39,7 +41,10 @@ std::string LakeReport::as_text() const {
   out += fmt::format("queue {} under {}: {} windows, {} objects, {} records, {} bytes", path.queue,
                      path.prefix, windows, objects, records, bytes);
   if (begin) out += fmt::format(", from {} to {}", iso_micros(*begin), iso_micros(*end));
-  if (lost > 0) out += fmt::format("; {} records were lost to retention", lost);
+  if (const std::uint64_t all_lost = std::max(lost, counted_lost); all_lost > 0)
+    out += fmt::format("; {} records were lost", all_lost);
+  if (skipped > 0)
+    out += fmt::format("; {} records from before the sink began the queue were skipped", skipped);
   if (with_broker)
     out += fmt::format("; the commit pointer is at window {}, {} records compared with the broker's log",
                        windows_committed, compared);
@@ -71,6 +76,7 @@ std::string LakeReport::as_json() const {
   if (!with_broker) return out.raw("broker", "null").str() + "\n";
   JsonObject broker;
   broker.add("committedWindows", windows_committed).add("recordsCompared", compared);
+  broker.add("recordsLost", counted_lost).add("recordsSkipped", skipped);
   return out.raw("broker", broker.str()).str() + "\n";
 }
 

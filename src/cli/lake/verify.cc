@@ -264,23 +264,28 @@ const char* content_difference(const MessageContent& mirrored, BytesView payload
 
 // Compares the records of a lake with those that the broker's log still holds.
 // Records that expired or belong to an earlier incarnation of a partition are skipped.
+//
+// Completeness is judged by the offsets of the rows that the log has too. The other rows prove nothing: after
+// a restore or a deletion, the same offsets hold different records.
 class LakeComparator {
  public:
   // `partitions` must have been read after the commit pointer. `log` and `findings` must outlive this object.
-  LakeComparator(BrokerLog& log, std::map<std::string, LogBounds> partitions, LakeFindings& findings)
-      : log_(log), bounds_(std::move(partitions)), findings_(findings) {}
+  LakeComparator(BrokerLog& log, std::map<std::string, LogBounds> partitions,
+                 std::vector<sink::AbandonedSpan> abandoned, LakeFindings& findings)
+      : log_(log), bounds_(std::move(partitions)), abandoned_(std::move(abandoned)), findings_(findings) {}
 
   // Call for each lake record in object order. Errors: as BrokerLog.
   Status add_record(std::uint64_t k, const lake::ReadRecord& record) {
     const auto bounds = bounds_.find(record.partition);
     if (bounds == bounds_.end() || record.offset < bounds->second.log_start) return {};
+    if (sink::is_abandoned(abandoned_, record.ts)) return {};
     if (loaded_ != record.partition || at(record.offset) == nullptr)
       if (auto loaded = load(record.partition, record.offset); !loaded) return loaded;
     const LogRecord* stored = at(record.offset);
     if (stored == nullptr && record.offset < batch_.log_start) return {};
     if (stored != nullptr && record.ts >= stored->ts) {
       compare(k, record, *stored);
-      return {};
+      return add_mirrored(record);
     }
     Unmatched& other = unmatched_[record.partition];
     if (other.count++ == 0) other = {k, record.offset, 1};
@@ -316,10 +321,8 @@ class LakeComparator {
   void recreated(const std::string& partition) { unmatched_.erase(partition); }
 
   // Reports log records with timestamps in [begin, end) µs that the lake lacks. Call after the last window.
-  Status finish(const LakePositions& positions, std::int64_t begin, std::int64_t end) {
+  Status finish(std::int64_t begin, std::int64_t end) {
     for (const auto& [partition, bounds] : bounds_) {
-      const auto found = positions.partitions().find(partition);
-      const PartitionOffsets* seen = found == positions.partitions().end() ? nullptr : &found->second;
       if (const auto other = unmatched_.find(partition); other != unmatched_.end()) {
         const auto earlier = recreated_after(partition, bounds.log_start, end);
         if (!earlier) return earlier.error();
@@ -328,17 +331,40 @@ class LakeComparator {
         findings_.add({"foreign", records.k, "", partition, records.first,
                        fmt::format("{} records from this offset on are not in the log", records.count)});
       }
-      if (auto done = finish_partition(partition, bounds, seen, begin, end); !done) return done;
+      if (auto done = finish_partition(partition, bounds, begin, end); !done) return done;
     }
     return {};
   }
 
   std::uint64_t compared() const { return compared_; }
+  // The log's records that are older than `begin` of finish(), and not in the lake.
+  std::uint64_t older() const { return older_; }
 
  private:
   struct Unmatched {  // lake records with no counterpart in the log
     std::uint64_t k = 0, first = 0, count = 0;
   };
+
+  struct Mirrored {  // the offsets [first, end) of a partition of the log
+    std::uint64_t first = 0, end = 0;
+    std::int64_t last_ts = 0;
+  };
+
+  // LakePositions reports the gaps between rows, except those that abandoned rows fill.
+  Status add_mirrored(const lake::ReadRecord& record) {
+    const Mirrored only{.first = record.offset, .end = record.offset, .last_ts = record.ts};
+    Mirrored& all = mirrored_.try_emplace(record.partition, only).first->second;
+    const Mirrored before = all;
+    all = {.first = std::min(all.first, record.offset),
+           .end = std::max(all.end, record.offset + 1),
+           .last_ts = record.ts};
+
+    const auto lies_between = [&](const sink::AbandonedSpan& span) {
+      return before.last_ts < span.to && span.to <= record.ts;
+    };
+    if (record.offset <= before.end || std::ranges::none_of(abandoned_, lies_between)) return {};
+    return missing(record.partition, before.end, record.offset, record.ts + 1);
+  }
 
   const LogRecord* at(std::uint64_t offset) const {
     const auto found = std::ranges::lower_bound(batch_.records, offset, {}, &LogRecord::offset);
@@ -370,18 +396,22 @@ class LakeComparator {
       add_finding("payload", fmt::format("the {} differs from the log", part));
   }
 
-  Status finish_partition(const std::string& partition, LogBounds bounds, const PartitionOffsets* seen,
-                          std::int64_t begin, std::int64_t end) {
+  Status finish_partition(const std::string& partition, LogBounds bounds, std::int64_t begin,
+                          std::int64_t end) {
     const auto in_log = static_cast<std::uint64_t>(bounds.last_offset + 1);
     if (in_log <= bounds.log_start) return {};
-    if (seen == nullptr || seen->first() > bounds.log_start) {
-      const auto first = offset_for_timestamp(partition, bounds, begin);
-      if (!first) return first.error();
-      if (auto done = missing(partition, *first, seen == nullptr ? kNoLimit : seen->first(), end); !done)
-        return done;
+    const auto found = mirrored_.find(partition);
+    const Mirrored mirrored =
+        found != mirrored_.end() ? found->second : Mirrored{.first = in_log, .end = in_log};
+
+    if (mirrored.first > bounds.log_start) {
+      const auto first_due = offset_for_timestamp(partition, bounds, begin);
+      if (!first_due) return first_due.error();
+      older_ += std::min(*first_due, mirrored.first) - bounds.log_start;
+      if (auto done = missing(partition, *first_due, mirrored.first, end); !done) return done;
     }
-    if (seen == nullptr) return {};
-    const std::uint64_t from = std::max(bounds.log_start, seen->end());
+
+    const std::uint64_t from = std::max(bounds.log_start, mirrored.end);
     return from < in_log ? missing(partition, from, kNoLimit, end) : Status{};
   }
 
@@ -431,11 +461,13 @@ class LakeComparator {
 
   BrokerLog& log_;
   std::map<std::string, LogBounds> bounds_;
+  const std::vector<sink::AbandonedSpan> abandoned_;
   LakeFindings& findings_;
+  std::map<std::string, Mirrored> mirrored_;
   std::map<std::string, Unmatched> unmatched_;
   std::string loaded_;  // partition of the cached fetch result
   LogBatch batch_;
-  std::uint64_t compared_ = 0;
+  std::uint64_t compared_ = 0, older_ = 0;
 };
 
 class LakeVerification {
@@ -455,11 +487,8 @@ class LakeVerification {
     if (auto walked = walk(); !walked) return walked.error();
     check_pointer();
     if (auto checked = check_orphans(); !checked) return checked.error();
-    if (compare_ && report_.begin)
-      if (auto done = compare_->finish(positions_, std::max(*report_.begin, continued_at()), *report_.end);
-          !done)
-        return done.error();
-    if (compare_) report_.compared = compare_->compared();
+    if (compare_)
+      if (auto done = finish_comparison(); !done) return done.error();
     if (report_.windows == 0 && first_k_ == 1 && !report_.findings.any() && !compare_)
       return Error{Errc::not_found, fmt::format("no windows found for queue {}: {} is not in the bucket",
                                                 bucket_.path().queue, sink::manifest_key(bucket_.path(), 1))};
@@ -499,7 +528,8 @@ class LakeVerification {
     report_.windows_committed = pointer_ ? pointer_->k : 0;
     auto partitions = options_.log->partitions();
     if (!partitions) return std::move(partitions).error();
-    compare_.emplace(*options_.log, *std::move(partitions), report_.findings);
+    compare_.emplace(*options_.log, *std::move(partitions), pointer_.value_or(sink::Committed()).abandoned,
+                     report_.findings);
     positions_.on_recreated([this](const std::string& partition) { compare_->recreated(partition); });
     positions_.on_lost_range([this](const lake::ReadRecord& record, std::uint64_t from, std::uint64_t to) {
       if (callback_status_) callback_status_ = compare_->check_lost_range(k_, record, from, to);
@@ -623,15 +653,26 @@ class LakeVerification {
     return restored_ && restored_->contains({record.partition, record.ts});
   }
 
-  // Older records are from the log before its restore.
-  std::int64_t continued_at() const {
-    return pointer_ && !pointer_->abandoned.empty() ? pointer_->abandoned.back().to : 0;
+  Status finish_comparison() {
+    if (report_.begin)
+      if (auto done = compare_->finish(*report_.begin, *report_.end); !done) return done;
+    report_.compared = compare_->compared();
+
+    const auto lost = options_.log->counted(options_.sink, sink::Loss::removed);
+    const auto skipped = options_.log->counted(options_.sink, sink::Loss::skipped);
+    if (!lost || !skipped) return lost ? skipped.error() : lost.error();
+    report_.counted_lost = *lost;
+
+    // Otherwise older records may be in files that were not read, or have expired.
+    const bool saw_all_rows = options_.from == INT64_MIN && pointer_ && pointer_->expired_before == 0;
+    report_.skipped = std::max(*skipped, saw_all_rows ? compare_->older() : 0);
+    return {};
   }
 
   Status add_record(const lake::ReadRecord& record) {
     positions_.add_record(record);
     if (!callback_status_) return callback_status_;
-    return compare_ && record.ts >= continued_at() ? compare_->add_record(k_, record) : Status{};
+    return compare_ ? compare_->add_record(k_, record) : Status{};
   }
 
   void check_tiling(const sink::WindowBounds& bounds, sink::Operation operation) {

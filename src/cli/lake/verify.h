@@ -30,6 +30,8 @@ struct LakeReport {
   bool with_broker = false;
   std::uint64_t compared = 0;           // records that the broker's log still has
   std::uint64_t windows_committed = 0;  // the commit pointer's k; 0 without a broker
+  std::uint64_t counted_lost = 0;       // by the sink, also if no manifest names them yet
+  std::uint64_t skipped = 0;            // older than the lake, or compacted before it began
   std::optional<TableSummary> table;
 
   std::string as_text() const;

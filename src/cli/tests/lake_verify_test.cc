@@ -377,6 +377,35 @@ TEST(LakeVerify, TellsARestoreFromAGapByTheLog) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"missing"});
 }
 
+TEST(LakeVerify, FindsRecordsOfTheLogThatAContinuedLakeLacks) {
+  RestoredLake lake(6, 7);
+  const sink::Manifest last = lake.manifest(3);
+  SampleLog log(lake);
+  log.pointer->abandoned = last.abandoned;
+  // The lake has the offsets 5 to 7, but its offset 6 is abandoned.
+  log.records = {{"a", {{5, "t", kHour, "1"}, {6, "t", kHour + 1, "1"}, {7, "t", last.bounds.t_start, "1"}}}};
+  log.log_start["a"] = 5;
+  EXPECT_EQ(reasons_with_log(lake, log), Reasons{"missing"});
+
+  log.records["new"] = {{0, "t", kHour + 2, "1"}};
+  const auto report = verify_lake(lake.bucket, {.sink = "default", .align = std::nullopt, .log = &log});
+  ASSERT_EQ(report->findings.kept().size(), 2U);
+  EXPECT_EQ(report->findings.kept()[0].offset, 6U);
+  EXPECT_EQ(report->findings.kept()[1].partition, "new");
+}
+
+TEST(LakeVerify, ShowsWhatTheSinkSkippedAndLost) {
+  SampleLake lake;
+  SampleLog log(lake);
+  const LakeVerifyOptions options{.sink = "default", .align = std::nullopt, .log = &log};
+  log.records["older"] = {{0, "t", lake.manifest(1).bounds.t_start - 1, "1"}};
+  EXPECT_EQ(verify_lake(lake.bucket, options)->skipped, 1U);
+
+  log.counts = {{sink::Loss::skipped, 99}, {sink::Loss::removed, 7}};
+  const std::string text = verify_lake(lake.bucket, options)->as_text();
+  EXPECT_NE(text.find("7 records were lost; 99 records from before"), std::string::npos) << text;
+}
+
 TEST(LakeVerify, HandlesPartitionRecreatedAfterLastWindow) {
   SampleLake lake;
   SampleLog log(lake);

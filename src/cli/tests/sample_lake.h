@@ -152,6 +152,7 @@ class SampleLog final : public BrokerLog {
   }
 
   Result<std::optional<sink::Committed>> committed(const std::string&) override { return pointer; }
+  Result<std::uint64_t> counted(const std::string&, sink::Loss kind) override { return counts[kind]; }
   Result<std::map<std::string, LogBounds>> partitions() override {
     std::map<std::string, LogBounds> out;
     for (const auto& [name, list] : records)
@@ -171,6 +172,7 @@ class SampleLog final : public BrokerLog {
   std::map<std::string, std::vector<LogRecord>> records;
   std::map<std::string, std::uint64_t> log_start;
   std::optional<sink::Committed> pointer;
+  std::map<sink::Loss, std::uint64_t> counts;
 };
 
 }  // namespace queen::cli

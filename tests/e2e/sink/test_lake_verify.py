@@ -211,7 +211,7 @@ def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
     report = verify(bucket, "--url", broker.url("/"), QUEEN_S3_ALIGN=align)
     assert report["findings"] == []
     assert (report["windows"], report["records"], report["recordsLost"]) == (3, len(pushed.records), 0)
-    assert report["broker"] == {"committedWindows": 3, "recordsCompared": len(pushed.records)}
+    assert report["broker"] == {"committedWindows": 3, "recordsCompared": len(pushed.records), "recordsLost": 0, "recordsSkipped": 0}
     alone = verify(bucket, QUEEN_S3_ALIGN="")
     assert alone["broker"] is None and {**alone, "broker": 0} == {**report, "broker": 0}
     result = ctl(bucket, "verify", QUEUE, "--url", broker.url(""), QUEEN_S3_ALIGN=align)
