@@ -125,7 +125,8 @@ std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
     out.emplace_back("The lake still has the records, because no sink with maintenance mirrors the queue.");
   if (lake == LakeState::incomplete)
     out.emplace_back(
-        "Records may remain in the lake of an earlier sink or prefix, or in files whose manifests are lost.");
+        "Records may remain in the lake of an earlier sink or prefix, in files whose manifests are lost, or "
+        "with this key in other partitions of a numbered topic or of an earlier queue of this name.");
   if (lake != LakeState::none)
     out.emplace_back("Old object versions and replicas, if the bucket keeps them.");
   out.emplace_back("Backups, lakes that no sink writes any more, and the disks of former members.");
@@ -237,7 +238,9 @@ std::vector<Route> routes() {
               "Removes its messages, dead letters, timers, traces and stream state. Their bytes then leave "
               "the files of all nodes and a maintained lake, in the background.")
           .responds(404, "The queue does not exist, and has no timers and no lake.")
-          .responds(409, "The queue is a numbered Kafka topic, and `wholePartition` is not set."),
+          .responds(
+              409,
+              "The queue is a numbered Kafka topic or may have been one, and `wholePartition` is not set."),
       route<get_erasure>(get, "/api/v1/resources/queues/:queue/partitions/:partition/erasure", kRead,
                          kInInput, bounded)
           .consistent()

@@ -69,6 +69,19 @@ std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::str
   return parse_iso_micros(text);
 }
 
+bool lake_has_earlier_keys(const store::View& view, std::string_view tenant, std::string_view queue) {
+  const store::Queue* present = view.find_queue(tenant, queue);
+  const std::int64_t created_at = present != nullptr && present->row ? present->row->created_at : INT64_MAX;
+
+  simdjson::dom::parser parser;
+  for (const std::string& sink : sinks_with_lake(view, tenant, queue)) {
+    const auto pointer = commit_pointer(view, tenant, queue, sink);
+    if (!pointer || pointer->created >= created_at) continue;
+    if (parser.parse(pointer->value)["messageColumns"].error() == simdjson::SUCCESS) return true;
+  }
+  return false;
+}
+
 std::optional<std::int64_t> mirrored_from_us(const store::View& view, std::string_view tenant,
                                              std::string_view queue, std::string_view sink) {
   const auto start = sink_row(view, tenant, sink_document_key(sink, queue, "start"));

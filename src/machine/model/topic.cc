@@ -8,6 +8,7 @@
 
 #include "base/strings.h"
 #include "machine/model/data_version.h"
+#include "machine/model/mirrors.h"
 #include "machine/model/queue_options.h"
 #include "machine/model/row_lookup.h"
 
@@ -202,7 +203,15 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,
                                                       std::string_view queue, std::string_view partition) {
   const auto topic = find_topic(view, tenant, queue);
-  if (!topic || !topic->declared || topic->keyed) return std::nullopt;
+  if (!topic || !topic->declared || topic->keyed) {
+    if (!partition_number(partition) || !lake_has_earlier_keys(view, tenant, queue)) return std::nullopt;
+    return RequestError{ErrorCode::conflict,
+                        fmt::format("the lake of {} has keyed rows of a deleted queue of that name. If that "
+                                    "was a numbered Kafka topic, its "
+                                    "partition {} has the records of many keys. To erase those too, set "
+                                    "wholePartition=true (queenctl: --whole-partition)",
+                                    queue, partition)};
+  }
   return RequestError{
       ErrorCode::conflict,
       fmt::format("{} is a numbered Kafka topic, in which a partition has the records of many keys; a key "

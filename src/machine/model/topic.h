@@ -108,7 +108,8 @@ std::int32_t configured_retention_seconds(const Topic& topic);
 // Likewise for `retention.bytes`. Its 0 becomes 1, which keeps the last append.
 std::int64_t configured_retention_bytes(const Topic& topic);
 
-// Returns the error for erasing `partition` as if it were one entity, if the queue is a numbered topic.
+// Returns the error for erasing `partition` as if it were one entity, if the queue is a numbered topic, or
+// if its lake may have a partition of that number from an earlier one.
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,
                                                       std::string_view queue, std::string_view partition);
 

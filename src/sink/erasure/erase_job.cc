@@ -2,6 +2,9 @@
 
 #include <ranges>
 
+#include "base/hash.h"
+#include "base/message_content.h"
+#include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
 #include "sink/compaction/rewrite.h"
 #include "store/schema/tables.h"
@@ -49,6 +52,21 @@ bool may_have_partition(const ManifestObject& object, const std::string& name) {
          (column->lower_bound <= name && (!column->upper_bound || name <= *column->upper_bound));
 }
 
+bool may_have_keys(const ManifestObject& object, const Committed& pointer) {
+  if (object.statistics.empty()) return pointer.message_columns;
+  const auto column =
+      std::ranges::find(object.statistics, lake::kKeyFieldId, &lake::ColumnStatistics::field_id);
+  return column != object.statistics.end() && std::cmp_less(column->null_count, object.records);
+}
+
+// A keyed topic names a partition in one of these ways if its key is not a valid name (docs/guides/kafka.md).
+constexpr std::string_view kHexKeyPrefix = "hex:", kHashedKeyPrefix = "xxh3:";
+
+// The scan removes the rows of a partition. The lake belongs to the queue's name, though, and an earlier
+// queue of that name may have kept the entity's records elsewhere, as a numbered topic does. Removing those
+// by their key would leave holes that no reader of the lake could tell from a loss. So the scan only looks
+// for them, and the erasure ends as `incomplete` if there are any.
+//
 // Progress is a time, not a file, so that it stays true when compaction replaces files.
 class ErasureScan {
  public:
@@ -57,8 +75,7 @@ class ErasureScan {
   Task<void> report(std::uint64_t swept_k) {
     QueueContext& context = draft_.context;
     const Inventory& lake = draft_.inventory;
-    const auto last =
-        lake.first_k > 1 || lake.other_prefix ? LakeErasureState::incomplete : LakeErasureState::erased;
+    const bool has_unmanaged_files = lake.first_k > 1 || lake.other_prefix;
     bool reporting = true;
     std::vector<TableErasure> earlier = std::exchange(erasures_, {});
     for (TableErasure& erasure : earlier) {
@@ -66,6 +83,8 @@ class ErasureScan {
           context.sink.calls.erasures()->find(context.sink.tenant, context.queue, erasure.partition);
       if (!row || row->before != erasure.before || row->lake.state >= LakeErasureState::erased) continue;
       if (erasure.rewritten() && erasure.k == 0) erasure.k = draft_.pointer.maintained_k;
+      const auto last = has_unmanaged_files || erasure.key_remains ? LakeErasureState::incomplete
+                                                                   : LakeErasureState::erased;
       const LakeErasureState state = erasure.k <= swept_k ? last : LakeErasureState::deleting;
       if (reporting && erasure.rewritten() && state != row->lake.state)
         reporting = co_await report_erasure(context, erasure, state);
@@ -85,7 +104,13 @@ class ErasureScan {
     for (TableErasure& erasure : erasures_) {
       if (resumes ? !erasure.scanning : erasure.rewritten()) continue;
       const auto row = sink.calls.erasures()->find(sink.tenant, draft_.context.queue, erasure.partition);
-      targets_.emplace(erasure.partition, Target{&erasure, row ? row->requested_at() : erasure.before});
+      targets_.emplace(erasure.partition,
+                       Target{.erasure = &erasure,
+                              .requested_at = row ? row->requested_at() : erasure.before,
+                              .keys_elsewhere_before = sink.calls.erasures()->keys_elsewhere_before(
+                                  sink.tenant, draft_.context.queue, erasure.partition)});
+      if (erasure.partition.starts_with(kHexKeyPrefix) || erasure.partition.starts_with(kHashedKeyPrefix))
+        has_generated_names_ = true;
     }
   }
 
@@ -99,6 +124,7 @@ class ErasureScan {
       erasure.clean_before =
           std::max(erasure.clean_before, std::min({reached, target.unreadable_from, erasure.before}));
       erasure.scanning = !erasure.rewritten() && target.unreadable_from == INT64_MAX;
+      if (target.key_remains) erasure.key_remains = true;
       changed = changed || erasure != earlier;
     }
     // Also if no live file had a record, because the files of older snapshots may.
@@ -110,6 +136,8 @@ class ErasureScan {
   struct Target {
     TableErasure* erasure;
     std::int64_t requested_at = 0;
+    std::optional<std::int64_t> keys_elsewhere_before = {};  // see broker::ErasureReads
+    bool key_remains = false;
     std::int64_t unreadable_from = INT64_MAX;
     std::uint64_t dropped = 0;  // from the current file
 
@@ -143,23 +171,18 @@ class ErasureScan {
   }
 
   Task<void> rewrite(const LiveFile& file) {
+    const bool has_keys = may_have_keys(file.object, draft_.pointer);
     const auto concerned = [&](const Target& target) {
-      return target.overlaps(file) && may_have_partition(file.object, target.erasure->partition);
+      return target.overlaps(file) && (may_have_partition(file.object, target.erasure->partition) ||
+                                       (has_keys && may_be_elsewhere(target, file.min_ts, file.max_ts)));
     };
     if (std::ranges::none_of(std::views::values(targets_), concerned)) co_return;
     earliest_end_ = std::min(earliest_end_, file.max_ts);
+
     const auto drops = [this](const lake::Record& record) {
-      const auto target = targets_.find(record.partition);
-      if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
-      // What a restore has abandoned is not derived from erased data, and has no other copy.
-      const auto has_record = [&](const AbandonedSpan& span) {
-        return span.from <= record.ts && record.ts < span.to;
-      };
-      if (record.ts >= target->second.requested_at &&
-          std::ranges::any_of(draft_.pointer.abandoned, has_record))
-        return false;
-      ++target->second.dropped;
-      return true;
+      const bool erased = take_erased(record);
+      if (!erased) note_key(record);
+      return erased;
     };
     const auto done = co_await rewrite_without(draft_, file, drops);
     if (!done) hold_up(concerned, file.min_ts, done.error());
@@ -169,6 +192,41 @@ class ErasureScan {
       target.erasure->rows += rows;
       ++target.erasure->files;
     }
+  }
+
+  // Returns whether the row is erased, and counts it.
+  bool take_erased(const lake::Record& record) {
+    const auto target = targets_.find(record.partition);
+    if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
+    // What a restore has abandoned is not derived from erased data, and has no other copy.
+    if (record.ts >= target->second.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
+      return false;
+    ++target->second.dropped;
+    return true;
+  }
+
+  // Whether rows of the times [first, last] may be from a queue that kept the entity in other partitions. An
+  // abandoned log may have had such a queue at any time.
+  bool may_be_elsewhere(const Target& target, std::int64_t first, std::int64_t last) const {
+    if (!target.keys_elsewhere_before || first >= target.requested_at) return false;
+    const auto overlaps = [&](const AbandonedSpan& span) { return span.from <= last && first < span.to; };
+    return first < *target.keys_elsewhere_before || std::ranges::any_of(draft_.pointer.abandoned, overlaps);
+  }
+
+  // For a row that stays.
+  void note_key(const lake::Record& record) {
+    const std::optional<BytesView> key = MessageContent::of(record.payload).key;
+    if (!key) return;
+    const auto note = [&](std::string_view name) {
+      const auto target = targets_.find(name);
+      if (target != targets_.end() && may_be_elsewhere(target->second, record.ts, record.ts))
+        target->second.key_remains = true;
+    };
+
+    note(*key);
+    if (!has_generated_names_) return;
+    note(std::string(kHexKeyPrefix) + hex_lower(*key));
+    note(std::string(kHashedKeyPrefix) + hex_lower(xxh3_128(*key).view()));
   }
 
   void hold_up(FunctionRef<bool(const Target&)> concerned, std::int64_t from, const RunStop& why) {
@@ -181,7 +239,8 @@ class ErasureScan {
   std::vector<TableErasure>& erasures_;
   std::map<std::string_view, Target> targets_;  // by partition
   std::int64_t earliest_end_ = INT64_MAX;       // the lowest max_ts of the files that were read
-  JobResult<void> result_;                      // the first error
+  bool has_generated_names_ = false;
+  JobResult<void> result_;  // the first error
 };
 
 }  // namespace

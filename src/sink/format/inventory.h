@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "sink/format/manifest.h"
@@ -60,11 +61,20 @@ struct TableErasure {
   bool scanning = false;          // it is part of a scan that the next window continues
   std::uint64_t rows = 0, files = 0;
   std::uint64_t k = 0;  // the window that removed the last record; 0 until the next inventory
+  wire::Omitted<bool> key_remains =
+      {};  // set if the table keeps rows of other partitions that have the name as their key
 
   bool rewritten() const { return clean_before >= before; }
-  bool operator==(const TableErasure&) const = default;
+  bool operator==(const TableErasure& other) const {
+    const auto fields = [](const TableErasure& one) {
+      return std::tuple(one.partition, one.before, one.clean_before, one.scanning, one.rows, one.files, one.k,
+                        one.key_remains.has_value());
+    };
+    return fields(*this) == fields(other);
+  }
 };
-BOOST_DESCRIBE_STRUCT(TableErasure, (), (partition, before, clean_before, scanning, rows, files, k))
+BOOST_DESCRIBE_STRUCT(TableErasure, (),
+                      (partition, before, clean_before, scanning, rows, files, k, key_remains))
 
 struct Inventory {
   static constexpr bool kAllRequired = true;

@@ -5,6 +5,7 @@
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
 #include "machine/model/sink_keys.h"
+#include "machine/model/topic.h"
 #include "replica/membership.h"
 
 namespace queen::broker {
@@ -42,6 +43,19 @@ bool ErasureReads::has_other_lake(std::string_view tenant, std::string_view queu
   const auto view = store_.read();
   const auto sinks = machine::sinks_with_lake(view, tenant, queue);
   return sinks.size() > sinks.count(sink);
+}
+
+std::optional<std::int64_t> ErasureReads::keys_elsewhere_before(std::string_view tenant,
+                                                                std::string_view queue,
+                                                                std::string_view partition) const {
+  const auto view = store_.read();
+  const store::Queue* present = view->find_queue(tenant, queue);
+  if (present == nullptr || !present->row) return INT64_MAX;
+
+  const auto topic = store::kTopics.get(view, {tenant, queue});
+  if (!topic || topic->keyed) return present->row->created_at;
+  const auto number = machine::partition_number(partition);
+  return number && *number < topic->partitions ? std::nullopt : std::optional<std::int64_t>(INT64_MAX);
 }
 
 bool may_lack_erasures(const store::View& view, std::string_view tenant, std::string_view queue,

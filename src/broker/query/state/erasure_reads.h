@@ -31,6 +31,12 @@ class ErasureReads {
   std::vector<std::string> queues(store::ErasureStage stage, std::string_view tenant) const;
   // Returns whether a sink with another name than `sink` may have written a lake of the queue.
   bool has_other_lake(std::string_view tenant, std::string_view queue, const std::string& sink) const;
+  // Returns the time, in µs, before which a row of the queue's lake may belong to the entity `partition` by
+  // its key, although it is in another partition. The lake outlives a queue, and an earlier one of the name
+  // may have been a numbered topic. Returns nullopt if `partition` is a number of the present topic, and so
+  // no entity.
+  std::optional<std::int64_t> keys_elsewhere_before(std::string_view tenant, std::string_view queue,
+                                                    std::string_view partition) const;
   // As the function of this name above.
   bool may_lack_erasures(std::string_view tenant, std::string_view queue) const;
   // Returns whether the queue has machine::DerivedMessages from after the sink last repeated the erasures.
