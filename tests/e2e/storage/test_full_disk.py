@@ -12,8 +12,11 @@ import time
 import pytest
 import requests
 from harness import Broker
+from lake_directory import LakeDirectory
 from mounts import mounted, require_root
 from requirements import require
+from s3_proxy import Proxy
+from sink_settings import FAST
 from waiting import wait_until
 
 SIZE_MB = 24
@@ -325,3 +328,80 @@ def test_a_volume_filled_by_a_retention_hold_reports_the_cause(on_volume):
     assert response.status_code == 507 and "queue q (sink default" in response.text
     assert "retention_hold" in [warning["code"] for warning in broker.get("/health").json()["warnings"]]
     pusher.check()
+
+
+HELD = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1, "retentionSinkHold": "default"}
+
+
+@pytest.mark.sample(1)
+@pytest.mark.long
+@pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
+@pytest.mark.parametrize("size_mb", [SIZE_MB, 160], ids=["small", "with a reserve"])
+def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(work, bucket, size_mb, restart):
+    proxy = Proxy(bucket.server_info["endpoint"])  # not started, so the bucket is away
+    settings = {**bucket.settings("q"), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
+                "RETENTION_INTERVAL": "200", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+                "QUEEN_RAFT_DISK_HIGH_PCT": "60", "QUEEN_RAFT_DISK_LOW_PCT": "50"}
+    with (mounted("-t", "tmpfs", "-o", f"size={size_mb}m", "tmpfs") as volume,
+          contextlib.closing(Broker(volume / "data", **settings)) as broker, contextlib.ExitStack() as cleanup):
+        broker.log_path = work / "broker.log"
+        cleanup.callback(proxy.stop)
+        assert broker.start().post("/api/v1/configure", {"queue": "q", "options": HELD}).ok
+
+        # Slowly enough for the watermark to close before the volume is full.
+        pusher = Pusher(broker)
+        refusal = wait_until(lambda: pusher.push(size_mb * 10_000), lambda response: not response.ok, interval=0.05)
+        assert refusal.status_code == 507
+        assert broker.get("/api/v1/lake").json()["ok"] is False
+        if restart:
+            broker.kill9()
+            broker.start()
+        assert pusher.push(10).status_code == 507
+
+        proxy.start()
+        mirrored = broker.wait_sink("q", lambda row: row["records"] == len(pusher.stored), timeout=30)
+        assert mirrored["recordsLost"] == 0
+        wait_until(lambda: pusher.push(10).status_code == 201, interval=0.2, explain=broker.log_tail)
+        assert broker.get("/api/v1/lake").json()["ok"] is True
+
+
+def test_a_client_cannot_use_the_exemption_of_a_system_namespace(on_volume):
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="30", QUEEN_RAFT_DISK_LOW_PCT="20").start()
+    assert Pusher(broker).fill().status_code == 507
+    wait_until(lambda: "disk" in warning_codes(broker))
+
+    for ns in ("queen-s3", "queen-locks", "queen-kafka", "queen-restore", "px.directory", "placement"):
+        put = {"op": "put", "ns": ns, "key": "k", "value": 1, "forever": True}
+        assert broker.post("/api/v1/system/kv", [put]).status_code == 507, ns
+        assert broker.post("/api/v1/system/kv", [{"op": "delete", "ns": ns, "key": "k"}]).status_code == 200, ns
+
+
+def warning_codes(broker: Broker) -> list[str]:
+    return [warning["code"] for warning in broker.get("/health").json()["warnings"]]
+
+
+@pytest.mark.long
+def test_a_sink_that_cannot_write_its_rows_is_unhealthy_until_it_can(on_volume, volume, work):
+    broker = on_volume(**{**LakeDirectory(work / "lake").settings("q"), **FAST}).start()
+    pusher = Pusher(broker)
+    assert pusher.push(10).ok
+    broker.wait_sink("q", lambda row: row["records"] == 1)
+
+    # The volume is too small for a reserve. Deletions use up what the logs have preallocated.
+    fill_up(volume / "ballast")
+    pusher.fill()
+    def lake_after_a_write() -> dict:
+        broker.post("/api/v1/configure", {"queue": "other", "options": {"task": random.randbytes(100).hex()}})
+        return broker.get("/api/v1/lake").json()
+    lake = wait_until(lake_after_a_write, lambda lake: not lake["ok"], seconds=20, interval=0.01)
+
+    assert "storage_full" in lake["error"]
+    assert [queue["healthy"] for queue in lake["queues"]] == [False]
+    assert broker.get("/status").json()["s3"]["sinks"][0]["ok"] is False
+    assert "sink" in warning_codes(broker)
+    assert 'queen_s3_healthy{queue="q"} 0' in broker.get("/metrics/prometheus").text
+    assert "lake_unavailable" in broker.get("/api/v1/advice").text
+
+    (volume / "ballast").unlink()
+    wait_until(lambda: broker.get("/api/v1/lake").json()["ok"], interval=0.2)
+    assert "sink" not in warning_codes(broker)
