@@ -60,6 +60,16 @@ class Sinks:
         check_lake(self.bucket, {(ledger.queue, "p"): ledger.names for ledger in self.ledgers})
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
+def test_followers_run_the_sink_while_every_disk_is_full(make_cluster, bucket):
+    cluster = make_cluster(**bucket.settings("q", **FAST), QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1").start()
+    _, follower, _ = cluster.roles()
+    wait_until(lambda: follower.get("/status").json()["s3"]["sinks"][0]["placement"]["nodes"] == 3, explain=cluster.log_tails)
+
+    put = {"op": "put", "ns": "queen-s3", "key": "k", "value": 1, "forever": True}
+    assert follower.post("/api/v1/system/kv", [put]).status_code == 507
+
+
 @pytest.mark.full
 def test_queues_are_shared_fairly_and_move_when_a_node_dies_and_returns(make_cluster, bucket):
     sinks = Sinks(make_cluster, bucket, QUEUES)

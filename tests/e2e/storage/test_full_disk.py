@@ -336,7 +336,7 @@ HELD = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1
 @pytest.mark.sample(1)
 @pytest.mark.long
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
-@pytest.mark.parametrize("size_mb", [SIZE_MB, 160], ids=["small", "with a reserve"])
+@pytest.mark.parametrize("size_mb", [SIZE_MB, 160], ids=["small", "with_reserve"])
 def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(work, bucket, size_mb, restart):
     proxy = Proxy(bucket.server_info["endpoint"])  # not started, so the bucket is away
     settings = {**bucket.settings("q"), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
