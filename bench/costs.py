@@ -18,7 +18,7 @@ from allocation_counter import AllocationCounter
 PERF_STAT = ("perf", "stat", "--event=raw_syscalls:sys_enter", "--field-separator=,")
 COUNTS = {"allocations": "allocations", "system_calls": "system calls"}
 COUNT_LIMITS = [("a", "allocations", 10), ("d", "allocations", 1), ("d", "system_calls", 0.3)]
-# Of the CPU time of commit d62cc889. None means no more than in the baseline's worst round.
+# Of the CPU time of commit d62cc889, for the results that were measured against it; see report.cpu_limit().
 CPU_LIMITS = {"a": 0.6, "b": None, "c": None, "d": 0.4, "e": 0.7, "million": 0.25}
 MILLION_MIB_MAX = 700
 
@@ -66,7 +66,7 @@ def goals(results: dict) -> list[Goal]:
         if "baseline" in runs.get(workload, {}):
             own, baseline = (cpu_us(runs[workload][system]) for system in ("queen", "baseline"))
             out.append(Goal.ratio(f"{workload}: CPU µs per message", statistics.median(own), statistics.median(baseline), "<=",
-                                  limit or round(max(baseline) / statistics.median(baseline), 2)))
+                                  report.cpu_limit(results, baseline, limit)))
     if "million" in runs:
         out.append(Goal("million: peak anonymous memory, MiB", peak_mib(runs["million"]["queen"]), "<=", MILLION_MIB_MAX))
     return out

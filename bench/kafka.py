@@ -3,7 +3,7 @@
 One idempotent producer with acks=all and otherwise default settings writes JSON records of 256 bytes to 16 partitions,
 uncompressed and with lz4, and a consumer then reads them. On a keyed topic, a producer and share consumers run together, like workload d of `scripts/bench peers`.
 A rate covers the whole run of a tool. The first round warms up the JVMs and does not count. Allocations are counted
-on servers of their own, because that takes CPU time. `--baseline` adds another build to the rounds of one node; the goals assume release 0.1.
+on servers of their own, because that takes CPU time. `--baseline` adds another build to the rounds of one node; the goals assume release 0.2.
 """
 
 import argparse
@@ -157,8 +157,12 @@ def goals(results: dict) -> list[report.Goal]:
     limits = {"produce": [("cpu_us", "baseline", "<=", 0.55), ("per_s", "kafka-flush", ">=", 1.5), ("per_s", "kafka", ">=", 0.9), ("per_s", "http", ">=", 0.6),
                           ("cpu_us", "kafka-flush", "<=", 1), ("cpu_us", "kafka", "<=", 1)],
               "consume": [("cpu_us", "baseline", "<=", 0.4), ("per_s", "kafka", ">=", 0.8)]}
+
+    def target(systems: dict, other: str, limit: float) -> float:
+        return report.cpu_limit(results, [one["cpu_us"] for one in systems[other]], limit) if other == "baseline" else limit
+
     return [*(report.Goal.ratio(f"{name}, {'records/s' if field == 'per_s' else 'server CPU'} against {report.NAMES[other]}",
-                                report.median(systems["queen"], field), report.median(systems[other], field), relation, limit)
+                                report.median(systems["queen"], field), report.median(systems[other], field), relation, target(systems, other, limit))
               for name, systems in results["runs"].items()
               for field, other, relation, limit in limits["produce" if "produce" in name else "consume"] if other in systems),
             *(report.Goal(f"{name}, allocations per record", counts["queen"], "<=", 0.2) for name, counts in results.get("allocations", {}).items())]

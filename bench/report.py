@@ -99,6 +99,15 @@ def stolen_seconds() -> float:
     return ticks / os.sysconf("SC_CLK_TCK") / os.cpu_count()
 
 
+def cpu_limit(results: dict, baseline_cpu_us: list[float], earlier_limit: float | None) -> float:
+    """The share of the baseline's CPU time that a build may take: that of the baseline's worst round.
+
+    Results without a baseline's version were measured against a build before release 0.2, and keep the limit that they had."""
+    if earlier_limit and "baseline_version" not in results:
+        return earlier_limit
+    return round(max(baseline_cpu_us) / statistics.median(baseline_cpu_us), 2)
+
+
 def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals: Callable) -> int:
     """Calls measure(options, work directory), prints tables(results) and returns the exit status."""
     servers.queen_binary = options.queen.resolve()
@@ -106,6 +115,8 @@ def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals:
     started, stolen = time.monotonic(), stolen_seconds()
     with servers.work_directory() as work:
         results = {"machine": describe_machine(work), "options": settings, **measure(options, work)}
+    if baseline := getattr(options, "baseline", None):
+        results["baseline_version"] = subprocess.check_output([baseline, "--version"], text=True).strip()
     steal = results["machine"]["steal"] = round((stolen_seconds() - stolen) / (time.monotonic() - started), 3)
     if options.json:
         options.json.write_text(json.dumps(results, indent=1) + "\n")

@@ -23,7 +23,6 @@ from lake import LakeLocation
 from ledger import Ledger
 from replicas import SHORT_HOLD, check_replicas_equal, write_until_purged
 from test_lake_verify import ctl as lake_ctl
-from tokens import HMAC_SETTINGS, call, token
 from waiting import wait_until
 
 QUEUES = ["a", "b", "c"]
@@ -148,16 +147,6 @@ def upgrade(cluster, node, load: Load) -> None:
     node.start()
     load.wait_progress()
     if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
-        refused = node.post("/api/v1/resources/queues/none/partitions/0/erasure?wholePartition=true", {})
-        assert refused.status_code == 503 and "data version 13" in refused.text
-        refused = node.post("/api/v1/configure", {"queue": "none", "options": {"retentionMessages": 1}})
-        assert refused.status_code == 503 and "data version 14" in refused.text
-        for path, body in [("configure", {"queue": "none", "options": {"onExhausted": "hold"}}), ("consumer-groups/g/queues/a/limits", {"maxConcurrency": 1})]:
-            refused = node.post("/api/v1/" + path, body)
-            assert refused.status_code == 503 and "data version 15" in refused.text
-        # The load would stall if this size took effect after the upgrade.
-        stored = wait_until(lambda: node.post("/api/v1/configure", {"queue": "a-out", "options": {"maxSize": 1}}), lambda response: response.ok).json()
-        assert stored["options"]["maxSize"] == 0 and "set it again" in stored["warnings"][0]
         # Whoever led so far, a new leader now serves an old follower.
         while (former := cluster.leader()) not in upgraded:
             assert former.terminate() == 0
@@ -275,23 +264,3 @@ def test_a_node_loads_a_snapshot_of_the_other_version(make_cluster, receiver):
     ledger.check(cluster)
     assert away.snapshots_loaded == loaded + 1
     check_replicas_equal(cluster, upgraded=True)
-
-
-@pytest.mark.full
-def test_access_rules_are_refused_while_a_node_would_ignore_them(make_cluster):
-    def put_rules(node) -> requests.Response:
-        return call(node, token(role="admin", sub="root"), "PUT", "/api/v1/access/rules/worker", json={"grants": []})
-
-    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    cluster = make_cluster(**HMAC_SETTINGS, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
-    for node in cluster:
-        node.binary = BASELINE / "queen"
-    for node in cluster.start():
-        assert node.terminate() == 0
-        node.binary = BINARY
-        node.start()
-        if node is not cluster[3]:
-            assert wait_until(lambda: put_rules(node), lambda response: response.ok or "data version 16" in response.text).status_code == 503
-    wait_until(lambda: put_rules(cluster[1]).ok, explain=cluster.log_tails)
-    for node in cluster:
-        wait_until(lambda: call(node, token(role="read-write", sub="worker"), path="/api/v1/pop/queue/a").status_code == 403)

@@ -1,6 +1,5 @@
 """Record batches that are stored as they arrive: docs/internals/kafka-producers.md#stored-batches."""
 
-import contextlib
 import gzip
 import json
 import struct
@@ -17,9 +16,7 @@ from confluent_kafka.admin import AdminClient
 import history
 from allocation_counter import AllocationCounter
 from backups import queenctl
-from cluster import Cluster
 from eviction import TINY_BUDGET, push_until_evicted
-from harness import BASELINE, BINARY
 from iceberg_readers import DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from schemas import call, varint
@@ -240,31 +237,3 @@ def test_an_idempotent_produce_allocates_once_for_five_records(make_broker, work
             rounds.append((counter.total() - before) / (8 * count))
     print(f"allocations per record: {min(rounds)}")
     assert 0 < min(rounds) <= 0.2
-
-
-@pytest.mark.full
-def test_batches_are_kept_only_once_every_node_is_upgraded(work):
-    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    with contextlib.closing(Cluster(work, QUEEN_RAFT_CLUSTER_VERSION_MS="100")) as cluster:
-        for node in cluster:
-            node.binary = BASELINE / "queen"
-            node.settings.update(kafka_env())
-        kafka, kept = Kafka(bootstrap_of(*cluster.start())), []
-        kafka.topic(name="t")
-
-        def produce() -> bool:
-            """Returns whether the batch is kept. If so, a fetch of its second record gets the first too."""
-            first = 2 * len(kept)
-            kafka.produce("t", [{"value": value} for value in numbers(first, first + 2)], {"enable.idempotence": True, "linger.ms": 1000, "batch.num.messages": 2})
-            with Connection(bootstrap_of(cluster.leader())) as connection:
-                kept.append(len(read(fetch(connection, "t", first + 1))) == 2)
-            return kept[-1]
-
-        for node in cluster:
-            assert not produce()
-            node.binary = BINARY
-            node.restart()
-        wait_until(produce)
-        cluster.leader().kill9()
-        assert [message.value() for message in kafka.read("t", 2 * len(kept))] == numbers(0, 2 * len(kept))
-        assert not cluster.crashes()

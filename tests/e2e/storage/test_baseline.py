@@ -1,4 +1,4 @@
-"""This build opens, verifies and continues the directory, the backup and the lake that tests/golden/baseline/make.py wrote with release 0.1."""
+"""This build opens, verifies and continues the directory, the backup and the lake that tests/golden/baseline/make.py wrote with each release."""
 
 import json
 import socket
@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import TopicPartition
 
 from backups import restore
-from baseline_fixture import ARCHIVE, BUCKET, ERASED, ERASURE, FILLERS, LAKES, MAINTAINED, MIRRORED, NODE, START_S, item
+from baseline_fixture import ARCHIVES, BUCKET, ERASED, ERASURE, FILLERS, LAKES, MAINTAINED, MIRRORED, NODE, START_S, item
 from ctl_runner import Ctl
 from harness import Broker, data_keys
 from iceberg_readers import PyIceberg, wait_committed
@@ -21,10 +21,10 @@ from waiting import wait_until
 ctl = Ctl()
 
 
-@pytest.fixture
-def node(work):
+@pytest.fixture(params=ARCHIVES)
+def node(request, work):
     """Not started."""
-    with tarfile.open(ARCHIVE) as archive:
+    with tarfile.open(ARCHIVES[request.param]) as archive:
         archive.extractall(work, filter="data")
     broker = Broker(work / "data", **NODE)
     yield broker

@@ -1,10 +1,11 @@
-"""What tests/golden/baseline/make.py and the test of its archive agree on."""
+"""What tests/golden/baseline/make.py and the test of its archives agree on."""
 
 from harness import ROOT
 from iceberg_readers import ICEBERG
 from sink_settings import FAST
 
-ARCHIVE = ROOT / "tests/golden/baseline/0e76f1c6.tar.gz"
+# By release, the oldest first. The last is the baseline.
+ARCHIVES = {"0.1": ROOT / "tests/golden/baseline/0e76f1c6.tar.gz", "0.2": ROOT / "tests/golden/baseline/04b22ec6.tar.gz"}
 BUCKET = "baseline"  # the commit pointer and the table's files contain this name
 START_S = 1_767_225_600  # the node's clock starts at the beginning of 2026
 YEARS_50 = 50 * 365 * 86400

@@ -25,8 +25,8 @@ QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queen
 GO_ENVIRONMENT = {"GOMODCACHE": str(ROOT / ".toolchain/go-modules"), "GOCACHE": str(ROOT / "build/go-cache"), "GOPROXY": "off",
                   "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false -modcacherw", "CGO_ENABLED": "0"}
 LAKE_SAMPLE = BINARY.parent / "lake_sample"
-# The programs of the oldest version whose data this one must read; `scripts/build baseline` builds them.
-BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline-0e76f1c6")).absolute()
+# The programs of the oldest release that may run in a cluster with this build; `scripts/build baseline` builds them.
+BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline-04b22ec6")).absolute()
 TENANT = "00000000-0000-0000-0000-000000000001"
 
 

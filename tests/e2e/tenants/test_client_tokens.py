@@ -14,7 +14,7 @@ import uuid
 import pytest
 from backups import back_up, queenctl, restore
 from cluster import Cluster
-from harness import BASELINE, BINARY, Broker
+from harness import Broker
 from hostile import try_kafka_login
 from kafka_support import bootstrap_of, kafka_env
 from login import PASSWORD, SESSION_SECRET, log_in, outcome
@@ -297,24 +297,6 @@ def test_a_withdrawal_reaches_every_node_and_its_long_polls(work):
                 assert poll.result(20).status_code == (204 if how == "edit" else refusal[0])
             for node in (first, second, third):
                 wait_until(lambda: pop(device.through(node)) == refusal)
-
-
-@pytest.mark.full
-def test_grants_are_refused_while_a_node_would_ignore_them(work):
-    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    with contextlib.closing(Cluster(work / "cluster")) as cluster:
-        for node in cluster:
-            node.binary = BASELINE / "queen"
-        first = start_proxies(cluster)[0]
-        tenant = first.provision("acme")
-        assert first.broker.terminate() == 0
-        first.broker.binary = BINARY
-        first.broker.start()
-        first.wait_ready()
-        refused = control(tenant, "PUT", "/policy", {"grants": []})
-        assert refused.status_code == 503 and "data version 16" in refused.text
-        with pytest.raises(AssertionError, match="data version 16"):
-            tenant.with_new_key(grants=[])
 
 
 def test_tokens_and_blocks_survive_a_restart_and_a_restore(make_broker, work):

@@ -1,4 +1,4 @@
-"""Writes 0e76f1c6.tar.gz: `data/`, the directory of a single node that was killed, `backup.tar`, and `lake/`, the objects of its bucket.
+"""Writes the archive of the baseline: `data/`, the directory of a single node that was killed, `backup.tar`, and `lake/`, the objects of its bucket.
 
     scripts/build baseline && scripts/setup test && source scripts/env.sh && python tests/golden/baseline/make.py
 
@@ -21,7 +21,7 @@ sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[3] / folder) for fo
 
 from confluent_kafka import Producer, TopicPartition
 
-from baseline_fixture import ARCHIVE, BUCKET, ERASED, ERASURE, FILLERS, LAKES, MAINTAINED, MIRRORED, NODE, START_S, YEARS_50, item
+from baseline_fixture import ARCHIVES, BUCKET, ERASED, ERASURE, FILLERS, LAKES, MAINTAINED, MIRRORED, NODE, START_S, YEARS_50, item
 from campaign.host import Host, build_library
 from harness import BASELINE, Broker, Bucket
 from iceberg_readers import wait_committed
@@ -145,7 +145,7 @@ def main() -> None:
         files = {f"data/{path.relative_to(data)}": path.read_bytes() for path in data.rglob("*") if path.is_file() and path.name != "reserve.bin"}
         files["backup.tar"] = (work / "backup.tar").read_bytes()
         files.update({f"lake/{key}": body for key, body in bucket.objects().items()})
-        with tarfile.open(ARCHIVE, "w:gz") as archive:
+        with tarfile.open(list(ARCHIVES.values())[-1], "w:gz") as archive:
             for name, content in sorted(files.items()):
                 assert folder.encode() not in content and socket.gethostname().encode() not in content, name
                 member = tarfile.TarInfo(name)
