@@ -104,8 +104,11 @@ void Contract::forget_unset(const std::function<bool(const CursorKey&)>& unset) 
 }
 
 void Contract::completed(const CursorKey& key, std::int64_t offset) {
-  std::erase_if(dead_lettered_, [&](const DeadLetter& one) {
-    return one.pid == key.first && one.group == key.second && one.offset == offset;
+  std::erase_if(of_current_groups_, [&](const auto& row) {
+    const DeadLetter& one = row.first;
+    if (one.pid != key.first || one.group != key.second || one.offset != offset) return false;
+    dead_lettered_.erase(dead_lettered_.find(one));
+    return true;
   });
 }
 
@@ -226,6 +229,14 @@ void Contract::group_deleted(const machine::GroupDeleteCommand& deletion) {
     return row.first.second == deletion.group && partitions_.at(row.first.first).queue == deletion.queue;
   });
   if (!deletion.keep_registration) groups_.erase({deletion.queue, deletion.group});
+
+  // Without its cursors, a group keeps only the dead letters from after its registration.
+  const auto registration = groups_.find({deletion.queue, deletion.group});
+  std::erase_if(of_current_groups_, [&](const auto& row) {
+    const auto& [one, failed_at] = row;
+    if (one.group != deletion.group || partitions_.at(one.pid).queue != deletion.queue) return false;
+    return registration == groups_.end() || registration->second.at > failed_at;
+  });
 }
 
 struct Contract::Target {
@@ -385,8 +396,11 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
     if (auto text = compare(outcome.items[item], want, settled.released); !text.empty())
       return fmt::format("{} (item {} of id {})", text, item, ids[item]);
   }
-  for (const std::int64_t offset : settled.dead_lettered)
-    dead_lettered_.insert({target.pid, ack.group, offset, cursor.retries + cursor.expiries[offset]});
+  for (const std::int64_t offset : settled.dead_lettered) {
+    const DeadLetter dead_letter{target.pid, ack.group, offset, cursor.retries + cursor.expiries[offset]};
+    dead_lettered_.insert(dead_letter);
+    of_current_groups_.emplace(dead_letter, now);
+  }
   for (std::int64_t offset = committed + 1; offset <= settled.cursor; ++offset)
     if (!named.contains(offset) || named.at(offset) == AckStatus::completed) completed(found->first, offset);
   const bool moved = settled.cursor != committed;

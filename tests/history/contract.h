@@ -118,6 +118,8 @@ class Contract {
   };
   std::map<std::pair<CursorKey, std::string>, Attempts> before_;
   std::multiset<DeadLetter> dead_lettered_;
+  // Those whose group has not been deleted since, with the time of the failure.
+  std::multimap<DeadLetter, std::int64_t> of_current_groups_;
 };
 
 }  // namespace queen::history

@@ -118,6 +118,7 @@ Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string
     put.value = value;
     machine::KvCommand body;
     body.ops.push_back(std::move(put));
+    body.by_broker = true;
     const machine::Command command{std::string(broker::kProxyTenant), client.uuid(), std::move(body)};
     Client::Start<CommandCallResult> start = [command](SimNode& node,
                                                        UniqueFunction<void(CommandCallResult)> done) {
