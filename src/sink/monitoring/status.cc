@@ -198,9 +198,14 @@ void StatusBoard::set_unknown_losses(UnknownLosses losses) {
   unknown_losses_ = std::move(losses);
 }
 
-void StatusBoard::add_loss_count(std::string_view key, std::string_view json, Loss kind) {
+void StatusBoard::add_loss_count(std::string_view key, std::string_view json) {
   const MutexLock lock(mutex_);
-  (kind == Loss::skipped ? skipped_counts_ : loss_counts_).add(key, json);
+  loss_counts_.add(key, json);
+}
+
+void StatusBoard::set_skipped_counts(LossCounts counts) {
+  const MutexLock lock(mutex_);
+  skipped_counts_ = std::move(counts);
 }
 
 void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {

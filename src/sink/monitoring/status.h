@@ -141,7 +141,9 @@ class StatusBoard {
   void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
   void set_unknown_losses(UnknownLosses losses);
   // See LossCounts::add().
-  void add_loss_count(std::string_view key, std::string_view json, Loss kind = Loss::removed);
+  void add_loss_count(std::string_view key, std::string_view json);
+  // These are replaced, because a change to `earliest` lowers a total.
+  void set_skipped_counts(LossCounts counts);
 
   // A tracked queue is stale by its last reported lag plus the age of that report. Times are monotonic.
   // Beginning again keeps the last report.

@@ -217,15 +217,30 @@ Task<void> SinkUnit::watch_queues() {
   }
 }
 
-Task<void> SinkUnit::load_loss_counts(Loss kind) {
+// Returns nullopt if a call fails or the sink stops.
+Task<std::optional<std::vector<machine::KvFound>>> SinkUnit::read_loss_counts(Loss kind) {
   machine::KvOp list = kv_list(loss_count_prefix(sink_.unit.sink, kind));
-  for (bool more = true; more && !interrupt_.stopping();) {
+  std::vector<machine::KvFound> rows;
+  while (!interrupt_.stopping()) {
     const auto response = co_await sink_.calls.kv_one(list);
-    if (!response || response->rows.empty()) co_return;
-    for (const machine::KvFound& row : response->rows) sink_.board.add_loss_count(row.key, row.value, kind);
-    list.after = response->rows.back().key;
-    more = response->truncated;
+    if (!response) break;
+    rows.insert(rows.end(), response->rows.begin(), response->rows.end());
+    if (response->rows.empty() || !response->truncated) co_return rows;
+    list.after = rows.back().key;
   }
+  co_return std::nullopt;
+}
+
+Task<void> SinkUnit::load_loss_counts() {
+  const auto lost = co_await read_loss_counts(Loss::removed);
+  if (!lost) co_return;
+  for (const machine::KvFound& row : *lost) sink_.board.add_loss_count(row.key, row.value);
+
+  const auto skipped = co_await read_loss_counts(Loss::skipped);
+  if (!skipped) co_return;
+  LossCounts counts;
+  for (const machine::KvFound& row : *skipped) counts.add(row.key, row.value);
+  sink_.board.set_skipped_counts(std::move(counts));
 }
 
 // Finds the losses that earlier runs and other nodes have reported, and notices their acknowledgement.
@@ -242,8 +257,7 @@ Task<void> SinkUnit::watch_losses() {
         losses[row.key] = parse_unknown_loss(row.value).value_or(UnknownLoss());
       sink_.board.set_unknown_losses(std::move(losses));
     }
-    co_await load_loss_counts(Loss::removed);
-    co_await load_loss_counts(Loss::skipped);
+    co_await load_loss_counts();
     co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
   }
 }

@@ -46,7 +46,8 @@ class SinkUnit {
   Task<bool> probe_bucket();
   Task<void> watch_queues();
   Task<void> watch_losses();
-  Task<void> load_loss_counts(Loss kind);
+  Task<void> load_loss_counts();
+  Task<std::optional<std::vector<machine::KvFound>>> read_loss_counts(Loss kind);
   Task<void> rebalance_loop();
   void rebalance();
   Task<void> publish_placement();

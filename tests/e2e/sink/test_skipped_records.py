@@ -48,3 +48,4 @@ def test_a_change_to_earliest_before_the_first_window_copies_them(late_sink):
     late_sink.terminate()
     late_sink.start(QUEEN_S3_START="earliest").wait_sink("orders", lambda row: row["records"] == 800)
     assert skipped(late_sink) == [0]
+    wait_until(lambda: "unacknowledged_skipped_records{" not in late_sink.get("/metrics/prometheus").text)
