@@ -57,7 +57,7 @@ class Continuing : public testing::Test {
   }
 
   Committed pointer() const {
-    return *parse_committed(env.broker.live(committed_key("default", kQueue))->value);
+    return *parse_committed(env.broker.live(committed_key("default", kQueue)).value().value);
   }
   std::uint64_t counted(Loss kind = Loss::removed) const {
     const auto row = env.broker.live(loss_total_key("default", kQueue, kind));
@@ -181,6 +181,8 @@ TEST_F(Continuing, CountsUnmirroredRecordsThatHaveLeftTheLog) {
 }
 
 TEST_F(Continuing, AnAbandonedRowDoesNotHideALossAtItsOffset) {
+  push("other", "first");
+  run();
   push("p", "a");
   push("other", "b");
   const Directory backup = copy_directory();
@@ -191,7 +193,7 @@ TEST_F(Continuing, AnAbandonedRowDoesNotHideALossAtItsOffset) {
   push("p", "at the offset of late");
   log().trim("p", 2);
   run(kWithoutLoss);
-  EXPECT_THAT(rows(), ElementsAre("a", "b", "(late)"));
+  EXPECT_THAT(rows(), ElementsAre("first", "a", "b", "(late)"));
   EXPECT_THAT(reported(), ElementsAre("p:1-1"));
 }
 
