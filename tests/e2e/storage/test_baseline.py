@@ -1,5 +1,6 @@
 """This build opens, verifies and continues the directory, the backup and the lake that tests/golden/baseline/make.py wrote with each release."""
 
+import contextlib
 import json
 import socket
 import struct
@@ -131,7 +132,8 @@ def test_kafka_topics_are_continued_and_the_open_transaction_commits(node, origi
 @pytest.mark.long
 def test_the_lakes_verify_and_are_continued(node, work, bucket):
     bucket.name = BUCKET  # the fixture empties this one afterwards
-    bucket.client.create_bucket(Bucket=BUCKET)
+    with contextlib.suppress(bucket.client.exceptions.BucketAlreadyOwnedByYou):
+        bucket.client.create_bucket(Bucket=BUCKET)
     old = {str(path.relative_to(work / "lake")): path.read_bytes() for path in (work / "lake").rglob("*") if path.is_file()}
     for key, body in old.items():
         bucket.client.put_object(Bucket=BUCKET, Key=key, Body=body)
