@@ -341,8 +341,8 @@ TEST_F(RetentionScan, HashListsOutliveTheirPayloads) {
   EXPECT_EQ(store_.rows(store::Keyspace::txns), 0U);
 }
 
-// Without a commit pointer the hold keeps everything up to its maximum age; with one, everything after tEnd -
-// 60 s. maxWaitTimeSeconds overrides the hold.
+// Without a commit pointer the hold keeps everything up to its maximum age; with one, everything from tEnd
+// on. maxWaitTimeSeconds overrides the hold.
 TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
   machine::ConfigureCommand hold;
   hold.queue = "q";
@@ -359,14 +359,14 @@ TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
   executor_.run_for(6 * kSecond);
   EXPECT_EQ(partition(1).log_start, 0);
   store::KvRow pointer;
-  pointer.value = R"({"tEnd":")" + iso_micros(began + 170 * kSecond) + R"("})";
+  pointer.value = R"({"tEnd":")" + iso_micros(began + 110 * kSecond) + R"("})";
   {
     const auto store_lock = store_.write_lock();
     store_.put(store::Keyspace::kv, store::kKv.key(kDefaultTenant, "queen-s3", "s3:lake:q:committed"),
                store::encode_row(pointer));
   }
   executor_.run_for(6 * kSecond);
-  EXPECT_EQ(partition(1).log_start, 2);  // written at 0 s and 100 s; tEnd - 60 s is 110 s
+  EXPECT_EQ(partition(1).log_start, 2);  // written at 0 s and 100 s
   hold.integers["maxWaitTimeSeconds"] = 10;
   run(hold);
   executor_.run_for(6 * kSecond);

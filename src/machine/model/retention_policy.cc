@@ -15,7 +15,8 @@ using namespace detail;
 
 namespace {
 
-// The last minute of what a sink has committed is retained for late readers.
+// A committed message is retained until it has this age, for late readers. The age must not count from the
+// end of the last window: that moves only after a push, which a full disk refuses.
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;
@@ -35,7 +36,8 @@ std::int64_t hold_floor(const store::QueueRow& queue, std::int64_t now_us,
                         std::optional<std::int64_t> sink_end) {
   if (queue.read_beyond_retention) return sink_end.value_or(Cutoffs::kNever);
   const std::int64_t cap = hold_cap(queue, now_us);
-  return sink_end ? std::max(*sink_end - kHoldBackUs, cap) : cap;
+  if (!sink_end) return cap;
+  return std::max(std::min(*sink_end, now_us - kHoldBackUs), cap);
 }
 
 bool cursor_idle(const store::CursorRow& cursor, std::int64_t before_us) {

@@ -63,8 +63,9 @@ TEST(Cutoffs, SinkHoldKeepsUncommittedMessagesUpToCap) {
   row.retention_sink_hold_max_seconds = 3'600;
   const std::int64_t end = now - 5 * kMinute;
   const Cutoffs held = cutoffs_of(row, now, end, 0);
-  EXPECT_EQ(held.all, end - kMinute);
-  EXPECT_EQ(held.completed, end - kMinute);
+  EXPECT_EQ(held.all, end);
+  EXPECT_EQ(held.completed, end);
+  EXPECT_EQ(cutoffs_of(row, now, now, 0).all, now - kMinute);         // for late readers
   EXPECT_EQ(held.wait, now - 10 * kSecond);                           // ignores the hold
   EXPECT_EQ(cutoffs_of(row, now, {}, 0).all, now - 3'600 * kSecond);  // no commit: the cap applies
   EXPECT_EQ(cutoffs_of(row, now, now - 9'999 * kSecond, 0).all, now - 3'600 * kSecond);  // stalled sink

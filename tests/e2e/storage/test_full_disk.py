@@ -337,9 +337,9 @@ HELD = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1
 @pytest.mark.long
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
 @pytest.mark.parametrize("size_mb", [SIZE_MB, 160], ids=["small", "with_reserve"])
-def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(work, bucket, size_mb, restart):
+def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(work, bucket, clock, size_mb, restart):
     proxy = Proxy(bucket.server_info["endpoint"])  # not started, so the bucket is away
-    settings = {**bucket.settings("q"), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
+    settings = {**bucket.settings("q"), **FAST, **clock.settings, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
                 "RETENTION_INTERVAL": "200", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
                 "QUEEN_RAFT_DISK_HIGH_PCT": "60", "QUEEN_RAFT_DISK_LOW_PCT": "50"}
     with (mounted("-t", "tmpfs", "-o", f"size={size_mb}m", "tmpfs") as volume,
@@ -358,11 +358,13 @@ def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(w
             broker.start()
         assert pusher.push(10).status_code == 507
 
+        clock.advance(2)  # ends the window
         proxy.start()
         mirrored = broker.wait_sink("q", lambda row: row["records"] == len(pusher.stored), timeout=30)
         assert mirrored["recordsLost"] == 0
+        clock.advance(61)  # the hold keeps every message for a minute
         wait_until(lambda: pusher.push(10).status_code == 201, interval=0.2, explain=broker.log_tail)
-        assert broker.get("/api/v1/lake").json()["ok"] is True
+        wait_until(lambda: broker.get("/api/v1/lake").json()["ok"])
 
 
 def test_a_client_cannot_use_the_exemption_of_a_system_namespace(on_volume):
@@ -387,12 +389,14 @@ def test_a_sink_that_cannot_write_its_rows_is_unhealthy_until_it_can(on_volume, 
     assert pusher.push(10).ok
     broker.wait_sink("q", lambda row: row["records"] == 1)
 
-    # The volume is too small for a reserve. Deletions use up what the logs have preallocated.
+    # The volume is too small for a reserve. Changes of options use up what the logs have preallocated.
     fill_up(volume / "ballast")
     pusher.fill()
+
     def lake_after_a_write() -> dict:
         broker.post("/api/v1/configure", {"queue": "other", "options": {"task": random.randbytes(100).hex()}})
         return broker.get("/api/v1/lake").json()
+
     lake = wait_until(lake_after_a_write, lambda lake: not lake["ok"], seconds=20, interval=0.01)
 
     assert "storage_full" in lake["error"]
