@@ -628,6 +628,7 @@ void report_restore(Invocation& in, const broker::BackupManifest& manifest,
   settings = directory_setting(*in.text("DIRECTORY")) + " " + settings + group_settings_of(manifest.tenants);
   in.out().result(backup_summary(manifest).text("settings", settings).str(),
                   fmt::format("Restored {}. Start the node with {}", describe_backup(manifest), settings));
+  in.out().note("Restart any Kafka producers that use transactions, or whose topic is newer than the backup");
 }
 
 Outcome run_restore(Invocation& in) {

@@ -4,7 +4,7 @@ import json
 
 from confluent_kafka import Producer
 
-from backups import back_up, restore
+from backups import back_up, queenctl
 from compacted import PROMPT, read_to_end
 from iceberg_readers import ICEBERG
 from kafka_support import Kafka, bootstrap_of, kafka_env
@@ -19,7 +19,8 @@ def start(make_broker, name: str = "data", **settings: str) -> Kafka:
 
 def start_from(archive, make_broker, **settings: str) -> Kafka:
     broker = make_broker("restored", **kafka_env(**settings))
-    restore(archive, broker)
+    _, notes = queenctl("restore", archive, broker.directory)
+    assert "Restart any Kafka producers that use transactions" in notes
     return Kafka(bootstrap_of(broker.start()), broker)
 
 
