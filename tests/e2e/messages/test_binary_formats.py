@@ -74,10 +74,22 @@ def test_payloads_are_validated_like_json_pushes(broker, path, encode):
 @every_form
 def test_every_truncation_and_trailing_bytes_are_rejected(broker, path, encode):
     body = encode([PushBatch("q", "p", [b"12", b"34"], ["a", ""])])
-    for damaged in [body[:size] for size in range(len(body))] + [body + b"\0", body[:4] + bytes([body[4] | 16]) + body[5:]]:
+    unknown_flag = 32 if path == TRANSACTION else 16
+    for damaged in [body[:size] for size in range(len(body))] + [body + b"\0", body[:4] + bytes([body[4] | unknown_flag]) + body[5:]]:
         assert broker.post(path, damaged).status_code == 400, damaged
     assert broker.post(path, body).ok
     assert [record["payload"] for record in broker.fetch_all("q", "p")] == [12, 34]
+
+
+def test_a_transaction_keeps_the_white_space_around_a_value_only_with_its_flag(broker):
+    body = encode_transaction_frames(None, [PushBatch("q", "p", [b" 12\n"], ["trimmed"])])
+    assert broker.post(TRANSACTION, body).ok
+    body = encode_transaction_frames(None, [PushBatch("q", "p", [b" 34\n"], ["verbatim"])])
+    assert broker.post(TRANSACTION, body[:4] + bytes([body[4] | 16]) + body[5:]).ok
+
+    fetched = broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 0}]}).text
+    assert '"payload":12,' in fetched
+    assert '"payload": 34\n,' in fetched
 
 
 def test_frames_are_checked_and_keep_their_message_id(broker):
