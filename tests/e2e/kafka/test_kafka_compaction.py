@@ -16,7 +16,7 @@ from erasures import erasure_path, files_of, marker_of, wait_erasure
 from harness import GO_ENVIRONMENT, QUEENCTL, ROOT
 from iceberg_readers import ICEBERG, DuckDb
 from kafka_support import Kafka, bootstrap_of, kafka_env
-from test_kafka_share_groups import ask, receive, worker
+from test_kafka_share_groups import REJECT, ask, dead_letters, receive, worker
 from waiting import wait_until
 
 INVALID_REQUEST = 42
@@ -76,6 +76,27 @@ def test_a_subscription_among_compacted_records_stops_no_other_queue_and_is_repo
 
     assert node.post(f"/api/v1/consumer-groups/g/queues/{topic}/seek", {"toEnd": True}).ok
     wait_until(lambda: not advice(kafka, "unreadable_message"), interval=0.1)
+
+
+def test_a_share_consumer_rejects_a_record_that_was_deleted_during_its_lease(make_broker):
+    kafka = start(make_broker, **RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1")
+    topic = kafka.topic()
+    kafka.configure_group(topic, {"share.auto.offset.reset": "earliest"})
+    configure(kafka, topic, dedupWindowSeconds=0, leaseTime=3600)
+    for value in ("leased", "not-delivered"):
+        kafka.produce(topic, [{"key": "k", "value": value}])
+
+    with worker(kafka, topic) as consumer:
+        [record] = receive(consumer)
+        admin = AdminClient(kafka.options)
+        next(iter(admin.delete_records([TopicPartition(topic, 0, 2)]).values())).result(60)
+        wait_until(lambda: not kafka.queen.files_with("qlog", "not-delivered"), interval=0.1)
+        consumer.acknowledge(record, REJECT)
+        assert not any(consumer.commit_sync().values())
+        assert len(dead_letters(kafka, topic)) == 1
+
+        assert kafka.queen.post("/api/v1/redrives", {"queue": topic}).ok
+        assert [(again.key(), again.value()) for again in receive(consumer)] == [(b"k", b"leased")]
 
 
 def test_a_record_without_a_key_is_refused(kafka):
