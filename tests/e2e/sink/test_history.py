@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import requests
 
+from compacted import RECLAIMING
 from eviction import metric
 from harness import QUEENCTL, ROOT
 from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
@@ -159,14 +160,17 @@ def test_a_queue_whose_history_cannot_be_read_stops_no_other_and_is_reported(sta
 
 
 def test_leases_are_settled_after_the_table_has_expired_their_messages(start):
-    broker = start()
+    broker = start(**RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1")
     configure(broker, leaseTime=3600)
     push(broker, ["ada"], range(2))
-    from_log = broker.pop("orders", consumerGroup="log", subscriptionMode="all")
+    push(broker, ["bob"], range(2), key="marker-of-bob")
+    from_log = broker.pop("orders", "ada", consumerGroup="log", subscriptionMode="all")
+    assert broker.files_with("qlog", "marker-of-bob")
     empty_the_log(broker)
-    from_lake = broker.pop("orders", consumerGroup="lake", subscriptionMode="all")
+    wait_until(lambda: not broker.files_with("qlog", "marker-of-bob"), interval=0.1)
+    from_lake = broker.pop("orders", "bob", consumerGroup="lake", subscriptionMode="all")
     assert broker.session.put(broker.url("/api/v1/lake/queues/orders/retention"), json={"retentionSeconds": 1}).ok
-    wait_until(lambda: fetch(broker, "ada").json()["entries"][0]["logStartOffset"] == 2)
+    wait_until(lambda: fetch(broker, "bob").json()["entries"][0]["logStartOffset"] == 2)
 
     def settle(leased: dict, group: str) -> dict:
         first, second = leased["messages"]
