@@ -370,7 +370,8 @@ TEST(LakeVerify, TellsARestoreFromAGapByTheLog) {
   SampleLog log(lake);
   log.pointer->abandoned = last.abandoned;
   log.records.clear();
-  log.records["a"] = {{5, "t", kHour, "1"}, {6, "t", last.bounds.t_start, "1"}};
+  const std::int64_t expired_ts = lake.manifest(1).bounds.t_start - 1;
+  log.records["a"] = {{5, "t", expired_ts, "1"}, {6, "t", last.bounds.t_start, "1"}};
   log.log_start["a"] = 5;
   EXPECT_EQ(reasons_with_log(lake, log), Reasons());
   log.records["a"][0].ts = last.bounds.t_start;
