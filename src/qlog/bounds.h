@@ -18,12 +18,14 @@ struct Bounds {
 
   // Seals and removals of logs in a pass. The next pass resumes there.
   Bound<std::uint32_t> idle_steps{64, AtLeast{1}};
-  // Logs that a pass of reclaiming visits; most have no sealed file. The next pass resumes there.
-  Bound<std::size_t> reclaim_logs{4'096, AtLeast{1}};
+
+  // A pass of reclaiming runs once a second, so the minimums of the next three keep up with a slow writer.
+  // Logs that it visits; most have no sealed file. The next pass resumes there.
+  Bound<std::size_t> reclaim_logs{4'096, AtLeast{4}};
   // Files that it examines, and files that it unlinks. Likewise.
-  Bound<std::uint32_t> reclaim_files{256, AtLeast{1}};
+  Bound<std::uint32_t> reclaim_files{256, AtLeast{16}};
   // Partitions that it looks up. The next pass resumes the scan of the file.
-  Bound<std::uint64_t> reclaim_lookups{262'144, AtLeast{1}};
+  Bound<std::uint64_t> reclaim_lookups{262'144, AtLeast{16}};
   // Those in one call of the host, which holds a lock that blocks apply. Another call follows.
   Bound<std::uint64_t> reclaim_lookups_at_once{256, AtLeast{1}};
 

@@ -40,7 +40,8 @@ struct Bounds {
   // Files and lost ranges in a page of the inventory. Another page is begun.
   Bound<std::size_t> page_entries{256, AtLeast{1}};
   // New windows or files that the inventory may lack. It is then written, even if no job has changed it.
-  Bound<std::size_t> unsummarized_entries{32, AtLeast{1}};
+  // The window that writes it is new itself, so with 1 it would be written for ever.
+  Bound<std::size_t> unsummarized_entries{32, AtLeast{2}};
   // Files that a pass of maintenance removes, which bounds its commit. The next pass goes on.
   Bound<std::size_t> removed_files{2'048, AtLeast{2}};
   // Files in a merge. Another merge takes the next ones.

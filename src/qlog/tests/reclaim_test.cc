@@ -264,15 +264,17 @@ TEST(Reclaim, SamplingAvoidsFullScan) {
   EXPECT_EQ(report.rewritten, 1u);
 }
 
-// The first record is live, so a sample of that one alone would find nothing dead, in every pass.
+// Every second record is live, so a sample of 16 would find nothing dead, in every pass.
 TEST(Reclaim, ScansAFileWhoseSampleExceedsThePass) {
   CompactionNode node;
-  node.settings.min_dead_pct = 50;
-  node.options.bounds.reclaim_lookups.shrink_to(1);
+  node.settings.min_dead_pct = 40;
+  node.options.bounds.reclaim_lookups.shrink_to(16);
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
-  for (std::uint64_t pid = 1; pid <= 10; ++pid) entry.messages.push_back({{5}, {pid}, 0, {"x"}});
-  node.host.partitions[1] = {.log = {5}, .txns_start = 0};
+  for (std::uint64_t pid = 1; pid <= 32; ++pid) {
+    entry.messages.push_back({{5}, {pid}, 0, {"x"}});
+    if (pid % 2 == 1) node.host.partitions[pid] = {.log = {5}, .txns_start = 0};
+  }
   ASSERT_TRUE(node.put({entry}));
   ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
