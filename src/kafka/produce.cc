@@ -363,8 +363,12 @@ class ProduceJob {
 
   // Submits the batches, and again those that a full queue refuses, whenever it has room.
   Task<Reply<ProduceResponse>> submit_in_order(machine::ProduceCommand body) {
+    // The wait keeps a connection open that its client may have closed. This is librdkafka's longest timeout.
+    constexpr std::int32_t kWaitMsMax = 900'000;
+    const std::int64_t wait_us = std::min(request_.timeout_ms, kWaitMsMax) * kMsUs;
+    const std::int64_t deadline_us = call_.context.clock.mono_us() + wait_us;
+
     call_.host.hold_back();
-    const std::int64_t deadline_us = call_.context.clock.mono_us() + request_.timeout_ms * kMsUs;
     std::vector<machine::KafkaOutcome> refusals;
     for (bool has_room = true; has_room;) {
       const auto outcome = co_await call_.submit(command_of(body));

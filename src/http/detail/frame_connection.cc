@@ -1,5 +1,7 @@
 #include "http/detail/frame_connection.h"
 
+#include <poll.h>
+
 namespace queen::http::detail {
 namespace {
 
@@ -8,6 +10,14 @@ constexpr std::size_t kFramesInFlightMax = 16;
 constexpr std::size_t kFrameReadBytes = 32 << 10;
 // Smaller requests, such as heartbeats, never wait for memory.
 constexpr std::uint64_t kUnchargedFrameBytesMax = 8 << 10;
+// A connection that is held back for less is only slow, and the requests that it has received still run.
+constexpr std::int64_t kHeldBackUsMin = 500'000;
+
+// The end of the input does not count, because a client that expects no response may close after sending.
+bool was_reset(int descriptor) {
+  pollfd socket{.fd = descriptor, .events = 0, .revents = 0};
+  return ::poll(&socket, 1, 0) > 0 && (socket.revents & (POLLHUP | POLLERR)) != 0;
+}
 
 }  // namespace
 
@@ -190,7 +200,14 @@ void FrameConnection::sweep(std::int64_t now_us) {
                               outgoing_.front().frame.size() - outgoing_.front().sent);
     return close();
   }
-  const std::int64_t idle_us = in_flight_.empty() ? now_us - std::max(read_us_, written_us_) : 0;
+
+  // No read notices that the client of a held connection has left. It has retried its requests elsewhere by
+  // then, so they must not go on waiting here.
+  const std::int64_t quiet_us = now_us - std::max(read_us_, written_us_);
+  const bool held_back = session_ && session_->holds_back() && quiet_us >= kHeldBackUsMin;
+  if (held_back && was_reset(stream_.descriptor())) return close();
+
+  const std::int64_t idle_us = in_flight_.empty() ? quiet_us : 0;
   if (idle_us >= (stream_.handshaking() ? settings.header_timeout_us : settings.idle_timeout_us) ||
       (incoming_ && now_us >= incoming_->deadline_us) || delays_others(now_us))
     return close();

@@ -111,6 +111,14 @@ TEST_F(KafkaFullTopic, ABatchIsRefusedAtItsTimeoutAndTheOthersOfItsRequestAreSto
             2);
 }
 
+TEST_F(KafkaFullTopic, NoBatchWaitsLongerThanFifteenMinutes) {
+  waiting_.timeout_ms = INT32_MAX;
+  client_.request(waiting_);
+  node_.run_for(15 * kMinuteUs + kSecondUs);
+  ASSERT_EQ(client_.responses.size(), 1U);
+  EXPECT_EQ(result(0).error_code, Code::not_enough_replicas);
+}
+
 TEST_F(KafkaFullTopic, NothingOvertakesABatchWhoseConnectionCloses) {
   for (int i = 0; i < 2; ++i) client_.request(waiting_);
   node_.run_for(kSecondUs);

@@ -49,8 +49,8 @@ def batch(records: bytes, count: int = 1, attributes: int = 0, producer: tuple[i
     return bytes(8) + sized(struct.pack(">ibI", -1, 2, calc_crc32c(covered)) + covered)
 
 
-def produce_frame(topic: str, records: bytes) -> bytes:
-    return frame(0, 7, struct.pack(">hhii", -1, -1, 60_000, 1) + sized(topic.encode(), 2) + struct.pack(">ii", 1, 0) + sized(records))
+def produce_frame(topic: str, records: bytes, timeout_ms: int = 60_000) -> bytes:
+    return frame(0, 7, struct.pack(">hhii", -1, -1, timeout_ms, 1) + sized(topic.encode(), 2) + struct.pack(">ii", 1, 0) + sized(records))
 
 
 class Connection(contextlib.closing):

@@ -1,9 +1,12 @@
 """The queue option maxSize, with librdkafka."""
 
+import re
+
 import pytest
 from confluent_kafka import KafkaError, Producer, TopicPartition
 
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
+from test_kafka_frames import Connection, batch, produce_frame, record
 from waiting import wait_until
 
 
@@ -64,6 +67,20 @@ def test_the_requests_behind_a_waiting_batch_take_no_memory(make_broker):
     broker.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 0}}).raise_for_status()
     assert producer.flush(60) == 0
     assert errors == [None] * 16
+
+
+def test_the_batches_of_a_client_that_has_left_stop_waiting(queen_kafka):
+    """The client has sent them again on another connection, so they would be stored twice."""
+    topic, broker = bounded_topic(queen_kafka, 1), queen_kafka.queen
+    with Connection(queen_kafka.bootstrap) as connection:
+        assert connection.produced(produce_frame(topic, batch(record()))) == (0, 0)
+        connection.socket.sendall(b"".join(produce_frame(topic, batch(record()), timeout_ms) for timeout_ms in (100, 60_000, 60_000)))
+
+    wait_until(lambda: re.search(r"^queen_kafka_connections\S* 0$", broker.get("/metrics/prometheus").text, re.M), seconds=20, interval=0.1)
+
+    broker.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 0}}).raise_for_status()
+    with Connection(queen_kafka.bootstrap) as connection:
+        assert connection.produced(produce_frame(topic, batch(record()))) == (0, 1)
 
 
 def test_a_transaction_is_judged_at_produce(queen_kafka):
