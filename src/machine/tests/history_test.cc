@@ -93,6 +93,15 @@ TEST_F(BeyondRetention, ADeadLetterNeedsACopy) {
   EXPECT_EQ(std::get<DlqInsert>(entries.back().effects.front()).row.payload, *copy);
 }
 
+TEST_F(BeyondRetention, ALeaseFromTheLakeHasOneMessageOnceTheTenantHasSpentItsMemory) {
+  ASSERT_EQ(pop_with(from_lake(0)).claims.at(0).last, 2U);
+  now += 3600 * kSecondUs;  // ends the lease
+  limits.tenant_bytes_max = [](std::string_view) { return std::int64_t{1}; };
+
+  EXPECT_EQ(pop_with(from_lake(0)).claims.at(0).last, 0U);
+  EXPECT_EQ(cursor(kPid)->delivered.size(), 1U);
+}
+
 TEST_F(BeyondRetention, AnAckNeedsNoLakeUnlessItMakesADeadLetter) {
   pop_with(from_lake(0));
   const auto ack = [this](const std::string& id, AckStatus status) {

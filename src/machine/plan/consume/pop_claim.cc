@@ -188,7 +188,11 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
     use_allowance(pop, 1);
     return std::nullopt;
   }
-  const auto capacity = static_cast<std::int64_t>(pop.budget.messages);
+
+  // A lease from the lake keeps a hash for each message, and no limit refuses a pop on an existing cursor. So
+  // a tenant without memory gets one message at a time.
+  const bool lacks_memory = candidate.starts_in_lake() && pop.cycle.budget->reserve_is_spent();
+  const auto capacity = lacks_memory ? 1 : static_cast<std::int64_t>(pop.budget.messages);
   const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
   return candidate.starts_cold() ? within_bytes_cold(pop, candidate, last)
                                  : within_bytes(pop, candidate, last);
