@@ -164,7 +164,8 @@ def test_a_push_to_many_groups_is_planned_in_steps(proxy):
     assert applied() - before >= 6
 
 
-def test_records_that_dead_letters_keep_count_as_storage(make_broker):
+@pytest.mark.parametrize("keeper", ["dead letters", "lease"])
+def test_records_that_are_kept_beyond_retention_count_as_storage(make_broker, keeper):
     proxy = start_proxy(make_broker(RETENTION_INTERVAL="100", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0"),
                         QUEEN_PROXY_STORAGE_REFRESH_MS="500", QUEEN_PROXY_JWT_SECRET=SESSION_SECRET)
     tenant = free_tenant(proxy, "tenant")
@@ -175,10 +176,15 @@ def test_records_that_dead_letters_keep_count_as_storage(make_broker):
         return console.get("/api/console/overview").json()["storage"]["retained_bytes"]
 
     tenant.push([{"queue": "q", "payload": "x" * 100_000}] * 3)
-    tenant.ack_all(tenant.pop("q"), status="dlq")
+    leased = tenant.pop("q")
+    if keeper == "dead letters":
+        tenant.ack_all(leased, status="dlq")
     tenant.push([{"queue": "q", "payload": "x" * 200_000}])
     wait_until(lambda: stored_bytes() > 500_000, interval=0.3)
     assert tenant.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}).ok
     assert 300_000 < wait_until(stored_bytes, lambda used: used < 500_000, interval=0.3) < 310_000
-    assert tenant.request("DELETE", "/api/v1/dlq?queue=q").ok
+    if keeper == "dead letters":
+        assert tenant.request("DELETE", "/api/v1/dlq?queue=q").ok
+    else:
+        assert all(result["success"] for result in tenant.ack_all(leased))
     wait_until(lambda: stored_bytes() < 10_000, interval=0.3)

@@ -5,11 +5,14 @@
 #include <algorithm>
 #include <set>
 #include <tuple>
+#include <utility>
 
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"
 #include "broker/read/reader.h"
+#include "machine/apply/apply.h"
+#include "machine/model/leased_range.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {
@@ -19,6 +22,65 @@ using StoredDeadLetter = store::Stored<store::DlqKey, store::DeadLetterRow>;
 
 store::DeadLetterHead head_of(BytesView value) {
   return store::kDlq.row_of<store::DeadLetterHead>(value);
+}
+
+// Offsets below log_start whose records stay in the log.
+struct PinnedOffsets {
+  Pid pid;
+  std::int64_t first = 0, last = 0;  // both inclusive
+  std::uint64_t queue_id = 0;
+  auto operator<=>(const PinnedOffsets&) const = default;
+};
+
+void add_pins_of_dead_letters(const store::SharedStore& rows, const std::string& tenant,
+                              std::vector<PinnedOffsets>& pins) {
+  const auto visit = [&](const store::View& view, const StoredDeadLetter& stored) {
+    const auto head = head_of(stored.value);
+    const auto partition = head.in_log ? view.partition(head.pid) : std::nullopt;
+    if (!partition || head.offset >= partition->log_start) return;
+    const std::uint64_t queue_id = view.queue(partition->queue)->hash;
+    pins.push_back({.pid = head.pid, .first = head.offset, .last = head.offset, .queue_id = queue_id});
+  };
+  each_row(rows, store::kDlq, store::kDlq.prefix(tenant), visit);
+}
+
+// The keys name no tenant, so this seeks past the partitions of others, and past retained offsets.
+void add_pins_of_redriven(const store::SharedStore& rows, const std::string& tenant,
+                          std::vector<PinnedOffsets>& pins) {
+  for (std::optional<Bytes> next = Bytes(); next;) {
+    RowScan scan(rows, store::kRedriven, {});
+    scan.start_at(*std::exchange(next, std::nullopt));
+    const auto visit = [&](const store::View& view, const store::DlqByPosKey& at) {
+      const store::Queue* queue = queue_of_partition(view, at.pid);
+      if (queue != nullptr && queue->tenant == tenant && at.offset < view.partition(at.pid)->log_start)
+        pins.push_back({.pid = at.pid, .first = at.offset, .last = at.offset, .queue_id = queue->hash});
+      else
+        next = after_name(store::kRedriven.prefix(at.pid, at.group));
+      return !next;
+    };
+    scan.run(visit);
+  }
+}
+
+void add_pins_of_leases(const store::SharedStore& rows, const std::string& tenant,
+                        std::vector<PinnedOffsets>& pins) {
+  const auto visit = [&pins](const store::View& view, Pid pid, const store::Partition& partition) {
+    if (partition.log_start == 0) return;
+    view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
+      const auto range =
+          cursor.worker ? machine::pinned_range(cursor, machine::safe_time_us(view)) : std::nullopt;
+      if (range && range->first < partition.log_start)
+        pins.push_back({.pid = pid,
+                        .first = range->first,
+                        .last = std::min(range->last, partition.log_start - 1),
+                        .queue_id = view.queue(partition.queue)->hash});
+      return true;
+    });
+  };
+
+  std::vector<std::string> queues;
+  each_queue(rows, tenant, [&queues](const store::QueueKey& name) { queues.push_back(name.queue); });
+  for (const std::string& queue : queues) each_partition(rows, tenant, queue, visit);
 }
 
 }  // namespace
@@ -126,38 +188,27 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
   return key ? read(*key, last) : std::nullopt;
 }
 
+// Leases count too, because they pin records in the same way, for as long as their holder likes.
 std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
-  std::vector<std::tuple<Pid, std::uint64_t, std::uint64_t>> pinned;  // with the offset and the queue id
-  each_row(store_, store::kDlq, store::kDlq.prefix(tenant),
-           [&](const store::View& view, const StoredDeadLetter& stored) {
-             const auto head = head_of(stored.value);
-             const auto partition = head.in_log ? view.partition(head.pid) : std::nullopt;
-             if (partition && head.offset < partition->log_start)
-               pinned.emplace_back(head.pid, head.offset, view.queue(partition->queue)->hash);
-           });
-  // The keys name no tenant, so this seeks past the partitions of others, and past retained offsets.
-  for (std::optional<Bytes> next = Bytes(); next;) {
-    RowScan scan(store_, store::kRedriven, {});
-    scan.start_at(*std::exchange(next, std::nullopt));
-    const auto visit = [&](const store::View& view, const store::DlqByPosKey& at) {
-      const store::Queue* queue = queue_of_partition(view, at.pid);
-      if (queue != nullptr && queue->tenant == tenant && at.offset < view.partition(at.pid)->log_start)
-        pinned.emplace_back(at.pid, at.offset, queue->hash);
-      else
-        next = after_name(store::kRedriven.prefix(at.pid, at.group));
-      return !next;
-    };
-    scan.run(visit);
-  }
-  std::ranges::sort(pinned);
+  if (reader_ == nullptr) return 0;
+  std::vector<PinnedOffsets> pins;
+  add_pins_of_dead_letters(store_, tenant, pins);
+  add_pins_of_redriven(store_, tenant, pins);
+  add_pins_of_leases(store_, tenant, pins);
+  std::ranges::sort(pins);
+
   std::uint64_t bytes = 0;
-  std::pair<Pid, std::uint64_t> counted_to;
-  for (const auto& [pid, offset, queue_id] : pinned) {
-    if (reader_ == nullptr || std::pair(pid, offset) < counted_to) continue;
-    const auto append = reader_->locate_append(pid, queue_id, offset).value_or(std::nullopt);
-    if (!append) continue;
-    bytes += append->stored_bytes;
-    counted_to = {pid, append->end};
+  Pid pid;
+  std::int64_t next = 0;  // the first offset of `pid` whose append is not counted
+  for (const PinnedOffsets& pin : pins) {
+    if (std::exchange(pid, pin.pid) != pin.pid) next = 0;
+    for (next = std::max(next, pin.first); next <= pin.last;) {
+      const auto append =
+          reader_->locate_append(pid, pin.queue_id, static_cast<std::uint64_t>(next)).value_or(std::nullopt);
+      if (!append) break;
+      bytes += append->stored_bytes;
+      next = static_cast<std::int64_t>(append->end);
+    }
   }
   return bytes;
 }
