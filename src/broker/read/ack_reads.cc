@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "broker/query/dead_letter_payload.h"
 #include "broker/read/cold_log.h"
 #include "broker/read/reader.h"
 #include "crypto/payload_cipher.h"
+#include "machine/model/row_lookup.h"
 #include "store/typed/lookups.h"
 
 namespace queen::broker {
@@ -23,6 +26,13 @@ LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRea
   if (!partition) return {};
   return {.forgotten = lookup.from < partition->txns_start,
           .readable = lookup.from >= store::first_readable(view, *partition)};
+}
+
+// A leader of release 0.2 does not ask for copies. It expects them with the ids of the lake's messages.
+bool leader_may_expect_copies(const store::SharedStore& store, const machine::AckCommand& ack) {
+  constexpr std::uint32_t kRequestedCopiesVersion = 17;
+  return std::ranges::any_of(ack.items, &machine::AckItem::may_dead_letter) &&
+         machine::detail::data_version(store.read()) < kRequestedCopiesVersion;
 }
 
 RequestResult<void> copy_from_log(const NodeContext& node, const machine::ColdRead& lookup,
@@ -119,7 +129,10 @@ RequestResult<void> read_pinned(const NodeContext& node, machine::AckCommand& ac
 
     if (const Status read = log.read({&lookup, 1}, ack.cold); !read)
       return RequestError{ErrorCode::internal, read.error().what};
-    if (!lookup.wants_copies()) continue;
+
+    const bool needs_copies =
+        lookup.wants_copies() || (start.readable && leader_may_expect_copies(node.store, ack));
+    if (!needs_copies) continue;
     if (auto copied = copy_from_log(node, lookup, copies); !copied) return copied;
   }
   return {};

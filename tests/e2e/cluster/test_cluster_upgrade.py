@@ -12,6 +12,7 @@ import time
 import pytest
 import requests
 
+import history
 from campaign.client import Client
 from campaign.history import successful
 from campaign.workloads.kafka_groups import KafkaGroups
@@ -264,3 +265,29 @@ def test_a_node_loads_a_snapshot_of_the_other_version(make_cluster, receiver):
     ledger.check(cluster)
     assert away.snapshots_loaded == loaded + 1
     check_replicas_equal(cluster, upgraded=True)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("leader_version", ["old", "new"])
+def test_a_follower_of_the_other_version_makes_a_dead_letter_from_the_lake(bucket, make_cluster, leader_version):
+    """The log still has the record, because its file is not sealed."""
+    cluster = make_cluster(**bucket.settings("orders", **history.HISTORY))
+    for node in cluster:
+        node.binary = BASELINE / "queen"
+    leader, follower, other = cluster.start().roles()
+    history.configure(leader)
+    history.push(leader, ["ada"], range(2))
+    history.empty_the_log(leader)
+    time.sleep(2)  # until the ids are forgotten too
+
+    for node in [follower] if leader_version == "old" else [leader, other]:
+        assert node.terminate() == 0
+        node.binary = BINARY
+        node.start()
+    while cluster.leader() is follower:
+        assert follower.terminate() == 0
+        follower.start()
+
+    leased = wait_until(lambda: follower.pop("orders", consumerGroup="g", subscriptionMode="all"))
+    results = follower.ack_all(leased, "g", "dlq")
+    assert [result["dlq"] for result in results] == [True, True], results
