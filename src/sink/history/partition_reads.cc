@@ -106,6 +106,7 @@ class RangeReader {
     co_await take_steps();
     std::vector<Result<broker::LakeMessages>> out;
     for (Read& read : reads_) {
+      co_await read_until_found(read);
       if (read.empty() && !read.error && (read.found || bytes_ < bytes_max_)) co_await explain_gap(read);
       if (read.empty() && read.error)
         out.emplace_back(*read.error);
@@ -123,6 +124,7 @@ class RangeReader {
     bool full = false;
     std::optional<std::uint64_t> found = {};  // the offset that came instead of next()
     std::optional<Error> error = {};
+    std::optional<std::size_t> unplanned = 0;  // the first extent that plan() has not considered, if any
 
     bool empty() const { return out.read.messages.empty(); }
     std::uint64_t next() const { return out.start + out.read.messages.size(); }
@@ -142,13 +144,27 @@ class RangeReader {
     if (!extents) read.error = extents.error();
     std::size_t left = view_.bounds().planned_extents / reads_.size() + 1;
     std::uint64_t slice = 0;
-    for (std::size_t i = 0; extents && i < extents->size() && left > 0; ++i) {
+    std::size_t i = std::exchange(read.unplanned, std::nullopt).value();
+    for (; extents && i < extents->size(); ++i) {
+      if (left == 0) {
+        read.unplanned = i;
+        break;
+      }
       Extent extent = (*extents)[i];
       if (extent.slice == 0 || extent.last < read.next()) continue;
       extent.slice = slice = std::max(slice, extent.slice);  // sorting must keep the order of one partition
       extent.times = extent.times.within(times);
       steps_.push_back({&read, extent});
       --left;
+    }
+  }
+
+  // An extent can have the offset only in rows that a restore has abandoned. So nothing is known to be
+  // missing until every extent has been tried.
+  Task<void> read_until_found(Read& read) {
+    while (read.empty() && read.unplanned && !read.done() && bytes_ < bytes_max_) {
+      co_await plan(read);
+      co_await take_steps();
     }
   }
 
@@ -229,8 +245,8 @@ class RangeReader {
       read.out.start = first->offset;
       read.found.reset();
       if (read.done() || bytes_ >= bytes_max_) co_return;
-      co_await plan(read);
-      co_await take_steps();
+      read.unplanned = 0;
+      co_await read_until_found(read);
     }
     if (!read.empty() || read.error) co_return;
     const std::uint64_t end = std::clamp(read.found.value_or(UINT64_MAX), read.next(), read.range.end);

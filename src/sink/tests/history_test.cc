@@ -38,9 +38,12 @@ class LakeHistory : public ::testing::Test, public TableEnv {
  protected:
   LakeHistory() {
     broker.has_history = true;
-    sinks_.only = std::make_shared<TenantLake>("t", table_unit(), quick_node(), [this](const auto&) {
-      return std::make_unique<BorrowedStore>(store);
-    });
+    open_lake(quick_node());
+  }
+
+  void open_lake(const NodeSettings& node) {
+    sinks_.only = std::make_shared<TenantLake>(
+        "t", table_unit(), node, [this](const auto&) { return std::make_unique<BorrowedStore>(store); });
     clear_cache();
   }
 
@@ -334,22 +337,39 @@ TEST_F(LakeHistory, RepairRebuildsAMissingIndex) {
   EXPECT_EQ(read(all("a")), "0+3");
 }
 
-TEST_F(LakeHistory, LeavesOutWhatARestoreAbandoned) {
-  add("a", 2);
-  mirror();
-  const std::int64_t backup_us = clock.wall_us();
-  for (int i = 0; i < 4; ++i) broker.push(kQueue, "a", "\"abandoned\"");
-  mirror();
-  Committed continued = pointer();
-  continued.abandoned.push_back({backup_us, continued.t_end});
-  broker.force_put(committed_key("default", kQueue), encode(continued));
-  broker.at(kQueue).recreate("a");
-  add("a", 5);
-  mirror();
+// The lake has the offsets 2 to 4 of partition a twice, and the earlier rows are abandoned.
+class RestoredHistory : public LakeHistory {
+ protected:
+  RestoredHistory() {
+    add("a", 2);
+    mirror();
+    const std::int64_t backup_us = clock.wall_us();
+    for (int i = 0; i < 4; ++i) broker.push(kQueue, "a", "\"abandoned\"");
+    mirror();
+
+    Committed continued = pointer();
+    continued.abandoned.push_back({backup_us, continued.t_end});
+    broker.force_put(committed_key("default", kQueue), encode(continued));
+    broker.at(kQueue).recreate("a");
+    add("a", 5);
+    mirror();
+  }
+};
+
+TEST_F(RestoredHistory, LeavesOutWhatARestoreAbandoned) {
   for (int pass = 0; pass < 2; ++pass, maintain()) {
     EXPECT_EQ(read(all("a")), "0+5");
     EXPECT_EQ(read(all("a", 3)), "3+2");
   }
+}
+
+// A read of many partitions plans only one extent of each.
+TEST_F(RestoredHistory, ReportsNoLossWhileExtentsAreLeftToTry) {
+  NodeSettings node = quick_node();
+  node.bounds.planned_extents.shrink_to(0);
+  open_lake(node);
+  maintain();
+  EXPECT_EQ(read(all("a", 3)), "3+2");
 }
 
 TEST_F(LakeHistory, ALargeRowGroupDoesNotHoldUpAnotherTenant) {
