@@ -125,8 +125,9 @@ std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
     out.emplace_back("The lake still has the records, because no sink with maintenance mirrors the queue.");
   if (lake == LakeState::incomplete)
     out.emplace_back(
-        "Records may remain in the lake of an earlier sink or prefix, in files whose manifests are lost, or "
-        "with this key in other partitions of a numbered topic or of an earlier queue of this name.");
+        "Records may remain in the lake of an earlier sink or prefix, in files whose manifests are lost, "
+        "with this key in other partitions of a numbered topic or of an earlier queue of this name, or in "
+        "messages that an earlier restored broker made from erased data.");
   if (lake != LakeState::none)
     out.emplace_back("Old object versions and replicas, if the bucket keeps them.");
   out.emplace_back("Backups, lakes that no sink writes any more, and the disks of former members.");

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
 #include "sink/compaction/rewrite.h"
+#include "sink/format/erasure_record.h"
 #include "store/schema/tables.h"
 
 namespace queen::sink {
@@ -38,6 +39,17 @@ Task<bool> report_erasure(QueueContext& context, const TableErasure& erasure, La
   if (state == LakeErasureState::erased &&
       sink.calls.erasures()->has_other_lake(sink.tenant, context.queue, sink.unit.sink))
     state = LakeErasureState::incomplete;
+
+  // Another data directory may have repeated the erasure before this one, and mirrored what it could not
+  // remove.
+  const auto row = sink.calls.erasures()->find(sink.tenant, context.queue, erasure.partition);
+  if (state == LakeErasureState::erased && row && row->repeats != 0 && !row->derived_kept) {
+    const ErasureRecord record{context.queue, erasure.partition, row->repeats};
+    const auto marked = co_await sink.store.head(derived_kept_key(sink.unit.prefix, sink.tenant, record));
+    if (!marked.ok() || context.interrupt.any()) co_return false;
+    if (marked.value->has_value()) state = LakeErasureState::incomplete;
+  }
+
   machine::ErasureProgressCommand progress{
       context.queue, erasure.partition, erasure.before, {state, erasure.rows, erasure.files}};
   const auto noted = co_await context.sink.calls.erase(std::move(progress));

@@ -66,19 +66,27 @@ class ErasureSync {
   }
 
   Task<bool> record_new() {
-    std::vector<std::pair<ErasureRecord, std::int64_t>> records;  // each with the `before` of its row
+    struct Due {
+      ErasureRecord record;
+      std::int64_t before = 0;  // of its row
+      bool derived_kept = false;
+    };
+    std::vector<Due> records;
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, const store::ErasureRow& row) {
           // The table is scanned once, so a repetition waits for the later ones that may replace it.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
-            records.emplace_back(ErasureRecord{std::move(key.queue), row.partition, row.requested_at()},
-                                 row.before);
+            records.push_back({.record = {std::move(key.queue), row.partition, row.requested_at()},
+                               .before = row.before,
+                               .derived_kept = row.derived_kept});
           return records.size() < sink_.node.bounds.recorded_erasures;
         });
-    for (auto& [record, before] : records) {
-      const bool stored = co_await store_record(record);
+
+    for (auto& [record, before, derived_kept] : records) {
+      bool stored = co_await store_record(record);
+      if (stored && derived_kept) stored = co_await mark_derived_kept(record);
       if (!stored) co_return false;
       machine::ErasureProgressCommand progress{record.queue, record.partition, before};
       progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
@@ -101,6 +109,14 @@ class ErasureSync {
     options.content_type = "application/json";
     auto body = std::make_shared<const Bytes>(encode(record));
     const auto put = co_await sink_.store.put(key, std::move(body), std::move(options));
+    co_return put.ok() || failed(format_error("put " + key, *put.error));
+  }
+
+  Task<bool> mark_derived_kept(const ErasureRecord& record) {
+    const std::string key = derived_kept_key(sink_.unit.prefix, sink_.tenant, record);
+    s3::PutOptions options;
+    options.content_type = "application/json";
+    const auto put = co_await sink_.store.put(key, std::make_shared<const Bytes>("{}"), std::move(options));
     co_return put.ok() || failed(format_error("put " + key, *put.error));
   }
 

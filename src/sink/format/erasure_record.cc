@@ -22,6 +22,11 @@ std::string erasure_name(const ErasureRecord& record) {
                      hex_lower(xxh3_128(record.partition).view()), hex_lower(xxh3_128(record.queue).view()));
 }
 
+std::string derived_kept_key(std::string_view prefix, std::string_view tenant, const ErasureRecord& record) {
+  return fmt::format("{}/_queen/tenant={}/erasures-kept/{}", prefix, percent_encode_name(tenant),
+                     erasure_name(record));
+}
+
 bool is_erasure_of(std::string_view key, std::string_view queue) {
   return key.ends_with(hex_lower(xxh3_128(queue).view()) + ".json");
 }

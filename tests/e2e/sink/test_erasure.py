@@ -386,6 +386,39 @@ def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_a
     assert (again["removed"]["messages"], again["notes"]) == (2, [])
 
 
+@pytest.mark.full
+@pytest.mark.long
+def test_a_second_restore_does_not_promise_to_have_erased_what_the_first_one_kept(make_broker, bucket):
+    settings, away, held = bucket.settings("orders", **MAINTAINED), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
+    broker, first, second = make_broker(**settings).start(**held), make_broker("first", **settings), make_broker("second", **settings)
+    push(broker, "cust-7", "one")
+    wait_rows(broker, 1)
+    timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": "t", "txn": "timer", "delayMs": 0, "payload": "e30="}
+    assert broker.post("/api/v1/timers", {"operations": [timer]}).ok
+    broker.terminate()
+    for copy in (first, second):
+        shutil.copytree(broker.directory, copy.directory, dirs_exist_ok=True)
+    erase(broker.start(**held), "cust-7")
+    wait_erasure(broker, "cust-7")
+    broker.terminate()
+
+    # The erased timer fires behind a newer message, so it stays and reaches the table.
+    push(first.start(**away, **held), "cust-7", "between")
+    first.terminate()
+    first.start(**away)
+    wait_until(lambda: first.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
+    first.terminate()
+    continue_lake(first.start())
+    wait_erasure(first, "cust-7")
+    wait_rows(first, 2)
+    first.terminate()
+
+    continue_lake(second.start(**held))
+    receipt = wait_erasure(second, "cust-7")
+    assert ("timer",) in rows(second, "transaction_id")
+    assert receipt["lake"]["state"] == "incomplete"
+
+
 @pytest.mark.long
 @pytest.mark.full
 def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snapshot_returns(make_broker, bucket, work):
