@@ -37,6 +37,7 @@ struct RamDisk::State {
   std::optional<std::uint64_t> changes_left;
   std::uint64_t changes = 0;
   std::optional<std::uint64_t> capacity;
+  std::uint64_t foreign_pct = 0;
   std::uint64_t epoch = 0;  // incremented by a crash, which invalidates open files
   std::set<std::string> locks;
   std::function<void()> before_change;  // set before the disk is used; called without the mutex
@@ -363,8 +364,10 @@ Status RamDisk::sync_dir(const std::string& path) {
 
 Result<VolumeUse> RamDisk::volume(const std::string& /*path*/) {
   const std::lock_guard guard(state_->mutex);
-  return VolumeUse{.total_bytes = state_->capacity.value_or(kVolumeBytes),
-                   .free_bytes = state_->free_bytes()};
+  const std::uint64_t total = state_->capacity.value_or(kVolumeBytes);
+  const std::uint64_t free = state_->free_bytes();
+  const std::uint64_t foreign = total * state_->foreign_pct / 100;
+  return VolumeUse{.total_bytes = total, .free_bytes = free - std::min(free, foreign)};
 }
 
 Result<std::unique_ptr<FileLock>> RamDisk::lock(const std::string& path) {
@@ -479,6 +482,11 @@ void RamDisk::clear_failures() {
 std::uint64_t RamDisk::changes() const {
   const std::lock_guard guard(state_->mutex);
   return state_->changes;
+}
+
+void RamDisk::set_foreign_pct(std::uint64_t pct) {
+  const std::lock_guard guard(state_->mutex);
+  state_->foreign_pct = pct;
 }
 
 void RamDisk::set_free_bytes(std::optional<std::uint64_t> bytes) {

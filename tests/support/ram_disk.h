@@ -93,6 +93,8 @@ class RamDisk final : public Disk {
   // Limits further file growth to `bytes`. A write beyond that stores what fits and fails with `full`.
   // nullopt removes the limit.
   void set_free_bytes(std::optional<std::uint64_t> bytes);
+  // Has volume() report that other programs use this part of the volume. Writes still succeed.
+  void set_foreign_pct(std::uint64_t pct);
   // Returns the current contents of every file, by path.
   std::map<std::string, Bytes> files() const;
 

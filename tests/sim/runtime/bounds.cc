@@ -54,6 +54,16 @@ void draw_bounds(Rng& rng, NodePlan& node) {
   });
 }
 
+bool restore_bounds(NodePlan& node, std::string_view name) {
+  bool changed = false;
+  each_bound(node, [&](std::string_view module, std::string_view member, auto& bound) {
+    if (name != module && name != fmt::format("{}.{}", module, member)) return;
+    changed = changed || std::cmp_not_equal(bound.get(), bound.declared());
+    bound.shrink_to(bound.declared());
+  });
+  return changed;
+}
+
 std::string describe_bounds(const NodePlan& node) {
   std::vector<std::string> shrunk;
   each_bound(node, [&](std::string_view module, std::string_view name, const auto& bound) {

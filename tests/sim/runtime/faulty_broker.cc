@@ -49,6 +49,7 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
         });
   }
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
+    if (controls_.faults.kv_refused) return done(no_response());
     send<machine::KvOutcome>(std::move(done), [port = port_, controls = &controls_, ops](auto respond) {
       port->kv(ops, [=, respond = std::move(respond)](CallOutcome<machine::KvOutcome> outcome) mutable {
         if (outcome && controls->on_kv_row) observe_rows(*controls, ops, *outcome);

@@ -13,6 +13,7 @@ namespace queen::sim {
 struct BrokerFaults {
   std::int64_t delay_us_max = 0;  // in each direction
   std::uint64_t failed_pct = 0;   // half of the failed calls take effect
+  bool kv_refused = false;        // every call of KV fails without effect
 };
 
 // Shared by all sinks of a node, across restarts.

@@ -55,6 +55,12 @@ Status SimNode::boot(const NodePlan& plan) {
     if (before_entry) before_entry(entry);
     return Status{};
   };
+  settings.on_planned = [this](const machine::Command& command) {
+    if (on_planned) on_planned(command);
+  };
+  settings.memory.used_bytes = [this, limit = settings.memory.limit_bytes] {
+    return limit / 100 * memory_used_pct;
+  };
   auto opened =
       broker::Broker::open(std::move(settings), env_.disk, env_.clock, *random_, Logger(log_, "rsm"), {});
   if (!opened) {

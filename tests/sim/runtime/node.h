@@ -122,6 +122,10 @@ class SimNode {
   std::function<void()> after_apply;
   // Runs before an entry is applied, unless a boot replays it. May be empty.
   std::function<void(const machine::Entry&)> before_entry;
+  // Runs for each command that the node has planned. May be empty.
+  std::function<void(const machine::Command&)> on_planned;
+  // What the node measures of its memory, if the plan sets a limit.
+  std::uint64_t memory_used_pct = 0;
 
  private:
   store::CheckpointFactory& checkpoint_home(bool lmdb);

@@ -15,7 +15,8 @@ constexpr std::size_t kCompressFrom = 512;
 bool changed_nothing(ErrorCode code) {
   return code == ErrorCode::storage_full || code == ErrorCode::overloaded || code == ErrorCode::bad_request ||
          code == ErrorCode::retry || code == ErrorCode::name_too_long ||
-         code == ErrorCode::encryption_required || code == ErrorCode::no_leader;
+         code == ErrorCode::encryption_required || code == ErrorCode::no_leader ||
+         code == ErrorCode::memory_pressure;
 }
 
 machine::Command command_of(Client& client, decltype(machine::Command::body) body) {
