@@ -33,7 +33,14 @@ target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_sched
 
 add_library(sim_mixed OBJECT
   mixed/access.cc
-  mixed/actors.cc
+  mixed/actors/consumers.cc
+  mixed/actors/kafka_clients.cc
+  mixed/actors/operators.cc
+  mixed/actors/options.cc
+  mixed/actors/outages.cc
+  mixed/actors/producers.cc
+  mixed/actors/services.cc
+  mixed/actors/steps.cc
   mixed/auditor.cc
   mixed/compaction.cc
   mixed/limits.cc
@@ -42,6 +49,8 @@ add_library(sim_mixed OBJECT
   mixed/state.cc
   mixed/workload.cc)
 target_link_libraries(sim_mixed PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
+# Actors name only the fields of a command that they use.
+target_compile_options(sim_mixed PRIVATE -Wno-missing-field-initializers)
 
 add_library(sim_placement OBJECT placement/history.cc placement/host.cc placement/plan.cc placement/resizer.cc placement/stage.cc)
 target_link_libraries(sim_placement PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_placement)

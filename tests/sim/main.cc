@@ -3,6 +3,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <boost/core/demangle.hpp>
 #include <charconv>
 #include <cstdio>
 #include <filesystem>
@@ -13,6 +14,7 @@
 
 #include "mutations/mutation.h"
 #include "sim/runner.h"
+#include "sim/runtime/bounds.h"
 #include "sim/shrink.h"
 #include "support/source_dir.h"
 
@@ -21,6 +23,7 @@ namespace {
 
 constexpr std::uint64_t kSeedsByDefault = 10'000, kClusterSeedsByDefault = 2'000, kSeedMax = 999'999'999'999;
 constexpr std::uint64_t kCoverageHistoriesMin = 1000;  // a shorter run may miss a rare event
+constexpr std::uint64_t kCommandHistoriesMin = 100;    // the default lane runs as many
 constexpr std::uint64_t kTailHistoriesMin = 10;        // most of them repair a tail
 constexpr int kShrinkTries = 400;
 constexpr std::size_t kTraceLines = 40;
@@ -66,6 +69,8 @@ void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t 
   for (const auto& fault : plan.faults) std::printf("  fault: %s\n", to_string(fault).c_str());
   if (plan.cluster) std::printf("%s", to_string(*plan.cluster).c_str());
   if (plan.mixed) std::printf("%s", to_string(*plan.mixed).c_str());
+  if (const std::string bounds = describe_bounds(plan.node); !bounds.empty())
+    std::printf("  bounds: %s\n", bounds.c_str());
   std::string trace = verdict.trace;
   std::size_t from = trace.size();
   for (std::size_t i = 0; i <= lines && from != std::string::npos && from > 0; ++i)
@@ -170,8 +175,24 @@ bool print_lifecycle_coverage(const RunReport& report) {
   return covered;
 }
 
+// Returns false if no history planned one of the commands. A new command therefore needs an actor.
+bool print_unplanned_commands(const MixedCounts& counts) {
+  using namespace boost::mp11;
+  bool covered = true;
+  mp_for_each<mp_transform<mp_identity, mp_rename<MixedCounts::Commands, mp_list>>>(
+      [&]<class Body>(mp_identity<Body>) {
+        if (counts.planned[Body::kCommandId] > 0) return;
+        std::printf("  no actor in tests/sim/mixed/actors caused a %s: NOT COVERED\n",
+                    boost::core::demangle(typeid(Body).name()).c_str());
+        covered = false;
+      });
+  return covered;
+}
+
 bool print_mixed_coverage(const RunReport& report, Only only) {
   bool covered = true;
+  if (only == Only::mixed && report.histories >= kCommandHistoriesMin)
+    covered = print_unplanned_commands(report.mixed_counts);
   for (std::size_t event = 0; event < kMixedEventNames.size(); ++event) {
     const std::uint64_t count = report.mixed_counts.of[event];
     const bool wanted =

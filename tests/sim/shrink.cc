@@ -3,10 +3,14 @@
 #include <algorithm>
 #include <charconv>
 #include <optional>
+#include <sstream>
+
+#include "sim/runtime/bounds.h"
 
 namespace queen::sim {
 namespace {
 
+constexpr std::string_view kBoundPrefix = "bound=";
 constexpr int kSalts = 4;  // schedules tried per reduction, since a reduction reorders events
 
 struct Reduction {
@@ -150,6 +154,9 @@ bool apply_reduction(HistoryPlan& plan, const std::string& name) {
   if (const auto script = number_after(name, "script="))
     return plan.mixed && erase_at(plan.mixed->scripts, *script);
   if (const auto step = number_after(name, "step=")) return plan.mixed && plan.mixed->erase_step(*step);
+  if (const auto restore = number_after(name, "restore="))
+    return plan.mixed && erase_at(plan.mixed->restores, *restore);
+  if (name.starts_with(kBoundPrefix)) return restore_bounds(plan.node, name.substr(kBoundPrefix.size()));
   if (const auto salt = number_after(name, "salt=")) {
     plan.salt = *salt;
     return true;
@@ -159,6 +166,20 @@ bool apply_reduction(HistoryPlan& plan, const std::string& name) {
   if (found == std::end(kReductions)) return false;
   found->apply(plan);
   return true;
+}
+
+// Whole modules come first, because most of the small bounds have nothing to do with a failure.
+void add_bound_reductions(const NodePlan& node, std::vector<std::string>& names) {
+  std::set<std::string> modules;
+  std::vector<std::string> bounds;
+  std::istringstream described(describe_bounds(node));
+  for (std::string one; described >> one;) {
+    modules.insert(one.substr(0, one.find('.')));
+    bounds.push_back(one.substr(0, one.find('=')));
+  }
+
+  for (const std::string& module : modules) names.push_back(std::string(kBoundPrefix) + module);
+  for (const std::string& bound : bounds) names.push_back(std::string(kBoundPrefix) + bound);
 }
 
 }  // namespace
@@ -176,10 +197,13 @@ std::vector<std::string> applicable_reductions(const HistoryPlan& plan) {
   if (plan.mixed) {
     for (std::size_t i = 0; i < plan.mixed->scripts.size(); ++i)
       names.push_back("script=" + std::to_string(i));
+    for (std::size_t i = plan.mixed->restores.size(); i-- > 0;)
+      names.push_back("restore=" + std::to_string(i));
     for (std::size_t i = plan.mixed->steps(); i-- > 0;) names.push_back("step=" + std::to_string(i));
   }
   for (const Reduction& reduction : kReductions)
     if (reduction.applicable(plan)) names.emplace_back(reduction.name);
+  add_bound_reductions(plan.node, names);
   return names;
 }
 

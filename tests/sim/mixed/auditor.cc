@@ -54,7 +54,8 @@ Auditor::Auditor(Harness& harness, MixedModel& model, const MixedPlan& plan, con
       bucket_(settings.sink ? settings.sink->environment->bucket : "") {
   for (SimNode* node : harness_.clients.nodes()) {
     node->after_apply = [this, node] { observe(*node); };
-    if (!plan.has_limits) continue;
+    node->on_planned = [this](const machine::Command& command) { harness_.mixed_counts.add(command); };
+    if (!plan.has(Theme::limits)) continue;
     node->before_entry = [this, node](const machine::Entry& entry) {
       if (!harness_.trace.failed() && is_running(*node))
         limits_.check(node->broker().queries().state().rows().read(), entry);
@@ -66,6 +67,7 @@ Auditor::~Auditor() {
   for (SimNode* node : harness_.clients.nodes()) {
     node->after_apply = nullptr;
     node->before_entry = nullptr;
+    node->on_planned = nullptr;
   }
 }
 
@@ -117,6 +119,7 @@ std::optional<std::set<std::int64_t>> Auditor::read_base(SimNode& node, const Pa
 void Auditor::observe(SimNode& node) {
   if (harness_.trace.failed() || !is_running(node) || applied_index_of(node) <= model_.state().index) return;
   NodeState next = read_state(node, model_.state());
+  model_.notice_deletions(next);
   std::vector<std::string> committed;
   for (auto& [name, queue] : next.queues) {
     // The first pointer of a restored node names files that may have been replaced since.
@@ -150,8 +153,9 @@ void Auditor::read_dead_letters(SimNode& node) {
   broker::AdminService& admin = node.broker().admin();
   const auto page = admin.dead_letters().page(std::string(kDefaultTenant), {}, {.limit = 100'000});
   for (const broker::DeadLetter& letter : page.dead_letters) {
+    if (!letter.partition) continue;  // its partition has been deleted, and it is about to be
     if (!letter.key_error)
-      model_.read({letter.queue, letter.partition.value()}, letter.row.offset, letter.row.payload, INT64_MAX);
+      model_.read({letter.queue, *letter.partition}, letter.row.offset, letter.row.payload, INT64_MAX);
     else if (!plan_.disks_rot || admin.health().damaged.empty())
       harness_.trace.violate("every dead letter can be read", "{}", letter.key_error->error);
   }

@@ -18,6 +18,9 @@ class Auditor {
   // Returns a file that has what a receipt calls erased; empty if there is none. While disks can return, that
   // is allowed for some time.
   std::string unpurged_file();
+  // Shows the model the rows of the queue's table. It has seen every commit, but not what a restored node
+  // finds.
+  void check_table(const std::string& queue);
   // Checks every node, after the drain.
   void check();
 
@@ -27,7 +30,6 @@ class Auditor {
   std::optional<std::set<std::int64_t>> read_base(SimNode& node, const PartitionName& where,
                                                   const PartitionState& state);
   void read_dead_letters(SimNode& node);
-  void check_table(const std::string& queue);
   void check_receipt(SimNode& node, const PartitionName& where, const store::ErasureRow& receipt);
   std::string file_with_erased(const PartitionName& where, const store::ErasureRow& receipt);
   const TableObject& decoded(const std::string& key);

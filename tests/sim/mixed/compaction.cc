@@ -29,7 +29,7 @@ void MixedModel::check_base(const Change& change) {
     check_moved(change, offset);
   if (now.start > old.start && change.queue.mirrored) count(MixedEvent::base_of_mirror);
 
-  std::map<std::uint64_t, std::int64_t> kept;  // by key: a record that is left
+  std::map<std::string, std::int64_t> kept;  // by key: a record that is left
   for (const auto& [offset, message] : messages(where)) {
     const Record& record = records_[message.record];
     if (!record.key || offset >= now.end) continue;
@@ -48,9 +48,12 @@ void MixedModel::check_moved(const Change& change, std::int64_t offset) {
   if (change.old_queue.mirrored && found->second.ts_us >= change.queue.pointer.t_end)
     harness_->trace.violate("compaction waits for the sink", "{} offset {}", change.where.partition, offset);
   for (const auto& [name, debt] : change.old.groups) {
-    const auto moves = [&](const Request& request) { return request.group == name; };
-    if (name != kKafkaGroup && std::max(debt.committed, change.now.debt_of(name).committed) < offset &&
-        !is_open(Request::Kind::move, change.where, moves))
+    const auto of_group = [&](const Request& request) { return request.group == name; };
+    const bool takes_leases = debt.has_cursor && !change.old_queue.group(name).commits_offsets;
+    const bool is_behind = std::max(debt.committed, change.now.debt_of(name).committed) < offset;
+    const bool may_have_moved = is_open(Request::Kind::move, change.where, of_group) ||
+                                is_open(Request::Kind::delete_group, change.where, of_group);
+    if (takes_leases && is_behind && !may_have_moved)
       harness_->trace.violate("compaction waits for groups that take leases", "{} has not read {} offset {}",
                               name, change.where.partition, offset);
   }
@@ -99,7 +102,9 @@ bool MixedModel::was_cleaned(const Change& change, std::int64_t offset) {
   return false;
 }
 
-void MixedModel::skipped(const PartitionName& where, std::int64_t from, std::int64_t end) {
+void MixedModel::skipped(const PartitionName& where, std::int64_t from, std::int64_t end,
+                         std::int64_t began_us) {
+  if (spans_deletion(where, began_us)) return;
   for (std::int64_t offset = from; offset < end; ++offset)
     if (state_.at(where).has(offset) || !partitions_.at(where).had_base)
       harness_->trace.violate("a fetch skips only what compaction has removed", "{} offset {}",
@@ -108,7 +113,7 @@ void MixedModel::skipped(const PartitionName& where, std::int64_t from, std::int
 
 bool MixedModel::awaits_compaction(const PartitionName& where) const {
   if (!state_.queues.at(where.queue).retention.compacts) return false;
-  std::set<std::uint64_t> keys;
+  std::set<std::string> keys;
   return std::ranges::any_of(messages(where), [&](const auto& one) {
     const Record& record = records_[one.second.record];
     return record.key && state_.at(where).has(one.first) && !keys.insert(*record.key).second;

@@ -4,6 +4,8 @@
 #include <array>
 #include <cstdint>
 
+#include "machine/model/commands.h"
+
 namespace queen::sim {
 
 enum class MixedEvent : std::uint8_t {
@@ -69,6 +71,25 @@ enum class MixedEvent : std::uint8_t {
   hold_ended,
   dead_letter_over_count,
   dead_letter_expired,
+  acked_after_removal,
+  stream_cycle,
+  conflated,
+  dropped,
+  paused,
+  group_deleted,
+  group_reused,
+  partition_deleted,
+  queue_deleted,
+  queue_reused,
+  disk_short,
+  memory_short,
+  freed_in_shortage,
+  quota_exhausted,
+  sink_stuck,
+  restored_again,
+  volume_returned,
+  continuation_refused,
+  passed_over,
   rule_changed,
 };
 // In the order of MixedEvent.
@@ -134,15 +155,38 @@ inline constexpr std::array kMixedEventNames = {"messages stored",
                                                 "holds ended by an operator",
                                                 "dead letters removed by their count",
                                                 "dead letters removed by their age",
+                                                "acks of messages that had left the log",
+                                                "streams cycles",
+                                                "conflated deliveries",
+                                                "messages dropped after their last attempt",
+                                                "pauses",
+                                                "groups deleted",
+                                                "names of groups used for the other kind",
+                                                "partitions deleted",
+                                                "queues deleted",
+                                                "names of queues used again",
+                                                "shortages of disk space",
+                                                "shortages of memory",
+                                                "acks and removals during a shortage",
+                                                "quotas exhausted",
+                                                "sinks that were stuck and said so",
+                                                "second and later restores",
+                                                "volumes that returned after a backup had stood in",
+                                                "continuations refused, because the lake lacked records",
+                                                "snapshots without a record that a continuation had passed",
                                                 "changes of access rules"};
 static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::rule_changed) + 1);
 
 struct MixedCounts {
+  using Commands = decltype(machine::Command::body);
   std::array<std::uint64_t, kMixedEventNames.size()> of{};
+  std::array<std::uint64_t, std::variant_size_v<Commands>> planned{};  // by kCommandId
 
   void add(MixedEvent event, std::uint64_t count = 1) { of[static_cast<std::size_t>(event)] += count; }
+  void add(const machine::Command& command) { ++planned[command.body.index()]; }
   void operator+=(const MixedCounts& other) {
     for (std::size_t i = 0; i < of.size(); ++i) of[i] += other.of[i];
+    for (std::size_t i = 0; i < planned.size(); ++i) planned[i] += other.planned[i];
   }
 };
 

@@ -58,7 +58,7 @@ std::optional<std::int64_t> slowest_backlog(const store::View& rows, const store
     };
     std::optional<std::int64_t> unregistered;
     bool any_registered = false;
-    for (const char* name : {kPoppingGroups[0], kPoppingGroups[1], kKafkaGroup}) {
+    for (const char* name : kGroups) {
       const store::Group* group = rows.find_group(queue.id, name);
       const auto cursor = group != nullptr ? rows.cursor(pid, group->id) : std::nullopt;
       if (!cursor && (group == nullptr || !group->row)) continue;
@@ -80,12 +80,12 @@ std::optional<std::int64_t> slowest_backlog(const store::View& rows, const store
   return known ? std::optional(most) : std::nullopt;
 }
 
-std::int64_t records_staged_for(const store::View& rows, const std::string& topic) {
+std::int64_t records_staged_for(const store::View& rows, const Uuid& topic_id) {
   std::int64_t records = 0;
   rows.scan(store::Keyspace::staged, {}, {}, [&](BytesView, BytesView value) {
     const auto row = store::decode_row<store::StagedRow>(value).value();
     for (const store::StagedAppend& append : row.appends)
-      if (row.topic == topic) records += static_cast<std::int64_t>(AppendIds{append.hashes}.count());
+      if (row.topic_id == topic_id) records += static_cast<std::int64_t>(AppendIds{append.hashes}.count());
     return true;
   });
   return records;
@@ -96,8 +96,13 @@ bool is_surely_ready(const store::View& rows, const store::Queue& queue, std::st
                      std::int64_t now_us) {
   const store::Group* group = rows.find_group(queue.id, name);
   if (group == nullptr || !group->row || group->row->mode != store::GroupMode::all ||
-      queue.row->read_beyond_retention || limits_in_force(*queue.row, name).any())
+      group->commits_offsets())
     return false;
+  const store::QueueRow& options = *queue.row;
+  const bool may_wait = options.delayed_processing > 0 || options.window_buffer > 0 ||
+                        options.pauses != store::Pauses() || limits_in_force(options, name).any();
+  if (may_wait || options.read_beyond_retention) return false;
+
   bool ready = false;
   store::each_pid(rows, queue.id, {}, [&](Pid pid) {
     const store::Partition partition = rows.partition(pid).value();
@@ -142,6 +147,8 @@ void LimitChecker::check_command(store::Overlay& rows, const machine::Entry& ent
     if (const auto* set = std::get_if<machine::CursorSet>(&effect); set != nullptr && check_claim(rows, *set))
       claims.push_back(set);
     if (const auto* upsert = std::get_if<machine::QueueUpsert>(&effect)) forget_changed(*upsert);
+    forget_deleted(effect);
+    if (const auto* added = std::get_if<machine::CountsAdd>(&effect)) check_dropped(rows, *added);
     if (const auto* insert = std::get_if<machine::DlqInsert>(&effect)) check_dead_letter(rows, *insert);
     if (const auto* removal = std::get_if<machine::DlqDelete>(&effect); removal != nullptr && trims)
       check_trimmed(rows, *removal);
@@ -165,21 +172,29 @@ bool LimitChecker::check_claim(const store::View& rows, const machine::CursorSet
   if (old && old->worker == row.worker && old->lease_acquired == now_us_) return false;
   const store::Partition partition = rows.partition(set.pid).value();
   const store::Queue& queue = *rows.queue(partition.queue);
-  const std::int64_t first = row.attempt_offset.value();
   const std::int64_t last = row.on_redriven() ? row.redrive->batch_end : row.batch_end.value();
+  const bool is_empty =
+      !row.on_redriven() && last == row.committed;  // a streams runner holds an idle partition
+  const std::int64_t first = is_empty ? last + 1 : row.attempt_offset.value();
+  const std::int64_t messages = row.lease_conflated ? 1 : last - first + 1;
   const std::string what = fmt::format("{} claims {}/{} offsets {} to {} at {}", group, queue.name,
                                        rows.partition_name(set.pid), first, last, now_us_);
   Trace& trace = harness_.trace;
   trace.note("model", "{}", what);
   if (old && old->held()) trace.violate("a held partition delivers nothing", "{}", what);
   if (is_leased(old, now_us_)) trace.violate("leases are exclusive", "{}", what);
+  if (queue.row->pauses.stops(group) || queue.row->pauses.stops(set.pid))
+    trace.violate("a pause stops deliveries", "{}", what);
+  if (!is_empty && !row.on_redriven() &&
+      is_delayed({queue.name, std::string(rows.partition_name(set.pid))}, *queue.row, last))
+    trace.violate("no message is delivered before its delay", "{}", what);
   if (old && !row.on_redriven() && first > std::max(old->committed + 1, partition.log_start))
     trace.violate("delivered in order", "{}, after offset {}", what, old->committed);
 
   const store::DeliveryLimits limits = limits_in_force(*queue.row, group);
-  if (!check_rate({queue.name, group, Pid{}}, limits.rate_limit, last - first + 1))
+  if (!check_rate({queue.name, group, Pid{}}, limits.rate_limit, messages))
     trace.violate("no interval has more deliveries than rateLimit allows", "{}", what);
-  if (!check_rate({queue.name, group, set.pid}, limits.partition_rate_limit, last - first + 1))
+  if (!check_rate({queue.name, group, set.pid}, limits.partition_rate_limit, messages))
     trace.violate("no interval has more deliveries than partitionRateLimit allows", "{}", what);
   if (limits.max_concurrency == 0) return true;
   std::int32_t leases = 1;
@@ -193,9 +208,16 @@ bool LimitChecker::check_claim(const store::View& rows, const machine::CursorSet
   return true;
 }
 
+bool LimitChecker::is_delayed(const PartitionName& where, const store::QueueRow& options,
+                              std::int64_t offset) const {
+  const auto message = model_.messages(where).find(offset);
+  return options.delayed_processing > 0 && message != model_.messages(where).end() &&
+         message->second.ts_us + options.delayed_processing * kSecondUs > now_us_;
+}
+
 // Adds a claim, and returns whether every interval that ends with it is within the limit.
 bool LimitChecker::check_rate(const Scope& scope, const store::RateLimit& limit, std::int64_t messages) {
-  if (!limit.on()) return true;
+  if (!limit.on() || messages == 0) return true;
   auto& claims = deliveries_.try_emplace(scope, Deliveries{limit, {}}).first->second.claims;
   claims.emplace_back(now_us_, messages);
   bool reached = false;
@@ -220,11 +242,36 @@ void LimitChecker::forget_changed(const machine::QueueUpsert& upsert) {
   });
 }
 
+// A group or queue that takes a deleted one's name starts with all its tokens.
+void LimitChecker::forget_deleted(const machine::Effect& effect) {
+  const auto* queue = std::get_if<machine::QueueDelete>(&effect);
+  const auto* rate = std::get_if<machine::GroupRateSet>(&effect);
+  const auto* cursor = std::get_if<machine::CursorDelete>(&effect);
+  std::erase_if(deliveries_, [&](const auto& one) {
+    const auto& [name, group, pid] = one.first;
+    if (queue != nullptr) return queue->queue == name;
+    if (rate != nullptr)
+      return !rate->empty_at && rate->key.queue == name && rate->key.group == group && pid == Pid{};
+    return cursor != nullptr && cursor->pid == pid && cursor->group == group;
+  });
+}
+
+void LimitChecker::check_dropped(const store::View& rows, const machine::CountsAdd& counts) {
+  const store::QueueRow& options = *rows.find_queue(counts.tenant, counts.queue)->row;
+  const bool keeps_failures = options.dead_letter_queue || options.dlq_after_max_retries ||
+                              options.on_exhausted == store::OnExhausted::hold;
+  if (counts.dropped > 0 && keeps_failures && !model_.has_had_history(counts.queue))
+    harness_.trace.violate("a failed message is dropped only without dead letters", "{}", counts.queue);
+}
+
 // `rows` is the state after the pop.
 void LimitChecker::check_priority(const store::View& rows, const machine::CursorSet& claim) {
   const store::Queue& served = *rows.queue(rows.partition(claim.pid).value().queue);
   for (const auto& queue : model_.state().queues) {
-    const store::Queue& other = *rows.find_queue(kDefaultTenant, queue.first);
+    const store::Queue* found = rows.find_queue(kDefaultTenant, queue.first);
+    if (found == nullptr || !found->row || found->row->namespace_name != served.row->namespace_name) continue;
+    if (model_.has_had_history(queue.first)) continue;  // it is served last after a failed read of the lake
+    const store::Queue& other = *found;
     if (other.row->priority < served.row->priority && is_surely_ready(rows, other, claim.group, now_us_))
       count(MixedEvent::priority_preferred);
     if (other.row->priority > served.row->priority && is_surely_ready(rows, other, claim.group, now_us_))
@@ -270,7 +317,7 @@ std::optional<std::int64_t> LimitChecker::check_backlog(const store::View& rows,
   }
   const auto slowest = slowest_backlog(rows, *queue);
   if (!slowest) return std::nullopt;
-  const std::int64_t backlog = *slowest + records_staged_for(rows, name);
+  const std::int64_t backlog = *slowest + records_staged_for(rows, queue->row->uuid);
   if (const auto counted = store::bounded_backlog(complete, queue->id);
       !counted || counted->messages != backlog)
     harness_.trace.violate("backlog counters equal a recount", "{} counts {}, and has {}", name,

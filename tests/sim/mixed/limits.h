@@ -29,8 +29,11 @@ class LimitChecker {
 
   void check_command(store::Overlay& rows, const machine::Entry& entry, const machine::EntryCommand& command);
   bool check_claim(const store::View& rows, const machine::CursorSet& set);
+  bool is_delayed(const PartitionName& where, const store::QueueRow& options, std::int64_t offset) const;
   bool check_rate(const Scope& scope, const store::RateLimit& limit, std::int64_t messages);
   void forget_changed(const machine::QueueUpsert& upsert);
+  void forget_deleted(const machine::Effect& effect);
+  void check_dropped(const store::View& rows, const machine::CountsAdd& counts);
   void check_priority(const store::View& rows, const machine::CursorSet& claim);
   void check_dead_letter(const store::View& rows, const machine::DlqInsert& insert);
   void check_trimmed(const store::View& rows, const machine::DlqDelete& removal);

@@ -18,6 +18,18 @@ std::string name_of(const PartitionName& where, std::int64_t offset) {
   return fmt::format("{}/{} offset {}", where.queue, where.partition, offset);
 }
 
+bool concerns(const MixedModel::Request& request, const PartitionName& where) {
+  const std::string& partition = request.where.partition;
+  return request.where.queue == where.queue &&
+         (partition.empty() || where.partition.empty() || partition == where.partition);
+}
+
+// `queue` is the last state that had the message.
+void mark_lost(MixedModel::Message& message, const QueueState& queue) {
+  message.lost = true;
+  message.before_baseline = !queue.has_baseline;
+}
+
 bool lacks_history(const std::vector<RetentionRules>& rules) {
   return !std::ranges::all_of(rules, &RetentionRules::history);
 }
@@ -27,36 +39,60 @@ bool lacks_history(const std::vector<RetentionRules>& rules) {
 MixedModel::MixedModel(Harness& harness, const MixedPlan& plan)
     : harness_(&harness), state_(empty_state(plan)) {
   avro_ = plan.avro;
+  has_limits_ = plan.has(Theme::limits);
   for (const MixedPlan::Queue& queue : plan.queues)
     for (const std::string& partition : queue.partitions) partitions_[{queue.name, partition}];
 }
 
-// The backup may have whatever was sent until it ended. The bucket has what happened later.
-MixedModel MixedModel::restored(const MixedModel& began, std::size_t requests) const {
+// The backup may have whatever was sent until it ended. The bucket has what happened later, on any node.
+MixedModel MixedModel::restored(const MixedModel& began, const MixedModel& ended) const {
   MixedModel out = began;
   out.restored_ = true;
   out.state_.index = 0;
-  out.records_ = records_;
-  for (auto& [where, partition] : out.partitions_) partition.before_restore = messages(where);
-  for (std::size_t i = 0; i < records_.size(); ++i) {
-    const bool earlier = i < began.records_.size();
-    out.records_[i].offset = earlier ? began.records_[i].offset : std::nullopt;
-    out.records_[i].fate = earlier ? began.records_[i].fate : Record::Fate::unknown;
+  out.booted_us_ = kEpochUs + harness_->scheduler.now_us();
+  out.accepted_losses_ = ended.accepted_losses_;
+  for (auto& [where, partition] : out.partitions_) partition.before_restore = ended.messages(where);
+
+  // Nodes that ran since have used further ids.
+  for (std::size_t i = began.records_.size(); i < records_.size(); ++i) {
+    Record& record = out.records_.emplace_back(records_[i]);
+    record.fate = Record::Fate::unknown;
+    record.offset.reset();
+    record.deleted = false;
   }
-  for (std::size_t i = began.requests(); i < requests_.size(); ++i) {
-    const Request::Kind kind = requests_[i].kind;
-    if (i < requests || kind == Request::Kind::erase || kind == Request::Kind::expire_table)
-      out.requests_.emplace_back(requests_[i]).ended_us = INT64_MAX;
-  }
+
+  const auto reopen = [&out](const Request& request) {
+    out.requests_.emplace_back(request).ended_us = INT64_MAX;
+  };
+  std::ranges::for_each(std::span(ended.requests_).subspan(began.requests_.size()), reopen);
+  for (const Request& request : requests_)
+    if (request.kind == Request::Kind::erase || request.kind == Request::Kind::expire_table) reopen(request);
   return out;
 }
 
 std::string MixedModel::sending(const PartitionName& where, Record::Kind kind, std::size_t padding) {
-  const bool avro = avro_ && kind != Record::Kind::trace && records_.size() % 4 != 0;
+  const bool is_json = kind == Record::Kind::trace || kind == Record::Kind::state;
+  const bool avro = avro_ && !is_json && records_.size() % 4 != 0;
   const std::string id =
       fmt::format("{}{:0{}}{}*{}", kIdPrefix, records_.size(), kIdDigits, avro ? kAvroMark : "", padding);
   records_.push_back({id, where, kind, log_time_us()});
   return id;
+}
+
+// An erasure that is repeated after a restore takes the copy if it takes the original.
+std::string MixedModel::copying(const PartitionName& where, std::int64_t offset) {
+  const std::string id = sending(where, Record::Kind::message, 0);
+  const auto original = messages(where).find(offset);
+  records_.back().sent_us = original != messages(where).end() ? records_[original->second.record].sent_us : 0;
+  return id;
+}
+
+void MixedModel::produced(const std::string& id, std::int32_t partition, const std::string& key,
+                          bool tombstone) {
+  Record& record = record_of(id);
+  record.key = key;
+  record.tombstone = tombstone;
+  record.other_partition = record.where.partition == key ? std::to_string(partition) : key;
 }
 
 const MixedModel::Record* MixedModel::find_record(std::string_view id) const {
@@ -87,13 +123,13 @@ void MixedModel::stored(const std::string& id, std::optional<std::int64_t> offse
   Record& record = record_of(id);
   record.fate = Record::Fate::stored;
   record.accepted_us = std::min(record.accepted_us, log_time_us());
-  if (offset) locate(record, *offset);
+  if (offset && !may_be_deleted(record)) locate(record, *offset);
 }
 
 void MixedModel::refused(const std::string& id) {
   Record& record = record_of(id);
   record.fate = Record::Fate::refused;
-  if (record.offset) locate(record, *record.offset);
+  if (record.offset) harness_->trace.violate("a refused record is not stored", "{}", record.id);
 }
 
 std::size_t MixedModel::began(Request request) {
@@ -112,8 +148,45 @@ bool MixedModel::is_open(Request::Kind kind, const PartitionName& where,
       requests_, [&](const Request& request) { return is_open(request, kind, where) && matches(request); });
 }
 
-// Returns null after a violation, and for a tombstone that no node has shown.
-MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_t offset, BytesView payload) {
+bool MixedModel::has_deletions(const std::string& queue) const {
+  using enum Request::Kind;
+  return std::ranges::any_of(requests_, [&](const Request& request) {
+    return request.where.queue == queue &&
+           (request.kind == deletion || request.kind == forced_deletion || request.kind == delete_group);
+  });
+}
+
+bool MixedModel::has_had_history(const std::string& queue) const {
+  return std::ranges::any_of(requests_, [&](const Request& request) {
+    return request.where.queue == queue && request.retention.history;
+  });
+}
+
+// Returns whether its partition may have been deleted since it was sent, perhaps before any state showed it.
+bool MixedModel::may_be_deleted(const Record& record) const {
+  return std::ranges::any_of(requests_, [&](const Request& request) {
+    return (request.kind == Request::Kind::deletion || request.kind == Request::Kind::forced_deletion) &&
+           request.ended_us >= record.sent_us && concerns(request, record.where);
+  });
+}
+
+// DeleteRecords is not among these: like retention, it removes messages and leaves their leases.
+bool MixedModel::may_end_lease(const PartitionName& where, const std::string& group,
+                               std::int64_t since_us) const {
+  using enum Request::Kind;
+  return std::ranges::any_of(requests_, [&](const Request& request) {
+    const Request::Kind kind = request.kind;
+    const bool of_group = (kind == unblock || kind == move || kind == delete_group) && request.group == group;
+    const bool of_all =
+        kind == purge || kind == forced_purge || kind == erase || kind == deletion || kind == forced_deletion;
+    return (of_group || of_all) && request.ended_us >= since_us && concerns(request, where);
+  });
+}
+
+// Returns the record with this payload. Returns null after a violation, and for a tombstone that no node has
+// shown.
+MixedModel::Record* MixedModel::record_in(const PartitionName& where, std::int64_t offset,
+                                          BytesView payload) {
   const MessageContent content = MessageContent::of(payload);
   BytesView value = content.value;
   if (value.empty() && !content.headers.empty()) value = (*content.headers.begin()).value.value_or("");
@@ -121,22 +194,99 @@ MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_
     const auto known = messages(where).find(offset);
     if (known == messages(where).end()) return nullptr;
     if (records_[known->second.record].tombstone) return &records_[known->second.record];
+    if (has_deletions(where.queue)) return nullptr;
   }
+
   const std::size_t at = value.find(kIdPrefix);
   const Record* found = at == value.npos ? nullptr : find_record(value.substr(at));
-  if (found == nullptr || found->where != where || value != MessageContent::of(payload_of(found->id)).value ||
-      found->tombstone != content.value.empty()) {
-    harness_->trace.violate("payloads are as sent", "{}: {:.80}", name_of(where, offset), value);
-    return nullptr;
+  const bool is_intact = found != nullptr && value == MessageContent::of(payload_of(found->id)).value &&
+                         found->tombstone == content.value.empty();
+  const bool is_in_place = is_intact && (found->where == where ||
+                                         (found->where.queue == where.queue && has_deletions(where.queue) &&
+                                          found->other_partition == where.partition));
+  if (is_in_place) return &record_of(found->id);
+  harness_->trace.violate("payloads are as sent", "{}: {:.80}", name_of(where, offset), value);
+  return nullptr;
+}
+
+// Like record_in(), for a message of the partition that has the name now.
+MixedModel::Record* MixedModel::identify(const PartitionName& where, std::int64_t offset, BytesView payload) {
+  Record* record = record_in(where, offset, payload);
+  if (record == nullptr) return nullptr;
+  if (record->deleted)
+    harness_->trace.violate("a deleted message is not returned", "{} at {}", record->id,
+                            name_of(where, offset));
+
+  if (record->where != where && !record->offset) std::swap(record->where.partition, record->other_partition);
+  locate(*record, offset);
+  return record;
+}
+
+void MixedModel::notice_deletions(const NodeState& next) {
+  for (auto& [name, old] : state_.queues) {
+    const QueueState& queue = next.queues.at(name);
+    for (const auto& [partition, before] : old.partitions)
+      if (before.pid && before.pid != queue.partitions.at(partition).pid)
+        forget_partition({name, partition}, queue);
+
+    if (old.kind == QueueKind::absent || old.options.uuid == queue.options.uuid) continue;
+    if (!is_open(Request::Kind::forced_deletion, {name, ""},
+                 [](const Request& request) { return request.where.partition.empty(); }))
+      harness_->trace.violate("only a request deletes", "{}", name);
+    count(MixedEvent::queue_deleted);
+    QueueState absent;
+    static_cast<LakeState&>(absent) = old;
+    absent.partitions = std::move(old.partitions);
+    old = std::move(absent);
   }
-  Record& record = record_of(found->id);
-  locate(record, offset);
-  return &record;
+}
+
+// `queue` is the state in which the partition is gone.
+void MixedModel::forget_partition(const PartitionName& where, const QueueState& queue) {
+  Trace& trace = harness_->trace;
+  trace.note("model", "{}/{} is deleted", where.queue, where.partition);
+  count(MixedEvent::partition_deleted);
+  const bool forced = is_open(Request::Kind::forced_deletion, where);
+  if (!forced && !is_open(Request::Kind::deletion, where))
+    trace.violate("only a request deletes", "{}/{}", where.queue, where.partition);
+
+  QueueState& old_queue = state_.queues.at(where.queue);
+  PartitionState& old = old_queue.partitions.at(where.partition);
+  Partition& known = partitions_.at(where);
+  for (auto& [offset, message] : known.messages) {
+    const bool is_retained = old_queue.mirrored && offset >= old.start;
+    if (is_retained && message.ts_us >= old_queue.pointer.t_end) mark_lost(message, old_queue);
+    const bool may_be_removed =
+        is_open(Request::Kind::erase, where) || is_open(Request::Kind::forced_purge, where);
+    if (is_retained && message.ts_us >= queue.pointer.t_end && !forced && !may_be_removed)
+      trace.violate("only force removes what the sink has not committed", "{}", name_of(where, offset));
+    known.deleted.emplace_back(offset, message);
+  }
+  for (Record& record : records_)
+    if (record.where == where && record.offset) record.deleted = true;
+
+  for (Erasure& erasure : known.erasures) erasure.row.end_offset = 0;
+  known = {.erasures = std::move(known.erasures),
+           .erased_as_key = known.erased_as_key,
+           .deleted = std::move(known.deleted),
+           .deleted_us = harness_->scheduler.now_us()};
+
+  std::optional<store::ErasureRow> erasure = std::move(old.erasure);
+  if (erasure) erasure->end_offset = 0;
+  old = PartitionState();
+  old.erasure = std::move(erasure);
 }
 
 void MixedModel::appended(const PartitionName& where, const LogRecord& record,
                           std::optional<std::int64_t> bytes_in_batch) {
   const auto offset = static_cast<std::int64_t>(record.offset);
+  // A new topic does not know the batch that a Kafka producer repeats.
+  if (Record* again = record_in(where, offset, record.payload);
+      again != nullptr && again->deleted && again->key) {
+    again->deleted = false;
+    again->offset.reset();
+  }
+
   const Record* sent = identify(where, offset, record.payload);
   if (sent == nullptr || messages(where).contains(offset)) return;
   const Bytes stored = !record.encrypted
@@ -162,10 +312,15 @@ bool MixedModel::covers(const store::ErasureRow& erasure, const Record& record) 
 
 std::string MixedModel::erased_id_in(BytesView text, const PartitionName& where,
                                      const store::ErasureRow& erasure) const {
-  for (std::size_t at = text.find(kIdPrefix); at != text.npos; at = text.find(kIdPrefix, at + 1))
-    if (const Record* record = find_record(text.substr(at));
-        record != nullptr && record->where == where && covers(erasure, *record))
-      return record->id;
+  const bool by_key = partitions_.at(where).erased_as_key;
+  for (std::size_t at = text.find(kIdPrefix); at != text.npos; at = text.find(kIdPrefix, at + 1)) {
+    const Record* record = find_record(text.substr(at));
+    if (record == nullptr || record->where.queue != where.queue) continue;
+    // The receipt says that traces stay unless they are linked to the partition that has the name.
+    if (record->kind == Record::Kind::trace && may_be_deleted(*record)) continue;
+    const bool has_key = by_key && record->deleted && record->key == where.partition;
+    if ((record->where == where || has_key) && covers(erasure, *record)) return record->id;
+  }
   return "";
 }
 
@@ -175,8 +330,9 @@ bool MixedModel::left_history(const PartitionName& where, const QueueState& queu
   const auto found = messages(where).find(offset);
   if (found == messages(where).end()) return true;
   const auto& erasure = queue.partitions.at(where.partition).erasure;
-  return records_[found->second.record].lost || (erasure && std::cmp_less(offset, erasure->end_offset)) ||
-         found->second.ts_us < std::max(queue.pointer.expired_before, queue.purged_before_us);
+  return found->second.lost || was_passed_over(where.queue, found->second.ts_us) ||
+         (erasure && std::cmp_less(offset, erasure->end_offset)) ||
+         found->second.ts_us < std::max(queue.pointer.expired_before, queue.options.purged_before);
 }
 
 std::int64_t MixedModel::next_readable(const PartitionName& where, std::int64_t from) const {
@@ -185,6 +341,33 @@ std::int64_t MixedModel::next_readable(const PartitionName& where, std::int64_t 
   while (from < state_.at(where).start && (!queue.retention.history || left_history(where, queue, from)))
     ++from;
   return from;
+}
+
+std::int64_t MixedModel::first_owed(const PartitionName& where, const std::string& group) const {
+  const Debt debt = state_.at(where).debt_of(group);
+  std::int64_t first = debt.committed + 1;
+  if (!debt.has_cursor) {
+    const std::int64_t start_us = state_.queues.at(where.queue).group(group).start_us;
+    for (const auto& [offset, message] : messages(where))
+      if (message.ts_us < start_us) first = offset + 1;
+  }
+  return next_readable(where, first);
+}
+
+std::int64_t MixedModel::oldest_unmirrored_us(const PartitionName& where) const {
+  const QueueState& queue = state_.queues.at(where.queue);
+  if (!queue.mirrored) return INT64_MAX;
+  const auto retained =
+      std::ranges::subrange(messages(where).lower_bound(state_.at(where).start), messages(where).end());
+  for (const auto& [offset, message] : retained)
+    if (message.ts_us >= queue.pointer.t_end) return message.ts_us;
+  return INT64_MAX;
+}
+
+bool MixedModel::awaits_expiry(const PartitionName& where, std::int64_t before_us) const {
+  const PartitionState& now = state_.at(where);
+  const RetentionRules& rules = state_.queues.at(where.queue).retention;
+  return rules.all_us > 0 && now.start < now.end && messages(where).at(now.start).ts_us < before_us;
 }
 
 void MixedModel::advance(NodeState next) {
@@ -203,14 +386,26 @@ void MixedModel::check_queue(const std::string& name, const QueueState& queue, c
   if (lacks_history(rules)) no_history_us_[name] = harness_->scheduler.now_us();
   if (old.retention.history != queue.retention.history) count(MixedEvent::history_toggled);
   if (queue.pointer.abandoned.size() > old.pointer.abandoned.size()) count(MixedEvent::lake_continued);
-  if (queue.purged_before_us != old.purged_before_us && !is_open(purge, all) && !is_open(forced_purge, all))
+  if (queue.options.purged_before != old.options.purged_before && !is_open(purge, all) &&
+      !is_open(forced_purge, all))
     trace.violate("only a purge hides the history", "{}", name);
   if (queue.pointer.expired_before > old.pointer.expired_before) {
     count(MixedEvent::table_expired);
     if (!is_open(expire_table, all)) trace.violate("only its retention expires a table", "{}", name);
   }
 
-  trimmed_ = queue.removed_dead_letters - old.removed_dead_letters;
+  if (old.kind != queue.kind && queue.kind != QueueKind::absent && has_deletions(name))
+    count(MixedEvent::queue_reused);
+  for (const auto& [group, now] : queue.groups)
+    if (now.commits_offsets != (group == kKafkaGroup) && !old.groups.contains(group))
+      count(MixedEvent::group_reused);
+
+  const std::int64_t dropped = queue.counters.dropped - old.counters.dropped;
+  // Without limits, every queue keeps its dead letters, unless the message has left the lake under its lease.
+  if (dropped > 0 && !has_limits_ && !has_had_history(name))
+    trace.violate("a failed message is dropped only without dead letters", "{}", name);
+  count(MixedEvent::dropped, static_cast<std::uint64_t>(dropped));
+  discarded_ = dropped + queue.counters.removed_dead_letters - old.counters.removed_dead_letters;
   std::int64_t bytes = 0;
   for (const auto& [partition, now] : queue.partitions) {
     const Change change{{name, partition}, old,       queue, old.partitions.at(partition), now, rules,
@@ -231,9 +426,9 @@ void MixedModel::check_queue(const std::string& name, const QueueState& queue, c
     check_bytes(change);
     bytes += now.bytes + (now.base ? now.base->blocks.bytes : 0);
   }
-  if (queue.bytes != bytes)
+  if (queue.counters.retained_bytes != bytes)
     trace.violate("byte counters equal the retained appends", "{} counts {}, and its partitions {}", name,
-                  queue.bytes, bytes);
+                  queue.counters.retained_bytes, bytes);
 }
 
 void MixedModel::check_erasure(const Change& change) {
@@ -251,6 +446,8 @@ void MixedModel::check_erasure(const Change& change) {
   if (old && old->before == now->before) return;
   if (!is_open(Request::Kind::erase, change.where))
     harness_->trace.violate("only a request erases", "{}", change.where.partition);
+  partitions_.at(change.where).erased_as_key =
+      change.old_queue.kind == QueueKind::keyed && change.queue.kind == QueueKind::keyed;
   const auto is_staged = [&](const Record& record) {
     return record.kind == Record::Kind::staged && record.where == change.where &&
            record.accepted_us < now->before && record.fate == Record::Fate::unknown && !record.offset;
@@ -271,21 +468,30 @@ void MixedModel::check_removal(const Change& change, std::int64_t offset) {
   // An unknown message was appended after the last state.
   const std::int64_t ts_us = found != messages(where).end() ? found->second.ts_us : state_.time_us;
   if (found != messages(where).end() && change.queue.mirrored && ts_us >= change.old_queue.pointer.t_end) {
-    records_[found->second.record].lost = true;
+    mark_lost(partitions_.at(where).messages.at(offset), change.old_queue);
     count(MixedEvent::lost);
   }
   if (is_open(forced_purge, where)) return;
+  // A repeated erasure removes them in steps, and stores its row in the last.
+  if (restored_ && ts_us < booted_us_ && is_open(erase, where)) return;
 
   const bool mirrored = !change.old_queue.mirrored || ts_us < change.queue.pointer.t_end;
   const bool completed = std::ranges::all_of(change.old.groups, [&](const auto& group) {
-    return std::max(group.second.committed, change.now.debt_of(group.first).committed) >= offset;
+    const Debt &old = group.second, now = change.now.debt_of(group.first);
+    return !old.has_cursor || !now.has_cursor || std::max(old.committed, now.committed) >= offset;
   });
   const auto is_older = [&](std::int64_t age_us) { return age_us > 0 && ts_us + age_us < change.time_us; };
-  for (const RetentionRules& rules : change.rules)
-    if ((is_older(rules.all_us) || (completed && is_older(rules.completed_us))) &&
-        (mirrored || !rules.history))
-      return count(MixedEvent::expired);
+  const auto has_waited = [&](const RetentionRules& rules) {
+    return !rules.history && is_older(rules.hold_us);
+  };
+  for (const RetentionRules& rules : change.rules) {
+    const bool is_due = is_older(rules.all_us) || (completed && is_older(rules.completed_us));
+    const bool is_held = (rules.held || rules.history) && !mirrored && !has_waited(rules);
+    if ((is_due && !is_held) || is_older(rules.wait_us)) return count(MixedEvent::expired);
+  }
+
   const bool limited = is_beyond_limit(change, offset, ts_us);
+  if (limited && std::ranges::any_of(change.rules, has_waited)) return;
 
   const bool trimmed =
       is_open(trim, where, [offset](const Request& request) { return offset <= request.last; });
@@ -338,8 +544,9 @@ bool MixedModel::exceeds_dead_letter_bounds(const std::string& name) const {
   std::int64_t dead = 0;
   for (const auto& partition : queue.partitions)
     for (const auto& group : partition.second.groups) dead += std::ssize(group.second.dead);
-  return (queue.max_dead_letters > 0 && dead > queue.max_dead_letters) ||
-         (queue.dead_letter_seconds > 0 && dead > 0);
+  const store::QueueRow& options = queue.options;
+  return (options.max_dead_letters > 0 && dead > options.max_dead_letters) ||
+         (options.dead_letter_retention_seconds > 0 && dead > 0);
 }
 
 void MixedModel::check_hold(const Change& change, const std::string& group, const Debt& old,
@@ -351,8 +558,7 @@ void MixedModel::check_hold(const Change& change, const std::string& group, cons
   const PartitionName& where = change.where;
   const auto of_group = [&](const Request& request) { return request.group == group; };
   if (is_open(unblock, where, of_group)) return count(MixedEvent::hold_ended);
-  const bool erased = change.now.erasure && std::cmp_less(*old.held, change.now.erasure->end_offset);
-  if (!erased && !is_open(move, where, of_group) && !is_open(purge, where) && !is_open(forced_purge, where))
+  if (!may_end_lease(where, group, state_.time_us))
     harness_->trace.violate("only an operator ends a hold", "{} at {}", group, name_of(where, *old.held));
 }
 
@@ -365,6 +571,20 @@ bool MixedModel::may_settle(const Change& change, const std::string& group, cons
     return request.group == group && request.first <= offset && offset <= request.last;
   };
   if (is_open(settle, where, settles) || is_open(unblock, where, settles)) return true;
+  // These take several steps, and begin with the dead letters.
+  const bool has_failed = old.dead.contains(offset) || old.redriven.contains(offset);
+  if (has_failed && (is_open(erase, where) || is_open(deletion, where) || is_open(forced_deletion, where)))
+    return true;
+
+  // What the group's registration says that it does not want.
+  const GroupState old_group = change.old_queue.group(group), new_group = change.queue.group(group);
+  const bool is_superseded = (old_group.conflates || new_group.conflates) && offset + 1 < change.now.end;
+  if (is_superseded && !old.redriven.contains(offset)) return true;
+  const auto message = messages(where).find(offset);
+  const bool precedes_start = message != messages(where).end() &&
+                              message->second.ts_us < std::max(old_group.start_us, new_group.start_us);
+  if (precedes_start && !old.has_cursor && !old.dead.contains(offset)) return true;
+
   // A purge keeps dead letters, but not those that have just been redriven.
   const bool purged = is_open(purge, where) || is_open(forced_purge, where);
   if (old.dead.contains(offset)) return purged && (state_.redriving || is_open(redrive, where));
@@ -408,7 +628,7 @@ void MixedModel::check_debt(const Change& change, const std::string& group) {
     if (old.has(offset) == now.has(offset)) continue;
     if (old.has(offset)) {
       settled_us[{group, offset}] = harness_->scheduler.now_us();
-      if (!may_settle(change, group, old, offset) && --trimmed_ < 0)
+      if (!may_settle(change, group, old, offset) && --discarded_ < 0)
         harness_->trace.violate("a group is owed a message until it is settled or removed", "{} lost {}{}",
                                 group, name_of(change.where, offset),
                                 old.committed >= offset ? ", which had failed" : "");
@@ -418,7 +638,8 @@ void MixedModel::check_debt(const Change& change, const std::string& group) {
     const auto returns = [&](const Request& request) {
       return request.group == group && request.first <= offset;
     };
-    if (!is_open(Request::Kind::move, change.where, returns))
+    if (!is_open(Request::Kind::move, change.where, returns) &&
+        !is_open(Request::Kind::delete_group, change.where, returns))
       harness_->trace.violate("only a seek returns a settled message", "{} is owed {} again", group,
                               name_of(change.where, offset));
   }
@@ -446,7 +667,8 @@ void MixedModel::check_bytes(const Change& change) {
 
 void MixedModel::read(const PartitionName& where, std::int64_t offset, BytesView payload,
                       std::int64_t began_us) {
-  const Record* record = identify(where, offset, payload);
+  const Record* record =
+      spans_deletion(where, began_us) ? record_in(where, offset, payload) : identify(where, offset, payload);
   if (record == nullptr) return;
   for (const Erasure& erasure : partitions_.at(where).erasures)
     if (erasure.seen_us < began_us && covers(erasure.row, *record))
@@ -457,6 +679,8 @@ void MixedModel::delivered(const PartitionName& where, const std::string& group,
                            const broker::Message& message, std::int64_t began_us) {
   const auto offset = static_cast<std::int64_t>(message.offset);
   read(where, offset, message.payload, began_us);
+  if (spans_deletion(where, began_us)) return;
+
   if (const auto known = messages(where).find(offset);
       known != messages(where).end() && !known->second.copied && known->second.ts_us != message.ts_us)
     harness_->trace.violate("a message keeps its timestamp", "{}", name_of(where, offset));
@@ -478,6 +702,8 @@ void MixedModel::acquired(const PartitionName& where, const std::string& group, 
   message.payload = payload;
   if (messages(where).contains(offset)) message.ts_us = messages(where).at(offset).ts_us;
   delivered(where, group, message, began_us);
+  if (spans_deletion(where, began_us)) return;
+
   count(MixedEvent::share_delivered);
   if (deliveries == kShareDeliveryLimit) count(MixedEvent::share_last_delivery);
   // These put an earlier message in front of it, or the message back, and then its count starts again. So
@@ -486,6 +712,7 @@ void MixedModel::acquired(const PartitionName& where, const std::string& group, 
     return request.where.queue == where.queue &&
            (request.kind == Request::Kind::redrive || request.retention.history ||
             (request.kind == Request::Kind::move && request.group == group) ||
+            (request.kind == Request::Kind::delete_group && request.group == group) ||
             (request.kind == Request::Kind::unblock && request.group == group && request.first < 0));
   };
   const bool repeated = !partitions_.at(where).acquired.emplace(group, offset, deliveries).second;
@@ -496,6 +723,7 @@ void MixedModel::acquired(const PartitionName& where, const std::string& group, 
 }
 
 void MixedModel::denied(const PartitionName& where, std::int64_t offset, std::int64_t began_us) {
+  if (spans_deletion(where, began_us)) return;
   const bool had_no_history = offset < state_.at(where).start && no_history_us_[where.queue] >= began_us;
   if (!had_no_history && next_readable(where, offset) == offset)
     harness_->trace.violate("what was not removed can be read", "{} is out of range", name_of(where, offset));
@@ -505,41 +733,88 @@ void MixedModel::denied(const PartitionName& where, std::int64_t offset, std::in
 void MixedModel::reported_lost(const std::string& queue, std::string_view error) {
   const auto has_gap = [&](const auto& partition) {
     const auto& [where, known] = partition;
-    return where.queue == queue && std::ssize(known.messages) < state_.at(where).end;
+    const bool has_lost =
+        std::ranges::any_of(known.messages, [](const auto& one) { return one.second.lost; });
+    return where.queue == queue &&
+           (has_lost || known.deleted_us >= 0 || std::ssize(known.messages) < state_.at(where).end);
   };
-  const auto is_lost = [&](const Record& record) { return record.lost && record.where.queue == queue; };
-  if (!restored_ && std::ranges::none_of(partitions_, has_gap) && std::ranges::none_of(records_, is_lost))
+  if (!restored_ && std::ranges::none_of(partitions_, has_gap))
     harness_->trace.violate("what was not removed can be read", "{}", error);
+}
+
+void MixedModel::each_for_table(const std::string& name,
+                                FunctionRef<void(const RowId&, const Message&)> visit) const {
+  const QueueState& queue = state_.queues.at(name);
+  for (const auto& [partition, now] : queue.partitions) {
+    const Partition& known = partitions_.at({name, partition});
+    const std::int64_t erased_end = now.erasure ? static_cast<std::int64_t>(now.erasure->end_offset) : 0;
+    const std::int64_t erased_before_us = now.erasure ? now.erasure->before : 0;
+    for (const auto& [offset, message] : known.messages)
+      if (offset >= erased_end && message.ts_us >= queue.pointer.expired_before)
+        visit({partition, offset, message.ts_us}, message);
+    for (const auto& [offset, message] : known.deleted)
+      if (message.ts_us >= std::max(erased_before_us, queue.pointer.expired_before))
+        visit({partition, offset, message.ts_us}, message);
+  }
+}
+
+void MixedModel::check_row(const std::string& queue, const lake::ReadRecord& row) {
+  const PartitionName where{queue, row.partition};
+  const auto offset = static_cast<std::int64_t>(row.offset);
+  const PartitionState& now = state_.at(where);
+  if (has_deletions(queue) && (!now.pid || row.ts < now.created_us))
+    record_in(where, offset, row.payload.value_or(""));
+  else
+    identify(where, offset, row.payload.value_or(""));
+
+  // A window that is finished after a restore has only the schemas of the backup.
+  if (!has_right_json(row) || (lacks_json(row) && !restored_))
+    harness_->trace.violate("a row has the JSON of its value", "{}: {:.80}", name_of(where, offset),
+                            row.decoded);
+  if (!row.decoded.empty()) count(MixedEvent::decoded);
 }
 
 void MixedModel::check_table(const std::string& name, const std::vector<const lake::ReadRecord*>& rows) {
   constexpr const char* kRule = "the table has each committed message once";
   const QueueState& queue = state_.queues.at(name);
-  std::set<std::pair<std::string, std::int64_t>> present;
+  std::set<RowId>& present = tables_[name] = {};
   for (const lake::ReadRecord* row : rows) {
+    const RowId id{row->partition, static_cast<std::int64_t>(row->offset), row->ts};
+    if (!present.insert(id).second)
+      harness_->trace.violate(kRule, "{} is there twice", name_of({name, row->partition}, std::get<1>(id)));
+
     const auto has_row = [row](const sink::AbandonedSpan& span) {
       return span.from <= row->ts && row->ts < span.to;
     };
-    if (std::ranges::any_of(queue.pointer.abandoned, has_row)) continue;
-    const auto offset = static_cast<std::int64_t>(row->offset);
-    identify({name, row->partition}, offset, row->payload.value_or(""));
-    // A window that is finished after a restore has only the schemas of the backup.
-    if (!has_right_json(*row) || (lacks_json(*row) && !restored_))
-      harness_->trace.violate("a row has the JSON of its value", "{}: {:.80}",
-                              name_of({name, row->partition}, offset), row->decoded);
-    if (!row->decoded.empty()) count(MixedEvent::decoded);
-    if (!present.emplace(row->partition, offset).second)
-      harness_->trace.violate(kRule, "{} is there twice", name_of({name, row->partition}, offset));
+    if (std::ranges::none_of(queue.pointer.abandoned, has_row)) check_row(name, *row);
   }
-  for (const auto& [partition, now] : queue.partitions) {
-    for (const auto& [offset, message] : messages({name, partition})) {
-      const bool erased = now.erasure && std::cmp_less(offset, now.erasure->end_offset);
-      const bool due = message.ts_us < queue.pointer.t_end && message.ts_us >= queue.pointer.expired_before;
-      if (due && !erased && !records_[message.record].lost && !present.contains({partition, offset}))
-        harness_->trace.violate(kRule, "window {} lacks {}", queue.pointer.k,
-                                name_of({name, partition}, offset));
-    }
-  }
+
+  each_for_table(name, [&](const RowId& id, const Message& message) {
+    if (message.ts_us >= queue.pointer.t_end || present.contains(id) || message.lost) return;
+    const auto& [partition, offset, ts_us] = id;
+    if (!was_passed_over(name, ts_us))
+      return harness_->trace.violate(kRule, "window {} lacks {}", queue.pointer.k,
+                                     name_of({name, partition}, offset));
+    count(MixedEvent::passed_over);
+  });
+}
+
+// Returns whether the lake may have been continued over a message of this time, without it.
+bool MixedModel::was_passed_over(const std::string& queue, std::int64_t ts_us) const {
+  const auto accepted = accepted_losses_.find(queue);
+  return accepted != accepted_losses_.end() && ts_us < accepted->second;
+}
+
+std::int64_t MixedModel::unreported_losses(const std::string& name) const {
+  const QueueState& queue = state_.queues.at(name);
+  if (queue.has_unknown_loss) return 0;
+  std::int64_t missing = 0;
+  each_for_table(name, [&](const RowId& id, const Message& message) {
+    const bool in_table = tables_.contains(name) && tables_.at(name).contains(id);
+    if (!in_table && !message.before_baseline && (message.lost || message.ts_us < queue.pointer.t_end))
+      ++missing;
+  });
+  return std::max<std::int64_t>(missing - static_cast<std::int64_t>(queue.records_lost), 0);
 }
 
 void MixedModel::check_all_arrived() {
@@ -547,7 +822,7 @@ void MixedModel::check_all_arrived() {
     const PartitionState& now = state_.at(where);
     std::int64_t unknown = now.end - std::ssize(partition.messages);
     for (const Record& record : records_) {
-      if (record.where != where || record.fate != Record::Fate::stored) continue;
+      if (record.where != where || record.fate != Record::Fate::stored || may_be_deleted(record)) continue;
       const bool may_be_erased =
           record.kind != Record::Kind::message && now.erasure && record.sent_us <= now.erasure->before;
       if (record.offset ? *record.offset >= now.end : !may_be_erased && --unknown < 0)

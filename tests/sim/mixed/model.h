@@ -10,14 +10,12 @@
 namespace queen::sim {
 
 inline constexpr int kShareDeliveryLimit = 2;
-inline constexpr std::array kPoppingGroups{"ship", "bill"};
-inline constexpr const char* kKafkaGroup = "report";
 
 class MixedModel {
  public:
   // Anything that a client sends with a payload. Its id is in the payload, and is never sent again.
   struct Record {
-    enum class Kind : std::uint8_t { message, staged, timer, trace };
+    enum class Kind : std::uint8_t { message, staged, timer, trace, state };
     enum class Fate : std::uint8_t { unknown, refused, stored };
     std::string id;
     PartitionName where;
@@ -26,9 +24,10 @@ class MixedModel {
     std::int64_t accepted_us = INT64_MAX;  // a log time by which the broker had it
     Fate fate = Fate::unknown;
     std::optional<std::int64_t> offset = {};
-    bool lost = false;                      // it left the log before the sink had committed it
-    std::optional<std::uint64_t> key = {};  // of a Kafka record in a numbered topic
-    bool tombstone = false;                 // its value is null, and a header has the payload instead
+    bool deleted = false;  // with its partition, whose name and offsets may have been used again
+    std::optional<std::string> key = {};  // of a Kafka record
+    std::string other_partition = {};     // where that goes if its topic has become one of the other kind
+    bool tombstone = false;               // its value is null, and a header has the payload instead
   };
   // A request that can remove or return messages. One without a response may take effect at any later time.
   struct Request {
@@ -40,6 +39,9 @@ class MixedModel {
       purge,
       forced_purge,
       erase,
+      deletion,         // of a partition, after the sink has committed it
+      forced_deletion,  // of a partition or a queue
+      delete_group,
       redrive,
       configure,  // sets `retention`
       expire_table,
@@ -55,23 +57,25 @@ class MixedModel {
     std::size_t record = 0;
     std::int64_t ts_us = 0;
     std::int64_t frame_bytes = 0;  // or its part of a stored batch
+    bool lost = false;             // it left the log before the sink had committed it
+    bool before_baseline = false;  // and before the sink knew that it was to mirror it
     bool copied = false;           // into a dead letter, which has the time of the failure instead
   };
   // A message that was removed before any node could read it is missing.
   using Messages = std::map<std::int64_t, Message>;
 
   MixedModel(Harness& harness, const MixedPlan& plan);
-  // Returns the model of a node that is restored from a backup. `began` is a copy of this model from when the
-  // backup began, and `requests` was requests() when it ended.
-  MixedModel restored(const MixedModel& began, std::size_t requests) const;
+  // Returns the model of a node that is restored from a backup, after the one that this model has watched.
+  // `began` and `ended` are the model of the backup's node, as it was when the backup did.
+  MixedModel restored(const MixedModel& began, const MixedModel& ended) const;
   bool is_restored() const { return restored_; }
 
   // Returns the id of a new record whose payload has `padding` more bytes than the least.
   std::string sending(const PartitionName& where, Record::Kind kind, std::size_t padding);
-  void keyed(const std::string& id, std::uint64_t key, bool tombstone) {
-    record_of(id).key = key;
-    record_of(id).tombstone = tombstone;
-  }
+  // The same for the copy that replays the dead letter of this offset.
+  std::string copying(const PartitionName& where, std::int64_t offset);
+  // The record is a Kafka record for the partition with this number.
+  void produced(const std::string& id, std::int32_t partition, const std::string& key, bool tombstone);
   void accepted(const std::string& id) { record_of(id).accepted_us = log_time_us(); }
   // The record is, or will be, a message.
   void stored(const std::string& id, std::optional<std::int64_t> offset = {});
@@ -79,12 +83,15 @@ class MixedModel {
   // Returns the number for ended().
   std::size_t began(Request request);
   void ended(std::size_t request) { requests_.at(request).ended_us = log_time_us(); }
-  std::size_t requests() const { return requests_.size(); }
+  // An operator continues the queue's lake, although the log may have records that it lacks.
+  void accept_loss(const std::string& queue) { accepted_losses_[queue] = booted_us_; }
 
-  // Call this with each new record of a log, before advance().
+  // Takes a new state in three steps. The first forgets the partitions that have been deleted.
+  void notice_deletions(const NodeState& next);
+  // The second takes each new record of a log.
   void appended(const PartitionName& where, const LogRecord& record,
                 std::optional<std::int64_t> bytes_in_batch = {});
-  // Checks the change from state() to `next`.
+  // The third checks the change from state() to `next`.
   void advance(NodeState next);
   const NodeState& state() const { return state_; }
 
@@ -97,7 +104,7 @@ class MixedModel {
   void acquired(const PartitionName& where, const std::string& group, std::int64_t offset, BytesView payload,
                 int deliveries, std::int64_t began_us);
   // A fetch left out the offsets [from, end).
-  void skipped(const PartitionName& where, std::int64_t from, std::int64_t end);
+  void skipped(const PartitionName& where, std::int64_t from, std::int64_t end, std::int64_t began_us);
   // Such a read was told that the offset is out of range, or that its range never reached the lake.
   void denied(const PartitionName& where, std::int64_t offset, std::int64_t began_us);
   void reported_lost(const std::string& queue, std::string_view error);
@@ -109,6 +116,21 @@ class MixedModel {
   const Messages& messages(const PartitionName& where) const { return partitions_.at(where).messages; }
   // Returns the first offset from `from` on that a fetch must return, or the partition's end.
   std::int64_t next_readable(const PartitionName& where, std::int64_t from) const;
+  // Returns the first offset that a drained group must have been given, or the partition's end.
+  std::int64_t first_owed(const PartitionName& where, const std::string& group) const;
+  // Returns whether anybody has asked to delete the queue, or one of its partitions or groups.
+  bool has_deletions(const std::string& queue) const;
+  // Returns whether anybody has asked for the queue to be read beyond retention.
+  bool has_had_history(const std::string& queue) const;
+  // Returns whether an operator's command may have ended a lease since this log time. An empty partition
+  // means any.
+  bool may_end_lease(const PartitionName& where, const std::string& group, std::int64_t since_us) const;
+  // Returns the timestamp of the oldest retained message that the sink has yet to commit, or INT64_MAX.
+  std::int64_t oldest_unmirrored_us(const PartitionName& where) const;
+  // Returns how many more records the table lacks than the sink reports, as of the last check_table().
+  std::int64_t unreported_losses(const std::string& queue) const;
+  // Returns whether `retentionSeconds` has yet to remove a message that is older than `before_us`.
+  bool awaits_expiry(const PartitionName& where, std::int64_t before_us) const;
   // Returns whether `retentionMessages` or `retentionBytes` has more to remove from the partition.
   bool exceeds_limit(const PartitionName& where) const;
   // Returns whether a bound on the queue's dead letters has more to remove, now or as they age.
@@ -127,15 +149,24 @@ class MixedModel {
     std::int64_t seen_us = 0;  // virtual time
   };
   struct Partition {
-    Messages messages;
-    Messages before_restore;  // a backup may have only the end of an append, whose whole size still counts
-    std::vector<Erasure> erasures;                                            // in order
-    std::map<std::pair<std::string, std::int64_t>, std::int64_t> settled_us;  // virtual; by group and offset
+    Messages messages = {};
+    Messages before_restore =
+        {};  // a backup may have only the end of an append, whose whole size still counts
+    std::vector<Erasure> erasures = {};  // in order
+    std::map<std::pair<std::string, std::int64_t>, std::int64_t> settled_us =
+        {};  // virtual; by group and offset
     // By group: a pop passed the removed messages below this offset while the queue had no history.
-    std::map<std::string, std::int64_t> passed;
-    std::set<std::tuple<std::string, std::int64_t, int>> acquired;  // group, offset and delivery count
+    std::map<std::string, std::int64_t> passed = {};
+    std::set<std::tuple<std::string, std::int64_t, int>> acquired = {};  // group, offset and delivery count
     bool had_base = false;
+    bool erased_as_key =
+        false;  // the last erasure was in a keyed topic, so it also means records of that key
+    // Of the earlier partitions of this name: their messages with offsets, and when the last was seen to be
+    // gone.
+    std::vector<std::pair<std::int64_t, Message>> deleted = {};
+    std::int64_t deleted_us = -1;  // virtual time
   };
+  using RowId = std::tuple<std::string, std::int64_t, std::int64_t>;  // partition, offset and timestamp
   // One partition, before and after some entries.
   struct Change {
     PartitionName where;
@@ -149,15 +180,25 @@ class MixedModel {
   std::int64_t log_time_us() const { return state_.time_us; }
   Record& record_of(std::string_view id);
   const Record* find_record(std::string_view id) const;
+  Record* record_in(const PartitionName& where, std::int64_t offset, BytesView payload);
   Record* identify(const PartitionName& where, std::int64_t offset, BytesView payload);
   void locate(Record& record, std::int64_t offset);
   bool is_open(const Request& request, Request::Kind kind, const PartitionName& where) const;
   bool is_open(
       Request::Kind kind, const PartitionName& where,
       FunctionRef<bool(const Request&)> matches = [](const Request&) { return true; }) const;
+  bool may_be_deleted(const Record& record) const;
+  bool spans_deletion(const PartitionName& where, std::int64_t began_us) const {
+    return partitions_.at(where).deleted_us >= began_us;
+  }
   bool covers(const store::ErasureRow& erasure, const Record& record) const;
   bool left_history(const PartitionName& where, const QueueState& queue, std::int64_t offset) const;
 
+  void forget_partition(const PartitionName& where, const QueueState& queue);
+  // Visits the messages of the queue's name that neither an erasure nor the table's retention has removed.
+  void each_for_table(const std::string& queue, FunctionRef<void(const RowId&, const Message&)> visit) const;
+  bool was_passed_over(const std::string& queue, std::int64_t ts_us) const;
+  void check_row(const std::string& queue, const lake::ReadRecord& row);
   void check_queue(const std::string& name, const QueueState& queue, const NodeState& next);
   void check_erasure(const Change& change);
   void check_removal(const Change& change, std::int64_t offset);
@@ -174,15 +215,19 @@ class MixedModel {
 
   Harness* harness_;
   NodeState state_;
-  bool avro_ = false;
+  bool avro_ = false, has_limits_ = false;
   bool restored_ = false;
-  // In check_queue(): the dead letters that the queue's bounds have removed, less those that were missed. The
-  // LimitChecker sees which they are.
-  std::int64_t trimmed_ = 0;
+  std::int64_t booted_us_ = 0;  // wall time, of a restored node
+  // In check_queue(): what the broker counts as dropped after its last attempt or as a dead letter beyond the
+  // queue's bounds, less those that were missed. The LimitChecker sees that the options allow each.
+  std::int64_t discarded_ = 0;
   std::vector<Record> records_;  // by the number in the id
   std::vector<Request> requests_;
   std::map<PartitionName, Partition> partitions_;
   std::map<std::string, std::int64_t> no_history_us_;  // by queue: when readBeyondRetention was last seen off
+  std::map<std::string, std::set<RowId>> tables_;      // by queue: the rows at the last check_table()
+  // By queue: the lake was continued although it may lack messages from before this log time.
+  std::map<std::string, std::int64_t> accepted_losses_;
 };
 
 }  // namespace queen::sim

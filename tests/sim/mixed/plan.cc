@@ -3,6 +3,7 @@
 #include "sim/plan.h"
 
 #include "sim/mixed/actors.h"
+#include "sim/runtime/bounds.h"
 
 namespace queen::sim {
 namespace {
@@ -44,6 +45,10 @@ Story draw_story(Rng& rng) {
       // A group and the sink are behind.
       {{"produce-many", "consume", "compact", "await-mirror", "stop-sink", "produce-many", "consume", "wait"},
        true},
+      // Retention passes a group's cursor, and then its lease.
+      {{"push", "consume-one", "produce-many", "produce-many", "keep-three", "await-removal", "stream",
+        "consume"}},
+      {{"keep-three", "push", "wait", "wait", "consume-slowly", "produce-many", "await-removal", "consume"}},
       // A range is missing from the lake.
       {{"push", "await-mirror", "stop-sink", "push", "force-purge", "push", "keep-history"}},
   });
@@ -66,14 +71,48 @@ ActorNames draw_limit_story(Rng& rng) {
       // Pops by namespace choose among queues.
       {"set-priority", "push-everywhere", "consume-by-label", "consume-by-label", "set-priority",
        "consume-by-label", "consume-by-label"},
+      // One queue cannot be read where its group starts, while another has a backlog.
+      {"push-everywhere", "compact", "produce-many", "await-base", "subscribe-to-new", "move-subscription",
+       "consume-by-label", "push-everywhere"},
+  });
+}
+
+ActorNames draw_name_story(Rng& rng) {
+  return rng.pick<ActorNames>({
+      // A Kafka consumer group takes the name of a group with dead letters, before or after their redrive.
+      {"produce-many", "reject-all", "delete-group", "commit-offset", "redrive"},
+      {"produce-many", "reject-all", "redrive", "delete-group", "commit-offset"},
+      // An erasure meets the rows of an earlier topic.
+      {"produce-many", "await-mirror", "recreate-keyed", "produce", "erase"},
+      // Offsets start again, while the sink is behind or the queue reads from the lake.
+      {"keep-history", "produce-many", "await-mirror", "stop-sink", "push", "recreate", "keep-history",
+       "push", "await-removal", "fetch"},
+      // An erasure meets the rows that a deleted partition has left for the garbage collector.
+      {"push", "stream", "delete-queue", "push", "erase"},
+      // A deletion meets what is not yet a message, and a lease.
+      {"push", "timer", "kafka-transaction", "consume-slowly", "recreate", "push"},
+  });
+}
+
+ActorNames draw_shortage_story(Rng& rng) {
+  const std::string_view fill = rng.pick({"fill-disk", "fill-memory"});
+  return rng.pick<ActorNames>({
+      // Retention waits for the sink, which must write to catch up.
+      {"hold-for-sink", "stop-sink", "produce-many", fill},
+      {"set-limit", "stop-sink", "produce-many", fill, "consume", "erase"},
+      // Consumers and operators make room.
+      {"produce-many", "reject", "timer", "kafka-transaction", fill, "consume", "share-consume", "redrive",
+       "trim", "purge"},
+      {"push", "await-mirror", "cut-sinks-off", "wait", "push"},
   });
 }
 
 // An actor occurs as often as its weight says.
-ActorNames draw_swarm(Rng& rng, std::span<const Actor> all) {
+ActorNames draw_swarm(Rng& rng, Theme theme) {
   ActorNames swarm{"push"};
-  for (const Actor& actor : all)
-    if (rng.chance(50)) swarm.insert(swarm.end(), actor.weight * rng.pick({1U, 1U, 4U}), actor.name);
+  for (const Actor& actor : actors())
+    if (actor.theme == theme && rng.chance(50))
+      swarm.insert(swarm.end(), actor.weight * rng.pick({1U, 1U, 4U}), actor.name);
   return swarm;
 }
 
@@ -100,16 +139,39 @@ MixedPlan::Script script_of(const ActorNames& story, const MixedPlan& plan) {
   return script;
 }
 
+void add_partition(MixedPlan::Queue& queue) {
+  queue.partitions.push_back(std::to_string(queue.partitions.size()));
+}
+
+MixedPlan::Restore draw_restore(Rng& rng, const MixedPlan& plan, const ActorNames& swarm) {
+  // A node that starts from a copy of its volume holds timers back for 5 s.
+  return {.script = draw_script(rng, plan, swarm, rng.pick({0, 4, 8})),
+          .sink_away_us = rng.pick<std::int64_t>({0, 0, 6 * kSecondUs}),
+          .accepts_loss = rng.chance(30)};
+}
+
+// Most histories have one restore. Some go back and forth between backups and the volumes that they replace.
+void draw_restores(Rng& rng, MixedPlan& plan, const ActorNames& swarm) {
+  using From = MixedPlan::Restore::From;
+  plan.restores.push_back(draw_restore(rng, plan, swarm));
+  if (rng.chance(65)) return;
+
+  for (auto left = rng.between(1, 2); left > 0; --left) {
+    plan.restores.back().crashes = rng.chance(50);
+    plan.restores.push_back(draw_restore(rng, plan, swarm));
+    plan.restores.back().from = rng.pick({From::first_backup, From::last_backup, From::lost_volume});
+  }
+}
+
 MixedPlan draw_mixed(Rng& rng, const Story& story) {
   MixedPlan plan;
   const std::uint64_t kinds = rng.below(story.needs_numbered ? 7 : 10);
-  if (kinds < 7) plan.queues.push_back({"numbered", false});
-  if (kinds >= 5) plan.queues.push_back({"keyed", true});
+  if (kinds < 7) plan.queues.push_back({"numbered", QueueKind::numbered});
+  if (kinds >= 5) plan.queues.push_back({"keyed", QueueKind::keyed});
   for (MixedPlan::Queue& queue : plan.queues)
-    for (int i = 0, count = rng.pick({1, 1, 2, 3}); i < count; ++i)
-      queue.partitions.push_back(fmt::format("{}{}", queue.keyed ? "key-" : "", i));
+    for (int left = rng.pick({1, 1, 2, 3}); left > 0; --left) add_partition(queue);
 
-  const ActorNames swarm = draw_swarm(rng, actors());
+  const ActorNames swarm = draw_swarm(rng, Theme::core);
   const bool has_story = !story.steps.empty();
   for (auto left = has_story ? rng.between(0, 2) : rng.between(2, 3); left > 0; --left) {
     MixedPlan::Script script = draw_script(rng, plan, swarm, rng.pick({4, 8, 14}));
@@ -121,29 +183,98 @@ MixedPlan draw_mixed(Rng& rng, const Story& story) {
     plan.scripts.push_back(std::move(script));
   }
   if (has_story) plan.scripts.push_back(script_of(story.steps, plan));
-  plan.after_restore = draw_script(rng, plan, swarm, rng.pick({0, 4, 8}));
-  // A node that starts from a copy of its volume holds timers back for 5 s.
-  plan.restored_sink_away_us = rng.pick<std::int64_t>({0, 0, 6 * kSecondUs});
+  draw_restores(rng, plan, swarm);
   return plan;
 }
 
-// Limits keep the other scripts from reaching some situations, so only some seeds have them.
-void add_limits(Rng& rng, MixedPlan& plan) {
-  plan.has_limits = true;
-  const ActorNames story = rng.chance(70) ? draw_limit_story(rng) : ActorNames();
-  const bool needs_two_queues = !story.empty() && story.front() == "set-priority";
-  if (needs_two_queues && plan.queues.size() == 1) plan.queues.push_back({"other", true, {"key-0"}});
-  for (MixedPlan::Queue& queue : plan.queues)
-    if (queue.partitions.size() == 1 && rng.chance(60))
-      queue.partitions.push_back(queue.keyed ? "key-1" : "1");
+// Adds a random script of the theme's actors, and returns its number. A restored node may use one of them
+// too.
+std::size_t add_theme(Rng& rng, MixedPlan& plan, Theme theme, std::int64_t steps) {
+  plan.themes.insert(theme);
+  const ActorNames swarm = draw_swarm(rng, theme);
+  if (rng.chance(50)) {
+    MixedPlan::Script& restored = plan.restores[rng.below(plan.restores.size())].script;
+    restored.push_back(draw_step(rng, plan, swarm[rng.below(swarm.size())], 0));
+  }
+  plan.scripts.push_back(draw_script(rng, plan, swarm, steps));
+  return plan.scripts.size() - 1;
+}
 
-  const ActorNames swarm = draw_swarm(rng, limit_actors());
-  MixedPlan::Script random = draw_script(rng, plan, swarm, rng.pick({3, 6}));
-  for (const char* actor : {"set-pace", "set-max-size", "hold", "bound-dead-letters"})
+void add_limits(Rng& rng, MixedPlan& plan) {
+  const ActorNames story = rng.chance(70) ? draw_limit_story(rng) : ActorNames();
+  const bool needs_two_queues = std::ranges::count(story, "consume-by-label") > 0;
+  if (needs_two_queues && plan.queues.size() == 1) plan.queues.push_back({"other", QueueKind::keyed, {"0"}});
+  for (MixedPlan::Queue& queue : plan.queues)
+    if (queue.partitions.size() == 1 && rng.chance(60)) add_partition(queue);
+  plan.drains_by_label = needs_two_queues || rng.chance(20);
+
+  MixedPlan::Script& random = plan.scripts[add_theme(rng, plan, Theme::limits, rng.pick({3, 6}))];
+  for (const char* actor : {"set-pace", "set-max-size", "hold", "bound-dead-letters", "set-options"})
     if (rng.chance(story.empty() ? 60 : 15)) random.insert(random.begin(), draw_step(rng, plan, actor, 0));
-  plan.scripts.push_back(std::move(random));
   if (!story.empty()) plan.scripts.push_back(script_of(story, plan));
-  if (rng.chance(50)) plan.after_restore.push_back(draw_step(rng, plan, swarm[rng.below(swarm.size())], 0));
+}
+
+void add_services(Rng& rng, MixedPlan& plan) {
+  add_theme(rng, plan, Theme::services, rng.pick({4, 8}));
+  if (rng.chance(70)) return;
+
+  // Few random steps find a dead letter.
+  const ActorNames story{"push", "reject-all", "replay-dead-letter", "delete-dead-letter", "cancel-redrive"};
+  plan.scripts.push_back(script_of(story, plan));
+}
+
+void add_shortages(Rng& rng, MixedPlan& plan) {
+  add_theme(rng, plan, Theme::shortages, rng.pick({0, 1, 2}));
+  if (rng.chance(70)) plan.scripts.push_back(script_of(draw_shortage_story(rng), plan));
+}
+
+void add_name_changes(Rng& rng, MixedPlan& plan) {
+  add_theme(rng, plan, Theme::names, rng.pick({0, 2, 4}));
+  if (rng.chance(60)) plan.scripts.push_back(script_of(draw_name_story(rng), plan));
+
+  // A record that was meant for a numbered topic may reach a keyed one.
+  for (MixedPlan::Queue& queue : plan.queues)
+    while (queue.partitions.size() < kKafkaKeys) add_partition(queue);
+}
+
+// A node crashes with a record in a new partition that it has not mirrored. A backup stands in and moves the
+// lake past that record, and then the node returns.
+void add_returning_volume(Rng& rng, MixedPlan& plan) {
+  using From = MixedPlan::Restore::From;
+  MixedPlan::Queue& queue = plan.queues.front();
+  if (queue.partitions.size() < kKafkaKeys) add_partition(queue);
+  plan.scripts.push_back(script_of({"push", "back-up"}, plan));
+
+  MixedPlan::Script last_words = script_of({"push", "await-mirror", "stop-sink", "push"}, plan);
+  last_words.back().where.partition = queue.partitions.back();
+  plan.restores = {{.script = std::move(last_words), .crashes = true},
+                   {.script = script_of({"push"}, plan)},
+                   {.from = From::lost_volume, .accepts_loss = rng.chance(30)}};
+}
+
+// Each has random numbers of its own, so that a change to one leaves the others as they were.
+void add_themes(std::uint64_t seed, MixedPlan& plan) {
+  if (Rng rng(seed, "mixed volumes"); rng.chance(4)) add_returning_volume(rng, plan);
+  if (Rng rng(seed, "mixed limits"); rng.chance(50)) add_limits(rng, plan);
+  if (Rng rng(seed, "mixed services"); rng.chance(35)) add_services(rng, plan);
+  if (Rng rng(seed, "mixed shortages"); rng.chance(15)) add_shortages(rng, plan);
+  if (Rng rng(seed, "mixed names"); rng.chance(20)) add_name_changes(rng, plan);
+}
+
+bool fills_disks(const HistoryPlan& plan) {
+  if (!plan.cluster) return std::ranges::count(plan.faults, Fault::Kind::disk_full, &Fault::kind) > 0;
+  return std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
+    return fault.kind == ClusterFault::Kind::disk_full || fault.kind == ClusterFault::Kind::small_volume;
+  });
+}
+
+// The scripts of the history, and then those of the restores.
+template <class Plan>
+auto all_scripts(Plan& plan) {
+  std::vector<decltype(&plan.scripts.front())> all;
+  for (auto& script : plan.scripts) all.push_back(&script);
+  for (auto& restore : plan.restores) all.push_back(&restore.script);
+  return all;
 }
 
 // Files are small and checkpoints frequent, so that the log is rewritten within a history.
@@ -155,6 +286,9 @@ void draw_log_settings(std::uint64_t seed, Rng& rng, HistoryPlan& plan) {
   broker.durable_every_us = rng.pick({200 * kMsUs, 500 * kMsUs});
   broker.retention.interval_us = 250 * kMsUs;
   broker.timers.tick_us = 400 * kMsUs;
+  broker.memory.limit_bytes = 1ULL << 30;  // see SimNode::memory_used_pct
+  broker.memory.tenant_bytes_max = kGuestQuotaBytes;
+  if (rng.chance(15)) broker.traces.retention_us = kSecondUs;
   broker.cleaner.interval_us = 200 * kMsUs;
   broker.cleaner.block_bytes = rng.pick<std::size_t>({1, 1, 600, 1 << 18});
   if (rng.chance(25))
@@ -166,20 +300,27 @@ void draw_log_settings(std::uint64_t seed, Rng& rng, HistoryPlan& plan) {
 
 }  // namespace
 
+void MixedPlan::leave_out(Theme theme) {
+  themes.erase(theme);
+  const auto is_of_theme = [theme](const Step& step) {
+    return std::ranges::find(actors(), step.actor, &Actor::name)->theme == theme;
+  };
+  for (Script* script : all_scripts(*this)) std::erase_if(*script, is_of_theme);
+}
+
 std::size_t MixedPlan::steps() const {
-  std::size_t count = after_restore.size();
-  for (const Script& script : scripts) count += script.size();
+  std::size_t count = 0;
+  for (const Script* script : all_scripts(*this)) count += script->size();
   return count;
 }
 
 bool MixedPlan::erase_step(std::size_t number) {
-  for (std::size_t i = 0; i <= scripts.size(); ++i) {
-    Script& script = i < scripts.size() ? scripts[i] : after_restore;
-    if (number < script.size()) {
-      script.erase(script.begin() + static_cast<std::ptrdiff_t>(number));
+  for (Script* script : all_scripts(*this)) {
+    if (number < script->size()) {
+      script->erase(script->begin() + static_cast<std::ptrdiff_t>(number));
       return true;
     }
-    number -= script.size();
+    number -= script->size();
   }
   return false;
 }
@@ -193,7 +334,11 @@ std::string to_string(const MixedPlan& plan) {
     out += "\n";
   };
   for (const MixedPlan::Script& script : plan.scripts) print("script", script);
-  print("after a restore", plan.after_restore);
+  constexpr std::array kSources{"the first backup", "the last backup", "the lost volume"};
+  for (const MixedPlan::Restore& restore : plan.restores)
+    print(fmt::format("from {}{}", kSources.at(static_cast<std::size_t>(restore.from)),
+                      restore.crashes ? ", until a crash" : ""),
+          restore.script);
   return out;
 }
 
@@ -201,6 +346,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   Rng rng(seed, nodes == Nodes::one ? "mixed" : "mixed cluster");
   const Story story = rng.chance(50) ? draw_story(rng) : Story();
   MixedPlan mixed = draw_mixed(rng, story);
+  add_themes(seed, mixed);
   const std::int64_t active_us = kScriptUs + rng.between(0, kSecondUs);
   HistoryPlan plan = maintained_lake_plan(rng, nodes, active_us);
   if (!plan.cluster) plan.active_us = active_us;
@@ -215,13 +361,16 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   plan.lake.sink->node.discovery_interval_us = 300 * kMsUs;
   std::vector<std::string>& mirrored = plan.lake.sink->environment->queues;
   mirrored.clear();
+  const bool needs_lake = !story.steps.empty() || mixed.has(Theme::shortages) || mixed.restores.size() > 1;
   for (const MixedPlan::Queue& queue : mixed.queues)
-    if (rng.chance(45) || (mirrored.empty() && !story.steps.empty())) mirrored.push_back(queue.name);
+    if (rng.chance(45) || (mirrored.empty() && needs_lake)) mirrored.push_back(queue.name);
   if (mirrored.empty()) plan.lake.sink.reset();
 
   if (plan.cluster) draw_damaged_tails(seed, plan);
-  if (Rng limits(seed, "mixed limits"); limits.chance(50)) add_limits(limits, mixed);
+  Rng bounds(seed, "mixed bounds");
+  draw_bounds(bounds, plan.node);
   mixed.avro = draw_registry(plan);
+  mixed.disks_fill = fills_disks(plan);
   mixed.disks_return = disks_return(plan);
   mixed.disks_rot =
       plan.cluster && std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {

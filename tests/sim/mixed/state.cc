@@ -5,6 +5,7 @@
 #include "machine/model/compaction.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
+#include "machine/model/topic.h"
 #include "machine/verify/check_state.h"
 #include "store/schema/tables.h"
 #include "store/typed/lookups.h"
@@ -18,70 +19,123 @@ store::ReadView view_of(SimNode& node) {
   return node.broker().queries().state().rows().read();
 }
 
-PartitionState read_partition(const store::Store& rows, const PartitionName& where) {
-  PartitionState out;
-  out.erasure = machine::find_erasure(rows, kDefaultTenant, where.queue, where.partition);
-  out.pid = store::pid_of(rows, kDefaultTenant, where.queue, where.partition);
-  if (!out.pid) return out;
-  const store::Partition row = rows.partition(*out.pid).value();
-  out.start = row.log_start;
-  out.end = row.last_offset + 1;
-  out.ids_start = row.txns_start;
-  out.rows_start = row.rows_start;
-  out.bytes = row.retained_bytes;
-  out.base = store::kBases.get(rows, *out.pid);
+void read_debts(const store::Store& rows, const std::string& queue, PartitionState& out) {
   rows.each_cursor(*out.pid, [&](const store::Group& group, const store::CursorRow& cursor) {
     Debt& debt = out.groups[group.name.str()];
+    debt.has_cursor = true;
     debt.committed = cursor.committed;
     if (cursor.held()) debt.held = cursor.held_offset();
     return true;
   });
+
   for (const Bytes& key : store::kRedriven.keys_of_partition(rows, *out.pid)) {
     const auto at = store::kRedriven.fields_of(key);
     out.groups[at.group].redriven.insert(at.offset);
   }
-  rows.scan(Keyspace::dlq, store::kDlq.prefix(kDefaultTenant, where.queue), {},
-            [&](BytesView, BytesView value) {
+
+  rows.scan(Keyspace::dlq, store::kDlq.prefix(kDefaultTenant, queue), {},
+            [&](BytesView key, BytesView value) {
               const auto head = store::kDlq.row_of<store::DeadLetterHead>(value);
-              if (head.pid == out.pid) out.groups[std::string(head.group)].dead[head.offset] |= !head.in_log;
+              if (head.pid != out.pid) return true;
+              const std::string group(head.group);
+              out.groups[group].dead[head.offset] |= !head.in_log;
+              out.dead_letters.push_back({store::kDlq.parse_last(key).value(), group, head.offset});
               return true;
             });
+}
+
+PartitionState read_partition(const store::Store& rows, const PartitionName& where) {
+  PartitionState out;
+  out.pid = store::pid_of(rows, kDefaultTenant, where.queue, where.partition);
+  if (out.pid) {
+    const store::Partition row = rows.partition(*out.pid).value();
+    out.created_us = row.created_at;
+    out.start = row.log_start;
+    out.end = row.last_offset + 1;
+    out.ids_start = row.txns_start;
+    out.rows_start = row.rows_start;
+    out.bytes = row.retained_bytes;
+    out.base = store::kBases.get(rows, *out.pid);
+    read_debts(rows, where.queue, out);
+  }
+
+  out.erasure = machine::find_erasure(rows, kDefaultTenant, where.queue, where.partition);
+  if (out.erasure && out.erasure->partition_created_at != out.created_us) out.erasure->end_offset = 0;
   return out;
 }
 
-QueueState read_queue(const store::Store& rows, const std::string& name, const QueueState& earlier) {
-  QueueState out;
-  for (const auto& partition : earlier.partitions)
-    out.partitions[partition.first] = read_partition(rows, {name, partition.first});
-  out.mirrored = !machine::sinks_mirroring(rows, kDefaultTenant, name).empty() &&
+LakeState read_lake(const store::Store& rows, const std::string& queue, const LakeState& earlier) {
+  const auto row_at = [&](const std::string& key) { return machine::sink_row(rows, kDefaultTenant, key); };
+  LakeState out;
+  out.mirrored = !machine::sinks_mirroring(rows, kDefaultTenant, queue).empty() &&
                  machine::sink_row(rows, kDefaultTenant, machine::kErasureSyncKey);
-  if (const auto pointer = machine::commit_pointer(rows, kDefaultTenant, name, kMixedSink)) {
+  if (!out.mirrored) return out;
+
+  if (const auto pointer = machine::commit_pointer(rows, kDefaultTenant, queue, kMixedSink)) {
     out.pointer_version = pointer->version;
     out.pointer = pointer->version == earlier.pointer_version ? earlier.pointer
                                                               : sink::parse_committed(pointer->value).value();
   }
+
+  for (const sink::Loss kind : {sink::Loss::removed, sink::Loss::skipped})
+    if (const auto total = row_at(sink::loss_total_key(kMixedSink, queue, kind)))
+      out.records_lost += sink::parse_loss_count(total->value).value().records;
+  out.has_unknown_loss = row_at(sink::unknown_loss_key(kMixedSink, queue)).has_value();
+  out.has_baseline = out.pointer.k > 0 || row_at(sink::baseline_key(kMixedSink, queue));
+  out.continuation_asked = row_at(sink::continue_key(kMixedSink, queue)).has_value();
+  return out;
+}
+
+QueueKind kind_of(const machine::Topic& topic) {
+  if (!topic.declared) return QueueKind::native;
+  return topic.keyed ? QueueKind::keyed : QueueKind::numbered;
+}
+
+QueueState read_queue(const store::Store& rows, const std::string& name, const QueueState& earlier) {
+  QueueState out;
+  static_cast<LakeState&>(out) = read_lake(rows, name, earlier);
+  for (const auto& partition : earlier.partitions)
+    out.partitions[partition.first] = read_partition(rows, {name, partition.first});
   const store::Queue* queue = rows.find_queue(kDefaultTenant, name);
   if (queue == nullptr || !queue->row) return out;
-  const store::QueueRow& options = *queue->row;
-  const std::int64_t unit_us = options.retention_enabled ? kSecondUs : 0;
-  out.retention = {options.retention_seconds * unit_us, options.completed_retention_seconds * unit_us,
-                   options.read_beyond_retention, options.retention_messages, options.retention_bytes};
+
+  const machine::Topic topic = machine::find_topic(rows, kDefaultTenant, name).value();
+  out.kind = kind_of(topic);
+  out.kafka_partitions = topic.keyed ? 0 : topic.partitions;
+  out.options = *queue->row;
+  out.counters = rows.counters(queue->id);
   const machine::CleaningPolicy cleaning = machine::cleaning_policy(rows, *queue);
-  out.retention.compacts = cleaning.compacts;
-  out.retention.lag_us = cleaning.lag_us_min;
-  out.retention.tombstone_us = cleaning.tombstone_us;
-  out.id = options.uuid;
-  out.encrypted = options.encryption_enabled;
-  out.purged_before_us = options.purged_before;
-  out.bytes = rows.counters(queue->id).retained_bytes;
-  out.max_size = options.max_size;
-  out.max_dead_letters = options.max_dead_letters;
-  out.dead_letter_seconds = options.dead_letter_retention_seconds;
-  out.removed_dead_letters = rows.counters(queue->id).removed_dead_letters;
+  out.retention = with_options(
+      {.compacts = cleaning.compacts, .lag_us = cleaning.lag_us_min, .tombstone_us = cleaning.tombstone_us},
+      out.options);
+
+  for (const char* group_name : kGroups) {
+    const store::Group* group = rows.find_group(queue->id, group_name);
+    if (group == nullptr || !group->row) continue;
+    out.groups[group_name] = {.commits_offsets = group->commits_offsets(),
+                              .conflates = group->row->conflation,
+                              .start_us = store::subscription_start_us(*group->row)};
+  }
   return out;
 }
 
 }  // namespace
+
+RetentionRules with_options(RetentionRules rules, const store::QueueRow& options) {
+  constexpr std::int64_t kHoldSecondsByDefault = 604'800;
+  const std::int64_t unit_us = options.retention_enabled ? kSecondUs : 0;
+  rules.all_us = options.retention_seconds * unit_us;
+  rules.completed_us = options.completed_retention_seconds * unit_us;
+  rules.history = options.read_beyond_retention;
+  rules.messages = options.retention_messages;
+  rules.bytes = options.retention_bytes;
+  rules.wait_us = options.max_wait_time_seconds * kSecondUs;
+
+  const std::int64_t hold_seconds = options.retention_sink_hold_max_seconds;
+  rules.held = !options.retention_sink_hold.empty();
+  rules.hold_us = (hold_seconds > 0 ? hold_seconds : kHoldSecondsByDefault) * kSecondUs;
+  return rules;
+}
 
 NodeState empty_state(const MixedPlan& plan) {
   NodeState out;

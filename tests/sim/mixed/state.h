@@ -14,12 +14,18 @@ struct RetentionRules {
   std::int64_t all_us = 0, completed_us = 0;  // ages; 0 = off
   bool history = false;                       // readBeyondRetention
   std::int64_t messages = 0, bytes = 0;       // what each partition keeps; 0 = all
+  bool held = false;                          // retentionSinkHold
+  std::int64_t hold_us = 0;                   // the age at which a wait for the sink ends, without a history
+  std::int64_t wait_us = 0;                   // maxWaitTimeSeconds
   bool compacts = false;
   std::int64_t lag_us = 0, tombstone_us = 0;  // min.compaction.lag.ms and delete.retention.ms
 };
+// Replaces the rules that are queue options. The others are configs of the topic.
+RetentionRules with_options(RetentionRules rules, const store::QueueRow& options);
 
 // The messages of a partition that a group has yet to settle.
 struct Debt {
+  bool has_cursor = false;
   std::int64_t committed = -1;
   std::map<std::int64_t, bool> dead = {};  // by offset: whether the dead letter has a copy of its message
   std::set<std::int64_t> redriven = {};
@@ -31,14 +37,22 @@ struct Debt {
   bool operator==(const Debt&) const = default;
 };
 
+struct DeadLetterState {
+  Uuid id;
+  std::string group;
+  std::int64_t offset = 0;
+};
+
 struct PartitionState {
   std::optional<Pid> pid;
+  std::int64_t created_us = 0;
   std::int64_t start = 0, end = 0;  // of the log; `end` is exclusive
   std::int64_t ids_start = 0;       // compaction may remove the records below this
   std::int64_t rows_start = 0;
   std::int64_t bytes = 0;
-  std::map<std::string, Debt> groups;  // those with a cursor
-  std::optional<store::ErasureRow> erasure;
+  std::map<std::string, Debt> groups;  // those with a cursor or dead letters
+  std::vector<DeadLetterState> dead_letters;
+  std::optional<store::ErasureRow> erasure;  // its end_offset is 0 if it was of an earlier partition
   std::optional<store::BaseRow> base;
   std::set<std::int64_t> survivors;  // the offsets that a fetch returns below `start`; the auditor reads them
 
@@ -48,18 +62,36 @@ struct PartitionState {
   Debt debt_of(const std::string& group) const { return groups.contains(group) ? groups.at(group) : Debt(); }
 };
 
-struct QueueState {
-  Uuid id;
-  RetentionRules retention;
-  bool encrypted = false;
+// How a group is registered with a queue. The defaults are those of one that is not.
+struct GroupState {
+  bool commits_offsets = false;  // it is a Kafka consumer group
+  bool conflates = false;
+  std::int64_t start_us = 0;  // where it has no cursor, it reads the messages from this time on
+};
+
+// What the sink has stored about a queue's name. It outlives the queue.
+struct LakeState {
   bool mirrored = false;  // a sink has registered for it, and takes part in erasures
-  std::int64_t purged_before_us = 0;
-  std::int64_t bytes = 0;
-  std::int64_t max_size = 0, max_dead_letters = 0, dead_letter_seconds = 0;  // options; 0 = off
-  std::int64_t removed_dead_letters = 0;
   std::uint64_t pointer_version = 0;
   sink::Committed pointer;
-  std::map<std::string, PartitionState> partitions;  // all of the plan, also those that do not exist yet
+  std::uint64_t records_lost = 0;  // or skipped
+  bool has_unknown_loss = false;
+  bool has_baseline = false;  // it knows where the partitions began that are older than the mirroring
+  bool continuation_asked = false;
+};
+
+struct QueueState : LakeState {
+  QueueKind kind = QueueKind::absent;
+  std::int32_t kafka_partitions = 0;  // that Kafka's consumer groups can read
+  store::QueueRow options;
+  RetentionRules retention;
+  store::QueueCounters counters;
+  std::map<std::string, GroupState> groups;          // those that are registered
+  std::map<std::string, PartitionState> partitions;  // all of the plan, also those that do not exist
+
+  GroupState group(const std::string& name) const {
+    return groups.contains(name) ? groups.at(name) : GroupState();
+  }
 };
 
 struct NodeState {
@@ -72,6 +104,11 @@ struct NodeState {
     return queues.at(where.queue).partitions.at(where.partition);
   }
 };
+
+// What these names mean at first. A history may delete a group, and use its name for the other kind.
+inline constexpr std::array kPoppingGroups{"ship", "bill"};
+inline constexpr const char* kKafkaGroup = "report";
+inline constexpr std::array kGroups{kPoppingGroups[0], kPoppingGroups[1], kKafkaGroup};
 
 // The name of the sink of every mixed history.
 inline constexpr const char* kMixedSink = "default";

@@ -1,6 +1,9 @@
-// Runs the scripts of a mixed history and drains its groups. Then it restores the history's backup, if there
-// is one, beside the bucket as it is at the end, and does the same on that node.
+// Runs the scripts of a mixed history, and then requires that the broker recovers by itself: its background
+// work ends, its groups drain, and it takes new messages and mirrors them. If the history made a backup,
+// nodes then start from older data directories, one after the other, and each is treated in the same way.
 #include <sodium.h>
+
+#include <list>
 
 #include "broker/backup/restore.h"
 #include "sim/mixed/actors.h"
@@ -10,8 +13,7 @@ namespace queen::sim {
 namespace {
 
 constexpr std::int64_t kAuditEveryUs = 500 * kMsUs, kDrainPollUs = 100 * kMsUs;
-// Draining includes the minute that compaction waits before it retries a file after a full disk.
-constexpr std::int64_t kMixedDrainUsMax = 120 * kSecondUs, kRestoredUsMax = 260 * kSecondUs;
+constexpr std::int64_t kRestoredUsMax = 600 * kSecondUs;
 constexpr const char* kTimerWork = "a timer";
 
 // The broker takes its nonces from libsodium, and they affect the size of compressed records.
@@ -45,8 +47,10 @@ class MixedRun {
   }
 
   void start() { stage_.tasks.start(create_and_run()); }
-  // `lost` is the last state of the node that the backup was taken from.
-  void start_restored(const NodeState& lost) { stage_.tasks.start(recover_and_run(lost)); }
+  // `lost` is the last state of the node that ran before.
+  void start_restored(const MixedPlan::Restore& restore, const NodeState& lost) {
+    stage_.tasks.start(recover_and_run(restore, lost));
+  }
   void drain() { stage_.tasks.start(settle()); }
   bool ended() const { return stage_.tasks.ended(); }
   void check() { auditor_.check(); }
@@ -61,7 +65,7 @@ class MixedRun {
   Task<void> create_and_run() {
     for (const MixedPlan::Queue& queue : stage_.plan.queues) {
       const Turn turn = turn_for({queue.name, queue.partitions.front()});
-      co_await create_queue(turn);
+      co_await create_queue(turn, queue.kind);
     }
     // Until a sink has started for the first time, nothing waits for it.
     for (const std::string& queue : mirrored_)
@@ -72,23 +76,24 @@ class MixedRun {
     co_await audit();
   }
 
-  Task<void> recover_and_run(const NodeState& lost) {
+  Task<void> recover_and_run(const MixedPlan::Restore& restore, const NodeState& lost) {
     while (state().index == 0) {
       auditor_.read_all();
       co_await client_.sleep(kMsUs);
     }
     for (const PartitionName& where : partitions_) {
       const auto &then = lost.at(where).erasure, &now = state().at(where).erasure;
-      if (!then || !lost.queues.at(where.queue).mirrored || (now && now->before >= then->before)) continue;
-      erasures_due_[where] = then->before;
+      const bool in_bucket = then && then->lake.state > store::LakeErasureState::pending;
+      if (!in_bucket || (now && now->requested_at() >= then->requested_at())) continue;
+      erasures_due_[where] = then->requested_at();
       stage_.harness.mixed_counts.add(MixedEvent::erasure_repeated);
     }
     for (const std::string& queue : mirrored_) {
       const Turn turn = turn_for({queue, ""});
-      co_await continue_lake(turn);
+      co_await continue_lake(turn, restore.accepts_loss);
       windows_due_[queue] = lost.queues.at(queue).pointer.k;
     }
-    stage_.tasks.start(run(stage_.plan.after_restore));
+    stage_.tasks.start(run(restore.script));
     co_await audit();
   }
 
@@ -100,9 +105,7 @@ class MixedRun {
       client.trace().note("client", "{} {} {}/{}", client.endpoint(), step.actor, step.where.queue,
                           step.where.partition);
       const Turn turn{stage_, client, step.where, step.group};
-      auto actor = std::ranges::find(actors(), step.actor, &Actor::name);
-      if (actor == actors().end()) actor = std::ranges::find(limit_actors(), step.actor, &Actor::name);
-      co_await actor->act(turn);
+      co_await std::ranges::find(actors(), step.actor, &Actor::name)->act(turn);
     }
     --scripts_;
   }
@@ -111,7 +114,22 @@ class MixedRun {
     do {
       co_await client_.sleep(kAuditEveryUs);
       auditor_.read_all();
-    } while (scripts_ > 0);
+      co_await answer_refusals();
+    } while (scripts_ > 0 || stage_.shortages > 0);
+  }
+
+  // A sink does not continue a lake that lacks records of the log, until an operator accepts their loss.
+  Task<void> answer_refusals() {
+    if (!stage_.model.is_restored()) co_return;
+    for (const std::string& queue : mirrored_) {
+      const std::string status = stage_.harness.node.sink_status(0);
+      const bool is_refused = status.find("--accept-loss") != std::string::npos;
+      if (!is_refused || state().queues.at(queue).continuation_asked || !answered_.insert(queue).second)
+        continue;
+      stage_.harness.mixed_counts.add(MixedEvent::continuation_refused);
+      const Turn turn = turn_for({queue, ""});
+      co_await continue_lake(turn, true);
+    }
   }
 
   // Returns what the broker has yet to do by itself; empty if nothing.
@@ -122,13 +140,11 @@ class MixedRun {
       if (state().queues.at(queue).pointer.k < k) return "the continued lake of " + queue;
     for (const PartitionName& where : partitions_) {
       const PartitionState& now = state().at(where);
-      if (erasures_due_.contains(where) && (!now.erasure || now.erasure->before < erasures_due_.at(where)))
+      if (erasures_due_.contains(where) &&
+          (!now.erasure || now.erasure->requested_at() < erasures_due_.at(where)))
         return "the repeated erasure of " + where.partition;
       if (now.erasure && now.erasure->completed_at == 0) return "the erasure of " + where.partition;
-      const QueueState& queue = state().queues.at(where.queue);
-      if (queue.mirrored && now.start < now.end &&
-          stage_.model.messages(where).at(now.end - 1).ts_us >= queue.pointer.t_end)
-        return "the sink in " + where.partition;
+      if (stage_.model.oldest_unmirrored_us(where) != INT64_MAX) return "the sink in " + where.partition;
       if (stage_.model.exceeds_limit(where)) return "retention by count or size in " + where.partition;
       if (stage_.model.exceeds_dead_letter_bounds(where.queue)) return "the dead letters of " + where.queue;
     }
@@ -136,21 +152,22 @@ class MixedRun {
     return stage_.plan.disks_return ? auditor_.unpurged_file() : "";
   }
 
-  Task<void> wait_for(std::string_view rule, const std::string& what) {
+  Task<void> wait_for(std::string_view rule, std::string what) {
     const std::int64_t now_us = stage_.harness.scheduler.now_us();
-    if (now_us > drain_until_us_) stage_.harness.trace.violate(rule, "still waiting for {}", what);
+    if (patience_->is_over()) stage_.harness.trace.violate(rule, "still waiting for {}", what);
     if (now_us > next_audit_us_) {
       auditor_.read_all();
       next_audit_us_ = now_us + 2 * kAuditEveryUs;
     }
-    return client_.sleep(kDrainPollUs);
+    co_await answer_refusals();
+    co_await client_.sleep(kDrainPollUs);
   }
 
   // A timer waits for room in its queue.
   Task<void> await_background_work() {
     for (std::string work; !(work = background_work()).empty();) {
       for (const PartitionName& where : partitions_) {
-        if (work != kTimerWork || state().queues.at(where.queue).max_size == 0) continue;
+        if (work != kTimerWork || state().queues.at(where.queue).options.max_size == 0) continue;
         stage_.harness.mixed_counts.add(MixedEvent::timer_waited);
         co_await drain_groups(where);
       }
@@ -159,16 +176,31 @@ class MixedRun {
   }
 
   Task<void> drain_groups(PartitionName where) {
-    for (const char* group : kPoppingGroups) co_await drain_group(where, group);
-    if (!turn_for(where).keyed()) co_await drain_group(where, kKafkaGroup);
+    for (const char* group : kGroups) co_await drain_group(where, group);
+  }
+
+  // Groups that only pop partitions by name have cursors, but are not registered.
+  static bool reads_by_offset(const Turn& turn) {
+    const QueueState& queue = turn.queue();
+    if (queue.groups.contains(turn.group)) return queue.group(turn.group).commits_offsets;
+    const auto has_cursor = [&](const auto& partition) {
+      return partition.second.debt_of(turn.group).has_cursor;
+    };
+    return turn.group == kKafkaGroup && std::ranges::none_of(queue.partitions, has_cursor);
   }
 
   Task<void> drain_group(PartitionName where, std::string group) {
     const Turn turn = turn_for(where, group);
     for (Debt debt = turn.partition().debt_of(group);
-         !debt.redriven.empty() ||
-         stage_.model.next_readable(where, debt.committed + 1) < turn.partition().end;) {
-      auto reading = group == kKafkaGroup ? drain_by_kafka(turn) : drain_by_pop(turn);
+         !debt.redriven.empty() || stage_.model.first_owed(where, group) < turn.partition().end;) {
+      const bool by_offset = reads_by_offset(turn);
+      if (by_offset && std::stoi(where.partition) >= turn.queue().kafka_partitions) {
+        // The topic lacks the partition. A group that can never read it would keep a bounded queue full.
+        while (turn.queue().group(group).commits_offsets) co_await delete_group(turn);
+        co_return;
+      }
+
+      auto reading = by_offset ? drain_by_kafka(turn) : drain_by_pop(turn);
       const std::string error = co_await std::move(reading);
       const Debt before = std::exchange(debt, turn.partition().debt_of(group));
       const std::string what =
@@ -188,23 +220,17 @@ class MixedRun {
     }
   }
 
-  Task<void> settle() {
-    drain_until_us_ = stage_.harness.scheduler.now_us() + kMixedDrainUsMax;
-    for (const MixedPlan::Queue& queue : stage_.plan.queues) {
-      const Turn turn = turn_for({queue.name, ""});
-      if (stage_.plan.has_limits) co_await raise_rates(turn);
-    }
-    co_await await_background_work();
-    auditor_.read_all();
-    for (const MixedPlan::Queue& queue : stage_.plan.queues) {
-      const Turn turn = turn_for({queue.name, ""});
-      co_await redrive_all(turn);
-    }
-    co_await await_background_work();
-    for (const PartitionName& where : partitions_) {
+  // With pops by namespace, the later queues go first, while the story may have left the first one stuck.
+  Task<void> drain_all() {
+    std::vector<PartitionName> order = partitions_;
+    if (stage_.plan.drains_by_label) std::ranges::reverse(order);
+    for (const PartitionName& where : order) {
       co_await drain_groups(where);
       co_await fetch_all(where);
     }
+  }
+
+  Task<void> await_compaction() {
     for (const PartitionName& where : partitions_) {
       const std::string what = "the compaction of " + where.partition;
       while (stage_.model.awaits_compaction(where)) co_await wait_for("progress", what);
@@ -212,16 +238,150 @@ class MixedRun {
     }
   }
 
+  // The groups have drained, so no limit is left that could refuse them.
+  Task<void> push_again() {
+    for (const MixedPlan::Queue& queue : stage_.plan.queues) {
+      const Turn turn = turn_for({queue.name, queue.partitions.front()});
+      for (std::string error; !(error = co_await push_one(turn)).empty();)
+        co_await wait_for("writes are accepted once there is room",
+                          fmt::format("a push to {}: {}", queue.name, error));
+    }
+  }
+
+  Task<void> await_honest_status() {
+    for (const std::string& queue : mirrored_) {
+      auditor_.check_table(queue);
+      while (const std::int64_t missing = stage_.model.unreported_losses(queue))
+        co_await wait_for("every record is in the table or counted as lost",
+                          fmt::format("{} of {}", missing, queue));
+    }
+    for (std::string status; !(status = status_of_sick_sink()).empty();)
+      co_await wait_for("what has recovered reports itself healthy", status);
+  }
+
+  // Returns nothing if all are healthy. An unknown loss rightly waits for an operator.
+  std::string status_of_sick_sink() const {
+    for (const auto& queue : state().queues)
+      if (queue.second.has_unknown_loss) return "";
+    for (SimNode* node : stage_.harness.clients.nodes())
+      for (std::size_t sink = 0; sink < node->sinks(); ++sink)
+        if (!node->sink_healthy(sink)) return node->sink_status(sink);
+    return "";
+  }
+
+  Task<void> settle() {
+    patience_.emplace(stage_);
+    for (const MixedPlan::Queue& queue : stage_.plan.queues) {
+      const Turn turn = turn_for({queue.name, ""});
+      if (stage_.plan.has(Theme::limits)) co_await raise_rates(turn);
+    }
+    co_await await_background_work();
+    auditor_.read_all();
+
+    for (const MixedPlan::Queue& queue : stage_.plan.queues) {
+      const Turn turn = turn_for({queue.name, ""});
+      co_await redrive_all(turn);
+    }
+    co_await await_background_work();
+    co_await drain_all();
+    co_await await_compaction();
+
+    co_await push_again();
+    co_await await_background_work();
+    co_await await_honest_status();
+  }
+
   Stage stage_;
   Auditor auditor_;
   Client& client_ = stage_.new_client();
   const std::vector<std::string> mirrored_;
   std::vector<PartitionName> partitions_;
-  int scripts_ = 0;  // that are running
-  std::int64_t drain_until_us_ = 0, next_audit_us_ = 0;
+  int scripts_ = 0;                   // that are running
+  std::optional<Patience> patience_;  // of the drain
+  std::int64_t next_audit_us_ = 0;
   // What a restored node must take from the bucket.
   std::map<PartitionName, std::int64_t> erasures_due_;
   std::map<std::string, std::uint64_t> windows_due_;
+  std::set<std::string> answered_;  // the queues whose continuation was refused
+};
+
+MixedPlan without_faults(MixedPlan plan) {
+  plan.disks_fill = plan.disks_return = plan.disks_rot = false;
+  return plan;
+}
+
+NodePlan as_single_node(NodePlan settings) {
+  settings.broker.raft.reset();
+  settings.request_us = 0;
+  settings.sinks = 1;
+  return settings;
+}
+
+// A single node without faults that starts from an older data directory. It must outlive the last step of
+// the scheduler, because requests to its bucket may still be on their way.
+class RestoredNode {
+ public:
+  // `earlier` is the stage of the node that ran last. Its bucket is copied.
+  RestoredNode(const Stage& earlier, const NodePlan& settings, const MixedBackup& from,
+               std::unique_ptr<disk::RamDisk> volume)
+      : old_(earlier.harness),
+        plan_(without_faults(earlier.plan)),
+        settings_(as_single_node(settings)),
+        disk_(std::move(volume)),
+        run_(harness_, plan_, settings_, earlier.model.restored(from.began, from.ended)) {
+    for (const auto& [key, body] : old_.bucket.objects()) bucket_.put(key, body);
+  }
+
+  // Ends with the node stopped.
+  void run(const MixedPlan::Restore& restore, const NodeState& lost) {
+    Trace& trace = harness_.trace;
+    if (const Status booted = node_.boot(settings_); !booted)
+      return trace.violate("a backup can be restored", "{}", booted.error().what);
+    node_.freeze_sink(0, restore.sink_away_us);
+
+    run_.start_restored(restore, lost);
+    finish();
+    if (!restore.crashes && !trace.failed()) {
+      run_.drain();
+      finish();
+      if (!trace.failed()) run_.check();
+    }
+    node_.kill(PowerLoss::none);
+  }
+
+  const Stage& stage() const { return run_.stage(); }
+  // Returns the data directory as the node has left it.
+  MixedBackup volume() const { return {stage().model, stage().model, disk_->copy()}; }
+
+ private:
+  void finish() {
+    Scheduler& scheduler = harness_.scheduler;
+    Trace& trace = harness_.trace;
+    const std::int64_t until_us = scheduler.now_us() + kRestoredUsMax;
+    scheduler.run_until([&] { return run_.ended() || trace.failed() || scheduler.now_us() > until_us; },
+                        UINT64_MAX);
+    if (!run_.ended() && !trace.failed())
+      trace.violate("progress", "the clients of the restored node have not ended");
+  }
+
+  Harness& old_;
+  const MixedPlan plan_;
+  const NodePlan settings_;
+  const std::unique_ptr<disk::RamDisk> disk_;
+  SimBucket bucket_;
+  SimNode node_{{old_.scheduler, old_.node.env().network, *disk_, bucket_, old_.node.clock(), old_.trace}};
+  ClientContext clients_{old_.scheduler, old_.clients.network, node_, old_.clients.lane, old_.trace};
+  Harness harness_{.scheduler = old_.scheduler,
+                   .clients = clients_,
+                   .node = node_,
+                   .bucket = bucket_,
+                   .trace = old_.trace,
+                   .messages = old_.messages,
+                   .cursors = old_.cursors,
+                   .seed = old_.seed,
+                   .cipher = old_.cipher,
+                   .last_endpoint = old_.last_endpoint};
+  MixedRun run_;
 };
 
 class MixedWorkload final : public Workload {
@@ -236,75 +396,61 @@ class MixedWorkload final : public Workload {
   bool ended() const override { return run_.ended(); }
   void drain() override { run_.drain(); }
   void check() override { run_.check(); }
+
   void after_stop() override {
-    if (run_.stage().backup && make_directory(*run_.stage().backup)) run_restored(*run_.stage().backup);
+    using From = MixedPlan::Restore::From;
+    const std::shared_ptr<MixedBackup> first_backup = run_.stage().backup;
+    std::map<From, std::shared_ptr<MixedBackup>> sources{{From::first_backup, first_backup},
+                                                         {From::last_backup, first_backup}};
+    const Stage* last = &run_.stage();
+    for (const MixedPlan::Restore& restore : plan_.restores) {
+      const std::shared_ptr<MixedBackup> source = sources[restore.from];
+      std::unique_ptr<disk::RamDisk> volume = source ? make_volume(*source) : nullptr;
+      if (!volume || harness_.trace.failed()) continue;
+      count_restore(restore, *source);
+
+      RestoredNode& node = restored_.emplace_back(*last, settings_, *source, std::move(volume));
+      node.run(restore, last->model.state());
+      last = &node.stage();
+      harness_.mixed_counts += last->harness.mixed_counts;
+      if (last->backup) sources[From::last_backup] = last->backup;
+      if (restore.crashes) sources[From::lost_volume] = std::make_shared<MixedBackup>(node.volume());
+    }
   }
 
  private:
-  bool make_directory(MixedBackup& backup) {
-    if (!backup.snapshot) return true;
-    SeededRandom random(harness_.seed);
-    crash::DiskCheckpoints checkpoints(*backup.disk);
+  // Returns null if the backup is damaged.
+  std::unique_ptr<disk::RamDisk> make_volume(const MixedBackup& backup) {
+    std::unique_ptr<disk::RamDisk> volume = backup.disk->copy();
+    if (!backup.snapshot) return volume;
+
+    SeededRandom random(harness_.seed + restored_.size());
+    crash::DiskCheckpoints checkpoints(*volume);
     const Status made = broker::make_data_directory(
-        {*backup.disk, harness_.node.clock(), random, Logger(null_log(), "restore"), &checkpoints},
-        kDataDirectory, {0, broker::TenantGroups(), {*backup.snapshot}}, std::nullopt);
+        {*volume, harness_.node.clock(), random, Logger(null_log(), "restore"), &checkpoints}, kDataDirectory,
+        {0, broker::TenantGroups(), {*backup.snapshot}}, std::nullopt);
     if (!made && !plan_.disks_rot)
       harness_.trace.violate("a backup can be restored", "{}", made.error().what);
-    return made.has_value();
+    return made ? std::move(volume) : nullptr;
   }
 
-  // The restored node is a single one, and has no faults.
-  void run_restored(const MixedBackup& backup) {
-    Scheduler& scheduler = harness_.scheduler;
-    Trace& trace = harness_.trace;
-    trace.note("sim", "restoring the {}", backup.snapshot ? "backup" : "copy of the volume");
-    harness_.mixed_counts.add(backup.snapshot ? MixedEvent::backup_restored : MixedEvent::volume_restored);
-    SimBucket bucket;
-    for (const auto& [key, body] : harness_.bucket.objects()) bucket.put(key, body);
-    SimNode node(
-        {scheduler, harness_.node.env().network, *backup.disk, bucket, harness_.node.clock(), trace});
-    ClientContext clients{scheduler, harness_.clients.network, node, harness_.clients.lane, trace};
-    Harness harness{scheduler,
-                    clients,
-                    node,
-                    bucket,
-                    trace,
-                    harness_.messages,
-                    harness_.cursors,
-                    harness_.seed,
-                    harness_.cipher,
-                    false,
-                    harness_.last_endpoint};
-    NodePlan settings = settings_;
-    settings.broker.raft.reset();
-    settings.request_us = 0;
-    settings.sinks = 1;
-    MixedPlan plan = plan_;
-    plan.disks_return = plan.disks_rot = false;
-
-    const MixedModel& lost = run_.stage().model;
-    MixedRun run(harness, plan, settings, lost.restored(backup.began, backup.requests));
-    if (const Status booted = node.boot(settings); !booted)
-      return trace.violate("a backup can be restored", "{}", booted.error().what);
-    node.freeze_sink(0, plan.restored_sink_away_us);
-    const auto finish = [&, until_us = scheduler.now_us() + kRestoredUsMax] {
-      scheduler.run_until([&] { return run.ended() || trace.failed() || scheduler.now_us() > until_us; },
-                          UINT64_MAX);
-      if (!run.ended() && !trace.failed())
-        trace.violate("progress", "the clients of the restored node have not ended");
-    };
-    run.start_restored(lost.state());
-    finish();
-    if (!trace.failed()) run.drain();
-    finish();
-    if (!trace.failed()) run.check();
-    harness_.mixed_counts += harness.mixed_counts;
+  void count_restore(const MixedPlan::Restore& restore, const MixedBackup& source) {
+    const bool returns = restore.from == MixedPlan::Restore::From::lost_volume;
+    harness_.trace.note("sim", "restoring {}",
+                        returns           ? "the lost volume"
+                        : source.snapshot ? "a backup"
+                                          : "a copy of a volume");
+    MixedCounts& counts = harness_.mixed_counts;
+    counts.add(source.snapshot ? MixedEvent::backup_restored : MixedEvent::volume_restored);
+    if (!restored_.empty()) counts.add(MixedEvent::restored_again);
+    if (returns) counts.add(MixedEvent::volume_returned);
   }
 
   Harness& harness_;
   const MixedPlan plan_;
   const NodePlan settings_;
   MixedRun run_{harness_, plan_, settings_, MixedModel(harness_, plan_)};
+  std::list<RestoredNode> restored_;
 };
 
 }  // namespace

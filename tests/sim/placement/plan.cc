@@ -47,7 +47,8 @@ void draw_moving_faults(Rng& rng, HistoryPlan& plan) {
 void adopt_mixed(HistoryPlan& plan) {
   const HistoryPlan mixed = make_mixed_plan(plan.seed, Nodes::cluster);
   plan.mixed = mixed.mixed;
-  plan.mixed->disks_return = plan.mixed->disks_rot = false;
+  plan.mixed->disks_fill = plan.mixed->disks_return = plan.mixed->disks_rot = false;
+  plan.mixed->leave_out(Theme::shortages);
   for (MixedPlan::Script& script : plan.mixed->scripts)
     for (MixedPlan::Step& step : script) step.pause_us *= 2;  // to last into the drains
   plan.lake = mixed.lake;
