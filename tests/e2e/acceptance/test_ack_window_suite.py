@@ -35,9 +35,9 @@ def test_a_retained_message_can_be_acked_after_its_dedup_data_expires(broker, qu
     assert wire.data_of(rest) == ["again"]
 
 
-@pytest.mark.parametrize("status", ["completed", "failed"])
-def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queue, status):
-    """Retention removed the leased message and its id. The ack must either fail or move the cursor."""
+@pytest.mark.parametrize("status, next_offset", [("completed", 3), ("failed", None)])
+def test_an_ack_takes_effect_once_message_and_id_are_gone(broker, queue, status, next_offset):
+    """Retention removed the leased messages and their ids. Only a completion moves the cursor, but either ack ends the lease."""
     wire.configure(broker, queue, dedupWindowSeconds=1, retryLimit=3)
     wire.push(broker, queue, 1, 2, 3)
     messages = broker.pop(queue, batch=10)["messages"]
@@ -45,11 +45,8 @@ def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queu
     wait_until(lambda: wire.bounds(broker, queue) == (3, 3))
     time.sleep(1.5)
     result = wire.ack(broker, messages[2:], status)[0]
-    if result["success"]:
-        assert status == "completed" and wire.next_offset(broker, queue) == 3
-    else:
-        assert "unresolvable" in result["error"]
-        assert wire.next_offset(broker, queue) is None
+    assert result["success"] and result["leaseReleased"]
+    assert wire.next_offset(broker, queue) == next_offset
 
 
 def test_a_pop_skips_messages_removed_by_retention(broker, queue):

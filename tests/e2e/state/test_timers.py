@@ -323,16 +323,19 @@ def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker, clock
     assert response.status_code == 200 and dead_letters(broker) == []
 
 
-def test_enabling_encryption_leaves_pending_timers_unchanged(broker, clock):
-    """Without a key, an encrypted queue rejects new timers."""
+def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_ones(broker, clock):
     call(broker, schedule_op("before", 1500))
     assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}}).status_code in (200, 201)
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("k", encrypted=True)]), "timers_encrypted_conflict")
     response = broker.post("/api/v1/timers", [schedule_op("k")])
     assert (response.status_code, response.json()["code"]) == (400, "encryption_required")
     clock.advance(1.6)
-    assert wait_ids(broker, 1) == ["txn-before"]
     assert peek(broker, "k")["found"] is False
+    assert peek(broker, "before")["found"] is True
+
+    assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": False}}).ok
+    clock.advance(2)
+    assert wait_ids(broker, 1) == ["txn-before"]
 
 
 @pytest.mark.on_disk  # the volume must be at least 1% full
