@@ -7,7 +7,10 @@ namespace queen::replica {
 void Fitness::tick() {
   RaftContext& context = parts_.context;
   if (context.now_us() < next_check_us_) return;
+  const std::int64_t since_last_check_us = context.now_us() - next_check_us_ + context.settings.heartbeat_us;
+  if (since_last_check_us >= context.settings.election_us) resumed_us_ = context.now_us();
   next_check_us_ = context.now_us() + context.settings.heartbeat_us;
+
   context.learner_hold.measure(parts_.room_pct(), context.consensus->status().commit);
   Trouble trouble = parts_.owner_trouble();
   std::string_view reason =
@@ -41,8 +44,11 @@ void Fitness::lead(Trouble trouble, std::string_view reason) {
   const auto with_space = std::ranges::count_if(context.membership().members, has_space);
   majority_lacks_space_ = static_cast<std::size_t>(with_space) <= context.membership().voters() / 2;
   context.voter_lacks_space = trouble.volume_full || std::cmp_less(with_space, context.membership().voters());
-  // A new leader has not heard of the others' trouble yet.
-  if (trouble != Trouble{} && parts_.leadership.led_for_us() >= context.settings.election_us)
+
+  // A member counts as fit when no report of it is current, which means something only to a leader that has
+  // been listening. A new leader has had no reports yet, and those of a paused one have expired meanwhile.
+  const std::int64_t listened_us = std::min(parts_.leadership.led_for_us(), context.now_us() - resumed_us_);
+  if (trouble != Trouble{} && listened_us >= context.settings.election_us)
     parts_.leadership.transfer_to_fitter(trouble, reason);
 }
 

@@ -39,6 +39,7 @@ class Fitness {
 
   const Parts parts_;
   std::int64_t next_check_us_ = 0;
+  std::int64_t resumed_us_ = 0;  // when this node last ran again after a pause of an election timeout
   std::atomic<bool> majority_lacks_space_{false};
 };
 
