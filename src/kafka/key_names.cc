@@ -49,20 +49,22 @@ void KeyNames::append(Bytes& out, std::optional<BytesView> key) {
   }
 }
 
-bool KeyNames::is_own_name(BytesView key) const {
+bool KeyNames::is_own_name(BytesView key) {
   const bool is_valid_name =
       !key.empty() && key.size() <= name_bytes_max_ && key.find('\0') == BytesView::npos && is_utf8(key);
   if (!is_valid_name || key.starts_with(kKeylessPrefix)) return false;
-  return !looks_generated(key) || has_older_partition(key);
+  return !looks_generated(key) || keeps_earlier_name(key);
 }
 
-// Also true while the rule has yet to begin, because a node of 0.2 would create that partition.
-bool KeyNames::has_older_partition(BytesView key) const {
+bool KeyNames::keeps_earlier_name(BytesView key) {
   const auto view = call_.state().rows().read();
-  if (machine::detail::data_version(view) < machine::kDistinctKeyNamesVersion) return true;
+  if (!distinct_) distinct_ = machine::has_distinct_key_names(view);
 
   const auto pid = store::pid_of(view, call_.tenant, topic_, key);
-  if (!pid) return false;
+  if (!pid) {
+    shared_ = shared_ || !*distinct_;
+    return !*distinct_;
+  }
   const std::int64_t rule_began_at = machine::detail::number_flag(view, machine::kDistinctKeyNamesFlag);
   return rule_began_at == 0 || view->partition(*pid).value().created_at < rule_began_at;
 }

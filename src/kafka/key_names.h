@@ -7,7 +7,11 @@
 //
 // Release 0.2 used such a key as it was. Moving it would let its new records overtake its old ones, and the
 // store does not say which keys a partition has. So the key stays in the partition of its name if that is
-// older than the rule, which begins once no node of 0.2 can lead (machine::kDistinctKeyNamesFlag).
+// older than the rule (machine::kDistinctKeyNamesFlag).
+//
+// No partition may therefore be created in the earlier way once the rule has begun. So it begins only when no
+// node of 0.2 can lead and no open transaction has keyed records, and the planner refuses a batch that was
+// named just before.
 #pragma once
 
 #include <vector>
@@ -24,10 +28,12 @@ class KeyNames {
 
   // Appends the name of the partition. Records without a key take turns among several.
   void append(Bytes& out, std::optional<BytesView> key);
+  // Returns whether a key has got a new partition in the earlier way.
+  bool shared() const { return shared_; }
 
  private:
-  bool is_own_name(BytesView key) const;
-  bool has_older_partition(BytesView key) const;
+  bool is_own_name(BytesView key);
+  bool keeps_earlier_name(BytesView key);
   std::vector<std::uint64_t> keyless_partitions() const;
 
   const Call& call_;
@@ -35,6 +41,8 @@ class KeyNames {
   const std::size_t name_bytes_max_;
   std::vector<std::uint64_t> keyless_;  // empty until a record has no key
   std::uint64_t keyless_turn_ = 0;
+  std::optional<bool> distinct_;  // whether the rule has begun; unset until a key depends on it
+  bool shared_ = false;
 };
 
 }  // namespace queen::kafka

@@ -280,6 +280,8 @@ class ProduceJob {
       content.append_to(out.bytes);
       ends.emplace_back(name_end, out.bytes.size());
     });
+    out.head.shares_key_names = names.shared();
+
     const BytesView bytes = out.bytes, number = out.number;
     out.items.reserve(count);
     for (const auto& [name_end, end] : ends) {

@@ -160,7 +160,7 @@ class ProducePlanner {
       return room;
     }
 
-    if (batch.keyed) note_distinct_key_names();
+    if (batch.keyed) begin_distinct_key_names();
     KafkaOutcome stored = transactor ? stage(*transactor, batch, cost) : append(batch, records);
     if (!stored.ok()) return stored;
     stored.append_time_ms = batch.append_time_ms;
@@ -175,11 +175,14 @@ class ProducePlanner {
     return stored;
   }
 
-  // See kafka/key_names.h. The partitions of the first such batch are not older than the flag.
-  void note_distinct_key_names() {
-    if (data_version(cycle_.view) < kDistinctKeyNamesVersion) return;
-    if (!store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag))
-      cycle_.emit(FlagSet{std::string(kDistinctKeyNamesFlag), store::encode_i64_row(cycle_.now)});
+  // See kafka/key_names.h. The flag separates the partitions that this entry has created so far from those of
+  // this batch.
+  void begin_distinct_key_names() {
+    if (store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag) || !has_distinct_key_names(cycle_.view))
+      return;
+    const std::int64_t begins_at = std::max(cycle_.now, cycle_.partition_created_min) + 1;
+    cycle_.partition_created_min = begins_at;
+    cycle_.emit(FlagSet{std::string(kDistinctKeyNamesFlag), store::encode_i64_row(begins_at)});
   }
 
   // Older builds cannot read the rows that count a transaction's records and keep their times.
@@ -211,6 +214,9 @@ class ProducePlanner {
       return {KafkaCode::message_too_large,
               fmt::format("the batch has {} keys and the limit is {}; lower batch.size", keys,
                           kMax * keys / cost.writes)};
+    if (batch.shares_key_names && has_distinct_key_names(cycle_.view))
+      return {KafkaCode::request_timed_out,
+              "the upgrade has just changed how keys are named; retry this batch"};
     if (writes_ + cost.writes > kMax || out_.appended.size() > kTopicsMax)
       return {KafkaCode::request_timed_out,
               "the request writes to too many partitions at once; retry this batch"};

@@ -21,10 +21,12 @@ struct ProduceBatch {
   // also limits their sum, and the whole transaction.
   PushCommand push = {};
   std::int64_t append_time_ms = -1;  // the timestamp that the broker has given its records, if any
+  // A key has been given a new partition that has_distinct_key_names() would not allow.
+  bool shares_key_names = false;
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
                       (topic, topic_id, keyed, partition, producer, sequence, transactional, push,
-                       append_time_ms))
+                       append_time_ms, shares_key_names))
 
 // Batches succeed or fail independently, except that the command can be rejected as a push can.
 struct ProduceCommand {

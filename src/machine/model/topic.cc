@@ -171,6 +171,21 @@ std::optional<RecordUse> unmet_use(RecordForm form, const store::TopicRow& topic
   return std::nullopt;
 }
 
+bool has_distinct_key_names(const store::View& view) {
+  if (store::kFlags.contains(view, kDistinctKeyNamesFlag)) return true;
+  if (detail::data_version(view) < kDistinctKeyNamesVersion) return false;
+
+  // The commit of an open transaction may still create a partition under the earlier rule.
+  bool staged_keys = false;
+  store::kStaged.each(view, {}, [&](const store::Stored<store::StagedKey, store::StagedRow>& entry) {
+    const store::StagedKey key = entry.key();
+    const auto topic = store::kTopics.get(view, {key.tenant, store::staged_topic(entry.value)});
+    staged_keys = key.group.empty() && topic && topic->keyed;
+    return !staged_keys;
+  });
+  return !staged_keys;
+}
+
 bool is_topic_name(std::string_view name) {
   return !name.empty() && name.size() <= 249 && name != "." && name != ".." && name != kOffsetsTopic &&
          is_alphanumeric_or(name, "._-");

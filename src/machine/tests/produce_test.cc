@@ -105,6 +105,50 @@ TEST_F(Kafka, AProducerGoesOnAfterItsRowHasExpiredAndItsSequenceWraps) {
   EXPECT_EQ(produce(1).offset, 4);
 }
 
+class KeyNames : public Kafka {
+ protected:
+  KeyNames() {
+    create("key");
+    set_data_version(kDistinctKeyNamesVersion - 1);
+  }
+  void set_data_version(std::uint64_t version) {
+    node.store.put(Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(version));
+  }
+  ProduceCommand batch_to(const char* partition, bool shares_key_names) {
+    ProduceBatch batch{.topic = "q", .topic_id = topic().id, .keyed = true};
+    batch.push.batches.push_back(batch_of("q", partition, {"a"}));
+    batch.shares_key_names = shares_key_names;
+    return {.batches = {batch}};
+  }
+  KafkaCode code_of(const ProduceCommand& command) {
+    return node.one<ProduceOutcome>(command).batches.at(0).code;
+  }
+  bool is_older_than_the_rule(const char* partition) {
+    const std::int64_t rule_began_at = detail::number_flag(node.store, kDistinctKeyNamesFlag);
+    return node.store.partition(pid(partition)).value().created_at < rule_began_at;
+  }
+};
+
+TEST_F(KeyNames, ABatchThatWasNamedJustBeforeTheRuleBeganMustBeSentAgain) {
+  EXPECT_EQ(code_of(batch_to("hex:fe", true)), none);
+
+  set_data_version(kDistinctKeyNamesVersion);
+  EXPECT_EQ(code_of(batch_to("hex:ff", true)), request_timed_out);
+  EXPECT_EQ(stored(), 1);
+}
+
+TEST_F(KeyNames, TheRuleBeginsAfterTheCommitOfATransactionThatWasOpenAtTheUpgrade) {
+  begin();
+  ASSERT_EQ(produce(0).code, none);
+  set_data_version(kDistinctKeyNamesVersion);
+  EXPECT_EQ(code_of(batch_to("hex:ff", true)), none);
+  EXPECT_FALSE(has_distinct_key_names(node.store));
+
+  node.run({node.command(ProducerCommand{Step::commit, id, producer}), node.command(batch_to("new", false))});
+  EXPECT_TRUE(is_older_than_the_rule("0")) << "which the commit has created";
+  EXPECT_FALSE(is_older_than_the_rule("new"));
+}
+
 TEST_F(Kafka, OnlyTheFirstBatchAfterARestoreMaySkipAhead) {
   step(Step::init);
   produce(0);
