@@ -32,6 +32,8 @@ struct Bounds {
   Bound<std::size_t> registered_rows{64, AtLeast{1}};
   // Rows of tombstones that one call deletes. Another call follows.
   Bound<std::size_t> deleted_tombstones{32, AtLeast{1}};
+  // Partitions whose early removals one call reads. Another call follows.
+  Bound<std::size_t> early_removals{512, AtLeast{1}};
   // New erasures that one round records in the bucket. The next round has the others.
   Bound<std::size_t> recorded_erasures{1'000, AtLeast{1}};
   // Erasures that share the scans of a table. A further one waits until one of them has ended.
@@ -76,7 +78,7 @@ struct Bounds {
 BOOST_DESCRIBE_STRUCT(Bounds, (),
                       (discovery_page, fetch_entries, fetch_entry_bytes, named_partitions, inline_partitions,
                        decoded_bytes, compared_bytes, listed_keys, presence_rows, registered_rows,
-                       deleted_tombstones, recorded_erasures, table_erasures, page_entries,
+                       deleted_tombstones, early_removals, recorded_erasures, table_erasures, page_entries,
                        unsummarized_entries, removed_files, merged_files, opened_files, checked_files,
                        deletes_in_flight, indexed_files, indexed_bytes, slice_bytes, scan_groups, scan_runs,
                        scan_bytes, planned_extents, concurrent_lookups, read_ahead_groups))

@@ -51,6 +51,13 @@ inline std::string derived_key(std::string_view queue, std::string_view partitio
   return derived_prefix(queue) + hex_lower(xxh3_128(partition).view());
 }
 
+// The row with the first offset that left a partition before the sink had stored its baseline.
+inline std::string early_removal_key(std::string_view sink, std::string_view queue,
+                                     std::string_view partition) {
+  return "removed:" + std::string(sink) + ":" + hex_lower(xxh3_128(queue).view()) + ":" +
+         hex_lower(xxh3_128(partition).view());
+}
+
 inline std::string tombstone_prefix(std::string_view sink) {
   return "deleted:" + std::string(sink) + ":";
 }

@@ -131,6 +131,9 @@ void end_pause(Cycle& cycle, const Command& command, PauseCommand pause);
 
 // Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
+// Tells the sinks that have yet to store a baseline that the partition's messages before `end` are about to
+// be removed.
+void plan_early_removal(Cycle& cycle, Pid pid, std::int64_t end);
 
 // Returns up to `limit` of the queue's partition ids in [from, end), in ascending order.
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,

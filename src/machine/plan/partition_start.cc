@@ -79,7 +79,10 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
     mark.retained_bytes = removal.bytes;
     mark.oldest_live_at = removal.oldest_live_at;
     mark.dead_letters_max = advance.dead_letters_max;
-    if (!advance.cleaned) trim_base(cycle, pid, removal.end);
+    if (!advance.cleaned) {
+      trim_base(cycle, pid, removal.end);
+      plan_early_removal(cycle, pid, removal.end);
+    }
   }
   mark.txns_start = std::max(old.txns_start, std::min(advance.txns_start, mark.log_start));
   mark.rows_start = std::max({old.rows_start, advance.rows_start, mark.txns_start});

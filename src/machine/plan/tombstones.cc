@@ -1,5 +1,11 @@
-// Tombstones: KV rows from which a sink learns which offsets a removed partition had
-// (docs/formats/bucket.md).
+// KV rows from which a sink learns of messages that it can no longer discover (docs/formats/bucket.md).
+//
+// A tombstone has the offsets of a removed partition.
+//
+// An early removal concerns a partition that is older than the sink. The sink does not owe the offsets that
+// had left such a partition before, so its first run stores where each one begins, as its baseline. That run
+// needs the bucket, and may come days after the registration. Until then, the first removal from each such
+// partition leaves its first offset in a row, so that the run can count the messages as lost.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -14,6 +20,33 @@ namespace {
 
 // A sink deletes the tombstones that it has processed. This is for a sink that never returns.
 constexpr std::int64_t kTombstoneLifetimeUs = kSecondUs * 86'400 * 30;
+
+void put_sink_row(Cycle& cycle, const std::string& tenant, std::string key, std::string value,
+                  std::uint64_t version) {
+  store::KvRow row{.value = std::move(value),
+                   .version = version,
+                   .expires_at = cycle.now + kTombstoneLifetimeUs,
+                   .created = cycle.now,
+                   .updated = cycle.now};
+  cycle.emit(KvPut{tenant, std::string(kSinkNamespace), std::move(key), std::move(row)});
+}
+
+bool has_baseline(const View& view, const store::Queue& queue, std::string_view sink) {
+  const auto has = [&](std::string_view document) {
+    const std::string key = sink_document_key(sink, queue.name, document);
+    return store::kKv.contains(view, {queue.tenant, kSinkNamespace, key});
+  };
+  return has("committed") || has("baseline");
+}
+
+// Returns the time from which the sink owes every message of a new partition of the queue.
+std::int64_t registered_since_us(const View& view, const store::Queue& queue, const std::string& sink) {
+  std::int64_t since_us = INT64_MAX;
+  for (const std::string& prefix : {std::string(kMirrorAllPrefix), mirror_prefix(queue.name)})
+    if (const auto row = sink_row(view, queue.tenant, prefix + sink))
+      since_us = std::min(since_us, row->updated + 1);
+  return since_us;
+}
 
 }  // namespace
 
@@ -35,14 +68,35 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
   }
   for (const std::string& sink : sinks) {
     for (const std::string& list : lists) {
-      store::KvRow row{.value = fmt::format(R"({{"queue":{},"partitions":[{}]}})", json_string(queue), list),
-                       .version = cycle.allocate_kv_version(),
-                       .expires_at = cycle.now + kTombstoneLifetimeUs,
-                       .created = cycle.now,
-                       .updated = cycle.now};
-      std::string key = fmt::format("{}{:020}", tombstone_prefix(sink, queue), row.version);
-      cycle.emit(KvPut{tenant, std::string(kSinkNamespace), std::move(key), std::move(row)});
+      const std::uint64_t version = cycle.allocate_kv_version();
+      put_sink_row(cycle, tenant, fmt::format("{}{:020}", tombstone_prefix(sink, queue), version),
+                   fmt::format(R"({{"queue":{},"partitions":[{}]}})", json_string(queue), list), version);
     }
+  }
+}
+
+void plan_early_removal(Cycle& cycle, Pid pid, std::int64_t end) {
+  const store::Partition partition = cycle.view.partition(pid).value();
+  const store::Queue& queue = *cycle.view.queue(partition.queue);
+
+  for (const std::string& sink : sinks_mirroring(cycle.view, queue.tenant, queue.name)) {
+    if (has_baseline(cycle.view, queue, sink)) continue;
+    const auto start_us = mirrored_from_us(cycle.view, queue.tenant, queue.name, sink);
+    const std::int64_t since_us = start_us ? *start_us : registered_since_us(cycle.view, queue, sink);
+    if (partition.created_at >= since_us) continue;
+
+    // A row from before the starting point of `latest` is about messages that the sink skips.
+    std::string key = early_removal_key(sink, queue.name, cycle.view.partition_name(pid));
+    const auto earlier = sink_row(cycle.view, queue.tenant, key);
+    if (earlier && earlier->live_at(cycle.now) && earlier->updated + 1 >= since_us) continue;
+
+    std::int64_t first = partition.log_start;
+    if (start_us) {
+      const auto found = store::search_timestamp(cycle.view, pid, partition, first, *start_us);
+      if (!found.cold) first = found.offset;
+    }
+    if (first < end)
+      put_sink_row(cycle, queue.tenant, std::move(key), std::to_string(first), cycle.allocate_kv_version());
   }
 }
 

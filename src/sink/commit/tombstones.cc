@@ -1,6 +1,7 @@
 #include "sink/commit/tombstones.h"
 
 #include <algorithm>
+#include <map>
 
 #include "machine/model/sink_keys.h"
 #include "wire/json.h"
@@ -66,6 +67,36 @@ Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& 
     op.after = std::max(row.key, prefix + "~");
     queues.push_back(std::move(queue));
   }
+}
+
+Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
+                                                std::span<RemovedRange> removed) {
+  // Only one partition of a name is older than the mirroring, but it may have several ranges.
+  std::multimap<std::string, RemovedRange*> by_key;
+  for (RemovedRange& one : removed) {
+    if (one.range.ts_min >= since_us) continue;
+    by_key.emplace(machine::early_removal_key(context.sink.unit.sink, context.queue, one.range.partition),
+                   &one);
+  }
+
+  for (auto next = by_key.begin(); next != by_key.end();) {
+    machine::KvOp op;
+    op.kind = machine::KvKind::get_many;
+    op.ns = machine::kSinkNamespace;
+    for (; next != by_key.end() && op.keys.size() < context.sink.node.bounds.early_removals; ++next)
+      op.keys.push_back(next->first);
+    const auto response = co_await context.sink.calls.kv_one(op);
+    if (!response) co_return RunStop{QueueState::failed, format_error("kv early removals", response.error())};
+
+    for (const machine::KvFound& row : response->rows) {
+      const auto first = wire::from_json<std::uint64_t>(row.value, "an early removal");
+      const bool before_start = row.updated_at + 1 < since_us;
+      if (!first || before_start) continue;
+      for (auto [at, end] = by_key.equal_range(row.key); at != end; ++at)
+        at->second->mirrored_from = std::min(at->second->mirrored_from, *first);
+    }
+  }
+  co_return std::nullopt;
 }
 
 }  // namespace queen::sink

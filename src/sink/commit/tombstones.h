@@ -1,11 +1,14 @@
-// Reads the KV rows in which the broker records deleted partitions for a sink (docs/formats/bucket.md).
+// Reads the KV rows in which the broker records deleted partitions and early removals for a sink
+// (docs/formats/bucket.md).
 #pragma once
 
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "sink/runtime/calls.h"
+#include "sink/runtime/sink_context.h"
+#include "sink/window/offset_range.h"
 
 namespace queen::sink {
 
@@ -18,5 +21,10 @@ Tombstone parse_tombstone(std::string key, std::string_view json);
 
 // Lists the queues that have tombstones. Makes one KV call per queue, plus one.
 Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& calls, std::string sink);
+
+// Lowers `mirrored_from` in the ranges of partitions that have lost messages since the mirroring began, at
+// `since_us`. Call it after the discovery that found the ranges, and only before the baseline is stored.
+Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
+                                                std::span<RemovedRange> removed);
 
 }  // namespace queen::sink

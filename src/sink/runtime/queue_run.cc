@@ -341,6 +341,11 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
   std::vector<RemovedRange> removed = engine_->take_unverified_lost();
   if (removed.empty()) co_return std::nullopt;
+  if (baseline_due_) {
+    auto unread = co_await add_early_removals(context_, loss_check_.mirrored_since(), removed);
+    if (unread) co_return unread;
+  }
+
   RecoveryPermit permit;
   if (!recovery_) permit = co_await context_.sink.acquire_recovery_permit();
   auto losses = co_await loss_check_.find_lost(std::move(removed), sequence_.pointer().inventory);

@@ -24,12 +24,6 @@ bool concerns(const MixedModel::Request& request, const PartitionName& where) {
          (partition.empty() || where.partition.empty() || partition == where.partition);
 }
 
-// `queue` is the last state that had the message.
-void mark_lost(MixedModel::Message& message, const QueueState& queue) {
-  message.lost = true;
-  message.before_baseline = !queue.has_baseline;
-}
-
 bool lacks_history(const std::vector<RetentionRules>& rules) {
   return !std::ranges::all_of(rules, &RetentionRules::history);
 }
@@ -255,7 +249,7 @@ void MixedModel::forget_partition(const PartitionName& where, const QueueState& 
   Partition& known = partitions_.at(where);
   for (auto& [offset, message] : known.messages) {
     const bool is_retained = old_queue.mirrored && offset >= old.start;
-    if (is_retained && message.ts_us >= old_queue.pointer.t_end) mark_lost(message, old_queue);
+    if (is_retained && message.ts_us >= old_queue.pointer.t_end) message.lost = true;
     const bool may_be_removed =
         is_open(Request::Kind::erase, where) || is_open(Request::Kind::forced_purge, where);
     if (is_retained && message.ts_us >= queue.pointer.t_end && !forced && !may_be_removed)
@@ -468,7 +462,7 @@ void MixedModel::check_removal(const Change& change, std::int64_t offset) {
   // An unknown message was appended after the last state.
   const std::int64_t ts_us = found != messages(where).end() ? found->second.ts_us : state_.time_us;
   if (found != messages(where).end() && change.queue.mirrored && ts_us >= change.old_queue.pointer.t_end) {
-    mark_lost(partitions_.at(where).messages.at(offset), change.old_queue);
+    partitions_.at(where).messages.at(offset).lost = true;
     count(MixedEvent::lost);
   }
   if (is_open(forced_purge, where)) return;
@@ -811,8 +805,7 @@ std::int64_t MixedModel::unreported_losses(const std::string& name) const {
   std::int64_t missing = 0;
   each_for_table(name, [&](const RowId& id, const Message& message) {
     const bool in_table = tables_.contains(name) && tables_.at(name).contains(id);
-    if (!in_table && !message.before_baseline && (message.lost || message.ts_us < queue.pointer.t_end))
-      ++missing;
+    if (!in_table && (message.lost || message.ts_us < queue.pointer.t_end)) ++missing;
   });
   return std::max<std::int64_t>(missing - static_cast<std::int64_t>(queue.records_lost), 0);
 }

@@ -58,7 +58,6 @@ class MixedModel {
     std::int64_t ts_us = 0;
     std::int64_t frame_bytes = 0;  // or its part of a stored batch
     bool lost = false;             // it left the log before the sink had committed it
-    bool before_baseline = false;  // and before the sink knew that it was to mirror it
     bool copied = false;           // into a dead letter, which has the time of the failure instead
   };
   // A message that was removed before any node could read it is missing.

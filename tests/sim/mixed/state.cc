@@ -81,7 +81,6 @@ LakeState read_lake(const store::Store& rows, const std::string& queue, const La
     if (const auto total = row_at(sink::loss_total_key(kMixedSink, queue, kind)))
       out.records_lost += sink::parse_loss_count(total->value).value().records;
   out.has_unknown_loss = row_at(sink::unknown_loss_key(kMixedSink, queue)).has_value();
-  out.has_baseline = out.pointer.k > 0 || row_at(sink::baseline_key(kMixedSink, queue));
   out.continuation_asked = row_at(sink::continue_key(kMixedSink, queue)).has_value();
   return out;
 }

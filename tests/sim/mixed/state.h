@@ -76,7 +76,6 @@ struct LakeState {
   sink::Committed pointer;
   std::uint64_t records_lost = 0;  // or skipped
   bool has_unknown_loss = false;
-  bool has_baseline = false;  // it knows where the partitions began that are older than the mirroring
   bool continuation_asked = false;
 };
 
