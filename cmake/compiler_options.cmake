@@ -17,12 +17,9 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
   add_compile_options(-fsigned-char -ffp-contract=off -Wno-psabi)
 endif()
 
-if(QUEEN_FEWER_PASSES AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  # -Og is wanted for its inlining, but it also tunes the machine code, which is about 6% of the compile time.
-  add_compile_options(
-    -fno-combine-stack-adjustments -fno-compare-elim -fno-cprop-registers -fno-dce -fno-dse -fno-forward-propagate
-    -fno-guess-branch-probability -fno-ipa-profile -fno-ipa-reference -fno-reorder-blocks -fno-shrink-wrap
-    -fno-split-wide-types -fira-algorithm=priority --param=max-combine-insns=2)
+if(QUEEN_PRECOMPILE_HEADERS)
+  # ccache cannot reuse what was compiled with a precompiled header that records the times of its files.
+  add_compile_options("$<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>")
 endif()
 if(QUEEN_SANITIZE)
   add_compile_options(-fsanitize=${QUEEN_SANITIZE} -fno-sanitize-recover=all)
