@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "machine/model/mirrors.h"
 #include "machine/model/sink_keys.h"
 #include "machine/tests/harness.h"
 
@@ -40,6 +41,57 @@ TEST_F(Tombstones, AreWrittenOnlyForMirroredQueuesAndExpire) {
   EXPECT_NE(tombstones()[0].value.find(R"("logStart":0,"lastOffset":1)"), std::string::npos);
   node.now += 31 * 86'400'000'000;
   EXPECT_TRUE(tombstones().empty());
+}
+
+class EarlyRemovals : public Tombstones {
+ protected:
+  void put(const std::string& key, const std::string& value) {
+    KvOp op;
+    op.kind = KvKind::put;
+    op.ns = kSinkNamespace;
+    op.key = key;
+    op.value = value;
+    node.one<KvOutcome>(KvCommand{.ops = {op}});
+  }
+  void purge() { node.one<PurgeOutcome>(PurgeCommand{.queue = "q", .force = true}); }
+  // Empty without a row.
+  std::string first_removed(const char* name) const {
+    const auto row = sink_row(node.store, kTenant, early_removal_key("lake", "q", name));
+    return row ? row->value : "";
+  }
+};
+
+TEST_F(EarlyRemovals, KeepTheFirstOffsetThatLeftAnOlderPartitionAfterTheRegistration) {
+  node.push("old", {"a", "b"});
+  purge();
+  mirror("q");
+  for (const char* id : {"c", "d"}) {
+    node.push("old", {id});
+    node.push("new", {id});
+    purge();
+  }
+  EXPECT_EQ(first_removed("old"), "2");
+  EXPECT_EQ(first_removed("new"), "") << "the sink owes it from offset 0";
+}
+
+TEST_F(EarlyRemovals, LeaveOutWhatLatestSkips) {
+  node.push("old", {"a"});
+  mirror("q");
+  purge();
+  node.push("old", {"b"});
+  node.now += kSecond;
+  put(sink_document_key("lake", "q", "start"), R"({"tStart": )" + std::to_string(node.now) + "}");
+  node.push("old", {"c"});
+  purge();
+  EXPECT_EQ(first_removed("old"), "2");
+}
+
+TEST_F(EarlyRemovals, EndWithTheBaseline) {
+  node.push("old", {"a"});
+  mirror("q");
+  put(sink_document_key("lake", "q", "baseline"), R"({"old": 0})");
+  purge();
+  EXPECT_EQ(first_removed("old"), "");
 }
 
 TEST_F(Tombstones, AreWrittenWhenRetentionRemovesAPartition) {

@@ -248,6 +248,25 @@ def test_the_sink_is_registered_before_the_first_request_is_served(make_sink):
     assert sink_rows(broker, "s3:default:first-start") and sink_rows(broker, "mirror:*:default")
 
 
+def test_records_that_leave_an_older_partition_before_the_bucket_first_responds_are_lost(make_sink, bucket, proxy):
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start(QUEEN_S3_EMBEDDED="false")
+    pushed, purge = PushRecorder("q"), "/api/v1/resources/queues/q/purge?force=true"
+    pushed.push_generated(broker, 2, 1)
+    assert broker.post(purge, {}).ok
+    pushed.push_generated(broker, 3, 1)
+    assert broker.terminate() == 0
+
+    proxy.stop()
+    broker.start()
+    wait_until(lambda: sink_rows(broker, "mirror:"))
+    assert broker.post(purge, {}).ok
+    pushed.push_generated(broker, 1, 1)
+    proxy.start()
+
+    wait_row(broker, records=1, recordsLost=3)
+    assert lost_ranges(bucket) == [("p 0", 2, 4)], "the first two had left before the sink was started"
+
+
 def test_a_queue_created_and_deleted_while_the_sink_is_stopped_is_lost(make_sink, bucket):
     broker = make_sink("*").start()
     wait_until(lambda: sink_status(broker)["bucket"]["reachable"])
