@@ -5,3 +5,5 @@ unset JAVA_HOME PYTHONDONTWRITEBYTECODE PYTHONHOME PYTHONPATH
 # The demo and the tests talk to servers on loopback, with keys of their own.
 export no_proxy=127.0.0.1,localhost,${no_proxy:-${NO_PROXY:-}}
 unset AWS_PROFILE AWS_DEFAULT_PROFILE
+# Some tests open more files than the usual soft limit of 1,024 allows.
+ulimit -Sn "$(ulimit -Hn)"

@@ -18,3 +18,6 @@ else()
   add_library(fast_allocator OBJECT allocator.cc)
   target_link_libraries(fast_allocator PUBLIC mimalloc)
 endif()
+
+add_library(unlocked_read OBJECT EXCLUDE_FROM_ALL unlocked_read.cc)
+target_link_libraries(unlocked_read PRIVATE queen_base)

@@ -19,7 +19,7 @@ from ports import free_port
 from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/quick/queen")).absolute()
+BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/dev/queen")).absolute()
 QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
 # scripts/setup downloads the modules.
 GO_ENVIRONMENT = {"GOMODCACHE": str(ROOT / ".toolchain/go-modules"), "GOCACHE": str(ROOT / "build/go-cache"), "GOPROXY": "off",
