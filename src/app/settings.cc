@@ -287,7 +287,9 @@ void derive_request_limits(NodeSettings& out) {
 void check_lake_directory(Reader& in, const NodeSettings& node) {
   const Setting& setting = in["QUEEN_LAKE_DIR"];
   if (node.broker.raft)
-    in.reject(setting, "is for a single node, but QUEEN_RAFT_REPLICATOR is raft: give a cluster a bucket");
+    in.reject(setting,
+              "is for a single node, but QUEEN_RAFT_REPLICATOR is raft: give a cluster a bucket, as "
+              "s3://BUCKET/PREFIX");
   std::error_code ignored;  // the boot reports a directory that cannot be read
   const std::string lake = node.sink->environment->bucket + "/";
   const std::string data =
@@ -295,14 +297,13 @@ void check_lake_directory(Reader& in, const NodeSettings& node) {
       "";
   if (!data.empty() && (lake.starts_with(data) || data.starts_with(lake)))
     in.reject(setting, "overlaps the data directory {}: choose a place beside it", data);
-  if (node.cipher) in.warn(setting, "the lake holds the payloads of encrypted queues as plaintext");
 }
 
 // Returns true if the reader's error is that of a setting that QUEEN_S3_EMBEDDED has turned on.
 bool read_sink(Reader& in, unsigned cores, NodeSettings& out) {
   in.section("S3 sink");
-  const bool has_directory = !in.other("QUEEN_LAKE_DIR").empty();
-  bool enabled = has_directory;
+  const bool has_lake = !in.other("QUEEN_LAKE_DIR").empty();
+  bool enabled = has_lake;
   const Setting& embedded = in.boolean(enabled, "QUEEN_S3_EMBEDDED", "Starts the S3 sink on this node.");
   const sink::SettingsContext context{out.api.node_id.value, cores, out.api.node_name,
                                       out.broker.memory.limit_bytes};
@@ -313,8 +314,12 @@ bool read_sink(Reader& in, unsigned cores, NodeSettings& out) {
     out.sink.reset();
   else if (!out.proxy && !out.sink->environment)
     in.warn(embedded, "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3");
-  if (enabled && has_directory && in.status()) check_lake_directory(in, out);
-  return !has_directory && was_valid && !in.status();
+  if (enabled && has_lake && in.status()) {
+    if (out.sink->environment->is_directory()) check_lake_directory(in, out);
+    if (out.cipher)
+      in.warn(in["QUEEN_LAKE_DIR"], "the lake holds the payloads of encrypted queues as plaintext");
+  }
+  return !has_lake && was_valid && !in.status();
 }
 
 void read_fault_injection(Reader& in, NodeSettings& out) {

@@ -1,4 +1,5 @@
 queen_add_module(s3
+  aws_defaults.cc
   client.cc
   digests.cc
   directory.cc

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "base/text.h"
 #include "config/reader.h"
+#include "s3/aws_defaults.h"
 #include "schema/registry.h"
 
 namespace queen::sink {
@@ -73,8 +74,17 @@ void parse_endpoint(Reader& in, const Setting& setting, std::string_view path_re
   endpoint = scheme + std::string(authority);
 }
 
+// Declares a text that is required, unless `member` already has a default.
+const Setting& read_required(Reader& in, std::string& member, const char* name, const char* help) {
+  Setting& setting = in.text(name, help, member);
+  if (member.empty()) in.require(setting);
+  member = setting.value;
+  return setting;
+}
+
 void read_endpoint(Reader& in, UnitSettings& unit) {
-  const Setting& setting = in.require(in.text("QUEEN_S3_ENDPOINT", "The URL of the object store."));
+  const Setting& setting =
+      read_required(in, unit.endpoint, "QUEEN_S3_ENDPOINT", "The URL of the object store.");
   parse_endpoint(in, setting, "set the path within the bucket with " + in.label("QUEEN_S3_PREFIX"),
                  unit.endpoint);
 }
@@ -97,12 +107,16 @@ void read_credentials(Reader& in, UnitSettings& unit) {
     in.fail("{} is set but QUEEN_S3_CREDENTIALS=chain does not use it: unset one of them", setting.name);
 }
 
+std::string_view without_outer_slashes(std::string_view path) {
+  while (path.starts_with('/')) path.remove_prefix(1);
+  while (path.ends_with('/')) path.remove_suffix(1);
+  return path;
+}
+
 void read_prefix(Reader& in, UnitSettings& unit) {
   const Setting& setting = in.text("QUEEN_S3_PREFIX", "The root of every key in the bucket.", unit.prefix);
   const std::string label = in.label(setting.name);
-  std::string_view prefix = setting.value;
-  while (prefix.starts_with('/')) prefix.remove_prefix(1);
-  while (prefix.ends_with('/')) prefix.remove_suffix(1);
+  const std::string_view prefix = without_outer_slashes(setting.value);
   if (prefix.empty()) in.reject(setting, "is empty: name at least one path segment");
   // The rest of a key has up to 473 of S3's 1,024 bytes. Stores that map keys to files limit each segment.
   constexpr std::size_t kPrefixBytesMax = 512, kSegmentBytesMax = 255;
@@ -120,13 +134,15 @@ void read_prefix(Reader& in, UnitSettings& unit) {
   unit.prefix = prefix;
 }
 
-// Returns the defaults of the sink. A tenant's document is never read with this.
-UnitSettings read_directory(Reader& in) {
+constexpr std::string_view kLakeScheme = "s3://";
+
+// Any scheme counts, so that gs://bucket is refused and does not become a directory.
+bool is_lake_url(const Setting& setting) {
+  return setting.value.find("://") != std::string::npos;
+}
+
+std::string resolve_lake_directory(Reader& in, const Setting& setting) {
   constexpr std::size_t kPathBytesMax = 512;
-  const Setting& setting = in.text(
-      "QUEEN_LAKE_DIR", "Mirrors every queue into Iceberg tables in this directory, on a single node.");
-  UnitSettings unit;
-  if (!setting.is_set()) return unit;
   std::error_code error;
   std::string path = std::filesystem::absolute(setting.value, error);
   if (!error) path = std::filesystem::weakly_canonical(path, error);
@@ -139,14 +155,95 @@ UnitSettings read_directory(Reader& in) {
     in.reject(setting,
               "is {}, which readers cannot open: use at most {} bytes of printable UTF-8 without ? # * [ \\",
               path, kPathBytesMax);
-  unit.bucket = path;
+  return path;
+}
+
+// Takes the bucket and the prefix from `s3://bucket[/prefix]`.
+void parse_lake_url(Reader& in, const Setting& setting, UnitSettings& unit) {
+  const bool is_s3 = lower_ascii(setting.value).starts_with(kLakeScheme);
+  const std::string path = is_s3 ? setting.value.substr(kLakeScheme.size()) : "";
+  const std::string bucket = path.substr(0, path.find('/'));
+  // The value is not quoted, because such a URL may contain a password.
+  if (bucket.empty() || !is_alphanumeric_or(bucket, ".-_") || path.find_first_of("@?") != path.npos)
+    return in.fail(
+        "--lake (QUEEN_LAKE_DIR) must be a directory or s3://BUCKET/PREFIX. For a store other than AWS, "
+        "put its URL into AWS_ENDPOINT_URL");
+
+  unit.bucket = bucket;
+  const std::string_view prefix = without_outer_slashes(std::string_view(path).substr(bucket.size()));
+  if (!prefix.empty()) unit.prefix = prefix;
+}
+
+// Completes the defaults for a bucket as the AWS tools would. QUEEN_S3_* settings that are given take the
+// place of what those find, so that the defaults that follow from them agree with them.
+void add_aws_defaults(Reader& in, UnitSettings& unit) {
+  const s3::AwsDefaults aws = s3::aws_defaults();
+  unit.region = in.other("QUEEN_S3_REGION");
+  if (unit.region.empty()) unit.region = aws.region;
+  const bool has_own_keys = !in.other("QUEEN_S3_ACCESS_KEY").empty();
+  unit.credentials = has_own_keys ? s3::CredentialSource::keys : s3::CredentialSource::chain;
+
+  const bool has_own_endpoint = !in.other("QUEEN_S3_ENDPOINT").empty();
+  if (!has_own_endpoint && !aws.endpoint.empty()) {
+    const Setting configured{.name = "AWS_ENDPOINT_URL[_S3] or the profile's endpoint_url",
+                             .value = aws.endpoint};
+    parse_endpoint(in, configured, "put the bucket and the prefix into --lake", unit.endpoint);
+  }
+  if (has_own_endpoint || !aws.endpoint.empty()) {
+    unit.path_style = true;
+    if (unit.region.empty()) unit.region = "us-east-1";  // the default of MinIO and most other stores
+    return;
+  }
+
+  if (unit.region.empty() || !is_alphanumeric_or(unit.region, "-"))
+    in.fail(
+        "--lake (QUEEN_LAKE_DIR) needs the region of the bucket {}, such as eu-west-1: set AWS_REGION, or "
+        "AWS_ENDPOINT_URL for a store other than AWS",
+        unit.bucket);
+  unit.endpoint = s3::aws_endpoint(unit.region);
+  unit.path_style = unit.bucket.find('.') != std::string::npos;  // AWS's certificate covers one label
+}
+
+// Returns the defaults of the sink. A tenant's document is never read with this.
+UnitSettings read_lake_defaults(Reader& in) {
+  const Setting& setting =
+      in.text("QUEEN_LAKE_DIR",
+              "Mirrors every queue into Iceberg tables in s3://BUCKET/PREFIX, with the AWS variables "
+              "and credentials, or on a single node in a directory.");
+  UnitSettings unit;
+  if (!setting.is_set()) return unit;
+
   unit.all_queues = true;
   unit.kind.format = lake::Format::parquet;
   unit.table = TableFormat::iceberg;
   unit.maintenance = true;
   unit.start = StartFrom::earliest;
-  unit.max_window_us = 5 * kSecondUs;
+
+  if (is_lake_url(setting)) {
+    parse_lake_url(in, setting, unit);
+    add_aws_defaults(in, unit);
+    unit.max_window_us = kMinuteUs;  // a bucket charges for each request
+  } else {
+    unit.bucket = resolve_lake_directory(in, setting);
+    unit.max_window_us = 5 * kSecondUs;
+  }
   return unit;
+}
+
+// Refuses a bucket or a prefix that contradicts the URL of the lake, unless a source of higher precedence
+// gives it, as `queenctl --prefix` does. Otherwise the lake would not be where the command line says.
+void check_lake_url(Reader& in, const UnitSettings& of_url, const UnitSettings& unit) {
+  const Setting& url = in["QUEEN_LAKE_DIR"];
+  if (!is_lake_url(url)) return;
+  const auto contradict = [&](const Setting& part) {
+    if (part.is_set() && part.origin >= url.origin)
+      in.reject(part, "contradicts --lake (QUEEN_LAKE_DIR) {}: unset one of them", url.value);
+  };
+
+  if (unit.bucket != of_url.bucket) contradict(in["QUEEN_S3_BUCKET"]);
+  const bool url_has_prefix =
+      without_outer_slashes(url.value).size() > kLakeScheme.size() + of_url.bucket.size();
+  if (url_has_prefix && unit.prefix != of_url.prefix) contradict(in["QUEEN_S3_PREFIX"]);
 }
 
 // Calls `kRead`, whose settings are errors for a directory.
@@ -161,8 +258,8 @@ void unless_directory(Reader& in, UnitSettings& unit) {
 
 void read_bucket(Reader& in, UnitSettings& unit) {
   read_endpoint(in, unit);
-  in.require(in.text(unit.region, "QUEEN_S3_REGION", "The region that requests are signed for."));
-  const Setting& bucket = in.require(in.text(unit.bucket, "QUEEN_S3_BUCKET", "The destination bucket."));
+  read_required(in, unit.region, "QUEEN_S3_REGION", "The region that requests are signed for.");
+  const Setting& bucket = read_required(in, unit.bucket, "QUEEN_S3_BUCKET", "The destination bucket.");
   if (unit.bucket.find_first_of("/ \t") != std::string::npos)
     in.reject(bucket, "is not a bucket name: set the path within the bucket with {}",
               in.label("QUEEN_S3_PREFIX"));
@@ -384,8 +481,10 @@ UnitSettings read_unit_settings(Reader& in, const QueueList& queues, UnitSetting
 }
 
 UnitSettings read_lake_location(Reader& in) {
-  UnitSettings unit = read_directory(in);
+  const UnitSettings defaults = read_lake_defaults(in);
+  UnitSettings unit = defaults;
   for (const auto read : {read_destination, read_align, read_sink_name}) read(in, unit);
+  check_lake_url(in, defaults, unit);
   return unit;
 }
 
@@ -439,7 +538,7 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
     if (!in.other(name).empty()) standalone.append(standalone.empty() ? "" : ", ").append(name);
   if (!standalone.empty()) in.warn({.name = standalone}, "ignored: the sink uses the broker's port and log");
   SinkSettings out;
-  const UnitSettings defaults = read_directory(in);
+  const UnitSettings defaults = read_lake_defaults(in);
   if (defaults.is_directory()) {
     out.node.discovery_interval_us = 250 * kMsUs;
     out.node.safe_guard_us = 0;
@@ -451,6 +550,7 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
     in.fail("{} is set but QUEEN_S3_QUEUES is not: QUEEN_S3_QUEUES turns the sink of the environment on",
             ignored.name);
   if (!has_queues) out.environment.reset();
+  if (out.environment) check_lake_url(in, defaults, *out.environment);
   out.node = read_node_settings(in, context, out.node);
   return out;
 }
