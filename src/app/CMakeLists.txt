@@ -5,7 +5,8 @@ queen_add_module(app
   node.cc
   process.cc
   security.cc
-  settings.cc)
+  settings.cc
+  start_log.cc)
 target_link_libraries(queen_app PUBLIC queen_advice queen_api queen_catalog queen_crypto queen_config queen_dashboard queen_kafka queen_ops queen_peer queen_proxy queen_sink)
 target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 

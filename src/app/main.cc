@@ -17,6 +17,7 @@
 #include "app/heap_trimmer.h"
 #include "app/node.h"
 #include "app/process.h"
+#include "app/start_log.h"
 #include "base/core_scrub.h"
 #include "base/crash_points.h"
 #include "base/text.h"
@@ -117,11 +118,23 @@ std::string check_port(const std::string& text) {
 bool is_common(const config::Setting& setting) {
   constexpr auto kCommon = std::to_array<std::string_view>(
       {"LOG_LEVEL", "QUEEN_RAFT_DISK_HIGH_PCT", "JWT_ENABLED", "JWT_SECRET", "QUEEN_TLS_CERT",
-       "QUEEN_TLS_KEY", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_EMBEDDED", "QUEEN_S3_QUEUES", "QUEEN_S3_ENDPOINT",
-       "QUEEN_S3_REGION", "QUEEN_S3_BUCKET", "QUEEN_S3_ACCESS_KEY", "QUEEN_S3_SECRET_KEY",
-       "QUEEN_S3_PATH_STYLE", "QUEEN_S3_FORMAT"});
+       "QUEEN_TLS_KEY", "QUEEN_ENCRYPTION_KEY", "QUEEN_RAFT_REPLICATOR", "QUEEN_RAFT_NODE_ID",
+       "QUEEN_RAFT_PEERS", "QUEEN_RAFT_TOKEN", "QUEEN_KAFKA_PORT", "QUEEN_KAFKA_ADVERTISED_ADDR"});
   return std::ranges::count(kCommon, setting.name) > 0;
 }
+
+constexpr std::string_view kExamples = R"(Examples:
+
+  # One node, with Kafka clients on port 9092 and every queue as an Iceberg table in a directory
+  queen --data-dir data/queen --kafka --lake data/lake
+
+  # The tables in a bucket. For a store other than AWS, such as MinIO, also set AWS_ENDPOINT_URL
+  AWS_REGION=eu-west-1 queen --data-dir data/queen --lake s3://my-bucket/queen
+
+  # The first of three nodes of a cluster. The others differ in QUEEN_RAFT_NODE_ID and --bind
+  QUEEN_RAFT_REPLICATOR=raft QUEEN_RAFT_NODE_ID=1 QUEEN_RAFT_TOKEN_FILE=cluster.token \
+    QUEEN_RAFT_PEERS=1=a:7400/a:6632,2=b:7400/b:6632,3=c:7400/c:6632 queen --data-dir data/queen --bind a
+)";
 
 // The environment is part of a core dump, and of /proc/PID/environ.
 void erase_keys_from_environment() {
@@ -131,52 +144,23 @@ void erase_keys_from_environment() {
   }
 }
 
-void log_settings(config::Reader& in, const NodeSettings& settings, Logger& boot) {
-  boot.info("queen", {{"version", kVersion}, {"pid", getpid()}});
-  for (const auto& warning : in.warnings()) {
-    boot.warn("setting", {{"name", warning.name}, {"value", warning.value}, {"reason", warning.text}});
-  }
-  for (const config::Section& section : config::sections_of(in, &config::Setting::used)) {
-    std::string line;
-    for (const auto& setting : section.settings) line += fmt::format(" {}={}", setting.name, setting.value);
-    boot.info("settings", {{"section", section.heading}, {"values", trim(line)}});
-  }
-  boot.info("config: security", {{"encryption_key", in["QUEEN_ENCRYPTION_KEY"].value},
-                                 {"jwt", settings.security.jwt.has_value()},
-                                 {"tls", settings.http.tls.has_value()},
-                                 {"tenancy_header", settings.api.tenancy_header}});
-  if (settings.cipher) {
-    boot.with_target("encryption")
-        .info("encryption service initialized", {{"key_id", settings.cipher->current_key_id()},
-                                                 {"old_keys", settings.cipher->key_ids().size() - 1}});
-  }
-}
-
 // Divides the descriptor limit between log files and connections.
-void set_up_descriptors(NodeSettings& settings, Logger& boot) {
-  const DescriptorLimit limit = raise_descriptor_limit();
-  boot.info("descriptors", {{"soft", limit.before}, {"raised_to", limit.now}});
+void set_up_descriptors(NodeSettings& settings) {
+  const std::uint64_t limit = raise_descriptor_limit();
   // Shrink the cache under a low limit. Budget twice its size: files awaiting fsync also stay open.
   auto& fd_cache = settings.broker.logs.fd_cache;
   const std::uint64_t groups = settings.groups.open_max;
-  fd_cache =
-      std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8 / groups, 8)));
+  fd_cache = std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit / 8 / groups, 8)));
   const std::uint64_t for_files =
       groups * 2 * fd_cache + kReservedDescriptors + (groups - 1) * kGroupDescriptors;
-  settings.http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
-  settings.descriptors_max = limit.now;
+  settings.http.connections_max = limit > for_files + 16 ? limit - for_files : 16;
+  settings.descriptors_max = limit;
 }
 
-void set_up_memory(NodeSettings& settings, Logger& boot) {
+void set_up_memory(NodeSettings& settings) {
   fit_heap_to_limit(settings.broker.memory.limit_bytes);
   if (settings.kafka) keep_large_buffers(settings.broker.memory.limit_bytes);
   settings.broker.memory.used_bytes = resident_anonymous_bytes;
-  boot.info("memory", {{"limit_bytes", settings.broker.memory.limit_bytes},
-                       {"dedup_bytes", settings.broker.dedup.bytes_max},
-                       {"admission_bytes", settings.broker.admit_bytes_max},
-                       {"body_bytes", settings.http.body_budget_bytes},
-                       {"response_bytes", settings.broker.responses->bytes_max()},
-                       {"ephemeral_bytes", settings.api.ephemeral.node_bytes_max}});
 }
 
 int refuse_settings(const Options& options, const std::string& text, int status = kExitStartupError) {
@@ -213,10 +197,10 @@ int run(const Options& options) {
 
   const auto log_sink = make_stdout_log(settings->log_level, settings->log_json);
   Logger boot(*log_sink, "boot");
+  set_up_descriptors(*settings);
   log_settings(*in, *settings, boot);
   in.reset();  // overwrites its copies of the secrets
-  set_up_descriptors(*settings, boot);
-  set_up_memory(*settings, boot);
+  set_up_memory(*settings);
   settings->broker.logs.maps_limit = map_limit();
   settings->broker.logs.pause = [](std::int64_t us) {
     std::this_thread::sleep_for(std::chrono::microseconds(us));
@@ -243,7 +227,10 @@ int run(const Options& options) {
 // NOLINTNEXTLINE(bugprone-exception-escape): an unexpected exception should abort with a core dump
 int main(int argc, char** argv) {
   using namespace queen;
-  CLI::App cli{"queen: a durable message broker over HTTP, with an exactly-once S3 sink", "queen"};
+  CLI::App cli{
+      "queen: a durable message broker for HTTP and Kafka clients, on one node or as a cluster, that mirrors "
+      "its queues into Iceberg tables",
+      "queen"};
   config::Reader defaults;
   ignore(app::read_settings(defaults, {}), "only the declarations are needed");
   app::Options options;
@@ -254,7 +241,11 @@ int main(int argc, char** argv) {
   cli.add_flag("--check-config", options.check_only,
                "Check the settings, print their effective values without secrets, and exit.");
   app::add_override(cli, options, "--data-dir", defaults["QUEEN_RAFT_DIR"])->type_name("DIR");
-  app::add_override(cli, options, "--lake", defaults["QUEEN_LAKE_DIR"])->type_name("DIR");
+  app::add_override(cli, options, "--lake", defaults["QUEEN_LAKE_DIR"])->type_name("DIR|URL");
+  cli.add_flag_callback(
+         "--kafka", [&options] { options.flags["QUEEN_KAFKA_EMBEDDED"] = "true"; },
+         "Also serves the Kafka protocol, on QUEEN_KAFKA_PORT. Overrides QUEEN_KAFKA_EMBEDDED.")
+      ->disable_flag_override();
   app::add_override(cli, options, "--port", defaults["PORT"])->type_name("PORT")->check(app::check_port);
   app::add_override(cli, options, "--bind", defaults["QUEEN_BIND_ADDR"])->type_name("ADDRESS");
   // CLI11 would reflow the settings if they were its footer, so they are printed here.
@@ -265,8 +256,9 @@ int main(int argc, char** argv) {
   cli.set_version_flag("--version", fmt::format("queen {}", app::kVersion), "Print the version.");
   CLI11_PARSE(cli, argc, argv);
   if (*help || *help_all) {
-    fmt::print("{}\n{}", cli.help(),
-               config::as_help(config::sections_of(defaults, *help_all ? nullptr : app::is_common)));
+    fmt::print("{}\n{}\n{}", cli.help(),
+               config::as_help(config::sections_of(defaults, *help_all ? nullptr : app::is_common)),
+               app::kExamples);
     return 0;
   }
   if (*markdown) {

@@ -6,6 +6,7 @@
 
 #include "advice/routes.h"
 #include "app/boot_remedy.h"
+#include "app/start_log.h"
 #include "base/async/pool.h"
 #include "base/metrics_page.h"
 #include "base/mutex.h"
@@ -58,16 +59,6 @@ void warn_of_missing_key(const broker::Replicas& replicas, const crypto::Payload
     if (const auto error = broker::EncryptionKeys(cipher, one->queries().state()).missing())
       return log.warn("encryption_key_missing", {{"reason", error->error}});
   }
-}
-
-// Returns a shell command that opens DuckDB on the node's catalog.
-std::string duckdb_command(const NodeSettings& settings, int port) {
-  std::string host = settings.http.bind_address;
-  if (host == "0.0.0.0" || host == "::") host = "localhost";
-  if (host.find(':') != host.npos && !host.starts_with('[')) host = "[" + host + "]";
-  return fmt::format("duckdb -cmd \"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{}://{}:{}/iceberg', {})\"",
-                     settings.http.tls ? "https" : "http", host, port,
-                     settings.security.jwt ? "TOKEN '$QUEEN_TOKEN'" : "AUTHORIZATION_TYPE 'none'");
 }
 
 }  // namespace
@@ -333,7 +324,6 @@ void Node::serve_kafka() {
                               Executor* own) { return kafka_.service->attach(group, replica, *own); },
                        "queen-groups");
   kafka_.ready = true;
-  log.info("listening", {{"port", kafka_.server->port()}});
 }
 
 std::string Node::connection_metrics() const {
@@ -425,13 +415,7 @@ void Node::serve() {
   api_->serve_relayed(
       {*broker_routes_, serves_broker_routes() ? server_.get() : nullptr, proxy_ ? &listener : nullptr});
   warn_of_missing_key(brokers_.replicas(), settings_.cipher.get(), boot_);
-  boot_.info("ready", {{"address", settings_.http.bind_address},
-                       {"port", server_->port()},
-                       {"directory", settings_.broker.directory}});
-  // Not a field, whose quotes would be escaped.
-  if (lake_lock_ && serves_broker_routes() &&
-      settings_.sink->environment->table == sink::TableFormat::iceberg)
-    boot_.info("query the tables lake.queen.QUEUE with: " + duckdb_command(settings_, server_->port()));
+  log_addresses(settings_, server_->port(), serves_broker_routes(), boot_);
 }
 
 void Node::stop() {

@@ -41,14 +41,12 @@ std::int64_t micros(const timeval& time) {
 
 }  // namespace
 
-DescriptorLimit raise_descriptor_limit() {
+std::uint64_t raise_descriptor_limit() {
+  constexpr std::uint64_t kUsualLimit = 1024;
   rlimit limit{};
-  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return {};
-  DescriptorLimit out{limit.rlim_cur, limit.rlim_cur};
-  limit.rlim_cur = limit.rlim_max;
-  setrlimit(RLIMIT_NOFILE, &limit);
-  if (getrlimit(RLIMIT_NOFILE, &limit) == 0) out.now = limit.rlim_cur;
-  return out;
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return kUsualLimit;
+  const rlimit raised{.rlim_cur = limit.rlim_max, .rlim_max = limit.rlim_max};
+  return setrlimit(RLIMIT_NOFILE, &raised) == 0 ? raised.rlim_cur : limit.rlim_cur;
 }
 
 std::optional<std::string> DescriptorMonitor::warning() {

@@ -11,11 +11,8 @@
 
 namespace queen::app {
 
-// Soft limits before and after raise_descriptor_limit(), which raises them to the hard limit.
-struct DescriptorLimit {
-  std::uint64_t before = 0, now = 1024;
-};
-DescriptorLimit raise_descriptor_limit();
+// Raises the soft limit on open files to the hard one, and returns the limit that then applies.
+std::uint64_t raise_descriptor_limit();
 
 // Thread-safe. The count is cached for five seconds.
 class DescriptorMonitor {

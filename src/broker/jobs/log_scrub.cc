@@ -25,6 +25,7 @@ Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Log
       // Records are read whole, so a step may exceed its budget; wait longer to keep the rate.
       next_us += static_cast<std::int64_t>(std::max(step.bytes, step_bytes) * kSecondUs / bytes_per_second);
     }
+    if (files == 0) continue;
     log.info(
         "log_scrub_round",
         {{"files", files}, {"bytes", bytes}, {"seconds", (job.clock().mono_us() - began_us) / kSecondUs}});

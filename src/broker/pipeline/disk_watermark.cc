@@ -107,7 +107,7 @@ void DiskReserve::restore(const disk::VolumeUse& usage) {
     return;
   }
   held_ = true;
-  log_.info("reserve_created", {{"bytes", bytes_}});
+  log_.debug("reserve_created", {{"bytes", bytes_}});
 }
 
 Status DiskReserve::make() {

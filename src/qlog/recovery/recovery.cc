@@ -229,12 +229,12 @@ class Recovery {
     report.logs = images.size();
     for (const auto& image : images) report.files += image.files.size();
     report.bytes_scanned = progress_.bytes();
-    shared_->log.info("qlog_recovered", {{"last_index", report.last_index},
-                                         {"to_replay", report.entries_to_replay},
-                                         {"truncated", report.entries_truncated},
-                                         {"logs", report.logs},
-                                         {"files", report.files},
-                                         {"bytes", report.bytes_scanned}});
+    shared_->log.debug("qlog_recovered", {{"last_index", report.last_index},
+                                          {"to_replay", report.entries_to_replay},
+                                          {"truncated", report.entries_truncated},
+                                          {"logs", report.logs},
+                                          {"files", report.files},
+                                          {"bytes", report.bytes_scanned}});
   }
 
   Status prepare_root(const Directory& directory) {
