@@ -17,8 +17,9 @@ inline std::string_view remedy_for_warning(std::string_view code) {
        "copy, a damaged message stops its partition: give it up with queenctl partition skip, or restore "
        "all nodes from a backup."},
       {"descriptors", "Raise the limit on open files (LimitNOFILE or ulimit -n) and restart the node."},
-      {"retention_hold", "Repair the sink (queenctl s3 status), or clear retentionSinkHold of its queues."},
-      {"sink", "queenctl s3 status shows the error. Check that the cluster has a leader and accepts writes."},
+      {"retention_hold", "Repair the sink (queenctl lake status), or clear retentionSinkHold of its queues."},
+      {"sink",
+       "queenctl lake status shows the error. Check that the cluster has a leader and accepts writes."},
       {"encryption_key", "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS and restart the node."},
       {"jwks", "Check that the node can reach JWT_JWKS_URL and QUEEN_OIDC_ISSUER."},
       {"timers_held",

@@ -12,7 +12,7 @@ void advise_on_mirror(const MirrorFacts& queue, AdviceList& out) {
                                  ? fmt::format("Check the bucket and the log of node {}.", *queue.owner_node)
                                  : "No node owns the queue. Check the bucket and the logs of all nodes.";
   const auto add = [&](Rule rule, Severity severity, std::string title, std::optional<std::string> error) {
-    out.add({rule, severity, subject, std::move(title), remedy, "queenctl s3 status", std::move(error)});
+    out.add({rule, severity, subject, std::move(title), remedy, "queenctl lake status", std::move(error)});
   };
   if (!queue.healthy) {
     add(Rule::lake_behind, Severity::failure,
@@ -38,7 +38,7 @@ void advise_on_loss(const MirrorFacts& queue, std::string_view sink, AdviceList&
                "They were removed before they were copied, or given up with lake continue; queenctl lake "
                "verify checks the lake. Set the queue's retentionSinkHold to {}, then acknowledge the loss.",
                sink),
-           queenctl("s3 ack-loss", {queue.name})});
+           queenctl("lake ack-loss", {queue.name})});
 }
 
 void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
@@ -49,7 +49,7 @@ void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
            "QUEEN_S3_START=new copies new queues "
            "from their first record. A new lake with QUEEN_S3_START=earliest copies those that the log has "
            "and that are not compacted; otherwise acknowledge them.",
-           queenctl("s3 ack-loss", {queue.name})});
+           queenctl("lake ack-loss", {queue.name})});
 }
 
 }  // namespace
@@ -60,10 +60,10 @@ void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
              fmt::format("The bucket {} is unreachable", lake.bucket.name),
              "Check its endpoint and credentials. queenctl doctor tests them if it has the node's QUEEN_S3_* "
              "variables.",
-             "queenctl s3 status", lake.bucket.error});
+             "queenctl lake status", lake.bucket.error});
   } else if (lake.error) {
     out.add({Rule::lake_unavailable, Severity::failure, Subject(), "The sink is not running",
-             "Correct its settings, or what the error names.", "queenctl s3 status", lake.error});
+             "Correct its settings, or what the error names.", "queenctl lake status", lake.error});
   }
   for (const MirrorFacts& queue : lake.queues) {
     advise_on_mirror(queue, out);

@@ -262,7 +262,7 @@ void advise_on_compaction(const QueueFacts& queue, AdviceList& out) {
       out.add({Rule::compaction_held, Severity::warning, Subject{name}, title("sink " + sink, *age_us),
                "The topic grows until the sink has caught up. Repair the sink, or retire it if it is no "
                "longer used.",
-               "queenctl s3 status"});
+               "queenctl lake status"});
 }
 
 // A queue that is mirrored or compacted, or whose messages expire, may be meant to be read without a group.

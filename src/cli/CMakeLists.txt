@@ -39,6 +39,7 @@ queen_add_module(cli
   lake/restore/target.cc
   lake/restore/target_log.cc
   lake/show.cc
+  lake/sink.cc
   lake/table/check.cc
   lake/table/files.cc
   lake/table/gc.cc
@@ -75,7 +76,6 @@ queen_add_module(cli_commands
   commands/push/pusher.cc
   commands/push/record.cc
   commands/queue.cc
-  commands/s3.cc
   commands/search.cc
   commands/seek.cc
   commands/status.cc

@@ -106,8 +106,9 @@ Candidates candidates_of(const Typed& typed, const std::string& current) {
   }
   if (typed.command != nullptr && typed.group->name == "config" && !typed.command->options.empty())
     return context_names();
-  typed.each_next([&](std::string_view name, std::string_view summary, const Typed&) {
-    found.emplace_back(name, summary);
+  typed.each_next([&](std::string_view name, std::string_view summary, const Typed& next) {
+    const bool is_hidden_group = next.command == nullptr && next.group->hidden;
+    if (!is_hidden_group) found.emplace_back(name, summary);
   });
   return found;
 }

@@ -15,7 +15,7 @@ This page is the output of `queenctl docs`. For an introduction, see [Using quee
 
 ## Exit status
 
-| Status | Commands that call a server | `data`, `lake`, `verify-backup`, `restore` |
+| Status | Commands that call a server | `data`, `verify-backup`, `restore`, and the `lake` commands that take `--lake` |
 |---|---|---|
 | 0 | Success | The data is intact |
 | 1 | Bad usage or input; the server rejected the request; `doctor` found a failure | Damage was found |
@@ -87,6 +87,7 @@ std::string command_section(const Group& group, const Command& command) {
 Outcome print_reference(Invocation& in) {
   std::string page = fmt::format("{}\n{}", kReferenceIntroduction, options_table(global_options()));
   for (const Group& group : command_tree()) {
+    if (group.hidden) continue;
     if (!group.name.empty()) page += fmt::format("\n## queenctl {}\n\n{}.\n", group.name, group.summary);
     for (const Command& command : group.commands) page += command_section(group, command);
   }

@@ -22,9 +22,7 @@ Group lag_commands();  // lag, replay; in cg.cc
 Group messages_commands();
 Group dlq_commands();  // in messages.cc
 Group kv_commands();
-Group s3_commands();
 Group lake_commands();
-Group with_lake_maintenance(Group group);
 Group data_commands();
 Group backup_commands();  // backup, verify-backup, restore
 Group access_commands();
@@ -45,6 +43,10 @@ Group with_partition_controls(Group group);
 Group with_cg_controls(Group group);
 
 Command search_command();  // of `messages`
+
+// Parts of `lake`, in lake/sink.cc and lake/maintenance.cc.
+std::vector<Command> lake_sink_commands();
+std::vector<Command> lake_maintenance_commands();
 
 inline constexpr Option kQueueArgument{"QUEUE", Type::text, "The queue"};
 inline constexpr Option kPartitionArgument{"PARTITION", Type::text, "The partition"};

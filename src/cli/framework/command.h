@@ -63,6 +63,7 @@ struct Group {
   std::string_view summary = {};
   std::vector<Command> commands = {};
   Exit usage_error = Exit::user;
+  bool hidden = false;  // left out of --help, completion and the reference page
 };
 
 // The options that every command accepts.

@@ -21,6 +21,7 @@ constexpr std::string_view kLakeDetails =
     "Options override the sink's QUEEN_S3_* variables. The secret key is read only from QUEEN_S3_SECRET_KEY "
     "or\n"
     "the file that QUEEN_S3_SECRET_KEY_FILE names. SSL_CERT_FILE names the CA certificates.\n"
+    "With --lake s3://BUCKET/PREFIX, the AWS variables and profile supply what those leave unset.\n"
     "Exit status: 0 success, 1 the lake is inconsistent, 2 usage error or unreadable bucket or broker.";
 
 constexpr std::string_view kLakeRestoreDetails =
@@ -197,47 +198,53 @@ Command lake_gc_command() {
           .details = kLakeDetails};
 }
 
+// These read the lake itself, and work while the broker is stopped.
+std::vector<Command> lake_file_commands() {
+  return {
+      {.name = "verify",
+       .summary = "Check for missing, duplicate and unexpected records, and check the Iceberg table",
+       .options = lake_options(
+           {{"--url", Type::text,
+             "Also compare with the log of the broker at http(s)://host[:port], using QUEEN_TOKEN"},
+            {"--from", Type::text, "Only objects that may have a record at or after this time (ISO, UTC)"},
+            {"--sink", Type::text, "The name of the sink (QUEEN_S3_SINK, else default)"},
+            {"--align", Type::text,
+             "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any"},
+            {"--json", Type::flag, "One JSON document instead of text"}}),
+       .examples = {"queenctl lake verify orders --url http://localhost:6632"},
+       .run = with_lake(run_lake_verify),
+       .details = kLakeDetails},
+      {.name = "ls",
+       .summary = "List windows, one line each",
+       .options = lake_options(
+           {{"--from", Type::text, "Only windows that cover a time at or after this one (ISO, UTC)"},
+            {"--to", Type::text, "Only windows that cover a time before this one (ISO, UTC)"},
+            {"--json", Type::flag, "One JSON object per line"}}),
+       .examples = {"queenctl lake ls orders --from 2026-11-07"},
+       .run = with_lake(run_lake_show),
+       .details = kLakeDetails},
+      {.name = "cat",
+       .summary = "Print records as JSON lines, whatever the format of the objects",
+       .options = lake_options(
+           {{"--from", Type::text, "Only records with a timestamp at or after this time (ISO, UTC)"},
+            {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
+            {"--partition", Type::text, "Only records of this partition"}}),
+       .examples = {"queenctl lake cat orders --partition cust-7"},
+       .run = with_lake(run_lake_show),
+       .details = kLakeDetails},
+      lake_restore_command(),
+      lake_gc_command()};
+}
+
 }  // namespace
 
 Group lake_commands() {
-  return {.name = "lake",
-          .summary = "Inspect, maintain and restore a queue's objects in a bucket",
-          .commands =
-              {{.name = "verify",
-                .summary = "Check for missing, duplicate and unexpected records, and check the Iceberg table",
-                .options = lake_options(
-                    {{"--url", Type::text,
-                      "Also compare with the log of the broker at http(s)://host[:port], using QUEEN_TOKEN"},
-                     {"--from", Type::text,
-                      "Only objects that may have a record at or after this time (ISO, UTC)"},
-                     {"--sink", Type::text, "The name of the sink (QUEEN_S3_SINK, else default)"},
-                     {"--align", Type::text,
-                      "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any"},
-                     {"--json", Type::flag, "One JSON document instead of text"}}),
-                .examples = {"queenctl lake verify orders --url http://localhost:6632"},
-                .run = with_lake(run_lake_verify),
-                .details = kLakeDetails},
-               {.name = "ls",
-                .summary = "List windows, one line each",
-                .options = lake_options(
-                    {{"--from", Type::text, "Only windows that cover a time at or after this one (ISO, UTC)"},
-                     {"--to", Type::text, "Only windows that cover a time before this one (ISO, UTC)"},
-                     {"--json", Type::flag, "One JSON object per line"}}),
-                .examples = {"queenctl lake ls orders --from 2026-11-07"},
-                .run = with_lake(run_lake_show),
-                .details = kLakeDetails},
-               {.name = "cat",
-                .summary = "Print records as JSON lines, whatever the format of the objects",
-                .options = lake_options(
-                    {{"--from", Type::text, "Only records with a timestamp at or after this time (ISO, UTC)"},
-                     {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
-                     {"--partition", Type::text, "Only records of this partition"}}),
-                .examples = {"queenctl lake cat orders --partition cust-7"},
-                .run = with_lake(run_lake_show),
-                .details = kLakeDetails},
-               lake_restore_command(),
-               lake_gc_command()},
-          .usage_error = Exit::unusable};
+  Group group{.name = "lake",
+              .summary = "Inspect, maintain and restore the lake, and manage typed columns",
+              .usage_error = Exit::unusable};
+  for (const auto& commands : {lake_sink_commands(), lake_file_commands(), lake_maintenance_commands()})
+    group.commands.insert(group.commands.end(), commands.begin(), commands.end());
+  return group;
 }
 
 }  // namespace queen::cli

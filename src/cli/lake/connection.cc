@@ -9,7 +9,7 @@ namespace queen::cli {
 
 std::vector<Option> bucket_options() {
   return {
-      {"--lake", Type::text, "The directory of queen --lake, in place of a bucket (QUEEN_LAKE_DIR)"},
+      {"--lake", Type::text, "A directory or s3://BUCKET/PREFIX, as for queen --lake (QUEEN_LAKE_DIR)"},
       {"--endpoint", Type::text, "http(s)://host[:port] of the store (QUEEN_S3_ENDPOINT)"},
       {"--region", Type::text, "The region that requests are signed for (QUEEN_S3_REGION)"},
       {"--bucket", Type::text, "The bucket (QUEEN_S3_BUCKET)"},

@@ -76,14 +76,14 @@ def test_the_sink_and_what_it_stored(make_broker, bucket):
     ctl = Ctl(broker.url(""), **settings)
     ctl("push", "q", "-d", '{"total":12.50}')
     broker.wait_sink("q", lambda row: row["k"] >= 1 and row["state"] == "filling")
-    ctl("s3", "add-column", "q", "total", "/total", "decimal(12,2)")
-    ctl("s3", "add-column", "q", "id", "/id", "long")
-    ctl("s3", "add-column", "q", "at", "/at", "timestamp", "--unit", "ms")
-    ctl("s3", "alter-column", "q", "total", "--name", "sum", "--type", "decimal(18,2)")
-    ctl("s3", "drop-column", "q", "id")
-    assert ctl.table("s3", "columns", "q")[1:] == [["sum", "/total", "decimal(18,2)", "-"], ["at", "/at", "timestamp", "ms"]]
-    assert wait_until(lambda: ctl("s3", "status", "-o", "table", status=None), lambda done: done.returncode == 0).stdout.split("\n")[1].startswith("q ")
-    assert ctl.json("s3", "windows", "q")["windows"][-1]["records"] == 1
+    ctl("lake", "add-column", "q", "total", "/total", "decimal(12,2)")
+    ctl("lake", "add-column", "q", "id", "/id", "long")
+    ctl("lake", "add-column", "q", "at", "/at", "timestamp", "--unit", "ms")
+    ctl("lake", "alter-column", "q", "total", "--name", "sum", "--type", "decimal(18,2)")
+    ctl("lake", "drop-column", "q", "id")
+    assert ctl.table("lake", "columns", "q")[1:] == [["sum", "/total", "decimal(18,2)", "-"], ["at", "/at", "timestamp", "ms"]]
+    assert wait_until(lambda: ctl("lake", "status", "-o", "table", status=None), lambda done: done.returncode == 0).stdout.split("\n")[1].startswith("q ")
+    assert ctl.json("lake", "windows", "q")["windows"][-1]["records"] == 1
     assert results(findings(ctl, status=None), "bucket LIST", "bucket PUT", "bucket GET") == ["ok"] * 3
     assert not [key for key in bucket.keys() if "doctor" in key]
     assert broker.terminate() == 0
@@ -97,8 +97,8 @@ def test_the_sink_and_what_it_stored(make_broker, bucket):
 def test_doctor_reports_a_sink_without_its_bucket(make_broker, bucket):
     settings = bucket.settings("q", QUEEN_S3_BUCKET="missing")
     ctl = Ctl(make_broker(**settings).start().url(""), **settings)
-    wait_until(lambda: "NoSuchBucket" in ctl("s3", "status", status=None).stderr, interval=0.2)
-    ctl("s3", "status", status=2)
+    wait_until(lambda: "NoSuchBucket" in ctl("lake", "status", status=None).stderr, interval=0.2)
+    ctl("lake", "status", status=2)
     report = findings(ctl, status=1)
     assert results(report, "lake_unavailable", "bucket LIST") == ["failure"] * 2 and "Create the bucket" in report["bucket LIST"]["remedy"]
     ctl.env["QUEEN_S3_SECRET_KEY"] = "wrong"
@@ -121,7 +121,7 @@ def test_doctor_names_a_missing_permission(node):
 
 
 def test_doctor_on_a_single_node(ctl, node):
-    ctl("s3", "status", status=4)
+    ctl("lake", "status", status=4)
     report = findings(ctl)
     assert results(report, "node", "version", "authentication", "tls", "bucket") == ["ok"] * 4 + ["skipped"]
     shown = ctl.on_terminal("doctor", "--server", f"http://0.0.0.0:{node.port}")  # reaches loopback, but is not named so

@@ -223,7 +223,7 @@ def test_the_latest_state_of_debeziums_changes_equals_the_table(make_broker, buc
 
     def add_column(name: str, kind: str) -> None:
         columns.append(name)
-        queenctl("s3", "add-column", CHANGES, name, f"/after/{name}", kind, "--server", broker.url(""))
+        queenctl("lake", "add-column", CHANGES, name, f"/after/{name}", kind, "--server", broker.url(""))
 
     def wait_equal() -> None:
         select = f"SELECT {', '.join(columns)} FROM"

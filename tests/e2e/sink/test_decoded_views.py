@@ -84,7 +84,7 @@ def test_queenctl_waits_for_a_new_schema(make_broker, bucket, registry):
     push(node, registry.json_schema("json", {"title": "Order", "type": "object"}).encode(BOB))
     assert "bob" in ctl("messages", "search", "orders", "--field", "/total=5", "-o", "table").stdout
     push(node, registry.avro("cities", record("Place", city="string")).encode({"city": "Oslo"}))
-    assert [column["name"] for column in ctl.json("s3", "suggest-columns", "orders")["suggested"]] == ["city", "name", "total"]
+    assert [column["name"] for column in ctl.json("lake", "suggest-columns", "orders")["suggested"]] == ["city", "name", "total"]
     assert ctl.lines("tail", "orders", "--payloads") == [ADA, BOB, {"city": "Oslo"}]
 
 
@@ -95,7 +95,7 @@ def test_queenctl_reports_a_schema_that_never_arrives(make_broker, bucket, regis
     push(node, UNKNOWN_ID, UNKNOWN_ID)
     assert shown(ctl.lines("tail", "orders")) == ["unknown_schema"] * 2
     assert "2 values could not be decoded" in ctl.error("messages", "search", "orders", "--field", "/total", status=2)
-    assert "has not supplied 1" in ctl.error("s3", "suggest-columns", "orders", "--apply", status=2)
+    assert "has not supplied 1" in ctl.error("lake", "suggest-columns", "orders", "--apply", status=2)
 
 
 @pytest.mark.full
@@ -147,22 +147,22 @@ def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, 
     value = registry.avro("orders", record("Order", name="string", price=money)).encode({"name": "ada", "price": price})
     items = [{"queue": "orders", "payloadBase64": b64(value)},
              {"queue": "orders", "payload": {"ts": "2026-03-29T01:30:00Z", "address": {"zip-code": 150}, "tags": ["a"], "id": 7}}]
-    ctl("s3", "suggest-columns", "orders", status=4)
-    assert "does not mirror" in ctl.error("s3", "suggest-columns", "other")
-    ctl("s3", "add-column", "orders", "id", "/id", "string")
-    ctl("s3", "alter-column", "orders", "id", "--name", "Name")
+    ctl("lake", "suggest-columns", "orders", status=4)
+    assert "does not mirror" in ctl.error("lake", "suggest-columns", "other")
+    ctl("lake", "add-column", "orders", "id", "/id", "string")
+    ctl("lake", "alter-column", "orders", "id", "--name", "Name")
     node.push(items)
     wait_committed(node, "orders", 2)
 
     suggested = [["name_2", "/name", "string"], ["price", "/price", "decimal(9,2)"], ["ts_2", "/ts", "timestamp"], ["address_zip_code", "/address/zip-code", "long"]]
-    assert [row[:3] for row in ctl.table("s3", "suggest-columns", "orders")[1:]] == suggested
-    assert [row[:3] for row in ctl.table("s3", "suggest-columns", "orders", "--apply")[1:]] == [["Name", "/id", "string"], *suggested]
-    ctl("s3", "suggest-columns", "orders", "--apply", status=4)
+    assert [row[:3] for row in ctl.table("lake", "suggest-columns", "orders")[1:]] == suggested
+    assert [row[:3] for row in ctl.table("lake", "suggest-columns", "orders", "--apply")[1:]] == [["Name", "/id", "string"], *suggested]
+    ctl("lake", "suggest-columns", "orders", "--apply", status=4)
     node.push(items)
     wait_committed(node, "orders", 4)
     rows = DuckDb(node.url(""), node.settings).rows("orders", ["offset", "name_2", "price", "address_zip_code"])
     assert rows[2:] == [(2, "ada", price, None), (3, None, None, 150)]
-    assert not any(ctl.json("s3", "columns", "orders")["misfits"].values())
+    assert not any(ctl.json("lake", "columns", "orders")["misfits"].values())
 
 
 @pytest.mark.sample(1)

@@ -474,7 +474,7 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
     assert broker.terminate() == 0
     wait_row(broker.start(), k=2, state="filling")
     assert_reported()
-    assert Ctl(broker.url("")).json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "recordsSkipped": 0, "lossUnknown": True}
+    assert Ctl(broker.url("")).json("lake", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "recordsSkipped": 0, "lossUnknown": True}
     wait_until(lambda: sink_status(broker)["ok"])
 
 
@@ -492,7 +492,7 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
 
     def assert_reported(lost: int) -> None:
         wait_until(lambda: (broker.sink_row("q") or {}).get("recordsLost", 0), lambda found: found == lost, seconds=20)
-        assert sum(row["recordsLost"] for row in queenctl.json("s3", "status")["queues"]) == lost
+        assert sum(row["recordsLost"] for row in queenctl.json("lake", "status")["queues"]) == lost
         findings = json.dumps(queenctl.json("doctor", status=1 if lost else 0))
         assert (f"lacks {lost} record" in findings) == (lost > 0)
         gauges = re.findall(r'^queen_s3_unacknowledged_lost_records{queue="q"} (\d+)$', broker.get("/metrics/prometheus").text, re.M)
@@ -503,9 +503,9 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
     broker.kill9()
     wait_row(broker.start(), k=2)
     assert_reported(7)
-    assert queenctl.json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 7, "recordsSkipped": 0, "lossUnknown": False}
+    assert queenctl.json("lake", "ack-loss", "q") == {"queue": "q", "recordsLost": 7, "recordsSkipped": 0, "lossUnknown": False}
     assert_reported(0)
-    assert queenctl.json("s3", "ack-loss", "q")["recordsLost"] == 0
+    assert queenctl.json("lake", "ack-loss", "q")["recordsLost"] == 0
 
     lose(2)
     wait_row(broker, k=3)
@@ -514,7 +514,7 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
     broker.kill9()
     broker.start()
     assert_reported(2)
-    assert queenctl.table("s3", "ack-loss", "q")[1][:2] == ["q", "2"]
+    assert queenctl.table("lake", "ack-loss", "q")[1][:2] == ["q", "2"]
     assert_reported(0)
 
 

@@ -37,10 +37,10 @@ def test_they_are_shown_with_the_remedy_until_they_are_acknowledged(late_sink):
     late_sink.start()
     assert wait_until(lambda: skipped(late_sink)) == [800]
     [advice] = [one for one in late_sink.get("/api/v1/advice").json()["advice"] if one["rule"] == "lake_skipped"]
-    for text in (str(advice), shown("s3", "status"), shown("doctor")):
-        assert all(part in text for part in ("800", "QUEEN_S3_START=new", "s3 ack-loss")), text
+    for text in (str(advice), shown("lake", "status"), shown("doctor")):
+        assert all(part in text for part in ("800", "QUEEN_S3_START=new", "lake ack-loss")), text
 
-    assert "800" in shown("s3", "ack-loss", "orders")
+    assert "800" in shown("lake", "ack-loss", "orders")
     assert skipped(late_sink) == [0] and "lake_skipped" not in late_sink.get("/api/v1/advice").text
 
 

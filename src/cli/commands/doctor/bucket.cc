@@ -40,7 +40,7 @@ void check_bucket(const Invocation& in, Report& report) {
   };
   if (!given("bucket", "QUEEN_S3_BUCKET") && !given("lake", "QUEEN_LAKE_DIR"))
     return report.push_back(
-        {Level::skipped, "bucket", "set the node's QUEEN_S3_* variables or --bucket to check it"});
+        {Level::skipped, "bucket", "set the node's QUEEN_S3_* variables, --lake or --bucket to check it"});
   auto settings = read_lake_settings(in);
   if (!settings)
     return report.push_back({Level::failure, "bucket", settings.error().what, "Correct that setting."});

@@ -1,4 +1,4 @@
-// `queenctl s3`: the sink as a running node reports it.
+// The commands of `lake` that ask the broker about its sink, and edit typed columns.
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/interrupt.h"
@@ -41,8 +41,7 @@ Outcome show_sink(Invocation& in) {
   if (in.out().format() == Format::table && std::ranges::any_of(sink["queues"].elements(), has_skipped))
     in.out().note(
         "Skipped records are not in the lake. QUEEN_S3_START=new or earliest avoids that, except for what "
-        "was compacted before; `queenctl s3 "
-        "ack-loss QUEUE` acknowledges them.");
+        "was compacted before; `queenctl lake ack-loss QUEUE` acknowledges them.");
   for (const JsonView queue : sink["queues"].elements())
     if (in.out().format() == Format::table && queue["lossUnknown"].is_true())
       in.out().note(
@@ -84,7 +83,7 @@ Outcome edit_columns(Invocation& in) {
   };
   if (edit != ColumnEdit::add && std::ranges::none_of(columns, is_target))
     return {Exit::user,
-            fmt::format("there is no column {}; `queenctl s3 columns` lists them", *in.text("NAME"))};
+            fmt::format("there is no column {}; `queenctl lake columns` lists them", *in.text("NAME"))};
   return run_call(in, {.method = "PUT", .path = kColumnsPath, .view = columns_view()}, [&](Request& request) {
     const std::string given = std::exchange(request.body, {});
     JsonWriter out(request.body);
@@ -116,13 +115,13 @@ Outcome suggest_columns(Invocation& in) {
   const bool none = found["suggested"].is_nothing();
   if (const std::int64_t unknown = found["unknownSchemas"].integer(); unknown > 0) {
     const std::string problem = fmt::format(
-        "the registry has not supplied {} of the messages' schemas; see `queenctl s3 status`", unknown);
+        "the registry has not supplied {} of the messages' schemas; see `queenctl lake status`", unknown);
     if (none) return {Exit::server, problem};
     in.out().note(problem);
   }
   if (found["atLimit"].is_true()) {
     const std::string problem =
-        "the table has no room for further columns; `queenctl s3 drop-column` makes room";
+        "the table has no room for further columns; `queenctl lake drop-column` makes room";
     if (none) return {Exit::user, problem};
     in.out().note(problem);
   }
@@ -145,12 +144,13 @@ Outcome suggest_columns(Invocation& in) {
 }
 
 Command suggest_columns_command() {
-  return {.name = "suggest-columns",
-          .summary = "Propose typed columns from the schemas or the JSON of the newest messages",
-          .options = {kQueueArgument, {"--apply", Type::flag, "Add them"}},
-          .examples = {"queenctl s3 suggest-columns orders", "queenctl s3 suggest-columns orders --apply"},
-          .run = suggest_columns,
-          .details = "Existing columns never change. The status is 4 if there is nothing to add."};
+  return {
+      .name = "suggest-columns",
+      .summary = "Propose typed columns from the schemas or the JSON of the newest messages",
+      .options = {kQueueArgument, {"--apply", Type::flag, "Add them"}},
+      .examples = {"queenctl lake suggest-columns orders", "queenctl lake suggest-columns orders --apply"},
+      .run = suggest_columns,
+      .details = "Existing columns never change. The status is 4 if there is nothing to add."};
 }
 
 constexpr Option kTimeUnitOption{
@@ -166,7 +166,7 @@ Command add_column_command() {
                   {"TYPE", Type::text, "An Iceberg type, such as string, long, double or decimal(12,2)",
                    "type"},
                   kTimeUnitOption},
-      .examples = {"queenctl s3 add-column orders total /total 'decimal(12,2)'"},
+      .examples = {"queenctl lake add-column orders total /total 'decimal(12,2)'"},
       .run = edit_columns<ColumnEdit::add>,
       .details = "It applies from the next window. With maintenance on, compaction fills it for older rows."};
 }
@@ -180,65 +180,62 @@ Command alter_column_command() {
                       {"--pointer", Type::text, "Its new JSON pointer", "pointer"},
                       {"--type", Type::text, "A decimal with more digits and the same scale", "type"},
                       kTimeUnitOption},
-          .examples = {"queenctl s3 alter-column orders total --type 'decimal(18,2)'"},
+          .examples = {"queenctl lake alter-column orders total --type 'decimal(18,2)'"},
           .run = edit_columns<ColumnEdit::alter>,
           .details = "With a new name and a new pointer, it is a new column."};
 }
 
 }  // namespace
 
-Group s3_commands() {
-  return {
-      .name = "s3",
-      .summary = "Inspect the S3 sink and manage typed columns",
-      .commands = {{.name = "status",
-                    .summary = "Show the sink and its lag for each queue",
-                    .examples = {"queenctl s3 status"},
-                    .run = show_sink,
-                    .details = "The status is 2 if the sink is not healthy, and 4 if there is none."},
-                   {.name = "windows",
-                    .summary = "List a queue's committed windows, the newest first",
-                    .options = {kQueueArgument,
-                                {"-n,--limit", Type::integer, "The most rows, up to 200", "?limit"},
-                                {"--before", Type::integer, "Only windows with a lower number", "?before"}},
-                    .examples = {"queenctl s3 windows orders -n 10"},
-                    .run = calls({.path = "/api/v1/lake/queues/{QUEUE}/windows",
-                                  .view = {"windows",
-                                           {{"WINDOW", "k"},
-                                            {"START", "start"},
-                                            {"END", "end"},
-                                            {"RECORDS", "records"},
-                                            {"SIZE", "bytes", Unit::bytes},
-                                            {"OBJECTS", "objects"},
-                                            {"LOST", "lostRecords"}}}})},
-                   {.name = "ack-loss",
-                    .summary = "Acknowledge the records of a queue that never reached the lake",
-                    .options = {kQueueArgument},
-                    .examples = {"queenctl s3 ack-loss orders"},
-                    .run = calls({.method = "DELETE",
-                                  .path = "/api/v1/lake/queues/{QUEUE}/loss",
-                                  .retry = Retry::never,
-                                  .view = {"",
-                                           {{"QUEUE", "queue"},
-                                            {"ACKNOWLEDGED", "recordsLost"},
-                                            {"SKIPPED", "recordsSkipped"},
-                                            {"UNKNOWN-LOSS", "lossUnknown"}}}}),
-                    .details = "`s3 status` and `doctor` report lost and skipped records until then. The "
-                               "manifests keep the lost ranges."},
-                   {.name = "columns",
-                    .summary = "List the typed columns of a queue's Parquet files",
-                    .options = {kQueueArgument},
-                    .examples = {"queenctl s3 columns orders"},
-                    .run = show_columns},
-                   suggest_columns_command(),
-                   add_column_command(),
-                   alter_column_command(),
-                   {.name = "drop-column",
-                    .summary = "Remove a typed column",
-                    .options = {kQueueArgument, {"NAME", Type::text, "The column"}},
-                    .examples = {"queenctl s3 drop-column orders total"},
-                    .run = edit_columns<ColumnEdit::drop>,
-                    .details = "Its values stay in the payloads."}}};
+std::vector<Command> lake_sink_commands() {
+  return {{.name = "status",
+           .summary = "Show the sink and its lag for each queue",
+           .examples = {"queenctl lake status"},
+           .run = show_sink,
+           .details = "The status is 2 if the sink is not healthy, and 4 if there is none."},
+          {.name = "windows",
+           .summary = "List a queue's committed windows, the newest first",
+           .options = {kQueueArgument,
+                       {"-n,--limit", Type::integer, "The most rows, up to 200", "?limit"},
+                       {"--before", Type::integer, "Only windows with a lower number", "?before"}},
+           .examples = {"queenctl lake windows orders -n 10"},
+           .run = calls({.path = "/api/v1/lake/queues/{QUEUE}/windows",
+                         .view = {"windows",
+                                  {{"WINDOW", "k"},
+                                   {"START", "start"},
+                                   {"END", "end"},
+                                   {"RECORDS", "records"},
+                                   {"SIZE", "bytes", Unit::bytes},
+                                   {"OBJECTS", "objects"},
+                                   {"LOST", "lostRecords"}}}})},
+          {.name = "ack-loss",
+           .summary = "Acknowledge the records of a queue that never reached the lake",
+           .options = {kQueueArgument},
+           .examples = {"queenctl lake ack-loss orders"},
+           .run = calls({.method = "DELETE",
+                         .path = "/api/v1/lake/queues/{QUEUE}/loss",
+                         .retry = Retry::never,
+                         .view = {"",
+                                  {{"QUEUE", "queue"},
+                                   {"ACKNOWLEDGED", "recordsLost"},
+                                   {"SKIPPED", "recordsSkipped"},
+                                   {"UNKNOWN-LOSS", "lossUnknown"}}}}),
+           .details = "`lake status` and `doctor` report lost and skipped records until then. The "
+                      "manifests keep the lost ranges."},
+          {.name = "columns",
+           .summary = "List the typed columns of a queue's Parquet files",
+           .options = {kQueueArgument},
+           .examples = {"queenctl lake columns orders"},
+           .run = show_columns},
+          suggest_columns_command(),
+          add_column_command(),
+          alter_column_command(),
+          {.name = "drop-column",
+           .summary = "Remove a typed column",
+           .options = {kQueueArgument, {"NAME", Type::text, "The column"}},
+           .examples = {"queenctl lake drop-column orders total"},
+           .run = edit_columns<ColumnEdit::drop>,
+           .details = "Its values stay in the payloads."}};
 }
 
 }  // namespace queen::cli
