@@ -57,13 +57,28 @@ def test_help_shows_the_examples():
     assert "EXAMPLES:\n  queenctl queue list\n" in ctl("queue", "--help").stdout
 
 
+def test_the_commands_of_the_sink_are_under_lake():
+    listed = re.findall(r"^  ([a-z-]+)  ", ctl("lake", "--help").stdout, re.M)
+    assert {"status", "windows", "ack-loss", "columns", "add-column", "verify", "compact"} <= set(listed)
+
+
+def test_s3_still_runs_the_commands_of_lake(broker):
+    assert Ctl(broker.url("")).json("s3", "status", status=4)["configured"] is False
+
+
+def test_s3_is_not_offered():
+    assert not re.search(r"^  s3\b", ctl("--help").stdout, re.M)
+    assert "queenctl s3" not in ctl("docs").stdout
+    assert not re.search(r"^s3\b", ctl("__complete", "s").stdout, re.M)
+
+
 def test_the_reference_is_current():
-    assert (ROOT / "docs/reference/queenctl.md").read_text() == ctl("docs").stdout, "run: build/release/queenctl docs > docs/reference/queenctl.md"
+    assert (ROOT / "docs/reference/queenctl.md").read_text() == ctl("docs").stdout, "run: build/dev/queenctl docs > docs/reference/queenctl.md"
 
 
 @pytest.mark.parametrize("line,expected", [
     ("qu", ["queue"]), ("-s url queue de", ["describe", "depth", "delete"]), ("pop q --co", ["--consumer", "--conflation", "--commit-on-delivery", "--context", "--config"]),
-    ("ping -o y", ["yaml"]), ("push q --file ", [])])
+    ("ping -o y", ["yaml"]), ("s3 sta", ["status"]), ("push q --file ", [])])
 def test_bash_completion(line, expected):
     words = " ".join(f"'{word}'" for word in [str(QUEENCTL), *line.split(" ")])
     script = f'{ctl("completion", "bash").stdout}\nCOMP_WORDS=({words}); COMP_CWORD={line.count(" ") + 1}; _queenctl; echo "${{COMPREPLY[@]}}"'

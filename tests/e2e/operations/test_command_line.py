@@ -58,8 +58,32 @@ def test_help_lists_the_common_settings_and_help_all_lists_every_one():
         return set(re.findall(r"^    (\w+)=", queen(option).stdout, re.M))
 
     documented = set(re.findall(r"^\| `(\w+)`", (ROOT / "docs/reference/configuration.md").read_text(), re.M))
-    assert len(listed("--help")) == 16
+    assert len(listed("--help")) == 13
     assert listed("--help") < listed("--help-all") == documented
+
+
+def test_help_mentions_kafka_and_clusters():
+    summary = queen("--help").stdout.split("OPTIONS")[0]
+    assert "Kafka" in summary
+    assert "cluster" in summary
+
+
+def test_the_three_examples_of_the_help_are_valid(work):
+    (work / "cluster.token").write_text("0123456789abcdef" * 4)
+    examples = re.split(r"^  #.*\n", queen("--help").stdout.partition("Examples:")[2], flags=re.M)[1:]
+    assert len(examples) == 3
+
+    environment = {"PATH": f"{BINARY.parent}:{os.environ['PATH']}", "HOME": str(work)}
+    for example in examples:
+        done = subprocess.run(["bash", "-c", f"{example.strip()} --check-config"], cwd=work, env=environment, capture_output=True, text=True, timeout=60)
+        assert done.returncode == 0, done.stderr
+
+
+def test_the_option_kafka_starts_the_listener(work):
+    port = free_port()
+    with running(BINARY, "--data-dir", work, "--port", 0, "--kafka", QUEEN_KAFKA_PORT=str(port), QUEEN_RAFT_DISK_HIGH_PCT="100") as process:
+        assert any(" boot: ready " in line for line in process.stdout)
+        assert Kafka(f"127.0.0.1:{port}").produce("clicks", [{"value": b"1"}]) == [0]
 
 
 def test_options_override_the_environment(work):

@@ -129,7 +129,7 @@ def test_without_a_key_nothing_is_stored_in_an_encrypted_queue(make_broker):
     assert (response.status_code, response.json()["success"], response.json()["reason"]) == (200, False, "encryption_required")
     assert [q["name"] for q in broker.get("/api/v1/resources/queues").json()["queues"]] == ["vault"]
     assert broker.pop("vault") is None
-    assert "encryption_key=<unset>" in broker.log() and "encryption service initialized" not in broker.log()
+    assert "encryption service initialized" not in broker.log()
 
 
 def test_dead_letters_and_their_copies_stay_encrypted(make_broker):

@@ -50,9 +50,11 @@ def test_a_good_key_is_announced_and_masked(make_broker):
     """A blank key is treated as unset."""
     broker = keyed(make_broker, key=f" {KEY.upper()} ").start()
     assert re.search(f"encryption service initialized.*key_id={key_id(KEY)}", broker.log())
-    assert re.search(r"config: security.*encryption_key=<set:64 chars>", broker.log())
+    assert "QUEEN_ENCRYPTION_KEY=<set:64 chars>" in broker.log()
     assert KEY[:16] not in broker.log().lower()
-    assert "encryption_key=<unset>" in keyed(make_broker, "blank", key="  ").start().log()
+    blank = keyed(make_broker, "blank", key="  ").start()
+    assert "QUEEN_ENCRYPTION_KEY" not in blank.log()
+    assert "encryption service initialized" not in blank.log()
 
 
 def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broker):
