@@ -9,9 +9,14 @@ from harness import ROOT
 from ports import free_port
 
 
-def test_the_first_commands_reach_a_query_of_the_table(work):
-    start, query = (step.bash for step in steps("../README.md") if step.bash)
-    start = start.removeprefix("./scripts/build\nbuild/release/")
+def test_it_opens_with_the_demo_and_the_tests():
+    first = steps("../README.md")[0].bash
+    assert [line.split()[0] for line in first.splitlines()] == ["./scripts/demo", "./scripts/test"]
+
+
+def test_the_commands_to_try_reach_a_query_of_the_table(work):
+    _, start, query = (step.bash for step in steps("../README.md") if step.bash)
+    start = "QUEEN_KAFKA_PORT=0 " + start.removeprefix("build/dev/")
     wait = "until curl -fs localhost:6632/health >/dev/null; do kill -0 $! || exit; sleep 0.1; done"
     with Reader(free_port(), work) as reader:
         reader.perform(Step(f"({start}) >&2 & {wait}", python=None, json=None, text=None))
