@@ -18,6 +18,7 @@ queen_add_module(broker
   consume/pop_flow.cc
   consume/pop_waiters.cc
   consume/recent_messages.cc
+  consume/wake_ups.cc
   dedup/id_index.cc
   dedup/id_reader.cc
   dedup/id_run.cc

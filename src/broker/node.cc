@@ -52,14 +52,14 @@ class Node final : public Broker, WriteService, AdminService {
               random,
               log,
               &lake_},
-        pipeline_(node_, {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
-                          {[this](const machine::Entry& entry) { before_apply(entry); },
-                           [this](const machine::Applied& applied) { on_applied(applied); },
-                           [this](std::span<const qlog::MessageToWrite> records) {
-                             pops_.on_appended(records);
-                             queries_.wake_partitions(records);
-                           }},
-                          [this](bool leading) { jobs_.runner().set_leading(leading); }}),
+        pipeline_(node_,
+                  {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
+                   {[this](const machine::Entry& entry) { before_apply(entry); },
+                    [this](const machine::Entry& entry, const machine::Applied& applied) {
+                      on_applied(entry, applied);
+                    },
+                    [this](std::span<const qlog::MessageToWrite> records) { pops_.on_appended(records); }},
+                   [this](bool leading) { jobs_.runner().set_leading(leading); }}),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, [this] { return gauges(); },
                   [this] { return pops_.parked(); }, [this] { return pipeline_.watermark().closed(); },
                   [this] { return jobs_.sample(); }},
@@ -216,14 +216,17 @@ class Node final : public Broker, WriteService, AdminService {
     }
   }
 
-  void on_applied(const machine::Applied& applied) {
+  void on_applied(const machine::Entry& entry, const machine::Applied& applied) {
     jobs_.after_apply(applied);
-    for (const auto& [tenant, queue] : applied.queues) {
-      const QueueName name{tenant, queue};
-      pops_.wake(name);
-      queries_.wake(name);
-    }
+
+    for (const auto& [tenant, queue] : applied.queues) pops_.wake({tenant, queue});
     for (const auto& [tenant, queue, at] : applied.later) pops_.wake_at({tenant, queue}, at);
+
+    // A reader that starts to wait after this check reads the new state first.
+    if (!pops_.has_pinned() && !queries_.has_waits()) return;
+    const WakeUps wake_ups = wake_ups_of(node_.store.read(), entry.effects);
+    pops_.wake_pinned({wake_ups.data(), wake_ups.size()});
+    queries_.wake({wake_ups.data(), wake_ups.size()});
   }
 
   NodeResources owned_;

@@ -127,11 +127,9 @@ class QueryService {
   // KV rows, timers, streams, switches and quotas.
   virtual const StateReads& state() const = 0;
 
-  // Calls `wake` once, on any thread, after the next append to one of `queues`, unless cancelled first.
+  // Calls `wake` once, on any thread, after the next append to a partition of `entries` or the next change of
+  // its queue, unless cancelled first. The partitions need not exist yet.
   using WaitId = std::uint64_t;
-  virtual WaitId on_append(const std::string& tenant, std::vector<std::string> queues,
-                           UniqueFunction<void()> wake) = 0;
-  // The same for the partitions of `entries`. An append to another one may also cause the call.
   virtual WaitId on_partition_append(const std::string& tenant, std::span<const FetchEntry> entries,
                                      UniqueFunction<void()> wake) = 0;
   virtual void cancel_wait(WaitId id) = 0;

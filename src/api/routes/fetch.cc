@@ -197,17 +197,15 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
   co_return response;
 }
 
-// Reads again after each append to one of the queues, until `end_us`.
+// Reads again after each append to one of the partitions, until `end_us`.
 Task<http::Response> poll(Request& request, FetchPlan plan, std::uint64_t bytes_min, std::int64_t end_us) {
-  std::set<std::string> queues;
-  for (const broker::FetchEntry& entry : plan.entries) queues.insert(entry.queue);
   broker::QueryService& queries = request.broker().queries();
   Deadlines& deadlines = request.context->deadlines;
   for (const std::stop_token ended = request.long_poll(); !request.responder.client_gone();) {
     const std::stop_source woken;
     const auto wake = [woken] { std::stop_source(woken).request_stop(); };
     // Register the wait before reading and before checking for a drain, so that neither is missed.
-    const auto wait = queries.on_append(request.tenant, {queues.begin(), queues.end()}, wake);
+    const auto wait = queries.on_partition_append(request.tenant, plan.entries, wake);
     const bool last = request.broker().draining() || ended.stop_requested() || deadlines.now_us() >= end_us;
     auto response = co_await try_fetch(request, plan, last ? 0 : bytes_min);
     if (!response) {

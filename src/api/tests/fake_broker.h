@@ -243,13 +243,10 @@ class FakeBroker final : public broker::Broker,
   const broker::DeadLetters& dead_letters() const override { return dead_letter_reads; }
   const broker::Traces& traces() const override { return stored_traces; }
   const broker::StateReads& state() const override { return state_reads; }
-  WaitId on_partition_append(const std::string& tenant, std::span<const broker::FetchEntry>,
+  WaitId on_partition_append(const std::string&, std::span<const broker::FetchEntry> entries,
                              UniqueFunction<void()> wake) override {
-    return on_append(tenant, {}, std::move(wake));
-  }
-  WaitId on_append(const std::string&, std::vector<std::string> queues,
-                   UniqueFunction<void()> wake) override {
-    waited_queues.push_back(std::move(queues));
+    std::vector<std::string>& names = waited_partitions.emplace_back();
+    for (const broker::FetchEntry& entry : entries) names.push_back(entry.queue + "/" + entry.partition);
     wakes.push_back(std::move(wake));
     return wakes.size();
   }
@@ -311,7 +308,7 @@ class FakeBroker final : public broker::Broker,
   broker::QueuesResponse queues_response;
   std::vector<broker::GroupDeletion> group_deletions;
   broker::GroupDeleted group_deleted;
-  std::vector<std::vector<std::string>> waited_queues;
+  std::vector<std::vector<std::string>> waited_partitions;  // as queue/partition
   std::deque<UniqueFunction<void()>> wakes;
   std::vector<WaitId> cancelled_waits;
 };

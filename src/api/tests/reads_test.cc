@@ -102,12 +102,13 @@ TEST(FetchRoute, ReportsErrorsPerEntryAndAcceptsEmptyRequests) {
 constexpr const char* kWaiting =
     R"({"entries":[{"queue":"b","offset":0},{"queue":"a","offset":0},{"queue":"b","partition":"2","offset":0}],"maxWaitMs":2000})";
 
-TEST(FetchRoute, WaitsForAnAppendToAnyOfItsQueues) {
+TEST(FetchRoute, WaitsForAnAppendToAnyOfItsPartitions) {
   ApiHarness harness;
   const auto sent = harness.post("/api/v1/fetch", kWaiting);
   EXPECT_TRUE(sent->responses.empty());
-  EXPECT_EQ(harness.broker.waited_queues.at(0), (std::vector<std::string>{"a", "b"}));
-  harness.broker.wakes.at(0)();  // an append to another partition, so the fetch waits again
+  EXPECT_EQ(harness.broker.waited_partitions.at(0),
+            (std::vector<std::string>{"b/Default", "a/Default", "b/2"}));
+  harness.broker.wakes.at(0)();  // nothing has arrived, so the fetch waits again
   EXPECT_TRUE(sent->responses.empty());
   ASSERT_EQ(harness.broker.wakes.size(), 2U);
   harness.broker.fetch_response = one_record();

@@ -129,15 +129,18 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
   // Stop claiming early enough for the response to be delivered before the deadline.
   const std::int64_t margin_us =
       std::clamp<std::int64_t>((command.deadline_mono_us - node_.clock.mono_us()) / 4, 0, 250'000);
-  PopCall call{{command.tenant, body.queue},
-               body.group,
-               body.partition.has_value(),
-               command.deadline_mono_us - margin_us,
-               std::move(client)};
-  waiters_.enter(call.name);
+  std::optional<PartitionKey> pinned;
+  if (body.partition) pinned = PartitionKey::of(command.tenant, body.queue, *body.partition);
+  PopCall call{.name = {command.tenant, body.queue},
+               .group = body.group,
+               .pinned = pinned,
+               .stop_claiming_at = command.deadline_mono_us - margin_us,
+               .client = std::move(client)};
+
+  waiters_.enter(call);
   auto response = co_await claim_and_deliver(call, command, wait);
   last_pop_mono_us_ = node_.clock.mono_us();
-  waiters_.leave(call.name);
+  waiters_.leave(call);
   co_return response;
 }
 
@@ -154,12 +157,12 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
                                                             bool wait) {
   const auto give_up = [this, &pop] { return !may_claim(pop) || pop.client.cancelled.stop_requested(); };
   submitter_.unreadable_queues().avoid_outages(command.tenant, std::get<PopCommand>(command.body));
-  if (const std::uint64_t wakes = wait ? waiters_.wakes(pop.name) : 0; wait && should_queue_up(pop)) {
+  if (const std::uint64_t wakes = wait ? waiters_.watch(pop) : 0; wait && should_queue_up(pop)) {
     const PopWake why = co_await waiters_.park(pop, wakes, node_.clock.mono_us() + kWakeStepUs);
     if (why == PopWake::interrupted) co_return PopResponse{};
   }
   while (true) {
-    const std::uint64_t wakes_before = wait ? waiters_.wakes(pop.name) : 0;
+    const std::uint64_t wakes_before = wait ? waiters_.watch(pop) : 0;
     auto result = co_await submitter_.run(command, give_up);
     if (auto failure = failure_of(result)) {
       pass_wake_on(pop);
@@ -177,7 +180,7 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
     }
     if (!wait && outcome.indexing && outcome.recheck_at) {
       const PopWake why =
-          co_await waiters_.park(pop, waiters_.wakes(pop.name), mono_at(*outcome.recheck_at, kMarginUs));
+          co_await waiters_.park(pop, waiters_.watch(pop), mono_at(*outcome.recheck_at, kMarginUs));
       body.cold = {};
       if (why != PopWake::interrupted && why != PopWake::refused && may_claim(pop)) continue;
       pass_wake_on(pop);
@@ -222,7 +225,7 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const 
       why = PopWake::timer;
       break;
     }
-    wakes_before = waiters_.wakes(pop.name);
+    wakes_before = waiters_.watch(pop);
     recheck_at = paced_until(pop, body);
   }
   if (why == PopWake::retry || (why == PopWake::timer && may_claim(pop))) co_return std::nullopt;
@@ -249,7 +252,7 @@ std::int64_t PopFlow::mono_at(std::int64_t timestamp_us, std::int64_t margin_us)
 
 // Parked pops have no timer for leases and delays that began after they were parked.
 void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
-  if (!waiters_.has_parked(name)) return;
+  if (!waiters_.has_lines(name)) return;
   // Round up, so that a busy queue has a few timers instead of one per claim.
   const std::int64_t at = (mono_at(timestamp_us, kMarginUs) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
   if (!waiters_.arm_wake(name, at)) return;
@@ -261,7 +264,6 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
       else
         waiters_.wake_oldest(name, group, node_.settings.bounds.woken_pops);
     }
-    waiters_.wake_pinned(name);
   });
 }
 
@@ -442,7 +444,13 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
 void PopFlow::wake(const QueueName& name) {
   for (const PopWaiters::Line& line : waiters_.count_wake(name))
     wake_ready(name, line.group, node_.settings.bounds.woken_pops);
-  waiters_.wake_pinned(name);
+}
+
+void PopFlow::wake_pinned(std::span<const WakeUp> wake_ups) {
+  for (const WakeUp& wake_up : wake_ups) {
+    const auto mono_us = wake_up.at_us ? std::optional(mono_at(*wake_up.at_us, kMarginUs)) : std::nullopt;
+    waiters_.wake_pinned(wake_up, mono_us);
+  }
 }
 
 bool PopFlow::wake_for(std::span<const Pending> batch) {

@@ -63,10 +63,13 @@ class PopFlow {
   // Retries parked pops of the queues that `batch` pushes to, so that the entry that stores a message can
   // also lease it. Returns true if it submitted a pop.
   bool wake_for(std::span<const Pending> batch);
-  // Retries the queue's parked pops that may get messages, after an entry has changed the queue.
+  // Retries the pops in the queue's lines that may get messages, after an entry has changed the queue.
   void wake(const QueueName& name);
-  // Retries the queue's parked pops at the given log time.
+  // Retries the pops in the queue's lines at the given log time.
   void wake_at(const QueueName& name, std::int64_t timestamp_us);
+  // Retries the pinned pops that an entry concerns. It has nothing to do unless has_pinned().
+  void wake_pinned(std::span<const WakeUp> wake_ups);
+  bool has_pinned() const { return waiters_.has_pinned(); }
   // Keeps the messages of an applied entry in memory, if this node is serving pops.
   void on_appended(std::span<const qlog::MessageToWrite> records);
 

@@ -3,24 +3,32 @@
 #include <algorithm>
 
 namespace queen::broker {
+namespace {
 
-void PopWaiters::enter(const QueueName& name) {
+constexpr std::int64_t kWakeNow = INT64_MIN;  // as PopCall::wake_at
+
+}  // namespace
+
+void PopWaiters::enter(const PopCall& pop) {
   MutexLock lock(mutex_);
   ++pops_;
-  ++queues_[name].pops;
+  ++queues_[pop.name].pops;
 }
 
-void PopWaiters::leave(const QueueName& name) {
+void PopWaiters::leave(PopCall& pop) {
   MutexLock lock(mutex_);
+  pop.index_hook.unlink();
+
   --pops_;
-  const auto found = queues_.find(name);
+  const auto found = queues_.find(pop.name);
   if (--found->second.pops == 0) queues_.erase(found);
 }
 
-std::uint64_t PopWaiters::wakes(const QueueName& name) const {
+std::uint64_t PopWaiters::watch(PopCall& pop) {
   MutexLock lock(mutex_);
-  const auto found = queues_.find(name);
-  return found == queues_.end() ? 0 : found->second.wakes;
+  if (pop.pinned && !pop.index_hook.is_linked()) pinned_.insert(pop);
+  pop.wake_at = INT64_MAX;
+  return queues_.at(pop.name).wakes;
 }
 
 Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::int64_t recheck_mono_us) {
@@ -33,26 +41,38 @@ Task<PopWake> PopWaiters::park(PopCall& pop, std::uint64_t wakes_before, std::in
   co_return co_await completion<PopWake>([&](Completer<PopWake> resume) {
     MutexLock lock(mutex_);
     if (released_ || pop.client.cancelled.stop_requested()) return resume(PopWake::refused);
-    Queue& queue = queues_[pop.name];
-    if (queue.wakes != wakes_before) return resume(PopWake::retry);
+
+    Queue& queue = queues_.at(pop.name);
+    const bool woken = pop.in_line ? queue.wakes != wakes_before : pop.wake_at == kWakeNow;
+    if (woken) return resume(PopWake::retry);
+
     pop.resume = std::move(resume);
     if (!pop.paced || pop.ticket == 0) pop.ticket = ++last_ticket_;
     parked_.emplace(pop.ticket, &pop);
-    Tickets& tickets = pop.in_line ? queue.groups[pop.group] : queue.pinned;
-    tickets.insert(pop.ticket);
-    const bool follows = pop.paced && pop.in_line && *tickets.begin() != pop.ticket;
-    pop.parked_until = follows ? pop.stop_claiming_at : std::min(pop.stop_claiming_at, recheck_mono_us);
-    timeouts_.emplace(pop.parked_until, pop.ticket);
-    // The next one may have set a timer while this one was claiming.
-    PopCall* next = pop.paced && pop.in_line && !follows && tickets.size() > 1
-                        ? parked_.at(*std::next(tickets.begin()))
-                        : nullptr;
-    if (next != nullptr && next->paced) {
-      timeouts_.erase({std::exchange(next->parked_until, next->stop_claiming_at), next->ticket});
-      timeouts_.emplace(next->parked_until, next->ticket);
-    }
+    ++queue.parked;
+
+    set_timeout(pop, pop.in_line ? recheck_mono_us : std::min(recheck_mono_us, pop.wake_at));
+    if (pop.in_line) join_line(queue, pop);
     set_timer();
   });
+}
+
+void PopWaiters::join_line(Queue& queue, PopCall& pop) {
+  Tickets& line = queue.groups[pop.group];
+  line.insert(pop.ticket);
+  if (!pop.paced || line.size() == 1) return;
+
+  // Only the oldest keeps a recheck time. The next one may have set one while this one was claiming.
+  const bool is_oldest = *line.begin() == pop.ticket;
+  PopCall& follower = is_oldest ? *parked_.at(*std::next(line.begin())) : pop;
+  if (follower.paced) set_timeout(follower, follower.stop_claiming_at);
+}
+
+// Replaces the timeout of a parked pop. Call set_timer() afterwards.
+void PopWaiters::set_timeout(PopCall& pop, std::int64_t mono_us) {
+  timeouts_.erase({pop.parked_until, pop.ticket});
+  pop.parked_until = std::min(mono_us, pop.stop_claiming_at);
+  timeouts_.emplace(pop.parked_until, pop.ticket);
 }
 
 // Timers cannot be cancelled, so one for each pop would wake a thread for each in vain.
@@ -82,11 +102,15 @@ Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
   const auto parked = parked_.extract(ticket);
   if (parked.empty()) return {};
   PopCall& pop = *parked.mapped();
-  Queue& queue = queues_[pop.name];
-  Tickets& tickets = pop.in_line ? queue.groups[pop.group] : queue.pinned;
-  tickets.erase(ticket);
   timeouts_.erase({pop.parked_until, ticket});
-  if (pop.in_line && tickets.empty()) queue.groups.erase(pop.group);
+
+  Queue& queue = queues_.at(pop.name);
+  --queue.parked;
+  if (pop.in_line) {
+    const auto line = queue.groups.find(pop.group);
+    line->second.erase(ticket);
+    if (line->second.empty()) queue.groups.erase(line);
+  }
   return std::move(pop.resume);
 }
 
@@ -108,11 +132,34 @@ SmallVector<PopWaiters::Line, 2> PopWaiters::count_wake(const QueueName& name) {
   return lines;
 }
 
-void PopWaiters::wake_pinned(const QueueName& name) {
+bool PopWaiters::has_pinned() const {
   MutexLock lock(mutex_);
-  const auto queue = queues_.find(name);
-  if (queue == queues_.end()) return;
-  Resumer resume = wake({queue->second.pinned.begin(), queue->second.pinned.end()}, PopWake::retry);
+  return !pinned_.empty();
+}
+
+void PopWaiters::wake_pinned(const WakeUp& wake_up, std::optional<std::int64_t> mono_us) {
+  // Within a partition the pops are ordered by group, so an ack does not even visit those of other groups.
+  const bool one_key = wake_up.partition && wake_up.group;
+  const PinnedKey::type first{wake_up.first_key(), one_key ? *wake_up.group : std::string_view()};
+
+  MutexLock lock(mutex_);
+  Woken woken;
+  for (auto pop = pinned_.lower_bound(first); pop != pinned_.end() && wake_up.covers(*pop->pinned); ++pop) {
+    if (wake_up.group && pop->group != *wake_up.group) {
+      if (one_key) break;
+      continue;
+    }
+    pop->wake_at = std::min(pop->wake_at, mono_us.value_or(kWakeNow));
+    if (!parked_.contains(pop->ticket) || pop->in_line) continue;
+
+    if (!mono_us)
+      woken.push_back(pop->ticket);
+    else if (*mono_us < pop->parked_until)
+      set_timeout(*pop, *mono_us);
+  }
+
+  set_timer();
+  Resumer resume = wake(woken, PopWake::retry);
   lock.unlock();
   resume();
 }
@@ -131,10 +178,10 @@ bool PopWaiters::wake_oldest(const QueueName& name, const std::string& group, st
   return true;
 }
 
-bool PopWaiters::has_parked(const QueueName& name) const {
+bool PopWaiters::has_lines(const QueueName& name) const {
   MutexLock lock(mutex_);
   const auto queue = queues_.find(name);
-  return queue != queues_.end() && (!queue->second.groups.empty() || !queue->second.pinned.empty());
+  return queue != queues_.end() && !queue->second.groups.empty();
 }
 
 bool PopWaiters::has_parked(const QueueName& name, const std::string& group) const {
@@ -146,11 +193,8 @@ bool PopWaiters::has_parked(const QueueName& name, const std::string& group) con
 std::vector<ParkedPops> PopWaiters::parked() const {
   std::vector<ParkedPops> out;
   MutexLock lock(mutex_);
-  for (const auto& [name, queue] : queues_) {
-    std::size_t count = queue.pinned.size();
-    for (const auto& [group, pops] : queue.groups) count += pops.size();
-    if (count > 0) out.push_back({name.tenant, name.queue, count});
-  }
+  for (const auto& [name, queue] : queues_)
+    if (queue.parked > 0) out.push_back({name.tenant, name.queue, queue.parked});
   return out;
 }
 

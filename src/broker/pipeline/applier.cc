@@ -41,7 +41,7 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   }
   checkpointer_.applied(entry.index, entry.touched, entry.bytes);
   reach_point(crash_points, CrashPoint::apply_store_committed);
-  hooks_.after(*applied);
+  hooks_.after(*decoded, *applied);
   return decoded;
 }
 

@@ -22,7 +22,7 @@ class Applier {
   // Run for each entry, before its responses are sent.
   struct Hooks {
     std::function<void(const machine::Entry&)> before;
-    std::function<void(const machine::Applied&)> after;
+    std::function<void(const machine::Entry&, const machine::Applied&)> after;
     std::function<void(std::span<const qlog::MessageToWrite>)> appended;  // if it has messages
   };
   // The references outlive it.

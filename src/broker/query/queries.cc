@@ -57,31 +57,16 @@ ChangedResponse Queries::changed(const std::string& tenant, std::span<const Chan
   return out;
 }
 
-Queries::WaitId Queries::on_append(const std::string& tenant, std::vector<std::string> queues,
-                                   UniqueFunction<void()> wake) {
-  return add_wait({tenant, std::move(queues), std::move(wake)});
-}
-
-// For a partition that does not exist yet, it waits for the whole queue.
 Queries::WaitId Queries::on_partition_append(const std::string& tenant, std::span<const FetchEntry> entries,
                                              UniqueFunction<void()> wake) {
-  Wait wait{tenant, {}, std::move(wake)};
-  for (const FetchEntry& entry : entries) {
-    const auto view = store_.read();
-    if (const auto pid = store::pid_of(view, tenant, entry.queue, entry.partition)) {
-      wait.partitions.push_back(*pid);
-    } else if (wait.queues.empty() || wait.queues.back() != entry.queue) {
-      wait.queues.push_back(entry.queue);
-    }
-  }
-  return add_wait(std::move(wait));
-}
+  Wait wait{.partitions = {}, .wake = std::move(wake)};
+  wait.partitions.reserve(entries.size());
+  for (const FetchEntry& entry : entries)
+    wait.partitions.push_back(PartitionKey::of(tenant, entry.queue, entry.partition));
 
-Queries::WaitId Queries::add_wait(Wait wait) {
   const MutexLock lock(mutex_);
   const WaitId id = ++last_wait_;
-  for (const auto& queue : wait.queues) waits_by_queue_[{wait.tenant, queue}].insert(id);
-  for (const Pid pid : wait.partitions) waits_by_partition_.emplace(pid, id);
+  for (const PartitionKey& key : wait.partitions) waits_by_partition_.emplace(key, id);
   waits_.emplace(id, std::move(wait));
   return id;
 }
@@ -91,35 +76,28 @@ UniqueFunction<void()> Queries::take_wait(WaitId id) {
   const MutexLock lock(mutex_);
   const auto found = waits_.extract(id);
   if (found.empty()) return nullptr;
+
   Wait& wait = found.mapped();
-  for (const auto& queue : wait.queues) {
-    const auto ids = waits_by_queue_.find({wait.tenant, queue});
-    if (ids == waits_by_queue_.end()) continue;
-    ids->second.erase(id);
-    if (ids->second.empty()) waits_by_queue_.erase(ids);
-  }
-  for (const Pid pid : wait.partitions) waits_by_partition_.erase({pid, id});
+  for (const PartitionKey& key : wait.partitions) waits_by_partition_.erase({key, id});
   return std::move(wait.wake);
 }
 
-void Queries::wake(const QueueName& name) {
-  MutexLock lock(mutex_);
-  const auto ids = waits_by_queue_.extract(name);
-  lock.unlock();
-  if (ids.empty()) return;
-  for (const WaitId id : ids.mapped())
-    if (auto callback = take_wait(id)) callback();
+bool Queries::has_waits() const {
+  const MutexLock lock(mutex_);
+  return !waits_.empty();
 }
 
-void Queries::wake_partitions(std::span<const qlog::MessageToWrite> records) {
-  MutexLock lock(mutex_);
-  if (waits_by_partition_.empty()) return;
+void Queries::wake(std::span<const WakeUp> wake_ups) {
   std::vector<WaitId> ids;
-  for (const qlog::MessageToWrite& record : records)
-    for (auto at = waits_by_partition_.lower_bound({record.pid, 0});
-         at != waits_by_partition_.end() && at->first == record.pid; at = waits_by_partition_.erase(at))
+  MutexLock lock(mutex_);
+  for (const WakeUp& wake_up : wake_ups) {
+    if (wake_up.group) continue;  // a fetch has no cursor
+    auto at = waits_by_partition_.lower_bound({wake_up.first_key(), 0});
+    for (; at != waits_by_partition_.end() && wake_up.covers(at->first); at = waits_by_partition_.erase(at))
       ids.push_back(at->second);
+  }
   lock.unlock();
+
   for (const WaitId id : ids)
     if (auto callback = take_wait(id)) callback();
 }
@@ -127,7 +105,6 @@ void Queries::wake_partitions(std::span<const qlog::MessageToWrite> records) {
 void Queries::wake_all() {
   MutexLock lock(mutex_);
   auto waits = std::exchange(waits_, {});
-  waits_by_queue_.clear();
   waits_by_partition_.clear();
   lock.unlock();
   for (auto& [id, wait] : waits) wait.wake();

@@ -1,11 +1,11 @@
-// Reads without a lease, and the long polls that wait for the next append to a queue.
+// Reads without a lease, and the long polls that wait for the next append to a partition.
 #pragma once
 
 #include <map>
 #include <set>
 
 #include "base/mutex.h"
-#include "broker/consume/pop_waiters.h"
+#include "broker/consume/wake_ups.h"
 #include "broker/pipeline/submitter.h"
 #include "broker/query/state/queue_names.h"
 #include "broker/query/state/state_reads.h"
@@ -31,8 +31,6 @@ class Queries final : public QueryService {
   ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) override;
   History* history() override { return &history_; }
   const StateReads& state() const override { return state_; }
-  WaitId on_append(const std::string& tenant, std::vector<std::string> queues,
-                   UniqueFunction<void()> wake) override;
   WaitId on_partition_append(const std::string& tenant, std::span<const FetchEntry> entries,
                              UniqueFunction<void()> wake) override;
   void cancel_wait(WaitId id) override { take_wait(id); }
@@ -41,20 +39,17 @@ class Queries final : public QueryService {
     submitter_.node().threads.readers->post(std::move(work));
   }
 
-  // Run the on_append() callbacks of one queue, of the partitions of `records`, or of all.
-  void wake(const QueueName& name);
-  void wake_partitions(std::span<const qlog::MessageToWrite> records);
+  // Run the on_partition_append() callbacks that an entry concerns, or all.
+  void wake(std::span<const WakeUp> wake_ups);
   void wake_all();
+  bool has_waits() const;
 
  private:
   struct Wait {
-    std::string tenant;
-    std::vector<std::string> queues;
+    std::vector<PartitionKey> partitions;
     UniqueFunction<void()> wake;
-    std::vector<Pid> partitions{};
   };
   ChangedEntryResponse changed_one(const std::string& tenant, const ChangedEntry& entry);
-  WaitId add_wait(Wait wait);
   UniqueFunction<void()> take_wait(WaitId id);
 
   const Submitter& submitter_;
@@ -64,11 +59,10 @@ class Queries final : public QueryService {
   const Resume on_readers_{[this](UniqueFunction<void()> work) { post(std::move(work)); }};
   QueueNames queue_names_;
   const StateReads state_{store_, &queue_names_};
-  Mutex mutex_;
+  mutable Mutex mutex_;
   WaitId last_wait_ GUARDED_BY(mutex_) = 0;
   std::map<WaitId, Wait> waits_ GUARDED_BY(mutex_);
-  std::map<QueueName, std::set<WaitId>> waits_by_queue_ GUARDED_BY(mutex_);
-  std::set<std::pair<Pid, WaitId>> waits_by_partition_ GUARDED_BY(mutex_);
+  std::set<std::pair<PartitionKey, WaitId>> waits_by_partition_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

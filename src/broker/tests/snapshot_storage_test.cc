@@ -250,7 +250,7 @@ class SnapshotStorageTest : public ::testing::Test {
   Pipeline pipeline_{node_,
                      {[](std::span<const Pending>) { return false; },
                       {[this](const machine::Entry& entry) { jobs_.before_apply(entry); },
-                       [this](const machine::Applied& applied) {
+                       [this](const machine::Entry&, const machine::Applied& applied) {
                          jobs_.after_apply(applied);
                          digests_[machine::applied_index(node_.writer_store)] = digest_of(node_.writer_store);
                        },

@@ -44,8 +44,8 @@ void advance(LogState& state, const Entry& entry) {
   }
 }
 
-// Collects the queues whose waiting readers must be woken, now or later. Changes of the ready sets cover the
-// pops of registered groups. Fetches and pinned pops also need the effects.
+// Collects the queues whose waiting pops must be woken, now or later. Changes of the ready sets cover
+// registered groups. Pinned pops that wait for a limit of an unregistered group also need the effects.
 class WakeUpCollector {
  public:
   explicit WakeUpCollector(store::Store& store) : store_(store), by_id_(store.take_ready_changes()) {}

@@ -1,0 +1,49 @@
+// Finds the waiting readers of single partitions that an applied entry concerns: pinned pops and fetches.
+//
+// Thousands of devices may each wait on a partition of their own, so an entry must reach those of the
+// partitions that it changes without visiting the others. A reader is therefore indexed by its partition.
+//
+// The index uses names, not pids. A reader may wait for a partition that its first push will create, or that
+// is deleted and created again with another pid. The names are hashed so that waiting copies none of them.
+// That is safe, because a wake-up only makes a reader look again: a collision costs one read in vain.
+//
+// Every node applies every entry, so this works alike on a follower and across a change of the leader.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "base/small_vector.h"
+#include "machine/model/effects.h"
+#include "store/store.h"
+
+namespace queen::broker {
+
+struct PartitionKey {
+  static PartitionKey of(std::string_view tenant, std::string_view queue, std::string_view partition);
+
+  std::uint64_t queue = 0;  // store::queue_hash()
+  std::uint64_t partition = 0;
+  auto operator<=>(const PartitionKey&) const = default;
+};
+
+// Says that readers may find something new.
+struct WakeUp {
+  std::uint64_t queue = 0;
+  std::optional<std::uint64_t> partition{};  // empty for all of the queue
+  std::optional<std::string_view> group{};   // empty for all groups, and for fetches
+  std::optional<std::int64_t> at_us{};       // log time; empty for now
+
+  // The keys that it covers are adjacent, and this is the lowest.
+  PartitionKey first_key() const { return {.queue = queue, .partition = partition.value_or(0)}; }
+  bool covers(const PartitionKey& key) const {
+    return key.queue == queue && (!partition || key.partition == *partition);
+  }
+};
+using WakeUps = SmallVector<WakeUp, 8>;
+
+// `view` must show the state right after `effects`, which the result borrows from.
+WakeUps wake_ups_of(const store::View& view, std::span<const machine::Effect> effects);
+
+}  // namespace queen::broker
