@@ -151,9 +151,9 @@ bool Engine::cancel_pop(PopId id) {
   cancelled = std::move(ref.at->done);
   state.unpark(ref);
   State::Queue& queue = *ref.queue;
-  state.prune(queue);
   // The next waiter takes over any messages buffered by the window.
-  if (first) state.serve(queue, nullptr, state.now());
+  if (first) state.serve_line(queue, *ref.list, state.now());
+  state.prune(queue);
   state.reschedule(queue);
   return true;
 }

@@ -162,9 +162,7 @@ Engine::State::Queue& Engine::State::create(const QueueName& name,
 
 void Engine::State::erase(Queue& queue) {
   while (!queue.waiting.empty()) {
-    auto& group = queue.waiting.begin()->second;
-    auto& list = group.everywhere.empty() ? group.pinned.begin()->second : group.everywhere;
-    complete(parked_pops.at(list.front().ticket), {});
+    complete(parked_pops.at(queue.waiting.begin()->second.front().ticket), {});
     prune(queue);
   }
   const auto tenant = tenants.find(queue.name.tenant);

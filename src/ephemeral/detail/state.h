@@ -133,11 +133,10 @@ struct Waiter {
   std::optional<std::int64_t> window_until;  // end of the batching window, once it has started
 };
 using Waiters = std::list<Waiter>;
-struct GroupWaiters {
-  Waiters everywhere;
-  std::map<std::string, Waiters, std::less<>> pinned;  // by partition
-  bool empty() const { return everywhere.empty() && pinned.empty(); }
-};
+// The pops of one group that wait for one partition, or for any, form a line. The lines of a partition are
+// adjacent, so that a push visits only those and the lines without a partition, which come first.
+using LineKey = std::tuple<std::optional<std::string>, std::string>;  // partition and group
+using Lines = std::map<LineKey, Waiters, std::less<>>;
 
 struct Queue {
   QueueName name;
@@ -156,8 +155,9 @@ struct Queue {
   std::atomic<std::int64_t>* tenant_memory_bytes = nullptr;  // in State::tenants
   std::uint64_t length = 0;
   Drops drops;
-  std::map<std::string, GroupWaiters, std::less<>> waiting;  // by group
-  std::set<std::pair<std::int64_t, std::uint64_t>> wakes;    // (time, ticket) of timeouts and windows
+  Lines waiting;
+  std::vector<Lines::iterator> emptied;  // they stay until prune(), so that a loop over lines may end pops
+  std::set<std::pair<std::int64_t, std::uint64_t>> wakes;  // (time, ticket) of timeouts and windows
   std::optional<std::int64_t> serve_at;  // when to serve waiters that were passed over; see try_serve()
   std::int64_t used_at = 0;
   std::optional<std::int64_t> due_at;
@@ -262,8 +262,11 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket) REQUIRES(mutex);
   // Serves pops that wait for `changed`, or for any partition when it is null.
   void serve(Queue& queue, Ring* changed, std::int64_t now_us) REQUIRES(mutex);
-  void serve_group(Queue& queue, detail::GroupWaiters& group, Ring* changed, std::int64_t now_us)
-      REQUIRES(mutex);
+  // Serves up to two lines of one group together, the oldest pop first. Call prune() afterwards.
+  void serve_lines(Queue& queue, detail::Waiters* one, detail::Waiters* other, Ring* changed,
+                   std::int64_t now_us) REQUIRES(mutex);
+  // Like serve_lines(), for `line` and the pops of its group that wait for any partition.
+  void serve_line(Queue& queue, detail::Waiters& line, std::int64_t now_us) REQUIRES(mutex);
   // Serves the waiters that were passed over for a pop that has now come back with a reservation.
   void resume_group(Queue& queue, std::string_view group, std::int64_t now_us) REQUIRES(mutex);
   bool try_serve(Queue& queue, detail::Waiter& waiter, Ring* changed, std::int64_t now_us) REQUIRES(mutex);

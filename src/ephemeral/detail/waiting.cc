@@ -7,7 +7,6 @@
 namespace queen::ephemeral {
 
 using detail::Delivered;
-using detail::GroupWaiters;
 using detail::Waiter;
 using detail::Waiters;
 
@@ -29,6 +28,18 @@ void each_ring(detail::Queue& queue, const PopRequest& request, detail::Ring* on
   }
   for (auto& [name, ring] : queue.rings)
     if (!visit(*ring)) return;
+}
+
+using LineName = std::tuple<std::optional<std::string_view>, std::string_view>;  // finds a detail::LineKey
+
+// Returns null if no pop of the group waits for `partition`, or, without one, for any partition.
+Waiters* find_line(detail::Queue& queue, std::optional<std::string_view> partition, std::string_view group) {
+  const auto line = queue.waiting.find(LineName(partition, group));
+  return line == queue.waiting.end() ? nullptr : &line->second;
+}
+
+Waiter* oldest_of(Waiters* line) {
+  return line == nullptr || line->empty() ? nullptr : &line->front();
 }
 
 // Postpones the timeout of a pop whose window is still open, if its request allows that.
@@ -92,8 +103,7 @@ Batch Engine::State::take(Queue& queue, const PopRequest& request, std::int64_t 
 }
 
 void Engine::State::park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket) {
-  GroupWaiters& group = queue.waiting[request.group];
-  Waiters& list = request.partition ? group.pinned[*request.partition] : group.everywhere;
+  Waiters& list = queue.waiting[{request.partition, request.group}];
   queue.wakes.emplace(*request.wait_until_us, ticket);
   list.push_back({ticket, std::move(request), std::move(done), std::nullopt});
   parked_pops[ticket] = {&queue, &list, std::prev(list.end())};
@@ -104,6 +114,9 @@ void Engine::State::unpark(const WaiterRef& ref) {
   Queue& queue = *ref.queue;
   queue.wakes.erase({*waiter.request.wait_until_us, waiter.ticket});
   if (waiter.window_until) queue.wakes.erase({*waiter.window_until, waiter.ticket});
+  if (ref.list->size() == 1)
+    queue.emptied.push_back(queue.waiting.find(LineName(waiter.request.partition, waiter.request.group)));
+
   const std::uint64_t ticket = waiter.ticket;
   ref.list->erase(ref.at);
   parked_pops.erase(ticket);
@@ -117,12 +130,10 @@ void Engine::State::complete(const WaiterRef& ref, Batch batch) {
   unpark(copy);
 }
 
-// Removes empty waiter lists.
+// Removes the lines that have become empty. It must run before the next park().
 void Engine::State::prune(Queue& queue) {
-  for (auto group = queue.waiting.begin(); group != queue.waiting.end();) {
-    std::erase_if(group->second.pinned, [](const auto& one) { return one.second.empty(); });
-    group = group->second.empty() ? queue.waiting.erase(group) : std::next(group);
-  }
+  for (const auto line : queue.emptied) queue.waiting.erase(line);
+  queue.emptied.clear();
 }
 
 // Completes the pop if it can and returns whether it took messages. With a window, the pop waits until its
@@ -153,42 +164,58 @@ bool Engine::State::try_serve(Queue& queue, Waiter& waiter, Ring* changed, std::
   return taken;
 }
 
-void Engine::State::serve_group(Queue& queue, GroupWaiters& group, Ring* changed, std::int64_t now_us) {
-  // Serve the pinned and unpinned lists together, oldest waiter first.
-  const auto serve_pinned = [&](Waiters* pinned) REQUIRES(mutex) {
-    while (true) {
-      Waiter* first = group.everywhere.empty() ? nullptr : &group.everywhere.front();
-      Waiter* second = pinned == nullptr || pinned->empty() ? nullptr : &pinned->front();
-      if (first != nullptr && second != nullptr && second->ticket < first->ticket) std::swap(first, second);
-      if (first != nullptr && try_serve(queue, *first, changed, now_us)) continue;
-      if (second != nullptr && try_serve(queue, *second, changed, now_us)) continue;
-      return;
-    }
-  };
-  if (changed != nullptr) {
-    const auto at = group.pinned.find(changed->name());
-    return serve_pinned(at == group.pinned.end() ? nullptr : &at->second);
+void Engine::State::serve_lines(Queue& queue, Waiters* one, Waiters* other, Ring* changed,
+                                std::int64_t now_us) {
+  while (true) {
+    Waiter* first = oldest_of(one);
+    Waiter* second = oldest_of(other);
+    if (first != nullptr && second != nullptr && second->ticket < first->ticket) std::swap(first, second);
+
+    if (first != nullptr && try_serve(queue, *first, changed, now_us)) continue;
+    if (second != nullptr && try_serve(queue, *second, changed, now_us)) continue;
+    return;
   }
-  serve_pinned(nullptr);
-  for (auto& [partition, list] : group.pinned) serve_pinned(&list);
+}
+
+void Engine::State::serve_line(Queue& queue, Waiters& line, std::int64_t now_us) {
+  if (line.empty()) return;
+  const PopRequest& request = line.front().request;
+  Waiters* unpinned = request.partition ? find_line(queue, std::nullopt, request.group) : nullptr;
+  serve_lines(queue, &line, unpinned, nullptr, now_us);
 }
 
 void Engine::State::serve(Queue& queue, Ring* changed, std::int64_t now_us) {
-  for (auto& [name, group] : queue.waiting) serve_group(queue, group, changed, now_us);
+  if (changed == nullptr) {
+    for (auto& [key, line] : queue.waiting) serve_line(queue, line, now_us);
+    return prune(queue);
+  }
+
+  // The groups with a pop that takes any partition.
+  for (auto& [key, line] : queue.waiting) {
+    const auto& [partition, group] = key;
+    if (partition) break;
+    serve_lines(queue, &line, find_line(queue, changed->name(), group), changed, now_us);
+  }
+
+  // The groups that wait only for this one.
+  for (auto at = queue.waiting.lower_bound(LineName(changed->name(), "")); at != queue.waiting.end(); ++at) {
+    const auto& [partition, group] = at->first;
+    if (partition != changed->name()) break;
+    if (find_line(queue, std::nullopt, group) == nullptr)
+      serve_lines(queue, &at->second, nullptr, changed, now_us);
+  }
   prune(queue);
 }
 
 void Engine::State::resume_group(Queue& queue, std::string_view group, std::int64_t now_us) {
-  const auto waiters = queue.waiting.find(group);
-  if (waiters == queue.waiting.end()) return;
-  serve_group(queue, waiters->second, nullptr, now_us);
+  for (auto& [key, line] : queue.waiting)
+    if (std::get<std::string>(key) == group) serve_line(queue, line, now_us);
   prune(queue);
 }
 
 // Handles expired pop timeouts and windows, and Queue::serve_at.
 void Engine::State::wake(Queue& queue, std::int64_t now_us) {
-  bool serve_others = queue.serve_at && *queue.serve_at <= now_us;
-  if (serve_others) queue.serve_at.reset();
+  std::vector<Waiters*> shortened;
   while (!queue.wakes.empty() && queue.wakes.begin()->first <= now_us) {
     const std::uint64_t ticket = queue.wakes.begin()->second;
     const WaiterRef ref = parked_pops.at(ticket);
@@ -205,10 +232,15 @@ void Engine::State::wake(Queue& queue, std::int64_t now_us) {
       continue;
     }
     complete(ref, std::move(batch));
-    serve_others = true;
+    shortened.push_back(ref.list);
   }
+
+  for (Waiters* line : shortened) serve_line(queue, *line, now_us);
   prune(queue);
-  if (serve_others) serve(queue, nullptr, now_us);
+
+  if (!queue.serve_at || *queue.serve_at > now_us) return;
+  queue.serve_at.reset();
+  serve(queue, nullptr, now_us);
 }
 
 }  // namespace queen::ephemeral
