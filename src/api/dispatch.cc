@@ -11,13 +11,13 @@ namespace {
 // Counts a response against the budget until the client has it, or replaces it with an error.
 void charge_response(ResponseBudget& budget, Access access, http::Response& response) {
   if (response.undelivered) return;  // pops and fetches charge for themselves
+  response.charge.reset();           // of the writer; the response must not count against itself
+
   const bool read_only = access == Access::read_only;
   const std::size_t bytes = response.body.size();
   if (bytes < ResponseBudget::kChargedBytesMin) return;
   if (read_only ? !budget.admits(bytes) : !budget.admits_write_result(bytes)) {
-    response =
-        error_response(read_only ? response_budget_error()
-                                 : RequestError{ErrorCode::outcome_unknown, ResponseBudget::kExhausted});
+    response = error_response(read_only ? response_budget_error() : dropped_result_error());
     return;
   }
   response.undelivered = std::make_shared<http::Undelivered>([charge = budget.charge(bytes)] {});

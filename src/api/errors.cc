@@ -3,9 +3,46 @@
 #include "base/response_budget.h"
 
 namespace queen::api {
+namespace {
+
+// The writer does not know whether the request has had an effect, so this is the higher limit of a write.
+std::optional<RequestError> check_response_size(const ResponseBudget& budget, std::uint64_t bytes) {
+  if (bytes > budget.response_bytes_max())
+    return RequestError{ErrorCode::too_large,
+                        fmt::format("the response would have {} bytes, and the limit is {}; ask for less, or "
+                                    "raise QUEEN_RESPONSE_BUDGET_MB",
+                                    bytes, budget.response_bytes_max())};
+  if (!budget.admits_write_result(bytes)) return response_budget_error();
+  return std::nullopt;
+}
+
+}  // namespace
 
 http::Response text_response(int status, std::string json, std::size_t items) {
   return {.status = status, .body = std::move(json), .items = items};
+}
+
+http::Response json_response(int status, const wire::Shape& shape, const void* body, std::size_t items) {
+  http::Response response{.status = status, .items = items};
+  JsonWriter small(response.body, ResponseBudget::kSmallBytesMax);
+  wire::write(small, shape, body);
+  if (small.is_complete()) return response;
+
+  const std::size_t bytes = small.total_bytes();
+  ResponseBudget& budget = *ResponseBudget::of_process();
+  if (const auto refusal = check_response_size(budget, bytes)) {
+    response = error_response(*refusal);
+    response.items = items;
+    response.replaces_result = true;
+    return response;
+  }
+
+  response.charge = budget.charge(bytes);
+  std::string().swap(response.body);
+  response.body.reserve(bytes);  // growing by doubling would take up to three times as much
+  JsonWriter large(response.body);
+  wire::write(large, shape, body);
+  return response;
 }
 
 http::Response with_retry_after(http::Response response, std::int64_t seconds) {
@@ -58,6 +95,11 @@ RequestError bad_body(std::string what) {
 }
 RequestError bad_request(std::string what) {
   return {ErrorCode::bad_request, std::move(what)};
+}
+RequestError dropped_result_error() {
+  return {ErrorCode::outcome_unknown,
+          "the result of this request does not fit the memory for responses, and it may have taken effect; "
+          "send smaller requests, read earlier responses first, or raise QUEEN_RESPONSE_BUDGET_MB"};
 }
 RequestError response_budget_error() {
   return {ErrorCode::memory_pressure, ResponseBudget::kExhausted};

@@ -16,10 +16,13 @@ BOOST_DESCRIBE_STRUCT(ErrorBody, (), (error, code, reason, detail))
 
 // `items` is the number of messages that were stored or delivered, which the proxy meters.
 http::Response text_response(int status, std::string json, std::size_t items = 0);
+// A large body is measured and charged to the ResponseBudget before it is allocated. If it is not admitted,
+// the response is too_large or memory_pressure instead, with `replaces_result`.
+http::Response json_response(int status, const wire::Shape& shape, const void* body, std::size_t items);
 template <class T>
 http::Response json_response(int status, const T& body, std::size_t items = 0) {
   static_assert(!std::is_convertible_v<T, std::string_view>, "use text_response() for JSON text");
-  return text_response(status, wire::to_json(body), items);
+  return json_response(status, wire::kShape<T, wire::Use::write>, &body, items);
 }
 // Adds the header Retry-After, unless `seconds` is 0.
 http::Response with_retry_after(http::Response response, std::int64_t seconds);
@@ -40,5 +43,7 @@ RequestError bad_body(std::string what);
 RequestError bad_request(std::string what);
 // For a request that has changed nothing and whose response the ResponseBudget does not admit.
 RequestError response_budget_error();
+// The same for one that may have changed something.
+RequestError dropped_result_error();
 
 }  // namespace queen::api

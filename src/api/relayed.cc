@@ -72,7 +72,7 @@ Task<RequestResult<http::Response>> call_other_node(const Request& request, Rela
   ResponseBudget& budget = *request.settings().responses;
   // With autoAck, the response of a pop has the only copy of its messages, so it is refused now or never.
   const Permission& permission = request.route.permission;
-  const bool pops = request.route.may_long_poll() && permission.access != Access::read_only;
+  const bool pops = request.route.is_pop();
   if (pops && !budget.admits_write_result(UINT64_MAX)) co_return response_budget_error();
   auto answer = co_await request.settings().relay->call(std::move(call));
   if (!answer) co_return std::move(answer).error();
@@ -82,8 +82,7 @@ Task<RequestResult<http::Response>> call_other_node(const Request& request, Rela
     co_return RequestError{ErrorCode::outcome_unknown, "the response of another node is malformed"};
   const std::size_t bytes = response->body.size();
   if (permission.access == Access::read_only && !budget.admits(bytes)) co_return response_budget_error();
-  if (!pops && !budget.admits_write_result(bytes))
-    co_return RequestError{ErrorCode::outcome_unknown, ResponseBudget::kExhausted};
+  if (!pops && !budget.admits_write_result(bytes)) co_return dropped_result_error();
   if (bytes >= ResponseBudget::kChargedBytesMin)
     lost.run = [run = std::move(lost.run), charge = budget.charge(bytes)]() mutable {
       if (run) run();

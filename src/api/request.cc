@@ -319,6 +319,12 @@ bool binding::accept_body(Request& request, const wire::Shape& shape, void* out)
 }
 
 void binding::Finish::operator()(RequestResult<http::Response>&& result) const {
+  if (result && result->replaces_result && request->route.may_have_effect()) {
+    const std::size_t stored = result->items;
+    result = request->route.render_error(dropped_result_error());
+    result->items = stored;
+  }
+
   if (auto withheld = result && result->status < 400 ? request->check_response(*result) : std::nullopt)
     result = *std::move(withheld);
   if (!result && result.error().code == ErrorCode::queue_full && request->restricted())

@@ -145,6 +145,11 @@ struct Route {
            (method == Method::get || permission.access == Access::read_only);
   }
 
+  bool is_pop() const { return may_long_poll() && permission.access != Access::read_only; }
+  bool may_have_effect() const {
+    return is_pop() || (method != Method::get && permission.access != Access::read_only);
+  }
+
   // Required. `id` is the operationId.
   Route& describe(std::string_view id, std::string_view summary, std::string_view description) {
     return set(doc.id, id).set(doc.summary, summary).set(doc.description, description);

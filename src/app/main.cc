@@ -161,6 +161,7 @@ void set_up_memory(NodeSettings& settings) {
   fit_heap_to_limit(settings.broker.memory.limit_bytes);
   if (settings.kafka) keep_large_buffers(settings.broker.memory.limit_bytes);
   settings.broker.memory.used_bytes = resident_anonymous_bytes;
+  ResponseBudget::of_process() = settings.broker.responses;
 }
 
 int refuse_settings(const Options& options, const std::string& text, int status = kExitStartupError) {

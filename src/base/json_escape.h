@@ -1,6 +1,9 @@
 // The scan that dominates both reading and writing JSON strings. It is in a header so that it is inlined.
 #pragma once
 
+#include <cstddef>
+#include <string_view>
+
 #if defined(__SSE2__)
 #include <emmintrin.h>
 #elif defined(__aarch64__)
@@ -36,6 +39,19 @@ inline const char* find_json_escape(const char* at, const char* end) {
 #endif
   while (at < end && *at != '"' && *at != '\\' && static_cast<unsigned char>(*at) >= 0x20) ++at;
   return at;
+}
+
+// Returns the size of `text` in a JSON string, without the quotes. That is up to six times its own.
+inline std::size_t json_escaped_bytes(std::string_view text) {
+  const char* const end = text.data() + text.size();
+  std::size_t bytes = text.size();
+  for (const char* at = find_json_escape(text.data(), end); at != end; at = find_json_escape(at + 1, end)) {
+    const char c = *at;
+    const bool has_short_form =
+        c == '"' || c == '\\' || c == '\b' || c == '\f' || c == '\n' || c == '\r' || c == '\t';
+    bytes += has_short_form ? 1 : 5;  // \n or \u001f
+  }
+  return bytes;
 }
 
 }  // namespace queen

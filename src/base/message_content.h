@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "base/bytes.h"
+#include "base/json_escape.h"
 
 namespace queen {
 
@@ -87,12 +88,19 @@ struct MessageContent {
   bool operator==(const MessageContent&) const = default;
 };
 
-// Estimates the size of a payload in a JSON response, which for many short headers is a multiple of its own.
+// Returns at least the size of a payload in a JSON response. Keys and headers can make it many times its own.
 inline std::size_t rendered_payload_bytes(BytesView payload) {
   if (!is_extended_payload(payload)) return payload.size();
-  constexpr std::size_t kFieldNamesBytes = 32;  // of the message, and of each header
-  const auto headers = std::ranges::distance(MessageContent::of(payload).headers);
-  return payload.size() * 4 / 3 + kFieldNamesBytes * static_cast<std::size_t>(headers + 1);
+
+  constexpr std::size_t kFieldNamesBytes = 112, kHeaderFieldNamesBytes = 40;
+  const MessageContent content = MessageContent::of(payload);
+  const std::size_t maybe_base64 = content.value.size() + json_escaped_bytes(content.key.value_or(""));
+  std::size_t bytes = kFieldNamesBytes + maybe_base64 * 4 / 3;
+
+  // A header may be in both `headers` and `headerList`.
+  for (const auto [name, value] : content.headers)
+    bytes += kHeaderFieldNamesBytes + 2 * (json_escaped_bytes(name) + json_escaped_bytes(value.value_or("")));
+  return bytes;
 }
 
 }  // namespace queen

@@ -45,17 +45,30 @@ struct Message {
   std::uint32_t batch_records = 0;
 
   std::uint64_t end_offset() const { return offset + std::max(batch_records, 1U); }  // exclusive
+  // The size of its fields of variable length in a JSON response.
+  std::uint64_t rendered_bytes() const {
+    return rendered_payload_bytes(payload) + json_escaped_bytes(transaction_id) +
+           json_escaped_bytes(producer_sub.value_or(""));
+  }
 };
 struct Messages {
   std::vector<Message> messages;
   std::vector<std::shared_ptr<const Bytes>> buffers;
   std::optional<RequestError> key_error{};  // the read ended before a message whose key this node lacks
 
-  // The size of the payloads and transaction ids in a response.
+  // The sum of their rendered_bytes().
   std::uint64_t bytes() const {
     std::uint64_t sum = 0;
-    for (const Message& message : messages)
-      sum += rendered_payload_bytes(message.payload) + message.transaction_id.size();
+    for (const Message& message : messages) sum += message.rendered_bytes();
+    return sum;
+  }
+
+  // Removes the messages after the one that takes bytes() above `bytes_max`. Returns the new bytes().
+  std::uint64_t shorten_to(std::uint64_t bytes_max) {
+    std::uint64_t sum = 0;
+    std::size_t count = 0;
+    while (count < messages.size() && sum <= bytes_max) sum += messages[count++].rendered_bytes();
+    messages.resize(count);
     return sum;
   }
 };

@@ -14,6 +14,7 @@
 
 #include "base/async/executor.h"
 #include "base/ids.h"
+#include "base/message_content.h"
 #include "base/result.h"
 #include "base/unique_function.h"
 #include "ephemeral/options.h"
@@ -95,9 +96,9 @@ struct Message {
   std::shared_ptr<const std::string> payload;
 };
 BOOST_DESCRIBE_STRUCT(Message, (), (id, partition, attempts, payload))
-// The size of a message in a response. An upper estimate, unless the partition's name needs escaping.
+// The size of a message in a response. An upper estimate.
 inline std::uint64_t message_bytes(std::string_view partition, std::string_view payload) {
-  return 96 + 2 * partition.size() + payload.size();
+  return 96 + 2 * json_escaped_bytes(partition) + rendered_payload_bytes(payload);
 }
 
 // A pop with `commit` cannot return its messages, so the caller must have memory for them before they are

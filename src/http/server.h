@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/response_budget.h"
 #include "base/result.h"
 #include "base/unique_function.h"
 
@@ -107,6 +108,9 @@ struct Response {
   std::vector<std::pair<std::string, std::string>> headers{};  // extra headers, such as Retry-After
   std::shared_ptr<Undelivered> undelivered{};  // optional; releases leases if the response is not sent
   std::size_t items = 0;  // how many items the request stored or the body carries; for filters, never sent
+  // For `body`. The connection charges a large one itself, unless this or `undelivered` holds a charge.
+  ResponseBudget::Charge charge{};
+  bool replaces_result = false;  // it is the error for a result that was not admitted; never sent
 };
 
 // Sees a response, and may change it, before it is sent. Runs once, on any thread, and must not block.

@@ -11,6 +11,7 @@
 #include <type_traits>
 
 #include "base/ids.h"
+#include "base/json_escape.h"
 #include "base/text.h"
 
 namespace queen {
@@ -19,6 +20,12 @@ namespace queen {
 class JsonWriter {
  public:
   explicit JsonWriter(std::string& out) : out_(out) {}
+  // Once the text exceeds about `kept_bytes_max`, this writer only measures it, and `out` holds garbage.
+  JsonWriter(std::string& out, std::size_t kept_bytes_max) : out_(out), kept_bytes_max_(kept_bytes_max) {}
+
+  // The size of the whole text, and whether `out` has it.
+  std::size_t total_bytes() const { return dropped_bytes_ + out_.size(); }
+  bool is_complete() const { return dropped_bytes_ == 0; }
 
   JsonWriter& open(char bracket) {
     comma();
@@ -49,12 +56,20 @@ class JsonWriter {
   }
   JsonWriter& raw(std::string_view json) {
     comma();
-    out_ += json;
+    if (json.size() > kept_bytes_max_)
+      dropped_bytes_ += json.size();
+    else
+      out_ += json;
     return *this;
   }
   JsonWriter& text(std::string_view text) {
     comma();
-    append_json_string(out_, text);
+    const bool may_exceed = text.size() > kept_bytes_max_ / kEscapeBytesMax;
+    const std::size_t bytes = may_exceed ? json_escaped_bytes(text) + 2 : 0;
+    if (bytes > kept_bytes_max_)
+      dropped_bytes_ += bytes;
+    else
+      append_json_string(out_, text);
     return *this;
   }
   JsonWriter& text_or_null(const std::optional<std::string>& value) { return value ? text(*value) : null(); }
@@ -107,11 +122,21 @@ class JsonWriter {
   }
 
  private:
+  static constexpr std::size_t kEscapeBytesMax = 6;
+
+  // Precedes every name and value.
   void comma() {
+    if (out_.size() > kept_bytes_max_) {
+      dropped_bytes_ += out_.size();
+      out_.clear();
+    }
     if (!omit_comma_) out_ += ',';
     omit_comma_ = false;
   }
+
   std::string& out_;
+  std::size_t kept_bytes_max_ = SIZE_MAX;
+  std::size_t dropped_bytes_ = 0;
   bool omit_comma_ = true;
 };
 

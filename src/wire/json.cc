@@ -355,4 +355,12 @@ std::string to_json(const Shape& shape, const void* value) {
   return text;
 }
 
+std::size_t json_size(const Shape& shape, const void* value) {
+  constexpr std::size_t kScratchBytes = 1024;
+  std::string scratch;
+  JsonWriter out(scratch, kScratchBytes);
+  write(out, shape, value);
+  return out.total_bytes();
+}
+
 }  // namespace queen::wire

@@ -50,6 +50,13 @@ std::string to_json(const T& value) {
   return to_json(kShape<T, Use::write>, &value);
 }
 
+// Returns the size of to_json(), without holding that text.
+std::size_t json_size(const Shape& shape, const void* value);
+template <class T>
+std::size_t json_size(const T& value) {
+  return json_size(kShape<T, Use::write>, &value);
+}
+
 // Writes JSON Schema 2020-12. A struct is defined once, under its C++ name, and referred to elsewhere.
 class SchemaWriter {
  public:

@@ -1,6 +1,7 @@
 // The stored rules of subjects, and questions about what a subject may do.
 #include <deque>
 
+#include "api/page.h"
 #include "api/route.h"
 
 namespace queen::api {
@@ -30,6 +31,7 @@ BOOST_DESCRIBE_STRUCT(RulesPage, (), (default_, subjects, next))
 Reply<RulesPage> list_rules(Request& request, Query<RulesQuery> in) {
   RulesPage out{request.settings().rules->fallback(),
                 AccessRules::list(request.broker(), request.tenant, in.after, in.limit)};
+  std::ignore = fit_page(request, out.subjects);  // `next` follows from the last one
   if (!out.subjects.empty() &&
       !AccessRules::list(request.broker(), request.tenant, out.subjects.back().subject, 1).empty())
     out.next = out.subjects.back().subject;

@@ -25,7 +25,7 @@ class BinaryBodyParser {
     if (groups > kCountMax) too_large("groups", kCountMax);
     for (std::uint32_t i = 0; i < groups && in.ok() && !error_; ++i) read_group(in);
     expect_end(in, "the binary body");
-    if (error_) return *std::move(error_);
+    if (!reserve()) return *std::move(error_);
     return std::move(out_);
   }
 
@@ -104,6 +104,10 @@ class BinaryBodyParser {
   // Pops and the lake splice payloads into JSON, so each must be exactly one value.
   void add_message(broker::PushItem item, std::string_view transaction_id, std::string_view payload) {
     if (!transaction_id.empty()) item.transaction_id = transaction_id;
+    // Its result repeats the id, with escapes that the body does not have.
+    if ((flags_ & kCountsOnly) == 0)
+      size_.result_bytes += json_escaped_bytes(transaction_id) - transaction_id.size();
+
     if (is_extended_payload(payload)) return add_extended(item, payload);
     const auto value = body_value(payload);
     if (!value)

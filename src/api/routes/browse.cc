@@ -111,12 +111,17 @@ Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) 
   query.offset = in.offset;
   query.visible = visible_to(request);
   const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessagePage>> {
-    query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
+    const std::uint64_t allowance = request.settings().responses->allowance();
+    query.payload_bytes_max = std::min(query.payload_bytes_max, allowance);
+    query.id_bytes_max = std::min(query.id_bytes_max, allowance);
     const auto page = co_await request.broker().admin().resources().messages(request.tenant, query, resume);
     if (!page) co_return page.error();
-    MessagePage out{{}, page->messages.size(), {in.limit, in.offset}, {page->mode}};
+
+    MessagePage out{.messages = {}, .total = 0, .pagination = {}, .mode = {page->mode}};
     PageDecoder decoder(request);
     for (const broker::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
+    out.pagination = in.paginate(request, out.messages, page->ended_early);
+    out.total = out.messages.size();
     co_return out;
   };
   co_return co_await read_in_turn<MessagePage>(request, read);

@@ -78,10 +78,11 @@ Reply<DeadLetterPage> list(Request& request, Query<ListQuery> in) {
   const auto page = dead_letters(request).page(request.tenant, filter, in.range(request));
   for (const broker::DeadLetter& one : page.dead_letters)
     if (one.key_error && in.queue) return *one.key_error;
-  DeadLetterPage out{views_of<DeadLetter>(page.dead_letters), page.total, {in.limit, in.offset}};
+  DeadLetterPage out{views_of<DeadLetter>(page.dead_letters), page.total, {}};
   PageDecoder decoder(request);
   for (DeadLetter& one : out.messages)
     one.decoding = decoder.decode(one.source.queue, MessageContent::of(one.source.row.payload));
+  out.pagination = in.paginate(request, out.messages, page.ended_early);
   return out;
 }
 
@@ -133,8 +134,8 @@ Reply<DeadLetterSignatures> summarize(Request& request) {
   if (const auto error = read_query(request, in))
     return error->fault == wire::Fault::missing ? json_response(400, ErrorBody{error->error})
                                                 : query_error_response(error->error);
-  const auto page = dead_letters(request).page(request.tenant, {in.queue, {}},
-                                               {.limit = in.limit, .visible = visible_to(request)});
+  const PageQuery<100> newest{.limit = in.limit};
+  const auto page = dead_letters(request).page(request.tenant, {in.queue, {}}, newest.range(request));
   DeadLetterSignatures out{to_valid_utf8(in.queue), page.total, page.dead_letters.size()};
   if (out.sample == 0) return out;
 

@@ -208,12 +208,6 @@ http::Response delivery(const Request& request, std::string_view queue,
   response.body.reserve(bytes);
   JsonWriter writer(response.body);
   wire::write(writer, out);
-  // Headers and base64 take more space in JSON than in the queue.
-  if (response.body.size() >= bytes + ResponseBudget::kChargedBytesMin) {
-    auto rest = request.settings().responses->charge(response.body.size() - bytes);
-    UniqueFunction<void()>& run = response.undelivered->run;
-    run = [first = std::move(run), charge = std::move(rest)]() mutable { first(); };
-  }
   return response;
 }
 

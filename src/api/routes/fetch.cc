@@ -169,11 +169,16 @@ http::Response render_fetch(const Request& request, const FetchPlan& plan, const
     body.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), std::move(records),
                             result.high_watermark, result.first_readable, unless_empty(result.detail)});
   }
-  std::string text;
-  text.reserve(bytes + decoder.bytes());  // growing by doubling would take up to three times as much
-  JsonWriter out(text);
+
+  // The read was limited by this size, so the response need not be measured like that of json_response().
+  bytes += decoder.bytes();
+  http::Response response{.items = count};
+  response.undelivered =
+      std::make_shared<http::Undelivered>([charge = request.settings().responses->charge(bytes)] {});
+  response.body.reserve(bytes);  // growing by doubling would take up to three times as much
+  JsonWriter out(response.body);
   wire::write(out, body);
-  return text_response(200, std::move(text), count);
+  return response;
 }
 
 // Reads once. Returns nullopt if there are fewer than `bytes_min` bytes of payloads.
@@ -190,11 +195,11 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
   auto results = co_await request.broker().queries().read(request.tenant, plan.entries, limits);
   if (!results) co_return error_response(results.error());
   if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) co_return std::nullopt;
+
+  // The read of an entry counts stored bytes, which JSON can multiply.
+  for (broker::FetchEntryResponse& result : *results) result.messages.shorten_to(limits.response_bytes_max);
   if (!withhold_large_records(budget, *results)) co_return error_response(response_budget_error());
-  http::Response response = render_fetch(request, plan, *results);
-  response.undelivered =
-      std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
-  co_return response;
+  co_return render_fetch(request, plan, *results);
 }
 
 // Reads again after each append to one of the partitions, until `end_us`.

@@ -294,12 +294,7 @@ Task<http::Response> run(Request& request, Operations<KvOperation> operations,
   KvResults out;
   for (std::size_t i = 0; i < command.ops.size(); ++i)
     out.results.push_back({{i}, result_of(command.ops[i], outcome->ops[i])});
-  http::Response response = path_kind ? json_response(200, out.results[0]) : text_response(200, {});
-  if (!path_kind) {
-    response.body.reserve(request.size.result_bytes);  // a body that grew would briefly be a third copy
-    JsonWriter writer(response.body);
-    wire::write(writer, out);
-  }
+  http::Response response = path_kind ? json_response(200, out.results[0]) : json_response(200, out);
   if (const auto& row = outcome->ops[0].row; row && path_kind == KvKind::get)
     response.headers.emplace_back("ETag", fmt::format("\"{}\"", row->version));
   co_return response;

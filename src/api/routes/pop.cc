@@ -250,10 +250,11 @@ void append_message_head(std::string& text, const broker::Message& message) {
 std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& result) {
   constexpr std::size_t kMessageBytes = 420;
   std::size_t bytes = 512;
-  for (const broker::PopPart& part : result.parts)
+  for (const broker::PopPart& part : result.parts) {
+    const std::size_t names = json_escaped_bytes(part.claim.partition) + json_escaped_bytes(echo.group);
     for (const broker::Message& message : part.messages)
-      bytes += kMessageBytes + rendered_payload_bytes(message.payload) + message.transaction_id.size() +
-               part.claim.partition.size() + echo.group.size();
+      bytes += kMessageBytes + names + message.rendered_bytes();
+  }
   return bytes;
 }
 
@@ -402,10 +403,6 @@ Reply<PopResponse> respond(Request& request, PopEcho& echo, RequestResult<broker
   }
   http::Response response = render_pop(echo, *result);
   response.items = message_count(*result);
-  // The broker has charged an estimate, which escapes and `headerList` can exceed.
-  if (const std::size_t bytes = response.body.size();
-      bytes >= ResponseBudget::kChargedBytesMin && bytes > rendered_bytes(echo, *result))
-    result->charge = request.settings().responses->charge(bytes);
   if (!result->parts.empty())
     response.undelivered = release_on_loss(request, std::move(echo), *std::move(result));
   // A client that has closed only its own side would still accept the write.

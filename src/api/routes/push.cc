@@ -198,7 +198,7 @@ http::Response render_push(Request& request, const PushBody& body, const broker:
                          stored);
   constexpr std::size_t kItemBytes = 256;
   std::string text = request.responder.take_buffer();
-  text.reserve(2 + kItemBytes * body.items.size());
+  text.reserve(2 + kItemBytes * body.items.size() + request.size.result_bytes);
   text += '[';
   for (std::size_t i = 0; i < body.items.size(); ++i) {
     const broker::PushItemRef& place = places[i];

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <set>
 
+#include "api/page.h"
 #include "api/resources.h"
 #include "base/time_units.h"
 #include "broker/jobs/timer_firing.h"
@@ -366,7 +367,8 @@ Task<Reply<TimerPage, TimerCount>> list(Request& request) {
   const broker::TimerPage page = reads.page(request.tenant, queue, query.after, query.limit, readable);
   TimerPage out{.truncated = page.truncated};
   for (const broker::TimerView& timer : page.timers) out.rows.push_back(pending_timer(queue, timer));
-  if (page.truncated) out.next_after = page.timers.back().key;
+  if (fit_page(request, out.rows)) out.truncated = true;
+  if (out.truncated) out.next_after = out.rows.back().timer_key;
   co_return out;
 }
 

@@ -129,13 +129,17 @@ BOOST_DESCRIBE_STRUCT(TraceEvent, (),
                        created_at, worker, worker_id, names, trace_names, data, queue_name, partition_name,
                        message_payload))
 struct TracePage {
-  const broker::TracePage& page;
-  const PageQuery<200>& query;
-  std::vector<TraceEvent> traces = views_of<TraceEvent>(page.events), events = traces;
-  std::uint64_t total = page.total;
-  Pagination pagination{query.limit, query.offset};
+  std::span<const TraceEvent> traces, events;
+  std::uint64_t total;
+  Pagination pagination;
 };
 BOOST_DESCRIBE_STRUCT(TracePage, (), (traces, events, total, pagination))
+
+Reply<TracePage> page_of(const Request& request, const PageQuery<200>& in, const broker::TracePage& page) {
+  std::vector<TraceEvent> events = views_of<TraceEvent>(page.events);
+  const Pagination pagination = in.paginate(request, events, page.ended_early, /*copies=*/2);
+  return TracePage{.traces = events, .events = events, .total = page.total, .pagination = pagination};
+}
 
 Reply<TracePage> of_message(Request& request, Query<PageQuery<200>> in) {
   if (auto refusal = authorize_partition(request, Action::read, request.param("partitionId"), Names::some()))
@@ -144,13 +148,13 @@ Reply<TracePage> of_message(Request& request, Query<PageQuery<200>> in) {
   broker::TracePage page;
   if (const auto pid = traces.partition(request.tenant, request.param("partitionId")))
     page = traces.of_message(request.tenant, *pid, request.param("transactionId"), in.range(request));
-  return TracePage{page, in};
+  return page_of(request, in, page);
 }
 
 Reply<TracePage> by_name(Request& request, Query<PageQuery<200>> in) {
   const auto page =
       request.broker().admin().traces().by_name(request.tenant, request.param("name"), in.range(request));
-  return TracePage{page, in};
+  return page_of(request, in, page);
 }
 
 struct TraceName {
@@ -171,7 +175,9 @@ BOOST_DESCRIBE_STRUCT(TraceNamePage, (), (trace_names, total, pagination))
 
 Reply<TraceNamePage> list_names(Request& request, Query<PageQuery<100>> in) {
   const auto page = request.broker().admin().traces().names(request.tenant, in.range(request));
-  return TraceNamePage{views_of<TraceName>(page.names), page.total, {in.limit, in.offset}};
+  TraceNamePage out{.trace_names = views_of<TraceName>(page.names), .total = page.total, .pagination = {}};
+  out.pagination = in.paginate(request, out.trace_names, /*read_ended_early=*/false);
+  return out;
 }
 
 }  // namespace

@@ -440,6 +440,17 @@ void require_parts(Decision& decision, const Request& request, const Transaction
   require(decision, command.timers);
 }
 
+// The results repeat the ids of a binary body, which JSON can make six times as long. They must not turn out
+// to be too large after the commit. The other half of the limit is for the rest of the results.
+std::optional<RequestError> check_result_size(const Request& request, const Transaction& transaction) {
+  const std::uint64_t bytes_max = request.settings().responses->response_bytes_max() / 2;
+  if (transaction.push.counts_only || request.size.result_bytes <= bytes_max) return std::nullopt;
+  return RequestError{ErrorCode::body_too_large,
+                      fmt::format("the ids and names in the results may need {} bytes, and the limit is {}; "
+                                  "split the transaction, or raise QUEEN_RESPONSE_BUDGET_MB",
+                                  request.size.result_bytes, bytes_max)};
+}
+
 Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request) {
   Transaction transaction{request.new_id()};
   if (auto failure = TransactionReader(request, transaction).read()) {
@@ -452,6 +463,7 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
     if (auto refusal = co_await request.authorize_ids(parts)) co_return *refusal;
   // Checked after reading, because a transaction that only acks must be accepted.
   if (auto error = transaction.push.items.empty() ? std::nullopt : request.check_memory()) co_return *error;
+  if (auto error = check_result_size(request, transaction)) co_return *error;
   request.size.result_bytes += kv_routes::result_bytes_of(request, transaction.command.kv);
   if (request.reserve())
     if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();

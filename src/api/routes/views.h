@@ -4,6 +4,7 @@
 // members are initialized from them and may borrow from them.
 #pragma once
 
+#include "api/page.h"
 #include "api/route.h"
 #include "api/routes/queue_options.h"
 #include "api/visibility.h"
@@ -48,6 +49,14 @@ BOOST_DESCRIBE_STRUCT(Failure, (), (success, result, error, code, message))
 // How the operator's routes report bad_body. The errors of their fields are bad_request.
 inline constexpr std::string_view kNotAnObject = "the body must be a JSON object";
 
+struct Pagination {
+  std::size_t limit = 0, offset = 0;
+  Omitted<std::size_t> next_offset{};
+  static constexpr std::array kFields{field(
+      "next_offset", "Present if the page has ended early because of its size: the `offset` to go on with.")};
+};
+BOOST_DESCRIBE_STRUCT(Pagination, (), (limit, offset, next_offset))
+
 template <std::size_t LimitDefault>
 struct PageQuery {
   std::size_t limit = LimitDefault, offset = 0;
@@ -61,11 +70,15 @@ struct PageQuery {
     out.bytes_max = std::min<std::size_t>(out.bytes_max, request.settings().responses->allowance());
     return out;
   }
+
+  // Applies fit_page() to `rows`, and says how to continue. `read_ended_early`: the broker has left out rows.
+  template <class Row>
+  Pagination paginate(const Request& request, std::vector<Row>& rows, bool read_ended_early,
+                      std::size_t copies = 1) const {
+    const bool ends_early = fit_page(request, rows, copies) || read_ended_early;
+    return {.limit = limit, .offset = offset, .next_offset = only_if(ends_early, offset + rows.size())};
+  }
 };
-struct Pagination {
-  std::size_t limit, offset;
-};
-BOOST_DESCRIBE_STRUCT(Pagination, (), (limit, offset))
 
 struct RangeQuery {
   std::optional<InstantMs> from, to;

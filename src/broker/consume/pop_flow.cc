@@ -284,6 +284,7 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
   const std::size_t count = response.parts.size(), start = xxh3_64(lease_id.view()) % count;
   // The first index and count of each part in `all`.
   SmallVector<std::pair<std::size_t, std::size_t>, 64> places(count);
+  const std::uint64_t group_bytes = json_escaped_bytes(pop.group);
   std::uint64_t bytes = 0;
   for (std::size_t i = start; i < start + count; ++i) {
     auto& [claim, messages, over_budget, key_error] = response.parts[i % count];
@@ -291,7 +292,7 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
     over_budget = bytes >= allowance && !claim.exhausted;
     if (over_budget) continue;
     const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
-    const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
+    const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
     const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
     // If the lake fails, redriven messages are still in the log, or have copies.
     const auto old = from_lake.find(claim.pid);
@@ -303,10 +304,16 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
       read = reader_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
     if (!in_lake && claim.cold && read.messages.empty())
       read = reader_.redriven_copies(claim.pid, pop.group, claim.deliver_from, last, left);
-    over_budget = (!claim.exhausted && !responses.admits(read.bytes())) || (in_lake && read.messages.empty());
-    if (over_budget) read = {};
-    if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
     if (!in_lake) reader_.decryptor().decrypt(pop.name.tenant, read);
+
+    // The reads count stored bytes. In JSON they may take twice as many, which leaves room for base64.
+    const std::uint64_t read_bytes = read.shorten_to(2 * left);
+    over_budget = (!claim.exhausted && !responses.admits(read_bytes)) || (in_lake && read.messages.empty());
+    if (over_budget)
+      read = {};
+    else if (!claim.exhausted)
+      bytes += read_bytes + read.messages.size() * metadata;
+
     key_error = std::exchange(read.key_error, std::nullopt);
     if (old != from_lake.end() && !in_lake && !key_error) key_error = old->second.error();
     places[i % count] = {all->messages.size(), read.messages.size()};

@@ -437,7 +437,13 @@ void Connection::write(Response response) {
       worker_.recent_us() + (evicted_ ? kEvictedWriteUs : worker_.shared().settings.write_timeout_us);
   append_response_head(output_.head, response, {worker_.date(), keep_alive_, parser_.is_http_10()});
   if (status_has_no_body(response.status) || parser_.is_head_method()) response.body.clear();
+
+  const bool is_charged = response.charge || response.undelivered;
+  if (!is_charged && response.body.size() >= ResponseBudget::kChargedBytesMin)
+    response.charge = ResponseBudget::of_process()->charge(response.body.size());
+  output_.response_charge = std::move(response.charge);
   output_.undelivered = std::move(response.undelivered);
+
   auto self = shared_from_this();
   if (response.body.size() <= kCopiedBodyBytesMax) {
     output_.head += response.body;
@@ -472,6 +478,7 @@ void Connection::finish_response() {
   output_.body.clear();
   output_.sent = 0;
   output_.charge.reset();
+  output_.response_charge.reset();
   if (!keep_alive_) return linger();
   state_ = State::idle;
   const std::int64_t now_us = worker_.recent_us();

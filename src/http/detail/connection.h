@@ -118,6 +118,7 @@ class Connection final : public WorkerConnection, public std::enable_shared_from
     std::size_t sent = 0;  // bytes of head and body written
     std::shared_ptr<Undelivered> undelivered;
     std::shared_ptr<BodyCharge> charge;  // of the request; null unless it and the response are large
+    ResponseBudget::Charge response_charge;
 
     std::size_t left() const { return head.size() + body.size() - sent; }
   } output_;

@@ -166,7 +166,10 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   LastAppend last;
   const auto first =
       std::next(newest.begin(), static_cast<std::ptrdiff_t>(std::min(range.offset, newest.size())));
-  for (auto at = first; at != newest.end() && bytes <= range.bytes_max; ++at) {
+  for (auto at = first; at != newest.end(); ++at) {
+    out.ended_early = bytes > range.bytes_max;
+    if (out.ended_early) break;
+
     auto dead_letter = read(std::get<Bytes>(*at), last);
     if (!dead_letter) continue;  // deleted meanwhile
     bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +

@@ -39,6 +39,7 @@ struct DeadLetterFilter {
 struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first
   std::uint64_t total = 0;               // all that match
+  bool ended_early = false;              // at PageRange::bytes_max
 };
 
 // Replaces the numbers, dates and ids in an error message with placeholders: `job <n> died at <date>`.

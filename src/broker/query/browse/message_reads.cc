@@ -36,6 +36,45 @@ OffsetRanges ranges_without(const OffsetRanges& ranges, const OffsetRanges& remo
 
 }  // namespace
 
+// Copies messages into the rows of a page, within its limits. The rows are filled partition by partition, not
+// in their order, so the page is shortened from its end whenever the ids so far do not fit.
+class MessageReads::PageFill {
+ public:
+  PageFill(std::span<MessageView> rows, std::uint64_t payload_bytes_max, std::uint64_t id_bytes_max)
+      : rows_(rows), payload_bytes_left_(payload_bytes_max), id_bytes_max_(id_bytes_max) {}
+
+  // The rows that the page still has. The first one always stays.
+  std::size_t size() const { return rows_.size(); }
+  bool has(const MessageView& row) const { return &row < rows_.data() + rows_.size(); }
+
+  void fill(MessageView& row, const Message& message, Reader::Payload payload) {
+    if (!has(row)) return;
+    copy_metadata(message, row);
+    id_bytes_ += json_escaped_bytes(row.transaction_id);
+    while (id_bytes_ > id_bytes_max_ && rows_.size() > 1) drop_last();
+    if (!has(row)) return;
+
+    const auto text = payload();
+    row.payload_available = text && text->size() <= payload_bytes_left_;
+    if (row.payload_available) row.payload = *text;
+    payload_bytes_left_ -= row.payload.size();
+  }
+
+ private:
+  void drop_last() {
+    MessageView& last = rows_.back();
+    id_bytes_ -= json_escaped_bytes(last.transaction_id);
+    payload_bytes_left_ += last.payload.size();
+    std::string().swap(last.transaction_id);
+    std::string().swap(last.payload);
+    rows_ = rows_.first(rows_.size() - 1);
+  }
+
+  std::span<MessageView> rows_;
+  std::uint64_t payload_bytes_left_, id_bytes_max_;
+  std::uint64_t id_bytes_ = 0;
+};
+
 void MessageReads::Readers::add(std::string group) {
   if (group == machine::kQueueMode)
     queue_mode = true;
@@ -87,7 +126,7 @@ Task<RequestResult<MessagesView>> MessageReads::messages(const std::string& tena
   if (!newest) co_return newest.error();
   const auto locations = std::span(*newest).subspan(std::min<std::size_t>(query.offset, newest->size()));
   MessagesView out;
-  const auto filled = co_await fill_page(tenant, queues, query, locations, resume, readers, out.messages);
+  const auto filled = co_await fill_page(tenant, queues, query, locations, resume, readers, out);
   if (!filled) co_return filled.error();
   out.mode = readers.mode();
   co_return out;
@@ -124,17 +163,12 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
 // A damaged message is left without an id, one whose key is missing without a payload, and one that has been
 // removed since it was selected without a queue.
 Task<RequestResult<void>> MessageReads::read_into(Pid pid, std::span<MessageView* const> ascending,
-                                                  const Resume& resume, std::uint64_t& payload_left) {
+                                                  const Resume& resume, PageFill& fill) {
   for (std::size_t next = 0, end = 0; next < ascending.size();) {
     const std::uint64_t from = ascending[next]->offset;
     while (end < ascending.size() && ascending[end]->offset == from + (end - next)) ++end;
     const auto visit = [&](const Message& message, Reader::Payload payload) {
-      MessageView& view = *ascending[next + (message.offset - from)];
-      copy_metadata(message, view);
-      const auto text = payload();
-      view.payload_available = text && text->size() <= payload_left;
-      if (view.payload_available) view.payload = *text;
-      payload_left -= view.payload.size();
+      fill.fill(*ascending[next + (message.offset - from)], message, payload);
       return true;
     };
     const Reader::ScanRange range{from, from + (end - next)};
@@ -150,12 +184,13 @@ Task<RequestResult<void>> MessageReads::read_into(Pid pid, std::span<MessageView
 Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, const Queues& queues,
                                                   const MessageQuery& query,
                                                   std::span<const MessageLocation> locations,
-                                                  const Resume& resume, Readers& readers,
-                                                  std::vector<MessageView>& page) {
+                                                  const Resume& resume, Readers& readers, MessagesView& out) {
+  std::vector<MessageView>& page = out.messages;
   page.resize(locations.size());
   std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // newest first
   for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
-  std::uint64_t payload_left = query.payload_bytes_max;
+
+  PageFill fill(page, query.payload_bytes_max, query.id_bytes_max);
   for (auto& [number, newest_first] : by_partition) {
     const auto partition = partition_of(tenant, Pid{number});
     const auto queue = partition ? queues.find(partition->queue) : queues.end();
@@ -171,11 +206,14 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
       if (query.status) page[*at].status = *query.status;
       if (page[*at].status == MessageStatus::processing)
         page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
-      ascending.push_back(&page[*at]);
+      if (fill.has(page[*at])) ascending.push_back(&page[*at]);
     }
-    const auto read = co_await in_loop(read_into(partition->pid, ascending, resume, payload_left));
+    const auto read = co_await in_loop(read_into(partition->pid, ascending, resume, fill));
     if (!read) co_return read;
   }
+
+  out.ended_early = fill.size() < page.size();
+  page.resize(fill.size());
   std::erase_if(page, [](const MessageView& view) { return view.queue == nullptr; });
   co_return RequestResult<void>();
 }
@@ -265,9 +303,9 @@ Task<RequestResult<std::optional<MessageDetail>>> MessageReads::message(const st
   const MessageStatuses statuses(store_, clock_, partition->pid, location.offset, location.offset);
   MessageDetail out;
   out.message = view_of(*partition, queues.begin()->second, location, statuses);
-  std::uint64_t payload_left = UINT64_MAX;
+  PageFill fill(std::span(&out.message, 1), UINT64_MAX, UINT64_MAX);
   const std::array views{&out.message};
-  const auto read = co_await read_into(*pid, views, resume, payload_left);
+  const auto read = co_await read_into(*pid, views, resume, fill);
   if (!read) co_return read.error();
   if (out.message.queue == nullptr) co_return none;
   if (!out.message.id)

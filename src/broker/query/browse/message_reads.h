@@ -74,16 +74,18 @@ class MessageReads {
     ModeView mode() const { return {queue_mode, named.size()}; }
   };
 
+  class PageFill;
+
   Queues queues_of(const std::string& tenant, const MessageQuery& query) const;
   void add_registered(const std::string& tenant, const std::string& queue, Readers& readers) const;
   Task<RequestResult<void>> fill_page(const std::string& tenant, const Queues& queues,
                                       const MessageQuery& query, std::span<const MessageLocation> locations,
-                                      const Resume& resume, Readers& readers, std::vector<MessageView>& page);
+                                      const Resume& resume, Readers& readers, MessagesView& out);
   std::optional<NamedPartition> partition_of(const std::string& tenant, Pid pid) const;
   MessageView view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
                       const MessageLocation& location, const MessageStatuses& statuses) const;
   Task<RequestResult<void>> read_into(Pid pid, std::span<MessageView* const> ascending, const Resume& resume,
-                                      std::uint64_t& payload_left);
+                                      PageFill& fill);
   void add_failures(const std::string& tenant, const NamedPartition& partition,
                     const MessageStatuses& statuses, MessageDetail& out) const;
 

@@ -151,7 +151,7 @@ bool MessageSearch::add_if_match(const Message& decrypted) {
   std::optional<std::string> decoded;
   if (matches_content(decrypted.payload, decoded)) {
     if (auto view = describe_(at_.pid, decrypted)) page_.messages.push_back(*std::move(view));
-    payload_bytes_ += decrypted.payload.size() + (decoded ? decoded->size() : 0);
+    payload_bytes_ += decrypted.rendered_bytes() + (decoded ? decoded->size() : 0);
   }
   return decoded.has_value();
 }

@@ -25,6 +25,14 @@ std::optional<TraceEvent> read_trace(const store::View& view, BytesView key) {
   return event;
 }
 
+// Each of these fields may be as long as a request.
+std::size_t text_bytes(const store::TraceRow& row) {
+  std::size_t bytes = row.data.size() + row.event_type.size();
+  for (const auto* field : {&row.message_id, &row.group, &row.worker}) bytes += *field ? (*field)->size() : 0;
+  for (const std::string& name : row.names) bytes += name.size();
+  return bytes;
+}
+
 bool shows_trace(const Visibility& visible, const store::View& view, BytesView key) {
   if (visible.everything()) return true;
   const auto event = read_trace(view, key);
@@ -63,10 +71,13 @@ TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, co
     return true;
   });
   std::size_t bytes = 0;
-  for (auto key = keys.rbegin(); key != keys.rend() && bytes <= range.bytes_max; ++key) {
+  for (auto key = keys.rbegin(); key != keys.rend(); ++key) {
+    out.ended_early = bytes > range.bytes_max;
+    if (out.ended_early) break;
+
     auto event = read_trace(store_.read(), *key);
     if (!event) continue;  // deleted meanwhile
-    bytes += event->row.data.size();
+    bytes += text_bytes(event->row);
     out.events.push_back(std::move(*event));
   }
   return out;

@@ -22,6 +22,7 @@ struct TraceEvent {
 struct TracePage {
   std::vector<TraceEvent> events;  // newest first
   std::uint64_t total = 0;
+  bool ended_early = false;  // at PageRange::bytes_max
 };
 struct TraceName {
   std::string name;

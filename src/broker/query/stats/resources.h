@@ -225,6 +225,7 @@ struct MessageQuery {
   std::uint64_t limit = 200, offset = 0;
   std::uint64_t payload_bytes_max = 32ULL << 20;  // of the whole page
   Visibility visible{};
+  std::uint64_t id_bytes_max = 32ULL << 20;  // of its transaction ids as JSON; the page ends there
 };
 
 struct QueueInfo {
@@ -261,6 +262,7 @@ struct ModeView {
 struct MessagesView {
   std::vector<MessageView> messages;  // newest first by (timestamp, offset)
   ModeView mode;                      // of the queried queues
+  bool ended_early = false;           // at MessageQuery::id_bytes_max
 };
 
 struct SearchQuery;
@@ -315,7 +317,8 @@ class Resources {
   // arguments until they end.
 
   // Returns a page of messages. Uses 32 bytes for each of offset + limit messages, plus at most
-  // `query.payload_bytes_max` of payloads; a payload that does not fit is not `payload_available`.
+  // `query.payload_bytes_max` of payloads and `query.id_bytes_max` of ids. A payload that does not fit is
+  // not `payload_available`.
   virtual Task<RequestResult<MessagesView>> messages(const std::string& tenant, const MessageQuery& query,
                                                      const Resume& resume) = 0;
   static constexpr std::uint64_t kBrowseOffsetMax = 1'000'000;
