@@ -103,13 +103,8 @@ Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone do
   State& state = *state_;
   const EngineLock guard(state);
   auto found = state.find_or_create(request.name, max);
-  if (found && state.memory_bytes >= state.settings.node_bytes_max &&
-      !(*found)->groups.contains(request.group))
-    found = tl::unexpected(CapacityError::node_full);
-  // The shared group is exempt, so that a full queue can always be drained.
-  if (found && request.group != kSharedGroup && state.tenants.at(request.name.tenant).is_out_of_memory(max) &&
-      State::adds_cursors(**found, request))
-    found = tl::unexpected(CapacityError::tenant_full);
+  if (const auto refusal = found ? state.register_group(**found, request, max) : std::nullopt)
+    found = tl::unexpected(*refusal);
   if (!found) {
     state.ready.emplace_back(
         [done = std::move(done), error = found.error()]() mutable { done(tl::unexpected(error)); });
@@ -119,7 +114,6 @@ Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone do
   const std::int64_t now = state.now();
   state.expire_overdue(queue, now);
   queue.used_at = now;
-  state.register_group(queue, request);
   const bool waits = request.wait_until_us && !state.released &&
                      std::max(*request.wait_until_us, request.window_limit_us.value_or(0)) > now;
   const std::uint64_t ticket = ++state.tickets;
@@ -259,7 +253,7 @@ std::vector<QueueView> Engine::queues(std::string_view tenant) {
     std::set<std::string_view> groups;
     for (const auto& [name, ring] : queue.rings)
       for (const auto& [group, cursor] : ring->cursors()) groups.insert(group);
-    for (const auto& [group, everywhere] : queue.groups) groups.insert(group);
+    groups.insert(queue.groups.begin(), queue.groups.end());
     out.push_back({queue.name.queue, queue.declared, queue.length, queue.bytes, queue.rings.size(),
                    groups.size(), queue.drops, queue.options});
   }
@@ -277,7 +271,7 @@ std::optional<DepthView> Engine::depth(const QueueName& name, std::string_view g
   out.declared = queue->declared;
   out.bytes = queue->bytes;
   std::map<std::string_view, DepthView::Group> groups;
-  for (const auto& [known, everywhere] : queue->groups) groups[known];
+  for (const std::string& known : queue->groups) groups[known];
   for (const auto& [partition, ring] : queue->rings) {
     const std::uint64_t pending = ring->pending(ring->find(group));
     out.pending += pending;

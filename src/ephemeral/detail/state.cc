@@ -117,6 +117,15 @@ std::int64_t seconds(std::int64_t count) {
   return count * 1'000'000;
 }
 
+// Returns whether a new ring of that name would lack a cursor that matters. That of the shared group does not
+// if it is the only one, as in a partition for one reply.
+bool has_own_readers(const detail::Queue& queue, const Ring& ring) {
+  return std::ranges::any_of(ring.cursors(), [&](const auto& cursor) {
+    const std::string& group = cursor.first;
+    return !queue.groups.contains(group) && (group != kSharedGroup || ring.cursors().size() > 1);
+  });
+}
+
 }  // namespace
 
 Engine::State::Queue* Engine::State::find(const QueueName& name) {
@@ -188,8 +197,8 @@ Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   queue.rings.emplace(partition, std::move(created));
   account(queue, kRingBytes + 2 * static_cast<std::int64_t>(partition.size()));
   queue.mark_empty(ring, now());
-  // Create cursors now, so that no known group misses the first message.
-  for (const auto& [group, everywhere] : queue.groups) cursor_of(queue, ring, group);
+  // Create cursors now, so that no group that reads every partition misses the first message.
+  for (const std::string& group : queue.groups) cursor_of(queue, ring, group);
   return ring;
 }
 
@@ -202,27 +211,36 @@ void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
   queue.rings.erase(queue.rings.find(ring.name()));
 }
 
-bool Engine::State::adds_cursors(Queue& queue, const PopRequest& request) {
-  const auto known = queue.groups.find(request.group);
-  if (known == queue.groups.end()) return true;
-  if (!request.partition) return !known->second;
-  const auto ring = queue.rings.find(*request.partition);
-  return ring != queue.rings.end() && ring->second->find(request.group) == nullptr;
-}
-
 // A group needs a cursor in each partition that it reads, or acks by other groups could free unread messages.
-void Engine::State::register_group(Queue& queue, const PopRequest& request) {
-  auto known = queue.groups.find(request.group);
-  if (known == queue.groups.end() && queue.groups.size() < kGroupsMax)
-    known = queue.groups.emplace(request.group, false).first;
-  if (request.partition) {
-    const auto at = queue.rings.find(*request.partition);
-    if (at != queue.rings.end()) cursor_of(queue, *at->second, request.group);
-    return;
+// So a pop also creates the partition that it names.
+std::optional<CapacityError> Engine::State::register_group(Queue& queue, const PopRequest& request,
+                                                           const TenantQuota& max) {
+  if (queue.groups.contains(request.group)) return std::nullopt;
+
+  std::optional<CapacityError> shortage;
+  if (tenants.at(queue.name.tenant).is_out_of_memory(max)) shortage = CapacityError::tenant_full;
+  if (memory_bytes >= settings.node_bytes_max) shortage = CapacityError::node_full;
+  // The shared group and the first reader of a partition are never refused, so that a full queue can be
+  // drained. Each adds at most one cursor to a ring.
+  const bool is_shared = request.group == kSharedGroup;
+
+  if (!request.partition) {
+    if (shortage && !is_shared) return shortage;
+    for (auto& [partition, ring] : queue.rings) cursor_of(queue, *ring, request.group);
+    if (queue.groups.size() < kGroupsMax) queue.groups.insert(request.group);
+    return std::nullopt;
   }
-  if (known != queue.groups.end() && known->second) return;
-  for (auto& [partition, ring] : queue.rings) cursor_of(queue, *ring, request.group);
-  if (known != queue.groups.end()) known->second = true;
+
+  if (shortage && !queue.rings.contains(*request.partition)) return std::nullopt;
+  Ring& ring = ring_of(queue, *request.partition);
+  const bool joins_others = !ring.cursors().empty() && ring.find(request.group) == nullptr;
+  if (shortage && joins_others && !is_shared) return shortage;
+  cursor_of(queue, ring, request.group);
+  if (ring.empty()) {
+    queue.unmark_empty(ring);
+    queue.mark_empty(ring, now());
+  }
+  return std::nullopt;
 }
 
 Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view group) {
@@ -297,12 +315,18 @@ bool Engine::State::is_idle(const Queue& queue, std::int64_t now_us) const {
          queue.used_at + seconds(settings.idle_seconds) <= now_us;
 }
 
-// Frees partitions that have been empty for idle_seconds, along with their cursors.
+// Frees partitions that have been empty and unread for idle_seconds, along with their cursors. Only its
+// cursor says that a group reads one partition, so some such partitions are kept for readers that are away.
 void Engine::State::drop_idle_rings(Queue& queue, std::int64_t now_us) {
   while (settings.idle_seconds > 0 && !queue.empty_rings.empty()) {
     const auto [since, ring] = *queue.empty_rings.begin();
     if (since + seconds(settings.idle_seconds) > now_us) return;
-    erase_empty_ring(queue, *ring);
+    if (queue.kept_rings.size() < kKeptRingsMax && has_own_readers(queue, *ring)) {
+      queue.unmark_empty(*ring);
+      queue.kept_rings.insert(ring);
+    } else {
+      erase_empty_ring(queue, *ring);
+    }
   }
 }
 
@@ -392,7 +416,6 @@ Ring& install_ring(Engine::State& state, detail::Queue& queue, const PartitionDa
   for (const auto& message : data.messages)
     state.append(queue, ring, message.payload, now_us - message.age_us);
   for (const PartitionData::Group& group : data.groups) {
-    if (queue.groups.size() < Engine::State::kGroupsMax) queue.groups.emplace(group.name, false);
     detail::Cursor& cursor = state.cursor_of(queue, ring, group.name);
     cursor = {group.next, {}, {}, group.skipped};
     for (const auto& one : group.unsettled) {

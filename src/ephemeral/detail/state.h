@@ -148,9 +148,11 @@ struct Queue {
   std::set<std::tuple<std::int64_t, std::uint64_t, Ring*>> heads;
   std::set<std::pair<std::int64_t, Ring*>> empty_rings;  // empty rings, by the time they became empty
   std::map<Ring*, std::int64_t> empty_since;
-  // Up to kGroupsMax groups that get a cursor in each new partition. The value is true if the group also has
-  // one in every existing partition.
-  std::map<std::string, bool, std::less<>> groups;
+  // Up to kKeptRingsMax further empty rings, which do not expire; see drop_idle_rings().
+  std::set<Ring*> kept_rings;
+  // Up to kGroupsMax groups that have popped without a partition. They have a cursor in every ring. Any other
+  // group has one only in the rings that it has named, or it would hold messages that it never reads.
+  std::set<std::string, std::less<>> groups;
   std::int64_t bytes = 0, memory_bytes = 0;
   std::atomic<std::int64_t>* tenant_memory_bytes = nullptr;  // in State::tenants
   std::uint64_t length = 0;
@@ -163,12 +165,13 @@ struct Queue {
   std::optional<std::int64_t> due_at;
 
   Ring& oldest_ring() const { return *std::get<Ring*>(*heads.begin()); }
-  // These keep empty_rings and empty_since in agreement.
+  // These keep empty_rings, empty_since and kept_rings in agreement.
   void mark_empty(Ring& ring, std::int64_t now_us) {
     empty_since[&ring] = now_us;
     empty_rings.emplace(now_us, &ring);
   }
   void unmark_empty(Ring& ring) {
+    if (kept_rings.erase(&ring) > 0) return;
     empty_rings.erase({empty_since.at(&ring), &ring});
     empty_since.erase(&ring);
   }
@@ -179,7 +182,7 @@ struct Queue {
 struct Engine::State : std::enable_shared_from_this<Engine::State> {
   using Queue = detail::Queue;
   using Ring = detail::Ring;
-  static constexpr std::size_t kGroupsMax = 256;
+  static constexpr std::size_t kGroupsMax = 256, kKeptRingsMax = 256;
   struct Tenant {
     std::int64_t bytes = 0, queues = 0;
     std::shared_ptr<std::atomic<std::int64_t>> memory_bytes{};  // see Engine::Accounts
@@ -239,10 +242,9 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void account(Queue& queue, std::int64_t bytes) REQUIRES(mutex);
   Ring& ring_of(Queue& queue, std::string_view partition) REQUIRES(mutex);
   void erase_empty_ring(Queue& queue, Ring& ring) REQUIRES(mutex);
-  // Returns true if register_group() would add the group or a cursor.
-  static bool adds_cursors(Queue& queue, const PopRequest& request);
-  // Records the pop's group and creates its cursors in the requested partitions.
-  void register_group(Queue& queue, const PopRequest& request) REQUIRES(mutex);
+  // Creates the cursors of the pop's group in the partitions that it reads, if there is memory for them.
+  std::optional<CapacityError> register_group(Queue& queue, const PopRequest& request, const TenantQuota& max)
+      REQUIRES(mutex);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group) REQUIRES(mutex);
   void append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us) REQUIRES(mutex);
   void drop(Queue& queue, Ring& ring, bool skip) REQUIRES(mutex);
