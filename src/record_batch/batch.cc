@@ -241,6 +241,11 @@ void BatchWriter::add(std::int64_t offset, std::int64_t log_time_ms, const Messa
   last_offset_ = offset;
   max_time_ms_ = std::max(max_time_ms_, time_ms);
 
+  const auto is_kept = [extra](const MessageHeader& one) {
+    return std::ranges::find(extra, one.name, &MessageHeader::name) == extra.end();
+  };
+  const std::int64_t kept = content.headers.empty() ? 0 : std::ranges::count_if(content.headers, is_kept);
+
   // Gives each number of the record to `put`, with the bytes that follow it.
   const auto fields = [&](const auto& put) {
     const auto nullable = [&](std::optional<BytesView> bytes) {
@@ -255,8 +260,10 @@ void BatchWriter::add(std::int64_t offset, std::int64_t log_time_ms, const Messa
     put(offset - first_offset_, "");
     nullable(content.key);
     nullable(content.is_null() ? std::nullopt : std::optional(content.value));
-    put((content.headers.empty() ? 0 : std::ranges::distance(content.headers)) + std::ssize(extra), "");
-    if (!content.headers.empty()) std::ranges::for_each(content.headers, header);
+    put(kept + std::ssize(extra), "");
+    if (kept > 0)
+      for (const MessageHeader one : content.headers)
+        if (is_kept(one)) header(one);
     std::ranges::for_each(extra, header);
   };
   std::int64_t size = 0;

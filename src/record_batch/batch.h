@@ -104,7 +104,8 @@ class BatchWriter {
   // a record with another, and begins the next.
   void use_append_time(Compression compression) { append_time_ = compression; }
   // Offsets must ascend, and span less than 2^31. The record's time is `log_time_ms` if `content` has none.
-  // `extra` follows the headers of `content`.
+  // `extra` are the broker's headers. They follow those of `content`, and replace any of the same name, so
+  // that a producer cannot forge them.
   void add(std::int64_t offset, std::int64_t log_time_ms, const MessageContent& content,
            std::span<const MessageHeader> extra = {});
   // Call it once, after the last add(). The batch is compressed only if that makes it smaller.
