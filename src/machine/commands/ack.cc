@@ -45,7 +45,7 @@ struct AckContext {
   AckRetries retries;
   AckOutcome& out;
   std::string_view default_error = common_error(ack);
-  mutable std::size_t cursors_searched = 0;
+  mutable std::size_t cursors_left = kCursorsSearchedMax;
 
   void fail(std::span<const std::size_t> items, std::string_view text) const {
     for (const std::size_t item : items) out.items[item].error = text;
@@ -308,24 +308,12 @@ void ack_target(const AckContext& context, AckTarget& target) {
   write(context, target, offsets, resolved, settlement);
 }
 
-bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {
-  return cursor.worker == lease || (cursor.released && cursor.released->worker == lease);
-}
-
 // For an ack that names no group. Returns the one that holds the lease or, for a retried ack, released it
 // last.
 const store::Group* group_of_lease(const AckContext& context, Pid pid, const store::LeaseId& lease) {
   const View& view = context.cycle.view;
-  if (const auto claim = view.next_claim(lease, pid); claim && claim->pid == pid)
-    return view.group(claim->group);
-  if (context.retries == AckRetries::rejected) return nullptr;
-  const store::Group* found = nullptr;
-  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
-    if (++context.cursors_searched > kCursorsSearchedMax) return false;
-    if (knows_lease(cursor, lease)) found = &group;
-    return found == nullptr;
-  });
-  return found;
+  if (context.retries == AckRetries::rejected) return group_with_lease(view, pid, lease);
+  return group_knowing_lease(view, pid, lease, context.cursors_left);
 }
 
 // Loads the rows of targets. It resolves the queue, group and lease only when they differ from the last

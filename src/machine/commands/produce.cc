@@ -19,15 +19,19 @@ std::int32_t sequence_after(std::int32_t sequence, std::uint64_t count) {
   return static_cast<std::int32_t>((static_cast<std::uint64_t>(sequence) + count) & INT32_MAX);
 }
 
-// The sequence numbers of one producer in one Kafka partition.
+// The sequence numbers of one producer of one sender in one Kafka partition; see model/producer_id.h.
 class SequenceCheck {
  public:
-  SequenceCheck(Cycle& cycle, const std::string& tenant, const ProduceBatch& batch, std::uint64_t records)
+  SequenceCheck(Cycle& cycle, const std::string& tenant, const std::string& sender, const ProduceBatch& batch,
+                std::uint64_t records)
       : cycle_(cycle),
         batch_(batch),
-        key_{tenant, batch.producer.id, batch.topic, batch.partition},
+        key_{tenant, batch.producer.id, batch.topic, batch.partition, batch.transactional ? "" : sender},
         last_(sequence_after(batch.sequence, records - 1)),
-        row_(store::kSequences.get(cycle.view, store::scratch_key(key_))) {}
+        row_(store::kSequences.get(cycle.view, store::scratch_key(key_))) {
+    if (!row_ && !key_.sender.empty())
+      row_ = store::kSequences.get(cycle.view, {tenant, batch.producer.id, batch.topic, batch.partition, ""});
+  }
 
   // Returns the outcome of a batch that must not be stored: an error, or the offset of its first copy.
   std::optional<KafkaOutcome> refusal() const {
@@ -151,7 +155,7 @@ class ProducePlanner {
     }
     std::optional<SequenceCheck> sequence;
     if (batch.producer.id >= 0)
-      if (auto refusal = sequence.emplace(cycle_, command_.tenant, batch, records).refusal())
+      if (auto refusal = sequence.emplace(cycle_, command_.tenant, body_.sender, batch, records).refusal())
         return *std::move(refusal);
     const CommitCost cost = cost_of(batch);
     if (KafkaOutcome fits = admit(batch, cost); !fits.ok()) return fits;
@@ -175,7 +179,7 @@ class ProducePlanner {
     return stored;
   }
 
-  // See kafka/key_names.h. The flag separates the partitions that this entry has created so far from those of
+  // See api/key_names.h. The flag separates the partitions that this entry has created so far from those of
   // this batch.
   void begin_distinct_key_names() {
     if (store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag) || !has_distinct_key_names(cycle_.view))

@@ -30,19 +30,20 @@ BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
 
 // Batches succeed or fail independently, except that the command can be rejected as a push can.
 struct ProduceCommand {
-  static constexpr std::size_t kCommandId = 39;
+  static constexpr std::size_t kCommandId = 39, kOriginalFields = 2;
   using Outcome = struct ProduceOutcome;
   // A batch with more keys is too large. One that takes the command above this must be sent again.
   static constexpr std::uint64_t kWritesMax = 10'000;
 
   std::string transactional_id = {};
   std::vector<ProduceBatch> batches = {};
+  std::string sender = {};  // of its rows (model/producer_id.h); empty before kSenderSequencesVersion
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   bool grows() const { return true; }
 };
-BOOST_DESCRIBE_STRUCT(ProduceCommand, (), (transactional_id, batches))
+BOOST_DESCRIBE_STRUCT(ProduceCommand, (), (transactional_id, batches, sender))
 
 // The number of messages that a command appended to a queue.
 struct AppendedCount {

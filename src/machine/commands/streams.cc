@@ -33,15 +33,6 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
   return {std::move(found), count};
 }
 
-// A lease names its group, so an ack that carries one need not.
-// Returns the group whose cursor in the partition holds the lease, which may have expired, or null.
-// `lease_id` may be any input.
-const store::Group* group_with_lease(const View& view, Pid pid, std::string_view lease_id) {
-  const auto lease = store::LeaseId::parse(lease_id);
-  const auto claim = lease ? view.next_claim(*lease, pid) : std::nullopt;
-  return claim && claim->pid == pid ? view.group(claim->group) : nullptr;
-}
-
 struct StreamsCyclePlanner {
   Cycle& cycle;  // tentative
   const Command& command;
@@ -92,12 +83,12 @@ void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
 std::optional<Rollback> StreamsCyclePlanner::ack() {
   if (!body.ack) return std::nullopt;
   const StreamsCycleCommand::Ack& ack = *body.ack;
+  const auto lease = store::LeaseId::parse(ack.lease_id);
   const store::Group* holder =
-      body.group == kQueueMode ? group_with_lease(cycle.view, body.pid, ack.lease_id) : nullptr;
+      body.group == kQueueMode && lease ? group_with_lease(cycle.view, body.pid, *lease) : nullptr;
   const SharedBytes group = holder != nullptr ? holder->name : SharedBytes(body.group);
   auto cursor = store::cursor_of(cycle.view, body.pid, group);
-  if (!ack.lease_id.empty() &&
-      (!cursor || cursor->worker != store::LeaseId::parse(ack.lease_id) || !lease_live(*cursor, cycle.now)))
+  if (!ack.lease_id.empty() && (!cursor || cursor->worker != lease || !lease_live(*cursor, cycle.now)))
     return Rollback{"bad_lease", "invalid or expired lease"};
   if (ack.completed && !(cursor && cursor->batch_end))
     return Rollback{"no_batch", "the group has no leased batch in this partition"};

@@ -30,6 +30,10 @@ inline constexpr std::uint32_t kSteppedIndexVersion = 16;
 inline constexpr std::uint32_t kKvWriterVersion = 17;
 // Different keys get different partitions. An older leader would write such a key to another partition.
 inline constexpr std::uint32_t kDistinctKeyNamesVersion = 17;
+// Each sender has its own sequence numbers under a producer id.
+inline constexpr std::uint32_t kSenderSequencesVersion = 17;
+// Grants on labels. An older node would take a list that has one to allow nothing.
+inline constexpr std::uint32_t kLabelGrantsVersion = 17;
 
 // Ends every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

@@ -87,6 +87,11 @@ struct EffectFormat {
     io.raw(append.hashes, version == 2 ? AppendIds::kBatchBytes : append.count * kHashBytes);
     if (payload_length == PayloadLength::written) io(append.payload_bytes);
   }
+  void layout(auto& io, wire::Is<SequenceSet> auto& effect) const {
+    auto& key = effect.key;
+    io(key.tenant, key.producer_id, key.topic, key.partition, effect.row);
+    if (version == 3 || !key.sender.empty()) io(key.sender);
+  }
   template <class T>
     requires wire::Is<T, GarbageAdd> || wire::Is<T, DeleteChunk>
   static void layout(auto& io, T& effect) {
@@ -151,8 +156,10 @@ std::uint16_t version_of(const Effect& effect) {
   if (const auto* group = std::get_if<GroupUpsert>(&effect)) return group->row.version();
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
   if (const auto* redriven = std::get_if<RedrivenInsert>(&effect)) return redriven->row.version();
-  if (const auto* sequence = std::get_if<SequenceSet>(&effect))
+  if (const auto* sequence = std::get_if<SequenceSet>(&effect)) {
+    if (!sequence->key.sender.empty()) return 3;
     return sequence->row ? sequence->row->version() : 1;
+  }
   if (const auto* erasure = std::get_if<ErasureSet>(&effect))
     return erasure->row ? erasure->row->version() : 1;
   return std::holds_alternative<Watermark>(effect) ? 2 : 1;

@@ -285,7 +285,7 @@ struct TopicSet {
 
 // Without a row it is deleted.
 struct SequenceSet {
-  static constexpr EffectKind kKind{51, {12, 14}};
+  static constexpr EffectKind kKind{51, {12, 14, kSenderSequencesVersion}};
   store::SequenceKey key;
   std::optional<store::SequenceRow> row;
 };

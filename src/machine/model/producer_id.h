@@ -1,8 +1,14 @@
 // The ids of Kafka's idempotent producers (docs/internals/kafka-producers.md).
 //
-// A plain id is the time of its issue, so it can be guessed. Whoever writes under another's id makes that
-// producer's next batch look like a repetition. Senders with grants therefore get secret ids: bit 62, then
-// the day of issue modulo 16, then 58 random bits.
+// Whoever writes under another's id with its next sequence number makes that producer's next batch look like
+// a repetition, which is acknowledged and not stored. Ids can be guessed, and DescribeProducers lists them.
+// So the sender is part of the key of a sequence row: under another's id, it changes only its own row.
+//
+// A row has no sender if there is no authentication, if it is of a transaction, whose id is verified, or if
+// it is older than kSenderSequencesVersion. A sender that has no row yet continues from a copy of that one.
+//
+// An id is the time of its issue. Release 0.2 relied on secret ids for senders with grants: bit 62, then the
+// day of issue modulo 16, then 58 random bits. They stay valid, and are issued until no such node is left.
 #pragma once
 
 #include <cstdint>

@@ -30,6 +30,24 @@ Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::
   return store::decode_meta_u64(*bytes);
 }
 
+const store::Group* group_with_lease(const View& view, Pid pid, const store::LeaseId& lease) {
+  const auto claim = view.next_claim(lease, pid);
+  return claim && claim->pid == pid ? view.group(claim->group) : nullptr;
+}
+
+const store::Group* group_knowing_lease(const View& view, Pid pid, const store::LeaseId& lease,
+                                        std::size_t& cursors_left) {
+  const store::Group* found = group_with_lease(view, pid, lease);
+  if (found != nullptr) return found;
+  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
+    if (cursors_left == 0) return false;
+    --cursors_left;
+    if (knows_lease(cursor, lease)) found = &group;
+    return found == nullptr;
+  });
+  return found;
+}
+
 Result<LogState> LogState::load(const View& view) {
   LogState out;
   const auto pid = meta_number(view, store::kMetaNextPid, out.next_pid);

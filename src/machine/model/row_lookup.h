@@ -38,6 +38,17 @@ const store::GroupRow* group_row(const View& view, std::string_view tenant, std:
 // Returns the partition's queue, or null if the tenant has no such partition.
 const store::Queue* tenants_queue_of(const View& view, std::string_view tenant, Pid pid);
 
+// A lease names its group, so an ack or a cycle that carries one need not.
+// Returns whether the cursor holds the lease, which may have expired, or has released it last.
+inline bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {
+  return cursor.worker == lease || (cursor.released && cursor.released->worker == lease);
+}
+// Returns the group whose cursor in the partition holds the lease, or null.
+const store::Group* group_with_lease(const View& view, Pid pid, const store::LeaseId& lease);
+// Also finds one that has released it. Each cursor that it searches takes one from `cursors_left`.
+const store::Group* group_knowing_lease(const View& view, Pid pid, const store::LeaseId& lease,
+                                        std::size_t& cursors_left);
+
 // The id allocators and timestamps that carry over from one entry to the next.
 struct LogState {
   std::uint64_t next_pid = 1;

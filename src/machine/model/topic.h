@@ -65,7 +65,7 @@ inline bool is_compacted(const store::TopicRow& topic, const store::QueueRow& qu
   return asks_for_compaction(topic) && !unmet_use(RecordForm::compacted, topic, queue);
 }
 
-// Returns whether different keys of a keyed topic get different partitions; see kafka/key_names.h. Once it is
+// Returns whether different keys of a keyed topic get different partitions; see api/key_names.h. Once it is
 // true, it stays so.
 bool has_distinct_key_names(const store::View& view);
 

@@ -9,6 +9,7 @@
 #include "base/response_budget.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
+#include "machine/model/queue_labels.h"
 #include "machine/plan/backlog_limit.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/prefetch.h"
@@ -241,12 +242,9 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
   store::QueueRow row;
   row.uuid = uuid;
   row.created_at = now_us;
-  const std::size_t dot = queue.find('.');
-  row.namespace_name = std::string(queue.substr(0, dot));
-  if (dot == std::string_view::npos) return row;
-  const std::string_view rest = queue.substr(dot + 1);
-  const std::string_view task = rest.substr(0, rest.find('.'));
-  if (!task.empty()) row.task = std::string(task);
+  QueueLabels labels = labels_of_name(queue);
+  row.namespace_name = std::move(labels.namespace_name);
+  row.task = std::move(labels.task);
   return row;
 }
 

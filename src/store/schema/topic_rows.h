@@ -89,8 +89,11 @@ struct SequenceKey {
   std::int64_t producer_id = 0;
   std::string topic;
   std::int64_t partition = 0;
+  std::string sender = {};  // see machine/model/producer_id.h
 };
-BOOST_DESCRIBE_STRUCT(SequenceKey, (), (tenant, producer_id, topic, partition))
+BOOST_DESCRIBE_STRUCT(SequenceKey, (), (tenant, producer_id, topic, partition, sender))
+template <>
+inline constexpr KeyEncoding kKeyEncoding<&SequenceKey::sender> = KeyEncoding::raw;
 
 struct SequencedBatch {
   std::int32_t first = 0, last = 0;  // sequence numbers, both inclusive; they wrap from 2^31 - 1 to 0
