@@ -1,5 +1,5 @@
 # What the Kafka listener shares. The simulator links it without the routes.
-queen_add_module(api_common access_rules.cc deadlines.cc names.cc request_policy.cc)
+queen_add_module(api_common access_rules.cc deadlines.cc key_names.cc names.cc request_policy.cc)
 target_link_libraries(queen_api_common PUBLIC queen_auth queen_broker queen_json)
 
 queen_add_module(api

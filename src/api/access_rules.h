@@ -65,6 +65,9 @@ class AccessRules {
   static std::vector<SubjectRules> list(broker::Broker& broker, const std::string& tenant, std::string after,
                                         std::uint32_t limit);
 
+  // Returns an error while some node could not read these grants.
+  static std::optional<RequestError> check_readable(broker::Broker& broker,
+                                                    const std::vector<auth::Grant>& grants);
   // Returns whether storing these grants is subject to quotas and watermarks. Taking access away is not.
   static bool grows(broker::Broker& broker, const std::string& tenant, std::string_view subject,
                     const std::vector<auth::Grant>& grants);

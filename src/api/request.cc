@@ -159,7 +159,8 @@ std::optional<RequestError> Request::authorize(Action action, const Resource& re
 Task<std::optional<RequestError>> Request::authorize_ids(std::function<void(Decision&)> declare) {
   Decision first(rights_);
   declare(first);
-  if (!first.refusal() || broker().cluster() == nullptr) co_return conclude(first);
+  const bool is_certain = !first.refusal() && !first.has_unknown_id();
+  if (is_certain || broker().cluster() == nullptr) co_return conclude(first);
   if (auto current = co_await catch_up(); !current) co_return std::move(current).error();
   co_return authorize(declare);
 }

@@ -85,7 +85,8 @@ class Request : public std::enable_shared_from_this<Request> {
   [[nodiscard]] std::optional<RequestError> authorize(auth::Action action,
                                                       const auth::Resource& resource) const;
   // Like authorize(), for ids that another node may just have issued, on a route that is not consistent():
-  // it catches up before it refuses. To save its frame, call it only if restricted().
+  // it catches up before it refuses, or passes over an unknown id. To save its frame, call it only if
+  // restricted().
   Task<std::optional<RequestError>> authorize_ids(std::function<void(auth::Decision&)> declare);
   bool restricted() const { return rights_.restricted(); }
   // Returns the error that replaces a successful response: the handler has not asked for a decision, or the

@@ -13,6 +13,9 @@ void require_partition(auth::Decision& decision, const Request& request, auth::A
 // The same if the caller has resolved what was `sent` to `pid`, or to none.
 void require_partition(auth::Decision& decision, const Request& request, auth::Action action,
                        std::optional<Pid> pid, std::string_view sent, auth::Names group);
+// For an ack in that partition. Without a group, it is for the group of its lease, as the planner finds it.
+void require_ack(auth::Decision& decision, const Request& request, std::optional<Pid> pid,
+                 std::string_view sent, std::string_view group, std::string_view lease_id);
 // For a request that registers `group` if it is new. That decides its start and its conflation in every
 // partition.
 void require_registration(auth::Decision& decision, const Request& request, std::string_view queue,
@@ -26,9 +29,10 @@ std::vector<Pid> allowed_claims(const Request& request, std::string_view lease_i
                                                               std::string_view partition_id,
                                                               auth::Names group = auth::Names::every());
 
-void require(auth::Decision& decision, std::span<const broker::PushItem> items);
+void require(auth::Decision& decision, const Request& request, std::span<const broker::PushItem> items);
+void require(auth::Decision& decision, const Request& request, const machine::ConfigureCommand& configure);
 void require(auth::Decision& decision, const Request& request, const machine::AckCommand& ack);
 void require(auth::Decision& decision, const machine::KvCommand& kv);
-void require(auth::Decision& decision, const machine::TimersCommand& timers);
+void require(auth::Decision& decision, const Request& request, const machine::TimersCommand& timers);
 
 }  // namespace queen::api

@@ -35,7 +35,9 @@ constexpr auto kResourceKinds = [] {
        {"kafkaGroup", &ResourceFields::kafka_group, kOfKafka | set_of(consume, delete_)},
        {"transactionalId", &ResourceFields::transactional_id, set_of(write, describe, all)},
        {"cluster", &ResourceFields::cluster,
-        kOfKafka | set_of(read, manage, create, alter, idempotent_write, cluster_action)}});
+        kOfKafka | set_of(read, manage, create, alter, idempotent_write, cluster_action)},
+       {"namespace", &ResourceFields::namespace_, set_of(manage)},
+       {"task", &ResourceFields::task, set_of(manage)}});
 }();
 
 const KindRow& row_of(ResourceKind kind) {
@@ -195,7 +197,8 @@ bool ResourceFields::operator==(const ResourceFields& other) const {
 RequestResult<Resource> ResourceFields::resource() const {
   const auto is_named = [this](const KindRow& kind) { return (this->*kind.field).has_value(); };
   if (std::ranges::count_if(kResourceKinds, is_named) != 1)
-    return malformed_grant("name exactly one of queue, kv, timers, kafkaGroup, transactionalId and cluster");
+    return malformed_grant(
+        "name exactly one of queue, kv, timers, kafkaGroup, transactionalId, cluster, namespace and task");
   if ((partition || group) && !queue) return malformed_grant("partition and group can only narrow a queue");
   if (key && !kv && !timers) return malformed_grant("key can only narrow kv or timers");
   if (cluster && *cluster != "*") return malformed_grant("cluster must be *");
@@ -212,12 +215,18 @@ struct Grants::Matcher {
       included |= included_in(op);
     }
     joins_group = grant.group && (included & set_of(Action::consume)) != 0 && part.covers(Names::every(), {});
+    has_all_labels = kind == ResourceKind::queue && (included & set_of(Action::manage)) != 0 &&
+                     name.covers(Names::every(), {}) && part.covers(Names::every(), {}) &&
+                     group.covers(Names::every(), {});
   }
 
   bool allows(Action action, const Resource& resource, std::string_view subject) const {
     if (resource.kind == ResourceKind::kafka_group && joins_group)
       return (action == Action::consume || action == Action::describe) &&
              group.covers(resource.name, subject);
+    if (has_all_labels &&
+        (resource.kind == ResourceKind::namespace_label || resource.kind == ResourceKind::task_label))
+      return action == Action::manage;
     return resource.kind == kind && name.may_cover(resource.name) && (included & set_of(action)) != 0 &&
            name.covers(resource.name, subject) && part.covers(resource.part, subject) &&
            group.covers(resource.group, subject);
@@ -229,6 +238,7 @@ struct Grants::Matcher {
   // A member of a Kafka group sees and disturbs the members that read other topics. A grant on a queue
   // therefore admits to such a group only if it names the group.
   bool joins_group = false;
+  bool has_all_labels = false;  // it manages every queue, so no label is another's
 };
 
 Grants::Grants(std::vector<Grant> list) : list_(std::move(list)) {

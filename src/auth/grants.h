@@ -15,8 +15,18 @@
 
 namespace queen::auth {
 
-// A Kafka group has members and may span topics, so it is a resource beside the groups of a queue.
-enum class ResourceKind : std::uint8_t { queue, kv, timers, kafka_group, transactional_id, cluster };
+// A Kafka group has members and may span topics, so it is a resource beside the groups of a queue. A label
+// spans queues too: a pop by it takes the messages of all that have it.
+enum class ResourceKind : std::uint8_t {
+  queue,
+  kv,
+  timers,
+  kafka_group,
+  transactional_id,
+  cluster,
+  namespace_label,
+  task_label
+};
 
 // Routes ask for the first five. The others are the finer operations of Kafka's ACLs (KIP-11); `fetch` is
 // READ on a topic. grants.cc has the actions of each kind, and which include which.
@@ -78,6 +88,8 @@ struct Resource {
   static constexpr Resource kafka_group(Names name) { return {ResourceKind::kafka_group, name}; }
   static constexpr Resource transactional_id(Names id) { return {ResourceKind::transactional_id, id}; }
   static constexpr Resource cluster() { return {ResourceKind::cluster}; }
+  static constexpr Resource namespace_label(Names name) { return {ResourceKind::namespace_label, name}; }
+  static constexpr Resource task_label(Names name) { return {ResourceKind::task_label, name}; }
 
   ResourceKind kind;
   Names name = Names::every();
@@ -88,14 +100,17 @@ struct Resource {
 // The fields by which JSON names a resource, or in a grant a pattern of resources.
 struct ResourceFields {
   wire::Omitted<std::string> queue{}, kv{}, timers{}, kafka_group{}, transactional_id{}, cluster{};
+  wire::Omitted<std::string> namespace_{}, task{};
   wire::Omitted<std::string> partition{}, group{}, key{};
 
   bool operator==(const ResourceFields& other) const;
+  bool names_label() const { return namespace_.has_value() || task.has_value(); }
   // Takes the fields as names, and borrows them. Errors: bad_request (they do not name one resource).
   RequestResult<Resource> resource() const;
 };
 BOOST_DESCRIBE_STRUCT(ResourceFields, (),
-                      (queue, kv, timers, kafka_group, transactional_id, cluster, partition, group, key))
+                      (queue, kv, timers, kafka_group, transactional_id, cluster, namespace_, task, partition,
+                       group, key))
 
 struct Grant : ResourceFields {
   std::vector<Action> ops{};
@@ -171,7 +186,12 @@ class Decision {
   void require_by_id(Action action, const std::optional<Resource>& resource, std::string_view field,
                      std::string_view id);
 
+  // For an id that this node does not know, although the request may be allowed without it. The leader may
+  // know it, so the decision holds only if this node has caught up.
+  void note_unknown_id() { has_unknown_id_ = true; }
+
   const Rights& rights() const { return rights_; }
+  bool has_unknown_id() const { return has_unknown_id_; }
   // Its code is scope_denied.
   const std::optional<RequestError>& refusal() const { return refusal_; }
 
@@ -179,6 +199,7 @@ class Decision {
   const Rights& rights_;
   Rights::Matches last_{};  // the items of a batch usually need the same grant
   std::optional<RequestError> refusal_;
+  bool has_unknown_id_ = false;
 };
 
 }  // namespace queen::auth

@@ -4,7 +4,7 @@ queen_add_module(kafka
   call.cc
   cluster_admin.cc
   fetch.cc
-  key_names.cc
+  keyless_names.cc
   list_offsets.cc
   metadata.cc
   metrics.cc

@@ -1,7 +1,11 @@
 // The members of Call that decide by grants.
 #include "kafka/access.h"
 
+#include <fmt/ranges.h>
+
+#include "auth/bearer.h"
 #include "kafka/call.h"
+#include "wire/json.h"
 
 namespace queen::kafka {
 namespace {
@@ -91,6 +95,25 @@ std::int32_t Call::authorized_operations(bool asked, const Resource& resource) c
         allows(action, is_topic ? whole_topic(action, resource.name.text, {}) : resource))
       bits |= 1 << number;
   return bits;
+}
+
+bool Call::separates_senders() const {
+  return !state().require_data_version("a sender", machine::kSenderSequencesVersion);
+}
+
+// It is a hash, because a subject may be long, or name an entity that is later erased.
+std::string Call::sequence_sender() const {
+  constexpr std::size_t kHashBytes = 16;
+  const auto* sender = dynamic_cast<const auth::Principal*>(principal.get());
+  if (sender == nullptr || !separates_senders()) return {};
+
+  std::string name = sender->actor();
+  // Tokens without a subject differ only in their grants.
+  if (sender->rule_subject().empty())
+    for (const auth::SharedGrants& grants : sender->rights.lists)
+      if (grants) name += '\0' + wire::to_json(grants->list());
+  const auth::Digest digest = auth::digest_of(name);
+  return fmt::format("{:02x}", fmt::join(std::span(digest).first(kHashBytes), ""));
 }
 
 std::optional<RequestError> Call::check_decided() const {

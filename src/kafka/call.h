@@ -125,6 +125,10 @@ struct Call {
   broker::OffsetReads offsets() const { return {state(), tenant}; }
   // Returns the authenticated sender as at most 255 bytes of UTF-8. Empty without authentication.
   std::string producer() const;
+  // Returns whether every node keeps the sequence numbers of senders apart (machine/model/producer_id.h).
+  bool separates_senders() const;
+  // Returns the sender as the rows of sequence numbers name it, or nothing if they do not.
+  std::string sequence_sender() const;
 
   // Decide by the sender's grants. Without an action, they use the one that the API declares in its Touches.
   // allows() is for listings. require() fails with Kafka's code for that kind of resource, and writes the

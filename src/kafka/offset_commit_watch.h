@@ -22,7 +22,7 @@ namespace queen::kafka {
 // Thread-safe. It has at most one entry for each transaction that has added offsets within kWaitUs.
 class OffsetCommitWatch {
  public:
-  using Producer = std::pair<std::string, std::int64_t>;  // the tenant and the producer id
+  using Producer = std::pair<std::string, std::string>;  // the tenant and the transactional id
   // A client that is only slow loses nothing but the time to connect again.
   static constexpr std::int64_t kWaitUs = kSecondUs;
 

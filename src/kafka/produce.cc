@@ -11,10 +11,11 @@
 #include <list>
 #include <memory_resource>
 
+#include "api/key_names.h"
 #include "base/time_units.h"
 #include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
-#include "kafka/key_names.h"
+#include "kafka/keyless_names.h"
 #include "machine/model/producer_id.h"
 #include "store/typed/backlog.h"
 
@@ -200,8 +201,9 @@ class ProduceJob {
     for (const broker::PushItem& item : batch.items)
       if (auto allowed = call_.require(Resource::messages(head.topic, item.partition)); !allowed)
         return allowed;
-    // All keys of a Kafka partition share its sequence numbers, and a plain id may be another sender's.
-    if (head.producer.id >= 0 && !head.transactional && !machine::ProducerId{head.producer.id}.is_secret())
+    // Until the upgrade from 0.2 is complete, all senders share a row, and a plain id may be another's.
+    if (head.producer.id >= 0 && !head.transactional && !machine::ProducerId{head.producer.id}.is_secret() &&
+        !call_.separates_senders())
       return Failure{Code::topic_authorization_failed,
                      "this producer id was issued to a sender without grants; create a new producer"};
     return {};
@@ -273,9 +275,11 @@ class ProduceJob {
     std::vector<std::pair<std::size_t, std::size_t>>
         ends;  // of each name and payload; `bytes` may still move
     ends.reserve(count);
-    KeyNames names(call_, out.head.topic);
+    api::KeyNames names(call_.state().rows(), call_.tenant, out.head.topic);
+    KeylessNames keyless(call_, out.head.topic);
     std::ignore = read_records(batch, records, [&](const MessageContent& content) {
-      if (out.head.keyed) names.append(out.bytes, content.key);
+      if (out.head.keyed && content.key) names.append(out.bytes, *content.key);
+      if (out.head.keyed && !content.key) keyless.append(out.bytes);
       const std::size_t name_end = out.bytes.size();
       content.append_to(out.bytes);
       ends.emplace_back(name_end, out.bytes.size());
@@ -334,7 +338,8 @@ class ProduceJob {
     broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
                                   limits.zstd_level,       limits.entry_bytes_max, &encryptor,
                                   call_.producer()};
-    machine::ProduceCommand body{request_.transactional_id.value_or("")};
+    machine::ProduceCommand body{.transactional_id = request_.transactional_id.value_or(""),
+                                 .sender = call_.sequence_sender()};
     body.batches.reserve(batches_.size());
     submitted_.reserve(batches_.size());
     for (; !batches_.empty(); batches_.pop_front()) {

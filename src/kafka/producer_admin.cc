@@ -47,8 +47,8 @@ struct OpenTransaction {
   std::int64_t began_at;
 
   // Returns whether it has the last batch of one of its producer's rows. A row without a time may be in it.
-  bool includes(const store::SequenceRow& row) const {
-    return row.epoch == epoch && (row.written_at == 0 || row.written_at >= began_at);
+  bool includes(const store::SequenceKey& key, const store::SequenceRow& row) const {
+    return key.sender.empty() && row.epoch == epoch && (row.written_at == 0 || row.written_at >= began_at);
   }
 };
 
@@ -98,7 +98,7 @@ Task<Reply<DescribeProducersResponse>> describe_producers(Call& call,
     describe_producers_response::ProducerState state{key.producer_id, row.epoch, row.batches.back().last};
     if (row.written_at != 0) state.last_timestamp = row.written_at / kMsUs;
     state.coordinator_epoch = -1;
-    if (const auto its = open.find(key.producer_id); its != open.end() && its->second.includes(row))
+    if (const auto its = open.find(key.producer_id); its != open.end() && its->second.includes(key, row))
       state.current_txn_start_offset = found->second.keyed ? 0 : end_offset(call, key);
     found->second.result->active_producers.add(call.memory, state);
   };
@@ -164,7 +164,7 @@ Task<Reply<void>> describe_open(Call& call, Turns& turns, const store::Transacto
   };
   if (!transactor.staged.groups.empty()) add_partition(std::string(machine::kOffsetsTopic), 0);
   const auto add_written = [&](const store::SequenceKey& key, const store::SequenceRow& row) {
-    if (open.includes(row)) add_partition(key.topic, key.partition);
+    if (open.includes(key, row)) add_partition(key.topic, key.partition);
   };
   co_return co_await visit_rows(call, turns, store::kSequences,
                                 store::kSequences.prefix(call.tenant, transactor.producer.id), add_written);

@@ -64,7 +64,8 @@ Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProdu
                           request.transaction_timeout_ms};
   auto producer = co_await run_producer_step(call, std::move(command), 4);
   if (!producer) co_return producer.error();
-  if (!id && call.rights.restricted()) {
+  // A leader of release 0.2 would refuse a plain id from a sender that may write only some keys.
+  if (!id && call.rights.restricted() && !call.separates_senders()) {
     std::uint64_t random = 0;
     if (RAND_bytes(reinterpret_cast<unsigned char*>(&random), sizeof random) != 1)
       co_return call.failure({ErrorCode::retry, "the system has no random bytes for a producer id"});
@@ -110,7 +111,7 @@ Task<Reply<AddOffsetsToTxnResponse>> add_offsets_to_txn(Call& call, const AddOff
   if (!begun) co_return begun.error();
   if (!call.client.closed.stop_requested())  // otherwise it could replace the watch of its own retry
     call.context.offset_commits.expect(
-        {call.tenant, request.producer_id},
+        {call.tenant, request.transactional_id},
         call.host.closer("no TxnOffsetCommit has followed AddOffsetsToTxn; the client may be waiting for a "
                          "former leader, and will now look for this one"));
   co_return AddOffsetsToTxnResponse{};
@@ -144,7 +145,7 @@ auto add_staged_offsets(const Call& call, const txn_offset_commit_request::TxnOf
 
 // Nothing is awaited between the check of the member and the submission, so no rebalance comes between them.
 Task<Reply<TxnOffsetCommitResponse>> txn_offset_commit(Call& call, const TxnOffsetCommitRequest& request) {
-  call.context.offset_commits.arrived({call.tenant, request.producer_id});
+  call.context.offset_commits.arrived({call.tenant, request.transactional_id});
   if (has_too_many_offsets(call, request)) co_return Failure{Code::invalid_commit_offset_size};
   ProducerCommand command = step_of(ProducerStep::offsets, request);
   command.group = request.group_id;

@@ -4,6 +4,7 @@
 
 #include <set>
 
+#include "api/access_rules.h"
 #include "api/names.h"
 #include "broker/broker.h"
 #include "machine/model/data_version.h"
@@ -105,6 +106,8 @@ std::optional<http::Response> set_grants(const Context& context, ApiKey& key, au
   if (!grants) return std::nullopt;
   const broker::StateReads& state = context.own_broker.queries().state();
   if (const auto old = state.require_data_version("a key with grants", machine::kAccessRulesVersion))
+    return api::error_response(*old);
+  if (const auto old = api::AccessRules::check_readable(context.own_broker, grants->list()))
     return api::error_response(*old);
   if (!key.policy) key.policy.emplace().token_secret = auth::hash_api_key(auth::generate_api_key());
   key.policy->grants.parsed = std::move(grants);

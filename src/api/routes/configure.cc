@@ -2,6 +2,7 @@
 #include <boost/describe/enum_to_string.hpp>
 #include <cmath>
 
+#include "api/resources.h"
 #include "api/routes/views.h"
 #include "broker/history/history.h"
 #include "broker/query/state/state_reads.h"
@@ -188,6 +189,11 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   if (auto error = add_options(request, command, *options)) co_return *error;
+  // This node must not take a label for present that the queue has lost.
+  if (request.restricted())
+    if (const auto current = co_await request.catch_up(); !current) co_return current.error();
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, command); }))
+    co_return *refusal;
   if (auto rejection = request.check_content(command)) co_return *std::move(rejection);
   const auto stored = co_await request.submit(command);
   if (!stored) co_return stored.error();

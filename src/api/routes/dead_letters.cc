@@ -323,12 +323,18 @@ std::optional<RequestError> authorize_source(const Request& request,
 }
 
 // Every group gets the copy. Elsewhere, it is also shown to those who may not read the original.
-void require_target(Decision& decision, const Replayed& replay) {
+void require_target(Decision& decision, const Request& request, const Replayed& replay) {
   const broker::DeadLetter& source = replay.source;
   const bool moves = replay.queue != source.queue || replay.partition != source.partition;
   if (moves) decision.require(Action::read, Resource::messages(source.queue, source.partition));
-  if (moves || !decision.rights().allows(Action::manage, Resource::queue(replay.queue, replay.partition)))
-    decision.require(Action::produce, Resource::messages(replay.queue, replay.partition));
+  if (!moves && decision.rights().allows(Action::manage, Resource::queue(replay.queue, replay.partition)))
+    return;
+
+  broker::PushItem copy;
+  copy.queue = replay.queue;
+  copy.partition = replay.partition;
+  copy.payload = source.row.payload;
+  require(decision, request, std::span<const broker::PushItem>(&copy, 1));
 }
 
 std::optional<http::Response> check_replay(const Request& request, const Replayed& replay) {
@@ -398,7 +404,7 @@ Task<Reply<Replayed>> replay_dead_letter(Request& request, OptionalBody<ReplayTa
   if (auto refusal = authorize_source(request, dead_letter)) co_return *refusal;
   if (!dead_letter) co_return gone();
   Replayed out{*dead_letter, target};
-  if (auto refusal = request.authorize([&](Decision& decision) { require_target(decision, out); }))
+  if (auto refusal = request.authorize([&](Decision& decision) { require_target(decision, request, out); }))
     co_return *refusal;
   if (auto rejection = check_replay(request, out)) co_return *std::move(rejection);
 

@@ -224,7 +224,7 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   const auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
   if (!body) co_return body.error();
   request.report(body->ignored);
-  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, body->items); }))
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, body->items); }))
     co_return *refusal;
   if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;

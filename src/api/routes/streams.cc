@@ -478,8 +478,8 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
   const auto parts = [&](Decision& decision) {
     const std::string group = require_query(decision, request, base->query_id, Names::some());
     require_partition(decision, request, Action::consume, pid, in.partition_id, group);
-    if (base->ack) require_partition(decision, request, Action::consume, pid, in.partition_id, base->group);
-    require(decision, *items);
+    if (base->ack) require_ack(decision, request, pid, in.partition_id, base->group, base->ack->lease_id);
+    require(decision, request, *items);
   };
   if (request.restricted())
     if (auto refusal = co_await request.authorize_ids(parts)) co_return *refusal;

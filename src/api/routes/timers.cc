@@ -172,7 +172,7 @@ Task<Reply<TimerResults>> batch(Request& request) {
     co_return reject(invalid("timers_too_many_ops", fmt::format("at most {} operations per call", most)));
   machine::TimersCommand timers;
   if (const auto rejection = read_timers(request, *operations, timers)) co_return reject(*rejection);
-  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, timers); }))
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, timers); }))
     co_return *refusal;
   if (timers.ops.empty()) co_return TimerResults{};
   if (auto rejection = request.check_content(timers)) co_return *rejection;
@@ -218,7 +218,7 @@ Task<Reply<TimerResult>> cancel(Request& request, Query<TimerEcho> query) {
   op.queue = request.param("queue");
   op.key = request.param("timerKey");
   op.transaction_id = query.txn;
-  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, command); }))
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, command); }))
     co_return *refusal;
   const auto outcome = co_await request.submit(command);
   if (!outcome) co_return outcome.error();

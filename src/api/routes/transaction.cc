@@ -430,14 +430,14 @@ http::Response denied_transaction(const Uuid& id, const broker::Denied& denied) 
 
 void require_parts(Decision& decision, const Request& request, const Transaction& transaction) {
   const machine::TransactionCommand& command = transaction.command;
-  require(decision, transaction.push.items);
+  require(decision, request, transaction.push.items);
   for (const machine::AckCommand& ack : command.acks) require(decision, request, ack);
   for (const machine::Position& at : command.positions) {
     decision.require(Action::consume, Resource::queue(at.queue, at.partition, at.group));
     require_registration(decision, request, at.queue, at.group);
   }
   require(decision, command.kv);
-  require(decision, command.timers);
+  require(decision, request, command.timers);
 }
 
 // The results repeat the ids of a binary body, which JSON can make six times as long. They must not turn out

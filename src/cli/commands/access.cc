@@ -30,6 +30,8 @@ std::vector<Option> with_resource_options(std::vector<Option> options) {
                   {"--key", Type::text, "Of --kv or --timers; all if absent", "key"},
                   {"--kafka-group", Type::text, "A Kafka consumer group", "kafkaGroup"},
                   {"--transactional-id", Type::text, "A Kafka transactional id", "transactionalId"},
+                  {"--namespace", Type::text, "A namespace, the label of queues", "namespace"},
+                  {"--task", Type::text, "A task, the second label of queues", "task"},
                   {"--cluster", Type::flag, "The nodes, and the rules themselves"}});
   return options;
 }

@@ -1,7 +1,15 @@
 // Grants, the rules that are stored for subjects, and what the broker decides by them.
 import { path, request } from './http';
 
-export type ResourceKind = 'queue' | 'kv' | 'timers' | 'kafkaGroup' | 'transactionalId' | 'cluster';
+export type ResourceKind =
+  | 'queue'
+  | 'kv'
+  | 'timers'
+  | 'kafkaGroup'
+  | 'transactionalId'
+  | 'cluster'
+  | 'namespace'
+  | 'task';
 /** It has one kind. A partition, group or key that is absent means every one. */
 export type Resource = Partial<Record<ResourceKind | 'partition' | 'group' | 'key', string>>;
 export type Grant = Resource & { ops: string[] };

@@ -8,6 +8,8 @@ export const KINDS: Record<ResourceKind, { title: string; ops: string[] }> = {
   kafkaGroup: { title: 'Kafka group', ops: ['consume', 'describe', 'delete'] },
   transactionalId: { title: 'Transactional id', ops: ['write', 'describe'] },
   cluster: { title: 'Cluster', ops: ['read', 'manage'] },
+  namespace: { title: 'Namespace label', ops: ['manage'] },
+  task: { title: 'Task label', ops: ['manage'] },
 };
 
 export const SOURCES: Record<GrantSource, string> = {

@@ -14,35 +14,37 @@
 // named just before.
 #pragma once
 
-#include <vector>
+#include <optional>
+#include <string_view>
 
-#include "kafka/call.h"
+#include "base/bytes.h"
+#include "store/store.h"
 
-namespace queen::kafka {
+namespace queen::api {
+
+// Starts the names of the partitions for records without a key. No key has such a name.
+inline constexpr std::string_view kKeylessPrefix = "queen-keyless:";
 
 // Serves one batch. It reads the store, so the caller must not hold the store lock.
 class KeyNames {
  public:
-  // Both arguments outlive it.
-  KeyNames(const Call& call, std::string_view topic);
+  // The arguments outlive it.
+  KeyNames(const store::SharedStore& rows, std::string_view tenant, std::string_view topic);
 
-  // Appends the name of the partition. Records without a key take turns among several.
-  void append(Bytes& out, std::optional<BytesView> key);
+  // Appends the name of the key's partition.
+  void append(Bytes& out, BytesView key);
   // Returns whether a key has got a new partition in the earlier way.
   bool shared() const { return shared_; }
 
  private:
   bool is_own_name(BytesView key);
   bool keeps_earlier_name(BytesView key);
-  std::vector<std::uint64_t> keyless_partitions() const;
 
-  const Call& call_;
-  const std::string_view topic_;
+  const store::SharedStore& rows_;
+  const std::string_view tenant_, topic_;
   const std::size_t name_bytes_max_;
-  std::vector<std::uint64_t> keyless_;  // empty until a record has no key
-  std::uint64_t keyless_turn_ = 0;
   std::optional<bool> distinct_;  // whether the rule has begun; unset until a key depends on it
   bool shared_ = false;
 };
 
-}  // namespace queen::kafka
+}  // namespace queen::api
