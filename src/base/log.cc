@@ -112,20 +112,24 @@ class StdoutLog final : public LogSink {
     const std::string now = iso_micros(clock_.wall_us());
     const std::string_view name = kLevelNames[static_cast<std::size_t>(level)];
     const bool audit = target == "audit";
-    const auto cut = std::bind_front(cut_to, audit ? kAuditedBytesMax : kLoggedBytesMax);
+    // An audit line has no configured URL, and a client must not be able to hide a part of its request.
+    const auto shown = [audit](std::string_view text) {
+      return audit ? cut_to(kAuditedBytesMax, text) : cut_to(kLoggedBytesMax, redact_urls(text));
+    };
     std::string line;
     if (json_) {
       line = fmt::format(R"({{"timestamp":"{}","level":"{}","target":{},"message":{})", now, name,
-                         json_string(target), json_string(to_valid_utf8(cut(event))));
+                         json_string(target), json_string(to_valid_utf8(shown(event))));
       for (const LogField& field : fields) {
         line += fmt::format(",{}:{}", json_string(field.key),
-                            field.quoted ? json_string(to_valid_utf8(cut(field.text))) : field.text);
+                            field.quoted ? json_string(to_valid_utf8(shown(field.text))) : field.text);
       }
       line += '}';
     } else {
-      line = fmt::format("{} {} {}: {}", now, name, target, as_one_line(cut(event)));
+      line = fmt::format("{} {} {}: {}", now, name, target, as_one_line(shown(event)));
       const auto encode = audit ? as_one_field : as_one_line;
-      for (const LogField& field : fields) line += fmt::format(" {}={}", field.key, encode(cut(field.text)));
+      for (const LogField& field : fields)
+        line += fmt::format(" {}={}", field.key, encode(shown(field.text)));
     }
     out_.log(spdlog::level::info, line);
   }

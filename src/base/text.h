@@ -52,6 +52,10 @@ bool is_utf8(std::string_view bytes);
 // Replaces invalid sequences with U+FFFD.
 std::string to_valid_utf8(std::string_view bytes);
 
+// Replaces the user information and the query of each URL in `text` with `<masked>`, because either may be a
+// credential. A URL ends at white space or a double quote.
+std::string redact_urls(std::string_view text);
+
 std::string trim(std::string_view text);  // strips spaces, tabs, CR and LF from both ends
 std::string lower_ascii(std::string_view text);
 

@@ -213,13 +213,28 @@ Setting& Reader::require(Setting& setting) {
 }
 
 void Reader::warn(const Setting& setting, std::string text) {
-  if (enabled_)
-    warnings_.push_back({std::string(setting.name), setting.used ? setting.value : "", std::move(text)});
+  if (!enabled_) return;
+  warnings_.push_back({.name = std::string(setting.name),
+                       .value = setting.used ? redact_urls(setting.value) : "",
+                       .text = std::move(text)});
+}
+
+void Reader::unsafe(const Setting& setting, std::string text) {
+  if (!enabled_) return;
+  warn(setting, std::move(text));
+  warnings_.back().unsafe = true;
+}
+
+void Reader::check_length(std::string_view name, std::string_view value, std::size_t bytes_min) {
+  if (value.empty() || value.size() >= bytes_min) return;
+  unsafe((*this)[name], fmt::format("has {} bytes and can be guessed: use at least {}, such as the output of "
+                                    "`openssl rand -hex 32`",
+                                    value.size(), bytes_min));
 }
 
 void Reader::keep_error(std::string message) {
   std::ranges::replace_if(message, [](unsigned char c) { return c < ' '; }, ' ');  // it must stay one line
-  if (status_) status_ = Error{Errc::invalid, std::move(message)};
+  if (status_) status_ = Error{Errc::invalid, redact_urls(message)};
 }
 
 Setting& Reader::operator[](std::string_view name) {

@@ -62,7 +62,11 @@ struct Setting {
 
 struct Warning {
   std::string name, value, text;
+  bool unsafe = false;  // see Reader::unsafe()
 };
+
+// The least length of a random token that is compared, or proved, as a whole.
+inline constexpr std::size_t kTokenBytesMin = 16;
 
 // Keeps the first error, so that callers declare everything and check once. An invalid number, boolean or
 // choice leaves its member unchanged. Values are trimmed, and a blank one counts as unset. Names and help
@@ -125,6 +129,11 @@ class Reader {
   // Fails unless the setting is set.
   Setting& require(Setting& setting);
   void warn(const Setting& setting, std::string text);
+  // Warns that a setting does not give the protection that it asks for, with which a node refuses to start.
+  // `text` continues a sentence that begins with the name, and ends with the remedy.
+  void unsafe(const Setting& setting, std::string text);
+  // Calls unsafe() if the value of the secret `name` is set and shorter than `bytes_min`.
+  void check_length(std::string_view name, std::string_view value, std::size_t bytes_min = kTokenBytesMin);
 
   // Returns the first error, which is Errc::invalid and names the setting.
   const Status& status() const { return status_; }

@@ -53,7 +53,8 @@ std::string as_effective_values(const std::vector<Section>& sections) {
   for (const auto& [heading, settings] : sections) {
     out += fmt::format("{}# {}\n", out.empty() ? "" : "\n", heading);
     for (const Setting& one : settings)
-      out += fmt::format("{}={}{}\n", one.name, one.value, kOrigins.at(static_cast<std::size_t>(one.origin)));
+      out += fmt::format("{}={}{}\n", one.name, redact_urls(one.value),
+                         kOrigins.at(static_cast<std::size_t>(one.origin)));
   }
   return out;
 }
@@ -62,14 +63,8 @@ std::vector<std::pair<std::string, std::string>> shareable_values(const Reader& 
   std::vector<std::pair<std::string, std::string>> out;
   for (const Setting& setting : reader.settings()) {
     if (!setting.used) continue;
-    std::string& value = out.emplace_back(setting.name, to_valid_utf8(setting.value)).second;
-    if (setting.name.ends_with("_ACCESS_KEY")) value = masked(value);
-    const std::size_t scheme = value.find("://");
-    if (scheme == value.npos) continue;
-    if (const std::size_t query = value.find('?', scheme); query != value.npos)
-      value.replace(query + 1, value.npos, "<masked>");
-    if (const std::size_t at = value.rfind('@'); at != value.npos && at > scheme)
-      value.replace(scheme + 3, at - scheme - 3, "<masked>");
+    const std::string value = to_valid_utf8(redact_urls(setting.value));
+    out.emplace_back(setting.name, setting.name.ends_with("_ACCESS_KEY") ? masked(value) : value);
   }
   return out;
 }

@@ -1,4 +1,5 @@
-// Prints the settings that a Reader has recorded. Secrets appear only masked.
+// Prints the settings that a Reader has recorded. Secrets appear only masked, and URLs as redact_urls()
+// leaves them.
 #pragma once
 
 #include "config/reader.h"
@@ -19,8 +20,7 @@ std::string as_help(const std::vector<Section>& sections);
 // One `NAME=value` per line, followed by the source of the value unless it is the default.
 std::string as_effective_values(const std::vector<Section>& sections);
 
-// Returns the names and values of the settings in use. Access key ids, and the credentials and query of a
-// URL, are masked too.
+// Returns the names and values of the settings in use. Access key ids are masked too.
 std::vector<std::pair<std::string, std::string>> shareable_values(const Reader& reader);
 
 }  // namespace queen::config

@@ -103,5 +103,21 @@ TEST(Utf8, RejectsOverlongSurrogatesAndTooLarge) {
   EXPECT_EQ(to_valid_utf8("a\xFFz"), "a\xEF\xBF\xBDz");
 }
 
+TEST(RedactUrls, MasksTheUserAndTheQueryOfEveryUrl) {
+  EXPECT_EQ(redact_urls("GET https://host/keys?sig=s failed"), "GET https://host/keys?<masked> failed");
+  EXPECT_EQ(redact_urls("A=http://u:p@a/?q B=http://u@b"),
+            "A=http://<masked>@a/?<masked> B=http://<masked>@b");
+}
+
+TEST(RedactUrls, ShowsNoPartOfAMalformedPassword) {
+  EXPECT_EQ(redact_urls("http://u:p/a@s@host"), "http://<masked>@host");
+  EXPECT_EQ(redact_urls("http://u:p?s@host"), "http://<masked>");
+}
+
+TEST(RedactUrls, KeepsOtherText) {
+  const std::string text = "is s3://bucket/key there? ask a@b.example";
+  EXPECT_EQ(redact_urls(text), text);
+}
+
 }  // namespace
 }  // namespace queen::text_test
