@@ -77,13 +77,25 @@ auth::Rights AccessRules::rights_of(broker::Broker& broker, std::string_view ten
 
 RequestResult<bool> AccessRules::unchanged(const auth::Rights& before, broker::Broker& broker,
                                            std::string_view tenant, const http::Principal* sender,
-                                           std::int64_t mono_us) {
+                                           Clock& clock) {
   const auto* principal = dynamic_cast<const auth::Principal*>(sender);
   if (principal == nullptr) return true;
   auto own = principal->current_rights();
   if (!own) return std::move(own).error();
+  if (clock.wall_us() > principal->accepted_until_us)
+    return RequestError{ErrorCode::unauthorized, "the token expired while the request was waiting; renew it"};
+
+  const std::int64_t mono_us = clock.mono_us();
   return before == narrow(*std::move(own), *principal,
                           [&](std::string_view subject) { return cached(broker, tenant, subject, mono_us); });
+}
+
+std::int64_t AccessRules::recheck_delay_us(const http::Principal* sender, Clock& clock) {
+  constexpr std::int64_t kRecheckUs = 500'000;
+  const auto* principal = dynamic_cast<const auth::Principal*>(sender);
+  if (principal == nullptr) return kRecheckUs;
+  const std::int64_t left_us = principal->accepted_until_us - clock.wall_us();
+  return left_us < kRecheckUs ? std::max<std::int64_t>(left_us + 1, 0) : kRecheckUs;
 }
 
 AccessRules::Stored AccessRules::stored(broker::Broker& broker, std::string_view tenant,

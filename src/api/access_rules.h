@@ -36,8 +36,6 @@ class AccessRules {
   static constexpr std::string_view kEveryone = "*";
   // How long this node may use a rule after it has applied another node's change to it.
   static constexpr std::int64_t kCacheUs = 250'000;
-  // How often a request that waits should call unchanged().
-  static constexpr std::int64_t kRecheckUs = 500'000;
 
   explicit AccessRules(DefaultAccess fallback = DefaultAccess::role) : fallback_(fallback) {}
   DefaultAccess fallback() const { return fallback_; }
@@ -53,9 +51,13 @@ class AccessRules {
   };
   static Stored stored(broker::Broker& broker, std::string_view tenant, std::string_view subject);
   auth::Rights rights_of(const Stored& rows, const auth::Principal& sender) const;
-  // Returns whether the sender still has the rights `before`. Errors: those of Principal::current_rights().
+  // Returns whether the sender still has the rights `before`. Errors: unauthorized (its credential has
+  // expired), and those of Principal::current_rights().
   RequestResult<bool> unchanged(const auth::Rights& before, broker::Broker& broker, std::string_view tenant,
-                                const http::Principal* sender, std::int64_t mono_us);
+                                const http::Principal* sender, Clock& clock);
+  // Returns how soon a request that waits should call unchanged(): in half a second, or as the credential
+  // expires.
+  static std::int64_t recheck_delay_us(const http::Principal* sender, Clock& clock);
   // Makes the next rights_of() read the store.
   void invalidate();
 

@@ -179,27 +179,27 @@ std::optional<RequestError> Request::check_decided() const {
 }
 
 std::optional<RequestError> Request::check_response(const http::Response& response) const {
-  if (abandoned_.stop_requested() && response.items == 0)
+  // A pop that has messages took them before it was ended, and with autoAck it has their only copy.
+  const bool can_be_withheld = response.items == 0 || route.permission.access == Access::read_only;
+  if (abandoned_.stop_requested() && can_be_withheld)
     if (auto accepted = rights_unchanged(); !accepted) return std::move(accepted).error();
   return check_decided();
 }
 
 RequestResult<bool> Request::rights_unchanged() const {
-  return settings().rules->unchanged(rights_, broker(), tenant, http.principal.get(),
-                                     context->clock.mono_us());
+  return settings().rules->unchanged(rights_, broker(), tenant, http.principal.get(), context->clock);
 }
 
 // A poll that ends early is repeated by its client, and is then decided with the new rights.
 void Request::watch_rights() {
+  const std::int64_t delay_us = AccessRules::recheck_delay_us(http.principal.get(), context->clock);
   const MutexLock lock(recheck_mutex_);
-  recheck_ = context->deadlines.add(context->deadlines.now_us() + AccessRules::kRecheckUs,
-                                    [weak = weak_from_this()] {
-                                      const auto self = weak.lock();
-                                      if (!self) return;
-                                      if (self->rights_unchanged().value_or(false))
-                                        return self->watch_rights();
-                                      self->abandoned_.request_stop();
-                                    });
+  recheck_ = context->deadlines.add(context->deadlines.now_us() + delay_us, [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (!self) return;
+    if (self->rights_unchanged().value_or(false)) return self->watch_rights();
+    self->abandoned_.request_stop();
+  });
 }
 
 std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {

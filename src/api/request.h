@@ -90,7 +90,7 @@ class Request : public std::enable_shared_from_this<Request> {
   Task<std::optional<RequestError>> authorize_ids(std::function<void(auth::Decision&)> declare);
   bool restricted() const { return rights_.restricted(); }
   // Returns the error that replaces a successful response: the handler has not asked for a decision, or the
-  // credential was revoked during a long poll that has delivered nothing.
+  // credential expired or was revoked during a long poll that has consumed nothing.
   std::optional<RequestError> check_response(const http::Response& response) const;
 
   // Null unless the request came through the proxy.
@@ -115,7 +115,7 @@ class Request : public std::enable_shared_from_this<Request> {
   // Responds with `timeout` at `mono_us`, unless the result is destroyed before.
   [[nodiscard]] Deadlines::Timer expire_at(std::int64_t mono_us);
   // Marks a long poll and frees the body. The token is stopped when the client leaves or has got `timeout`,
-  // and when its rights change. Call it at most once, before any wait.
+  // when its rights change, and when its credential expires. Call it at most once, before any wait.
   std::stop_token long_poll();
 
   // Awaits `operation` under the deadline, and continues on the connection's thread, so that the apply thread

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <boost/json/serialize.hpp>
 
 #include "auth/json_fields.h"
@@ -109,6 +110,11 @@ Result<Identity> read_claims(const boost::json::object& claims, const ClaimRules
                              list_field_contains(claims, rules.roles_claim, role));
   });
   identity.lifetime = *lifetime;
+  if (lifetime->expires) {
+    constexpr double kLatestUs = 1e18;  // `exp` may be any number
+    const double seconds = *lifetime->expires + static_cast<double>(rules.clock_skew_s);
+    identity.accepted_until_us = static_cast<std::int64_t>(std::clamp(seconds * kSecondUs, 0.0, kLatestUs));
+  }
   return identity;
 }
 

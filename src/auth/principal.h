@@ -22,6 +22,8 @@ struct Principal : http::Principal {
   }
 
   Rights rights;  // the lists of the credential; api::AccessRules adds the rules and `subject`
+  // The last time, on the wall clock, at which the credential is accepted.
+  std::int64_t accepted_until_us = INT64_MAX;
 };
 
 }  // namespace queen::auth

@@ -344,16 +344,16 @@ void Exchange::load_rights() {
 
 // A fetch or a join that ends early is repeated by its client, and is then decided with the new rights.
 void Exchange::watch_rights(std::stop_source outdated) {
-  session->check_later(
-      api::AccessRules::kRecheckUs, [this, weak = weak_from_this(), source = std::move(outdated)]() mutable {
-        const auto alive = weak.lock();
-        if (!alive) return;
-        const auto unchanged = call.context.rules.unchanged(
-            call.rights, call.broker(), call.tenant, call.principal.get(), call.context.clock.mono_us());
-        if (!unchanged) return session->close();
-        if (*unchanged) return watch_rights(source);
-        source.request_stop();
-      });
+  const std::int64_t delay_us = api::AccessRules::recheck_delay_us(call.principal.get(), call.context.clock);
+  session->check_later(delay_us, [this, weak = weak_from_this(), source = std::move(outdated)]() mutable {
+    const auto alive = weak.lock();
+    if (!alive) return;
+    const auto unchanged = call.context.rules.unchanged(call.rights, call.broker(), call.tenant,
+                                                        call.principal.get(), call.context.clock);
+    if (!unchanged) return session->close();
+    if (*unchanged) return watch_rights(source);
+    source.request_stop();
+  });
 }
 
 // The credential is checked for every request, so that expiry and revocation apply to open connections.

@@ -152,6 +152,8 @@ CallerPrincipal Caller::principal() const {
     out.name = session->person ? session->person->subject : actor();
   if (session && session->person) out.subject = session->person->subject;
   if (token) out.subject = token->subject;
+  if (token) out.accepted_until_us = token->expires_at_us;
+  if (session) out.accepted_until_us = session->accepted_until_us;
   out.rights = rights();
   out.admin = may(auth::Scope::queue_admin) && !out.rights.restricted();
   return out;

@@ -139,6 +139,7 @@ class JwtSessions final : public Sessions {
   Session session_of(std::shared_ptr<const auth::Identity> person) const {
     const auto user = std::make_shared<User>();
     Session session{.id = {}, .user = user, .person = std::move(person)};
+    session.accepted_until_us = session.person->accepted_until_us;
     user->id = session.person->subject;
     for (const std::string& role : session.person->group_roles) {
       // Grants cannot limit what an operator reads of the node.
@@ -187,6 +188,9 @@ class JwtSessions final : public Sessions {
     if (!session.user || session.user->logged_out.contains(session.id)) return std::nullopt;
     if (!auth::secrets_equal(token.get_payload_claim("stamp").as_string(), credentials_stamp(*session.user)))
       return std::nullopt;
+    const auto token_end =
+        std::chrono::duration_cast<std::chrono::microseconds>(token.get_expires_at().time_since_epoch());
+    session.accepted_until_us = std::min<std::int64_t>(session.expires_at_us, token_end.count());
     session.is_operator = settings_.operator_enabled && !session.user->managed_by_admin &&
                           settings_.operators.contains(session.user->email);
     return session;

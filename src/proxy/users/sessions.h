@@ -26,6 +26,7 @@ struct Session {
   // Set for an ID token. Then `user` and `memberships` are made from the token, and must not be stored.
   std::shared_ptr<const auth::Identity> person{};
   std::vector<Ref<Member>> memberships{};
+  std::int64_t accepted_until_us = INT64_MAX;  // of the request's token, which may expire before the session
 
   // Returns `user:<email>` or `token:<issuer>#<sub>`, for the audit log.
   std::string actor() const { return person ? person->actor() : "user:" + user->email; }
