@@ -70,6 +70,7 @@ queen_add_module(cli_commands
   commands/doctor/node.cc
   commands/kv.cc
   commands/login.cc
+  commands/login_trust.cc
   commands/messages.cc
   commands/push/batch.cc
   commands/push/push.cc

@@ -8,6 +8,7 @@
 
 #include "auth/oidc.h"
 #include "cli/commands/groups.h"
+#include "cli/commands/login_trust.h"
 #include "cli/framework/interrupt.h"
 #include "cli/framework/invocation.h"
 
@@ -58,16 +59,12 @@ Expected<std::string> wait_for_approval(const Login& login, JsonView device) {
   return Outcome(Exit::auth, "the code has expired; run queenctl login again");
 }
 
-// `client` is an auth::OidcClient.
-Expected<Login> sign_in_at_provider(JsonView client) {
-  const auto document = discover_provider(client["issuer"].text());
-  if (!document) return document.error();
-  const JsonView provider(*document);
-  Login login{client["clientId"].text(), provider["token_endpoint"].text(),
-              provider["revocation_endpoint"].text()};
-  const auto started =
-      provider_body(ask_provider(provider["device_authorization_endpoint"].text(),
-                                 {{"client_id", login.client_id}, {"scope", client["scopes"].text()}}));
+// `provider` is the discovery document.
+Expected<Login> sign_in_at_provider(JsonView provider, const ProviderClient& client,
+                                    const std::string& scopes) {
+  Login login{client.client_id, provider["token_endpoint"].text(), provider["revocation_endpoint"].text()};
+  const auto started = provider_body(ask_provider(provider["device_authorization_endpoint"].text(),
+                                                  {{"client_id", login.client_id}, {"scope", scopes}}));
   if (!started) return started.error();
   const JsonView device(*started);
   fmt::print(stderr, "Open {} and enter the code {}\n", printable(device["verification_uri"].text()),
@@ -76,6 +73,7 @@ Expected<Login> sign_in_at_provider(JsonView client) {
   if (!tokens) return tokens.error();
   if (!login.accept(JsonView(*tokens)))
     return Outcome(Exit::server, "the provider's response has no ID token");
+  if (Outcome issued = check_issued_to(client, login.id_token); !issued.ok()) return issued;
   return login;
 }
 
@@ -89,9 +87,15 @@ Outcome run_login(Invocation& in) {
   };
   const auto offer = access_with("");
   if (!offer) return offer.error();
-  const JsonView client = JsonView(*offer)["oidc"];
-  if (client.is_null()) return {Exit::user, server->url + " has no single sign-on; use --token"};
-  const auto login = sign_in_at_provider(client);
+  const JsonView oidc = JsonView(*offer)["oidc"];  // an auth::OidcClient
+  if (oidc.is_null()) return {Exit::user, server->url + " has no single sign-on; use --token"};
+
+  const ProviderClient client{.issuer = oidc["issuer"].text(), .client_id = oidc["clientId"].text()};
+  const auto document = discover_provider(client.issuer);
+  if (!document) return document.error();
+  const JsonView provider(*document);
+  if (Outcome trusted = check_client(in, *server, client, provider); !trusted.ok()) return trusted;
+  const auto login = sign_in_at_provider(provider, client, oidc["scopes"].text());
   if (!login) return login.error();
 
   const auto accepted = access_with(login->id_token);
@@ -100,6 +104,7 @@ Outcome run_login(Invocation& in) {
   if (!access["can.read"].is_true() && !access["can.push"].is_true())
     return {Exit::auth,
             fmt::format("no group of {} has a role on {}", access["subject"].text(), server->url)};
+  if (Outcome pinned = pin_client(*server, client); !pinned.ok()) return pinned;
   if (const Status saved = login->save(*server); !saved) return saved.error();
   in.out().note(fmt::format("Signed in to {} as {}", server->url, access["subject"].text()));
   if (!server->token.empty())
@@ -130,18 +135,25 @@ Outcome run_logout(Invocation& in) {
 
 Group login_commands() {
   return {.name = "",
-          .commands = {{.name = "login",
-                        .summary = "Sign in at the server's OpenID provider",
-                        .examples = {"queenctl login --server https://queen.example.com:6632"},
-                        .run = run_login,
-                        .details = "It prints a code to enter in a browser on any device. The tokens are "
-                                   "stored in logins/ beside the\n"
-                                   "configuration file, where only you can read them. They are used for this "
-                                   "server if no token is set."},
-                       {.name = "logout",
-                        .summary = "Delete the tokens of a login, and revoke its refresh token",
-                        .examples = {"queenctl logout"},
-                        .run = run_logout}}};
+          .commands = {
+              {.name = "login",
+               .summary = "Sign in at the server's OpenID provider",
+               .options = {{"--issuer", Type::text, "With --client-id: the issuer that the server must name"},
+                           {"--client-id", Type::text, "With --issuer: the client that the server must name"},
+                           kYesOption},
+               .examples = {"queenctl login --server https://queen.example.com:6632"},
+               .run = run_login,
+               .details = "It prints a code to enter in a browser on any device. The tokens are "
+                          "stored in logins/ beside the\n"
+                          "configuration file, where only you can read them. They are used for this "
+                          "server if no token is set.\n"
+                          "The first login pins the issuer and the client of the URL. It needs --issuer and "
+                          "--client-id unless the URL is a\n"
+                          "redirect URI of that client. A later change needs them too."},
+              {.name = "logout",
+               .summary = "Delete the tokens of a login, and revoke its refresh token",
+               .examples = {"queenctl logout"},
+               .run = run_logout}}};
 }
 
 }  // namespace queen::cli

@@ -127,7 +127,11 @@ class HttpClient::Transfer {
       return Outcome(code == CURLE_SSL_CACERT_BADFILE ? Exit::user : Exit::server,
                      fmt::format("{}: {}{}", url, why, transport_remedy(code)));
     }
-    return Response{info<long>(CURLINFO_RESPONSE_CODE), std::move(body_), date_us()};
+    const char* const location = info<char*>(CURLINFO_REDIRECT_URL);
+    return Response{.status = info<long>(CURLINFO_RESPONSE_CODE),
+                    .body = std::move(body_),
+                    .date_us = date_us(),
+                    .location = location != nullptr ? location : ""};
   }
 
   // Whether the last attempt may be repeated.

@@ -46,6 +46,7 @@ struct Response {
   long status = 0;
   std::string body;                          // at most 256 MiB
   std::optional<std::int64_t> date_us = {};  // the Date header
+  std::string location = {};                 // of a redirect, as an absolute URL
 
   bool ok() const { return status / 100 == 2; }
 };

@@ -20,17 +20,21 @@ constexpr std::int64_t kProviderTimeoutMs = 10'000, kRenewAgainUs = 10 * kSecond
 // Taken from `iat` and `exp`, so that it does not depend on this machine's clock. The server verifies the
 // token.
 std::int64_t token_lifetime_us(std::string_view token) {
-  token.remove_prefix(token.find('.') + 1);
-  std::string encoded(token.substr(0, token.find('.')));
-  std::ranges::replace(encoded, '-', '+');
-  std::ranges::replace(encoded, '_', '/');
-  encoded.resize((encoded.size() + 3) / 4 * 4, '=');
-  const std::string json = base64_decode(encoded).value_or("");
+  const std::string json = unverified_claims(token);
   const double us = (JsonView(json)["exp"].number() - JsonView(json)["iat"].number()) * kSecondUs;
   return us > 0 ? static_cast<std::int64_t>(std::min<double>(us, kDayUs)) : 0;
 }
 
 }  // namespace
+
+std::string unverified_claims(std::string_view token) {
+  token.remove_prefix(token.find('.') + 1);
+  std::string encoded(token.substr(0, token.find('.')));
+  std::ranges::replace(encoded, '-', '+');
+  std::ranges::replace(encoded, '_', '/');
+  encoded.resize((encoded.size() + 3) / 4 * 4, '=');
+  return base64_decode(encoded).value_or("");
+}
 
 Expected<Response> ask_provider(const std::string& url, Form form) {
   std::string body;

@@ -14,6 +14,9 @@ using Form = std::initializer_list<std::pair<std::string_view, std::string_view>
 // SSL_CERT_FILE does. Returns the response, whatever its status. Errors: as HttpClient::send().
 Expected<Response> ask_provider(const std::string& url, Form form = {});
 
+// Returns the claims of a JWT as JSON, without verifying it, or an empty string.
+std::string unverified_claims(std::string_view token);
+
 // Not thread-safe, but several objects and processes may share a file.
 struct Login {
   std::string client_id, token_endpoint;
