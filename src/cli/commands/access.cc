@@ -70,7 +70,7 @@ class GrantTable {
       out.document(json, view);
       return;
     }
-    if (!sentence.empty()) out.line(printable(sentence));
+    if (!sentence.empty()) out.line(sentence);
     if (rows_.empty()) return;
     out.document(json_array(rows_), {"", {{owner_title, "owner"}, {"OPS", "ops"}, {"RESOURCE", "resource"}}});
   }

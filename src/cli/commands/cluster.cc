@@ -91,7 +91,8 @@ Outcome show_placement(Invocation& in) {
   in.out().document(
       json_array(rows),
       {"", {{"GROUP", "group"}, {"LEADER", "leader"}, {"NODES", "nodes"}, {"BLOCKED", "blocked"}}});
-  if (in.has("of-tenant")) in.out().line("\nThe tenant is in group " + placement["tenantGroup"].text());
+  if (in.has("of-tenant"))
+    in.out().lines(fmt::format("\nThe tenant is in group {}", placement["tenantGroup"].integer()));
   return Exit::ok;
 }
 

@@ -117,7 +117,7 @@ Outcome print_script(Invocation& in) {
   const std::string shell = in.text("SHELL").value_or("");
   if (shell != "bash" && shell != "zsh" && shell != "fish")
     return {Exit::user, "SHELL must be bash, zsh or fish"};
-  in.out().line(shell == "bash" ? kBashScript : shell == "zsh" ? kZshScript : kFishScript);
+  in.out().data(shell == "bash" ? kBashScript : shell == "zsh" ? kZshScript : kFishScript);
   return {};
 }
 
@@ -131,7 +131,7 @@ Outcome print_completions(std::vector<std::string> words) {
   for (const std::string& word : words) typed = typed.after(word);
   Output out({});
   for (const auto& [name, description] : candidates_of(typed, current))
-    if (name.starts_with(current)) out.line(printable(name) + "\t" + std::string(description));
+    if (name.starts_with(current)) out.data(printable(name) + "\t" + std::string(description));
   return {};
 }
 

@@ -30,7 +30,7 @@ Outcome save_contexts(Invocation& in, const Contexts& contexts, std::string_view
 
 Outcome view_contexts(Invocation& in, Contexts& contexts) {
   const std::string json = contexts.to_json(Contexts::Secrets::hidden);
-  in.out().format() == Format::table ? in.out().line(json_to_yaml(JsonView(json))) : in.out().document(json);
+  in.out().format() == Format::table ? in.out().lines(json_to_yaml(JsonView(json))) : in.out().document(json);
   return {};
 }
 

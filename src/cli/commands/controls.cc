@@ -24,20 +24,18 @@ Group with_commands(Group group, std::initializer_list<Command> more) {
 constexpr std::string_view kErasurePath = "/api/v1/resources/queues/{QUEUE}/partitions/{PARTITION}/erasure";
 constexpr Option kWaitForReceipt{"--wait", Type::flag, "Wait until the erasure is completed"};
 
-std::string receipt_text(const JsonView& erasure) {
+void print_receipt(Output& out, const JsonView& erasure) {
   const auto at = [&](std::string_view path) { return erasure[path].text(); };
-  std::string text;
-  for (const JsonView& line : erasure["notes"].elements()) text += line.text() + "\n";
-  text += fmt::format("The erasure of {} in {}, up to {}, is {}\n", at("partition"), at("queue"),
-                      at("erasedBefore"), at("state"));
-  text += fmt::format(
+  for (const JsonView& note : erasure["notes"].elements()) out.line(note.text());
+  out.line(fmt::format("The erasure of {} in {}, up to {}, is {}", at("partition"), at("queue"),
+                       at("erasedBefore"), at("state")));
+  out.line(fmt::format(
       "Removed: {} messages, {} dead letters, {} timers, {} trace events, {} keys of stream state, {} rows "
       "of the lake",
       at("removed.messages"), at("removed.deadLetters"), at("removed.timers"), at("removed.traces"),
-      at("removed.streamState"), at("lake.rows"));
-  for (const JsonView& line : erasure["waitingFor"].elements()) text += "\nWaiting: " + line.text();
-  for (const JsonView& line : erasure["remains"].elements()) text += "\nRemains: " + line.text();
-  return text;
+      at("removed.streamState"), at("lake.rows")));
+  for (const JsonView& step : erasure["waitingFor"].elements()) out.line("Waiting: " + step.text());
+  for (const JsonView& rest : erasure["remains"].elements()) out.line("Remains: " + rest.text());
 }
 
 auto shows_erasure(ApiCall first) {
@@ -47,7 +45,7 @@ auto shows_erasure(ApiCall first) {
       json = fetch_json(in, {.path = kErasurePath});
     if (!json) return json.error();
     if (in.out().format() == Format::table)
-      in.out().line(receipt_text(JsonView(*json)));
+      print_receipt(in.out(), JsonView(*json));
     else
       in.out().document(*json);
     return {};

@@ -91,8 +91,7 @@ Outcome print_reference(Invocation& in) {
     if (!group.name.empty()) page += fmt::format("\n## queenctl {}\n\n{}.\n", group.name, group.summary);
     for (const Command& command : group.commands) page += command_section(group, command);
   }
-  page.pop_back();
-  in.out().line(page);
+  in.out().lines(page);
   return {};
 }
 

@@ -15,7 +15,7 @@ Outcome get_key(Invocation& in) {
   if (!body) return body.error();
   const JsonView row(*body);
   if (!row["found"].is_true()) return Exit::nothing;
-  in.flag("value-only") ? in.out().line(row["value"].json()) : in.out().document(*body);
+  in.flag("value-only") ? in.out().data(row["value"].json()) : in.out().document(*body);
   return {};
 }
 

@@ -57,9 +57,10 @@ std::string lease_holder_text(JsonView holder) {
 void print_group_delivery(Output& out, JsonView group) {
   const auto at = [&](std::string_view path) { return group[path].text(); };
   const auto row = [&](std::string_view label, const std::string& text) {
-    if (!text.empty()) out.line(fmt::format("  {:<12}{}", label, printable(text)));
+    if (!text.empty()) out.line(fmt::format("  {:<12}{}", label, text));
   };
-  out.line("\nGroup " + printable(at("name")));
+  out.line("");
+  out.line("Group " + at("name"));
   row("State", fmt::format("{}: {}", at("state"), at("reason")));
   row("Messages",
       fmt::format("{} pending, {} processing; at offset {}", at("pending"), at("processing"), at("offset")));

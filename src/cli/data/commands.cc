@@ -35,7 +35,7 @@ Outcome run_data_verify(Invocation& in) {
   StderrLog log(in.out());
   const auto report = verify_directory(*disk, in.text("DIR").value_or(""), clock, Logger(log, "verify"));
   if (!report) return {Exit::unusable, report.error().what};
-  in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
+  in.wants_json() ? in.out().data(report->as_json()) : in.out().lines(report->as_text());
   return report->damaged ? Exit::damaged : Exit::ok;
 }
 
@@ -100,7 +100,7 @@ Outcome run_data_dump(Invocation& in) {
   const auto done =
       dump_directory(*disk, in.text("DIR").value_or(""), *options, [&](const std::string& line) {
         damaged = damaged || line.starts_with("damage ") || line.starts_with(R"({"line":"damage")");
-        in.out().line(line);
+        options->json ? in.out().data(line) : in.out().line(line);
       });
   if (!done) return {Exit::unusable, done.error().what};
   return damaged ? Exit::damaged : Exit::ok;

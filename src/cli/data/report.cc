@@ -1,5 +1,6 @@
 // The report of `queenctl data verify` as text and as JSON.
 #include "cli/data/verify.h"
+#include "cli/framework/output.h"
 #include "json/writer.h"
 #include "store/checkpoint/checkpoint_file.h"
 
@@ -23,7 +24,7 @@ std::string text_of(const Finding& finding) {
   if (!where.empty()) line += where + ": ";
   line += finding.what;
   if (finding.boot == Boot::refused) line += " [a node refuses to boot]";
-  return line;
+  return printable(line);
 }
 
 std::string text_of(const VerifyReport& report) {

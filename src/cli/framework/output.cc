@@ -33,9 +33,9 @@ std::optional<Format> parse_format(std::string_view name) {
 Output::Output(Settings settings) : settings_(settings), terminal_(isatty(STDOUT_FILENO) != 0) {}
 
 bool Output::document(std::string_view json, const View& view) {
-  if (format() == Format::json) return line(json);
+  if (format() == Format::json) return data(json);
   const JsonView whole(json);
-  if (format() == Format::yaml) return line(json_to_yaml(whole));
+  if (format() == Format::yaml) return data(json_to_yaml(whole));
   const JsonView part = whole[view.rows];
   const auto rows = part.kind() == JsonKind::array ? part.elements() : std::vector{part};
   if (format() == Format::ndjson)
@@ -49,26 +49,34 @@ bool Output::document(std::string_view json, const View& view) {
 }
 
 bool Output::result(std::string_view json, std::string_view sentence) {
-  return format() == Format::table ? line(printable(sentence)) : document(json);
+  return format() == Format::table ? line(sentence) : document(json);
 }
 
 bool Output::record(std::string_view json) {
-  if (format() == Format::yaml) return line("---\n" + json_to_yaml(JsonView(json)));
+  if (format() == Format::yaml) return data("---\n" + json_to_yaml(JsonView(json)));
   if (json.find('\n') == std::string_view::npos && json.find('\r') == std::string_view::npos)
-    return line(json);
+    return data(json);
   // In JSON these can only be whitespace between tokens.
   std::string one_line(json);
   std::ranges::replace_if(one_line, [](char c) { return c == '\n' || c == '\r'; }, ' ');
-  return line(one_line);
+  return data(one_line);
 }
 
 bool Output::line(std::string_view text) {
-  return (terminal_ ? write(printable(text, Newlines::keep)) : write(text)) && write("\n");
+  return write(printable(text)) && write("\n");
+}
+
+bool Output::lines(std::string_view text) {
+  return write(printable(text, Newlines::keep)) && (text.ends_with('\n') || write("\n"));
+}
+
+bool Output::data(std::string_view bytes) {
+  return terminal_ ? lines(bytes) : write(bytes) && (bytes.ends_with('\n') || write("\n"));
 }
 
 bool Output::colored(std::string_view text, Color color) {
-  return settings_.color ? write(fmt::format("\x1b[{}m{}\x1b[0m", static_cast<int>(color), text))
-                         : write(text);
+  const std::string shown = printable(text);
+  return write(settings_.color ? fmt::format("\x1b[{}m{}\x1b[0m", static_cast<int>(color), shown) : shown);
 }
 
 bool Output::write(std::string_view bytes) {

@@ -49,13 +49,14 @@ class Output {
   bool result(std::string_view json, std::string_view sentence);
   // Prints one JSON value of a stream: a YAML document with -o yaml, otherwise one line.
   bool record(std::string_view json);
-  // Prints `text` and a newline. On a terminal, control characters other than newline and tab are escaped.
+  // Prints a line of printable() text for people. A pipe gets the same, because it may end at a terminal.
   bool line(std::string_view text);
-  // Like line(), for text that may already end with a newline.
-  bool lines(std::string_view text) {
-    return line(text.substr(0, text.size() - (text.ends_with('\n') ? 1 : 0)));
-  }
-  // Prints the start of a line, in colour where that is enabled. `text` must be printable().
+  // Like line(), but keeps newlines and tabs, so the caller must have made names printable(). The text may
+  // end with a newline.
+  bool lines(std::string_view text);
+  // Prints JSON or other text for programs, and a newline. Only a terminal gets it escaped, like lines().
+  bool data(std::string_view bytes);
+  // Prints the start of a line like line(), in colour where that is enabled.
   bool colored(std::string_view text, Color color);
   bool flush();
   // Detects a closed pipe without writing to it.

@@ -80,7 +80,7 @@ Outcome run_lake_verify(Invocation& in, const LakeSettings& settings, const Lake
   const auto report =
       verify_lake(*bucket, {settings.sink, settings.align, log->get(), settings.client.bucket, range.from});
   if (!report) return {Exit::unusable, report.error().what};
-  in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
+  in.wants_json() ? in.out().data(report->as_json()) : in.out().lines(report->as_text());
   return report->findings.any() ? Exit::damaged : Exit::ok;
 }
 
@@ -88,7 +88,7 @@ Outcome run_lake_show(Invocation& in, const LakeSettings& settings, const LakeTi
   const LakeConnection lake(settings);
   auto bucket = LakeBucket::open(*lake.store, settings.path);
   if (!bucket) return lake_failure(bucket.error());
-  const auto print = [&in](const std::string& line) { return in.out().line(line); };
+  const auto print = [&in](const std::string& line) { return in.out().data(line); };
   const auto done =
       in.command().name == "ls"
           ? list_windows(*bucket, range, in.wants_json() ? ListFormat::json : ListFormat::plain, print)
@@ -118,7 +118,7 @@ Outcome run_lake_restore(Invocation& in, const LakeSettings& settings, const Lak
   if (!bucket) return lake_failure(bucket.error());
   const auto report = restore_lake(*bucket, client, options, in.out());
   if (!report) return report.error();
-  in.out().line(in.wants_json() ? report->as_json() : report->as_text());
+  in.wants_json() ? in.out().data(report->as_json()) : in.out().lines(report->as_text());
   return {};
 }
 
@@ -149,7 +149,7 @@ Outcome run_lake_gc(Invocation& in, const LakeSettings& settings, const LakeTime
   JsonObject json;
   json.add("dryRun", dry_run).add("files", files).add("bytes", total_bytes);
   const std::string text = dry_run ? "Found " + amount + "; --delete removes them" : "Deleted " + amount;
-  in.out().line(in.wants_json() ? json.str() : text);
+  in.wants_json() ? in.out().data(json.str()) : in.out().line(text);
   return {};
 }
 

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "cli/framework/output.h"
 #include "cli/lake/verify.h"
 #include "json/writer.h"
 
@@ -14,7 +15,7 @@ std::string text_of(const LakeFinding& finding) {
   if (!finding.key.empty()) line += " " + finding.key;
   if (finding.partition) line += fmt::format(" partition {}", json_string(*finding.partition));
   if (finding.offset) line += fmt::format(" offset {}", *finding.offset);
-  return line + ": " + finding.what;
+  return printable(line + ": " + finding.what);
 }
 
 std::string json_of(const LakeFinding& finding) {

@@ -26,11 +26,10 @@ void print_as_text(Output& out, const Report& report, const std::string& server)
   for (const Finding& finding : report) {
     const auto level = static_cast<std::size_t>(finding.level);
     out.colored(fmt::format("{:<9}", kLevelNames[level]), kLevelColors[level]);
-    out.line(printable(fmt::format("{:<{}}  {}", finding.check, width, finding.detail)));
-    if (!finding.remedy.empty())
-      out.line(printable(fmt::format("{:<{}}-> {}", "", width + 11, finding.remedy)));
+    out.line(fmt::format("{:<{}}  {}", finding.check, width, finding.detail));
+    if (!finding.remedy.empty()) out.line(fmt::format("{:<{}}-> {}", "", width + 11, finding.remedy));
     for (const std::string& line : {finding.command, url_of(finding, server)})
-      if (!line.empty()) out.line(printable(fmt::format("{:<{}}{}", "", width + 14, line)));
+      if (!line.empty()) out.line(fmt::format("{:<{}}{}", "", width + 14, line));
   }
 }
 

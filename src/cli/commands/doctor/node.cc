@@ -9,6 +9,7 @@
 #include "cli/commands/doctor/report.h"
 #include "cli/framework/json_view.h"
 #include "cli/framework/login.h"
+#include "config/address.h"
 
 namespace queen::cli::doctor {
 namespace {
@@ -42,6 +43,16 @@ Finding check_ready(JsonView health) {
             "Start a majority of the voters, and check that they reach each other's Raft ports."};
   return {Level::failure, "node", "not ready: it is catching up, or its leader has no majority",
           "If this lasts, check the other nodes and the network between them."};
+}
+
+// Reaching a port through loopback does not show where it listens, so the node is asked.
+Finding check_open_port(HttpClient& anonymous, bool reached_locally) {
+  const auto settings = anonymous.call({.path = "/api/v1/system/settings", .retry = Retry::throttled});
+  const std::string bound = settings ? JsonView(*settings)["settings.QUEEN_BIND_ADDR"].text() : "";
+  if (reached_locally && config::Address{bound}.is_loopback())
+    return {Level::ok, "authentication", "off, and the node listens only on " + bound};
+  return {Level::warning, "authentication", "anyone who reaches this port can read and delete all data",
+          "Set JWT_ENABLED=true, or QUEEN_BIND_ADDR=127.0.0.1."};
 }
 
 }  // namespace
@@ -118,11 +129,7 @@ void check_access(HttpClient& client, Report& report) {
   const bool local = is_loopback(endpoint.url);
   HttpClient anonymous({.url = endpoint.url, .ca_file = endpoint.ca_file, .insecure = endpoint.insecure});
   if (const long status = status_with(anonymous); status == 200 || status == 404) {
-    report.push_back(local ? Finding{Level::ok, "authentication",
-                                     "off, which is safe only if QUEEN_BIND_ADDR is a loopback address"}
-                           : Finding{Level::warning, "authentication",
-                                     "anyone who reaches this port can read and delete all data",
-                                     "Set JWT_ENABLED=true, or QUEEN_BIND_ADDR=127.0.0.1."});
+    report.push_back(check_open_port(anonymous, local));
   } else if (status != 401) {
     report.push_back(
         {Level::skipped, "authentication", fmt::format("an anonymous read got status {}", status)});
