@@ -5,6 +5,7 @@ name: queen
 x-environment: &environment
   QUEEN_RAFT_REPLICATOR: raft
   QUEEN_RAFT_PEERS: 1=queen-1:7400/queen-1:6632,2=queen-2:7400/queen-2:6632,3=queen-3:7400/queen-3:6632
+  QUEEN_RAFT_LISTEN: 0.0.0.0:7400  # the image binds the other ports likewise
   QUEEN_RAFT_TOKEN: ${QUEEN_RAFT_TOKEN:?set it to the output of openssl rand -hex 32}
   QUEEN_KAFKA_EMBEDDED: "true"  # for clients on the host, whose addresses the nodes advertise
   QUEEN_S3_EMBEDDED: "true"

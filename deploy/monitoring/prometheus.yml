@@ -10,7 +10,7 @@ scrape_configs:
   # The alerts and the dashboard expect this job name.
   - job_name: queen
     metrics_path: /metrics/prometheus
-    # With JWT_SKIP_PATHS=/health: a read-only token that is not bound to a tenant. On the proxy's port: the
+    # With JWT_ENABLED: a read-only token that is not bound to a tenant. On the proxy's port: the
     # control-plane token. The file is read at every scrape, so the token can be replaced while Prometheus runs.
     # Remove this block if the nodes run without authentication.
     authorization:

@@ -1,4 +1,4 @@
-// The remedies for the warnings of /health, which `queenctl doctor` can read even without a token.
+// The remedies for the warnings of a node. `queenctl doctor` can read those of /health even without a token.
 #pragma once
 
 #include <algorithm>
@@ -9,7 +9,7 @@
 namespace queen::advice {
 
 inline std::string_view remedy_for_warning(std::string_view code) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 9> kRemedies = {{
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 10> kRemedies = {{
       {"disk", "Enlarge the volume, or shorten the retention of the largest queues (queenctl queue list)."},
       {"damaged",
        "Check the disk. A member of a cluster copies the records from another within seconds; if it cannot, "
@@ -24,6 +24,9 @@ inline std::string_view remedy_for_warning(std::string_view code) {
       {"jwks", "Check that the node can reach JWT_JWKS_URL and QUEEN_OIDC_ISSUER."},
       {"timers_held",
        "Start the S3 sink and check that it can list its bucket, or give the leader its encryption key."},
+      {"no_authentication",
+       "Whoever reaches that port can read and delete all data. Set JWT_ENABLED for the HTTP and Kafka ports "
+       "and QUEEN_RAFT_TOKEN for the peer port, or bind a loopback address."},
       {"clock_lead", "Synchronize the clocks of all nodes with NTP."},
   }};
   const auto* found = std::ranges::find_if(kRemedies, [&](const auto& row) { return row.first == code; });

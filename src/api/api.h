@@ -84,6 +84,8 @@ struct ApiSettings {
   std::uint16_t port = 0;                                      // reported by the analytics routes
   std::string version = "0";                                   // product version reported in /openapi.json
   std::vector<std::pair<std::string, std::string>> effective;  // see config::shareable_values()
+  std::vector<std::string>
+      open_ports;  // a sentence for each port that other machines use without a credential
 };
 
 // `memory_bytes` is the memory limit of the process.

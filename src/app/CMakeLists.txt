@@ -1,6 +1,7 @@
 queen_add_module(app
   boot_remedy.cc
   brokers.cc
+  exposure.cc
   heap_trimmer.cc
   node.cc
   process.cc
@@ -20,6 +21,6 @@ if(BUILD_TESTING)
     tests/group_settings_test.cc
     tests/heap_trimmer_test.cc
     tests/memory_limit_test.cc
-    tests/security_test.cc
+    tests/exposure_test.cc
     tests/settings_test.cc)
 endif()

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "advice/health_warnings.h"
 #include "advice/routes.h"
 #include "app/boot_remedy.h"
 #include "app/start_log.h"
@@ -88,6 +89,9 @@ Status Node::start(std::function<void()> request_stop) {
     needs_restart_ = true;
     request_stop();
   };
+  for (const std::string& port : settings_.api.open_ports)
+    boot_.warn("no_authentication",
+               {{"reason", port}, {"remedy", advice::remedy_for_warning("no_authentication")}});
   if (auto status = listen(); !status) return status;
   if (auto status = listen_for_kafka(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
@@ -115,7 +119,6 @@ Status Node::listen() {
   auto server = http::Server::listen(listener, clock_, Logger(log_sink_, "http"), starting);
   if (!server) return std::move(server).error();
   server_ = std::move(*server);
-  if (serves_broker_routes()) security_.warn_if_open(settings_.http);
   if (!has_proxy_port) return {};
 
   listener.port = *settings_.proxy->port;
@@ -299,8 +302,7 @@ Status Node::listen_for_kafka() {
       server_->listen_for_frames(listener, Logger(log_sink_, "kafka"), {"kafka", *kafka_.executor, connect});
   if (!server) return Error{server.error().code, "QUEEN_KAFKA_PORT: " + server.error().what};
   kafka_.server = std::move(*server);
-  settings_.kafka->port = listener.port = kafka_.server->port();
-  if (!settings_.proxy) security_.warn_if_open(listener);
+  settings_.kafka->port = kafka_.server->port();
   return {};
 }
 

@@ -1,19 +1,6 @@
 #include "app/security.h"
 
-#include "config/address.h"
-
 namespace queen::app {
-
-void Security::warn_if_open(const http::ServerSettings& listener) const {
-  if (settings_.jwt || config::Address{listener.bind_address}.is_loopback()) return;
-  Logger(log_sink_, "boot")
-      .warn("no_authentication",
-            {{"address", listener.bind_address},
-             {"port", listener.port},
-             {"reason",
-              "anyone who can reach this port can read and delete the data of every queue; set JWT_ENABLED, "
-              "or set QUEEN_BIND_ADDR=127.0.0.1"}});
-}
 
 void Security::discover_provider(Jobs& jobs) {
   if (settings_.oidc)
@@ -61,6 +48,9 @@ Task<RequestResult<api::Admission>> Security::admit(std::string token, auth::Per
   }
   if (!verified) co_return RequestError{ErrorCode::unauthorized, verified.error().what};
   const auth::Identity& identity = **verified;
+  // Anyone with an account at the provider has a valid token, so that alone must open nothing.
+  if (!identity.roles.any())
+    co_return RequestError{ErrorCode::forbidden, "the token has no role, and no group that gives it one"};
   if (!identity.roles.allow(permission.access))
     co_return RequestError{ErrorCode::forbidden, "the roles of the token do not allow this request"};
   if (permission.scope == auth::Scope::node && !identity.tenant.empty())

@@ -22,8 +22,6 @@ class Security {
   Security(const auth::Settings& settings, Clock& clock, LogSink& log)
       : settings_(settings), clock_(clock), log_sink_(log) {}
 
-  // Logs a warning if other machines can reach the listener and it requires no token.
-  void warn_if_open(const http::ServerSettings& listener) const;
   // Starts to fetch the keys of the OpenID provider, if there is one. Call it once, before the next two.
   void discover_provider(Jobs& jobs);
   auth::OidcProvider* provider() const { return provider_.get(); }  // may be null

@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <set>
 
+#include "app/exposure.h"
 #include "base/text.h"
 #include "config/address.h"
 #include "config/report.h"
@@ -146,28 +147,36 @@ void check_port_ranges(Reader& in, const NodeSettings& node) {
                   count);
 }
 
+void check_http_address(Reader& in, const std::string& advertised) {
+  const Setting& bind = in["QUEEN_BIND_ADDR"];
+  const auto address = config::parse_address(advertised);
+  if (bind.is_set() || !address || address->is_loopback()) return;
+  in.warn(bind,
+          fmt::format("only this machine can connect, but QUEEN_RAFT_PEERS sends clients to {}; set it to "
+                      "that host, or to 0.0.0.0",
+                      advertised));
+}
+
 void read_transport(Reader& in, NodeSettings& out) {
   peer::TcpSettings& tcp = out.transport.emplace();
   tcp.self = out.broker.raft->self;
   tcp.message_bytes_max = peer_message_bytes_max(out);
-  for (const auto& [id, raft_address, http_address] : out.broker.raft->peers)
-    if (id == tcp.self)
-      tcp.listen =
-          (raft_address.starts_with('[') ? "[::]" : "0.0.0.0") + raft_address.substr(raft_address.rfind(':'));
-  const Setting& listen = in.text("QUEEN_RAFT_LISTEN",
-                                  "host:port that the peer port binds. Defaults to all interfaces and this "
-                                  "node's port in QUEEN_RAFT_PEERS.",
-                                  tcp.listen);
+  for (const replica::Peer& peer : out.broker.raft->peers) {
+    if (peer.id != tcp.self) continue;
+    tcp.listen = peer.raft_address;
+    check_http_address(in, peer.http_address);
+  }
+
+  const Setting& listen = in.text(
+      "QUEEN_RAFT_LISTEN",
+      "host:port that the peer port binds. Defaults to this node's address in QUEEN_RAFT_PEERS.", tcp.listen);
   tcp.listen = listen.value;
-  tcp.token =
-      trim(in.secret("QUEEN_RAFT_TOKEN",
-                     "Secret with which nodes authenticate each other. Must be the same on every node."));
+  tcp.token = trim(in.secret("QUEEN_RAFT_TOKEN",
+                             "Secret of at least 16 bytes with which nodes authenticate each other. Must be "
+                             "the same on every node."));
+  in.check_length("QUEEN_RAFT_TOKEN", tcp.token);
   tcp.tls = read_peer_tls(in);
-  const auto address = config::parse_address(tcp.listen);
-  if (!address) return in.reject(listen, "must be host:port");
-  if (tcp.token.empty() && !tcp.tls && !address->is_loopback())
-    in.warn(in["QUEEN_RAFT_TOKEN"],
-            fmt::format("not set: anyone who can reach {} can read and change all data", tcp.listen));
+  if (!config::parse_address(tcp.listen)) return in.reject(listen, "must be host:port");
   check_port_ranges(in, out);
 }
 
@@ -254,7 +263,7 @@ void read_encryption_keys(Reader& in, NodeSettings& out) {
 }
 
 void read_access(Reader& in, NodeSettings& out) {
-  out.security = auth::read_settings(in, out.api.node_name);
+  out.security = auth::read_settings(in, out.api.node_name, out.http.bind_address);
   out.proxy = proxy::read_settings(in, out.http.port, out.broker.directory);
   if (out.proxy) out.proxy->control.cell_id = out.api.cell_id;
   const bool has_group_roles = (out.security.jwt && !out.security.jwt->tokens.claims.group_roles.empty()) ||
@@ -373,6 +382,7 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   out.kafka = kafka::read_settings(in);
   if (out.kafka && out.api.node_id.value > kafka::kBrokerIdMax)
     in.reject(in["QUEEN_RAFT_NODE_ID"], "must be at most {} for Kafka clients", kafka::kBrokerIdMax);
+  refuse_unsafe_settings(in, out);
   read_fault_injection(in, out);
   if (auto status = in.finish(); !status) {
     // The prefix says why the setting is read at all, and so how to start without the sink.
@@ -380,6 +390,7 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
     return std::move(status).error();
   }
   derive_request_limits(out);
+  out.api.open_ports = open_ports(out);
   out.api.effective = config::shareable_values(in);
   return out;
 }

@@ -78,6 +78,7 @@ struct RouteTable : http::Routes {
 struct Roles {
   bool read_only = false, write_only = false, read_write = false, admin = false;
 
+  constexpr bool any() const { return read_only || write_only || read_write || admin; }
   constexpr bool allow(Access level) const {
     if (level == Access::open || admin) return true;
     if (level == Access::admin) return false;

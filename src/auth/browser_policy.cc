@@ -76,7 +76,10 @@ bool needs_no_dns(const std::string& name) {
 
 bool is_allowed_host(const BrowserSettings& settings, const http::Headers& headers) {
   const bool has_list = !settings.allowed_hosts.empty();
-  if (!has_list && !(settings.restrict_browser_hosts && is_browser(headers))) return true;
+  const bool is_checked = has_list || settings.host_check == HostCheck::everyone ||
+                          (settings.host_check == HostCheck::browsers && is_browser(headers));
+  if (!is_checked) return true;
+
   const std::string name = host_name_of(headers.get("host"));
   const auto matches = [&name](std::string_view allowed) {
     return allowed.starts_with("*.") ? name.ends_with(allowed.substr(1)) : name == allowed;
@@ -135,8 +138,9 @@ struct BrowserGuard {
   http::Guard next;
 
   http::Verdict operator()(http::Request& head, bool retried) const {
-    if (settings.allowed_hosts.empty() && !is_browser(head.headers)) return ask_next(head, retried);
     if (!is_allowed_host(settings, head.headers)) return audited(head, forbid_host(head.headers));
+    if (settings.allowed_hosts.empty() && !is_browser(head.headers)) return ask_next(head, retried);
+
     const std::string origin(head.headers.get("origin"));
     if (!origin.empty() &&
         std::count(settings.allowed_origins.begin(), settings.allowed_origins.end(), origin) > 0) {

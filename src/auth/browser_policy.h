@@ -2,6 +2,7 @@
 // forgery and DNS rebinding. See the Fetch Standard (https://fetch.spec.whatwg.org/) for the headers.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -10,15 +11,21 @@
 
 namespace queen::auth {
 
+// Who may name only an IP address, localhost or the machine's own name in Host.
+enum class HostCheck : std::uint8_t {
+  nobody,    // the listener authenticates, and a rebound page has no credentials
+  browsers,  // it is open, and other clients reach it by any DNS name; a page can evade this by its
+             // User-Agent
+  everyone,  // it is open on a loopback address, where rebinding is the only way in from outside
+};
+
 struct BrowserSettings {
   // Origins (`https://app.example`) whose pages may call the API. They get CORS headers.
   std::vector<std::string> allowed_origins;
   // Host names, each exact or `*.example.com`. If any is listed, every request must name one of them, an IP
   // address or localhost.
   std::vector<std::string> allowed_hosts;
-  // If true and `allowed_hosts` is empty, a browser may name only an IP address, localhost or `own_host`. Not
-  // needed on a listener that authenticates, because a rebound page has no credentials.
-  bool restrict_browser_hosts = true;
+  HostCheck host_check = HostCheck::browsers;  // if `allowed_hosts` is empty
   std::string own_host;
 };
 

@@ -15,12 +15,11 @@ bool accepts_key(const JwtSettings& jwt, KeyType type) {
 void read_jwt_secret(Reader& in, JwtSettings& jwt) {
   constexpr std::size_t kBytesMin = 32;  // RFC 7518, section 3.2
   const std::string secret(
-      in.secret("JWT_SECRET", "Secret of the HS algorithms. Use at least 32 random bytes."));
+      in.secret("JWT_SECRET", "Secret of the HS algorithms, of at least 32 random bytes."));
   if (secret.empty()) return;
   if (secret.find("-----BEGIN ") != std::string::npos)
     in.fail("JWT_SECRET is invalid: it is a PEM key; put a public key in JWT_PUBLIC_KEY");
-  if (secret.size() < kBytesMin)
-    in.warn(in["JWT_SECRET"], "a secret of fewer than 32 bytes can be guessed from any token");
+  in.check_length("JWT_SECRET", secret, kBytesMin);
   jwt.tokens.keys.push_back(hmac_key(secret));
 }
 
@@ -87,6 +86,8 @@ std::optional<OidcSettings> read_oidc(Reader& in) {
   const auto read_client = [&] {
     if (const auto valid = provider_origin(client.issuer); !valid)
       in.fail("QUEEN_OIDC_ISSUER is invalid: {}", valid.error().what);
+    if (client.issuer.find('?') != std::string::npos)  // anyone can read it from /auth/access
+      in.fail("QUEEN_OIDC_ISSUER is invalid: it must not have a query");
     in.require(in.text(client.client_id, "QUEEN_OIDC_CLIENT_ID",
                        "Id of a public client at the provider. Use it for nothing else."));
     const Setting& scopes =
@@ -113,10 +114,11 @@ JwtSettings read_jwt(Reader& in, const Setting& group_roles) {
   jwt.tokens.claims.group_roles =
       parse_group_roles(in, group_roles, is_broker_role, "admin, read-write, read-only or write-only");
   read_jwt_keys(in, jwt);
-  std::string skip_paths = "/health,/metrics/prometheus,/metrics,/";
+  std::string skip_paths = "/health,/metrics,/";
   in.text(skip_paths, "JWT_SKIP_PATHS",
           "Comma-separated paths that need no token. An item that ends in a slash, other than /, includes "
-          "all paths below it. /health never needs a token.");
+          "all paths below it. /health never needs a token. /metrics/prometheus names the queues and groups "
+          "of all tenants.");
   jwt.skip_paths = config::list_items(skip_paths);
   const Setting& operators = in.text(
       "JWT_OPERATOR_SUBJECTS",
@@ -192,7 +194,7 @@ std::vector<GroupRole> parse_group_roles(Reader& in, const Setting& setting,
   return out;
 }
 
-Settings read_settings(Reader& in, std::string_view host_name) {
+Settings read_settings(Reader& in, std::string_view host_name, const std::string& bind_address) {
   Settings out;
   in.section("Single sign-on");
   out.oidc = read_oidc(in);
@@ -204,7 +206,7 @@ Settings read_settings(Reader& in, std::string_view host_name) {
   bool enabled = false;
   in.boolean(enabled, "JWT_ENABLED",
              "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY, JWT_JWKS_URL "
-             "or QUEEN_OIDC_ROLES.");
+             "or QUEEN_OIDC_ROLES. With any other JWT_ setting, it must be set to true or false.");
   if (group_roles.is_set() && !enabled)
     in.fail("QUEEN_OIDC_ROLES needs JWT_ENABLED=true, or nobody has to sign in");
   for (const Setting& ignored : in.only_if(enabled, [&] { out.jwt = read_jwt(in, group_roles); }))
@@ -213,7 +215,10 @@ Settings read_settings(Reader& in, std::string_view host_name) {
 
   in.section("Security");
   read_browser_settings(in, out.browser);
-  out.browser.restrict_browser_hosts = !enabled;
+  if (enabled)
+    out.browser.host_check = HostCheck::nobody;
+  else if (config::Address{bind_address}.is_loopback())
+    out.browser.host_check = HostCheck::everyone;
   out.browser.own_host = lower_ascii(host_name);
   return out;
 }

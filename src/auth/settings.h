@@ -22,7 +22,7 @@ struct Settings {
 };
 
 // Also fails `in` if no token could ever be verified.
-Settings read_settings(config::Reader& in, std::string_view host_name);
+Settings read_settings(config::Reader& in, std::string_view host_name, const std::string& bind_address);
 
 // Parses a list of `group=role`. Fails `in` unless `is_role` accepts each role; `roles` describes them.
 std::vector<GroupRole> parse_group_roles(config::Reader& in, const config::Setting& setting,

@@ -212,9 +212,9 @@ struct TlsFiles {
 };
 
 struct ServerSettings {
-  std::optional<TlsFiles> tls;           // if set, the port serves HTTPS only
-  std::string bind_address = "0.0.0.0";  // IPv4, IPv6 or host name; no port
-  std::uint16_t port = 6632;             // 0: the system picks (see Server::port)
+  std::optional<TlsFiles> tls;             // if set, the port serves HTTPS only
+  std::string bind_address = "127.0.0.1";  // IPv4, IPv6 or host name; no port
+  std::uint16_t port = 6632;               // 0: the system picks (see Server::port)
   int threads = 2;
   std::uint64_t body_bytes_max = 64ULL << 20;   // larger bodies get a plain-text 413
   std::uint32_t header_bytes_max = 64U << 10;   // larger headers get 431

@@ -9,7 +9,8 @@ ServerSettings read_settings(config::Reader& in, unsigned cores, std::uint64_t m
   in.section("Server");
   in.integer(out.port, "PORT", {0, 65535}, "HTTP port; 0 lets the system choose one.");
   const auto& bind = in.text(out.bind_address, "QUEEN_BIND_ADDR",
-                             "Address or host name that the HTTP listener binds, without a port.");
+                             "Address or host name that the listeners for clients bind, without a port. With "
+                             "0.0.0.0 or ::, other machines can connect.");
   if (bind.value.empty() || std::ranges::count(bind.value, ':') == 1 ||
       bind.value.find(']') != std::string::npos)
     in.reject(bind, "must be an address or a host name without a port (the port is PORT)");

@@ -15,7 +15,7 @@ namespace queen::kafka {
 
 struct Call;
 
-// Those of the HTTP routes that do the same. kAnyClient needs a login, but no role.
+// Those of the HTTP routes that do the same. kAnyClient needs a login, with any role.
 inline constexpr auth::Permission kAnyClient{auth::Access::open, auth::Scope::state_read,
                                              auth::Operation::read},
     kProduce{auth::Access::write_only, auth::Scope::produce, auth::Operation::push},

@@ -279,7 +279,7 @@ void add_routes(auth::RouteTable& routes, const broker::Replicas& replicas, std:
       [health, s3_status = std::move(extensions.s3_status)](const http::Request&, http::Responder responder) {
         responder.send(status_response(s3_status ? s3_status() : std::string(), health()));
       });
-  // The metrics name every tenant's queues. They are public only as long as JWT_SKIP_PATHS lists them.
+  // By default JWT_SKIP_PATHS makes this public, so like /health it must not name a tenant, queue or group.
   add("/metrics", auth::Access::read_only,
       [&replicas, health](const http::Request&, http::Responder responder) {
         std::vector<const broker::Metrics*> metrics;

@@ -104,7 +104,7 @@ class RunningProxy final : public Proxy {
       for (const Route& route : family) add(route);
     for (int method = 0; method <= static_cast<int>(http::Method::other); ++method)
       add({static_cast<http::Method>(method), "/api/cp/*path", Audience::control_plane, no_control_route});
-    browser.restrict_browser_hosts = false;
+    browser.host_check = auth::HostCheck::nobody;
     if (const std::string& origin = context_.settings.users.public_origin; !origin.empty())
       browser.allowed_origins.push_back(origin);
     http::Guard policy = auth::with_browser_policy(std::move(browser), context_.audit,

@@ -67,9 +67,10 @@ Status check_bootstrap(const ControlSettings& settings) {
 }
 
 void read_control(config::Reader& in, ControlSettings& out) {
-  out.token = trim(
-      in.secret("QUEEN_PROXY_CP_TOKEN",
-                "Token for /api/cp/* and /metrics on the proxy's port. If unset, they respond with 404."));
+  out.token = trim(in.secret("QUEEN_PROXY_CP_TOKEN",
+                             "Token of at least 16 bytes for /api/cp/* and /metrics on the proxy's port. If "
+                             "unset, they respond with 404."));
+  in.check_length("QUEEN_PROXY_CP_TOKEN", out.token);
   in.integer(out.poll_us, "QUEEN_PROXY_INVAL_POLL_MS", {100, 10'000, config::kMsAsUs},
              "Interval at which a node looks for changes made through other nodes, such as revoked keys.");
   in.text(out.bootstrap_tenant, "QUEEN_PROXY_BOOTSTRAP_TENANT",
@@ -84,6 +85,8 @@ void read_control(config::Reader& in, ControlSettings& out) {
   out.bootstrap_api_key = trim(
       in.secret("QUEEN_PROXY_BOOTSTRAP_API_KEY",
                 "API key with every scope to add to the bootstrap tenant's cluster. Must start with qk_."));
+  in.check_length("QUEEN_PROXY_BOOTSTRAP_API_KEY", out.bootstrap_api_key,
+                  auth::kApiKeyPrefix.size() + config::kTokenBytesMin);
   if (const Status status = check_bootstrap(out); !status) in.fail("{}", status.error().what);
 }
 

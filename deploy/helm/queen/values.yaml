@@ -71,5 +71,7 @@ networkPolicy:
 # Creates a PodMonitor for the Prometheus operator, with the labels that deploy/monitoring expects.
 podMonitor:
   enabled: false
-  # More fields of its endpoint, such as tlsConfig or authorization.
+  # Needed with JWT_ENABLED: a Secret whose key `token` is a read-only token that is not bound to a tenant.
+  tokenSecret: ""
+  # More fields of its endpoint, such as tlsConfig.
   endpoint: {}

@@ -192,6 +192,9 @@ std::string node_json(Context& context) {
   const Member self = listed != nullptr ? *listed : Member{status.self, false, "", "", 0};
   RaftNode out{{context, status}, gauges, health, {self}};
   for (const auto& [code, text] : health.warnings) out.warnings.push_back({code, text});
+  // These are not in /health, which is public and feeds the alerts: an open port may be intended.
+  for (const std::string& text : context.settings.open_ports)
+    out.warnings.push_back({"no_authentication", text});
   if (status.role == replica::Role::leader)
     out.replication.emplace(views_of<Replication>(status.membership.members, status));
   const std::string& error = health.stopped_cause.empty() ? status.problem_text : health.stopped_cause;

@@ -33,7 +33,7 @@ TEST(GroupSettings, GivesEachGroupItsDirectoryPortsAndSkips) {
   ASSERT_EQ(last.raft->apply_skip.size(), 1U);
   EXPECT_EQ(last.raft->apply_skip[0].index, EntryIndex{7});
   EXPECT_EQ(last.raft->apply_skip[0].digest, "0123456789abcdef");
-  EXPECT_EQ(transport_of_group(*node->transport, node->groups, 2).listen, "[::]:7402");
+  EXPECT_EQ(transport_of_group(*node->transport, node->groups, 2).listen, "[::1]:7402");
 }
 
 TEST(GroupSettings, RejectsInvalidValues) {

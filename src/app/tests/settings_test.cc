@@ -219,20 +219,22 @@ Environment node_two(Environment changes = {}) {
   changes.insert({{"QUEEN_RAFT_REPLICATOR", "raft"},
                   {"QUEEN_RAFT_NODE_ID", "ordinal"},
                   {"HOSTNAME", "queen-1"},
+                  {"QUEEN_BIND_ADDR", "b"},
                   {"QUEEN_RAFT_PEERS", " 2=b:7402/b:6632 , 1=[::1]:7401/a:6632"}});
   return changes;
 }
 
 TEST(ClusterSettings, ReadsThePeerListAndDerivesTheListenAddress) {
-  const auto settings = read(node_two({{"QUEEN_RAFT_TOKEN", "a secret"}, {"QUEEN_RAFT_LOG_CACHE_MB", "3"}}));
+  const auto settings =
+      read(node_two({{"QUEEN_RAFT_TOKEN", "a secret of the cluster"}, {"QUEEN_RAFT_LOG_CACHE_MB", "3"}}));
   ASSERT_TRUE(settings) << settings.error().what;
   EXPECT_EQ(settings->broker.raft->self, NodeId{2});
   ASSERT_EQ(settings->broker.raft->peers.size(), 2U);
   EXPECT_EQ(settings->broker.raft->peers[0].raft_address, "[::1]:7401");
   EXPECT_EQ(settings->broker.raft->peers[1].http_address, "b:6632");
   EXPECT_EQ(settings->broker.raft->cache_bytes_max, 3U << 20);
-  EXPECT_EQ(settings->transport->listen, "0.0.0.0:7402");
-  EXPECT_EQ(settings->transport->token, "a secret");
+  EXPECT_EQ(settings->transport->listen, "b:7402");
+  EXPECT_EQ(settings->transport->token, "a secret of the cluster");
   EXPECT_GT(settings->transport->message_bytes_max, (256U + 96U) << 20);
   EXPECT_TRUE(settings->warnings.empty());
 }
@@ -269,10 +271,12 @@ TEST(ClusterSettings, ErrorsNameVariableAndReason) {
   EXPECT_FALSE(read({{"QUEEN_RAFT_REPLICATOR", "raft"}, {"QUEEN_RAFT_JOIN", "on"}}));
 }
 
-TEST(ClusterSettings, WarnsAboutAnUnprotectedPortBeyondLoopback) {
-  EXPECT_EQ(read(node_two())->warnings.size(), 1U);
-  EXPECT_EQ(read(node_two({{"QUEEN_RAFT_LISTEN", "127.example.com:7402"}}))->warnings.size(), 1U);
-  EXPECT_TRUE(read(node_two({{"QUEEN_RAFT_LISTEN", "127.0.0.1:7402"}}))->warnings.empty());
+TEST(ClusterSettings, WarnsIfClientsAreSentToAnAddressThatTheNodeDoesNotBind) {
+  Environment environment = node_two();
+  environment.erase("QUEEN_BIND_ADDR");
+  const auto settings = read(environment);
+  ASSERT_EQ(settings->warnings.size(), 1U);
+  EXPECT_EQ(settings->warnings[0].name, "QUEEN_BIND_ADDR");
 }
 
 TEST(ClusterSettings, LocalReplicatorIgnoresNothingSilently) {

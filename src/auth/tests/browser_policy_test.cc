@@ -106,8 +106,14 @@ TEST_F(BrowserPolicy, ABrowserMayNotUseAnUnknownHostName) {
   for (const char* host : {"rebound.example:6632", "127.0.0.1.rebound.example", "localhost.example", "[x"})
     EXPECT_EQ(from(host), "host_not_allowed") << host;
   EXPECT_EQ(outcome(Method::get, "/metrics", {kFirefox, {"Host", "rebound.example"}}), "host_not_allowed");
-  settings_.restrict_browser_hosts = false;
+  settings_.host_check = HostCheck::nobody;
   EXPECT_EQ(from("rebound.example"), "ok");
+}
+
+TEST_F(BrowserPolicy, OnLoopbackNoClientMayUseAnUnknownHostName) {
+  settings_.host_check = HostCheck::everyone;
+  EXPECT_EQ(post({{"Host", "rebound.example:6632"}, {"User-Agent", "curl/8"}}), "host_not_allowed");
+  EXPECT_EQ(post({{"Host", "localhost:6632"}, {"User-Agent", "curl/8"}}), "ok");
 }
 
 TEST_F(BrowserPolicy, AllowedHostsApplyToEveryClient) {

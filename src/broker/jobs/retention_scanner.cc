@@ -478,11 +478,10 @@ std::optional<std::string> RetentionHolds::warning(std::uint64_t log_bytes) cons
   std::uint64_t total = 0;
   for (const RetentionHold& hold : holds) total += hold.bytes;
   if (total == 0 || total < log_bytes / 2) return std::nullopt;
-  const auto largest = std::ranges::max_element(holds, {}, &RetentionHold::bytes);
+  // /health needs no token, so its warnings name no queue.
   return fmt::format(
-      "the retention hold of sinks keeps {} of the {} bytes of the logs, most of it for queue {} (sink {}, "
-      "{} bytes)",
-      total, log_bytes, largest->queue, largest->sink, largest->bytes);
+      "the retention hold of sinks keeps {} of the {} bytes of the logs; /status lists the queues", total,
+      log_bytes);
 }
 
 std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_view tenant,

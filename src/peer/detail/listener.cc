@@ -28,14 +28,24 @@ Status Listener::bind(const std::string& address) {
   const auto parsed = config::parse_address(address);
   if (!parsed) return Error{Errc::invalid, "QUEEN_RAFT_LISTEN: expected host:port, got " + address};
   const auto endpoints = resolve_now(*parsed);
-  if (!endpoints) return Error{Errc::unavailable, "QUEEN_RAFT_LISTEN: " + endpoints.error().what};
+  const std::string remedy = fmt::format("; to bind every interface, set it to 0.0.0.0:{}", parsed->port);
+  if (!endpoints) return Error{Errc::unavailable, "QUEEN_RAFT_LISTEN: " + endpoints.error().what + remedy};
+  // Debian's /etc/hosts maps a machine's own name to 127.0.1.1.
+  if (!parsed->is_loopback() && endpoints->front().address().is_loopback()) {
+    const std::string reason = "QUEEN_RAFT_LISTEN: " + parsed->host + " resolves to a loopback address";
+    log_.warn("peer_port_on_loopback", {{"reason", reason + remedy}});
+  }
+
   IoError error;
   acceptor_.open(endpoints->front().protocol(), error);
   if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
   if (!error) acceptor_.bind(endpoints->front(), error);
   if (!error) acceptor_.listen(kListenBacklog, error);
   if (!error) return {};
-  return Error{Errc::unavailable, "QUEEN_RAFT_LISTEN: cannot listen on " + address + ": " + error.message(),
+  const bool is_foreign = error == boost::system::errc::address_not_available;  // as behind NAT
+  return Error{Errc::unavailable,
+               fmt::format("QUEEN_RAFT_LISTEN: cannot listen on {}: {}{}", address, error.message(),
+                           is_foreign ? remedy : ""),
                error.value()};
 }
 

@@ -63,6 +63,13 @@ QUEEN_PROXY_PORT: "6711"
 
 {{/* The values under `settings`, with the defaults that they may override, as YAML. */}}
 {{- define "queen.userSettings" -}}
-{{- $defaults := .Values.proxy.enabled | ternary (dict "JWT_ENABLED" "true" "QUEEN_PROXY_ENFORCE" "true") dict -}}
-{{- mergeOverwrite $defaults .Values.settings | toYaml -}}
+{{- /* A pod's own name may not resolve yet when it starts, so the peer port does not bind that. */ -}}
+{{- $listeners := dict "QUEEN_BIND_ADDR" "0.0.0.0" "QUEEN_RAFT_LISTEN" "0.0.0.0:7400" -}}
+{{- $ofProxy := .Values.proxy.enabled | ternary (dict "JWT_ENABLED" "true" "QUEEN_PROXY_ENFORCE" "true") dict -}}
+{{- mergeOverwrite $listeners $ofProxy .Values.settings | toYaml -}}
+{{- end -}}
+
+{{/* Not empty if the values turn JWT_ENABLED on. The Secret may also do that. */}}
+{{- define "queen.requiresTokens" -}}
+{{- if has (get (include "queen.userSettings" . | fromYaml) "JWT_ENABLED" | lower) (list "true" "1" "yes" "on") }}true{{ end -}}
 {{- end -}}
