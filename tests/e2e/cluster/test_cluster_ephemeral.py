@@ -117,7 +117,7 @@ def test_a_message_survives_a_consumer_that_disconnects(cluster):
     partition = fill(cluster, 0)[cluster[3]][0]
     ack(cluster[3], pop(cluster[3], partition))
     with socket.create_connection(("127.0.0.1", cluster[1].port)) as client:
-        client.sendall(f"GET {E}/pop?queue=q&partition={partition}&group=g&wait=true HTTP/1.1\r\nHost: t\r\n\r\n".encode())
+        client.sendall(f"GET {E}/pop?queue=q&partition={partition}&group=g&wait=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
         wait_until(lambda: "g" in groups_on(cluster[3]))
         # Until the node has seen the disconnect, it may send the message, which then waits for its lease to expire.
         client.shutdown(socket.SHUT_WR)

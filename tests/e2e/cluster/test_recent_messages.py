@@ -18,7 +18,7 @@ def claims(node) -> list[float]:
 def waiting_pop(node):
     """A node keeps messages only while it serves pops."""
     with socket.create_connection(("127.0.0.1", node.port)) as client:
-        client.sendall(b"GET /api/v1/pop/queue/idle?wait=true&timeout=60000 HTTP/1.1\r\nHost: queen\r\n\r\n")
+        client.sendall(b"GET /api/v1/pop/queue/idle?wait=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
         wait_until(lambda: node.get("/api/v1/resources/queues/idle").status_code == 200)
         yield
 

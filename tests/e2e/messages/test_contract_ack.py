@@ -461,7 +461,7 @@ def test_an_unread_pop_response_releases_its_lease(make_broker):
     line = socket.socket()
     line.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     line.connect(("127.0.0.1", broker.port))
-    line.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: x\r\n\r\n")
+    line.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: localhost\r\n\r\n")
     wait_until(lambda: "/api/v1/pop/queue/q" in broker.log())
     got = wait_until(lambda: broker.pop("q"))
     line.close()

@@ -45,7 +45,7 @@ def in_background(call):
 
 
 def test_a_204_has_no_body_framing(broker):
-    response = raw(broker, b"GET /api/v1/pop/queue/none HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
+    response = raw(broker, b"GET /api/v1/pop/queue/none HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
     head, body = response.split(b"\r\n\r\n", 1)
     assert head.startswith(b"HTTP/1.1 204") and body == b""
     assert b"content-length" not in head.lower() and b"transfer-encoding" not in head.lower() and b"content-type:" not in head.lower()
@@ -55,7 +55,7 @@ def test_a_204_has_no_body_framing(broker):
 def test_path_segments_are_percent_decoded(broker, segment, name):
     """A percent sign without two hex digits is kept."""
     broker.push([item(name)])
-    response = raw(broker, f"GET /api/v1/pop/queue/{segment} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".encode())
+    response = raw(broker, f"GET /api/v1/pop/queue/{segment} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
     assert json.loads(response.split(b"\r\n\r\n", 1)[1])["queue"] == name
 
 
@@ -262,7 +262,7 @@ def test_a_client_that_leaves_takes_no_lease(broker):
     broker.pop("q", consumerGroup="g", subscriptionMode="all")
     for _ in range(3):
         line = socket.create_connection(("127.0.0.1", broker.port))
-        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=60000 HTTP/1.1\r\nHost: x\r\n\r\n")
+        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
         broker.wait_parked("q")
         line.close()
         broker.wait_parked("q", 0)
@@ -432,7 +432,7 @@ def test_unread_pop_responses_use_bounded_memory(broker):
         broker.push([item(payload=str(i) + "x" * 4_000_000)])
     lines = [socket.create_connection(("127.0.0.1", broker.port)) for _ in range(6)]
     for group, line in enumerate(lines):
-        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g%d&subscriptionMode=all&batch=1000000 HTTP/1.1\r\nHost: x\r\n\r\n" % group)
+        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g%d&subscriptionMode=all&batch=1000000 HTTP/1.1\r\nHost: localhost\r\n\r\n" % group)
     most, end = 0, time.monotonic() + 3
     while time.monotonic() < end:
         most = max(most, resident_mib(broker))

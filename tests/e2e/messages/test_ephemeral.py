@@ -369,7 +369,7 @@ def test_a_tenant_needs_a_grant_when_the_tenant_header_is_enabled(make, queue):
 
 def test_a_client_that_leaves_takes_no_message(shared, queue):
     with socket.create_connection(("127.0.0.1", shared.port)) as gone:
-        gone.sendall(f"GET {E}/pop?queue={queue}&wait=true&timeout=60000 HTTP/1.1\r\nHost: q\r\n\r\n".encode())
+        gone.sendall(f"GET {E}/pop?queue={queue}&wait=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
         wait_groups(shared, queue, 1)
         gone.shutdown(socket.SHUT_WR)
         gone.settimeout(30)
@@ -390,7 +390,7 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
     async def send_pop(n):
         reader, writer = await asyncio.open_connection("127.0.0.1", broker.port)
         target = f"queue=inbox-{n}" if n % 2 == 0 else f"queue=shared&group=g{n % 10}"
-        writer.write(f"GET {E}/pop?{target}&wait=true&timeout=120000&commitOnDelivery=true HTTP/1.1\r\nHost: q\r\n\r\n".encode())
+        writer.write(f"GET {E}/pop?{target}&wait=true&timeout=120000&commitOnDelivery=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
         await writer.drain()
         return reader, writer
 

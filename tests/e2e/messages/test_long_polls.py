@@ -48,12 +48,12 @@ async def send_request(port: int, request: bytes, semaphore: asyncio.Semaphore):
 
 
 def get(path: str) -> bytes:
-    return f"GET {path} HTTP/1.1\r\nHost: q\r\n\r\n".encode()
+    return f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
 
 
 def post(path: str, body: dict) -> bytes:
     text = json.dumps(body).encode()
-    return f"POST {path} HTTP/1.1\r\nHost: q\r\nContent-Length: {len(text)}\r\n\r\n".encode() + text
+    return f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(text)}\r\n\r\n".encode() + text
 
 
 @pytest.mark.full

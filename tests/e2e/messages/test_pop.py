@@ -197,7 +197,7 @@ def test_attempts_count_expiries_and_retries_but_not_lost_responses(broker, cloc
     with socket.socket() as lost:
         lost.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         lost.connect(("127.0.0.1", broker.port))
-        lost.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: q\r\n\r\n")
+        lost.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: localhost\r\n\r\n")
         assert lost.recv(12, socket.MSG_WAITALL) == b"HTTP/1.1 200"
     attempts.append(wait_until(lambda: broker.pop("q"))["messages"][0]["deliveryAttempt"])
     assert attempts == [1, 2, 3, 4]
@@ -209,7 +209,7 @@ def test_a_claim_in_flight_is_released_when_its_connection_closes(broker):
     assert broker.terminate() == 0
     broker.start(QUEEN_TEST_FSYNC_DELAY_MS="300")
     with socket.create_connection(("127.0.0.1", broker.port)) as lost:
-        lost.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=hangs-up&subscriptionMode=all HTTP/1.1\r\nHost: q\r\n\r\n")
+        lost.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=hangs-up&subscriptionMode=all HTTP/1.1\r\nHost: localhost\r\n\r\n")
         wait_until(lambda: broker.files_with("qlog", "hangs-up"))
         lost.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
     assert broker.pop("q", consumerGroup="hangs-up", wait="true", timeout=20000)["messages"][0]["deliveryAttempt"] == 1
@@ -375,7 +375,7 @@ def test_a_client_that_never_reads_is_disconnected_and_its_leases_are_released(m
     with socket.socket() as stalled_client:
         stalled_client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         stalled_client.connect(("127.0.0.1", broker.port))
-        stalled_client.sendall(b"GET /api/v1/pop/queue/big?leaseSeconds=600 HTTP/1.1\r\nHost: q\r\n\r\n")
+        stalled_client.sendall(b"GET /api/v1/pop/queue/big?leaseSeconds=600 HTTP/1.1\r\nHost: localhost\r\n\r\n")
         stalled_client.settimeout(60)
         assert stalled_client.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"  # the messages are leased to it
         got = broker.pop("big", wait="true", timeout=20000, batch=1)
@@ -390,7 +390,7 @@ def test_a_client_that_never_reads_is_disconnected_and_its_leases_are_released(m
 def test_a_stalled_upload_gets_408_when_another_push_needs_its_memory(make_broker):
     broker = make_broker(QUEEN_HTTP_BODY_BUDGET_MB="1").start()
     body = json.dumps({"items": [{"queue": "q", "payload": "x" * 3_000_000}]}).encode()
-    head = f"POST /api/v1/push HTTP/1.1\r\nHost: q\r\nContent-Length: {len(body)}\r\n\r\n".encode()
+    head = f"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n".encode()
     with socket.create_connection(("127.0.0.1", broker.port), timeout=20) as slow:
         slow.sendall(head + body[:2_000_000])
         broker.wait_read(slow)

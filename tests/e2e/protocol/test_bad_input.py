@@ -12,7 +12,7 @@ import time
 import pytest
 
 PUSH = b'{"items":[{"queue":"q","payload":1}]}'
-HEAD = b"POST /api/v1/push HTTP/1.1\r\nHost: broker\r\nContent-Type: application/json\r\n"
+HEAD = b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
 
 
 def connect(broker, receive_buffer: int | None = None) -> socket.socket:
@@ -90,7 +90,7 @@ def test_an_abandoned_partial_request_stores_nothing(broker, reset):
 @pytest.mark.parametrize("head, body, status", [
     pytest.param(HEAD, PUSH, 201, id="push"),
     pytest.param(HEAD, PUSH.ljust(300_000), 201, id="large"),
-    pytest.param(b"GET /api/v1/analytics/workload HTTP/1.1\r\nHost: broker\r\n", b"", 200, id="scan"),
+    pytest.param(b"GET /api/v1/analytics/workload HTTP/1.1\r\nHost: localhost\r\n", b"", 200, id="scan"),
 ])
 def test_a_half_closed_connection_gets_its_response(broker, head, body, status):
     for _ in range(20):  # the handler may start before the broker sees the end of the input
@@ -137,7 +137,7 @@ GARBAGE = {
 def test_garbage_after_a_valid_request_is_rejected_and_stores_nothing(broker, name):
     client = connect(broker)
     try:
-        client.sendall(b"GET /health HTTP/1.1\r\nHost: broker\r\n\r\n" + GARBAGE[name])
+        client.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n" + GARBAGE[name])
     except ConnectionError:
         pass  # the broker may respond before the whole request is sent
     found = statuses(read_to_end(client))
@@ -168,7 +168,7 @@ def test_unknown_routes_and_methods_are_rejected(broker, method, path):
 @pytest.mark.parametrize("path", ["/api/v1/%zz", "/api/v1/../health", "//", "/api/v1/pop/queue/", "/%ff%fe"])
 def test_strange_paths_are_rejected(broker, path):
     client = connect(broker)
-    client.sendall(b"GET %s HTTP/1.1\r\nHost: broker\r\nConnection: close\r\n\r\n" % path.encode())
+    client.sendall(b"GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n" % path.encode())
     found = statuses(read_to_end(client))
     assert len(found) == 1 and (400 <= found[0] < 500 or found[0] == 204), found
     check_nothing_stored(broker)
@@ -218,7 +218,7 @@ def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
         print(f"{count} connections, {each:.0f} bytes each, slowest push {slowest * 1000:.1f} ms")
         assert slowest < 1 and each < 16384
         for client in (clients[0], clients[count // 2], clients[-1]):
-            client.sendall(b"GET /health HTTP/1.1\r\nHost: broker\r\n\r\n")
+            client.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n")
             assert client.recv(65536).startswith(b"HTTP/1.1 200")
     finally:
         for client in clients:
@@ -238,7 +238,7 @@ def test_a_client_that_never_reads_is_closed_and_its_messages_are_redelivered(ma
         broker.push([{"queue": "big", "partition": "p", "transactionId": f"t{number}", "payload": "x" * 1_000_000}])
     greedy = connect(broker, receive_buffer=4096)
     started = time.monotonic()
-    greedy.sendall(b"GET /api/v1/pop/queue/big?batch=100 HTTP/1.1\r\nHost: broker\r\n\r\n")
+    greedy.sendall(b"GET /api/v1/pop/queue/big?batch=100 HTTP/1.1\r\nHost: localhost\r\n\r\n")
     assert greedy.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"  # this pop has the lease before the next one is sent
     name = "{}:{}".format(*greedy.getsockname())
     slowest, again = 0.0, None

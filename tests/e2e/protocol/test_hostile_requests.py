@@ -22,7 +22,7 @@ def survives_a_restart(broker):
 
 def announce(broker, path, length):
     client = socket.create_connection(("127.0.0.1", broker.port), timeout=60)
-    client.sendall(f"POST {path} HTTP/1.1\r\nHost: q\r\nContent-Length: {length}\r\n\r\n{{".encode())
+    client.sendall(f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {length}\r\n\r\n{{".encode())
     return client
 
 

@@ -99,7 +99,7 @@ def test_a_key_of_another_certificate_stops_the_startup(make_broker, authority):
 
 def test_bad_credentials_are_rejected_before_the_body_is_sent(make_broker, authority):
     broker = make_broker(JWT_ENABLED="true", JWT_ALGORITHM="HS256", JWT_SECRET="s" * 32).with_tls(authority.issue()).start()
-    head = "POST /api/v1/push HTTP/1.1\r\nHost: q\r\nAuthorization: Bearer forged\r\nContent-Length: 50000000\r\n"
+    head = "POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer forged\r\nContent-Length: 50000000\r\n"
     for expect in ("", "Expect: 100-continue\r\n"):
         with connect(broker, authority.client_context()).sock as client:
             client.sendall(f"{head}{expect}\r\n".encode())

@@ -416,7 +416,7 @@ def test_the_disk_watermark_rejects_writes_that_add_data(make_broker):
 def test_a_body_above_the_limit_is_413_before_it_is_read(make_broker):
     """Covers Content-Length, chunked encoding and Expect."""
     broker = make_broker(QUEEN_MAX_BODY_BYTES="1000").start()
-    head = b"POST /api/v1/push HTTP/1.1\r\nHost: x\r\n"
+    head = b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\n"
     for rest in (b"Content-Length: 5000\r\n\r\n", b"Content-Length: 5000\r\nExpect: 100-continue\r\n\r\n", b"Transfer-Encoding: chunked\r\n\r\n1388\r\n" + b"x" * 5000):
         with socket.create_connection(("127.0.0.1", broker.port), timeout=20) as line:
             line.sendall(head + rest)
@@ -433,7 +433,7 @@ def test_slow_readers_do_not_delay_other_clients(make_broker):
     lines = []
     for _ in range(40):
         line = socket.create_connection(("127.0.0.1", broker.port))
-        line.sendall(b"POST /api/v1/fetch HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        line.sendall(b"POST /api/v1/fetch HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
         lines.append(line)
     took = []
     for _ in range(100):
