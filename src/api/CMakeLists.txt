@@ -48,6 +48,7 @@ target_link_libraries(queen_api
 
 if(BUILD_TESTING)
   queen_add_unit_tests(api
+    tests/access_rules_test.cc
     tests/ack_test.cc
     tests/analytics_test.cc
     tests/cluster_test.cc

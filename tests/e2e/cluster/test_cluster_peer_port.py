@@ -28,9 +28,9 @@ def assert_is_shut_out(cluster, outsider, reason: str, **settings: str) -> None:
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("token", ["wrong-secret", ""], ids=["wrong", "missing"])
+@pytest.mark.parametrize("token", ["the-wrong-secret", ""], ids=["wrong", "missing"])
 def test_a_node_with_another_token_is_refused(make_cluster, token):
-    cluster = make_cluster(QUEEN_RAFT_TOKEN="right-secret").start()
+    cluster = make_cluster(QUEEN_RAFT_TOKEN="the-right-secret").start()
     assert_is_shut_out(cluster, cluster.followers()[0], "QUEEN_RAFT_TOKEN", QUEEN_RAFT_TOKEN=token)
     assert not any("-secret" in node.log() for node in cluster)
 

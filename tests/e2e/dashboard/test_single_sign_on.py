@@ -12,14 +12,18 @@ import urllib.parse
 
 import jwt
 import pytest
+from confluent_kafka import KafkaException
+from confluent_kafka.admin import AdminClient
 from playwright.sync_api import expect
 
 from cluster import Cluster
 from harness import QUEENCTL, ROOT, new_session
+from kafka_support import kafka_env
 from login import PASSWORD, SESSION_SECRET
 from ports import free_port
 from proxy import start_proxies, start_proxy
 from requirements import require
+from test_kafka_login import logged_in
 from tokens import HMAC_SETTINGS, call, private_key, token
 from waiting import DEADLINE_SECONDS, wait_until
 
@@ -233,6 +237,15 @@ def test_a_node_needs_no_other_key_and_finds_a_provider_that_starts_later(make_b
     assert call(proxy.broker, SERVICE).status_code == 401
 
 
+def test_only_a_person_with_a_role_logs_in_to_kafka(make_broker, site):
+    settings = {name: value for name, value in site.provider.settings.items() if not name.startswith("QUEEN_PROXY_")}
+    broker = make_broker(**kafka_env(**settings)).start()
+    assert logged_in(broker, site.provider.token()).produce("orders", [{"value": b"1"}]) == [0]
+    with pytest.raises(KafkaException):
+        AdminClient(logged_in(broker, site.provider.token(groups=["visitors"])).options).list_topics(timeout=1)
+    wait_until(lambda: "the token has no role" in broker.log())
+
+
 def test_settings_with_which_nobody_could_sign_in_safely_stop_the_boot(make_broker, tmp_path):
     for number, (name, value, text) in enumerate([
         ("QUEEN_OIDC_ISSUER", "http://login.example", "must use https"), ("QUEEN_OIDC_ISSUER", "", "needs QUEEN_OIDC_ISSUER"),
@@ -266,6 +279,7 @@ def test_queenctl_signs_in_with_the_device_flow(site, server, tab, tmp_path):
         return process
 
     assert "queenctl login" in finish(queenctl("queue", "list"), 3)
+    assert "is a redirect URI" in finish(queenctl("login", url=f"http://localhost:{server.port}"), 3)
     approved = log_in("Continue")
     approve(tab.page, "ada")
     assert f"as {site.provider.issuer}#ada" in finish(approved)

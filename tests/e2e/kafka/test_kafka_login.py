@@ -100,11 +100,18 @@ def test_roles_allow_what_they_allow_over_http(make_broker):
     assert logged_in(broker, token(role="write-only")).produce("orders", ONE, {"enable.idempotence": True}) == [0]
     reader = logged_in(broker, token(role="read-only"))
     assert Producer(reader.options).list_topics("other", 60).topics["other"].error.name() == "UNKNOWN_TOPIC_OR_PART"
-    for role, actions in {"none": "", "read-only": "fetch", "write-only": "produce", "read-write": "produce fetch join create",
+    for role, actions in {"read-only": "fetch", "write-only": "produce", "read-write": "produce fetch join create",
                           "admin": "produce fetch join create delete"}.items():
         assert allowed_actions(logged_in(broker, token(role=role, sub=role)), "orders") == set(actions.split()), role
     deletions = [line for line in broker.log().splitlines() if "audit: kafka_call" in line and "DeleteTopics" in line]
-    assert len(deletions) == 5 and all(text in deletions[-1] for text in ("token:admin", "orders", "error_code=0"))
+    assert len(deletions) == 4 and all(text in deletions[-1] for text in ("token:admin", "orders", "error_code=0"))
+
+
+def test_a_token_without_a_role_cannot_log_in(make_broker):
+    broker = make_broker(**kafka_env(**HMAC_SETTINGS)).start()
+    with pytest.raises(KafkaException):
+        AdminClient(logged_in(broker, token(sub="stranger")).options).list_topics(timeout=1)
+    wait_until(lambda: re.search("login_failed.*the token has no role", broker.log()))
 
 
 def test_the_user_names_the_tenant_unless_the_token_does(make_broker):

@@ -133,7 +133,7 @@ def use_every_feature(node) -> None:
 @pytest.mark.full
 def test_every_query_has_data_in_a_real_prometheus(work, bucket):
     # Nothing serves the keys, so that /health has a warning.
-    security = {**HMAC_SETTINGS, "JWT_SKIP_PATHS": "/health", "JWT_ALGORITHM": "auto", "JWT_JWKS_URL": f"http://127.0.0.1:{free_port()}/keys",
+    security = {**HMAC_SETTINGS, "JWT_ALGORITHM": "auto", "JWT_JWKS_URL": f"http://127.0.0.1:{free_port()}/keys",
                 "QUEEN_RAFT_TOKEN": "0123456789abcdef" * 2}
     with contextlib.ExitStack() as stack:
         cluster = Cluster(work / "cluster", METRICS_FLUSH_MS="1000", **security, **bucket.settings("orders,load", **FAST))

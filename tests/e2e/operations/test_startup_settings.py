@@ -113,7 +113,7 @@ KEY = "5ec4e7" * 10 + "5ec4"  # 64 hex digits
 def test_a_running_sink_logs_no_secrets(make_broker):
     """Uses a wrong key, an unreachable server and verbose logging."""
     secrets = {"JWT_SECRET": SECRET, "QUEEN_ENCRYPTION_KEY": KEY, "QUEEN_RAFT_TOKEN": SECRET, "QUEEN_PROXY_CP_TOKEN": SECRET}
-    broker = make_broker(**S3, **secrets, QUEEN_S3_PATH_STYLE="true", LOG_LEVEL="trace").start()
+    broker = make_broker(**S3, **secrets, JWT_ENABLED="false", QUEEN_S3_PATH_STYLE="true", LOG_LEVEL="trace").start()
     broker.push([{"queue": "orders", "payload": 1}])
     wait_until(lambda: "s3_attempt_failed" in broker.log(), explain=broker.log_tail)
     assert SECRET not in broker.get("/status").text and KEY not in broker.get("/status").text

@@ -14,7 +14,7 @@ DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "helm/queen"
 TOKEN = "a-token-of-the-cluster-that-is-long-enough"
 ALL_FEATURES = {"existingSecret": "queen", "tls": {"secretName": "tls", "peerSecretName": "peer-tls"}, "proxy": {"enabled": True},
-                "podMonitor": {"enabled": True}, "storage": {"className": "fast"}, "settings": {"QUEEN_LOG_JSON": "true"},
+                "podMonitor": {"enabled": True, "tokenSecret": "metrics"}, "storage": {"className": "fast"}, "settings": {"QUEEN_LOG_JSON": "true"},
                 "kafka": {"enabled": True}, "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]}}
 
 

@@ -28,7 +28,7 @@ def start_nodes(work):
         addresses = {f"{host}:{port}": free_port() for host in hosts for port in (6632, 7400)}
         for number, (host, settings) in enumerate(hosts.items()):
             peers = re.sub(r"[\w.-]+:\d+", lambda address: f"127.0.0.1:{addresses[address[0]]}", settings["QUEEN_RAFT_PEERS"])
-            kept = {name: value for name, value in settings.items() if name not in ("PORT", "QUEEN_RAFT_DIR")}
+            kept = {name: value for name, value in settings.items() if name not in ("PORT", "QUEEN_BIND_ADDR", "QUEEN_RAFT_DIR")}
             node = Broker(work / f"node{number}", **{**kept, "QUEEN_RAFT_PEERS": peers, "QUEEN_KAFKA_PORT": str(free_port()),
                                                      "QUEEN_RAFT_LISTEN": f"127.0.0.1:{addresses[f'{host}:7400']}"})
             node.port = addresses[f"{host}:6632"]
@@ -63,7 +63,8 @@ def test_the_chart_passes_helm_lint():
     ({"existingSecret": "queen", "placement": {"enabled": True, "replicasPerGroup": 5}}, "at least placement.replicasPerGroup"),
     ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
     ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),
-    ({"existingSecret": "queen", "proxy": {"enabled": True}, "podMonitor": {"enabled": True}}, "list Prometheus"),
+    ({"existingSecret": "queen", "proxy": {"enabled": True}, "podMonitor": {"enabled": True, "tokenSecret": "metrics"}}, "list Prometheus"),
+    ({**ALL_FEATURES, "podMonitor": {"enabled": True}}, "set podMonitor.tokenSecret"),
     ({"existingSecret": "queen", "proxy": {"enabled": True}, "kafka": {"enabled": True}}, "closes port 9092"),
 ])
 def test_the_chart_rejects_bad_values(values, error):
@@ -82,6 +83,18 @@ def test_the_proxy_closes_the_broker_port_and_enforces_plans(values, ports, swit
     [container] = only(documents, "StatefulSet")["spec"]["template"]["spec"]["containers"]
     settings = {variable["name"]: variable.get("value") for variable in container["env"]}
     assert [settings.get(name) for name in ("JWT_ENABLED", "QUEEN_PROXY_ENFORCE")] == switches
+
+
+def test_the_pods_listen_on_every_interface():
+    [container] = only(rendered({"existingSecret": "queen"}), "StatefulSet")["spec"]["template"]["spec"]["containers"]
+    settings = {variable["name"]: variable.get("value") for variable in container["env"]}
+    assert settings["QUEEN_BIND_ADDR"] == "0.0.0.0"
+    assert settings["QUEEN_RAFT_LISTEN"] == "0.0.0.0:7400"
+
+
+def test_prometheus_scrapes_with_the_token_of_the_secret():
+    [endpoint] = only(rendered(ALL_FEATURES), "PodMonitor")["spec"]["podMetricsEndpoints"]
+    assert endpoint["authorization"] == {"credentials": {"name": "metrics", "key": "token"}}
 
 
 def test_a_node_accepts_the_placement_of_the_chart_even_without_a_zone():

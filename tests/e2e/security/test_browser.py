@@ -62,7 +62,14 @@ def test_an_allowed_origin_can_call_the_api(server):
     assert (push.status_code, push.headers["Access-Control-Allow-Origin"]) == (201, APP)
 
 
-def test_a_rebound_name_is_refused_for_browsers_only(server):
+@pytest.mark.parametrize("client", [CHROME, NODE, {}], ids=["browser", "node", "other"])
+def test_on_loopback_a_rebound_name_is_refused_whatever_the_user_agent(server, client):
+    response = call(server, "GET", "/api/v1/resources/queues", {**client, "Host": f"rebound.example:{server.port}"})
+    assert refusal(response) == (403, "host_not_allowed")
+
+
+def test_beyond_loopback_a_rebound_name_is_refused_for_browsers_only(make_broker):
+    server = make_broker(QUEEN_BIND_ADDR="0.0.0.0").start()
     host = {"Host": f"rebound.example:{server.port}"}
     assert refusal(call(server, "GET", "/api/v1/resources/queues", {**CHROME, **host})) == (403, "host_not_allowed")
     for client in ({}, NODE):

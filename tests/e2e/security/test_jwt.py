@@ -221,5 +221,5 @@ def test_settings_that_could_never_verify_a_token_stop_the_boot(make_broker):
 
 
 def test_settings_are_not_checked_while_authentication_is_off(make_broker):
-    broker = make_broker(JWT_ENABLED="  ", JWT_ALGORITHM="ES256", JWT_SECRET=SECRET).start()
+    broker = make_broker(JWT_ENABLED="false", JWT_ALGORITHM="ES256", JWT_SECRET=SECRET).start()
     assert verdict(broker, None) == "ok" and "JWT_ENABLED is off" in broker.log()
