@@ -31,8 +31,8 @@ Status 4 prints nothing on stderr. An empty list of queues, groups or other reso
 Results go to stdout; errors, questions and progress go to stderr. The format is `table` on a terminal and `json` elsewhere. `ndjson` prints
 the rows of the table, one JSON value per line. `pop` and `tail` print JSON lines unless the format is `yaml`.
 
-JSON output keeps the bytes of a payload, except that `ndjson`, `pop` and `tail` replace a line break between tokens with a space. On a
-terminal, control characters are shown as `\u001b`. A destructive command asks first on a terminal, and needs `--yes` elsewhere.
+JSON output keeps the bytes of a payload, except that `ndjson`, `pop` and `tail` replace a line break between tokens with a space. Control
+characters are shown as `\u001b` in text for people, and on a terminal in all output. A destructive command asks first on a terminal, and needs `--yes` elsewhere.
 
 ## Values
 
