@@ -32,8 +32,8 @@ struct Bounds {
   Bound<std::size_t> registered_rows{64, AtLeast{1}};
   // Rows of tombstones that one call deletes. Another call follows.
   Bound<std::size_t> deleted_tombstones{32, AtLeast{1}};
-  // Partitions whose early removals one call reads. Another call follows.
-  Bound<std::size_t> early_removals{512, AtLeast{1}};
+  // Partitions whose early removals one call reads or deletes. Another call follows.
+  Bound<std::uint32_t> early_removals{512, AtLeast{1}};
   // New erasures that one round records in the bucket. The next round has the others.
   Bound<std::size_t> recorded_erasures{1'000, AtLeast{1}};
   // Erasures that share the scans of a table. A further one waits until one of them has ended.

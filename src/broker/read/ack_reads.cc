@@ -30,9 +30,8 @@ LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRea
 
 // A leader of release 0.2 does not ask for copies. It expects them with the ids of the lake's messages.
 bool leader_may_expect_copies(const store::SharedStore& store, const machine::AckCommand& ack) {
-  constexpr std::uint32_t kRequestedCopiesVersion = 17;
   return std::ranges::any_of(ack.items, &machine::AckItem::may_dead_letter) &&
-         machine::detail::data_version(store.read()) < kRequestedCopiesVersion;
+         machine::detail::data_version(store.read()) < machine::kRequestedCopiesVersion;
 }
 
 RequestResult<void> copy_from_log(const NodeContext& node, const machine::ColdRead& lookup,

@@ -28,6 +28,8 @@ inline constexpr std::uint32_t kSchemaDecodingVersion = 16;
 inline constexpr std::uint32_t kSteppedIndexVersion = 16;
 // A forwarded KV command says whether the broker has made it.
 inline constexpr std::uint32_t kKvWriterVersion = 17;
+// The planner asks for the copies that the dead letters of an ack need. An older leader expects them unasked.
+inline constexpr std::uint32_t kRequestedCopiesVersion = 17;
 // Different keys get different partitions. An older leader would write such a key to another partition.
 inline constexpr std::uint32_t kDistinctKeyNamesVersion = 17;
 // Each sender has its own sequence numbers under a producer id.

@@ -51,11 +51,14 @@ inline std::string derived_key(std::string_view queue, std::string_view partitio
   return derived_prefix(queue) + hex_lower(xxh3_128(partition).view());
 }
 
-// The row with the first offset that left a partition before the sink had stored its baseline.
+// The row with the first offset that left a partition before the sink had stored its baseline, and the prefix
+// of those of a queue.
+inline std::string early_removal_prefix(std::string_view sink, std::string_view queue) {
+  return "removed:" + std::string(sink) + ":" + hex_lower(xxh3_128(queue).view()) + ":";
+}
 inline std::string early_removal_key(std::string_view sink, std::string_view queue,
                                      std::string_view partition) {
-  return "removed:" + std::string(sink) + ":" + hex_lower(xxh3_128(queue).view()) + ":" +
-         hex_lower(xxh3_128(partition).view());
+  return early_removal_prefix(sink, queue) + hex_lower(xxh3_128(partition).view());
 }
 
 inline std::string tombstone_prefix(std::string_view sink) {

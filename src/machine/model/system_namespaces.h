@@ -82,8 +82,9 @@ constexpr SystemNamespace in_reserved_tenant(std::string_view name) {
 }  // namespace detail
 
 inline constexpr std::array kSystemNamespaces{
-    // Retention and the sink's buffers wait for these rows. There are a few for each queue and node, and
-    // at most 16 MiB of schemas. They describe the nodes, which the proxy hides from tenants.
+    // Retention and the sink's buffers wait for these rows. There are a few for each queue and node,
+    // tombstones and early removals until the sink has read them, and at most 16 MiB of schemas. They
+    // describe the nodes, which the proxy hides from tenants.
     SystemNamespace{.name = kSinkNamespace,
                     .access = {.read = KvCallers::admin,
                                .check = KvCallers::admin,

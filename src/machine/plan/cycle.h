@@ -64,7 +64,8 @@ struct Cycle {
   // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
   std::optional<RequestError> rejection = {};
   // Exceeds the timestamps of all mirrored partitions that this entry removed. A sink distinguishes
-  // partitions with the same name by time, so a new partition must not be dated earlier.
+  // partitions with the same name by time, so a new partition must not be dated earlier. It is also at least
+  // kDistinctKeyNamesFlag, if this entry sets that.
   std::int64_t partition_created_min = 0;
   CommandBudget* budget = nullptr;   // of the current command
   std::int64_t node_started_at = 0;  // see StepLimits
@@ -131,9 +132,6 @@ void end_pause(Cycle& cycle, const Command& command, PauseCommand pause);
 
 // Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
-// Tells the sinks that have yet to store a baseline that the partition's messages before `end` are about to
-// be removed.
-void plan_early_removal(Cycle& cycle, Pid pid, std::int64_t end);
 
 // Returns up to `limit` of the queue's partition ids in [from, end), in ascending order.
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,

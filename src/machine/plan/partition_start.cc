@@ -81,7 +81,7 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
     mark.dead_letters_max = advance.dead_letters_max;
     if (!advance.cleaned) {
       trim_base(cycle, pid, removal.end);
-      plan_early_removal(cycle, pid, removal.end);
+      plan_early_removal(cycle, pid, removal);
     }
   }
   mark.txns_start = std::max(old.txns_start, std::min(advance.txns_start, mark.log_start));

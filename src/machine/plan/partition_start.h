@@ -22,6 +22,9 @@ Removal removal_of_all(const store::Partition& partition);
 std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known, Pid pid, std::int64_t end,
                                        ColdRead& cold_read);
 
+// Tells the sinks that have yet to store a baseline that `removal` is about to be made; see tombstones.cc.
+void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal);
+
 // What to remove from the start of a partition. A part that is left out, or is already removed, is ignored.
 struct StartAdvance {
   Removal messages = {};

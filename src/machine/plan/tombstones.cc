@@ -5,7 +5,8 @@
 // An early removal concerns a partition that is older than the sink. The sink does not owe the offsets that
 // had left such a partition before, so its first run stores where each one begins, as its baseline. That run
 // needs the bucket, and may come days after the registration. Until then, the first removal from each such
-// partition leaves its first offset in a row, so that the run can count the messages as lost.
+// partition leaves its first offset in a row, so that the run can count the messages as lost. The sink
+// deletes these rows once it has its baseline.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -13,7 +14,7 @@
 
 #include "machine/model/mirrors.h"
 #include "machine/model/sink_keys.h"
-#include "machine/plan/cycle.h"
+#include "machine/plan/partition_start.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -75,7 +76,7 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
   }
 }
 
-void plan_early_removal(Cycle& cycle, Pid pid, std::int64_t end) {
+void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal) {
   const store::Partition partition = cycle.view.partition(pid).value();
   const store::Queue& queue = *cycle.view.queue(partition.queue);
 
@@ -90,12 +91,14 @@ void plan_early_removal(Cycle& cycle, Pid pid, std::int64_t end) {
     const auto earlier = sink_row(cycle.view, queue.tenant, key);
     if (earlier && earlier->live_at(cycle.now) && earlier->updated + 1 >= since_us) continue;
 
+    // Without the rows of its appends, a removal across the starting point counts as a whole.
     std::int64_t first = partition.log_start;
     if (start_us) {
+      if (removal.oldest_live_at && *removal.oldest_live_at < *start_us) continue;
       const auto found = store::search_timestamp(cycle.view, pid, partition, first, *start_us);
       if (!found.cold) first = found.offset;
     }
-    if (first < end)
+    if (first < removal.end)
       put_sink_row(cycle, queue.tenant, std::move(key), std::to_string(first), cycle.allocate_kv_version());
   }
 }

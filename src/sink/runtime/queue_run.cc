@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "broker/query/state/erasure_reads.h"
+#include "machine/model/sink_keys.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/last_window.h"
 #include "sink/commit/log_comparison.h"
@@ -107,6 +108,7 @@ Task<RunStop> QueueRun::run() {
       if (!stop) stop = co_await record_baseline();
       if (!stop) stop = co_await end_continuation();
       if (!stop) co_await delete_tombstones();
+      if (!stop) co_await delete_early_removals();
       // A redo may yet find that the bucket is ahead, and then nothing must have been written.
       if (!stop && !engine_->redo())
         stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
@@ -179,6 +181,7 @@ Task<std::optional<RunStop>> QueueRun::start() {
   if (stop) co_return stop;
   loss_check_.restored(*restored);
   baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
+  early_removals_left_ = restored->baseline.has_value();
   const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
   std::size_t positions = 0;
@@ -335,6 +338,7 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
       co_return RunStop{QueueState::failed,
                         "cannot write the first checkpoint; see checkpoint_write_failed in the log"};
   }
+  early_removals_left_ = true;
   co_return co_await sequence_.write_baseline(std::move(baseline));
 }
 
@@ -373,6 +377,20 @@ Task<void> QueueRun::delete_tombstones() {
     if (!deleted) co_return;
     keys.erase(keys.begin(), at);
   }
+}
+
+// The baseline has replaced them. Deletes one page in each step, and a later step retries failures.
+Task<void> QueueRun::delete_early_removals() {
+  if (!early_removals_left_ || context_.interrupt.any()) co_return;
+  machine::KvOp list = kv_list(machine::early_removal_prefix(context_.sink.unit.sink, context_.queue));
+  list.limit = context_.sink.node.bounds.early_removals;
+  const auto page = co_await context_.sink.calls.kv_one(list);
+  if (!page) co_return;
+
+  std::vector<machine::KvOp> deletions;
+  for (const machine::KvFound& row : page->rows) deletions.push_back(kv_delete(row.key, std::nullopt));
+  early_removals_left_ = !deletions.empty();
+  if (early_removals_left_) std::ignore = co_await lease_.write_fenced(std::move(deletions));
 }
 
 // Commits the open window if it is old, large or cannot be reread. Otherwise the next owner rereads it.

@@ -58,6 +58,7 @@ class QueueRun {
   Task<std::optional<RunStop>> record_baseline();
   Task<CallOutcome<ChangedPage>> read_page(ChangedRequest request);
   Task<void> delete_tombstones();
+  Task<void> delete_early_removals();
   Task<void> free_records();
   Task<void> finish_drain();
   void begin_drain();
@@ -85,6 +86,7 @@ class QueueRun {
   std::uint64_t compacted_ = 0;    // skipped records that were in a base when the sink began the queue
   OffsetRanges given_up_;  // lost, but still in the log when this run began; see Committed::unreported_from
   bool baseline_due_ = false;
+  bool early_removals_left_ = false;           // the baseline is stored, and rows from before it may remain
   bool acted_ = false;                         // the last step had something to do
   std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step
   std::optional<RunStop> cannot_read_;         // set if this node's settings keep it from reading the queue

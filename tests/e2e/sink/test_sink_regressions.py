@@ -265,6 +265,7 @@ def test_records_that_leave_an_older_partition_before_the_bucket_first_responds_
 
     wait_row(broker, records=1, recordsLost=3)
     assert lost_ranges(bucket) == [("p 0", 2, 4)], "the first two had left before the sink was started"
+    wait_until(lambda: sink_rows(broker, "removed:") == [])
 
 
 def test_a_queue_created_and_deleted_while_the_sink_is_stopped_is_lost(make_sink, bucket):
