@@ -251,7 +251,7 @@ std::string to_valid_utf8(std::string_view bytes) {
 }
 
 std::string redact_urls(std::string_view text) {
-  constexpr std::string_view kAfterScheme = "://", kMask = "<masked>";
+  constexpr std::string_view kAfterScheme = "://", kMasked = "<masked>";
   std::string out;
   for (auto at = text.find(kAfterScheme); at != text.npos; at = text.find(kAfterScheme)) {
     out += text.substr(0, at + kAfterScheme.size());
@@ -262,12 +262,12 @@ std::string redact_urls(std::string_view text) {
     // The URL may be malformed, with a `/` or `?` in its password, so everything before an `@` is masked.
     const std::size_t user_end = url.rfind('@'), query = url.find('?');
     const bool has_user = user_end != url.npos, has_query = query != url.npos;
-    if (has_user) out += kMask;
+    if (has_user) out += kMasked;
     if (has_user && query < user_end) continue;  // what follows the `@` may be part of a query
 
     const std::size_t begin = has_user ? user_end : 0;
     out += has_query ? url.substr(begin, query + 1 - begin) : url.substr(begin);
-    if (has_query) out += kMask;
+    if (has_query) out += kMasked;
   }
   out += text;
   return out;
