@@ -58,7 +58,7 @@ def test_the_log_the_advice_and_doctor_warn_of_an_open_port(make_broker):
 
 
 @pytest.mark.parametrize("settings, remedy", [
-    ({**HMAC_SETTINGS, **CLUSTER}, "QUEEN_RAFT_TOKEN is not set"),
+    ({**HMAC_SETTINGS, **CLUSTER}, "set it, or QUEEN_RAFT_TLS_CERT"),
     ({"JWT_SECRET": SECRET}, "set JWT_ENABLED=true"),
     ({"QUEEN_ACCESS_DEFAULT": "nothing"}, "set JWT_ENABLED=true"),
     ({"JWT_ENABLED": "true", "JWT_SECRET": "x"}, "use at least 32"),
