@@ -2,13 +2,16 @@
 
 import collections
 import contextlib
+import json
 import re
+import subprocess
 
 import pytest
 
 from campaign.host import Host, build_library
 from campaign.runner import wait_for_lake
-from harness import data_keys, window_keys
+from harness import QUEENCTL, data_keys, window_keys
+from iceberg_readers import wait_committed
 from lake_check import check_lake
 from ledger import Ledger, elect, wait_log
 from s3_proxy import DelayRequest, Proxy
@@ -205,3 +208,20 @@ def test_a_queue_is_new_although_the_sink_first_started_on_a_node_whose_clock_is
     wait_until(lambda: node.post("/api/v1/kv", scan).json()["results"][0]["rows"])
     cluster.leader().push([{"queue": "late", "payload": n} for n in range(3)])
     wait_for_lake(bucket, 3, cluster.log_tails)
+
+
+@pytest.mark.full
+def test_the_lake_of_a_url_continues_after_the_leader_is_killed(make_cluster, bucket):
+    variables = {"QUEEN_LAKE_DIR": f"s3://{bucket.name}/queen", **bucket.aws_variables()}
+    cluster = make_cluster(**variables, **FAST).start()
+    first = cluster.leader()
+    first.push([{"queue": "orders", "payload": 1}])
+    wait_committed(first, "orders", 1)
+
+    first.kill9()
+    second = cluster.leader()
+    second.push([{"queue": "orders", "payload": 2}])
+    wait_committed(second, "orders", 2)
+
+    records = subprocess.check_output([QUEENCTL, "lake", "cat", "orders"], env=variables, text=True, timeout=60)
+    assert [json.loads(line)["payload"] for line in records.splitlines()] == [1, 2]

@@ -9,7 +9,7 @@ from waiting import wait_until
 
 def logged(broker, pattern: str) -> str:
     """The addresses are logged just after the node has become healthy."""
-    return wait_until(lambda: re.search(pattern, broker.log()), seconds=10, explain=broker.log_tail)[1]
+    return wait_until(lambda: re.search(pattern, broker.log()), explain=broker.log_tail)[1]
 
 
 def changed_settings(broker) -> dict[str, str]:

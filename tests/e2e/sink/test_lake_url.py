@@ -34,12 +34,6 @@ def effective(work, url: str, **variables) -> dict[str, str]:
     return dict(re.findall(r"^QUEEN_S3_(\w+)=(\S*)", done.stdout, re.M))
 
 
-def aws_variables(bucket, work) -> dict[str, str]:
-    server = bucket.server_info
-    return {"AWS_ENDPOINT_URL_S3": server["endpoint"], "AWS_ACCESS_KEY_ID": server["accessKey"], "AWS_SECRET_ACCESS_KEY": server["secretKey"],
-            "AWS_REGION": "us-east-1", "AWS_CONFIG_FILE": str(work / "absent")}
-
-
 def test_the_url_sets_the_defaults_of_a_table_in_a_bucket(work):
     expected = {"EMBEDDED": "true", "QUEUES": "*", "START": "earliest", "FORMAT": "parquet", "TABLE": "iceberg", "MAINTENANCE": "true",
                 "BUCKET": "sales", "PREFIX": "a/b", "REGION": "eu-west-1", "ENDPOINT": "https://s3.eu-west-1.amazonaws.com",
@@ -99,7 +93,7 @@ def test_refusals(work, url, variables, reason):
 
 
 def test_queenctl_reads_the_lake_with_the_variables_of_the_broker(make_broker, bucket, work):
-    url, variables = f"s3://{bucket.name}/a/b", aws_variables(bucket, work)
+    url, variables = f"s3://{bucket.name}/a/b", bucket.aws_variables()
     broker = make_broker(QUEEN_LAKE_DIR=url, **variables, **FAST).start()
     broker.push([{"queue": "orders", "payload": {"total": 42}}])
     wait_committed(broker, "orders", 1)
@@ -127,20 +121,3 @@ def test_the_logged_command_opens_the_tables_in_duckdb(make_broker, bucket):
     for name, value in keys.items():  # only DuckDB's shell has getenv()
         statements = statements.replace(f"getenv('{name}')", f"'{value}'")
     assert lake_query.with_extensions().execute(statements).sql("SELECT payload FROM lake.queen.orders").fetchall() == [("42",)]
-
-
-@pytest.mark.full
-def test_a_cluster_continues_the_table_after_losing_its_leader(make_cluster, bucket, work):
-    url, variables = f"s3://{bucket.name}/queen", aws_variables(bucket, work)
-    cluster = make_cluster(QUEEN_LAKE_DIR=url, **variables, **FAST).start()
-    first = cluster.leader()
-    first.push([{"queue": "orders", "payload": 1}])
-    wait_committed(first, "orders", 1)
-
-    first.kill9()
-    second = cluster.leader()
-    second.push([{"queue": "orders", "payload": 2}])
-    wait_committed(second, "orders", 2)
-
-    records = run(QUEENCTL, "lake", "cat", "orders", "--lake", url, home=work, **variables)
-    assert [json.loads(line)["payload"] for line in records.stdout.splitlines()] == [1, 2]

@@ -268,6 +268,11 @@ class Bucket:
                 "QUEEN_S3_ACCESS_KEY": self.server_info["accessKey"], "QUEEN_S3_SECRET_KEY": self.server_info["secretKey"],
                 "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_START": "earliest", **more}
 
+    def aws_variables(self) -> dict[str, str]:
+        """What `--lake s3://` and the AWS tools need."""
+        return {"AWS_ENDPOINT_URL_S3": self.server_info["endpoint"], "AWS_REGION": "us-east-1",
+                "AWS_ACCESS_KEY_ID": self.server_info["accessKey"], "AWS_SECRET_ACCESS_KEY": self.server_info["secretKey"]}
+
     def location(self, key: str) -> str:
         return f"s3://{self.name}/{key}"
 
