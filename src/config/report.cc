@@ -62,9 +62,7 @@ std::string as_effective_values(const std::vector<Section>& sections) {
 std::vector<std::pair<std::string, std::string>> shareable_values(const Reader& reader) {
   std::vector<std::pair<std::string, std::string>> out;
   for (const Setting& setting : reader.settings()) {
-    if (!setting.used) continue;
-    const std::string value = to_valid_utf8(redact_urls(setting.value));
-    out.emplace_back(setting.name, setting.name.ends_with("_ACCESS_KEY") ? masked(value) : value);
+    if (setting.used) out.emplace_back(setting.name, to_valid_utf8(redact_urls(setting.value)));
   }
   return out;
 }

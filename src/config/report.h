@@ -20,7 +20,7 @@ std::string as_help(const std::vector<Section>& sections);
 // One `NAME=value` per line, followed by the source of the value unless it is the default.
 std::string as_effective_values(const std::vector<Section>& sections);
 
-// Returns the names and values of the settings in use. Access key ids are masked too.
+// Returns the names and values of the settings in use.
 std::vector<std::pair<std::string, std::string>> shareable_values(const Reader& reader);
 
 }  // namespace queen::config

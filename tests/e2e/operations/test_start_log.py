@@ -46,6 +46,13 @@ def test_a_secret_is_logged_by_its_length_and_an_emptied_text_as_a_change(make_b
     assert secret not in broker.log()
 
 
+def test_an_access_key_is_logged_by_its_length(make_broker):
+    bucket = {"QUEEN_LAKE_DIR": "s3://lake", "QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}
+    broker = make_broker(**bucket, QUEEN_S3_ACCESS_KEY="K" * 20, QUEEN_S3_SECRET_KEY="secret").spawn()
+
+    assert changed_settings(broker)["QUEEN_S3_ACCESS_KEY"] == "<set:20 chars>"
+
+
 def test_the_logged_addresses_have_the_ports_that_the_system_chose(make_broker):
     broker = make_broker(QUEEN_KAFKA_EMBEDDED="true", QUEEN_KAFKA_PORT="0").spawn(PORT="0")
 
