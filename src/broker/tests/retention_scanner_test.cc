@@ -424,7 +424,8 @@ TEST_F(RetentionScan, ReportsBytesHeldForSink) {
   EXPECT_EQ(held[0].sink, "lake");
   EXPECT_EQ(held[0].bytes, 30U) << "three messages of ten bytes are due";
   EXPECT_FALSE(scanner_->holds().warning(100));
-  EXPECT_NE(scanner_->holds().warning(50)->find("for queue q (sink lake, 30 bytes)"), std::string::npos);
+  EXPECT_EQ(scanner_->holds().warning(50),
+            "the retention hold of sinks keeps 30 of the 50 bytes of the logs; /status lists the queues");
 
   hold.texts["retentionSinkHold"] = "";
   run(hold);

@@ -325,7 +325,8 @@ def test_a_volume_filled_by_a_retention_hold_reports_the_cause(on_volume):
     pusher = Pusher(broker)
     pusher.fill()
     response = wait_until(pusher.push, lambda response: "retention hold" in response.text, interval=0.2)
-    assert response.status_code == 507 and "queue q (sink default" in response.text
+    assert response.status_code == 507 and "the retention hold of sinks" in response.text
+    assert [hold["queue"] for hold in broker.get("/status").json()["retentionHolds"]] == ["q"]
     warnings = {warning["code"]: warning["text"] for warning in broker.get("/health").json()["warnings"]}
     assert warnings["retention_hold"].endswith("/status lists the queues")  # /health is public, so it names none
     pusher.check()
