@@ -101,6 +101,9 @@ Outcome run_call(Invocation& in, const ApiCall& call, const Amend& amend) {
   for (const JsonView warning : response["warnings"].elements()) in.out().note("warning: " + warning.text());
   if (response["truncated"].is_true())
     in.out().note("There are more rows; see --limit in the command's --help");
+  if (const JsonView next = response["pagination.nextOffset"]; !next.is_null())
+    in.out().note(
+        fmt::format("The page has reached its size limit; continue with --offset {}", next.integer()));
   if (call.done.empty()) {
     in.out().document(*body, call.view);
   } else {

@@ -47,14 +47,20 @@ export type MessageFilter = {
   limit: number;
 };
 
+interface MessagePage {
+  messages: Message[];
+  /** `nextOffset` is present if the page has ended early because of its size. */
+  pagination: { nextOffset?: number };
+}
+
 /** The broker sends each payload under the first two names. */
 export const PAYLOAD_FIELDS = ['payload', 'data', 'decoded'];
 
 /** Returns the newest first. */
-export async function getMessages(signal: AbortSignal, filter: MessageFilter): Promise<Message[]> {
+export async function getMessages(signal: AbortSignal, filter: MessageFilter) {
   const query = { ...filter, from: new Date(0).toISOString() };
   const text = await requestText('GET', 'api/v1/messages', { query, signal });
-  return parseKeepingText<{ messages: Message[] }>(text, PAYLOAD_FIELDS).messages;
+  return parseKeepingText<MessagePage>(text, PAYLOAD_FIELDS);
 }
 
 export async function getMessage(signal: AbortSignal, partitionId: string, transactionId: string) {

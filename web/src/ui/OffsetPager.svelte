@@ -4,10 +4,11 @@
   import { route } from '../lib/route.svelte';
   import Pager from './Pager.svelte';
 
-  let { limit, shown, total }: { limit: number; shown: number; total?: number } = $props();
+  type Props = { limit: number; shown: number; total?: number; endedEarly?: boolean };
+  let { limit, shown, total, endedEarly = false }: Props = $props();
 
   const offset = $derived(route.number('offset'));
-  const more = $derived(total === undefined ? shown === limit : offset + shown < total);
+  const more = $derived(total === undefined ? shown === limit || endedEarly : offset + shown < total);
 </script>
 
 <Pager

@@ -42,13 +42,13 @@
     <button onclick={messages.refresh}>Refresh</button>
   {/snippet}
   <Loaded from={messages}>
-    {#snippet children(rows)}
+    {#snippet children({ messages: rows, pagination })}
       <MessageTable {rows}>
         {#snippet empty()}<Empty title="No messages">
             None is retained, or none matches the filters.
           </Empty>{/snippet}
       </MessageTable>
-      <OffsetPager limit={LIMIT} shown={rows.length} />
+      <OffsetPager limit={LIMIT} shown={rows.length} endedEarly={pagination.nextOffset !== undefined} />
     {/snippet}
   </Loaded>
 </Card>
