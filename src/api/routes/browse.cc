@@ -275,7 +275,8 @@ std::vector<Route> routes() {
       route<list_messages>(get, "/api/v1/messages", kRead, kInVisibleQueues, bounded)
           .consistent()
           .describe("listMessages", "Browse messages",
-                    "Returns the newest first. Payloads beyond 32 MiB per page are left out."),
+                    "Returns the newest first. Payloads beyond 32 MiB per page are left out, and a page with "
+                    "large ids or headers ends early."),
       route<search>(get, "/api/v1/resources/queues/:queue/search", kRead, kInInput, bounded)
           .consistent()
           .describe(

@@ -297,6 +297,20 @@ TEST_F(BrokerTest, ParkedPopIsWokenWhenADelayIsLowered) {
   EXPECT_EQ(ids_of(*waiting.get()), std::vector<std::string>{"x"});
 }
 
+TEST_F(BrokerTest, AFetchOfAPartitionThatDoesNotExistIsWokenOnlyByItsFirstPush) {
+  push("other", {"1"});
+  std::atomic<int> wakes = 0;
+  const FetchEntry entry{"orders", "mine"};
+  broker_->queries().on_partition_append(std::string(kDefaultTenant), {&entry, 1}, [&wakes] { ++wakes; });
+
+  push("other", {"2"});
+  push("new", {"3"});
+  EXPECT_EQ(wakes, 0);
+
+  push("mine", {"4"});
+  EXPECT_EQ(wakes, 1);
+}
+
 TEST_F(BrokerTest, PopByNamespaceReturnsMessages) {
   push("a", {"x", "y"});
   machine::PopCommand body = pop_body("g");

@@ -34,6 +34,25 @@ TEST(MessageReads, NewestComeFirstOverAllPartitions) {
   EXPECT_EQ(node.browse(node.everything(), kOther), "");
 }
 
+TEST(MessageReads, APageEndsWhereItsIdsStopFitting) {
+  TestBroker node;
+  for (const std::string id : {"1", "2", "3", "4", "5"}) {
+    node.push("q", id == "2" || id == "4" ? "a" : "b", {id});
+    node.shift(1);
+  }
+  MessageQuery query = node.everything();
+
+  query.id_bytes_max = 3;
+  EXPECT_EQ(node.browse(query), "5 4 3 ");
+  EXPECT_TRUE(node.messages(kTenant, query)->ended_early);
+
+  query.id_bytes_max = 0;
+  EXPECT_EQ(node.browse(query), "5 ");
+
+  query.id_bytes_max = 5;
+  EXPECT_FALSE(node.messages(kTenant, query)->ended_early);
+}
+
 TEST(MessageReads, PagesFollowEachOther) {
   TestBroker node;
   for (int i = 0; i < 20; ++i) {

@@ -245,6 +245,168 @@ TEST_F(PopFlowTest, EachParkedPopEndsAtItsOwnDeadline) {
   EXPECT_EQ(flow_.waiting(), 0U);
 }
 
+// Each partition is named after its pid, and has one message.
+class PinnedPopTest : public PopFlowTest {
+ protected:
+  void SetUp() override {
+    queue_.value = store_.next_id();
+    const std::uint64_t hash = store::queue_hash(name_.tenant, name_.queue);
+    store_.put_queue({queue_, name_.tenant, name_.queue, hash, store::QueueRow{}});
+    group_.value = store_.next_id();
+    store_.put_group({group_, queue_, name_.tenant, "workers", std::nullopt});
+    for (std::uint64_t pid = 1; pid <= 2; ++pid) add_ready(pid, 1);
+  }
+
+  void start_pinned(std::uint64_t partition, const std::string& group = "workers") {
+    machine::PopCommand body;
+    body.queue = name_.queue;
+    body.partition = std::to_string(partition);
+    body.group = group;
+    machine::Command& command = commands_.emplace_back(internal_command(std::move(body), clock_, random_));
+    command.deadline_mono_us = clock_.mono_us() + 60'000'000;
+    start(flow_.pop(command, /*wait=*/true, {}), [](RequestResult<PopResponse>) {});
+  }
+
+  // Does what the node does after it has applied an entry with `effect`.
+  void applied(const machine::Effect& effect) {
+    const WakeUps wake_ups = wake_ups_of(store_.read(), {&effect, 1});
+    flow_.wake(name_);
+    flow_.wake_pinned({wake_ups.data(), wake_ups.size()});
+  }
+  static machine::Append append_to(std::uint64_t pid) {
+    machine::Append append;
+    append.pid = Pid{pid};
+    return append;
+  }
+  static machine::CursorSet cursor_in(std::uint64_t pid, const std::string& group) {
+    machine::CursorSet cursor;
+    cursor.pid = Pid{pid};
+    cursor.group = group;
+    return cursor;
+  }
+  machine::CursorSet lease_for(std::int64_t us) {
+    machine::CursorSet cursor = cursor_in(1, "workers");
+    cursor.row.worker = store::LeaseId{make_uuid_v7(1, random_)};
+    cursor.row.lease_expires = clock_.wall_us() + us;
+    return cursor;
+  }
+
+  // Returns the pops that wait for the planner, as "partition/group".
+  std::vector<std::string> claiming() const {
+    std::vector<std::string> out;
+    for (const Submitted& call : submitted_) {
+      const auto& pop = std::get<machine::PopCommand>(call.command.body);
+      out.push_back(*pop.partition + "/" + pop.group);
+    }
+    std::ranges::sort(out);
+    return out;
+  }
+  using Names = std::vector<std::string>;
+};
+
+TEST_F(PinnedPopTest, APushWakesOnlyThePopsOfItsPartition) {
+  for (std::uint64_t partition = 1; partition <= 1000; ++partition) start_pinned(partition);
+  start_pinned(2, "others");
+  respond(empty_);
+
+  applied(append_to(2));
+
+  EXPECT_EQ(claiming(), (Names{"2/others", "2/workers"}));
+}
+
+TEST_F(PinnedPopTest, AnAckWakesOnlyThePopsOfItsPartitionAndGroup) {
+  for (const std::string group : {"a", "b", "c"}) start_pinned(1, group);
+  start_pinned(2, "b");
+  respond(empty_);
+
+  applied(cursor_in(1, "b"));
+
+  EXPECT_EQ(claiming(), Names{"1/b"});
+}
+
+TEST_F(PinnedPopTest, AnAckOfTheLastMessageWakesNone) {
+  start_pinned(1);
+  respond(empty_);
+
+  machine::CursorSet ack = cursor_in(1, "workers");
+  ack.row.committed = 0;
+  applied(ack);
+
+  EXPECT_EQ(claiming(), Names{});
+}
+
+TEST_F(PinnedPopTest, ALeaseWakesThePopsOfItsPartitionWhenItExpires) {
+  start_pinned(1);
+  start_pinned(2);
+  respond(empty_);
+
+  applied(lease_for(5'000'000));
+  flow_.wake_at(name_, clock_.wall_us() + 5'000'000);
+  timers().run_for(4'999'000);
+  EXPECT_EQ(claiming(), Names{});
+
+  timers().run_for(1'000'000);
+  EXPECT_EQ(claiming(), Names{"1/workers"});
+}
+
+TEST_F(PinnedPopTest, AChangeOfAGroupWakesOnlyItsPops) {
+  for (const std::string group : {"a", "b"}) {
+    start_pinned(1, group);
+    start_pinned(2, group);
+  }
+  respond(empty_);
+
+  applied(machine::GroupDelete{.tenant = name_.tenant, .queue = name_.queue, .group = "b"});
+
+  EXPECT_EQ(claiming(), (Names{"1/b", "2/b"}));
+}
+
+TEST_F(PinnedPopTest, AChangeOfTheQueueWakesAllItsPops) {
+  start_pinned(1);
+  start_pinned(3);
+  respond(empty_);
+
+  applied(machine::QueueUpsert{.tenant = name_.tenant, .queue = "other", .row = {}});
+  EXPECT_EQ(claiming(), Names{});
+
+  applied(machine::QueueUpsert{.tenant = name_.tenant, .queue = name_.queue, .row = {}});
+  EXPECT_EQ(claiming(), (Names{"1/workers", "3/workers"}));
+}
+
+// A follower can apply an entry before it receives the outcome of a pop that the leader planned earlier.
+TEST_F(PinnedPopTest, APushThatOvertakesAnEmptyOutcomeRetriesOnlyItsPop) {
+  start_pinned(1);
+  start_pinned(2);
+
+  applied(append_to(1));
+  respond(empty_);
+  EXPECT_EQ(claiming(), Names{"1/workers"});
+
+  respond(empty_);
+  EXPECT_EQ(claiming(), Names{});
+}
+
+TEST_F(PinnedPopTest, ALeaseThatOvertakesAnEmptyOutcomeStillSetsTheTimer) {
+  start_pinned(1);
+
+  applied(lease_for(5'000'000));
+  respond(empty_);
+  EXPECT_EQ(claiming(), Names{});
+
+  timers().run_for(5'100'000);
+  EXPECT_EQ(claiming(), Names{"1/workers"});
+}
+
+TEST_F(PinnedPopTest, APopThatHasEndedLeavesTheIndex) {
+  start_pinned(1);
+  respond(empty_);
+  EXPECT_TRUE(flow_.has_pinned());
+
+  timers().run_for(60'000'000);
+
+  EXPECT_FALSE(flow_.has_pinned());
+}
+
 // The log is empty, so the message can only come from memory.
 TEST_F(PopFlowTest, KeepsMessagesOnlyForPopsAndReadsThemOnTheClientsThread) {
   append_message();

@@ -261,6 +261,19 @@ def test_a_long_poll_on_a_follower_outlives_the_leader(cluster):
         assert poll.result(20).json()["messages"][0]["transactionId"] == "q-0"
 
 
+def test_a_pinned_long_poll_on_a_follower_outlives_the_leader(cluster):
+    leader, polled, pushed = cluster.roles()
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        poll = pool.submit(new_session().get, polled.url("/api/v1/pop/queue/q/partition/p?wait=true&timeout=55000"), timeout=90)
+        polled.wait_parked("q")
+        leader.kill9()
+
+        item = {"queue": "q", "partition": "p", "transactionId": "t", "payload": 1}
+        wait_until(lambda: pushed.post("/api/v1/push", {"items": [item]}).status_code == 201)
+
+        assert poll.result(20).json()["messages"][0]["transactionId"] == "t"
+
+
 def push_60_mib(cluster) -> None:
     leader, follower, other = cluster.roles()
     term = leader.raft()["term"]
