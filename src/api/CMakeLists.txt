@@ -66,6 +66,7 @@ if(BUILD_TESTING)
     tests/push_test.cc
     tests/reads_test.cc
     tests/resources_test.cc
+    tests/response_size_test.cc
     tests/routes_test.cc
     tests/scan_queue_test.cc
     tests/streams_test.cc

@@ -45,11 +45,14 @@ inline const char* find_json_escape(const char* at, const char* end) {
 inline std::size_t json_escaped_bytes(std::string_view text) {
   const char* const end = text.data() + text.size();
   std::size_t bytes = text.size();
-  for (const char* at = find_json_escape(text.data(), end); at != end; at = find_json_escape(at + 1, end)) {
-    const char c = *at;
-    const bool has_short_form =
-        c == '"' || c == '\\' || c == '\b' || c == '\f' || c == '\n' || c == '\r' || c == '\t';
-    bytes += has_short_form ? 1 : 5;  // \n or \u001f
+
+  // Most texts have no escape. One that has may consist of them, and a search for each would be slower.
+  for (const char* at = find_json_escape(text.data(), end); at != end; ++at) {
+    const auto c = static_cast<unsigned char>(*at);
+    if (c == '"' || c == '\\' || c == '\b' || c == '\f' || c == '\n' || c == '\r' || c == '\t')
+      bytes += 1;
+    else if (c < 0x20)
+      bytes += 5;  // as in \u001f
   }
   return bytes;
 }

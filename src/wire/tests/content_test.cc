@@ -20,6 +20,24 @@ TEST(MessageContent, AJsonValueAloneIsItsOwnPayload) {
   EXPECT_EQ(payload_of(R"("headers":[])", "null").value(), "");
 }
 
+TEST(MessageContent, AResponseTakesNoMoreThanTheRenderedBytesOfThePayload) {
+  std::string quotes;
+  for (int i = 0; i < 200; ++i) quotes += R"(\")";
+
+  for (const std::string& fields :
+       {fmt::format(R"("key":"{}","timestamp":253402300799999)", quotes),
+        fmt::format(R"("headers":[{{"name":"{0}","value":"{0}"}},{{"name":"n","value":null}}])", quotes),
+        std::string(
+            R"("payloadBase64":"AA==","keyBase64":"/w==","headers":[{"name":"","valueBase64":"/w=="}])")}) {
+    const Bytes payload = payload_of(fields).value();
+    const MessageContent content = MessageContent::of(payload);
+    std::string written(content.json());
+    append_response_fields(written, content);
+
+    EXPECT_LE(written.size(), rendered_payload_bytes(payload)) << fields;
+  }
+}
+
 TEST(MessageContent, FieldsAreWrittenAsTheyWereRead) {
   for (
       const std::string fields :

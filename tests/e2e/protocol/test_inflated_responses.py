@@ -160,6 +160,7 @@ def test_shortened_fetches_return_each_message_once(small):
     assert fetched == ids
 
 
+@pytest.mark.full
 def test_ephemeral_pops_are_limited_by_the_size_of_their_headers_as_json(small):
     messages = [{"payload": number, "headers": quoted_headers(65_000)} for number in range(70)]
     assert small.post("/api/v1/ephemeral/push", {"queue": "q", "messages": messages}).status_code == 201
@@ -187,6 +188,7 @@ def test_a_transaction_whose_results_would_be_too_large_is_refused_before_its_co
     assert small.pop("q") is None
 
 
+@pytest.mark.full
 def test_a_response_above_the_limit_is_refused_without_being_allocated(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB=str(LIMIT_MIB)).start()
     post_trace(broker, worker="\x01" * 2_900_000)  # a page has it four times
