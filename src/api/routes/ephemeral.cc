@@ -200,14 +200,15 @@ http::Response delivery(const Request& request, std::string_view queue,
     bytes += ephemeral::message_bytes(message.partition, *message.payload);
   }
   http::Response response = text_response(200, {}, messages.size());
-  response.undelivered = std::make_shared<http::Undelivered>(
-      [weak = std::weak_ptr(request.context), run = std::move(if_undelivered),
-       charge = request.settings().responses->charge(bytes)]() mutable {
-        if (const auto open = weak.lock()) run();
-      });
-  response.body.reserve(bytes);
+  response.body.reserve(bytes);  // the pop's reservation covers a large one
   JsonWriter writer(response.body);
   wire::write(writer, out);
+
+  response.undelivered = std::make_shared<http::Undelivered>(
+      [weak = std::weak_ptr(request.context), run = std::move(if_undelivered),
+       charge = request.settings().responses->charge(response.body.size())]() mutable {
+        if (const auto open = weak.lock()) run();
+      });
   return response;
 }
 

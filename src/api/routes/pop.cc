@@ -403,6 +403,9 @@ Reply<PopResponse> respond(Request& request, PopEcho& echo, RequestResult<broker
   }
   http::Response response = render_pop(echo, *result);
   response.items = message_count(*result);
+  // The broker has charged an estimate, which is far too high for some keys and headers.
+  if (response.body.size() >= ResponseBudget::kChargedBytesMin && !fits_frames(*result))
+    result->charge = request.settings().responses->charge(response.body.size());
   if (!result->parts.empty())
     response.undelivered = release_on_loss(request, std::move(echo), *std::move(result));
   // A client that has closed only its own side would still accept the write.
