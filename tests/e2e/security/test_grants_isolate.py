@@ -6,10 +6,8 @@ The requests are made from the schemas, so a new route is covered once it is dec
 
 import contextlib
 import dataclasses
-import http.client
 import json
 import re
-import typing
 import uuid
 
 import pytest
@@ -20,17 +18,15 @@ from openapi_values import operations_of
 from proxy import start_proxy
 from tenant_sinks import NODE_SETTINGS, sink_body
 from test_role_matrix import NODE_WIDE
-from tokens import HMAC_SETTINGS, bearer, token
+from tokens import HMAC_SETTINGS, token
+from twin_calls import Caller, Reply
 from waiting import wait_until
 
 OWN, OTHER = "dev-1", "dev-12"  # one is a prefix of the other
 MARKERS = {OWN: "mine", OTHER: "s3cr3t"}
 ON_QUEUES, ON_KEYS = ["produce", "consume", "read", "manage"], ["read", "write"]
 CLUSTER_WIDE = NODE_WIDE + "|/api/v1/access/(rules.*|check)"
-# Fields whose values differ between two brokers with the same history.
-VOLATILE = re.compile(r"(?i)version|token|expect|partition_?id|next|now_ms|.*(age|idle)Seconds|statsAge|waitingFor|lake|metadata(-location)?")
-IDS_AND_TIMES = re.compile(r"\w{8}(-\w{4}){3}-\w{12}|\d{4}-\d\d-\d\dT[\d:.]+|\be:\w+:|(?<=[iI]d \\\")\d+")
-# The rest are patterns of places: the id of an operation, then the path of a name in its request.
+# These are patterns of places: the id of an operation, then the path of a name in its request.
 # These fail without grants too: the schema allows more than the route, a table outlives its queue, and only a key can mint.
 INVALID = r"icebergReject|transaction.*getPrefix|checkOwnAccess|dropLakeTable|mintClientToken"
 # A foreign name here is ignored, or fails only its own item.
@@ -61,45 +57,6 @@ DEVICES = Layout(
      {"kv": "ns", "key": "{sub}/*", "ops": ON_KEYS}, {"kv": "queen-locks", "key": "lock.{sub}", "ops": ON_KEYS}],
     shared={"catalog", "trace", "queue", "group", "ns", "query", "queryId"}, guarded={"partition", "partitionId", "partitionUuid"},
     usable="push|transaction|ack(Batch)?|extendLease|fetch.*|.*Partition|kv.*|locks|.*[tT]imers?|ephemeral(Push|Pop|Ack)|.*Messages?")
-
-
-class Reply(typing.NamedTuple):
-    status: int
-    text: str
-
-    @property
-    def succeeded(self) -> bool:
-        return self.status < 300 and '"success":false' not in self.text
-
-    def comparable(self) -> tuple:
-        text = IDS_AND_TIMES.sub("#", self.text)
-        with contextlib.suppress(ValueError):
-            text = json.loads(text, object_hook=lambda fields: {name: value is None if VOLATILE.fullmatch(name) else value
-                                                                for name, value in fields.items()})
-        return self.status, text
-
-
-class Caller:
-    """For these thousands of calls, `requests` would take most of the test's time."""
-
-    def __init__(self, port: int, credential: str):
-        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
-        self.headers = {**bearer(credential), "Content-Type": "application/json"}
-
-    def send(self, method: str, target: str, body: bytes | None = None) -> Reply:
-        self.connection.request(method, target, body, self.headers)
-        response = self.connection.getresponse()
-        return Reply(response.status, response.read().decode())
-
-    def call(self, path: str, body=None, method: str | None = None) -> Reply:
-        """A relative `path` is under /api/v1."""
-        return self.send(method or ("GET" if body is None else "POST"), path if path[0] == "/" else f"/api/v1/{path}",
-                         None if body is None else json.dumps(body).encode())
-
-    def ok(self, path: str, body=None, method: str | None = None):
-        reply = self.call(path, body, method)
-        assert reply.succeeded and reply.text, (path, reply)
-        return json.loads(reply.text)
 
 
 def start(broker, bucket, source: str, grants: list[dict]) -> tuple[Caller, Caller, dict]:
