@@ -45,6 +45,22 @@ TEST(Grants, TwoSubjectsNeverShareAName) {
   }
 }
 
+TEST(Grants, ALabelIsAResourceOfItsOwnKind) {
+  const Rights rights = with(R"({"namespace":"a*","ops":["manage"]},{"queue":"b","ops":["all"]})");
+  EXPECT_TRUE(rights.allows(manage, Resource::namespace_label("ab")));
+  EXPECT_FALSE(rights.allows(manage, Resource::task_label("ab")));
+  EXPECT_FALSE(rights.allows(manage, Resource::namespace_label("b")));
+  EXPECT_FALSE(rights.allows(manage, Resource::queue("ab")));
+}
+
+TEST(Grants, OnlyManagingAllOfEveryQueueIncludesEveryLabel) {
+  const Resource label = Resource::task_label("t");
+  EXPECT_TRUE(with(R"({"queue":"*","ops":["manage"]})").allows(manage, label));
+  EXPECT_FALSE(with(R"({"queue":"*","ops":["produce"]})").allows(manage, label));
+  EXPECT_FALSE(with(R"({"queue":"*","group":"g","ops":["manage"]})").allows(manage, label));
+  EXPECT_FALSE(with(R"({"queue":"*","partition":"p","ops":["manage"]})").allows(manage, label));
+}
+
 TEST(Grants, EveryListMustAllow) {
   Rights rights = with(R"({"queue":"a*","ops":["produce"]})");
   rights.from(GrantSource::rules) =

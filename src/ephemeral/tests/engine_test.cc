@@ -8,6 +8,14 @@ namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
 
+// Returns the payloads, which need no ack.
+std::string take_from(Harness& harness, const std::string& partition, const std::string& group) {
+  PopRequest request = Harness::pop_request("q", group, 9);
+  request.partition = partition;
+  request.commit = true;
+  return harness.send(std::move(request))->text();
+}
+
 TEST(Ephemeral, DeliversInOrderAndFreesAckedMessages) {
   Harness harness;
   EXPECT_EQ(harness.push("q", {"1", "2", "3"}), "");
@@ -71,6 +79,61 @@ TEST(Ephemeral, CreatesCursorsForKnownGroupsInNewPartitions) {
   const auto other = harness.pop("q", "h", 9);
   harness.ack("q", other->messages, Status::done, "h");
   EXPECT_EQ(harness.pop("q", "g", 9)->text(), "2");  // retained for this group
+}
+
+TEST(Ephemeral, AGroupThatNamesItsPartitionHoldsNoOther) {
+  Harness harness;
+  take_from(harness, "a", "g");
+  harness.push("q", {"1"}, "b");
+  EXPECT_EQ(take_from(harness, "b", "h"), "1");
+  EXPECT_EQ(harness.depth("q"), 0U);
+}
+
+TEST(Ephemeral, AGroupThatNamesItsPartitionGetsItsFirstMessageAfterALongAbsence) {
+  Harness harness;
+  harness.declare("q", {});
+  take_from(harness, "a", "g");
+  harness.executor.run_for(1000 * kSecond);
+
+  harness.push("q", {"1"}, "a");
+  EXPECT_EQ(take_from(harness, "a", "h"), "1");
+  EXPECT_EQ(take_from(harness, "a", "g"), "1");
+}
+
+TEST(Ephemeral, GroupsThatNameTheirPartitionsDoNotDisplaceOneThatReadsAll) {
+  Harness harness;
+  for (int i = 0; i < 300; ++i) take_from(harness, std::to_string(i), std::to_string(i));
+  harness.pop("q", "all");
+
+  harness.push("q", {"1"}, "new");
+  take_from(harness, "new", "g");
+  EXPECT_EQ(harness.pop("q", "all")->text(), "1");
+}
+
+TEST(Ephemeral, KeepsALimitedNumberOfIdlePartitionsForTheirGroups) {
+  Harness harness;
+  harness.declare("q", {});
+  for (int i = 0; i < 300; ++i) take_from(harness, std::to_string(i), "g");
+  harness.executor.run_for(301 * kSecond);
+  EXPECT_EQ(harness.view("q").partitions, 256U);
+}
+
+TEST(Ephemeral, FreesTheIdlePartitionOfAReply) {
+  Harness harness;
+  harness.declare("q", {});
+  take_from(harness, "reply", "");
+  harness.executor.run_for(301 * kSecond);
+  EXPECT_EQ(harness.view("q").partitions, 0U);
+}
+
+TEST(Ephemeral, AFullNodeCreatesNoPartitionForAPopAndCanBeDrained) {
+  Settings settings;
+  settings.node_bytes_max = 10'000;
+  Harness harness(settings);
+  harness.push("q", {"1"}, "a");
+  for (int i = 0; i < 100; ++i) take_from(harness, std::to_string(i), "g");
+  EXPECT_LT(harness.engine.bytes(), 12'000);
+  EXPECT_EQ(take_from(harness, "a", "h"), "1");
 }
 
 TEST(Ephemeral, ServesPartitionsInNameOrder) {

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "machine/model/erasures.h"
+#include "machine/model/producer_id.h"
 #include "machine/model/retention_policy.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/topic.h"
@@ -57,7 +58,7 @@ class Kafka : public ::testing::Test {
     ProduceBatch batch{"q", topic().id, topic().keyed, 0, producer, sequence, !id.empty(), {{}, bytes_max}};
     for (std::size_t i = 0; i < partitions; ++i)
       batch.push.batches.push_back(batch_of("q", std::to_string(i), {"a", "b"}));
-    return node.one<ProduceOutcome>(ProduceCommand{id, {batch}}).batches.at(0);
+    return node.one<ProduceOutcome>(ProduceCommand{id, {batch}, sender}).batches.at(0);
   }
   void pass(std::int64_t us) {
     node.now += us;
@@ -70,7 +71,7 @@ class Kafka : public ::testing::Test {
   }
 
   Node node;
-  std::string id;
+  std::string id, sender;
   store::Producer producer;
   std::uint64_t bytes_max = 96 << 20;
 };
@@ -82,6 +83,49 @@ TEST_F(Kafka, ARepeatOfTheLastFiveBatchesReturnsItsOffsetAndAGapIsRefused) {
   for (int sequence = 2; sequence < 12; sequence += 2) EXPECT_EQ(produce(sequence).offset, sequence);
   for (const int sequence : {0, 11, 13}) EXPECT_EQ(produce(sequence).code, out_of_order_sequence_number);
   EXPECT_EQ(stored(), 12);
+}
+
+TEST_F(Kafka, AnotherSenderDoesNotUseUpTheSequenceNumbersOfAProducer) {
+  step(Step::init);
+  sender = "eve";
+  produce(0);
+
+  sender = "ada";
+  EXPECT_EQ(produce(0).offset, 2);
+  EXPECT_EQ(stored(), 4);
+}
+
+TEST_F(Kafka, AnotherSenderDoesNotUseUpTheSequenceNumbersOfATransaction) {
+  begin();
+  produce(0);
+  id.clear();
+  sender = "eve";
+  produce(2);
+
+  id = "t";
+  sender = "ada";
+  produce(2);
+  step(Step::commit);
+  EXPECT_EQ(stored(), 6);
+}
+
+TEST_F(Kafka, AProducerFromBeforeTheUpgradeGoesOnWhoeverElseUsesItsId) {
+  producer = {ProducerId::secret(node.now, 12'345).value, 0};
+  produce(0);
+  sender = "eve";
+  produce(2);
+
+  sender = "ada";
+  EXPECT_EQ(produce(0).offset, 0) << "a repetition";
+  EXPECT_EQ(produce(2).offset, 4);
+}
+
+TEST_F(Kafka, TheRowsOfSendersExpire) {
+  step(Step::init);
+  sender = "ada";
+  produce(0);
+  pass(2 * kDay);
+  EXPECT_EQ(node.store.rows(Keyspace::sequences), 0U);
 }
 
 TEST_F(Kafka, ANewEpochStartsAtZeroAndFencesTheOldOne) {

@@ -54,7 +54,8 @@ def test_grant_and_revoke_decide_what_a_token_may_do(ctl, secured, subject):
 @pytest.mark.parametrize("op,options,resource", [
     ("consume", "--queue q -p p --cg g", {"queue": "q", "partition": "p", "group": "g"}), ("write", "--kv n --key k", {"kv": "n", "key": "k"}),
     ("read", "--timers q", {"timers": "q"}), ("consume", "--kafka-group g", {"kafkaGroup": "g"}),
-    ("write", "--transactional-id t", {"transactionalId": "t"}), ("read", "--cluster", {"cluster": "*"})])
+    ("write", "--transactional-id t", {"transactionalId": "t"}), ("read", "--cluster", {"cluster": "*"}),
+    ("manage", "--namespace n", {"namespace": "n"}), ("manage", "--task t", {"task": "t"})])
 def test_check_names_the_grant_on_each_kind_of_resource(ctl, subject, op, options, resource):
     ctl("access", "set", subject, "-f", "-", stdin="[]")
     ctl("access", "check", subject, op, *options.split(), status=4)

@@ -7,6 +7,8 @@ import uuid
 
 import pytest
 
+from backups import back_up, queenctl
+from harness import BASELINE, BINARY
 from hostile import TOPIC, create_topic
 from kafka_support import bootstrap_of, kafka_env
 from proxy import start_proxy
@@ -17,7 +19,7 @@ from tokens import HMAC_SETTINGS, bearer, token
 from waiting import wait_until
 
 TOPIC_REFUSED, GROUP_REFUSED, CLUSTER_REFUSED, ID_REFUSED = REFUSALS = 29, 30, 31, 53
-TOPIC_ALREADY_EXISTS, SHARE_SESSION_NOT_FOUND = 36, 122
+TOPIC_ALREADY_EXISTS, OUT_OF_ORDER, SHARE_SESSION_NOT_FOUND = 36, 45, 122
 # A login would replace the credential under test.
 LAYOUTS = [Layout(api.name, version) for api in APIS.values() if not api.name.startswith("Sasl") for version in sorted({api.versions[0], api.versions[-1]})]
 QUEUE_A = [{"queue": "a", "ops": ["all"]}, {"kafkaGroup": "a", "ops": ["all"]}, {"transactionalId": "a", "ops": ["all"]}]
@@ -136,19 +138,71 @@ def create(connection: Connection, partitioning: bytes) -> set[int]:
     return error_codes(call(connection, "CreateTopics", 2, topics=[topic]))
 
 
-def test_a_device_writes_only_its_key_and_cannot_use_the_producer_id_of_another(secured, connect):
+def test_a_device_writes_only_its_key(secured, connect):
     assert not create(connect(), b"key")
-    one, two = connect("one", grants=DEVICE), connect("two", grants=DEVICE)
+    one = connect("one", grants=DEVICE)
     assert produce(one, b"one", b"two") == produce(one, b"") == {TOPIC_REFUSED}
-    plain, first, second = (call(client, "InitProducerId", 0)["producer_id"] for client in (connect(), one, two))
-    assert produce(one, b"one", producer=(plain, 0, 0)) == {TOPIC_REFUSED} and abs(first - second) > 1 << 30
-    assert produce(two, b"two", producer=(second, 0, 1)), "a second batch must not overtake the first"
-    for sequence in (0, 0, 1, 2):
-        assert not produce(two, b"two", producer=(second, 0, sequence))
-    assert not produce(connect("two"), b"two", producer=(second, 0, 2)), "a repetition after the grants have changed"
-    assert not produce(one, b"one", producer=(first, 0, 0))
-    assert [len(secured.fetch_all("t", name)) for name in ("one", "two")] == [1, 3]
+    assert not produce(one, b"one")
     wait_until(lambda: any(all(text in line for text in ("scope_denied", "token:one", "Produce", "two")) for line in secured.log().splitlines()))
+
+
+def test_a_device_keeps_its_sequence_numbers_when_its_grants_change(secured, connect):
+    assert not create(connect(), b"key")
+    device = connect("one", grants=DEVICE)
+    producer_id = call(device, "InitProducerId", 0)["producer_id"]
+    assert produce(device, b"one", producer=(producer_id, 0, 1)) == {OUT_OF_ORDER}
+    for sequence in (0, 0, 1, 2):
+        assert not produce(device, b"one", producer=(producer_id, 0, sequence))
+    assert not produce(connect("one"), b"one", producer=(producer_id, 0, 2))
+    assert len(secured.fetch_all("t", "one")) == 3
+
+
+@pytest.mark.parametrize("subjects", [("one", "two"), ("", "")], ids=["with subjects", "without"])
+def test_a_device_that_uses_the_producer_id_of_another_does_not_displace_its_record(secured, connect, subjects):
+    assert not create(connect(), b"key")
+    one, two = (connect(subject, grants=[{"queue": "t", "partition": key, "ops": ["produce"]}, {"queue": "t", "ops": ["read"]}])
+                for subject, key in zip(subjects, ("one", "two")))
+    producer_id = call(two, "InitProducerId", 0)["producer_id"]
+    assert not produce(two, b"two", producer=(producer_id, 0, 0))
+
+    [topic] = call(one, "DescribeProducers", 0, topics=[dict(name=TOPIC, partition_indexes=[0])])["topics"]
+    [seen] = topic["partitions"][0]["active_producers"]
+    produce(one, b"one", producer=(seen["producer_id"], 0, seen["last_sequence"] + 1))
+
+    assert not produce(two, b"two", producer=(producer_id, 0, 1))
+    assert len(secured.fetch_all("t", "two")) == 2
+
+
+def test_after_a_restore_a_new_producer_with_grants_starts_at_zero(make_broker, work):
+    archive = back_up(make_broker().start(), work / "queen.tar")
+    restored = make_broker("restored", **kafka_env(**HMAC_SETTINGS))
+    queenctl("restore", archive, restored.directory)
+    restored.start()
+
+    with log_in(bootstrap_of(restored), token(role="admin", sub="one", grants=[{"queue": "t", "ops": ["all"]}])) as device:
+        assert not create(device, b"key")
+        producer_id = call(device, "InitProducerId", 0)["producer_id"]
+        assert produce(device, b"one", producer=(producer_id, 0, 1)) == {OUT_OF_ORDER}
+
+
+@pytest.mark.full
+def test_a_producer_of_the_last_release_goes_on_after_the_upgrade_and_is_protected(make_broker):
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    broker = make_broker(**kafka_env(**HMAC_SETTINGS))
+    admin, one, two = token(role="admin", sub="root"), *(token(role="admin", sub=subject, grants=DEVICE) for subject in ("one", "two"))
+    broker.credential, broker.binary = admin, BASELINE / "queen"
+    with log_in(bootstrap_of(broker.start()), admin) as owner, log_in(bootstrap_of(broker), two) as device:
+        assert not create(owner, b"key")
+        producer_id = call(device, "InitProducerId", 0)["producer_id"]
+        assert not produce(device, b"two", producer=(producer_id, 0, 0))
+    assert broker.terminate() == 0
+
+    broker.binary = BINARY
+    with log_in(bootstrap_of(broker.start()), one) as intruder, log_in(bootstrap_of(broker), two) as device:
+        produce(intruder, b"one", producer=(producer_id, 0, 1))
+        for sequence in (0, 1):
+            assert not produce(device, b"two", producer=(producer_id, 0, sequence))
+    assert len(broker.fetch_all("t", "two")) == 2
 
 
 def test_an_existing_queue_becomes_a_topic_only_with_a_grant_on_all_of_it(secured, connect):
