@@ -35,6 +35,10 @@ class EphemeralPeers final : public ephemeral::Peers {
           });
   }
 
+  bool reads_group_scopes() override {
+    return !broker_.queries().state().require_data_version("a group's scope", machine::kGroupScopesVersion);
+  }
+
   void barrier(UniqueFunction<void(bool)> done) override {
     start(broker_.queries().barrier(),
           [done = std::move(done)](const RequestResult<void>& result) mutable { done(result.has_value()); });

@@ -40,10 +40,12 @@ struct PartitionData {
     std::uint32_t deliveries = 0, failures = 0;
   };
   struct Group {
+    static constexpr std::size_t kOriginalFields = 4;
     std::string name;
     std::uint64_t next = 0;            // the first message never delivered
     std::vector<Unsettled> unsettled;  // all below `next`
     std::uint64_t skipped = 0;
+    bool everywhere = false;  // it reads every partition of the queue, also those that do not exist yet
   };
 
   QueueName name;
@@ -53,7 +55,7 @@ struct PartitionData {
 };
 BOOST_DESCRIBE_STRUCT(PartitionData::Message, (), (payload, age_us))
 BOOST_DESCRIBE_STRUCT(PartitionData::Unsettled, (), (position, deliveries, failures))
-BOOST_DESCRIBE_STRUCT(PartitionData::Group, (), (name, next, unsettled, skipped))
+BOOST_DESCRIBE_STRUCT(PartitionData::Group, (), (name, next, unsettled, skipped, everywhere))
 BOOST_DESCRIBE_STRUCT(PartitionData, (), (name, partition, messages, groups))
 
 // Appends the messages of `later` to `earlier`. Each group still has to consume what it had to in either

@@ -226,8 +226,7 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
 
   if (!request.partition) {
     if (shortage && !is_shared) return shortage;
-    for (auto& [partition, ring] : queue.rings) cursor_of(queue, *ring, request.group);
-    if (queue.groups.size() < kGroupsMax) queue.groups.insert(request.group);
+    register_everywhere(queue, request.group);
     return std::nullopt;
   }
 
@@ -241,6 +240,11 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
     queue.mark_empty(ring, now());
   }
   return std::nullopt;
+}
+
+void Engine::State::register_everywhere(Queue& queue, const std::string& group) {
+  for (auto& [partition, ring] : queue.rings) cursor_of(queue, *ring, group);
+  if (queue.groups.size() < kGroupsMax) queue.groups.insert(group);
 }
 
 Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view group) {
@@ -397,8 +401,11 @@ PartitionData::Group group_data(const std::string& name, const detail::Cursor& c
 
 PartitionData take_ring(Engine::State& state, detail::Queue& queue, Ring& ring) REQUIRES(state.mutex) {
   PartitionData out{queue.name, ring.name(), {}, {}};
-  for (const auto& [group, cursor] : ring.cursors())
+  for (const auto& [group, cursor] : ring.cursors()) {
     out.groups.push_back(group_data(group, cursor, ring.head()));
+    out.groups.back().everywhere = queue.groups.contains(group);
+  }
+
   const std::int64_t now_us = state.now();
   while (!ring.empty()) {
     out.messages.push_back({ring.front().payload, now_us - ring.front().at_us});
@@ -456,6 +463,9 @@ void Engine::adopt(PartitionData data) {
   if (const auto at = queue.rings.find(data.partition); at != queue.rings.end())
     concatenate(data, take_ring(state, queue, *at->second));
   Ring& ring = install_ring(state, queue, data);
+  for (const PartitionData::Group& group : data.groups)
+    if (group.everywhere && !queue.groups.contains(group.name)) state.register_everywhere(queue, group.name);
+
   queue.used_at = state.now();
   state.expire_overdue(queue, queue.used_at);
   state.serve(queue, &ring, queue.used_at);

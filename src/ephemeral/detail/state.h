@@ -245,6 +245,8 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   // Creates the cursors of the pop's group in the partitions that it reads, if there is memory for them.
   std::optional<CapacityError> register_group(Queue& queue, const PopRequest& request, const TenantQuota& max)
       REQUIRES(mutex);
+  // Gives the group a cursor in every partition, present and future.
+  void register_everywhere(Queue& queue, const std::string& group) REQUIRES(mutex);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group) REQUIRES(mutex);
   void append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us) REQUIRES(mutex);
   void drop(Queue& queue, Ring& ring, bool skip) REQUIRES(mutex);

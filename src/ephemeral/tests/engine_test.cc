@@ -110,6 +110,19 @@ TEST(Ephemeral, GroupsThatNameTheirPartitionsDoNotDisplaceOneThatReadsAll) {
   EXPECT_EQ(harness.pop("q", "all")->text(), "1");
 }
 
+TEST(Ephemeral, AnAdoptedPartitionBringsTheGroupsThatReadAllPartitions) {
+  Harness from, to;
+  from.pop("q", "all");
+  take_from(from, "a", "only-a");
+  const auto every_partition = [](const QueueName&, std::string_view) { return true; };
+  to.engine.adopt(from.engine.extract(every_partition, 1).at(0));
+
+  to.push("q", {"1"}, "new");
+  take_from(to, "new", "g");
+  EXPECT_EQ(take_from(to, "new", "all"), "1");
+  EXPECT_EQ(to.depth("q"), 0U) << "only-a does not hold it";
+}
+
 TEST(Ephemeral, KeepsALimitedNumberOfIdlePartitionsForTheirGroups) {
   Harness harness;
   harness.declare("q", {});

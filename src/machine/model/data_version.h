@@ -34,6 +34,8 @@ inline constexpr std::uint32_t kRequestedCopiesVersion = 17;
 inline constexpr std::uint32_t kDistinctKeyNamesVersion = 17;
 // Each sender has its own sequence numbers under a producer id.
 inline constexpr std::uint32_t kSenderSequencesVersion = 17;
+// An ephemeral partition that moves says which of its groups read every partition.
+inline constexpr std::uint32_t kGroupScopesVersion = 17;
 // Grants on labels. An older node would take a list that has one to allow nothing.
 inline constexpr std::uint32_t kLabelGrantsVersion = 17;
 
