@@ -125,7 +125,7 @@ void FaultInjector::while_all_are_down(const ClusterFault& fault,
   if (std::exchange(all_held_, true)) return;
   world_.trace.note("fault", "{}", to_string(fault));
   for (const auto& machine : machines_) {
-    machine->hold();
+    machine->set_unplugged(true);
     machine->crash({fault.count, 5 * kMsUs, fault.loss});
   }
   when([this] { return std::ranges::all_of(machines_, [](const auto& machine) { return machine->down(); }); },
@@ -134,7 +134,8 @@ void FaultInjector::while_all_are_down(const ClusterFault& fault,
          for (const auto& machine : machines_) {
            disks.push_back(&machine->disk());
            machine->expect_damage(Machine::Expendable::no);
-           world_.network_lane.post_after(rng_.between(0, us), [&held = *machine] { held.release(); });
+           world_.network_lane.post_after(rng_.between(0, us),
+                                          [&held = *machine] { held.set_unplugged(false); });
          }
          world_.network_lane.post_after(us + 1, [this] { all_held_ = false; });
          then(std::move(disks));

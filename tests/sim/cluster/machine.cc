@@ -32,7 +32,7 @@ void Machine::supervise() {
     return;
   }
   if (!node_.up()) {
-    if (!held_ && now_us() >= boot_at_us_) boot();
+    if (!held_ && !unplugged_ && now_us() >= boot_at_us_) boot();
     return;
   }
   const bool drained = stop_down_us_ && node_.drained() && (guest == nullptr || guest->drained());

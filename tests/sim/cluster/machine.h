@@ -68,6 +68,8 @@ class Machine final : private LogSink {
   // While it is held, the node does not boot.
   void hold() { held_ = true; }
   void release() { held_ = false; }
+  // The same for a fault that cuts its power, which may overlap with an operator's work.
+  void set_unplugged(bool unplugged) { unplugged_ = unplugged; }
   // The node must be down.
   void replace_disk(const disk::RamDisk& contents);
   // The settings of the next boot.
@@ -106,7 +108,7 @@ class Machine final : private LogSink {
   std::int64_t crash_by_us_ = 0, boot_at_us_ = 0;
   std::optional<std::int64_t> stop_down_us_;   // set during a graceful stop
   std::optional<std::int64_t> full_until_us_;  // of the disk
-  bool held_ = false;
+  bool held_ = false, unplugged_ = false;
   bool disk_faulty_ = false;  // since the last boot, so the node may fail
   struct Process {
     bool exits = false;  // it has failed, or has staged a snapshot
