@@ -12,6 +12,7 @@ namespace {
 // An id is this prefix, the number of its record, perhaps kAvroMark, `*` and the padding of its payload.
 constexpr std::string_view kIdPrefix = "msg-";
 constexpr std::size_t kIdDigits = 4;
+constexpr std::int64_t kErasureRequestUsMax = 2 * kSecondUs;  // twice its timeout
 constexpr const char* kErasedRule = "an erased message is not returned";
 
 std::string name_of(const PartitionName& where, std::int64_t offset) {
@@ -127,6 +128,7 @@ void MixedModel::refused(const std::string& id) {
 }
 
 std::size_t MixedModel::began(Request request) {
+  request.began_us = log_time_us();
   requests_.push_back(std::move(request));
   return requests_.size() - 1;
 }
@@ -301,7 +303,17 @@ void MixedModel::appended(const PartitionName& where, const LogRecord& record,
 bool MixedModel::covers(const store::ErasureRow& erasure, const Record& record) const {
   if (record.offset && std::cmp_less(*record.offset, erasure.end_offset)) return true;
   if (erasure.derived_kept && record.kind != Record::Kind::message) return false;
-  return record.accepted_us < erasure.requested_at();
+  if (record.accepted_us >= erasure.requested_at()) return false;
+  if (record.kind != Record::Kind::timer && record.kind != Record::Kind::staged) return true;
+
+  // The steps of an erasure scan these once. One that arrives while the request runs may come after the scan,
+  // and then becomes a later message.
+  return std::ranges::none_of(requests_, [&](const Request& request) {
+    const bool may_be_its_request = request.kind == Request::Kind::erase && request.where == record.where &&
+                                    erasure.requested_at() - request.began_us < kErasureRequestUsMax;
+    return may_be_its_request && request.began_us <= record.accepted_us &&
+           request.ended_us >= erasure.requested_at();
+  });
 }
 
 std::string MixedModel::erased_id_in(BytesView text, const PartitionName& where,

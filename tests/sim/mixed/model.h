@@ -51,7 +51,7 @@ class MixedModel {
     std::string group = {};
     std::int64_t first = -1, last = INT64_MAX;
     RetentionRules retention = {};
-    std::int64_t ended_us = INT64_MAX;  // log time
+    std::int64_t began_us = 0, ended_us = INT64_MAX;  // log time
   };
   struct Message {
     std::size_t record = 0;
