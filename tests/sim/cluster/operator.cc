@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "broker/cluster_service.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::sim {
 namespace {
@@ -151,11 +152,14 @@ Task<bool> Operator::commit_without(const Machine& stopped) {
       return health && health->cluster->problem == replica::Problem::log_in_doubt;
     });
   };
+  // It must pass the watermarks, because a shortage may last until the stopped node is back.
   machine::KvCommand write;
+  write.by_broker = true;
   machine::KvOp& op = write.ops.emplace_back();
   op.kind = machine::KvKind::put;
-  op.ns = "operator";
-  op.key = op.value = "1";
+  op.ns = machine::kSinkNamespace;
+  op.key = "operator";
+  op.value = "1";
   step_ = "a write";
   while (!harness_.trace.failed()) {
     const auto result = co_await sim::submit<machine::KvOutcome>(*client_, write, kSecondUs);
