@@ -403,14 +403,20 @@ class MixedWorkload final : public Workload {
     std::map<From, std::shared_ptr<MixedBackup>> sources{{From::first_backup, first_backup},
                                                          {From::last_backup, first_backup}};
     const Stage* last = &run_.stage();
+    std::map<std::string, std::uint64_t> windows;  // the last that any node has committed, by queue
     for (const MixedPlan::Restore& restore : plan_.restores) {
       const std::shared_ptr<MixedBackup> source = sources[restore.from];
       std::unique_ptr<disk::RamDisk> volume = source ? make_volume(*source) : nullptr;
       if (!volume || harness_.trace.failed()) continue;
       count_restore(restore, *source);
 
+      // The node that ran last may have crashed before it had continued the lake.
+      NodeState lost = last->model.state();
+      for (auto& [name, queue] : lost.queues)
+        queue.pointer.k = windows[name] = std::max(windows[name], queue.pointer.k);
+
       RestoredNode& node = restored_.emplace_back(*last, settings_, *source, std::move(volume));
-      node.run(restore, last->model.state());
+      node.run(restore, lost);
       last = &node.stage();
       harness_.mixed_counts += last->harness.mixed_counts;
       if (last->backup) sources[From::last_backup] = last->backup;
