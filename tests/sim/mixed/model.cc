@@ -828,8 +828,10 @@ void MixedModel::check_all_arrived() {
     std::int64_t unknown = now.end - std::ssize(partition.messages);
     for (const Record& record : records_) {
       if (record.where != where || record.fate != Record::Fate::stored || may_be_deleted(record)) continue;
+      // An erasure whose request has failed may have run only its first steps, which leave no receipt.
+      const bool has_receipt = now.erasure && record.sent_us <= now.erasure->before;
       const bool may_be_erased =
-          record.kind != Record::Kind::message && now.erasure && record.sent_us <= now.erasure->before;
+          record.kind != Record::Kind::message && (has_receipt || is_open(Request::Kind::erase, where));
       if (record.offset ? *record.offset >= now.end : !may_be_erased && --unknown < 0)
         harness_->trace.violate("an acknowledged record is stored", "{} is not in {}/{}", record.id,
                                 where.queue, where.partition);
