@@ -338,7 +338,7 @@ HELD = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1
 @pytest.mark.sample(1)
 @pytest.mark.long
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
-@pytest.mark.parametrize("size_mb", [SIZE_MB, 160], ids=["small", "with_reserve"])
+@pytest.mark.parametrize("size_mb", [pytest.param(SIZE_MB, id="small"), pytest.param(160, id="with_reserve", marks=pytest.mark.full)])
 def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(work, bucket, clock, size_mb, restart):
     proxy = Proxy(bucket.server_info["endpoint"])  # not started, so the bucket is away
     settings = {**bucket.settings("q"), **FAST, **clock.settings, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
@@ -362,7 +362,7 @@ def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(w
 
         clock.advance(2)  # ends the window
         proxy.start()
-        mirrored = broker.wait_sink("q", lambda row: row["records"] == len(pusher.stored), timeout=30)
+        mirrored = broker.wait_sink("q", lambda row: row["records"] == len(pusher.stored))
         assert mirrored["recordsLost"] == 0
         clock.advance(61)  # the hold keeps every message for a minute
         wait_until(lambda: pusher.push(10).status_code == 201, interval=0.2, explain=broker.log_tail)
