@@ -2,14 +2,7 @@
 import { path, request } from './http';
 
 export type ResourceKind =
-  | 'queue'
-  | 'kv'
-  | 'timers'
-  | 'kafkaGroup'
-  | 'transactionalId'
-  | 'cluster'
-  | 'namespace'
-  | 'task';
+  'queue' | 'kv' | 'timers' | 'kafkaGroup' | 'transactionalId' | 'cluster' | 'namespace' | 'task';
 /** It has one kind. A partition, group or key that is absent means every one. */
 export type Resource = Partial<Record<ResourceKind | 'partition' | 'group' | 'key', string>>;
 export type Grant = Resource & { ops: string[] };
