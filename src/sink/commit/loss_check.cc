@@ -43,11 +43,17 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
 void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
     // A lost range is dated by the creation of its partition, which only an abandoned log may have had.
-    const bool abandoned = source == Source::lost && is_abandoned(abandoned_, range.ts_min);
+    const bool abandoned = source != Source::file && is_abandoned(abandoned_, range.ts_min);
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
       if (abandoned && candidate.range.ts_min != range.ts_min) continue;
+
+      // An abandoned log had other records at the offsets before this range, so it says nothing about them.
+      if (source == Source::maybe_abandoned_lost) {
+        candidate.counted.push_back(range);
+        continue;
+      }
       candidate.found = true;
       if (source == Source::file) candidate.in_file = true;
       candidate.range.from = std::max(candidate.range.from, range.to + 1);
@@ -80,7 +86,8 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
     manifests_[k] = std::move(*read);
   }
   const Manifest& manifest = manifests_[k];
-  apply(manifest.lost, open, Source::lost);
+  const bool abandoned = is_abandoned(abandoned_, manifest.bounds.t_end - 1);
+  apply(manifest.lost, open, abandoned ? Source::maybe_abandoned_lost : Source::lost);
   for (const ManifestObject& object : manifest.objects) {
     if (object.run && abandoned_.empty()) {
       // The manifest suffices if the partition existed throughout the window.
@@ -150,7 +157,7 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
       if (!read) co_return read.error();
       apply(read->offsets, open);
     }
-    apply(page->lost, open, Source::lost);
+    apply(page->lost, open, abandoned_.empty() ? Source::lost : Source::maybe_abandoned_lost);
   }
   for (const auto& [partition, candidate] : std::exchange(open, {})) {
     if (candidate.range.from > candidate.range.to || candidate.range.ts_max < inventory.expired_before)
@@ -176,7 +183,8 @@ void LossCheck::settle(const Candidate& candidate, Losses& out) {
       range.from = candidate.mirrored_from;
     }
   }
-  if (range.from <= range.to) out.lost.push_back(std::move(range));
+  if (range.from > range.to) return;
+  for (OffsetRange& lost : subtract({range}, candidate.counted)) out.lost.push_back(std::move(lost));
 }
 
 Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed,

@@ -38,12 +38,13 @@ class LossCheck {
 
  private:
   struct Candidate : RemovedRange {
-    bool found = false;    // a window contains the partition; range.from has moved past it
-    bool in_file = false;  // it was found in a file, not only in a lost range
+    bool found = false;         // a window contains the partition; range.from has moved past it
+    bool in_file = false;       // it was found in a file, not only in a lost range
+    OffsetRanges counted = {};  // by the broker of an abandoned log
   };
   using Candidates = std::multimap<std::string, Candidate>;  // by partition
 
-  enum class Source : bool { file, lost };
+  enum class Source : std::uint8_t { file, lost, maybe_abandoned_lost };
   void apply(const OffsetRanges& committed, Candidates& open, Source source = Source::file) const;
   Task<tl::expected<StoredObject, RunStop>> read_own_rows(std::string key);
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);

@@ -197,6 +197,24 @@ TEST_F(Continuing, AnAbandonedRowDoesNotHideALossAtItsOffset) {
   EXPECT_THAT(reported(), ElementsAre("p:1-1"));
 }
 
+TEST_F(Continuing, ALossOfTheAbandonedLogDoesNotHideOneAtALowerOffset) {
+  push("p", "a");
+  run();
+  const Directory backup = copy_directory();
+  push("p", "late");
+  run();
+  push("p", "lost by the first");
+  log().trim("p", 3);
+  push("other", "b");
+  run();
+
+  use(backup);
+  push("p", "at the offset of late");
+  log().trim("p", 2);
+  run(kWithoutLoss);
+  EXPECT_THAT(reported(), ::testing::Contains("p:1-1"));
+}
+
 TEST_F(Continuing, EachOfSeveralDirectoriesTellsItsRowsFromTheOthers) {
   push("p", "a");
   run();
