@@ -67,6 +67,8 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
   const std::int64_t now = state.now();
   state.expire_overdue(queue, now);
   queue.used_at = now;
+  state.make_room(queue, bytes, max);
+
   const Declaration& options = queue.options;
   const bool fits = queue.bytes + bytes <= options.max_bytes &&
                     queue.length + count <= static_cast<std::uint64_t>(options.max_length);

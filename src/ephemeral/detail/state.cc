@@ -199,7 +199,21 @@ Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   queue.mark_empty(ring, now());
   // Create cursors now, so that no group that reads every partition misses the first message.
   for (const std::string& group : queue.groups) cursor_of(queue, ring, group);
+
+  // Nor does a group whose pop has waited for it since before an earlier ring was freed.
+  const detail::LineKey first_line(partition, "");
+  for (auto line = queue.waiting.lower_bound(first_line); line != queue.waiting.end(); ++line) {
+    const auto& [awaited, group] = line->first;
+    if (awaited != partition) break;
+    cursor_of(queue, ring, group);
+  }
   return ring;
+}
+
+void Engine::State::make_room(Queue& queue, std::int64_t bytes, const TenantQuota& max) {
+  const bool tenant_is_full = max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes;
+  if (!tenant_is_full && memory_bytes + bytes <= settings.node_bytes_max) return;
+  while (!queue.kept_rings.empty()) erase_empty_ring(queue, **queue.kept_rings.begin());
 }
 
 void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
@@ -217,6 +231,7 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
                                                            const TenantQuota& max) {
   if (queue.groups.contains(request.group)) return std::nullopt;
 
+  make_room(queue, 1, max);
   std::optional<CapacityError> shortage;
   if (tenants.at(queue.name.tenant).is_out_of_memory(max)) shortage = CapacityError::tenant_full;
   if (memory_bytes >= settings.node_bytes_max) shortage = CapacityError::node_full;
@@ -320,12 +335,13 @@ bool Engine::State::is_idle(const Queue& queue, std::int64_t now_us) const {
 }
 
 // Frees partitions that have been empty and unread for idle_seconds, along with their cursors. Only its
-// cursor says that a group reads one partition, so some such partitions are kept for readers that are away.
+// cursor says that a group reads one partition, so such a partition is kept for a reader that is away. That
+// leaves half of the node's memory to other queues, which cannot free it.
 void Engine::State::drop_idle_rings(Queue& queue, std::int64_t now_us) {
   while (settings.idle_seconds > 0 && !queue.empty_rings.empty()) {
     const auto [since, ring] = *queue.empty_rings.begin();
     if (since + seconds(settings.idle_seconds) > now_us) return;
-    if (queue.kept_rings.size() < kKeptRingsMax && has_own_readers(queue, *ring)) {
+    if (memory_bytes < settings.node_bytes_max / 2 && has_own_readers(queue, *ring)) {
       queue.unmark_empty(*ring);
       queue.kept_rings.insert(ring);
     } else {

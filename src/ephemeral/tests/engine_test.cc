@@ -123,12 +123,48 @@ TEST(Ephemeral, AnAdoptedPartitionBringsTheGroupsThatReadAllPartitions) {
   EXPECT_EQ(to.depth("q"), 0U) << "only-a does not hold it";
 }
 
-TEST(Ephemeral, KeepsALimitedNumberOfIdlePartitionsForTheirGroups) {
+TEST(Ephemeral, TheIdlePartitionsOfOthersDoNotCostAGroupItsMessage) {
   Harness harness;
   harness.declare("q", {});
-  for (int i = 0; i < 300; ++i) take_from(harness, std::to_string(i), "g");
+  for (int i = 0; i < 300; ++i) take_from(harness, std::to_string(i), "other");
+  harness.executor.run_for(kSecond);
+  take_from(harness, "a", "g");
   harness.executor.run_for(301 * kSecond);
-  EXPECT_EQ(harness.view("q").partitions, 256U);
+
+  harness.push("q", {"1"}, "a");
+  take_from(harness, "a", "h");
+  EXPECT_EQ(take_from(harness, "a", "g"), "1");
+}
+
+TEST(Ephemeral, FreesIdlePartitionsForAPushThatNeedsTheirMemory) {
+  Harness harness({.node_bytes_max = 100'000});
+  harness.declare("q", {});
+  for (int i = 0; i < 20; ++i) take_from(harness, std::to_string(i), "g");
+  harness.executor.run_for(301 * kSecond);
+  ASSERT_EQ(harness.view("q").partitions, 20U);
+
+  const auto free_bytes = static_cast<std::size_t>(100'000 - harness.engine.bytes());
+  harness.push("q", {std::string(free_bytes + 1, '1')}, "a");
+  EXPECT_EQ(harness.depth("q"), 1U);
+  EXPECT_EQ(harness.view("q").partitions, 1U);
+}
+
+TEST(Ephemeral, AWaitingPopGetsItsMessageAfterItsIdlePartitionWasFreed) {
+  Harness harness;
+  PopRequest request = Harness::pop_request("q", "", 9);
+  request.partition = "reply";
+  request.wait_until_us = harness.executor.clock().mono_us() + 1000 * kSecond;
+  PopRequest audit = Harness::pop_request("q", "audit", 9);
+  audit.commit = true;
+  audit.wait_until_us = request.wait_until_us;
+  const auto audited = harness.send(std::move(audit));
+  const auto waiting = harness.send(std::move(request));
+  harness.executor.run_for(301 * kSecond);
+
+  harness.push("q", {"1"}, "reply");
+  harness.executor.run_for(kSecond);
+  EXPECT_EQ(audited->text(), "1");
+  EXPECT_EQ(waiting->text(), "1");
 }
 
 TEST(Ephemeral, FreesTheIdlePartitionOfAReply) {
