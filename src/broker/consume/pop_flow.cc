@@ -415,6 +415,10 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
     machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
     auto failure = failure_of(co_await run_ack(submitter_, command));
     if (!failure) continue;
+
+    // Pops pass the limits of memory, so the client must learn what did not.
+    if (failure->code == ErrorCode::memory_pressure || failure->code == ErrorCode::memory_quota_exceeded)
+      failure->error.insert(0, "the next message has used up its retries, and cannot become a dead letter: ");
     submitter_.unreadable_queues().record(body, part.claim.pid, *failure);
     co_return *std::move(failure);
   }

@@ -249,7 +249,9 @@ void receive(const Turn& turn, const broker::PopPart& part, std::int64_t began_u
 
 void check_pop_error(const Turn& turn, const machine::PopCommand& pop, const RequestError& error) {
   turn.client.trace().note("client", "the pop of {} failed: {}", turn.group, error.error);
-  require_admitted(turn, "a pop", error.code);
+  // A dead letter takes memory. Its partition stays leased, so the next pop reaches the others.
+  const bool for_dead_letter = error.error.find("cannot become a dead letter") != std::string::npos;
+  if (!for_dead_letter) require_admitted(turn, "a pop", error.code);
   if (error.code == ErrorCode::lake_range_lost && !pop.labels)
     turn.model().reported_lost(turn.where.queue, error.error);
 }
