@@ -798,6 +798,8 @@ void MixedModel::check_table(const std::string& name, const std::vector<const la
   each_for_table(name, [&](const RowId& id, const Message& message) {
     if (message.ts_us >= queue.pointer.t_end || present.contains(id) || message.lost) return;
     const auto& [partition, offset, ts_us] = id;
+    // A copy of a volume may continue the lake before it has repeated the erasures that the lake has had.
+    if (restored_ && ts_us < booted_us_ && is_open(Request::Kind::erase, {name, partition})) return;
     if (!was_passed_over(name, ts_us))
       return harness_->trace.violate(kRule, "window {} lacks {}", queue.pointer.k,
                                      name_of({name, partition}, offset));

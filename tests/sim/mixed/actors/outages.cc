@@ -72,6 +72,9 @@ Task<void> run_short(Turn step) {
 
 // It resumes by itself, or with its node's next boot.
 Task<void> stop_sink(Turn turn) {
+  // Like a restart, a takeover begins anew the time within which cut_sinks_off() must be noticed.
+  if (turn.stage.cuts > 0) co_return;
+
   const std::int64_t us = turn.rng().pick({kSecondUs, 2 * kSecondUs, 2 * kSecondUs});
   for (SimNode* node : turn.stage.harness.clients.nodes())
     for (std::size_t sink = 0; sink < node->sinks(); ++sink) node->freeze_sink(sink, us);
