@@ -173,7 +173,7 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
     if (ignored.error()) return error_response(*ignored.error());
     if (!request.settings().tenancy_header && !request.http.tenant_header.empty())
       ignored.add("header", "x-queen-tenant");
-    // Responses to pushes are bounded otherwise: pushes are rejected under memory pressure.
+    // The result of a push is never replaced by an error, so only its connection charges it.
     if (route.permission.access != Access::write_only)
       request.responder.add_filter([budget = request.settings().responses,
                                     access = route.permission.access](http::Response& response) {
