@@ -150,8 +150,10 @@ TEST(Ephemeral, FreesIdlePartitionsForAPushThatNeedsTheirMemory) {
 }
 
 TEST(Ephemeral, AWaitingPopGetsItsMessageAfterItsIdlePartitionWasFreed) {
-  Harness harness;
-  PopRequest request = Harness::pop_request("q", "", 9);
+  Harness harness({.node_bytes_max = 100'000});
+  harness.push("ballast", {std::string(60'000, '1')});  // so that no idle partition is kept
+
+  PopRequest request = Harness::pop_request("q", "g", 9);
   request.partition = "reply";
   request.wait_until_us = harness.executor.clock().mono_us() + 1000 * kSecond;
   PopRequest audit = Harness::pop_request("q", "audit", 9);
