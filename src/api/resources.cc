@@ -56,7 +56,8 @@ class AckCheck {
 };
 
 // Decides on the messages of one request. To the consumers of a keyed topic, a key says whose message it is.
-// So a message there needs the partition of its key too, as it does on the Kafka port.
+// So a message there needs the partition of its key too, as it does on the Kafka port. So does one for a
+// queue that is not declared as a topic yet, because its messages and timers stay when it becomes keyed.
 class MessageCheck {
  public:
   MessageCheck(Decision& decision, const Request& request) : decision_(decision), request_(request) {}
@@ -75,12 +76,13 @@ class MessageCheck {
  private:
   bool limits_keys(std::string_view queue) {
     if (std::exchange(queue_, queue) == queue) return limits_keys_;
-    limits_keys_ = !decision_.rights().allows(Action::produce, Resource::messages(queue)) && is_keyed(queue);
+    const bool has_every_partition = decision_.rights().allows(Action::produce, Resource::messages(queue));
+    limits_keys_ = !has_every_partition && may_be_keyed(queue);
     return limits_keys_;
   }
-  bool is_keyed(std::string_view queue) const {
+  bool may_be_keyed(std::string_view queue) const {
     const auto topic = machine::find_topic(rows_of(request_).read(), request_.tenant, queue);
-    return topic && topic->keyed;
+    return topic && topic->declared ? topic->keyed : machine::is_topic_name(queue);
   }
 
   Decision& decision_;
@@ -145,7 +147,7 @@ void require(Decision& decision, const Request& request, std::span<const broker:
 }
 
 // A label puts the queue's messages in front of the workers that pop by it. One that the queue has already,
-// or that its name would give it, needs no grant.
+// or that its name would give it, needs no grant, until a priority would put it ahead of other queues.
 void require(Decision& decision, const Request& request, const machine::ConfigureCommand& configure) {
   machine::QueueLabels present;
   {
@@ -163,6 +165,12 @@ void require(Decision& decision, const Request& request, const machine::Configur
   };
   require_label("namespace", &machine::QueueLabels::namespace_name, Resource::namespace_label);
   require_label("task", &machine::QueueLabels::task, Resource::task_label);
+
+  const auto priority = configure.integers.find("priority");
+  if (priority == configure.integers.end()) return;
+  const auto task = machine::task_affected_by_priority(rows_of(request).read(), request.tenant,
+                                                       configure.queue, priority->second.value_or(0));
+  if (task) decision.require(Action::manage, Resource::task_label(*task));
 }
 
 void require(Decision& decision, const Request& request, const machine::AckCommand& ack) {

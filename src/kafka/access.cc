@@ -57,7 +57,10 @@ Reply<void> Call::require(Action action, const Resource& resource) const {
   if (!std::exchange(decisions.audited, true))
     context.audit.refusal(tenant, dynamic_cast<const auth::Principal&>(*principal).actor(), client.address,
                           api.info.name, reason);
-  return Failure{std::ranges::find(kAclTypes, resource.kind, &AclType::kind)->refusal, reason};
+
+  // Kafka has no labels. A request needs one only to change a topic.
+  const auto type = std::ranges::find(kAclTypes, resource.kind, &AclType::kind);
+  return Failure{type != kAclTypes.end() ? type->refusal : Code::topic_authorization_failed, reason};
 }
 
 Reply<void> Call::require(const Resource& resource) const {

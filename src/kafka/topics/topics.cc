@@ -8,6 +8,7 @@
 #include <set>
 
 #include "broker/cluster_service.h"
+#include "machine/model/queue_labels.h"
 
 namespace queen::kafka {
 namespace {
@@ -47,6 +48,12 @@ Reply<void> check_topic_changes(Call& call, const std::vector<TopicChange>& chan
       summary.destinations.push_back({change->topic, numbers.emplace_back(std::to_string(number))});
   }
   return call.check_policy(summary);
+}
+
+Reply<void> require_priority(const Call& call, const TopicCommand& command) {
+  const auto task = machine::task_affected_by_priority(call.state().rows().read(), call.tenant, command.topic,
+                                                       number_set_by(command, "queen.priority"));
+  return task ? call.require(Action::manage, Resource::task_label(*task)) : Reply<void>();
 }
 
 // Returns the outcome's offset.
@@ -270,6 +277,8 @@ Task<void> change_topics(Call& call, std::vector<TopicChange>& changes) {
     call.report_resource(change->topic);
     if (!allowed) {
       change = allowed.error();
+    } else if (const auto granted = require_priority(call, *change); !granted) {
+      change = granted.error();
     } else if (change->configs.size() > machine::topic_config_rules().size()) {
       // The planner would find that too, but all other writes wait for it.
       change = Failure{Code::invalid_config,

@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "machine/model/row_lookup.h"
+
 namespace queen::machine {
 
 struct QueueLabels {
@@ -21,6 +23,16 @@ inline QueueLabels labels_of_name(std::string_view queue) {
   const std::string_view task = rest.substr(0, rest.find('.'));
   if (!task.empty()) labels.task = std::string(task);
   return labels;
+}
+
+// Returns the task in the queue's name, if `priority` would raise the queue above the default and above its
+// present priority. Whoever may use names such as `shop.*` chooses that task freely, and could otherwise
+// starve the queues of other namespaces that have the same task.
+inline std::optional<std::string> task_affected_by_priority(const store::View& view, std::string_view tenant,
+                                                            std::string_view queue, std::int64_t priority) {
+  const store::QueueRow* row = detail::queue_row(view, tenant, queue);
+  const bool rises = priority > 0 && (row == nullptr || priority > row->priority);
+  return rises ? labels_of_name(queue).task : std::nullopt;
 }
 
 }  // namespace queen::machine

@@ -5,7 +5,7 @@ from kafka.record import MemoryRecords
 
 from kafka_support import bootstrap_of, kafka_env
 from schemas import call, error_codes
-from test_kafka_grants import create, log_in
+from test_kafka_grants import TOPIC_REFUSED, create, log_in
 from tokens import HMAC_SETTINGS, token
 from twin_calls import Caller
 
@@ -109,6 +109,27 @@ def test_a_label_of_the_name_and_one_that_the_queue_has_need_no_grant(node, admi
     eve.ok("configure", {"queue": "a.x", "namespace": "b", "mode": "replace"})
 
 
+def test_a_higher_priority_needs_the_task_in_the_name(node, admin):
+    eve = caller_with(node, [MANAGES_A])
+    assert eve.call("configure", {"queue": "a.billing", "options": {"priority": 9}}).status == 403
+
+    granted = caller_with(node, [MANAGES_A, {"task": "billing", "ops": ["manage"]}])
+    granted.ok("configure", {"queue": "a.billing", "options": {"priority": 9}})
+    for priority in (9, 1, -1, 0):
+        eve.ok("configure", {"queue": "a.billing", "options": {"priority": priority}})
+
+
+def test_a_higher_priority_needs_the_task_on_the_kafka_port_too(node):
+    topic = dict(name=b"a.billing", num_partitions=1, replication_factor=-1, configs=[dict(name=b"queen.priority", value=b"9")])
+
+    def errors_with(grants: list[dict]) -> set[int]:
+        with log_in(bootstrap_of(node), token(role="admin", sub="eve", grants=grants)) as connection:
+            return error_codes(call(connection, "CreateTopics", 2, topics=[topic]))
+
+    assert errors_with([MANAGES_A]) == {TOPIC_REFUSED}
+    assert not errors_with([MANAGES_A, {"task": "billing", "ops": ["manage"]}])
+
+
 # ---- Keys and reserved headers ----
 
 @pytest.fixture
@@ -155,7 +176,14 @@ def test_a_binary_key_belongs_to_the_partition_that_it_has_on_the_kafka_port(nod
     assert device.call("push", {"items": [item | {"keyBase64": "/g=="}]}).status == 403
 
 
-def test_a_key_is_free_outside_a_keyed_topic(node):
+@pytest.mark.parametrize("route", ["push", "timer"])
+def test_a_device_cannot_store_the_key_of_another_before_the_topic_is_declared(node, route):
+    assert write(route, caller_with(node, DEVICE), "ada").status == 403
+
+
+def test_a_key_is_free_in_a_numbered_topic(node):
+    with log_in(bootstrap_of(node), ADMIN) as connection:
+        assert not create(connection, b"number")
     assert write("push", caller_with(node, DEVICE), "ada").succeeded
 
 
