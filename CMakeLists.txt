@@ -15,6 +15,9 @@ list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 set(CMAKE_INSTALL_RPATH_USE_LINK_PATH ON CACHE BOOL "Installed programs find libraries where they were linked")
 
+# The folders of src/, from the lowest layer (docs/internals/architecture.md). Each is an include root.
+set(QUEEN_GROUPS common storage net engine lakehouse server programs)
+
 include(GNUInstallDirs)
 include(cmake/compiler_options.cmake)
 include(cmake/dependencies.cmake)

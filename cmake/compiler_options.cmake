@@ -5,7 +5,7 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -fno-omit-frame-pointer)
-# Checks the annotations of src/base/mutex.h.
+# Checks the annotations of src/common/base/mutex.h.
 add_compile_options($<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>)
 if(CMAKE_UNITY_BUILD)
   # GCC treats a source that a unity file includes as a header, and warns about its anonymous namespace.

@@ -28,7 +28,7 @@ def violations(source: pathlib.Path) -> list[str]:
     for path in sorted(source.rglob("*")):
         if path.suffix not in (".h", ".cc"):
             continue
-        module = path.relative_to(source).parts[0]
+        module = path.relative_to(source).parts[1]
         if module not in LAYER:
             found.append(f"{path}: {module} is not a known module; add it to LAYERS")
             continue
@@ -65,9 +65,9 @@ def unbuilt(root: pathlib.Path) -> list[str]:
 def self_test() -> int:
     with tempfile.TemporaryDirectory() as directory:
         source = pathlib.Path(directory)
-        (source / "qlog").mkdir()
-        (source / "qlog" / "record.cc").write_text('#include "broker/broker.h"\n#include "store/view.h"\n#include "disk/disk.h"\n')
-        (source / "qlog" / "CMakeLists.txt").write_text("queen_add_module(qlog detail/record.cc)")
+        (source / "storage/qlog").mkdir(parents=True)
+        (source / "storage/qlog" / "record.cc").write_text('#include "broker/broker.h"\n#include "store/view.h"\n#include "disk/disk.h"\n')
+        (source / "storage/qlog" / "CMakeLists.txt").write_text("queen_add_module(qlog detail/record.cc)")
         found = violations(source) + unbuilt(source)
         for line in found:
             print("expected violation:", line)

@@ -1,4 +1,4 @@
-# Builds the unit tests of every module; their sources are in src/<module>/tests.
+# Builds the unit tests of every module; their sources are in src/<group>/<module>/tests.
 add_custom_target(unit_tests)
 
 add_subdirectory(support)

@@ -33,7 +33,7 @@ def test_kafka_guide_examples(make_broker):
 
 def test_the_kafka_guide_lists_every_api_with_its_version():
     table = (GUIDES / "kafka.md").read_text().split("## What is supported")[1].split("\n## ")[0]
-    offered = re.findall(r'kApi\{"(\w+)", \d+, \d+, (\d+)', (ROOT / "src/kafka/protocol/messages.h").read_text())
+    offered = re.findall(r'kApi\{"(\w+)", \d+, \d+, (\d+)', (ROOT / "src/server/kafka/protocol/messages.h").read_text())
     assert sorted(re.findall(r"\b([A-Z]\w+) (\d+)", table)) == sorted(offered)
 
 

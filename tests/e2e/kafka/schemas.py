@@ -1,6 +1,6 @@
 """Writes requests and reads responses of any Kafka API that Queen offers, as dictionaries.
 
-The schemas are read from the header that src/kafka/protocol/generate.py makes of Kafka's definitions, so no jar is needed.
+The schemas are read from the header that src/server/kafka/protocol/generate.py makes of Kafka's definitions, so no jar is needed.
 """
 
 import dataclasses
@@ -44,7 +44,7 @@ class Encoded:
 
 def read_apis() -> dict[str, Api]:
     structures, apis = {}, {}
-    for name, body in re.findall(r"(?ms)^struct (\w+) \{\n(.*?)^\};", (ROOT / "src/kafka/protocol/messages.h").read_text()):
+    for name, body in re.findall(r"(?ms)^struct (\w+) \{\n(.*?)^\};", (ROOT / "src/server/kafka/protocol/messages.h").read_text()):
         fields = []
         for kind, field, default, condition in re.findall(r"(?m)^  (\S+) (\w+)\{(.*)\};(.*)", body):
             element, bounds = re.findall(r"\w+", kind)[-1], dict(re.findall(r"([<>])= (\d+)", condition))

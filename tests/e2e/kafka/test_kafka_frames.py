@@ -221,7 +221,7 @@ def test_produce_allocates_at_most_once_per_record(make_broker, work, partitioni
 
 @pytest.mark.full
 def test_the_codec_is_what_the_generator_makes_of_kafkas_definitions(work):
-    jar, directory = JARS / "kafka-clients-4.4.0.jar", ROOT / "src/kafka/protocol"
+    jar, directory = JARS / "kafka-clients-4.4.0.jar", ROOT / "src/server/kafka/protocol"
     require(jar.exists(), "Kafka's jars (scripts/setup full)")
     subprocess.run([sys.executable, directory / "generate.py", jar, work], check=True)
     for name in ("messages.h", "messages.cc"):

@@ -1,6 +1,6 @@
 """A pop that waits on one partition is woken by everything that can give it a message.
 
-src/broker/tests/pop_flow_test.cc checks that nothing else wakes it."""
+src/engine/broker/tests/pop_flow_test.cc checks that nothing else wakes it."""
 
 import concurrent.futures
 

@@ -58,7 +58,7 @@ def test_every_alert_has_its_runbook_entry():
 
 
 def test_the_documentation_lists_exactly_the_metrics_of_the_source():
-    sources = [path for module in ("app", "ops", "sink", "proxy", "kafka", "placement") for path in (ROOT / "src" / module).rglob("*.cc") if "tests" not in path.parts[-2:]]
+    sources = [path for module in ("app", "ops", "sink", "proxy", "kafka", "placement") for path in ROOT.glob(f"src/*/{module}/**/*.cc") if "tests" not in path.parts[-2:]]
     declared = {name for path in sources if "MetricsPage" in (text := path.read_text()) for name in re.findall(r'"(queen_\w+)",', text)}
     assert declared == documented_metrics()
     assert metric_names((ROOT / "docs/operations/runbook.md").read_text()) <= declared

@@ -1,4 +1,4 @@
-"""Requests that a web page could make through its visitor's browser. src/auth/tests has the full table of cases."""
+"""Requests that a web page could make through its visitor's browser. src/net/auth/tests has the full table of cases."""
 
 import json
 

@@ -1,0 +1,8 @@
+add_subdirectory(base)
+add_subdirectory(compression)
+add_subdirectory(config)
+add_subdirectory(disk)
+add_subdirectory(json)
+add_subdirectory(record_batch)
+add_subdirectory(wire)
+add_subdirectory(crypto)

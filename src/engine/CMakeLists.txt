@@ -1,0 +1,5 @@
+add_subdirectory(machine)
+add_subdirectory(replica)
+add_subdirectory(ephemeral)
+add_subdirectory(broker)
+add_subdirectory(placement)

@@ -1,0 +1,7 @@
+add_subdirectory(api)
+add_subdirectory(catalog)
+add_subdirectory(advice)
+add_subdirectory(dashboard)
+add_subdirectory(kafka)
+add_subdirectory(ops)
+add_subdirectory(proxy)

@@ -1,0 +1,2 @@
+add_subdirectory(qlog)
+add_subdirectory(store)
