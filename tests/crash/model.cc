@@ -147,11 +147,11 @@ void Model::entry(const machine::Entry& entry) {
       timers[{timer->queue, timer->key}] = {number, timer->row.deliver_at};
     } else if (const auto* done = std::get_if<machine::TimerDelete>(&effect)) {
       timers.erase({done->queue, done->key});
-    } else if (const auto* mark = std::get_if<machine::Watermark>(&effect)) {
-      const auto found = partitions.find(mark->pid.value);
+    } else if (const auto* start = std::get_if<machine::PartitionStartSet>(&effect)) {
+      const auto found = partitions.find(start->pid.value);
       if (found == partitions.end()) continue;
-      found->second.log_start = mark->log_start;
-      found->second.rows_start = mark->rows_start;
+      found->second.log_start = start->log_start;
+      found->second.rows_start = start->rows_start;
     } else if (const auto* deleted = std::get_if<machine::PartitionDelete>(&effect)) {
       partitions.erase(deleted->pid.value);
       std::erase_if(committed, [&](const auto& row) { return row.first.first == deleted->pid.value; });

@@ -18,7 +18,7 @@ Task<void> repeat(std::int64_t interval_us, std::function<void()> work, Job& job
 // Retention, the log cleaner and the sink write on an idle node too, which must not slow them down.
 bool is_background_write(const machine::Effect& effect) {
   const auto* put = std::get_if<machine::KvPut>(&effect);
-  return std::holds_alternative<machine::Watermark>(effect) ||
+  return std::holds_alternative<machine::PartitionStartSet>(effect) ||
          std::holds_alternative<machine::BaseSet>(effect) ||
          std::holds_alternative<machine::BlockAppend>(effect) ||
          (put != nullptr && put->ns == machine::kSinkNamespace);

@@ -19,8 +19,8 @@ void ReleaseTracker::before_apply(const machine::Entry& entry) {
     return true;
   };
   for (const machine::Effect& effect : entry.effects) {
-    if (const auto* mark = std::get_if<machine::Watermark>(&effect)) {
-      if (mark->txns_start > 0) add(mark->pid, static_cast<std::uint64_t>(mark->txns_start));
+    if (const auto* start = std::get_if<machine::PartitionStartSet>(&effect)) {
+      if (start->txns_start > 0) add(start->pid, static_cast<std::uint64_t>(start->txns_start));
     } else if (const auto* base = std::get_if<machine::BaseSet>(&effect)) {
       const store::BaseRow old = store::kBases.get(store_, base->pid).value_or(store::BaseRow());
       for (const Pid chain : {old.blocks.pid, old.pass.pid})

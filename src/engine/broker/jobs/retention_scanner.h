@@ -89,7 +89,7 @@ class RetentionScanner {
     bool evicted = false;
   };
   struct Walk {
-    std::int64_t start = 0, timestamp = 0;  // the new watermark, and the time of the last append below it
+    std::int64_t start = 0, timestamp = 0;  // the new start offset, and the time of the last append below it
     std::vector<Append> appends;            // that it has passed
     std::optional<std::int64_t> next_timestamp;
     bool more = false;  // more is due than fits in one step

@@ -260,15 +260,15 @@ void RequestMetrics::other(const machine::Outcome& outcome) {
 }
 
 // All messages of a step are attributed to the rule that removes the first.
-void RequestMetrics::count_removal(const machine::Watermark& watermark, std::int64_t now_us) {
+void RequestMetrics::count_removal(const machine::PartitionStartSet& start, std::int64_t now_us) {
   const auto view = store_.read();
-  const auto row = view->partition(watermark.pid);
+  const auto row = view->partition(start.pid);
   if (!row) return;
-  if (watermark.log_start <= row->log_start) return;
-  const auto cause = removal_cause(view, watermark.pid, *row, now_us);
+  if (start.log_start <= row->log_start) return;
+  const auto cause = removal_cause(view, start.pid, *row, now_us);
   if (!cause) return;
   const CounterHandle queue = counters_of_queue(metrics_, *view->queue(row->queue));
-  queue.add(*cause, static_cast<std::uint64_t>(watermark.log_start - row->log_start));
+  queue.add(*cause, static_cast<std::uint64_t>(start.log_start - row->log_start));
   queue.add(Op::retention_steps, 1);
 }
 
@@ -281,8 +281,8 @@ void RequestMetrics::entry(const machine::Entry& entry) {
       const auto row = view->partition(deleted->pid);
       if (!row) continue;
       counters_of_queue(metrics_, *view->queue(row->queue)).add(Op::partitions_deleted, 1);
-    } else if (const auto* watermark = std::get_if<machine::Watermark>(&effect)) {
-      count_removal(*watermark, entry.now_us);
+    } else if (const auto* start = std::get_if<machine::PartitionStartSet>(&effect)) {
+      count_removal(*start, entry.now_us);
     } else if (const auto* purge = std::get_if<machine::TenantPurge>(&effect)) {
       metrics_.erase_tenant(purge->tenant);
     }

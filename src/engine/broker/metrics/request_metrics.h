@@ -38,7 +38,7 @@ class RequestMetrics {
  private:
   void count_pop(const std::string& tenant, const CounterHandle& queue,
                  const RequestResult<PopResponse>& response);
-  void count_removal(const machine::Watermark& watermark, std::int64_t now_us);
+  void count_removal(const machine::PartitionStartSet& start, std::int64_t now_us);
 
   NodeMetrics& metrics_;
   const store::SharedStore& store_;

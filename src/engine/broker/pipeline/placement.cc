@@ -28,7 +28,7 @@ struct LogOf : PlacementContext {
     using namespace machine;
     if constexpr (AnyEffectOf<E, Append, BlockAppend, CursorSet, RedrivenInsert, RedrivenDelete>) {
       return of_pid(effect.pid, effect.queue_id);
-    } else if constexpr (AnyEffectOf<E, PartitionDelete, CursorDelete, Watermark>) {
+    } else if constexpr (AnyEffectOf<E, PartitionDelete, CursorDelete, PartitionStartSet>) {
       return existing_or_system(of_pid(effect.pid, effect.queue_id));
     } else if constexpr (AnyEffectOf<E, BaseSet>) {
       return existing_or_system(of_pid(effect.pid, 0));

@@ -16,8 +16,8 @@ namespace queen::broker {
 // Returns whether a log exists. A queue's log is removed once it is empty.
 using LogExists = std::function<bool(LogId)>;
 
-// Returns the entry's logs, sorted and distinct; the system log if there is no other. A deletion or watermark
-// goes to the system log if its queue's log has been removed.
+// Returns the entry's logs, sorted and distinct; the system log if there is no other. A deletion or new
+// partition start goes to the system log if its queue's log has been removed.
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
                                 const store::View& view, const LogExists& exists);
 

@@ -177,7 +177,7 @@ class CompactorTest : public ::testing::Test {
   std::optional<ManualJobs> jobs_;
 };
 
-TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
+TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowThePartitionStart) {
   const auto set_dead_letter = [this](const char* group, std::int64_t offset, bool exists) {
     const auto store_lock = store_->write_lock();
     const Bytes key = store::kDlqByPos.key({7}, group, offset);
@@ -293,11 +293,11 @@ class TrackedCompaction : public CompactorTest {
     entry.effects.push_back(std::move(effect));
     releases_.before_apply(entry);
   }
-  static machine::Watermark watermark(std::int64_t txns_start) {
-    machine::Watermark mark;
-    mark.pid = {7};
-    mark.txns_start = txns_start;
-    return mark;
+  static machine::PartitionStartSet start_at(std::int64_t txns_start) {
+    machine::PartitionStartSet start;
+    start.pid = {7};
+    start.txns_start = txns_start;
+    return start;
   }
 
   ReleaseTracker releases_{*store_, logs_->layout()};
@@ -307,7 +307,7 @@ class TrackedCompaction : public CompactorTest {
 
 TEST_F(TrackedCompaction, ScansOnlyTheFileOfAReleasedRecord) {
   EXPECT_EQ(pass().lookups, 0U);
-  announce(watermark(1));
+  announce(start_at(1));
   EXPECT_EQ(pass().lookups, 0U) << "it is not applied yet";
   put_partition({7}, 1);
   releases_.after_apply();
@@ -330,7 +330,7 @@ TEST_F(TrackedCompaction, ScansAllFilesOfTheLogAfterADeletion) {
 
 TEST_F(TrackedCompaction, ScansAllFilesAfterTooManyReleases) {
   for (std::size_t i = 0; i <= kDefaultBounds.tracked_releases; ++i) {
-    announce(watermark(i % 2 == 0 ? 1 : 2));
+    announce(start_at(i % 2 == 0 ? 1 : 2));
     releases_.after_apply();
   }
   EXPECT_EQ(pass().examined, files_);
@@ -349,7 +349,7 @@ TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
     const auto store_lock = store_->write_lock();
     store_->put(store::Keyspace::dlq_by_pos, key, store::kDlqByPos.encode({Uuid{}}));
   }
-  announce(watermark(1));
+  announce(start_at(1));
   put_partition({7}, 1);
   releases_.after_apply();
   EXPECT_EQ(pass().rewritten, 0U);
@@ -360,7 +360,7 @@ TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
   EXPECT_EQ(pass().rewritten, 1U);
 }
 
-TEST_F(CompactorTest, ReclaimsDataBelowWatermark) {
+TEST_F(CompactorTest, ReclaimsDataBelowThePartitionStart) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
   run(3);

@@ -34,13 +34,13 @@ class Placement : public ::testing::Test {
   bool log_exists_ = true;
 };
 
-machine::Watermark watermark_of(Pid pid) {
-  machine::Watermark mark;
-  mark.pid = pid;
-  return mark;
+machine::PartitionStartSet start_of(Pid pid) {
+  machine::PartitionStartSet start;
+  start.pid = pid;
+  return start;
 }
 std::vector<machine::Effect> deleting_effects() {
-  return {watermark_of(Pid{1}),
+  return {start_of(Pid{1}),
           machine::PartitionDelete{Pid{1}},
           machine::CursorDelete{Pid{1}, "g"},
           machine::QueueDelete{std::string(kTenant), "q"},
@@ -48,7 +48,7 @@ std::vector<machine::Effect> deleting_effects() {
           machine::DlqDelete{std::string(kTenant), "q", Uuid{}}};
 }
 
-TEST_F(Placement, DeletionsAndWatermarksGoToTheLogOfTheirQueue) {
+TEST_F(Placement, DeletionsAndPartitionStartsGoToTheLogOfTheirQueue) {
   for (const machine::Effect& effect : deleting_effects())
     EXPECT_EQ(touched(effect), std::vector{log_}) << effect.index();
 }
@@ -63,7 +63,7 @@ TEST_F(Placement, DeletionsDoNotRecreateRemovedLog) {
 }
 
 TEST_F(Placement, PartitionsThatAreGoneAndGarbageGoToTheSystemLog) {
-  EXPECT_EQ(touched(watermark_of(Pid{9})), std::vector{kSystemLog});
+  EXPECT_EQ(touched(start_of(Pid{9})), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::PartitionDelete{Pid{9}}), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::GarbageAdd{Uuid{}, 1, {Pid{1}}}), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::DeleteChunk{10, {Pid{1}}}), std::vector{kSystemLog});
@@ -73,7 +73,7 @@ TEST_F(Placement, AnEntryTouchesTheUnionOfItsEffectsElseTheSystemLog) {
   machine::Entry entry;
   EXPECT_EQ(touched_logs(entry, layout_, store_, [](LogId) { return true; }), std::vector{kSystemLog});
   entry.effects.emplace_back(machine::KvDelete{std::string(kTenant), "ns", "k"});
-  entry.effects.push_back(watermark_of(Pid{1}));
+  entry.effects.push_back(start_of(Pid{1}));
   entry.effects.emplace_back(machine::QueueUpsert{std::string(kTenant), "other", {}});
   std::vector<LogId> all{kSystemLog, log_, qlog::Layout::queue_id(kTenant, "other")};
   std::sort(all.begin(), all.end());

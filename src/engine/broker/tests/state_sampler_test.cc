@@ -63,7 +63,7 @@ TEST_F(IdleCountsTest, OutlastWritesOfKeys) {
 }
 
 TEST_F(IdleCountsTest, AreDroppedIfAnEntryWasAppliedDuringTheCount) {
-  begin_applying(machine::Watermark{});
+  begin_applying(machine::PartitionStartSet{});
   ASSERT_FALSE(idle_.find(name_));
   idle_.after_apply();
   idle_.keep(name_, counts_);

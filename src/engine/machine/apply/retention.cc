@@ -1,4 +1,4 @@
-// Applies the effects that remove messages: watermarks, and the bases of compacted topics.
+// Applies the effects that remove messages: new partition starts, and the bases of compacted topics.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 
 namespace queen::machine::detail {
 
-Status run(const EffectContext& context, const Watermark& effect) {
+Status run(const EffectContext& context, const PartitionStartSet& effect) {
   auto found = context.view.partition(effect.pid);
   if (!found) return {};
   store::Partition& partition = *found;

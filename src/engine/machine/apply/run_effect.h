@@ -71,7 +71,7 @@ Status run(const EffectContext& context, const RedrivenInsert& effect);
 Status run(const EffectContext& context, const RedrivenDelete& effect);
 Status run(const EffectContext& context, const GarbageAdd& effect);
 Status run(const EffectContext& context, const DeleteChunk& effect);
-Status run(const EffectContext& context, const Watermark& effect);
+Status run(const EffectContext& context, const PartitionStartSet& effect);
 Status run(const EffectContext& context, const TraceAppend& effect);
 Status run(const EffectContext& context, const TraceExpire& effect);
 Status run(const EffectContext& context, const TraceDelete& effect);

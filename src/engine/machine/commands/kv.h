@@ -40,7 +40,7 @@ struct KvCommand {
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   bool grows() const;
-  // Like grows(), for the memory watermark.
+  // Like grows(), for the memory limit.
   bool grows_memory() const;
   ChargedUpTo charged_up_to() const;
 };

@@ -1,5 +1,5 @@
 // Rechecks the retention scanner's proposals and emits those that are still valid. Queue settings, cursors
-// and watermarks may have changed since the scan.
+// and partition starts may have changed since the scan.
 #include "machine/commands/retention.h"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ class RetentionPlanner {
  public:
   RetentionPlanner(Cycle& cycle, const RetentionCommand& command) : cycle_(cycle), command_(command) {
     for (const Effect& effect : cycle.entry.effects) {
-      if (const auto* mark = std::get_if<Watermark>(&effect)) moved_.insert(mark->pid.value);
+      if (const auto* start = std::get_if<PartitionStartSet>(&effect)) moved_.insert(start->pid.value);
       if (const auto* gone = std::get_if<PartitionDelete>(&effect)) moved_.insert(gone->pid.value);
     }
   }

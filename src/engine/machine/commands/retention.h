@@ -1,4 +1,4 @@
-// Advancing watermarks: removing old messages, and evicting append rows from memory.
+// Advancing partition starts: removing old messages, and evicting append rows from memory.
 #pragma once
 
 #include "machine/commands/command.h"
@@ -12,7 +12,7 @@ struct SinkProgress {
 };
 BOOST_DESCRIBE_STRUCT(SinkProgress, (), (sink, end_us))
 
-// A proposal to advance one partition's watermarks. Its timestamps and sizes describe immutable appends; the
+// A proposal to advance the start of one partition. Its timestamps and sizes describe immutable appends; the
 // planner rechecks everything else.
 struct RetentionMove {
   Pid pid;
@@ -20,7 +20,7 @@ struct RetentionMove {
   std::int64_t log_start_from = 0;
   // Proposed; on append boundaries, except that `retentionMessages` may put log_start inside an append.
   std::int64_t log_start = 0, txns_start = 0, rows_start = 0;
-  // The timestamp of the last message below each watermark; 0 = not proposed.
+  // The timestamp of the last message below each proposed start; 0 = not proposed.
   std::int64_t log_timestamp = 0, txns_timestamp = 0, rows_timestamp = 0;
   std::uint64_t retained_bytes = 0;  // uncompressed, of the appends that end in [log_start_from, log_start)
   std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
@@ -37,15 +37,15 @@ struct RetentionCommand {
   using Outcome = struct RetentionOutcome;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kMovesMax = 1'024;
-  static constexpr std::uint64_t kWatermarkBytes = 64;  // in an entry
+  static constexpr std::uint64_t kMoveBytes = 64;  // what one move adds to an entry
   std::vector<RetentionMove> moves;
   std::int64_t txn_window_min_us = 0;
   std::int64_t cleanup_us = 0;         // idle time before an empty partition is deleted; 0 = never
   bool rows_window = true;             // evict append rows that have left the dedup window
-  std::uint32_t dead_letters_max = 0;  // per watermark; 0 = retention keeps dead letters
+  std::uint32_t dead_letters_max = 0;  // per move; 0 = retention keeps dead letters
 
   void check(CommandRules& rules) const;
-  std::uint64_t estimated_bytes() const { return kCommandBytes + moves.size() * kWatermarkBytes; }
+  std::uint64_t estimated_bytes() const { return kCommandBytes + moves.size() * kMoveBytes; }
   bool grows() const { return false; }
 };
 BOOST_DESCRIBE_STRUCT(RetentionCommand, (),

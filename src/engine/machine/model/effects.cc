@@ -27,7 +27,7 @@ BOOST_DESCRIBE_STRUCT(DlqDelete, (), (tenant, queue, dlq_id))
 BOOST_DESCRIBE_STRUCT(RedriveSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(RedrivenInsert, (), (pid, group, offset, row))
 BOOST_DESCRIBE_STRUCT(RedrivenDelete, (), (pid, group, first, last))
-BOOST_DESCRIBE_STRUCT(Watermark, (),
+BOOST_DESCRIBE_STRUCT(PartitionStartSet, (),
                       (pid, log_start, txns_start, rows_start, retained_bytes, oldest_live_at,
                        dead_letters_max))
 BOOST_DESCRIBE_STRUCT(KvPut, (), (tenant, ns, key, row))
@@ -162,7 +162,7 @@ std::uint16_t version_of(const Effect& effect) {
   }
   if (const auto* erasure = std::get_if<ErasureSet>(&effect))
     return erasure->row ? erasure->row->version() : 1;
-  return std::holds_alternative<Watermark>(effect) ? 2 : 1;
+  return std::holds_alternative<PartitionStartSet>(effect) ? 2 : 1;
 }
 
 Error corrupt_entry(std::string_view what) {

@@ -141,7 +141,7 @@ struct RedrivenDelete {
 };
 // Advances the first retained offset of a partition's payloads (log_start), transaction id hashes
 // (txns_start) and append rows (rows_start). Lower values and missing partitions are ignored.
-struct Watermark {
+struct PartitionStartSet {
   static constexpr EffectKind kKind{12, {0, 2}};
   Pid pid;
   std::int64_t log_start = 0;   // at most last_offset + 1
@@ -346,7 +346,7 @@ struct GroupRateSet {
 
 using Effect =
     std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
-                 Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
+                 Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, PartitionStartSet, KvPut, KvDelete,
                  GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert, TimerDelete, TimerBackoff,
                  StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,

@@ -13,8 +13,8 @@
 //   reads their ids there, and a copy of each message that becomes a dead letter.
 // - A lease of messages from the lake, or of redriven ones, has their hashes in `delivered`.
 //
-// No watermark waits for a lease. However often it is renewed, it keeps only the appends of one batch, and an
-// erasure of any of its messages ends it.
+// The partition start never waits for a lease. However often it is renewed, it keeps only the appends of one
+// batch, and an erasure of any of its messages ends it.
 //
 // The pin needs no entry of its own. A claim from the log starts at or above log_start, so every replica has
 // the records when it applies the claim. It drops the pin once its applied log time has reached the expiry,

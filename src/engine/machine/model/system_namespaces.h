@@ -52,8 +52,8 @@ struct KvAccess {
 
 // The limits that a write passes. The default passes none.
 struct KvExemption {
-  bool disk = false;    // the disk watermark, and admission control
-  bool memory = false;  // the memory watermark
+  bool disk = false;    // the disk limit, and admission control
+  bool memory = false;  // the memory limit
   ChargedUpTo quota = ChargedUpTo::limit;
 };
 

@@ -81,7 +81,7 @@ struct WellFormedCheck {
   bool operator()(const PartitionDelete& effect) const { return effect.pid.value != 0; }
   bool operator()(const CursorDelete& effect) const { return effect.pid.value != 0 && !effect.group.empty(); }
   bool operator()(const DlqDelete& effect) const { return non_empty(effect.tenant, effect.queue); }
-  bool operator()(const Watermark& effect) const {
+  bool operator()(const PartitionStartSet& effect) const {
     return effect.pid.value != 0 && effect.txns_start >= 0 && effect.txns_start <= effect.log_start &&
            effect.txns_start <= effect.rows_start;
   }

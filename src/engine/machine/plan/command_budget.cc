@@ -7,7 +7,7 @@
 namespace queen::machine::detail {
 namespace {
 
-// Less than this is left to the memory watermark, so that consumers go on under memory pressure.
+// Less than this is left to the memory limit, so that consumers go on under memory pressure.
 constexpr std::int64_t kSmallGrowthBytes = 256 << 10;
 
 template <class... Kinds>

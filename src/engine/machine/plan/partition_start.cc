@@ -68,30 +68,30 @@ std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known
 
 bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
   const store::Partition old = cycle.view.partition(pid).value();
-  Watermark mark{.pid = pid,
-                 .log_start = old.log_start,
-                 .oldest_live_at = old.oldest_live_at,
-                 .queue_id = cycle.view.queue(old.queue)->hash};
+  PartitionStartSet start{.pid = pid,
+                          .log_start = old.log_start,
+                          .oldest_live_at = old.oldest_live_at,
+                          .queue_id = cycle.view.queue(old.queue)->hash};
   if (const Removal& removal = advance.messages; removal.end > old.log_start) {
     INVARIANT(removal.end > old.last_offset || removal.oldest_live_at,
               "partition {} keeps offset {} without a timestamp", pid.value, removal.end);
-    mark.log_start = removal.end;
-    mark.retained_bytes = removal.bytes;
-    mark.oldest_live_at = removal.oldest_live_at;
-    mark.dead_letters_max = advance.dead_letters_max;
+    start.log_start = removal.end;
+    start.retained_bytes = removal.bytes;
+    start.oldest_live_at = removal.oldest_live_at;
+    start.dead_letters_max = advance.dead_letters_max;
     if (!advance.cleaned) {
       trim_base(cycle, pid, removal.end);
       plan_early_removal(cycle, pid, removal);
     }
   }
-  mark.txns_start = std::max(old.txns_start, std::min(advance.txns_start, mark.log_start));
-  mark.rows_start = std::max({old.rows_start, advance.rows_start, mark.txns_start});
-  if (mark.log_start == old.log_start && mark.txns_start == old.txns_start &&
-      mark.rows_start == old.rows_start)
+  start.txns_start = std::max(old.txns_start, std::min(advance.txns_start, start.log_start));
+  start.rows_start = std::max({old.rows_start, advance.rows_start, start.txns_start});
+  if (start.log_start == old.log_start && start.txns_start == old.txns_start &&
+      start.rows_start == old.rows_start)
     return false;
-  cycle.dedup.removed(pid, mark.rows_start - old.rows_start);
-  cycle.emit(mark);
-  if (mark.log_start > old.log_start) trim_time_index(cycle, pid, old.log_start);
+  cycle.dedup.removed(pid, start.rows_start - old.rows_start);
+  cycle.emit(start);
+  if (start.log_start > old.log_start) trim_time_index(cycle, pid, old.log_start);
   return true;
 }
 

@@ -1,6 +1,6 @@
 // Moves the start of a partition, for retention, purges, erasures, Kafka's DeleteRecords, the log cleaner and
-// the eviction of append rows. No other code emits a Watermark, so there is one rule for the retained bytes:
-// an append is charged in full until its last message is removed, and is then subtracted once.
+// the eviction of append rows. No other code emits a PartitionStartSet, so there is one rule for the retained
+// bytes: an append is charged in full until its last message is removed, and is then subtracted once.
 #pragma once
 
 #include "machine/plan/cycle.h"

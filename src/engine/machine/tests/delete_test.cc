@@ -201,10 +201,10 @@ TEST(Deletions, IgnoreMissingRows) {
   entry.now_us = node.now + kSecond;
   entry.pid_base = 4;
   entry.kv_version_base = 1;
-  Watermark mark;
-  mark.pid = Pid{99};
-  mark.log_start = 5;
-  entry.effects = {mark,
+  PartitionStartSet start;
+  start.pid = Pid{99};
+  start.log_start = 5;
+  entry.effects = {start,
                    PartitionDelete{Pid{99}},
                    CursorDelete{Pid{99}, "g"},
                    CursorDelete{Pid{1}, "nobody"},

@@ -327,15 +327,15 @@ const std::vector<Broken> kBroken = {
        for (Effect& effect : e.effects)
          if (auto* append = std::get_if<Append>(&effect)) append->bucket = 256;
      }},
-    {"watermark_of_hash_lists_above_the_log",
+    {"partition_start_of_hash_lists_above_the_log",
      [](Entry& e) {
        for (Effect& effect : e.effects)
-         if (auto* mark = std::get_if<Watermark>(&effect)) mark->txns_start = mark->log_start + 1;
+         if (auto* start = std::get_if<PartitionStartSet>(&effect)) start->txns_start = start->log_start + 1;
      }},
-    {"watermark_of_hash_lists_above_the_rows",
+    {"partition_start_of_hash_lists_above_the_rows",
      [](Entry& e) {
        for (Effect& effect : e.effects)
-         if (auto* mark = std::get_if<Watermark>(&effect)) mark->rows_start = mark->txns_start - 1;
+         if (auto* start = std::get_if<PartitionStartSet>(&effect)) start->rows_start = start->txns_start - 1;
      }},
     {"chunk_of_too_many_rows",
      [](Entry& e) {

@@ -1,4 +1,4 @@
-// Tests the retention rules and the application of watermarks.
+// Tests the retention rules and the moves of partition starts.
 #include <gtest/gtest.h>
 
 #include "machine/model/retention_policy.h"
@@ -125,7 +125,7 @@ TEST_F(Retention, OnlyTheNamedSinkReleasesHold) {
   EXPECT_EQ(run(move).moved, 1U);
 }
 
-TEST_F(Retention, WatermarksAdvanceIndependently) {
+TEST_F(Retention, TheStartsOfAPartitionAdvanceIndependently) {
   EXPECT_EQ(run(below(2)).moved, 1U);  // the appends are 240 s and 180 s old
   EXPECT_EQ(partition().log_start, 6);
   EXPECT_EQ(partition().txns_start, 0);  // the second is within the dedup window

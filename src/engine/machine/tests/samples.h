@@ -71,16 +71,16 @@ inline Entry sample_entry_of_version_1() {
 
 inline Entry sample_entry_of_version_2() {
   Entry entry = sample_entry_of_version_1();
-  Watermark mark;
-  mark.pid = Pid{41};
-  mark.log_start = 6;
-  mark.txns_start = 3;
-  mark.rows_start = 5;
-  mark.retained_bytes = 320;
-  mark.oldest_live_at = 1'699'999'999'000'000;
-  mark.dead_letters_max = 100;
+  PartitionStartSet start;
+  start.pid = Pid{41};
+  start.log_start = 6;
+  start.txns_start = 3;
+  start.rows_start = 5;
+  start.retained_bytes = 320;
+  start.oldest_live_at = 1'699'999'999'000'000;
+  start.dead_letters_max = 100;
   const auto first = static_cast<std::uint32_t>(entry.effects.size());
-  entry.effects.emplace_back(mark);
+  entry.effects.emplace_back(start);
   entry.effects.emplace_back(CursorDelete{Pid{41}, "g"});
   entry.effects.emplace_back(GroupDelete{kTenant, "meters", "g"});
   entry.effects.emplace_back(DlqDelete{kTenant, "meters", numbered_uuid(7)});

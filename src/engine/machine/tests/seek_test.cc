@@ -66,10 +66,10 @@ TEST(Seek, IsClampedToLogStart) {
   entry.now_us = node.now + kSecond;
   entry.pid_base = 2;
   entry.kv_version_base = 1;
-  Watermark mark;
-  mark.pid = Pid{1};
-  mark.log_start = 2;
-  entry.effects = {mark};
+  PartitionStartSet start;
+  start.pid = Pid{1};
+  start.log_start = 2;
+  entry.effects = {start};
   entry.commands = {{numbered_uuid(9'000), 0, 1}};
   node.apply(entry);
   node.one<SeekOutcome>(seek_to(0));
