@@ -278,8 +278,8 @@ Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   return settings.raft ? check_version(*opened.store) : upgrade_version(*opened.store);
 }
 
-Result<replica::NodeState> claim_for_raft(const replica::RaftDirectory& directory,
-                                          const OpenedStorage& opened, Random& random) {
+Result<replica::SavedState> claim_for_raft(const replica::RaftDirectory& directory,
+                                           const OpenedStorage& opened, Random& random) {
   const auto logs = directory.disk.list(directory.path + "/qlog");
   if (!logs && logs.error().code != Errc::not_found) return logs.error();
   const bool has_logs = logs && std::ranges::any_of(*logs, &disk::DirEntry::directory);

@@ -51,7 +51,7 @@ class Agent {
   struct Parts {
     Settings settings;
     const broker::TenantGroups& tenants;
-    const broker::Settings& node;  // for the data directory, the node's id and the watermarks
+    const broker::Settings& node;  // for the data directory, the node's id and its limits
     broker::Broker& directory;
     Host& host;
     disk::Disk& disk;

@@ -96,7 +96,7 @@ struct NodeReport {
   std::string zone{};
   bool standby = false, short_of_memory = false;
   std::uint32_t replicas_max = 0;
-  std::uint64_t disk_room_bytes = 0, memory_room_bytes = 0;  // below the high watermarks
+  std::uint64_t disk_room_bytes = 0, memory_room_bytes = 0;  // below the disk and memory limits
   std::vector<ReplicaReport> replicas{};
   bool lacks_key = false;  // an encryption key that the cluster uses
 

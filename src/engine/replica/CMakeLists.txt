@@ -20,7 +20,7 @@ queen_add_module(replica
   raft/peers/peer_links.cc
   raft/peers/peer_message.cc
   raft/peers/peer_tracker.cc
-  raft/raft_node.cc
+  raft/raft_replica.cc
   raft/raft_replicator.cc
   raft/recovery.cc
   raft/repair/log_repair.cc

@@ -74,7 +74,7 @@ class Replicator {
   virtual EntryIndex purged() const { return EntryIndex{UINT64_MAX}; }
   // Returns the latest wall time (µs) that an entry may be given now, judged by the clocks of a majority.
   virtual std::int64_t clock_limit_us() const { return INT64_MAX; }
-  // Returns true while this node leads and the voters below their disk watermark are no majority.
+  // Returns true while this node leads and the voters below their disk limit are no majority.
   virtual bool majority_lacks_space() const { return false; }
   // Returns null for one node.
   virtual Cluster* cluster() { return nullptr; }

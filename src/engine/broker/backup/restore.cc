@@ -46,7 +46,7 @@ class GroupRestore {
     if (!terms) return terms.error();
     const std::uint64_t term = terms->empty() ? 1 : terms->back().term + 1;
     const EntryIndex index = next_index();
-    const replica::NodeState state{peer.id, parts_.random.next() | 1, {term, peer.id, index}};
+    const replica::SavedState state{peer.id, parts_.random.next() | 1, {term, peer.id, index}};
     const replica::Member self{peer.id, true, *raft_address, peer.http_address, state.directory_id};
     const replica::Membership membership{index,
                                          parts_.random.next() | 1,

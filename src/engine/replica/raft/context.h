@@ -20,7 +20,7 @@ struct RaftContext {
   PeerLinks& links;
   Logger log;
   std::unique_ptr<Consensus> consensus = nullptr;  // replaced once, when the cluster is founded
-  // On the leader: the volume of a voter is above its watermark, so nothing is kept for a learner.
+  // On the leader: the volume of a voter is above its disk limit, so nothing is kept for a learner.
   bool voter_lacks_space = false;
   LearnerHold learner_hold{};  // follows this node's own volume
 

@@ -4,7 +4,7 @@
 #include <atomic>
 
 #include "base/mutex.h"
-#include "replica/raft/raft_node.h"
+#include "replica/raft/raft_replica.h"
 #include "replica/raft/repair/log_repair.h"
 
 namespace queen::replica {
@@ -27,40 +27,41 @@ class RaftReplicator final : public Replicator, private Cluster {
              host_.log.with_target("raft"), parts_.crash_points, parts_.settings.snapshot_bytes_per_s,
              parts_.settings.bounds})),
         repair_({parts_.settings, *snapshot_thread_, links_, parts_.random, host_.log.with_target("raft")},
-                repaired_node()),
-        node_({host_, parts_, *thread_, *loader_, links_, *snapshots_, [this] { examine_all_files(); }}) {}
+                repaired_replica()),
+        replica_({host_, parts_, *thread_, *loader_, links_, *snapshots_, [this] { examine_all_files(); }}) {}
   ~RaftReplicator() override { stop(); }
 
   void start() override {
-    thread_->post([this] { node_.tick(); });
+    thread_->post([this] { replica_.tick(); });
     if (parts_.settings.transport == nullptr) return;
     snapshot_thread_->post([this] { repair_damaged_files(); });
     parts_.settings.transport->start(
         {[this](NodeId from, peer::Channel, Bytes bytes) { return on_message(from, std::move(bytes)); },
          [this](NodeId to, peer::Channel channel) {
-           if (channel == peer::Channel::log) thread_->post([this, to] { node_.on_unreachable(to); });
+           if (channel == peer::Channel::log) thread_->post([this, to] { replica_.on_unreachable(to); });
          }});
   }
 
   Result<EntryIndex> propose(std::shared_ptr<LogEntry> entry, Epoch epoch) override {
-    const auto queued = node_.leadership().enqueue(std::move(entry), epoch);
+    const auto queued = replica_.leadership().enqueue(std::move(entry), epoch);
     if (!queued) return queued.error();
-    if (queued->first) thread_->defer([this] { node_.flush(); });
+    if (queued->first) thread_->defer([this] { replica_.flush(); });
     return queued->index;
   }
-  EntryIndex next_index() const override { return node_.leadership().next_index(); }
-  void applied(EntryIndex index) override { node_.log().set_applied(index); }
+  EntryIndex next_index() const override { return replica_.leadership().next_index(); }
+  void applied(EntryIndex index) override { replica_.log().set_applied(index); }
   void confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done) override {
-    if (post_call(done, [this, term](auto call) { node_.confirm_leadership(term, std::move(call)); })) return;
+    if (post_call(done, [this, term](auto call) { replica_.confirm_leadership(term, std::move(call)); }))
+      return;
     done(Error{Errc::unavailable, "this node has stopped"});
   }
 
   Role role() const override { return status().role; }
   std::uint64_t term() const override { return leader().term; }
   EntryIndex committed() const override { return status().committed; }
-  EntryIndex purged() const override { return node_.log().purged(); }
-  std::int64_t clock_limit_us() const override { return node_.clock_limit_us(); }
-  bool majority_lacks_space() const override { return node_.fitness().majority_lacks_space(); }
+  EntryIndex purged() const override { return replica_.log().purged(); }
+  std::int64_t clock_limit_us() const override { return replica_.clock_limit_us(); }
+  bool majority_lacks_space() const override { return replica_.fitness().majority_lacks_space(); }
   Cluster* cluster() override { return this; }
 
   void wait_for_draining_peers() override {
@@ -68,7 +69,7 @@ class RaftReplicator final : public Replicator, private Cluster {
     thread_->run_until([this] { return peers_drained_.load(); });
   }
   void abandon() override {
-    thread_->post([this] { node_.halt(); });
+    thread_->post([this] { replica_.halt(); });
   }
   void stop_waiting() override { host_.logs.stop_waiting(); }
   void stop() override {
@@ -77,44 +78,44 @@ class RaftReplicator final : public Replicator, private Cluster {
       if (std::exchange(stopped_, true)) return;
     }
     thread_->post([this] {
-      node_.halt();
+      replica_.halt();
       halted_ = true;
     });
     thread_->run_until([this] { return halted_.load(); });
     if (parts_.settings.transport != nullptr) parts_.settings.transport->stop();
-    node_.log().stop();
+    replica_.log().stop();
     snapshot_thread_->stop();
     loader_->stop();
     thread_->stop();
   }
 
  private:
-  ClusterStatus status() const override { return node_.status(); }
-  Leader leader() const override { return node_.leader(); }
+  ClusterStatus status() const override { return replica_.status(); }
+  Leader leader() const override { return replica_.leader(); }
   void change_members(MemberChange change, std::int64_t deadline_mono_us,
                       UniqueFunction<void(MemberChangeResult)> done) override {
     const auto add = [this, change = std::move(change), deadline_mono_us](auto call) {
-      node_.change_members(change, deadline_mono_us, std::move(call));
+      replica_.change_members(change, deadline_mono_us, std::move(call));
     };
     if (!post_call(done, add)) done({ErrorCode::retry, "this node has stopped"});
   }
   void resign(UniqueFunction<void()> done) override {
-    if (!post_call(done, [this](auto call) { node_.resign(std::move(call)); })) done();
+    if (!post_call(done, [this](auto call) { replica_.resign(std::move(call)); })) done();
   }
   bool send(NodeId to, BytesView message) override { return links_.send(to, BrokerData{message}); }
 
-  LogRepair::Node repaired_node() {
+  LogRepair::Replica repaired_replica() {
     return {[this](LogRepair::File file) {
-              return host_.logs.find_hole(file.log, file.id, node_.log().applied());
+              return host_.logs.find_hole(file.log, file.id, replica_.log().applied());
             },
             [this](const RecordRequest& request) {
               return host_.logs.read_record_range(request.log, request.first_seq, request.last_seq);
             },
-            [this] { return node_.log().applied(); },
+            [this] { return replica_.log().applied(); },
             parts_.applied_term_at,
             [this] { return status().membership; },
             {parts_.disk, parts_.directory, parts_.settings.bounds.tail_page_bytes},
-            [this] { return node_.tail_repair().on_asked(); }};
+            [this] { return replica_.tail_repair().on_asked(); }};
   }
   void repair_damaged_files() {
     for (const qlog::DamagedFile& file : host_.logs.damaged_files())
@@ -129,7 +130,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   }
 
   void watch_draining_peers(std::int64_t until_us) {
-    peers_drained_ = !node_.others_draining() || thread_->clock().mono_us() >= until_us;
+    peers_drained_ = !replica_.others_draining() || thread_->clock().mono_us() >= until_us;
     if (!peers_drained_) thread_->post_after(kTickUs, [this, until_us] { watch_draining_peers(until_us); });
   }
 
@@ -149,22 +150,24 @@ class RaftReplicator final : public Replicator, private Cluster {
     if (!message) return std::move(message).error();
     if (auto accepted = links_.accept(from, *message); !accepted) {
       if (accepted.error().code != Errc::conflict) return accepted;
-      thread_->post(
-          [this, from, as_member = message->to_directory != 0] { node_.on_other_cluster(from, as_member); });
+      thread_->post([this, from, as_member = message->to_directory != 0] {
+        replica_.on_other_cluster(from, as_member);
+      });
       // The sender refuses this response in turn, and so learns why it has no leader.
       if (message->cluster_id != 0 && std::holds_alternative<Probe>(message->body))
-        links_.send(from, NodeInfo{});
+        links_.send(from, ReplicaInfo{});
       return accepted;
     }
     if (const auto* data = std::get_if<BrokerData>(&message->body))
       return host_.events.on_message(from, data->bytes);
     if (const auto* data = std::get_if<SnapshotData>(&message->body)) {
-      thread_->post([this, from] { node_.on_snapshot_progress(from); });
+      thread_->post([this, from] { replica_.on_snapshot_progress(from); });
       return snapshots_->on_message(from, data->bytes);
     }
     if (repair_.receive(from, *message)) return {};
-    thread_->post(
-        [this, from, message = std::move(*message)]() mutable { node_.receive(from, std::move(message)); });
+    thread_->post([this, from, message = std::move(*message)]() mutable {
+      replica_.receive(from, std::move(message));
+    });
     return {};
   }
 
@@ -174,7 +177,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   PeerLinks links_;
   const std::unique_ptr<Snapshots> snapshots_;
   LogRepair repair_;
-  mutable RaftNode node_;
+  mutable RaftReplica replica_;
   Mutex mutex_;
   bool stopped_ GUARDED_BY(mutex_) = false;
   std::atomic<bool> halted_{false}, peers_drained_{false};

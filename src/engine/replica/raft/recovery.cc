@@ -108,7 +108,7 @@ Error forced_recovery_refused(std::string_view why) {
 }
 
 // A new cluster id keeps the former members out.
-Membership sole_voter_membership(const RaftSettings& settings, const NodeState& state,
+Membership sole_voter_membership(const RaftSettings& settings, const SavedState& state,
                                  const RecoveredLog& log) {
   const Membership& before = latest_membership(log);
   Member self{settings.self, true, "", "", state.directory_id};
@@ -180,7 +180,7 @@ Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueL
 
 }  // namespace
 
-Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_data, Random& random) {
+Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_data, Random& random) {
   const auto loaded = load_state(directory.disk, directory.path);
   if (!loaded) return loaded.error();
   const NodeId self = directory.settings.self;
@@ -197,7 +197,7 @@ Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_da
                     "QUEEN_RAFT_REPLICATOR=local, and convert it with a backup and a restore; if it was a "
                     "member that has lost the file, replace the node",
                     directory.path)};
-  const NodeState state{self, random.secret() | 1, {}};
+  const SavedState state{self, random.secret() | 1, {}};
   Status created = directory.disk.make_dirs(directory.path + "/raft");
   if (created) created = directory.disk.sync_dir(directory.path);
   if (created) created = save_state(directory.disk, directory.path, state);
@@ -205,17 +205,17 @@ Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_da
   return state;
 }
 
-Status record_doubt(const RaftDirectory& directory, NodeState& state, EntryIndex synced) {
+Status record_doubt(const RaftDirectory& directory, SavedState& state, EntryIndex synced) {
   const Doubt doubt{state.hard.term, std::max(state.hard.doubt.synced, synced)};
   if (doubt.term == 0 || doubt == state.hard.doubt) return {};
-  NodeState in_doubt = state;
+  SavedState in_doubt = state;
   in_doubt.hard.doubt = doubt;
   if (auto saved = save_state(directory.disk, directory.path, in_doubt); !saved) return saved;
   state = in_doubt;
   return {};
 }
 
-qlog::Options member_log_options(const RaftDirectory& directory, NodeState& state, const store::View& store,
+qlog::Options member_log_options(const RaftDirectory& directory, SavedState& state, const store::View& store,
                                  qlog::Options options) {
   const Membership membership = checkpoint_membership(store);
   const RaftSettings& settings = directory.settings;
@@ -244,7 +244,7 @@ std::uint64_t applied_term_at(const store::View& store, EntryIndex index) {
   return found;
 }
 
-Result<RecoveredRaft> recover_raft(RaftDirectory directory, NodeState state, const store::View& store,
+Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, const store::View& store,
                                    qlog::QueueLogs& logs, Clock& clock) {
   auto log = read_log(directory, store, logs);
   if (!log) return std::move(log).error();

@@ -64,23 +64,23 @@ Result<std::optional<std::array<std::uint64_t, N>>> load_numbers(disk::Disk& dis
 
 }  // namespace
 
-Result<std::optional<NodeState>> load_state(disk::Disk& disk, const std::string& directory) {
+Result<std::optional<SavedState>> load_state(disk::Disk& disk, const std::string& directory) {
   const std::string path = directory + "/raft/state.json";
   if (const auto loaded = load_numbers(disk, path, kStateFormat);
       loaded || loaded.error().code != Errc::corrupt) {
     if (!loaded) return loaded.error();
     if (!*loaded) return std::nullopt;
     const auto& [node, directory_id, term, vote, membership_commit] = **loaded;
-    return NodeState{{node}, directory_id, {term, {vote}, {membership_commit}}};
+    return SavedState{{node}, directory_id, {term, {vote}, {membership_commit}}};
   }
   const auto loaded = load_numbers(disk, path, kDoubtFormat);
   if (!loaded) return loaded.error();
   if (!*loaded) return std::nullopt;
   const auto& [node, directory_id, term, vote, membership_commit, doubt_term, synced] = **loaded;
-  return NodeState{{node}, directory_id, {term, {vote}, {membership_commit}, {doubt_term, {synced}}}};
+  return SavedState{{node}, directory_id, {term, {vote}, {membership_commit}, {doubt_term, {synced}}}};
 }
 
-Status save_state(disk::Disk& disk, const std::string& directory, const NodeState& state) {
+Status save_state(disk::Disk& disk, const std::string& directory, const SavedState& state) {
   const auto& [term, vote, membership_commit, doubt] = state.hard;
   return disk::replace_file(
       disk, directory + "/raft/state.json",
@@ -106,7 +106,7 @@ std::string force_recovered_path(const std::string& directory) {
   return directory + "/raft/force_recovered.json";
 }
 
-Status save_force_recovered(disk::Disk& disk, const std::string& directory, const NodeState& state,
+Status save_force_recovered(disk::Disk& disk, const std::string& directory, const SavedState& state,
                             const Membership& before) {
   std::string text;
   JsonWriter out(text);

@@ -88,7 +88,7 @@ void History::record_leader(NodeId leader, std::uint64_t term, const TestLog& lo
   }
 }
 
-void TestNode::start() {
+void TestReplica::start() {
   if (up()) return;
   process_ = std::make_unique<Process>();
   process_->log = disk.log;
@@ -100,7 +100,7 @@ void TestNode::start() {
   flush();
 }
 
-bool TestNode::finish_write() {
+bool TestReplica::finish_write() {
   if (process_->writes.empty()) return false;
   disk.log.write(process_->writes.front().entries);
   raft().persisted(process_->writes.front().number);
@@ -108,7 +108,7 @@ bool TestNode::finish_write() {
   return true;
 }
 
-void TestNode::flush() {
+void TestReplica::flush() {
   raft().flush();
   const Consensus::Status now = status();
   Process& process = *process_;
@@ -125,7 +125,7 @@ void TestNode::flush() {
   EXPECT_TRUE(raft().membership() == process.applied.membership);
 }
 
-void TestNode::checkpoint(std::uint64_t keep) {
+void TestReplica::checkpoint(std::uint64_t keep) {
   disk.checkpoint = process_->applied;
   if (applied() <= keep) return;
   raft().purge({applied() - keep});
@@ -133,7 +133,7 @@ void TestNode::checkpoint(std::uint64_t keep) {
   disk.log.purge(applied() - keep);
 }
 
-void TestNode::load(const Snapshot& snapshot, std::uint64_t leader_term) {
+void TestReplica::load(const Snapshot& snapshot, std::uint64_t leader_term) {
   flush();
   if (leader_term < status().term || snapshot.index <= status().commit.value) return;
   if (process_->log.term_at(snapshot.index) == snapshot.term) return;
@@ -143,25 +143,25 @@ void TestNode::load(const Snapshot& snapshot, std::uint64_t leader_term) {
   start();
 }
 
-bool TestNode::propose(std::uint64_t count) {
+bool TestReplica::propose(std::uint64_t count) {
   std::vector<EntryPtr> entries;
   for (std::uint64_t i = 1; i <= count; ++i)
     entries.push_back(make_entry(status().last.value + i, status().term));
   return raft().propose(std::move(entries));
 }
 
-bool TestNode::propose_role(std::uint64_t member, MemberRole role) {
+bool TestReplica::propose_role(std::uint64_t member, MemberRole role) {
   return raft().propose(
       {make_entry(status().last.value + 1, status().term, with_role(raft().membership(), member, role))});
 }
 
-void TestNode::read() {
+void TestReplica::read() {
   const std::uint64_t round = ++process_->read_round;
   process_->read_is_current[round] = status().commit.value >= cluster_.history.commit();
   raft().read_round(round);
 }
 
-bool TestNode::save(const HardState& state) {
+bool TestReplica::save(const HardState& state) {
   EXPECT_GE(state.term, disk.state.term);
   if (state.term == disk.state.term && disk.state.vote != NodeId{}) {
     EXPECT_EQ(state.vote.value, disk.state.vote.value) << "second vote in term " << state.term;
@@ -170,18 +170,18 @@ bool TestNode::save(const HardState& state) {
   return true;
 }
 
-void TestNode::write(std::uint64_t number, std::vector<EntryPtr> entries) {
+void TestReplica::write(std::uint64_t number, std::vector<EntryPtr> entries) {
   EXPECT_GT(entries.front()->index.value, process_->commit) << "a committed entry is replaced";
   EXPECT_GE(disk.state.term, entries.back()->term) << "an entry is written before its term is saved";
   process_->log.write(entries);
   process_->writes.push_back({number, std::move(entries)});
 }
 
-void TestNode::send(const RaftMessage& message) {
+void TestReplica::send(const RaftMessage& message) {
   cluster_.send(message);
 }
 
-void TestNode::replicate(const RaftMessage& append, std::uint64_t count) {
+void TestReplica::replicate(const RaftMessage& append, std::uint64_t count) {
   ASSERT_EQ(process_->log.term_at(append.index), append.log_term);
   RaftMessage part = append;
   const std::uint64_t end = append.index + count;
@@ -196,13 +196,13 @@ void TestNode::replicate(const RaftMessage& append, std::uint64_t count) {
   } while (part.index < end);
 }
 
-EntryIndex TestNode::snapshot_for(NodeId to) {
+EntryIndex TestReplica::snapshot_for(NodeId to) {
   if (process_->applied.membership.find(to) == nullptr) return {};
   process_->snapshots[to] = process_->applied;
   return {applied()};
 }
 
-void TestNode::offer_snapshot(NodeId to) {
+void TestReplica::offer_snapshot(NodeId to) {
   RaftMessage envelope;
   envelope.from = id;
   envelope.to = to;
@@ -210,7 +210,7 @@ void TestNode::offer_snapshot(NodeId to) {
   cluster_.send(envelope, process_->snapshots.at(to));
 }
 
-void TestNode::on_read_confirmed(std::uint64_t round) {
+void TestReplica::on_read_confirmed(std::uint64_t round) {
   auto& reads = process_->read_is_current;
   EXPECT_TRUE(reads.at(round)) << "node " << id.value << " confirmed a stale read";
   reads.erase(reads.begin(), reads.upper_bound(round));
@@ -219,15 +219,15 @@ void TestNode::on_read_confirmed(std::uint64_t round) {
 
 TestCluster::TestCluster(std::uint64_t voters, std::uint64_t spares, std::uint64_t seed) : random_(seed) {
   for (std::uint64_t id = 1; id <= voters + spares; ++id) {
-    TestNode& node = nodes_.emplace_back(*this, NodeId{id});
+    TestReplica& node = nodes_.emplace_back(*this, NodeId{id});
     if (id <= voters) node.disk = TestDisk::from({1, 1, founders(voters)}, {});
   }
-  for (TestNode& node : nodes_) node.start();
+  for (TestReplica& node : nodes_) node.start();
 }
 
-TestNode* TestCluster::leader() {
-  TestNode* found = nullptr;
-  for (TestNode& node : nodes_)
+TestReplica* TestCluster::leader() {
+  TestReplica* found = nullptr;
+  for (TestReplica& node : nodes_)
     if (node.leads() && (found == nullptr || node.status().term > found->status().term)) found = &node;
   return found;
 }
@@ -237,7 +237,7 @@ void TestCluster::run(std::uint64_t ticks) {
     ++now_;
     while (!in_flight_.empty() && in_flight_.begin()->first <= now_)
       deliver(in_flight_.extract(in_flight_.begin()).mapped());
-    for (TestNode& node : nodes_) {
+    for (TestReplica& node : nodes_) {
       if (!node.up()) continue;
       while (!node.disk_stalled && !chance(faults.slow_disk_percent) && node.finish_write())
         after_event(node);
@@ -262,7 +262,7 @@ void TestCluster::separate(const std::vector<std::uint64_t>& some, const std::ve
 }
 
 void TestCluster::isolate(std::uint64_t id) {
-  for (const TestNode& node : nodes_) separate({id}, {node.id.value});
+  for (const TestReplica& node : nodes_) separate({id}, {node.id.value});
 }
 
 void TestCluster::send(const RaftMessage& message, const std::optional<Snapshot>& snapshot) {
@@ -278,7 +278,7 @@ void TestCluster::send(const RaftMessage& message, const std::optional<Snapshot>
 }
 
 void TestCluster::deliver(const Packet& packet) {
-  TestNode& node = (*this)[packet.message.to.value];
+  TestReplica& node = (*this)[packet.message.to.value];
   if (!node.up()) return;
   if (packet.snapshot) {
     node.load(*packet.snapshot, packet.message.term);
@@ -290,7 +290,7 @@ void TestCluster::deliver(const Packet& packet) {
   after_event(node);
 }
 
-void TestCluster::after_event(TestNode& node) {
+void TestCluster::after_event(TestReplica& node) {
   if (!chance(faults.batch_percent)) node.flush();
 }
 

@@ -73,9 +73,9 @@ class History {
 
 class TestCluster;
 
-class TestNode final : private ConsensusHost {
+class TestReplica final : private ConsensusHost {
  public:
-  TestNode(TestCluster& cluster, NodeId node_id) : id(node_id), cluster_(cluster) {}
+  TestReplica(TestCluster& cluster, NodeId node_id) : id(node_id), cluster_(cluster) {}
 
   bool up() const { return process_ != nullptr; }
   bool leads() const { return up() && status().leads; }
@@ -146,10 +146,10 @@ class TestCluster {
   // Starts the founders 1 to `voters`, and `spares` more nodes without data.
   explicit TestCluster(std::uint64_t voters, std::uint64_t spares = 0, std::uint64_t seed = 1);
 
-  std::deque<TestNode>& nodes() { return nodes_; }
-  TestNode& operator[](std::uint64_t id) { return nodes_.at(id - 1); }
+  std::deque<TestReplica>& nodes() { return nodes_; }
+  TestReplica& operator[](std::uint64_t id) { return nodes_.at(id - 1); }
   // Returns the leader with the highest term, or null.
-  TestNode* leader();
+  TestReplica* leader();
 
   void run(std::uint64_t ticks);
   // Returns false if `done` is still false after 50 election timeouts.
@@ -183,10 +183,10 @@ class TestCluster {
     std::optional<Snapshot> snapshot;
   };
   void deliver(const Packet& packet);
-  void after_event(TestNode& node);
+  void after_event(TestReplica& node);
 
   SeededRandom random_;
-  std::deque<TestNode> nodes_;
+  std::deque<TestReplica> nodes_;
   std::multimap<std::uint64_t, Packet> in_flight_;  // by the tick of arrival
   std::set<std::pair<NodeId, NodeId>> cut_;
   std::uint64_t now_ = 0, digest_ = 0;

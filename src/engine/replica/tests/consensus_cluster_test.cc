@@ -44,7 +44,7 @@ class ConsensusCluster : public ::testing::Test {
 
   // Restarts a node as recovery does after it has removed the last `entries` entries.
   void restart_in_doubt(std::uint64_t id, std::size_t entries, EntryIndex synced = {}) {
-    TestNode& node = cluster_[id];
+    TestReplica& node = cluster_[id];
     node.crash();
     node.disk.log.entries.resize(node.disk.log.entries.size() - entries);
     node.disk.state.doubt = {node.disk.state.term, synced};
@@ -91,7 +91,7 @@ TEST_F(ConsensusCluster, NodeRestartsAtMostOneMembershipChangeBehindItsLog) {
 TEST_F(ConsensusCluster, ShrunkenClusterRestartsWithoutItsRemovedVoters) {
   change(3, MemberRole::none);
   change(2, MemberRole::none);
-  for (TestNode& node : cluster_.nodes()) node.crash();
+  for (TestReplica& node : cluster_.nodes()) node.crash();
   cluster_[1].start();
   EXPECT_TRUE(commits());
 }

@@ -13,7 +13,7 @@ using namespace consensus_testing;
 
 constexpr std::uint64_t kSeeds = 20, kFaultTicks = 3000, kSpares = 2;
 
-TestNode& any_node(TestCluster& cluster) {
+TestReplica& any_node(TestCluster& cluster) {
   return cluster[cluster.random(1, cluster.nodes().size())];
 }
 
@@ -24,19 +24,19 @@ void partition(TestCluster& cluster) {
     cluster.isolate((cluster.leader() != nullptr ? *cluster.leader() : any_node(cluster)).id.value);
     return;
   }
-  for (const TestNode& from : cluster.nodes())
-    for (const TestNode& to : cluster.nodes())
+  for (const TestReplica& from : cluster.nodes())
+    for (const TestReplica& to : cluster.nodes())
       if (cluster.chance(30)) cluster.cut(from.id.value, to.id.value);
 }
 
 // A write may reach the disk just before the crash, without the node acting on it.
-void crash(TestCluster& cluster, TestNode& node) {
+void crash(TestCluster& cluster, TestReplica& node) {
   while (node.up() && cluster.chance(50) && node.finish_write()) {
   }
   node.crash();
 }
 
-void change_membership(TestCluster& cluster, TestNode& leader) {
+void change_membership(TestCluster& cluster, TestReplica& leader) {
   const NodeId id = any_node(cluster).id;
   const Membership& membership = leader.raft().membership();
   MemberRole role = MemberRole::learner;
@@ -50,7 +50,7 @@ void change_membership(TestCluster& cluster, TestNode& leader) {
   leader.propose_role(id.value, role);
 }
 
-void act_as_leader(TestCluster& cluster, TestNode& node) {
+void act_as_leader(TestCluster& cluster, TestReplica& node) {
   if (node.status().last.value < node.status().commit.value + 60 && cluster.chance(30))
     node.propose(cluster.chance(10) ? cluster.random(10, 30) : cluster.random(1, 3));
   if (cluster.chance(15)) node.read();
@@ -64,7 +64,7 @@ void disturb(TestCluster& cluster) {
   if (cluster.chance(2)) partition(cluster);
   if (cluster.chance(2)) crash(cluster, any_node(cluster));
   const bool power_failure = cluster.random(1, 1000) == 1;
-  for (TestNode& node : cluster.nodes()) {
+  for (TestReplica& node : cluster.nodes()) {
     if (power_failure) crash(cluster, node);
     if (cluster.chance(5)) node.start();
     if (!node.up()) continue;
@@ -78,7 +78,7 @@ void disturb(TestCluster& cluster) {
 void expect_recovery(TestCluster& cluster) {
   cluster.faults = {};
   cluster.heal();
-  for (TestNode& node : cluster.nodes()) {
+  for (TestReplica& node : cluster.nodes()) {
     node.disk_stalled = false;
     node.start();
     node.raft().set_abstains(false);
@@ -93,7 +93,7 @@ void expect_recovery(TestCluster& cluster) {
       return cluster[member.id.value].applied() == cluster.history.commit();
     });
   })) << "a member did not catch up";
-  for (const TestNode& node : cluster.nodes()) EXPECT_EQ(node.lost_entries_reports, 0U);
+  for (const TestReplica& node : cluster.nodes()) EXPECT_EQ(node.lost_entries_reports, 0U);
 }
 
 struct Outcome {
@@ -115,7 +115,7 @@ Outcome run_with_faults(std::uint64_t voters, std::uint64_t seed) {
   expect_recovery(cluster);
   EXPECT_GT(cluster.history.membership().index.value, 1U) << "the membership never changed";
   Outcome outcome{.digest = cluster.digest(), .elections = cluster.history.elections()};
-  for (const TestNode& node : cluster.nodes()) {
+  for (const TestReplica& node : cluster.nodes()) {
     outcome.reads += node.reads_confirmed;
     outcome.snapshots += node.snapshots_loaded;
   }

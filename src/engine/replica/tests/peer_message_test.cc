@@ -47,7 +47,7 @@ std::vector<PeerMessage::Body> samples() {
   return {
       append_of({push_entry(), make_membership_entry(kMembership, 3, 1001)}),
       Probe{0xF0, 0x1D},
-      NodeInfo{0xD1, kMembership, 0x1D},
+      ReplicaInfo{0xD1, kMembership, 0x1D},
       LeaderView{
           3, EntryIndex{9}, EntryIndex{8}, EntryIndex{2}, 50, {{NodeId{2}, EntryIndex{7}, 40, true, false}}},
       SnapshotOffer{0x5A, EntryIndex{9}, 3, 4096},

@@ -22,7 +22,7 @@ class PeerTrackerTest : public RaftContextFixture {
     return !peers_.is_from_predecessor(kLearner, message);
   }
 
-  bool has_other_directory_after(const NodeInfo& info) {
+  bool has_other_directory_after(const ReplicaInfo& info) {
     PeerMessage message;
     message.body = info;
     peers_.heard(kLearner, message);

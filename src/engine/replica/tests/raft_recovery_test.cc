@@ -26,7 +26,7 @@ Result<RecoveredRaft> recover_with_data_version(std::uint32_t version) {
   };
   const auto open = [&] { return qlog::QueueLogs::open(disk, runner, options, {}, no_appends, log).value(); };
 
-  const NodeState state{NodeId{1}, 7, {1, NodeId{1}, EntryIndex{1}}};
+  const SavedState state{NodeId{1}, 7, {1, NodeId{1}, EntryIndex{1}}};
   const Member self{state.node, true, "", "", state.directory_id};
   const EntryPtr entry = make_membership_entry({EntryIndex{1}, 1, version, {self}}, 1, 1000);
   const qlog::EntryToWrite record = entry->to_write();
@@ -59,7 +59,7 @@ TEST(RaftRecovery, RequiresACopyOfACutOnlyAtADataVersionThatRepairsFromIt) {
   disk::RamDisk disk;
   const RaftSettings settings;
   const RaftDirectory directory{disk, "/data", settings, Logger(null_log(), "test")};
-  NodeState state{NodeId{1}, 7, {}};
+  SavedState state{NodeId{1}, 7, {}};
   for (const std::uint32_t version : {12U, 14U}) {
     store::Store store;
     store.put(store::Keyspace::meta, store::kMetaMembership,

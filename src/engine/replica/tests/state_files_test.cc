@@ -14,7 +14,7 @@ class StateFilesTest : public ::testing::Test {
     ASSERT_TRUE(disk_.make_dirs("/data/raft"));
     for (const char* directory : {"/", "/data"}) ASSERT_TRUE(disk_.sync_dir(directory));
   }
-  const NodeState state_{NodeId{2}, UINT64_MAX, {14, NodeId{3}, EntryIndex{90}}};
+  const SavedState state_{NodeId{2}, UINT64_MAX, {14, NodeId{3}, EntryIndex{90}}};
   disk::RamDisk disk_;
 };
 
@@ -24,7 +24,7 @@ TEST_F(StateFilesTest, SavedValuesSurviveAPowerLoss) {
   ASSERT_TRUE(save_state(disk_, "/data", state_));
   ASSERT_TRUE(save_purged(disk_, "/data", EntryIndex{77}));
   disk_.crash();
-  const NodeState loaded = load_state(disk_, "/data").value().value();
+  const SavedState loaded = load_state(disk_, "/data").value().value();
   EXPECT_EQ(loaded.node, state_.node);
   EXPECT_EQ(loaded.directory_id, state_.directory_id);
   EXPECT_EQ(loaded.hard, state_.hard);
@@ -32,7 +32,7 @@ TEST_F(StateFilesTest, SavedValuesSurviveAPowerLoss) {
 }
 
 TEST_F(StateFilesTest, HasVersion2OnlyWhileTheNodeIsInDoubt) {
-  NodeState state = state_;
+  SavedState state = state_;
   for (const Doubt doubt : {Doubt{14, EntryIndex{95}}, Doubt{}}) {
     state.hard.doubt = doubt;
     ASSERT_TRUE(save_state(disk_, "/data", state));

@@ -137,8 +137,8 @@ RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, Con
                              .members = members.data(),
                              .member_count = members.size()};
   const BridgeStorage callbacks = storage();
-  node_.reset(queen_raft_new(&initial, &callbacks));
-  INVARIANT(node_ != nullptr, "invalid Raft settings: node {}, {} election ticks, {} heartbeat ticks",
+  bridge_.reset(queen_raft_new(&initial, &callbacks));
+  INVARIANT(bridge_ != nullptr, "invalid Raft settings: node {}, {} election ticks, {} heartbeat ticks",
             config.self.value, config.election_ticks, config.heartbeat_ticks);
   refresh();
 }
@@ -157,7 +157,7 @@ BridgeStorage RaftCore::storage() {
 }
 
 void RaftCore::refresh() {
-  status_ = queen_raft_status(node_.get());
+  status_ = queen_raft_status(bridge_.get());
   // The only entry that the library appends by itself.
   if (leads() && status_.last == log_.last().value + 1) {
     log_.append(status_.term, nullptr);
@@ -188,13 +188,13 @@ void RaftCore::step(const RaftMessage& message) {
   for (const EntryPtr& entry : message.entries)
     entries.push_back({entry->index.value, entry->term, entry->membership.has_value()});
   const BridgeMessage header = to_bridge(message);
-  queen_raft_step(node_.get(), &header, entries.data());
+  queen_raft_step(bridge_.get(), &header, entries.data());
 
   // The library takes either none of the entries, or all from the first one that the log does not have.
   const auto first_new = std::ranges::find_if(
       message.entries, [&](const EntryPtr& entry) { return log_.term_at(entry->index) != entry->term; });
   if (first_new != message.entries.end() &&
-      queen_raft_term(node_.get(), (*first_new)->index.value) == (*first_new)->term) {
+      queen_raft_term(bridge_.get(), (*first_new)->index.value) == (*first_new)->term) {
     truncate((*first_new)->index);
     std::for_each(first_new, message.entries.end(), [&](const EntryPtr& entry) { append(entry); });
   }
@@ -202,8 +202,8 @@ void RaftCore::step(const RaftMessage& message) {
 }
 
 bool RaftCore::propose(const std::vector<EntryPtr>& entries) {
-  const bool accepted = entries.front()->membership ? queen_raft_propose_membership(node_.get())
-                                                    : queen_raft_propose(node_.get(), entries.size());
+  const bool accepted = entries.front()->membership ? queen_raft_propose_membership(bridge_.get())
+                                                    : queen_raft_propose(bridge_.get(), entries.size());
   if (!accepted) return false;
   for (const EntryPtr& entry : entries) append(entry);
   refresh();
@@ -212,7 +212,7 @@ bool RaftCore::propose(const std::vector<EntryPtr>& entries) {
 
 std::optional<RaftCore::Ready> RaftCore::take_ready() {
   Ready ready{};
-  if (!queen_raft_take_ready(node_.get(), &ready)) return std::nullopt;
+  if (!queen_raft_take_ready(bridge_.get(), &ready)) return std::nullopt;
   INVARIANT(ready.entry_count == unwritten_.size(), "raft-rs has {} unwritten entries, the log index {}",
             ready.entry_count, unwritten_.size());
   last_ready_ = ready.number;
@@ -237,7 +237,7 @@ void RaftCore::apply(EntryIndex index) {
     log_.apply(index);
     for (const NodeId id : changed_members(before, log_.membership())) {
       const BridgeMember member = to_bridge(id, log_.membership());
-      const bool changed = queen_raft_set_member(node_.get(), &member);
+      const bool changed = queen_raft_set_member(bridge_.get(), &member);
       INVARIANT(changed, "raft-rs refused to change member {} at entry {}", id.value, index.value);
     }
     for (const Member& old : before.members)

@@ -72,7 +72,7 @@ class RaftCore {
   const LogIndex& log() const { return log_; }
   // Returns whether the next Ready has entries.
   bool has_unwritten() const { return !unwritten_.empty(); }
-  EntryIndex matched(NodeId member) const { return {queen_raft_matched(node_.get(), member.value)}; }
+  EntryIndex matched(NodeId member) const { return {queen_raft_matched(bridge_.get(), member.value)}; }
 
   void tick(MayCampaign may_campaign);
   void step(const RaftMessage& message);
@@ -98,7 +98,7 @@ class RaftCore {
  private:
   template <class... Arguments>
   void call(void (*function)(BridgeNode*, Arguments...), Arguments... arguments) {
-    function(node_.get(), arguments...);
+    function(bridge_.get(), arguments...);
     refresh();
   }
   // Follows every call that may change the node.
@@ -114,7 +114,7 @@ class RaftCore {
   std::vector<EntryPtr> unwritten_;
   EntryIndex written_;  // the last entry that the host has
   std::uint64_t last_ready_ = 0;
-  std::unique_ptr<BridgeNode, void (*)(BridgeNode*)> node_{nullptr, queen_raft_free};
+  std::unique_ptr<BridgeNode, void (*)(BridgeNode*)> bridge_{nullptr, queen_raft_free};
   BridgeStatus status_{};
 };
 

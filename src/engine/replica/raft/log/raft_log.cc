@@ -252,7 +252,7 @@ void RaftLog::send_appends(const Consensus::Status& status) {
 
 void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   const bool needed_here = first > delivered_;
-  // Compaction may have removed entries that were purged during the load.
+  // Reclamation may have removed entries that were purged during the load.
   if (status || status.error().code == Errc::busy ||
       (!needed_here && first <= context_.consensus->status().purged))
     return events_.on_loaded();
@@ -263,7 +263,7 @@ void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   unreadable_until_us_ = context_.now_us() + kUnreadableElections * context_.settings.election_us;
 }
 
-// Compaction may remove entries only once the purge point is durable, or a restart would offer them again.
+// Reclamation may remove entries only once the purge point is durable, or a restart would offer them again.
 void RaftLog::purge(EntryIndex limit) {
   if (context_.now_us() < next_purge_us_) return;
   const auto status = context_.consensus->status();
@@ -273,7 +273,7 @@ void RaftLog::purge(EntryIndex limit) {
   next_purge_us_ = INT64_MAX;
   context_.consensus->purge(index);
   parts_.loader.post([this, index] {
-    // A failure only delays compaction until the next attempt.
+    // A failure only delays reclamation until the next attempt.
     if (save_purged(parts_.disk, parts_.directory, index))
       purged_.store(index.value, std::memory_order_release);
     context_.thread.post([this] { next_purge_us_ = context_.now_us() + kPurgeIntervalUs; });

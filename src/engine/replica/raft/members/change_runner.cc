@@ -158,7 +158,7 @@ void ChangeRunner::on_request(NodeId from, const ChangeRequest& request) {
   running_ = Running{from, request, context_.now_us(), 0, std::nullopt};
 }
 
-void ChangeRunner::on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max) {
+void ChangeRunner::on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max) {
   if (running_ && running_->next_probe_us != 0 && running_->request.change.ids.front() == from &&
       info.responds_to == running_->request.id && info.directory_id != 0)
     running_->candidate = {info.directory_id, data_version_max};

@@ -52,7 +52,7 @@ class ChangeRunner {
 
   // A request is dropped if this node does not lead or stops leading; its sender repeats it.
   void on_request(NodeId from, const ChangeRequest& request);
-  void on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max);
+  void on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max);
   // Call it every tick.
   void tick();
 

@@ -82,7 +82,7 @@ void Discovery::tick(std::int64_t leader_silence_us) {
   for (const NodeId id : others) context_.links.send(id, Probe{founding_hash_});
 }
 
-void Discovery::on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max) {
+void Discovery::on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max) {
   const Member* listed = info.membership.find(context_.self());
   if (listed == nullptr && info.membership.index > newest_membership().index) without_self_ = info.membership;
   if (!founding() || taken_ || std::ranges::count(context_.settings.peers, from, &Peer::id) == 0) return;

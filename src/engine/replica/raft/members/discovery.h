@@ -20,7 +20,7 @@ class Discovery {
 
   // Call it every tick. `leader_silence_us` is the time since a leader was heard.
   void tick(std::int64_t leader_silence_us);
-  void on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max);
+  void on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max);
   // A message was addressed to this node's id but to another data directory.
   void on_other_directory();
   // A message was refused because its sender belongs to another cluster.

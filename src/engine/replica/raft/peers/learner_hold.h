@@ -1,6 +1,6 @@
-// Limits what a node keeps only for learners, so that it does not bring the volume to its watermark.
+// Limits what a node keeps only for learners, so that it does not bring the volume to its disk limit.
 //
-// Each time the room below the watermark shrinks by a quarter, the entries up to the previous such time are
+// Each time the room below the disk limit shrinks by a quarter, the entries up to the previous such time are
 // given up. A learner thus takes less than half of the room. A fixed threshold would keep nothing on a volume
 // that stays above it, and no learner could catch up there.
 #pragma once

@@ -14,20 +14,20 @@
 
 namespace queen::replica {
 
-// Asks for a NodeInfo.
+// Asks for a ReplicaInfo.
 struct Probe {
   std::uint64_t founding = 0;  // while the sender is founding a cluster, a hash of its settings
-  std::uint64_t nonce = 0;     // returned in NodeInfo::responds_to
+  std::uint64_t nonce = 0;     // returned in ReplicaInfo::responds_to
 };
 BOOST_DESCRIBE_STRUCT(Probe, (), (founding, nonce))
-struct NodeInfo {
+struct ReplicaInfo {
   std::uint64_t directory_id = 0;
   Membership membership;  // the one in force on the sender
-  // Probe::nonce, or the directory id that a refused heartbeat was addressed to. A NodeInfo may arrive after
-  // its sender has been replaced by a node with the same id.
+  // Probe::nonce, or the directory id that a refused heartbeat was addressed to. A ReplicaInfo may arrive
+  // after its sender has been replaced by a node with the same id.
   std::uint64_t responds_to = 0;
 };
-BOOST_DESCRIBE_STRUCT(NodeInfo, (), (directory_id, membership, responds_to))
+BOOST_DESCRIBE_STRUCT(ReplicaInfo, (), (directory_id, membership, responds_to))
 
 // Sent by the leader at intervals, so that any node can report the state of the cluster.
 struct LeaderView {
@@ -70,7 +70,7 @@ BOOST_DESCRIBE_STRUCT(BrokerData, (), (bytes))
 // What speaks against a member as the leader. It repeats this to the leader for as long as any field is set.
 struct Trouble {
   bool faulty = false;       // its disk is stalled, or has damage that is not repaired yet
-  bool volume_full = false;  // above the high watermark
+  bool volume_full = false;  // above the disk limit
   auto operator<=>(const Trouble&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(Trouble, (), (faulty, volume_full))
@@ -116,7 +116,7 @@ struct PeerMessage {
   std::int64_t wall_us = 0;        // the sender's clock
   std::uint32_t data_version_max = 0;
   // The index of the alternative is sent, so add new ones at the end.
-  using Body = std::variant<RaftMessage, Probe, NodeInfo, LeaderView, SnapshotOffer, SnapshotFailed,
+  using Body = std::variant<RaftMessage, Probe, ReplicaInfo, LeaderView, SnapshotOffer, SnapshotFailed,
                             ChangeRequest, ChangeResponse, SnapshotData, BrokerData, Trouble, RecordRequest,
                             RecordResponse, TailRequest, TailResponse>;
   Body body;

@@ -28,7 +28,7 @@ void PeerTracker::heard(NodeId from, const PeerMessage& message) {
   }
   if (const auto* raft = std::get_if<RaftMessage>(&message.body)) heard_raft(peer, *raft);
   if (peer == nullptr) return;
-  if (const auto* info = std::get_if<NodeInfo>(&message.body)) heard_info(from, *peer, *info);
+  if (const auto* info = std::get_if<ReplicaInfo>(&message.body)) heard_info(from, *peer, *info);
   if (const auto* trouble = std::get_if<Trouble>(&message.body)) {
     peer->reported.trouble = *trouble;
     peer->reported.trouble_until_us = context_.now_us() + context_.settings.election_us;
@@ -65,7 +65,7 @@ void PeerTracker::heard_raft(Tracked* peer, const RaftMessage& message) {
 }
 
 // Only a node that lacks the directory responds to its id.
-void PeerTracker::heard_info(NodeId from, Tracked& peer, const NodeInfo& info) {
+void PeerTracker::heard_info(NodeId from, Tracked& peer, const ReplicaInfo& info) {
   if (info.responds_to != peer.directory_id) return;
   peer.other_directory = info.directory_id;
   if (!context_.consensus->status().leads) return;

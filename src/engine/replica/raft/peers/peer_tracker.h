@@ -89,7 +89,7 @@ class PeerTracker {
     } reported;
   };
   void heard_raft(Tracked* peer, const RaftMessage& message);
-  void heard_info(NodeId from, Tracked& peer, const NodeInfo& info);
+  void heard_info(NodeId from, Tracked& peer, const ReplicaInfo& info);
   bool responded_within(const Tracked& peer, std::int64_t us) const;
   std::int64_t quorum_age_us() const;
   EntryIndex follower_purge_floor() const;

@@ -37,13 +37,13 @@ void LogRepair::schedule_next(std::int64_t delay_us) {
 void LogRepair::begin_attempt() {
   const File file = waiting_.front();
   waiting_.pop_front();
-  auto hole = node_.find_hole(file);
+  auto hole = replica_.find_hole(file);
   if (!hole) return postpone(file, hole.error().what);
   if (!*hole) {
     queued_.erase(file);
     return schedule_next(0);
   }
-  const Membership membership = node_.membership();
+  const Membership membership = replica_.membership();
   if (membership.members.size() < 2) return postpone(file, "there is no other member");
   attempt_ = Attempt{parts_.random.next(), file, std::move(**hole), {}};
   for (const Member& member : membership.members)
@@ -86,8 +86,8 @@ bool LogRepair::receive(NodeId from, PeerMessage& message) {
 }
 
 void LogRepair::on_request(NodeId from, const RecordRequest& request) {
-  const EntryIndex applied = node_.applied();
-  auto range = node_.read_records(request);
+  const EntryIndex applied = replica_.applied();
+  auto range = replica_.read_records(request);
   if (!range) {
     parts_.log.warn("records_not_sent", {{"to", from.value}, {"reason", range.error().what}});
     range = qlog::RecordRange{.records = {}, .intact = false};
@@ -97,12 +97,12 @@ void LogRepair::on_request(NodeId from, const RecordRequest& request) {
 
 // A partial response would be taken for all that this node has, so a failure sends none.
 void LogRepair::on_request(NodeId from, const TailRequest& request) {
-  const std::uint64_t version = node_.tail_version();
+  const std::uint64_t version = replica_.tail_version();
   if (version == 0) return;
-  auto response = node_.tail.read(request, version);
+  auto response = replica_.tail.read(request, version);
   if (!response)
     return parts_.log.warn("records_not_sent", {{"to", from.value}, {"reason", response.error().what}});
-  if (node_.tail_version() == version) parts_.links.send(from, std::move(*response));
+  if (replica_.tail_version() == version) parts_.links.send(from, std::move(*response));
 }
 
 void LogRepair::on_response(NodeId from, const RecordResponse& response) {
@@ -122,7 +122,7 @@ void LogRepair::on_response(NodeId from, const RecordResponse& response) {
 
 void LogRepair::fill(NodeId from, const Download& download) {
   const qlog::Hole& hole = attempt_->hole;
-  const auto filled = qlog::fill_hole(hole, download.range, download.committed, node_.term_at);
+  const auto filled = qlog::fill_hole(hole, download.range, download.committed, replica_.term_at);
   if (!filled) return postpone(attempt_->file, filled.error().what);
   if (!*filled) {
     if (!attempt_->downloads.empty()) return;
@@ -177,7 +177,7 @@ BootRepair::BootRepair(Parts parts, Membership membership, Extents extents)
       extents_(std::move(extents)),
       links_(parts_.directory.settings, parts_.executor.clock()),
       repair_({parts_.directory.settings, parts_.executor, links_, parts_.random, parts_.directory.log},
-              node()) {
+              repaired_replica()) {
   parts_.directory.log.warn(
       "log_repair", {{"files", extents_.size()},
                      {"reason", "this node starts once the other members have sent the damaged records"}});
@@ -196,7 +196,7 @@ BootRepair::~BootRepair() {
   parts_.executor.stop();
 }
 
-LogRepair::Node BootRepair::node() {
+LogRepair::Replica BootRepair::repaired_replica() {
   return {[this](LogRepair::File file) { return find_hole(file); },
           [this](const RecordRequest& request) { return read_records(request); },
           [this] { return EntryIndex{parts_.durable.durable_index}; },

@@ -28,8 +28,8 @@ class LogRepair {
     std::uint32_t id = 0;
     auto operator<=>(const File&) const = default;
   };
-  // The node whose files are repaired. Called on the executor.
-  struct Node {
+  // The replica whose files are repaired. Called on the executor.
+  struct Replica {
     std::function<Result<std::optional<qlog::Hole>>(File)> find_hole;
     std::function<Result<qlog::RecordRange>(const RecordRequest&)> read_records;
     std::function<EntryIndex()> applied;
@@ -46,7 +46,7 @@ class LogRepair {
     Random& random;
     Logger log;
   };
-  LogRepair(Parts parts, Node node) : parts_(std::move(parts)), node_(std::move(node)) {}
+  LogRepair(Parts parts, Replica replica) : parts_(std::move(parts)), replica_(std::move(replica)) {}
 
   // Reads the file, and keeps repairing it until it has no hole. `urgent` files go first.
   enum class Urgent : bool { no, yes };
@@ -89,7 +89,7 @@ class LogRepair {
   void postpone(File file, const std::string& reason);
 
   Parts parts_;
-  const Node node_;
+  const Replica replica_;
   std::deque<File> waiting_;
   std::set<File> queued_;  // those that wait, and that of the attempt
   std::optional<Attempt> attempt_;
@@ -107,7 +107,7 @@ class BootRepair {
   // The references outlive it. `store` holds the checkpoint, and `durable` describes it.
   struct Parts {
     RaftDirectory directory;
-    NodeState state;
+    SavedState state;
     const store::View& store;
     const qlog::DurableState& durable;
     qlog::Options logs;
@@ -127,7 +127,7 @@ class BootRepair {
  private:
   using Extents = std::map<LogRepair::File, qlog::FileExtent>;
   BootRepair(Parts parts, Membership membership, Extents extents);
-  LogRepair::Node node();
+  LogRepair::Replica repaired_replica();
   Result<std::optional<qlog::Hole>> find_hole(LogRepair::File file);
   Result<qlog::RecordRange> read_records(const RecordRequest& request) const;
   Status on_message(NodeId from, Bytes bytes);

@@ -8,7 +8,7 @@ namespace {
 // The pause after a failure, since copying a whole node is expensive. It doubles with each further one.
 constexpr std::int64_t kSnapshotRetryUs = 2'000'000;
 constexpr int kSnapshotRetryDoublingsMax = 4;
-// A snapshot holds on to compacted files, so it is released if its member stays silent this long.
+// A snapshot holds on to reclaimed files, so it is released if its member stays silent this long.
 constexpr std::int64_t kSnapshotIdleUs = 60'000'000;
 
 }  // namespace

@@ -1,4 +1,4 @@
-// The event loop of a cluster node. It passes messages, ticks and finished writes to Consensus and to the
+// The event loop of one replica. It passes messages, ticks and finished writes to Consensus and to the
 // other parts, and carries out what Consensus decides.
 #pragma once
 
@@ -18,7 +18,7 @@
 namespace queen::replica {
 
 // Use it on the Raft thread, except where noted.
-class RaftNode final : private ConsensusHost {
+class RaftReplica final : private ConsensusHost {
  public:
   // The references outlive it.
   struct Parts {
@@ -31,7 +31,7 @@ class RaftNode final : private ConsensusHost {
     // A snapshot could not be made or loaded. The cause may be damage on this node that nothing has read yet.
     std::function<void()> on_snapshot_failed;
   };
-  explicit RaftNode(const Parts& parts);
+  explicit RaftReplica(const Parts& parts);
 
   // Runs every kTickUs from the first call on.
   void tick();
@@ -107,7 +107,7 @@ class RaftNode final : private ConsensusHost {
 
   const Parts parts_;
   const Events& events_;
-  NodeState state_;
+  SavedState state_;
   RaftContext context_;
   PeerTracker peers_;
   MemberLag lag_;

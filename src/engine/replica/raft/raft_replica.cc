@@ -1,4 +1,4 @@
-#include "replica/raft/raft_node.h"
+#include "replica/raft/raft_replica.h"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -25,7 +25,7 @@ bool is_response(RaftMessage::Kind kind) {
 
 }  // namespace
 
-RaftNode::RaftNode(const Parts& parts)
+RaftReplica::RaftReplica(const Parts& parts)
     : parts_(parts),
       events_(parts.host.events),
       state_(parts.raft.recovered.state),
@@ -67,7 +67,7 @@ RaftNode::RaftNode(const Parts& parts)
   publish_status();
 }
 
-RaftContext RaftNode::make_context() {
+RaftContext RaftReplica::make_context() {
   return {parts_.raft.settings,
           parts_.thread,
           parts_.raft.random,
@@ -76,7 +76,7 @@ RaftContext RaftNode::make_context() {
           make_consensus(parts_.raft.recovered.log)};
 }
 
-std::unique_ptr<Consensus> RaftNode::make_consensus(const RecoveredLog& log) {
+std::unique_ptr<Consensus> RaftReplica::make_consensus(const RecoveredLog& log) {
   const RaftSettings& settings = parts_.raft.settings;
   const std::uint32_t heartbeat_ticks = ticks_of(settings.heartbeat_us);
   const Consensus::Config config{settings.self, std::max(ticks_of(settings.election_us), 2 * heartbeat_ticks),
@@ -84,13 +84,13 @@ std::unique_ptr<Consensus> RaftNode::make_consensus(const RecoveredLog& log) {
   return std::make_unique<Consensus>(config, log, static_cast<ConsensusHost&>(*this));
 }
 
-RaftLog::Events RaftNode::log_events() {
+RaftLog::Events RaftReplica::log_events() {
   return {[this](std::uint64_t number) { on_durable(number); }, [this] { schedule_flush(); },
           events_.on_committed, events_.on_volume_full, [this](const Error& cause) { fail(cause); }};
 }
 
 // Everything that is already queued on the thread shares the flush.
-void RaftNode::schedule_flush() {
+void RaftReplica::schedule_flush() {
   if (std::exchange(flush_scheduled_, true)) return;
   context_.thread.post([this] {
     flush_scheduled_ = false;
@@ -98,7 +98,7 @@ void RaftNode::schedule_flush() {
   });
 }
 
-void RaftNode::flush() {
+void RaftReplica::flush() {
   if (halted_) return;
   leadership_.submit();
   context_.consensus->flush();
@@ -110,7 +110,7 @@ void RaftNode::flush() {
   if (leadership_.reads_waiting()) schedule_flush();
 }
 
-void RaftNode::tick() {
+void RaftReplica::tick() {
   if (halted_) return;
   context_.thread.post_after(kTickUs, [this] { tick(); });
   // The parts rely on Consensus::status(), which is current only after a flush.
@@ -121,7 +121,7 @@ void RaftNode::tick() {
   flush();
 }
 
-void RaftNode::tick_parts() {
+void RaftReplica::tick_parts() {
   const bool leads = context_.consensus->status().leads;
   discovery_.tick(leads ? 0 : peers_.leader_silence_us());
   found_cluster();
@@ -138,7 +138,7 @@ void RaftNode::tick_parts() {
   tail_repair_.tick(state_.hard.doubt);
 }
 
-void RaftNode::receive(NodeId from, PeerMessage message) {
+void RaftReplica::receive(NodeId from, PeerMessage message) {
   if (halted_) return;
   if (message.to_directory != 0 && message.to_directory != state_.directory_id)
     return receive_for_other_directory(from, message);
@@ -149,31 +149,31 @@ void RaftNode::receive(NodeId from, PeerMessage message) {
   schedule_flush();
 }
 
-bool RaftNode::has_other_directory() const {
+bool RaftReplica::has_other_directory() const {
   const Member* self = context_.membership().find(context_.self());
   return self != nullptr && self->directory_id != state_.directory_id;
 }
 
 // The leader learns the new id and readmits this node. A candidate may need to know that it has lost its
 // data.
-void RaftNode::receive_for_other_directory(NodeId from, PeerMessage& message) {
+void RaftReplica::receive_for_other_directory(NodeId from, PeerMessage& message) {
   using enum RaftMessage::Kind;
   auto* raft = std::get_if<RaftMessage>(&message.body);
   if (raft == nullptr) return;
   discovery_.on_other_directory();
   if (raft->kind == heartbeat)
-    context_.links.send(from, NodeInfo{state_.directory_id, {}, message.to_directory});
+    context_.links.send(from, ReplicaInfo{state_.directory_id, {}, message.to_directory});
   const bool abstains = has_other_directory() || context_.membership().members.empty();
   if ((raft->kind != vote && raft->kind != pre_vote) || !abstains || discovery_.founding()) return;
   receive_raft(*raft);
   schedule_flush();
 }
 
-void RaftNode::dispatch(NodeId from, PeerMessage& message) {
+void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
   PeerMessage::Body& body = message.body;
   if (const auto* probe = std::get_if<Probe>(&body)) {
-    context_.links.send(from, NodeInfo{state_.directory_id, context_.membership(), probe->nonce});
-  } else if (const auto* info = std::get_if<NodeInfo>(&body)) {
+    context_.links.send(from, ReplicaInfo{state_.directory_id, context_.membership(), probe->nonce});
+  } else if (const auto* info = std::get_if<ReplicaInfo>(&body)) {
     discovery_.on_info(from, *info, message.data_version_max);
     change_runner_.on_info(from, *info, message.data_version_max);
   } else if (discovery_.founding()) {
@@ -193,7 +193,7 @@ void RaftNode::dispatch(NodeId from, PeerMessage& message) {
   }
 }
 
-void RaftNode::receive_raft(RaftMessage& message) {
+void RaftReplica::receive_raft(RaftMessage& message) {
   context_.consensus->set_abstains(has_other_directory());
   // A readmitted member may have an old log. Its acknowledgments of that would be taken for its
   // predecessor's.
@@ -217,7 +217,7 @@ void RaftNode::receive_raft(RaftMessage& message) {
 }
 
 // The directory is an old copy. With a new id, no later leader takes it for the member that it was.
-void RaftNode::on_entries_lost() {
+void RaftReplica::on_entries_lost() {
   context_.log.error("other_directory", {{"reason", "this node lacks entries that it acknowledged"}});
   state_.directory_id = context_.random.next() | 1;
   if (!save(state_.hard)) fail(*save_error_);
@@ -225,7 +225,7 @@ void RaftNode::on_entries_lost() {
 
 // A node whose peer list names only itself founds a cluster again if it loses its directory while the members
 // that it had gained are down. It must not go on accepting writes beside them.
-void RaftNode::on_other_cluster(NodeId from, bool as_member) {
+void RaftReplica::on_other_cluster(NodeId from, bool as_member) {
   discovery_.on_other_cluster(from);
   const Membership& membership = context_.membership();
   if (!as_member || membership.index.value != 1 || membership.members.size() != 1) return;
@@ -234,11 +234,11 @@ void RaftNode::on_other_cluster(NodeId from, bool as_member) {
         "a member; remove it there, empty its directory and add it again with QUEEN_RAFT_JOIN=true"});
 }
 
-void RaftNode::on_unreachable(NodeId member) {
+void RaftReplica::on_unreachable(NodeId member) {
   if (!halted_) log_.on_unreachable(member);
 }
 
-bool RaftNode::save(const HardState& state) {
+bool RaftReplica::save(const HardState& state) {
   state_.hard = state;
   Status saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
   if (!saved && saved.error().code == Errc::full) {
@@ -250,17 +250,17 @@ bool RaftNode::save(const HardState& state) {
   return saved.has_value();
 }
 
-EntryPtr RaftNode::make_blank(EntryIndex index, std::uint64_t term) {
+EntryPtr RaftReplica::make_blank(EntryIndex index, std::uint64_t term) {
   return make_blank_entry(index, term, context_.thread.clock().wall_us());
 }
 
 // A response goes to whoever asked, since this node's membership may be out of date.
-void RaftNode::send(const RaftMessage& message) {
+void RaftReplica::send(const RaftMessage& message) {
   const Member* member = is_response(message.kind) ? nullptr : context_.membership().find(message.to);
   context_.links.send(message.to, message, member == nullptr ? 0 : member->directory_id);
 }
 
-void RaftNode::on_membership(const Membership& membership) {
+void RaftReplica::on_membership(const Membership& membership) {
   context_.links.set_membership(membership);
   peers_.on_membership();
   context_.log.info("membership", {{"index", membership.index.value},
@@ -269,14 +269,14 @@ void RaftNode::on_membership(const Membership& membership) {
                                    {"data_version", membership.data_version}});
 }
 
-void RaftNode::on_durable(std::uint64_t number) {
+void RaftReplica::on_durable(std::uint64_t number) {
   if (halted_) return;
   if (founding_) return on_founded();
   context_.consensus->persisted(number);
   flush();
 }
 
-void RaftNode::found_cluster() {
+void RaftReplica::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership) return;
   // Nothing is acknowledged in term 1, so a torn first entry leaves no doubt.
@@ -286,7 +286,7 @@ void RaftNode::found_cluster() {
   log_.write(0, {make_membership_entry(*founding_, 1, context_.thread.clock().wall_us())});
 }
 
-void RaftNode::on_founded() {
+void RaftReplica::on_founded() {
   const Membership membership = *std::exchange(founding_, std::nullopt);
   const EntryIndex first = membership.index;
   if (!save({state_.hard.term, state_.hard.vote, first, state_.hard.doubt})) return fail(*save_error_);
@@ -297,7 +297,7 @@ void RaftNode::on_founded() {
 }
 
 // Nothing may be acknowledged from here on, because the next start replaces the log.
-void RaftNode::install(const SnapshotOffer& offer) {
+void RaftReplica::install(const SnapshotOffer& offer) {
   if (halted_) return;
   halt();
   if (offer.term > state_.hard.term &&
@@ -309,7 +309,7 @@ void RaftNode::install(const SnapshotOffer& offer) {
 
 // The others have every committed entry of a node that needs a snapshot. But only a majority without this
 // node can readmit it.
-void RaftNode::make_space_for(const SnapshotOffer& offer) {
+void RaftReplica::make_space_for(const SnapshotOffer& offer) {
   if (halted_) return;
   const RaftParts& raft = parts_.raft;
   const auto volume = raft.disk.volume(raft.directory);
@@ -338,13 +338,13 @@ void RaftNode::make_space_for(const SnapshotOffer& offer) {
   context_.settings.on_snapshot_staged();
 }
 
-void RaftNode::fail(const Error& cause) {
+void RaftReplica::fail(const Error& cause) {
   if (halted_) return;
   halt();
   events_.on_stopped(cause);
 }
 
-void RaftNode::halt() {
+void RaftReplica::halt() {
   if (std::exchange(halted_, true)) return;
   leadership_.step_down();
   change_requests_.fail_all();
@@ -352,17 +352,18 @@ void RaftNode::halt() {
   publish_status();
 }
 
-void RaftNode::confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done) {
+void RaftReplica::confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done) {
   leadership_.confirm(term, std::move(done));
   if (leadership_.reads_waiting()) schedule_flush();
 }
 
-void RaftNode::change_members(MemberChange change, std::int64_t deadline_mono_us, ChangeRequests::Done done) {
+void RaftReplica::change_members(MemberChange change, std::int64_t deadline_mono_us,
+                                 ChangeRequests::Done done) {
   change_requests_.add(std::move(change), deadline_mono_us, std::move(done));
   if (halted_) change_requests_.fail_all();
 }
 
-void RaftNode::resign(UniqueFunction<void()> done) {
+void RaftReplica::resign(UniqueFunction<void()> done) {
   if (!resignation_) resignation_ = Resignation{context_.now_us(), {}, false};
   resignation_->waiting.push_back(std::move(done));
   context_.links.set_phase(Phase::draining);
@@ -370,13 +371,13 @@ void RaftNode::resign(UniqueFunction<void()> done) {
 }
 
 // Followers hear only the leader, so the leader says that it is draining for as long as any of them is.
-bool RaftNode::others_draining() {
+bool RaftReplica::others_draining() {
   const bool draining = !halted_ && peers_.any_draining();
   context_.links.set_phase(draining && context_.consensus->status().leads ? Phase::draining : Phase::drained);
   return draining && peers_.leader().value != 0;
 }
 
-void RaftNode::check_resignation() {
+void RaftReplica::check_resignation() {
   if (!resignation_) return;
   const bool leads = !halted_ && context_.consensus->status().leads;
   const bool transferring = leads && leadership_.transfer("this node is stopping");
@@ -395,7 +396,7 @@ void RaftNode::check_resignation() {
 }
 
 // Within an epoch, no other transfer is running and the membership is not changing.
-void RaftNode::check_preferred_leader() {
+void RaftReplica::check_preferred_leader() {
   if (context_.settings.groups == 1 || resignation_ || !leadership_.proposing()) return;
   const LeaderView view = peers_.own_view();
   PreferredLeader::Leading leading{context_.self(), view.term, view.last, context_.membership(),
@@ -406,7 +407,7 @@ void RaftNode::check_preferred_leader() {
     leadership_.transfer_to(*target, "that node is the preferred leader of this group");
 }
 
-void RaftNode::send_view() {
+void RaftReplica::send_view() {
   if (context_.now_us() < next_view_us_) return;
   next_view_us_ = context_.now_us() + context_.settings.heartbeat_us;
   const LeaderView view = peers_.own_view();
@@ -415,9 +416,9 @@ void RaftNode::send_view() {
     if (member.id != context_.self()) context_.links.send(member.id, view, member.directory_id);
 }
 
-// The methods of RaftNode that report its role, its leader and its problem to other threads.
+// The methods of RaftReplica that report its role, its leader and its problem to other threads.
 
-std::pair<Problem, std::string> RaftNode::problem() const {
+std::pair<Problem, std::string> RaftReplica::problem() const {
   if (no_space_ && no_space_->commit == context_.consensus->status().commit)
     return {Problem::disk_full, no_space_->text};
   auto found = discovery_.problem(state_.directory_id);
@@ -438,7 +439,7 @@ std::pair<Problem, std::string> RaftNode::problem() const {
 }
 
 // Returns nullopt unless doubts may be the reason that there is no leader.
-std::optional<std::string> RaftNode::describe_doubts() const {
+std::optional<std::string> RaftReplica::describe_doubts() const {
   const auto status = context_.consensus->status();
   if (status.leads || peers_.leader_silence_us() < 3 * context_.settings.election_us) return std::nullopt;
   auto [in_doubt, silent] = peers_.electorate();
@@ -458,7 +459,7 @@ std::optional<std::string> RaftNode::describe_doubts() const {
       fmt::join(in_doubt, ", "), outlook);
 }
 
-Role RaftNode::role_of(const Consensus::Status& status, Problem problem) const {
+Role RaftReplica::role_of(const Consensus::Status& status, Problem problem) const {
   if (halted_ || problem == Problem::removed) return Role::stopped;
   if (status.leads)
     return context_.consensus->term_at(log_.applied()) == status.term ? Role::leader : Role::candidate;
@@ -468,7 +469,7 @@ Role RaftNode::role_of(const Consensus::Status& status, Problem problem) const {
 
 // A node that has no data or was removed cannot apply the entries of its commands, so it must not forward
 // any.
-void RaftNode::publish_leader() {
+void RaftReplica::publish_leader() {
   const auto status = context_.consensus->status();
   const NodeId leader =
       halted_ || discovery_.newest_membership().find(context_.self()) == nullptr ? NodeId{} : peers_.leader();
@@ -485,7 +486,7 @@ void RaftNode::publish_leader() {
   events_.on_leader();
 }
 
-void RaftNode::publish_status() {
+void RaftReplica::publish_status() {
   publish_leader();
   const auto status = context_.consensus->status();
   auto view = peers_.view();
@@ -517,7 +518,7 @@ void RaftNode::publish_status() {
 }
 
 // The Raft thread waits for the disk when it saves a term or a vote. What it published before is then false.
-ClusterStatus RaftNode::status() const {
+ClusterStatus RaftReplica::status() const {
   const MutexLock lock(mutex_);
   const std::int64_t age_us = context_.now_us() - published_us_;
   if (status_.role == Role::stopped || age_us <= kStalledDiskUs) return status_;
@@ -531,12 +532,12 @@ ClusterStatus RaftNode::status() const {
   return stale;
 }
 
-Cluster::Leader RaftNode::leader() const {
+Cluster::Leader RaftReplica::leader() const {
   const MutexLock lock(mutex_);
   return {status_.leader, status_.term};
 }
 
-std::int64_t RaftNode::clock_limit_us() const {
+std::int64_t RaftReplica::clock_limit_us() const {
   const MutexLock lock(mutex_);
   return clock_offset_us_ ? context_.now_us() + *clock_offset_us_ + context_.settings.clock_skew_max_us
                           : INT64_MAX;
