@@ -32,13 +32,29 @@ def cluster(work: pathlib.Path, size: int):
     try:
         for node, (broker, controller) in ports.items():
             settings = work / f"kafka{node}.properties"
-            settings.write_text("\n".join([
-                "process.roles=broker,controller", f"node.id={node}", f"controller.quorum.voters={voters}",
-                f"listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}",
-                "controller.listener.names=CONTROLLER", f"log.dirs={work}/kafka/{node}", f"offsets.topic.replication.factor={size}",
-                "group.initial.rebalance.delay.ms=0", "log.segment.delete.delay.ms=0"]))
+            settings.write_text(
+                "\n".join(
+                    [
+                        "process.roles=broker,controller",
+                        f"node.id={node}",
+                        f"controller.quorum.voters={voters}",
+                        f"listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}",
+                        "controller.listener.names=CONTROLLER",
+                        f"log.dirs={work}/kafka/{node}",
+                        f"offsets.topic.replication.factor={size}",
+                        "group.initial.rebalance.delay.ms=0",
+                        "log.segment.delete.delay.ms=0",
+                    ]
+                )
+            )
             tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", settings)
-            processes.append(subprocess.Popen([*JAVA, "-Xms1g", "-XX:+UseG1GC", "kafka.Kafka", settings], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            processes.append(
+                subprocess.Popen(
+                    [*JAVA, "-Xms1g", "-XX:+UseG1GC", "kafka.Kafka", settings],
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.DEVNULL,
+                )
+            )
         for broker, _ in ports.values():
             servers.wait_until(servers.listens, broker, seconds=120)
         yield ",".join(f"127.0.0.1:{broker}" for broker, _ in ports.values()), processes
@@ -55,8 +71,11 @@ def write_payloads(path: pathlib.Path, size: int) -> None:
     with path.open("w") as out:
         for n in range(1600):
             record = {"device": f"meter-{n:05}", "kwh": n % 977 + 0.25, "state": "ok", "trace": ""}
-            record["trace"] = "".join(generator.choices(string.digits + string.ascii_lowercase,
-                                                        k=size - len(json.dumps(record, separators=(",", ":")))))
+            record["trace"] = "".join(
+                generator.choices(
+                    string.digits + string.ascii_lowercase, k=size - len(json.dumps(record, separators=(",", ":")))
+                )
+            )
             print(json.dumps(record, separators=(",", ":")), file=out)
 
 
@@ -68,7 +87,12 @@ class Client:
 
     def load(self, topic: str, **options) -> dict:
         """Takes the options of message_load, and `flush`."""
-        print(f"topic={topic}", *(f"{name}={value}" for name, value in options.items()), file=self.process.stdin, flush=True)
+        print(
+            f"topic={topic}",
+            *(f"{name}={value}" for name, value in options.items()),
+            file=self.process.stdin,
+            flush=True,
+        )
         for line in self.process.stdout:
             if line.startswith("{"):
                 return json.loads(line)
@@ -79,7 +103,15 @@ class Client:
 def broker_and_client(work: pathlib.Path):
     write_payloads(work / "payloads", 256)
     with cluster(work, 1) as (address, (broker,)):
-        command = [*JAVA, "-XX:+UseParallelGC", "-Xms1g", servers.ROOT / "bench/kafka/Load.java", address, str(broker.pid), work / "payloads"]
+        command = [
+            *JAVA,
+            "-XX:+UseParallelGC",
+            "-Xms1g",
+            servers.ROOT / "bench/kafka/Load.java",
+            address,
+            str(broker.pid),
+            work / "payloads",
+        ]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
             yield Client(process)
 
@@ -89,14 +121,43 @@ def push_rate(work: pathlib.Path, partitions: int, batch: int, payload: int, sec
     write_payloads(work / "payloads", payload)
     with cluster(work, 3) as (address, _):
         time.sleep(2)  # the brokers listen before they have registered with the controller
-        tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", address, "--create", "--topic", "bench", "--partitions", partitions,
-             "--replication-factor", 3, "--config", "min.insync.replicas=2", "--config", "flush.messages=1")
+        tool(
+            "org.apache.kafka.tools.TopicCommand",
+            "--bootstrap-server",
+            address,
+            "--create",
+            "--topic",
+            "bench",
+            "--partitions",
+            partitions,
+            "--replication-factor",
+            3,
+            "--config",
+            "min.insync.replicas=2",
+            "--config",
+            "flush.messages=1",
+        )
 
         def produce(warm_up: int, records: int) -> float:
-            output = tool("org.apache.kafka.tools.ProducerPerformance", "--bootstrap-server", address, "--topic", "bench",
-                          "--num-records", warm_up + records, "--warmup-records", warm_up, "--throughput", -1,
-                          "--payload-file", work / "payloads", "--command-property", "acks=all", "linger.ms=5",
-                          f"batch.size={batch * (payload + 12)}")
+            output = tool(
+                "org.apache.kafka.tools.ProducerPerformance",
+                "--bootstrap-server",
+                address,
+                "--topic",
+                "bench",
+                "--num-records",
+                warm_up + records,
+                "--warmup-records",
+                warm_up,
+                "--throughput",
+                -1,
+                "--payload-file",
+                work / "payloads",
+                "--command-property",
+                "acks=all",
+                "linger.ms=5",
+                f"batch.size={batch * (payload + 12)}",
+            )
             return float(re.findall(r"([\d.]+) records/sec", output)[-1])
 
         estimate = produce(100_000, 200_000)  # also lets the brokers compile their hot paths

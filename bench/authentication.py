@@ -16,11 +16,20 @@ ROUNDS = 21
 IDLE_TENANTS = 1000
 LOADS = {"batches": {"connections": 16, "batch": 100}, "singles": {"connections": 64, "batch": 1}}
 CP_TOKEN = "the-control-plane-token-of-the-benchmark"
-PROXY = {"QUEEN_PROXY_EMBEDDED": "true", "QUEEN_PROXY_ENFORCE": "true", "QUEEN_PROXY_CP_TOKEN": CP_TOKEN,
-         "QUEEN_PROXY_SHARED_HOSTS": "127.0.0.1"}
+PROXY = {
+    "QUEEN_PROXY_EMBEDDED": "true",
+    "QUEEN_PROXY_ENFORCE": "true",
+    "QUEEN_PROXY_CP_TOKEN": CP_TOKEN,
+    "QUEEN_PROXY_SHARED_HOSTS": "127.0.0.1",
+}
 # Every limit is set, so that it is checked, but none is reached.
-LIMITS = {**dict.fromkeys(["max_req_per_sec", "req_burst", "max_msgs_per_sec", "msgs_burst", "max_partitions_per_queue"], 10**9),
-          "max_retained_bytes": 10**12, "monthly_msgs_quota": 10**12}
+LIMITS = {
+    **dict.fromkeys(
+        ["max_req_per_sec", "req_burst", "max_msgs_per_sec", "msgs_burst", "max_partitions_per_queue"], 10**9
+    ),
+    "max_retained_bytes": 10**12,
+    "monthly_msgs_quota": 10**12,
+}
 
 
 def call(server: servers.Server, method: str, path: str, body: dict | None = None, key: str = "") -> dict:
@@ -41,7 +50,11 @@ def open_port(work: pathlib.Path):
 @contextlib.contextmanager
 def rs256_tokens(work: pathlib.Path):
     key = rsa.generate_private_key(65537, 2048)
-    pem = key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo).decode()
+    pem = (
+        key.public_key()
+        .public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+        .decode()
+    )
     with servers.queen(work, JWT_ENABLED="true", JWT_ALGORITHM="RS256", JWT_PUBLIC_KEY=pem) as server:
         yield server, {"bearer": jwt.encode({"sub": "bench", "role": "write-only"}, key, "RS256")}
 
@@ -68,8 +81,10 @@ def interleaved_rounds(work: pathlib.Path, seconds: float, **load) -> dict[str, 
     """Runs the setups in turn, in rotating order, after a round that warms them up."""
     names, rounds = list(SETUPS), {name: [] for name in SETUPS}
     with contextlib.ExitStack() as stack:
-        running = {name: stack.enter_context(setup(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=work)))))
-                   for name, setup in SETUPS.items()}
+        running = {
+            name: stack.enter_context(setup(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=work)))))
+            for name, setup in SETUPS.items()
+        }
         for number in range(1 + ROUNDS):
             first = number % len(names)
             for name in names[first:] + names[:first]:
@@ -95,8 +110,10 @@ def compare(work: pathlib.Path, seconds: float, payload: int) -> list[tuple[str,
         print(f"\nQueen with authentication, {title}: median of {ROUNDS} rounds")
         for name, results in rounds.items():
             rates, cpu = zip(*results)
-            print(f"  {name:<22} messages/s {statistics.median(rates):>12,}    CPU {statistics.median(cpu):.2f} µs per message"
-                  f"    range {min(rates):,} to {max(rates):,}")
+            print(
+                f"  {name:<22} messages/s {statistics.median(rates):>12,}    CPU {statistics.median(cpu):.2f} µs per message"
+                f"    range {min(rates):,} to {max(rates):,}"
+            )
             if name != "open port":
                 ratio = statistics.median(rate / base for rate, (base, _) in zip(rates, rounds["open port"]))
                 goals.append((f"{name} over the open port, {title}", ratio, ">=", 0.9))

@@ -31,13 +31,22 @@ def one_round(options: argparse.Namespace, work: pathlib.Path, workload: str) ->
         load(seconds=1)
         before = cpu_seconds(server)
         result = load(seconds=options.seconds)
-        return {"messages_per_s": result["messages_per_s"],
-                **{part: round(1e6 * (used - before[part]) / result["pushed"], 3) for part, used in cpu_seconds(server).items()}}
+        return {
+            "messages_per_s": result["messages_per_s"],
+            **{
+                part: round(1e6 * (used - before[part]) / result["pushed"], 3)
+                for part, used in cpu_seconds(server).items()
+            },
+        }
 
 
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
-    return {"runs": peers.in_rounds(options.rounds, {workload: {"queen": functools.partial(one_round, options, work, workload)}
-                                                     for workload in WORKLOADS})}
+    return {
+        "runs": peers.in_rounds(
+            options.rounds,
+            {workload: {"queen": functools.partial(one_round, options, work, workload)} for workload in WORKLOADS},
+        )
+    }
 
 
 def row(workload: str, rounds: list[dict]) -> list[str]:
@@ -47,8 +56,19 @@ def row(workload: str, rounds: list[dict]) -> list[str]:
 
 
 def tables(results: dict) -> dict[str, str]:
-    header = ["Workload", "Measured messages/s", "Process, µs", *(f"`{stage}`, µs" for stage in STAGES), "Projected messages/s", "Cores for that"]
-    return {"ceiling": report.table(header, [row(workload, systems["queen"]) for workload, systems in results["runs"].items()])}
+    header = [
+        "Workload",
+        "Measured messages/s",
+        "Process, µs",
+        *(f"`{stage}`, µs" for stage in STAGES),
+        "Projected messages/s",
+        "Cores for that",
+    ]
+    return {
+        "ceiling": report.table(
+            header, [row(workload, systems["queen"]) for workload, systems in results["runs"].items()]
+        )
+    }
 
 
 def main() -> int:

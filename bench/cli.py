@@ -26,14 +26,19 @@ BATCH, CONNECTIONS = 1000, 8  # the defaults of queenctl push
 
 def write_records(path: pathlib.Path, count: int) -> None:
     """Like the generator, repeats 16,000 payloads, so that the log compresses both loads alike."""
+
     def record(number: int) -> str:
-        head = f'{{"device":"meter-{number % PARTITIONS:05}","kwh":{number % 977}.{number % 100:02},"state":"ok","trace":"'
-        return head + "".join(random.choices("0123456789abcdefghijklmnopqrstuvwxyz", k=PAYLOAD - len(head) - 2)) + '"}\n'
+        head = (
+            f'{{"device":"meter-{number % PARTITIONS:05}","kwh":{number % 977}.{number % 100:02},"state":"ok","trace":"'
+        )
+        return (
+            head + "".join(random.choices("0123456789abcdefghijklmnopqrstuvwxyz", k=PAYLOAD - len(head) - 2)) + '"}\n'
+        )
 
     block = "".join(map(record, range(BATCH * PARTITIONS))).encode()
     with open(path, "wb") as file:
         for at in range(0, count * (PAYLOAD + 1), len(block)):
-            file.write(block[:count * (PAYLOAD + 1) - at])
+            file.write(block[: count * (PAYLOAD + 1) - at])
 
 
 def peak_rss_mib(process: subprocess.Popen) -> float:
@@ -49,20 +54,29 @@ def peak_rss_mib(process: subprocess.Popen) -> float:
 def push(work: pathlib.Path, path: pathlib.Path, count: int, *options: str) -> dict:
     with servers.queen(work) as server:
         start = time.monotonic()
-        with subprocess.Popen([BUILD / "queenctl", "push", "q", "--file", path, *options], stdout=subprocess.PIPE,
-                              env={"QUEEN_SERVER": f"http://127.0.0.1:{server.port}"}) as process:
+        with subprocess.Popen(
+            [BUILD / "queenctl", "push", "q", "--file", path, *options],
+            stdout=subprocess.PIPE,
+            env={"QUEEN_SERVER": f"http://127.0.0.1:{server.port}"},
+        ) as process:
             rss = peak_rss_mib(process)
             seconds = time.monotonic() - start
             if process.returncode != 0 or json.load(process.stdout)["queued"] != count:
                 raise SystemExit("queenctl push did not store every record")
-    print(f"  queenctl push {' '.join(options):<24} {count:>10,} records  {count / seconds:>10,.0f}/s  peak RSS {rss:.0f} MiB")
+    print(
+        f"  queenctl push {' '.join(options):<24} {count:>10,} records  {count / seconds:>10,.0f}/s  peak RSS {rss:.0f} MiB"
+    )
     return {"rate": count / seconds, "rss": rss}
 
 
 def generate(work: pathlib.Path, seconds: float, connections: int) -> float:
     with servers.queen(work) as server:
-        result = servers.push_load(server.port, connections, batch=BATCH, payload=PAYLOAD, seconds=seconds, encoding="binary")
-    print(f"  message_load --producers {connections:<13} {result['messages']:>10,} records  {result['messages_per_s']:>10,}/s")
+        result = servers.push_load(
+            server.port, connections, batch=BATCH, payload=PAYLOAD, seconds=seconds, encoding="binary"
+        )
+    print(
+        f"  message_load --producers {connections:<13} {result['messages']:>10,} records  {result['messages_per_s']:>10,}/s"
+    )
     return result["messages_per_s"]
 
 
@@ -83,11 +97,13 @@ def main() -> int:
         single = push(work, work / "whole", count)
         generator_single = generate(work, options.seconds, 1)
     print(f"  one partition over the generator on one connection: {single['rate'] / generator_single:.2f}")
-    missed = servers.check_goals([
-        ("rate over the generator's, 16 partitions", keyed["rate"] / generator, ">=", 0.5),
-        ("rate over the generator's, one partition", single["rate"] / generator, ">=", 0.5),
-        ("peak RSS over that for a tenth of the file", keyed["rss"] / tenth["rss"], "<=", 1.25),
-    ])
+    missed = servers.check_goals(
+        [
+            ("rate over the generator's, 16 partitions", keyed["rate"] / generator, ">=", 0.5),
+            ("rate over the generator's, one partition", single["rate"] / generator, ">=", 0.5),
+            ("peak RSS over that for a tenth of the file", keyed["rss"] / tenth["rss"], "<=", 1.25),
+        ]
+    )
     return 1 if missed and options.check else 0
 
 

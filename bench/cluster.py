@@ -41,7 +41,9 @@ class Cluster:
     def __init__(self, work: pathlib.Path, settings_by_node: dict[int, dict] | None = None, size: int = 3):
         self.work, self.settings_by_node = work, settings_by_node or {}
         # Each node gets a block below the kernel's range for clients, because every Raft group needs a port.
-        blocks = (first for first in range(9_000, 30_000, 20) if not any(map(servers.listens, range(first, first + 20))))
+        blocks = (
+            first for first in range(9_000, 30_000, 20) if not any(map(servers.listens, range(first, first + 20)))
+        )
         self.ports = dict(zip(range(1, size + 1), blocks))
         self.raft_ports = {node: port + 1 for node, port in self.ports.items()}
         self.nodes: dict[int, servers.Server] = {}
@@ -56,12 +58,22 @@ class Cluster:
             shutil.rmtree(server.directory)
 
     def start(self, *nodes: int) -> "Cluster":
-        peers = ",".join(f"{node}=127.0.0.1:{self.raft_ports[node]}/127.0.0.1:{port}" for node, port in self.ports.items())
+        peers = ",".join(
+            f"{node}=127.0.0.1:{self.raft_ports[node]}/127.0.0.1:{port}" for node, port in self.ports.items()
+        )
         for node in nodes:
             directory = self.work / f"node{node}"
-            environment = servers.queen_environment(self.ports[node], directory, QUEEN_RAFT_REPLICATOR="raft", QUEEN_RAFT_NODE_ID=str(node),
-                                                    QUEEN_RAFT_PEERS=peers, QUEEN_RAFT_LISTEN=f"127.0.0.1:{self.raft_ports[node]}")
-            process = subprocess.Popen([servers.queen_binary], env=environment | self.settings_by_node.get(node, {}), stdout=subprocess.DEVNULL)
+            environment = servers.queen_environment(
+                self.ports[node],
+                directory,
+                QUEEN_RAFT_REPLICATOR="raft",
+                QUEEN_RAFT_NODE_ID=str(node),
+                QUEEN_RAFT_PEERS=peers,
+                QUEEN_RAFT_LISTEN=f"127.0.0.1:{self.raft_ports[node]}",
+            )
+            process = subprocess.Popen(
+                [servers.queen_binary], env=environment | self.settings_by_node.get(node, {}), stdout=subprocess.DEVNULL
+            )
             self.nodes[node] = servers.Server(process, self.ports[node], directory)
         for port in self.ports.values():
             servers.wait_until(lambda port: servers.healthy(port) and push_one(port), port)
@@ -155,16 +167,30 @@ def main() -> int:
         with Cluster(work) as cluster:
             failovers = [failover_seconds(cluster) for _ in range(options.kills)]
             sigterms = [failures_at_sigterm(cluster) for _ in range(5)]
-        print(f"  Slowest push during 5 SIGTERMs of the leader: {max(seconds for _, seconds in sigterms) * 1000:.0f} ms")
+        print(
+            f"  Slowest push during 5 SIGTERMs of the leader: {max(seconds for _, seconds in sigterms) * 1000:.0f} ms"
+        )
     one, three, _, peer = rates.values()
-    missed = servers.check_goals([
-        ("three nodes over one node", three / one, ">=", 0.35),
-        ("three nodes over Kafka", three / peer, ">=", 1.0),
-        (f"seconds to the next write after kill -9 of the leader, median of {options.kills}", statistics.median(failovers), "<=", 2.0),
-        ("the same, worst", max(failovers), "<=", 4.0),
-        ("failed requests through the followers at SIGTERM of the leader", sum(failed for failed, _ in sigterms), "<=", 0),
-        ("MiB that a dead follower costs the leader", stalled_mib - healthy_mib, "<=", 256),
-    ])
+    missed = servers.check_goals(
+        [
+            ("three nodes over one node", three / one, ">=", 0.35),
+            ("three nodes over Kafka", three / peer, ">=", 1.0),
+            (
+                f"seconds to the next write after kill -9 of the leader, median of {options.kills}",
+                statistics.median(failovers),
+                "<=",
+                2.0,
+            ),
+            ("the same, worst", max(failovers), "<=", 4.0),
+            (
+                "failed requests through the followers at SIGTERM of the leader",
+                sum(failed for failed, _ in sigterms),
+                "<=",
+                0,
+            ),
+            ("MiB that a dead follower costs the leader", stalled_mib - healthy_mib, "<=", 256),
+        ]
+    )
     return 1 if missed and options.check else 0
 
 

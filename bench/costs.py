@@ -35,7 +35,9 @@ def can_count_system_calls() -> bool:
 def count(work: pathlib.Path, server: servers.Server, counter: AllocationCounter | None, load: Callable) -> dict:
     """Returns the counts per message while load(wrapper=command) runs. Counting takes CPU time, so that load is not timed."""
     counts, output = {}, work / "perf.csv"
-    wrapper = [*PERF_STAT, f"--pid={server.process.pid}", f"--output={output}", "--"] if can_count_system_calls() else []
+    wrapper = (
+        [*PERF_STAT, f"--pid={server.process.pid}", f"--output={output}", "--"] if can_count_system_calls() else []
+    )
     before = counter.total() if counter else 0
     messages = load(wrapper=wrapper)["pushed"]
     if counter:
@@ -60,15 +62,27 @@ def peak_mib(rounds: list[dict]) -> float | None:
 
 def goals(results: dict) -> list[Goal]:
     runs = results["runs"]
-    out = [Goal(f"{workload}: {COUNTS[field]} per message", value, "<=", limit) for workload, field, limit in COUNT_LIMITS
-           if (value := median_count(results, workload, "queen", field)) is not None]
+    out = [
+        Goal(f"{workload}: {COUNTS[field]} per message", value, "<=", limit)
+        for workload, field, limit in COUNT_LIMITS
+        if (value := median_count(results, workload, "queen", field)) is not None
+    ]
     for workload, limit in CPU_LIMITS.items():
         if "baseline" in runs.get(workload, {}):
             own, baseline = (cpu_us(runs[workload][system]) for system in ("queen", "baseline"))
-            out.append(Goal.ratio(f"{workload}: CPU µs per message", statistics.median(own), statistics.median(baseline), "<=",
-                                  report.cpu_limit(results, baseline, limit)))
+            out.append(
+                Goal.ratio(
+                    f"{workload}: CPU µs per message",
+                    statistics.median(own),
+                    statistics.median(baseline),
+                    "<=",
+                    report.cpu_limit(results, baseline, limit),
+                )
+            )
     if "million" in runs:
-        out.append(Goal("million: peak anonymous memory, MiB", peak_mib(runs["million"]["queen"]), "<=", MILLION_MIB_MAX))
+        out.append(
+            Goal("million: peak anonymous memory, MiB", peak_mib(runs["million"]["queen"]), "<=", MILLION_MIB_MAX)
+        )
     return out
 
 
@@ -76,11 +90,21 @@ def cost_row(results: dict, workload: str, system: str) -> list[str]:
     rounds = results["runs"][workload][system]
     times = cpu_us(rounds)
     others = [*(median_count(results, workload, system, field) for field in COUNTS), peak_mib(rounds)]
-    return [f"{workload}: {report.NAMES[system]}", report.number(statistics.median(times)), report.number_range(times),
-            *("" if value is None else report.number(value) for value in others)]
+    return [
+        f"{workload}: {report.NAMES[system]}",
+        report.number(statistics.median(times)),
+        report.number_range(times),
+        *("" if value is None else report.number(value) for value in others),
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:
-    rows = [cost_row(results, workload, system) for workload in CPU_LIMITS for system in results["runs"].get(workload, {})]
-    return {"costs": report.table(["Workload and system", "CPU µs", "Range of the rounds", "Allocations", "System calls", "Peak MiB"], rows),
-            "cost-goals": report.goal_table(goals(results))}
+    rows = [
+        cost_row(results, workload, system) for workload in CPU_LIMITS for system in results["runs"].get(workload, {})
+    ]
+    return {
+        "costs": report.table(
+            ["Workload and system", "CPU µs", "Range of the rounds", "Allocations", "System calls", "Peak MiB"], rows
+        ),
+        "cost-goals": report.goal_table(goals(results)),
+    }

@@ -29,9 +29,21 @@ QUEUE = "queue-0000"
 ROUND_SECONDS, BLOCK_ROUNDS, IDLE_CORES = 0.25, 24, 0.01
 ROWS = "main tbody tr"
 # The fragment of each page, and an element that exists only when its data has arrived.
-PAGES = {"overview": ROWS, "queues": ROWS, f"queues?queue={QUEUE}": ROWS, f"queues?queue={QUEUE}&tab=partitions": ROWS,
-         f"queues?queue={QUEUE}&tab=messages": ROWS, f"queues?queue={QUEUE}&tab=options": "main input", "groups": ROWS, "dead-letters": ROWS,
-         f"dead-letters?queue={QUEUE}": ROWS, "lake": "main section", "cluster": ROWS, "state": "main section", "tenants": "main section"}
+PAGES = {
+    "overview": ROWS,
+    "queues": ROWS,
+    f"queues?queue={QUEUE}": ROWS,
+    f"queues?queue={QUEUE}&tab=partitions": ROWS,
+    f"queues?queue={QUEUE}&tab=messages": ROWS,
+    f"queues?queue={QUEUE}&tab=options": "main input",
+    "groups": ROWS,
+    "dead-letters": ROWS,
+    f"dead-letters?queue={QUEUE}": ROWS,
+    "lake": "main section",
+    "cluster": ROWS,
+    "state": "main section",
+    "tenants": "main section",
+}
 # Resolves to the milliseconds from the start of the navigation to the frame that shows the data.
 TIMER = """selector => { window.shown = new Promise(resolve => new MutationObserver((_, observer) => {
     if (!document.querySelector(selector) || document.querySelector('[aria-busy]')) return;
@@ -54,10 +66,21 @@ def fill(port: int, queues: int, partitions: int) -> None:
         for queue in (f"queue-{n:04}" for n in range(queues)):
             for first in range(0, partitions // queues, 5000):
                 names = range(first, min(first + 5000, partitions // queues))
-                call(connection, "push", {"items": [{"queue": queue, "partition": f"device-{n}", "payload": n} for n in names]})
-            popped = call(connection, f"pop/queue/{queue}?consumerGroup=g&subscriptionMode=all&batch=64&partitions=64")["messages"]
-            acks = [{**{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}, "status": "completed" if n else "dlq"}
-                    for n, message in enumerate(popped)]
+                call(
+                    connection,
+                    "push",
+                    {"items": [{"queue": queue, "partition": f"device-{n}", "payload": n} for n in names]},
+                )
+            popped = call(connection, f"pop/queue/{queue}?consumerGroup=g&subscriptionMode=all&batch=64&partitions=64")[
+                "messages"
+            ]
+            acks = [
+                {
+                    **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")},
+                    "status": "completed" if n else "dlq",
+                }
+                for n, message in enumerate(popped)
+            ]
             call(connection, "ack/batch", {"consumerGroup": "g", "acknowledgments": acks})
 
 
@@ -91,6 +114,7 @@ def thread_seconds(pids: list[int], name: str = "") -> collections.Counter:
 
 def push_rounds(server: servers.Server, browser_pids: list[int]):
     """Yields the rate of each round, its seconds, and the CPU seconds of the broker's admin threads and of the browser."""
+
     def sample():
         return time.monotonic(), thread_seconds([server.process.pid], "queen-admin"), thread_seconds(browser_pids)
 
@@ -98,7 +122,12 @@ def push_rounds(server: servers.Server, browser_pids: list[int]):
     while True:
         rate = load("queen", server.port, 16, 100, ROUND_SECONDS)["messages_per_s"]
         before, now = now, sample()
-        yield {"rate": rate, "seconds": now[0] - before[0], "broker": (now[1] - before[1]).total(), "browser": (now[2] - before[2]).total()}
+        yield {
+            "rate": rate,
+            "seconds": now[0] - before[0],
+            "broker": (now[1] - before[1]).total(),
+            "browser": (now[2] - before[2]).total(),
+        }
 
 
 def block_cost_pct(rounds: list[dict]) -> float:
@@ -118,10 +147,16 @@ def push_cost_pct(browser, url: str, server: servers.Server, blocks: int) -> flo
         rounds = push_rounds(server, [process["id"] for process in processes])
         measured = [[next(rounds) for _ in range(BLOCK_ROUNDS)] for _ in range(blocks)]
     costs = [block_cost_pct(block) for block in measured]
-    seconds, broker, in_browser = (sum(one[name] for block in measured for one in block) for name in ("seconds", "broker", "browser"))
-    print(f"  lost: {statistics.mean(costs):.1f}%, with a standard error of {statistics.stdev(costs) / blocks ** 0.5:.1f}")
-    print(f"  CPU in {seconds:.0f} s: {broker:.2f} s in the broker's admin threads and {in_browser:.2f} s in the browser, "
-          f"together {100 * (broker + in_browser) / seconds / os.cpu_count():.1f}% of {os.cpu_count()} cores")
+    seconds, broker, in_browser = (
+        sum(one[name] for block in measured for one in block) for name in ("seconds", "broker", "browser")
+    )
+    print(
+        f"  lost: {statistics.mean(costs):.1f}%, with a standard error of {statistics.stdev(costs) / blocks**0.5:.1f}"
+    )
+    print(
+        f"  CPU in {seconds:.0f} s: {broker:.2f} s in the broker's admin threads and {in_browser:.2f} s in the browser, "
+        f"together {100 * (broker + in_browser) / seconds / os.cpu_count():.1f}% of {os.cpu_count()} cores"
+    )
     return statistics.mean(costs)
 
 

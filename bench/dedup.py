@@ -56,7 +56,9 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
     ids_per_turn = options.ids // 100
     needed, free = (options.ids + 2 * TURNS * ids_per_turn) * DISK_BYTES_PER_ID, shutil.disk_usage(work).free
     if needed > free:
-        raise SystemExit(f"{options.ids:,} ids need {needed / 1e9:.1f} GB in {work.parent}, and {free / 1e9:.1f} GB are free; lower --ids")
+        raise SystemExit(
+            f"{options.ids:,} ids need {needed / 1e9:.1f} GB in {work.parent}, and {free / 1e9:.1f} GB are free; lower --ids"
+        )
     with empty_server(work) as server:
         load, peak_mb = fill(server, options.ids)
         whole_seconds = load["by_second"][:-1]
@@ -67,7 +69,13 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
         (work / "new").mkdir()
         with empty_server(work / "new") as new:
             turns = take_turns(server, new, ids_per_turn)
-    return {"ids": load["pushed"], "peak_anonymous_mb": peak_mb, "first_id_status": status, "by_second": whole_seconds, "turns": turns}
+    return {
+        "ids": load["pushed"],
+        "peak_anonymous_mb": peak_mb,
+        "first_id_status": status,
+        "by_second": whole_seconds,
+        "turns": turns,
+    }
 
 
 def mean_rate(turns: list[dict]) -> float:
@@ -77,12 +85,26 @@ def mean_rate(turns: list[dict]) -> float:
 def goals(results: dict) -> list[Goal]:
     rates = results["by_second"]
     span = min(60, len(rates) // 2)
-    return [Goal(f"Peak anonymous memory with {results['ids']:,} ids, MB", results["peak_anonymous_mb"], "<=", 600),
-            Goal.ratio(f"Last {span} s against the first {span} s, messages/s", statistics.mean(rates[-span:]), statistics.mean(rates[:span]),
-                       ">=", 0.8),
-            Goal.ratio("Full against new server, in turns, messages/s", mean_rate(results["turns"]["full"]), mean_rate(results["turns"]["new"]),
-                       ">=", 0.8),
-            Goal("Copies stored when the first id is pushed again", int(results["first_id_status"] != "duplicate"), "<=", 0)]
+    return [
+        Goal(f"Peak anonymous memory with {results['ids']:,} ids, MB", results["peak_anonymous_mb"], "<=", 600),
+        Goal.ratio(
+            f"Last {span} s against the first {span} s, messages/s",
+            statistics.mean(rates[-span:]),
+            statistics.mean(rates[:span]),
+            ">=",
+            0.8,
+        ),
+        Goal.ratio(
+            "Full against new server, in turns, messages/s",
+            mean_rate(results["turns"]["full"]),
+            mean_rate(results["turns"]["new"]),
+            ">=",
+            0.8,
+        ),
+        Goal(
+            "Copies stored when the first id is pushed again", int(results["first_id_status"] != "duplicate"), "<=", 0
+        ),
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:

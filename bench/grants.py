@@ -22,20 +22,40 @@ CLAIMS = {"role": {}, "grants": {"grants": GRANTS}}
 def on_new_server(options: argparse.Namespace, work: pathlib.Path, workload: str, claims: dict) -> dict:
     token = jwt.encode({"sub": "bench", "role": "read-write", **claims}, SECRET)
     with peers.new_server(options, work, "queen", JWT_ENABLED="true", JWT_SECRET=SECRET) as server:
-        result = peers.load(server, "queen", bearer=token, queue=GRANTS[-1]["queue"], warm_up=0.5, seconds=options.seconds,
-                            **peers.WORKLOADS[workload])
+        result = peers.load(
+            server,
+            "queen",
+            bearer=token,
+            queue=GRANTS[-1]["queue"],
+            warm_up=0.5,
+            seconds=options.seconds,
+            **peers.WORKLOADS[workload],
+        )
     return {"cpu_us": round(1e6 * result["server_cores"] / result["messages_per_s"], 3), "token_bytes": len(token)}
 
 
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
-    return {"runs": peers.in_rounds(options.rounds, {
-        workload: {name: functools.partial(on_new_server, options, work, workload, claims) for name, claims in CLAIMS.items()}
-        for workload in "ad"})}
+    return {
+        "runs": peers.in_rounds(
+            options.rounds,
+            {
+                workload: {
+                    name: functools.partial(on_new_server, options, work, workload, claims)
+                    for name, claims in CLAIMS.items()
+                }
+                for workload in "ad"
+            },
+        )
+    }
 
 
 def goals(results: dict) -> list[Goal]:
-    return [Goal.paired(f"{workload}: CPU per message with 64 grants, µs", runs["grants"], runs["role"], "cpu_us", "<=", 1.1)
-            for workload, runs in results["runs"].items()]
+    return [
+        Goal.paired(
+            f"{workload}: CPU per message with 64 grants, µs", runs["grants"], runs["role"], "cpu_us", "<=", 1.1
+        )
+        for workload, runs in results["runs"].items()
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:

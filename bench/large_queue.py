@@ -28,7 +28,12 @@ POP = "/api/v1/pop/queue/bench?subscriptionMode=all&wait=false&consumerGroup="
 # The path and body of each, and a group of which the next pop must, or must not, return a message.
 OPERATIONS = {
     "New group": (POP + "late", None, "late", True),
-    "Seek to the start": ("/api/v1/consumer-groups/workers/queues/bench/seek", {"position": "earliest"}, "workers", True),
+    "Seek to the start": (
+        "/api/v1/consumer-groups/workers/queues/bench/seek",
+        {"position": "earliest"},
+        "workers",
+        True,
+    ),
     "Turning maxSize on": ("/api/v1/configure", {"queue": "bench", "options": {"maxSize": 10**9}}, "late", True),
     "Purge": ("/api/v1/resources/queues/bench/purge", {}, "workers", False),
 }
@@ -38,8 +43,12 @@ OPERATIONS = {
 def node(directory: pathlib.Path, settings: dict[str, str]):
     """Unlike servers.queen(), it keeps the directory."""
     port = servers.free_port()
-    with subprocess.Popen([servers.queen_binary], env=servers.queen_environment(port, directory, **settings),
-                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        [servers.queen_binary],
+        env=servers.queen_environment(port, directory, **settings),
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    ) as process:
         try:
             servers.wait_until(lambda port: process.poll() is not None or servers.healthy(port), port, PATIENCE_SECONDS)
             if process.returncode is not None:
@@ -99,9 +108,22 @@ def with_longest_steps(server: servers.Server, work, *arguments) -> dict:
 
 
 def fill(server: servers.Server, partitions: int) -> float:
-    result = peers.load(server, "queen", producers=2, consumers=16, batch=1000, payload=64, partitions=partitions, spread="cycle",
-                        claim=64, messages=partitions, seconds=PATIENCE_SECONDS)
-    sink_support.wait_for("mirroring", lambda: sink_support.committed(server) >= result["pushed"], PATIENCE_SECONDS, interval=1)
+    result = peers.load(
+        server,
+        "queen",
+        producers=2,
+        consumers=16,
+        batch=1000,
+        payload=64,
+        partitions=partitions,
+        spread="cycle",
+        claim=64,
+        messages=partitions,
+        seconds=PATIENCE_SECONDS,
+    )
+    sink_support.wait_for(
+        "mirroring", lambda: sink_support.committed(server) >= result["pushed"], PATIENCE_SECONDS, interval=1
+    )
     return result["seconds"]
 
 
@@ -112,7 +134,11 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
         with node(work / "queen", settings) as server:
             steps = {"Creating and consuming": with_longest_steps(server, fill, options.partitions)}
             settle(server)
-            results = {"idle_cores": cores_used(server, GAUGE_SECONDS), "memory_mib": server.rss_mib("RssAnon"), "steps": steps}
+            results = {
+                "idle_cores": cores_used(server, GAUGE_SECONDS),
+                "memory_mib": server.rss_mib("RssAnon"),
+                "steps": steps,
+            }
         started = time.monotonic()
         with node(work / "queen", settings) as server:
             results |= {"start_seconds": time.monotonic() - started, "start_cpu_seconds": server.cpu_seconds()}
@@ -125,17 +151,33 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
 
 
 def goals(results: dict) -> list[Goal]:
-    return [*(Goal(f"{name}, longest step, CPU ms", max(results["steps"][name][stage] for stage in STAGES), "<=", 20) for name in OPERATIONS),
-            Goal("Cores of the idle node", results["idle_cores"], "<=", 0.05)]
+    return [
+        *(
+            Goal(f"{name}, longest step, CPU ms", max(results["steps"][name][stage] for stage in STAGES), "<=", 20)
+            for name in OPERATIONS
+        ),
+        Goal("Cores of the idle node", results["idle_cores"], "<=", 0.05),
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:
-    steps = [[name, *(report.number(one[field]) for field in ("seconds", *STAGES))] for name, one in results["steps"].items()]
-    fields = {"memory_mib": "Memory, MiB", "idle_cores": "Cores when idle", "start_seconds": "Start, s", "start_cpu_seconds": "Start, CPU s"}
+    steps = [
+        [name, *(report.number(one[field]) for field in ("seconds", *STAGES))] for name, one in results["steps"].items()
+    ]
+    fields = {
+        "memory_mib": "Memory, MiB",
+        "idle_cores": "Cores when idle",
+        "start_seconds": "Start, s",
+        "start_cpu_seconds": "Start, CPU s",
+    }
     totals = [f"{results['options']['partitions']:,}", *(report.number(results[field]) for field in fields)]
-    return {"large-queue": report.table(["Partitions", *fields.values()], [totals]),
-            "large-queue-steps": report.table(["Operation", "Seconds", "Longest step of the planner, CPU ms", "Of apply"], steps),
-            "large-queue-goals": report.goal_table(goals(results))}
+    return {
+        "large-queue": report.table(["Partitions", *fields.values()], [totals]),
+        "large-queue-steps": report.table(
+            ["Operation", "Seconds", "Longest step of the planner, CPU ms", "Of apply"], steps
+        ),
+        "large-queue-goals": report.goal_table(goals(results)),
+    }
 
 
 def main() -> int:

@@ -20,25 +20,38 @@ MANY_POLLS = 1000
 
 def run(server_of, protocol: str, seconds: float, **options: int) -> dict:
     with server_of as server:
-        result = servers.run_program("message_load", protocol=protocol, port=server.port, server_pid=server.process.pid, seconds=seconds,
-                                     window=50_000, **options)
+        result = servers.run_program(
+            "message_load",
+            protocol=protocol,
+            port=server.port,
+            server_pid=server.process.pid,
+            seconds=seconds,
+            window=50_000,
+            **options,
+        )
         result["cpu_us"] = result["server_cores"] * 1e6 / result["messages_per_s"]
         return result
 
 
 def show(title: str, result: dict) -> None:
-    print(f"  {title:<44} {result['messages_per_s']:>9,.0f} messages/s"
-          f"    CPU {result['cpu_us']:.2f} µs a message    push p99 {result['push_p99_us'] / 1000:.1f} ms")
+    print(
+        f"  {title:<44} {result['messages_per_s']:>9,.0f} messages/s"
+        f"    CPU {result['cpu_us']:.2f} µs a message    push p99 {result['push_p99_us'] / 1000:.1f} ms"
+    )
 
 
 def idle_polls(work: pathlib.Path, seconds: float) -> float:
     """CPU of the server, in percent of one core, while MANY_POLLS long polls wait on it."""
     with servers.queen(work) as server:
+
         def wait() -> None:
             try:
-                urllib.request.urlopen(f"http://127.0.0.1:{server.port}/api/v1/pop/queue/idle?wait=true&timeout=60000", timeout=90).read()
+                urllib.request.urlopen(
+                    f"http://127.0.0.1:{server.port}/api/v1/pop/queue/idle?wait=true&timeout=60000", timeout=90
+                ).read()
             except OSError:
                 pass  # the server ends while it waits
+
         threads = [threading.Thread(target=wait, daemon=True) for _ in range(MANY_POLLS)]
         for thread in threads:
             thread.start()
@@ -71,20 +84,36 @@ def main() -> int:
         show("Queen, 1,000 partitions", thousand)
         most = run(servers.queen(work), "queen", seconds, partitions=100_000, **both)
         show("Queen, 100,000 partitions", most)
-        paced = run(servers.queen(work), "queen", seconds, partitions=1, producers=1, consumers=1, rate=1000, pop_at=100)
-        print(f"  At 1,000 messages/s: pops of 100 messages, p50 {paced['pop_p50_us'] / 1000:.2f} ms, "
-              f"p99 {paced['pop_p99_us'] / 1000:.2f} ms")
+        paced = run(
+            servers.queen(work), "queen", seconds, partitions=1, producers=1, consumers=1, rate=1000, pop_at=100
+        )
+        print(
+            f"  At 1,000 messages/s: pops of 100 messages, p50 {paced['pop_p50_us'] / 1000:.2f} ms, "
+            f"p99 {paced['pop_p99_us'] / 1000:.2f} ms"
+        )
         idle = idle_polls(work, 10)
         print(f"  {MANY_POLLS} idle long polls: {idle:.2f}% of one core")
-    missed = servers.check_goals([
-        ("end to end over Redis Streams, 8 partitions", eight["messages_per_s"] / redis_one["messages_per_s"], ">=", 2.0),
-        ("end to end over Redis Streams, 1,000 partitions", thousand["messages_per_s"] / redis_many["messages_per_s"], ">=", 2.0),
-        ("end to end over push only", eight["messages_per_s"] / push_only["messages_per_s"], ">=", 0.6),
-        ("1,000 partitions over one", thousand["messages_per_s"] / one["messages_per_s"], ">=", 0.7),
-        ("100,000 partitions over one", most["messages_per_s"] / one["messages_per_s"], ">=", 0.5),
-        ("pop of 100 messages, p99 (ms)", paced["pop_p99_us"] / 1000, "<=", 3.0),
-        ("CPU of idle long polls (% of one core)", idle, "<=", 1.0),
-    ])
+    missed = servers.check_goals(
+        [
+            (
+                "end to end over Redis Streams, 8 partitions",
+                eight["messages_per_s"] / redis_one["messages_per_s"],
+                ">=",
+                2.0,
+            ),
+            (
+                "end to end over Redis Streams, 1,000 partitions",
+                thousand["messages_per_s"] / redis_many["messages_per_s"],
+                ">=",
+                2.0,
+            ),
+            ("end to end over push only", eight["messages_per_s"] / push_only["messages_per_s"], ">=", 0.6),
+            ("1,000 partitions over one", thousand["messages_per_s"] / one["messages_per_s"], ">=", 0.7),
+            ("100,000 partitions over one", most["messages_per_s"] / one["messages_per_s"], ">=", 0.5),
+            ("pop of 100 messages, p99 (ms)", paced["pop_p99_us"] / 1000, "<=", 3.0),
+            ("CPU of idle long polls (% of one core)", idle, "<=", 1.0),
+        ]
+    )
     return 1 if missed and options.check else 0
 
 

@@ -52,15 +52,28 @@ def measure_pops(running: dict[tuple, servers.Server], pops: int, prefix: str) -
     times = {key: {kind: [] for kind in POP_KINDS} for key in running}
     for number in range(pops):
         for key, server in running.items():
-            servers.call(server, "/api/v1/push", {"items": [{"queue": "bench", "partition": f"{prefix}{number}", "payload": 1}]})
+            servers.call(
+                server, "/api/v1/push", {"items": [{"queue": "bench", "partition": f"{prefix}{number}", "payload": 1}]}
+            )
             times[key]["delivering"].append(pop_cpu_us(server, connections[key], 1))
             times[key]["empty"].append(pop_cpu_us(server, connections[key], 0))
     return {key: {kind: statistics.median(values) for kind, values in kinds.items()} for key, kinds in times.items()}
 
 
 def push_to_each(server: servers.Server, partitions: int, consumers: int) -> None:
-    peers.load(server, "queen", producers=8, consumers=consumers, batch=100, payload=64, partitions=partitions, spread="cycle",
-               claim=64, messages=partitions, seconds=3600)
+    peers.load(
+        server,
+        "queen",
+        producers=8,
+        consumers=consumers,
+        batch=100,
+        payload=64,
+        partitions=partitions,
+        spread="cycle",
+        claim=64,
+        messages=partitions,
+        seconds=3600,
+    )
 
 
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
@@ -71,7 +84,9 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
             count, mode = key
             (directory := work / f"{mode}-{count}").mkdir()
             server = running[key] = stack.enter_context(servers.queen(directory))
-            servers.call(server, "/api/v1/configure", {"queue": "bench", "options": LIMIT if mode == "throttled" else {}})
+            servers.call(
+                server, "/api/v1/configure", {"queue": "bench", "options": LIMIT if mode == "throttled" else {}}
+            )
             empty_mib[key] = server.rss_mib("RssAnon")
             push_to_each(server, count, consumers=8)
         time.sleep(options.settle)
@@ -79,23 +94,54 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
         for (count, _), server in running.items():
             push_to_each(server, count, consumers=0)
         time.sleep(options.settle)
-        size = {key: (server.rss_mib("RssAnon") - empty_mib[key]) * (1 << 20) / key[0] for key, server in running.items()}
-        after = measure_pops({key: server for key, server in running.items() if key[1] == "throttled"}, options.pops, "second")
-    return {"points": [{"partitions": count, **{mode: {**pops[count, mode], "bytes": size[count, mode]}
-                                                for mode, pops in (("unlimited", before), ("throttled", after))}} for count in sizes]}
+        size = {
+            key: (server.rss_mib("RssAnon") - empty_mib[key]) * (1 << 20) / key[0] for key, server in running.items()
+        }
+        after = measure_pops(
+            {key: server for key, server in running.items() if key[1] == "throttled"}, options.pops, "second"
+        )
+    return {
+        "points": [
+            {
+                "partitions": count,
+                **{
+                    mode: {**pops[count, mode], "bytes": size[count, mode]}
+                    for mode, pops in (("unlimited", before), ("throttled", after))
+                },
+            }
+            for count in sizes
+        ]
+    }
 
 
 def goals(results: dict) -> list[Goal]:
     least, most = results["points"][0], results["points"][-1]
-    return [*(Goal.ratio(f"{name}, {most['partitions']:,} throttled partitions against {least['partitions']:,}, CPU µs",
-                         most["throttled"][kind], least["throttled"][kind], "<=", GROWTH_MAX) for kind, name in POP_KINDS.items()),
-            Goal(f"More bytes for each of {most['partitions']:,} throttled partitions",
-                 most["throttled"]["bytes"] - most["unlimited"]["bytes"], "<=", 16)]
+    return [
+        *(
+            Goal.ratio(
+                f"{name}, {most['partitions']:,} throttled partitions against {least['partitions']:,}, CPU µs",
+                most["throttled"][kind],
+                least["throttled"][kind],
+                "<=",
+                GROWTH_MAX,
+            )
+            for kind, name in POP_KINDS.items()
+        ),
+        Goal(
+            f"More bytes for each of {most['partitions']:,} throttled partitions",
+            most["throttled"]["bytes"] - most["unlimited"]["bytes"],
+            "<=",
+            16,
+        ),
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:
-    rows = [[f"{point['partitions']:,}, {mode}", *(report.number(point[mode][field]) for field in (*POP_KINDS, "bytes"))]
-            for point in results["points"] for mode in ("unlimited", "throttled")]
+    rows = [
+        [f"{point['partitions']:,}, {mode}", *(report.number(point[mode][field]) for field in (*POP_KINDS, "bytes"))]
+        for point in results["points"]
+        for mode in ("unlimited", "throttled")
+    ]
     header = ["Partitions", *(f"{name}, CPU µs" for name in POP_KINDS.values()), "Bytes per partition"]
     return {"pacing": report.table(header, rows), "pacing-goals": report.goal_table(goals(results))}
 
@@ -104,7 +150,9 @@ def main() -> int:
     arguments = report.parser(__doc__)
     arguments.add_argument("--max-partitions", type=int, default=PARTITIONS[-1], choices=PARTITIONS)
     arguments.add_argument("--pops", type=int, default=200, help="of each kind, on each server")
-    arguments.add_argument("--settle", type=float, default=25, help="idle seconds after each load; the last checkpoint can start 10 s late")
+    arguments.add_argument(
+        "--settle", type=float, default=25, help="idle seconds after each load; the last checkpoint can start 10 s late"
+    )
     return report.run(arguments.parse_args(), measure, tables, goals)
 
 

@@ -22,21 +22,43 @@ import report
 import scaling
 from servers import ROOT
 
-BENCHMARKS = {module.__name__: module for module in (peers, profiled, scaling, dedup, kafka, large_queue, placement, ceiling)}
+BENCHMARKS = {
+    module.__name__: module for module in (peers, profiled, scaling, dedup, kafka, large_queue, placement, ceiling)
+}
 PAGES = (ROOT / "docs/performance.md", ROOT / "docs/operations/sizing.md")
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
 GREY = "#7d8590"
 STYLES = {"queen": ("#2f81f7", "o"), "cluster": ("#1a9c8b", "s"), "redis": ("#e5633a", "^")}
-THEME = {"text.color": GREY, "axes.labelcolor": GREY, "axes.edgecolor": GREY, "xtick.color": GREY, "ytick.color": GREY, "grid.color": GREY,
-         "axes.grid": True, "grid.alpha": 0.25, "axes.spines.top": False, "axes.spines.right": False, "legend.frameon": False,
-         "font.size": 11, "axes.titlesize": 11, "svg.fonttype": "none", "svg.hashsalt": "queen"}  # the salt makes the output reproducible
+THEME = {
+    "text.color": GREY,
+    "axes.labelcolor": GREY,
+    "axes.edgecolor": GREY,
+    "xtick.color": GREY,
+    "ytick.color": GREY,
+    "grid.color": GREY,
+    "axes.grid": True,
+    "grid.alpha": 0.25,
+    "axes.spines.top": False,
+    "axes.spines.right": False,
+    "legend.frameon": False,
+    "font.size": 11,
+    "axes.titlesize": 11,
+    "svg.fonttype": "none",
+    "svg.hashsalt": "queen",
+}  # the salt makes the output reproducible
 TICKS = FuncFormatter(lambda value, _: f"{value:,.10g}")
 
 
 def draw_curves(axes, curves: dict[str, list[dict]], x: str, y) -> None:
     for system, curve in curves.items():
         colour, marker = STYLES[system]
-        axes.plot([point[x] for point in curve], [y(point) for point in curve], color=colour, marker=marker, label=report.NAMES[system])
+        axes.plot(
+            [point[x] for point in curve],
+            [y(point) for point in curve],
+            color=colour,
+            marker=marker,
+            label=report.NAMES[system],
+        )
     axes.set_xscale("log")
     axes.xaxis.set(major_formatter=TICKS, minor_formatter=NullFormatter())
 
@@ -44,8 +66,12 @@ def draw_curves(axes, curves: dict[str, list[dict]], x: str, y) -> None:
 def draw_partitions(figure: Figure, results: dict) -> None:
     axes = figure.subplots()
     draw_curves(axes, results["partitions"], "partitions", lambda point: point["messages_per_s"])
-    axes.set(title=f"Push, pop and ack, every write synced to disk, {results['machine']['cores']} cores", xlabel="Partitions",
-             ylabel="Messages per second", ylim=0)
+    axes.set(
+        title=f"Push, pop and ack, every write synced to disk, {results['machine']['cores']} cores",
+        xlabel="Partitions",
+        ylabel="Messages per second",
+        ylim=0,
+    )
     axes.yaxis.set_major_formatter(TICKS)
 
 
@@ -68,21 +94,33 @@ def save_plot(name: str, draw, results: dict) -> None:
 
 def machine_row(name: str, results: dict) -> list[str]:
     machine = results["machine"]
-    return [f"`{name}`", machine["date"], f"{machine['cores']} × {machine['cpu']}", report.number(machine["fdatasync_per_s"]),
-            f"{machine['steal']:.0%}" if "steal" in machine else "not recorded", machine["redis"]]
+    return [
+        f"`{name}`",
+        machine["date"],
+        f"{machine['cores']} × {machine['cpu']}",
+        report.number(machine["fdatasync_per_s"]),
+        f"{machine['steal']:.0%}" if "steal" in machine else "not recorded",
+        machine["redis"],
+    ]
 
 
 def main() -> None:
     argparse.ArgumentParser(description=__doc__).parse_args()
     results = {name: json.loads((ROOT / f"bench/results/{name}.json").read_text()) for name in BENCHMARKS}
-    tables = {"machine": report.table(["Benchmark", "Date", "Cores", "4 KiB appends with fdatasync, per second", "CPU steal time", "Redis"],
-                                      [machine_row(name, results[name]) for name in BENCHMARKS])}
+    tables = {
+        "machine": report.table(
+            ["Benchmark", "Date", "Cores", "4 KiB appends with fdatasync, per second", "CPU steal time", "Redis"],
+            [machine_row(name, results[name]) for name in BENCHMARKS],
+        )
+    }
     for name, module in BENCHMARKS.items():
         tables |= module.tables(results[name])
 
     def replace(match: re.Match) -> str:
         if match[1] not in tables:
-            raise SystemExit(f"bench/results has no data for the table '{match[1]}'; run the benchmark with all its workloads")
+            raise SystemExit(
+                f"bench/results has no data for the table '{match[1]}'; run the benchmark with all its workloads"
+            )
         return f"<!-- generated {match[1]} -->\n{tables[match[1]]}\n<!-- end -->"
 
     for page in PAGES:

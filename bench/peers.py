@@ -54,8 +54,13 @@ TARGETS = [
 
 
 def load(server: servers.Server, system: str, **options) -> dict:
-    result = servers.run_program("message_load", protocol="redis" if system == "redis" else "queen", port=server.port,
-                                 server_pid=server.process.pid, **{"window": WINDOW, **options})
+    result = servers.run_program(
+        "message_load",
+        protocol="redis" if system == "redis" else "queen",
+        port=server.port,
+        server_pid=server.process.pid,
+        **{"window": WINDOW, **options},
+    )
     return {field: value for field, value in result.items() if field not in ("first_id", "by_second")}
 
 
@@ -68,15 +73,20 @@ def consume_once(server: servers.Server, system: str, partitions: int) -> None:
 
 def builds(options: argparse.Namespace) -> dict[str, pathlib.Path]:
     """The binaries of Queen, by system."""
-    return {system: path.resolve() for system, path in (("queen", options.queen), ("baseline", options.baseline)) if path}
+    return {
+        system: path.resolve() for system, path in (("queen", options.queen), ("baseline", options.baseline)) if path
+    }
 
 
 @contextlib.contextmanager
 def new_server(options: argparse.Namespace, work: pathlib.Path, system: str, **queen_settings: str):
     with tempfile.TemporaryDirectory(dir=work) as name:
         directory = pathlib.Path(name)
-        with (servers.redis(directory, options.redis_io_threads) if system == "redis"
-              else servers.queen(directory, binary=builds(options)[system], **queen_settings)) as server:
+        with (
+            servers.redis(directory, options.redis_io_threads)
+            if system == "redis"
+            else servers.queen(directory, binary=builds(options)[system], **queen_settings)
+        ) as server:
             yield server
 
 
@@ -85,23 +95,33 @@ def on_new_server(options: argparse.Namespace, work: pathlib.Path, system: str, 
         return load(server, system, warm_up=options.warm_up, seconds=options.seconds, **WORKLOADS[workload])
 
 
-def count_on_new_server(options: argparse.Namespace, work: pathlib.Path, counter: costs.AllocationCounter, system: str, workload: str) -> dict:
+def count_on_new_server(
+    options: argparse.Namespace, work: pathlib.Path, counter: costs.AllocationCounter, system: str, workload: str
+) -> dict:
     with new_server(options, work, system, **counter.settings) as server:
         run = functools.partial(load, server, system, warm_up=0, **WORKLOADS[workload])
         if options.warm_up:
             run(seconds=options.warm_up)
         # Redis has its own allocator, which the counter does not see.
-        return costs.count(work, server, None if system == "redis" else counter, functools.partial(run, seconds=options.seconds))
+        return costs.count(
+            work, server, None if system == "redis" else counter, functools.partial(run, seconds=options.seconds)
+        )
 
 
 def million_round(options: argparse.Namespace, server: servers.Server) -> dict:
     """All CPU time counts, also that of a checkpoint which starts as soon as the server is resumed."""
     cpu_before = server.cpu_seconds()
     server.process.send_signal(signal.SIGCONT)
-    result, peak_mib = server.with_peak_mib(lambda: load(server, "queen", warm_up=0, seconds=options.million_seconds, **MILLION))
+    result, peak_mib = server.with_peak_mib(
+        lambda: load(server, "queen", warm_up=0, seconds=options.million_seconds, **MILLION)
+    )
     server.process.send_signal(signal.SIGSTOP)
-    return {**result, "cpu_us": round(1e6 * (server.cpu_seconds() - cpu_before) / result["pushed"], 2), "peak_mib": round(peak_mib),
-            "peak_with_mapped_files_mib": round(server.rss_mib("VmHWM"))}
+    return {
+        **result,
+        "cpu_us": round(1e6 * (server.cpu_seconds() - cpu_before) / result["pushed"], 2),
+        "peak_mib": round(peak_mib),
+        "peak_with_mapped_files_mib": round(server.rss_mib("VmHWM")),
+    }
 
 
 @contextlib.contextmanager
@@ -118,19 +138,30 @@ def million_measurements(options: argparse.Namespace, work: pathlib.Path):
         yield out
 
 
-def measurements_of(workload: str, options: argparse.Namespace, work: pathlib.Path, client: apache_kafka.Client | None) -> dict[str, Callable]:
+def measurements_of(
+    workload: str, options: argparse.Namespace, work: pathlib.Path, client: apache_kafka.Client | None
+) -> dict[str, Callable]:
     """By system, a function that measures the workload once."""
     if workload in STATE_WORKLOADS:
         own, baseline = STATE_WORKLOADS[workload]
-        return {"queen": functools.partial(state.rate, work, workload, options.seconds, **own),
-                "pushes": functools.partial(state.push_rate, work, options.seconds, **baseline)}
+        return {
+            "queen": functools.partial(state.rate, work, workload, options.seconds, **own),
+            "pushes": functools.partial(state.push_rate, work, options.seconds, **baseline),
+        }
     out = {}
     for system in (*builds(options), *options.peers):
         if not system.startswith("kafka"):
             out[system] = functools.partial(on_new_server, options, work, system, workload)
         elif workload in KAFKA_WORKLOADS:
-            out[system] = functools.partial(client.load, workload, flush=system == "kafka-flush", warm_up=2 * options.warm_up,
-                                            seconds=options.seconds, window=WINDOW, **WORKLOADS[workload])
+            out[system] = functools.partial(
+                client.load,
+                workload,
+                flush=system == "kafka-flush",
+                warm_up=2 * options.warm_up,
+                seconds=options.seconds,
+                window=WINDOW,
+                **WORKLOADS[workload],
+            )
     return out
 
 
@@ -143,7 +174,9 @@ def warm_kafka(options: argparse.Namespace, work: pathlib.Path):
         return
     with apache_kafka.broker_and_client(work) as client:
         for workload in workloads:
-            result = client.load(workload, flush=False, warm_up=0, seconds=options.kafka_warm_up, window=WINDOW, **WORKLOADS[workload])
+            result = client.load(
+                workload, flush=False, warm_up=0, seconds=options.kafka_warm_up, window=WINDOW, **WORKLOADS[workload]
+            )
             print(f"warm-up {workload} kafka: {result}", flush=True)
         yield client
 
@@ -165,11 +198,23 @@ def in_rounds(rounds: int, measurements: dict[str, dict[str, Callable]]) -> dict
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
     count = functools.partial(count_on_new_server, options, work, costs.AllocationCounter(work))
     counted = [*builds(options), *{"redis"}.intersection(options.peers)]
-    counts = in_rounds(options.count_rounds, {workload: {system: functools.partial(count, system, workload) for system in counted}
-                                              for workload in options.only if workload in WORKLOADS})
+    counts = in_rounds(
+        options.count_rounds,
+        {
+            workload: {system: functools.partial(count, system, workload) for system in counted}
+            for workload in options.only
+            if workload in WORKLOADS
+        },
+    )
     with warm_kafka(options, work) as client:
-        runs = in_rounds(options.rounds, {workload: measurements_of(workload, options, work, client)
-                                          for workload in options.only if workload != "million"})
+        runs = in_rounds(
+            options.rounds,
+            {
+                workload: measurements_of(workload, options, work, client)
+                for workload in options.only
+                if workload != "million"
+            },
+        )
     if "million" in options.only:
         with million_measurements(options, work) as measurements:
             runs |= in_rounds(options.rounds, {"million": measurements})
@@ -178,8 +223,16 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
 
 def goals_against(results: dict, baseline: str) -> list[Goal]:
     runs = results["runs"]
-    return [Goal.ratio(name, *(report.median(runs[workload][system], field) / divisor for system in ("queen", baseline)), relation, limit)
-            for workload, name, field, divisor, relation, limit in TARGETS if baseline in runs.get(workload, {})]
+    return [
+        Goal.ratio(
+            name,
+            *(report.median(runs[workload][system], field) / divisor for system in ("queen", baseline)),
+            relation,
+            limit,
+        )
+        for workload, name, field, divisor, relation, limit in TARGETS
+        if baseline in runs.get(workload, {})
+    ]
 
 
 def goals(results: dict) -> list[Goal]:
@@ -188,14 +241,26 @@ def goals(results: dict) -> list[Goal]:
 
 def rate_row(workload: str, system: str, rounds: list[dict]) -> list[str]:
     rates = [result["messages_per_s"] for result in rounds]
-    return [f"{workload}: {report.NAMES[system]}", report.number(report.median(rounds, "messages_per_s")),
-            report.number_range(rates), *(f"{report.median(rounds, field):.2f}" for field in ("server_cores", "generator_cores"))]
+    return [
+        f"{workload}: {report.NAMES[system]}",
+        report.number(report.median(rounds, "messages_per_s")),
+        report.number_range(rates),
+        *(f"{report.median(rounds, field):.2f}" for field in ("server_cores", "generator_cores")),
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:
-    rows = [rate_row(workload, system, rounds) for workload, systems in results["runs"].items() if workload not in STATE_WORKLOADS
-            for system, rounds in systems.items()]
-    out = {"rates": report.table(["Workload and system", "Messages/s", "Range of the rounds", "Server cores", "Generator cores"], rows)}
+    rows = [
+        rate_row(workload, system, rounds)
+        for workload, systems in results["runs"].items()
+        if workload not in STATE_WORKLOADS
+        for system, rounds in systems.items()
+    ]
+    out = {
+        "rates": report.table(
+            ["Workload and system", "Messages/s", "Range of the rounds", "Server cores", "Generator cores"], rows
+        )
+    }
     for baseline in ("redis", "pushes"):
         if found := goals_against(results, baseline):
             out[baseline] = report.goal_table(found, baseline.capitalize())
@@ -206,14 +271,26 @@ def main() -> int:
     workloads = [*WORKLOADS, "million", *STATE_WORKLOADS]
     arguments = report.parser(__doc__)
     arguments.add_argument("--only", type=report.names_from(workloads), default=workloads, metavar=",".join(workloads))
-    arguments.add_argument("--peers", type=report.names_from(PEERS), default=PEERS, metavar=",".join(PEERS), help="may be empty")
-    arguments.add_argument("--baseline", type=pathlib.Path, help="another binary of Queen, to measure in the same rounds")
+    arguments.add_argument(
+        "--peers", type=report.names_from(PEERS), default=PEERS, metavar=",".join(PEERS), help="may be empty"
+    )
+    arguments.add_argument(
+        "--baseline", type=pathlib.Path, help="another binary of Queen, to measure in the same rounds"
+    )
     arguments.add_argument("--rounds", type=int, default=5)
-    arguments.add_argument("--count-rounds", type=int, default=1, help="untimed rounds of a to e that count allocations and system calls")
+    arguments.add_argument(
+        "--count-rounds", type=int, default=1, help="untimed rounds of a to e that count allocations and system calls"
+    )
     arguments.add_argument("--seconds", type=float, default=3, help="of each measurement")
-    arguments.add_argument("--million-seconds", type=float, default=12, help="of each measurement over a million partitions")
-    arguments.add_argument("--warm-up", type=float, default=1, help="seconds before each measurement of a to e; Kafka gets twice that")
-    arguments.add_argument("--kafka-warm-up", type=float, default=40, help="seconds of each workload before the first round")
+    arguments.add_argument(
+        "--million-seconds", type=float, default=12, help="of each measurement over a million partitions"
+    )
+    arguments.add_argument(
+        "--warm-up", type=float, default=1, help="seconds before each measurement of a to e; Kafka gets twice that"
+    )
+    arguments.add_argument(
+        "--kafka-warm-up", type=float, default=40, help="seconds of each workload before the first round"
+    )
     arguments.add_argument("--redis-io-threads", type=int, default=1)
     return report.run(arguments.parse_args(), measure, tables, goals)
 

@@ -25,23 +25,42 @@ from report import Goal
 
 GROUPS, BATCH, PARTITIONS = 12, 100, 10_000
 TENANTS = [str(uuid.UUID(int=1000 + number)) for number in range(GROUPS)]
-LAYOUTS = {"placed": ("Placement", (3, 6, 9)), "everywhere": ("Control: all groups on all nodes", (3, 9)), "one": ("Control: one tenant", (3, 9))}
+LAYOUTS = {
+    "placed": ("Placement", (3, 6, 9)),
+    "everywhere": ("Control: all groups on all nodes", (3, 9)),
+    "one": ("Control: one tenant", (3, 9)),
+}
 
 
 class Client:
     def __init__(self, cluster: Cluster, layout: str, number: int):
-        self.connections = [http.client.HTTPConnection("127.0.0.1", port, timeout=60) for port in cluster.ports.values()]
-        self.tenant, self.queue, self.random = TENANTS[0 if layout == "one" else number], f"q{number}", random.Random(number)
+        self.connections = [
+            http.client.HTTPConnection("127.0.0.1", port, timeout=60) for port in cluster.ports.values()
+        ]
+        self.tenant, self.queue, self.random = (
+            TENANTS[0 if layout == "one" else number],
+            f"q{number}",
+            random.Random(number),
+        )
 
     def call(self, path: str, body: dict | None = None) -> tuple[int, bytes]:
         connection = self.random.choice(self.connections)
-        connection.request("POST" if body else "GET", path, body and json.dumps(body).encode(), {"x-queen-tenant": self.tenant})
+        connection.request(
+            "POST" if body else "GET", path, body and json.dumps(body).encode(), {"x-queen-tenant": self.tenant}
+        )
         response = connection.getresponse()
         return response.status, response.read()
 
     def push(self, first: int) -> tuple[int, bytes]:
-        return self.call("/api/v1/push", {"items": [{"queue": self.queue, "partition": f"p{first + n}", "payload": self.random.randbytes(127).hex()}
-                                                    for n in range(BATCH)]})
+        return self.call(
+            "/api/v1/push",
+            {
+                "items": [
+                    {"queue": self.queue, "partition": f"p{first + n}", "payload": self.random.randbytes(127).hex()}
+                    for n in range(BATCH)
+                ]
+            },
+        )
 
     def work(self, batches: int) -> None:
         for batch in range(batches):
@@ -49,8 +68,16 @@ class Client:
             assert status == 201, body
             left = BATCH
             while left:
-                messages = json.loads(self.call(f"/api/v1/pop/queue/{self.queue}?batch={BATCH}&partitions={BATCH}")[1])["messages"]
-                acks = [{"status": "completed", **{name: each[name] for name in ("transactionId", "partitionId", "leaseId")}} for each in messages]
+                messages = json.loads(self.call(f"/api/v1/pop/queue/{self.queue}?batch={BATCH}&partitions={BATCH}")[1])[
+                    "messages"
+                ]
+                acks = [
+                    {
+                        "status": "completed",
+                        **{name: each[name] for name in ("transactionId", "partitionId", "leaseId")},
+                    }
+                    for each in messages
+                ]
                 assert self.call("/api/v1/ack/batch", {"acknowledgments": acks})[0] == 200
                 left -= len(messages)
 
@@ -71,9 +98,16 @@ class Client:
 @contextlib.contextmanager
 def settled_cluster(work: pathlib.Path, layout: str, size: int, **more: str):
     placed = layout != "everywhere"
-    settings = {"QUEEN_RAFT_GROUPS": str(GROUPS), "QUEEN_RAFT_REPLICAS": "3" if placed else "0", "QUEEN_TENANCY_HEADER": "true", "QUEEN_KV_TRUSTED_PROXY": "true",
-                "QUEEN_TENANT_GROUPS": ",".join(f"{tenant}={number + placed}" for number, tenant in enumerate(TENANTS)), **more}
+    settings = {
+        "QUEEN_RAFT_GROUPS": str(GROUPS),
+        "QUEEN_RAFT_REPLICAS": "3" if placed else "0",
+        "QUEEN_TENANCY_HEADER": "true",
+        "QUEEN_KV_TRUSTED_PROXY": "true",
+        "QUEEN_TENANT_GROUPS": ",".join(f"{tenant}={number + placed}" for number, tenant in enumerate(TENANTS)),
+        **more,
+    }
     with Cluster(work, dict.fromkeys(range(1, size + 1), settings), size) as cluster:
+
         def is_settled(_) -> bool:
             status = servers.call(cluster.nodes[1], "/api/v1/system/raft/placement")
             return status["settled"] and all(group["leader"] == group["preferredLeader"] for group in status["groups"])
@@ -93,7 +127,11 @@ def log_bytes(node: servers.Server) -> float:
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port)) as connection:
         connection.request("GET", "/metrics/prometheus")
         lines = connection.getresponse().read().decode().splitlines()
-    return sum(float(line.split()[-1]) for line in lines if line.startswith("queen_raft_log_storage") and 'kind="bytes"' in line)
+    return sum(
+        float(line.split()[-1])
+        for line in lines
+        if line.startswith("queen_raft_log_storage") and 'kind="bytes"' in line
+    )
 
 
 def measure_one(options, work: pathlib.Path, layout: str, size: int) -> dict:
@@ -102,8 +140,13 @@ def measure_one(options, work: pathlib.Path, layout: str, size: int) -> dict:
         idle = [(node.cpu_seconds(), node.rss_mib("RssAnon")) for node in nodes]
         in_all_clients(cluster, layout, lambda client: client.work(options.batches))
         cpu = [node.cpu_seconds() - before for node, (before, _) in zip(nodes, idle)]
-        result = {"nodes": size, "cpu_s": max(cpu), "total_cpu_s": sum(cpu), "log_mib": max(map(log_bytes, nodes)) / 2**20,
-                  "memory_mib": max(node.rss_mib("RssAnon") - before for node, (_, before) in zip(nodes, idle))}
+        result = {
+            "nodes": size,
+            "cpu_s": max(cpu),
+            "total_cpu_s": sum(cpu),
+            "log_mib": max(map(log_bytes, nodes)) / 2**20,
+            "memory_mib": max(node.rss_mib("RssAnon") - before for node, (_, before) in zip(nodes, idle)),
+        }
     limit = str(options.memory_mb)
     with settled_cluster(work, layout, size, QUEEN_MEMORY_LIMIT_MB=limit, QUEEN_TENANT_MEMORY_MB=limit) as cluster:
         in_step = threading.Barrier(GROUPS)
@@ -113,21 +156,45 @@ def measure_one(options, work: pathlib.Path, layout: str, size: int) -> dict:
 
 
 def measure(options, work: pathlib.Path) -> dict:
-    return {"runs": {layout: [measure_one(options, work, layout, size) for size in LAYOUTS[layout][1]] for layout in options.only}}
+    return {
+        "runs": {
+            layout: [measure_one(options, work, layout, size) for size in LAYOUTS[layout][1]] for layout in options.only
+        }
+    }
 
 
 def goals(results: dict) -> list[Goal]:
     runs = results["runs"].get("placed")
-    return [Goal.ratio(name, runs[-1][field], runs[0][field], relation, limit) for name, field, relation, limit in [
-        ("Log of the fullest of 9 nodes, MiB", "log_mib", "<=", 0.40), ("Its memory above idle, MiB", "memory_mib", "<=", 0.45),
-        ("CPU seconds of the busiest", "cpu_s", "<=", 0.55), ("Partitions under a memory limit", "partitions", ">=", 2.4)] if runs]
+    return [
+        Goal.ratio(name, runs[-1][field], runs[0][field], relation, limit)
+        for name, field, relation, limit in [
+            ("Log of the fullest of 9 nodes, MiB", "log_mib", "<=", 0.40),
+            ("Its memory above idle, MiB", "memory_mib", "<=", 0.45),
+            ("CPU seconds of the busiest", "cpu_s", "<=", 0.55),
+            ("Partitions under a memory limit", "partitions", ">=", 2.4),
+        ]
+        if runs
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:
-    columns = {"nodes": "Nodes", "log_mib": "Log, MiB", "memory_mib": "Memory, MiB", "cpu_s": "CPU, s", "total_cpu_s": "CPU of all nodes, s",
-               "partitions": "Partitions"}
-    rows = [[LAYOUTS[layout][0], *(report.number(run[field]) for field in columns)] for layout, runs in results["runs"].items() for run in runs]
-    return {"placement": report.table(["Layout", *columns.values()], rows), "placement-goals": report.goal_table(goals(results), "3 nodes")}
+    columns = {
+        "nodes": "Nodes",
+        "log_mib": "Log, MiB",
+        "memory_mib": "Memory, MiB",
+        "cpu_s": "CPU, s",
+        "total_cpu_s": "CPU of all nodes, s",
+        "partitions": "Partitions",
+    }
+    rows = [
+        [LAYOUTS[layout][0], *(report.number(run[field]) for field in columns)]
+        for layout, runs in results["runs"].items()
+        for run in runs
+    ]
+    return {
+        "placement": report.table(["Layout", *columns.values()], rows),
+        "placement-goals": report.goal_table(goals(results), "3 nodes"),
+    }
 
 
 def main() -> int:

@@ -20,13 +20,25 @@ def cpu_us(options: argparse.Namespace, work: pathlib.Path, system: str, workloa
 
 
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
-    return {"runs": peers.in_rounds(options.rounds, {
-        workload: {system: functools.partial(cpu_us, options, work, system, workload) for system in peers.builds(options)} for workload in "ade"})}
+    return {
+        "runs": peers.in_rounds(
+            options.rounds,
+            {
+                workload: {
+                    system: functools.partial(cpu_us, options, work, system, workload)
+                    for system in peers.builds(options)
+                }
+                for workload in "ade"
+            },
+        )
+    }
 
 
 def goals(results: dict) -> list[Goal]:
-    return [Goal.paired(f"{workload}: CPU per message, µs", runs["queen"], runs["baseline"], "cpu_us", "<=", 0.9)
-            for workload, runs in results["runs"].items()]
+    return [
+        Goal.paired(f"{workload}: CPU per message, µs", runs["queen"], runs["baseline"], "cpu_us", "<=", 0.9)
+        for workload, runs in results["runs"].items()
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:
@@ -35,7 +47,9 @@ def tables(results: dict) -> dict[str, str]:
 
 def main() -> int:
     arguments = report.parser(__doc__)
-    arguments.add_argument("--baseline", type=pathlib.Path, default=servers.BUILD / "queen", help="the binary to compare with")
+    arguments.add_argument(
+        "--baseline", type=pathlib.Path, default=servers.BUILD / "queen", help="the binary to compare with"
+    )
     arguments.add_argument("--rounds", type=int, default=9)
     arguments.add_argument("--seconds", type=float, default=3, help="of each measurement")
     arguments.set_defaults(queen=servers.ROOT / "build/profiled/queen", warm_up=1)

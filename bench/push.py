@@ -62,11 +62,15 @@ def run_redis(work: pathlib.Path, connections: int, batch: int, seconds: float) 
 
 def show(title: str, result: dict) -> None:
     print(f"\n{title}")
-    print(f"  messages/s {result['messages_per_s']:>12,}    p50 {result['push_p50_us'] / 1000:.2f} ms    p99 {result['push_p99_us'] / 1000:.2f} ms"
-          f"    CPU {result['cpu_us_per_message']:.2f} µs per message ({result['cpu_us_per_message']:.2f} s per million)")
+    print(
+        f"  messages/s {result['messages_per_s']:>12,}    p50 {result['push_p50_us'] / 1000:.2f} ms    p99 {result['push_p99_us'] / 1000:.2f} ms"
+        f"    CPU {result['cpu_us_per_message']:.2f} µs per message ({result['cpu_us_per_message']:.2f} s per million)"
+    )
     if "disk_bytes_per_message" in result:
-        print(f"  disk bytes per message {result['disk_bytes_per_message']:.1f}    messages per fdatasync {result['messages_per_sync']:.1f}"
-              f"    RSS {result['rss_mib']:.0f} MiB")
+        print(
+            f"  disk bytes per message {result['disk_bytes_per_message']:.1f}    messages per fdatasync {result['messages_per_sync']:.1f}"
+            f"    RSS {result['rss_mib']:.0f} MiB"
+        )
 
 
 def main() -> int:
@@ -77,8 +81,10 @@ def main() -> int:
     print(__doc__)
     with servers.work_directory() as work:
         disk = servers.run_program("disk_probe", work, 2)
-        print(f"This machine: {os.cpu_count()} cores; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s; "
-              f"1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s")
+        print(
+            f"This machine: {os.cpu_count()} cores; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s; "
+            f"1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s"
+        )
         redis = run_redis(work, 16, 100, options.seconds)
         show("Redis Streams, appendfsync always: 16 connections, 100 pipelined XADD, 256-byte payloads", redis)
         batches = run_queen(work, 16, 100, options.seconds)
@@ -87,17 +93,26 @@ def main() -> int:
         show("Queen: 64 connections, single pushes, 256-byte payloads", singles)
         access_goals = authentication.compare(work, options.seconds, PAYLOAD)
         disk_after = servers.run_program("disk_probe", work, 2)
-        print(f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; {disk_after['write_mib_per_s']:.0f} MiB/s")
+        print(
+            f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; {disk_after['write_mib_per_s']:.0f} MiB/s"
+        )
     log_mib_per_s = batches["messages_per_s"] * batches["disk_bytes_per_message"] / (1 << 20)
     goals = [
         ("CPU of the broker per message, batches (µs)", batches["cpu_us_per_message"], "<=", 5.0),
         ("messages/s over Redis Streams, batches", batches["messages_per_s"] / redis["messages_per_s"], ">=", 1.5),
-        ("disk bytes per message over payload + ids, batches", batches["disk_bytes_per_message"] - PAYLOAD - ID_BYTES, "<=", 60.0),
+        (
+            "disk bytes per message over payload + ids, batches",
+            batches["disk_bytes_per_message"] - PAYLOAD - ID_BYTES,
+            "<=",
+            60.0,
+        ),
         ("messages per fdatasync, singles at 64 in flight", singles["messages_per_sync"], ">=", 12.0),
         *access_goals,
     ]
     print("\nAgainst the limits of this machine in this run")
-    print(f"  log written at {log_mib_per_s:.0f} MiB/s, {100 * log_mib_per_s / disk['write_mib_per_s']:.0f}% of the disk's durable 1 MiB appends")
+    print(
+        f"  log written at {log_mib_per_s:.0f} MiB/s, {100 * log_mib_per_s / disk['write_mib_per_s']:.0f}% of the disk's durable 1 MiB appends"
+    )
     print(f"  single pushes {singles['messages_per_s'] / disk['fdatasync_per_s']:.1f} times the raw fdatasync rate")
     missed = servers.check_goals(goals)
     return 1 if missed and options.check else 0

@@ -14,8 +14,15 @@ from collections.abc import Callable
 
 import servers
 
-NAMES = {"queen": "Queen", "cluster": "Queen, three nodes", "redis": "Redis", "kafka-flush": "Kafka, flush.messages=1",
-         "kafka": "Kafka, no flush", "baseline": "Queen, baseline", "http": "HTTP workload d"}
+NAMES = {
+    "queen": "Queen",
+    "cluster": "Queen, three nodes",
+    "redis": "Redis",
+    "kafka-flush": "Kafka, flush.messages=1",
+    "kafka": "Kafka, no flush",
+    "baseline": "Queen, baseline",
+    "http": "HTTP workload d",
+}
 STEAL_MAX = 0.05  # the share of CPU time lost to the hypervisor above which a run gets a warning
 
 
@@ -32,7 +39,9 @@ class Goal:
         return cls(name, measured / baseline, relation, limit, (measured, baseline))
 
     @classmethod
-    def paired(cls, name: str, rounds: list[dict], baseline: list[dict], field: str, relation: str, limit: float) -> "Goal":
+    def paired(
+        cls, name: str, rounds: list[dict], baseline: list[dict], field: str, relation: str, limit: float
+    ) -> "Goal":
         """The median of the rounds' ratios."""
         ratio = statistics.median(ours[field] / theirs[field] for ours, theirs in zip(rounds, baseline))
         return cls(name, ratio, relation, limit, (median(rounds, field), median(baseline, field)))
@@ -59,22 +68,40 @@ def table(header: list[str], rows: list[list[str]]) -> str:
     """Markdown that is also aligned as plain text. All columns but the first are aligned to the right."""
     widths = [max(map(len, column)) for column in zip(header, *rows)]
     rule = ["-" * widths[0], *("-" * (width - 1) + ":" for width in widths[1:])]
-    return "\n".join("| " + " | ".join([row[0].ljust(widths[0]), *map(str.rjust, row[1:], widths[1:])]) + " |" for row in [header, rule, *rows])
+    return "\n".join(
+        "| " + " | ".join([row[0].ljust(widths[0]), *map(str.rjust, row[1:], widths[1:])]) + " |"
+        for row in [header, rule, *rows]
+    )
 
 
 def goal_table(goals: list[Goal], baseline: str = "Baseline") -> str:
-    return table(["Goal", "Queen", baseline, "Ratio", "Target", "Result"], [
-        [goal.name, *([*map(number, goal.operands), f"{goal.value:.2f}"] if goal.operands else [number(goal.value), "", ""]),
-         f"{'≤' if goal.relation == '<=' else '≥'} {goal.limit:g}", "met" if goal.met else "**missed**"] for goal in goals])
+    return table(
+        ["Goal", "Queen", baseline, "Ratio", "Target", "Result"],
+        [
+            [
+                goal.name,
+                *(
+                    [*map(number, goal.operands), f"{goal.value:.2f}"]
+                    if goal.operands
+                    else [number(goal.value), "", ""]
+                ),
+                f"{'≤' if goal.relation == '<=' else '≥'} {goal.limit:g}",
+                "met" if goal.met else "**missed**",
+            ]
+            for goal in goals
+        ],
+    )
 
 
 def names_from(choices) -> Callable[[str], list[str]]:
     """An argparse type for a comma-separated subset of `choices`."""
+
     def parse(text: str) -> list[str]:
         names = [name for name in text.split(",") if name]
         if not set(names) <= set(choices):
             raise argparse.ArgumentTypeError(f"choose from {','.join(choices)}")
         return names
+
     return parse
 
 
@@ -89,8 +116,13 @@ def parser(description: str) -> argparse.ArgumentParser:
 def describe_machine(work: pathlib.Path) -> dict:
     model = re.search(r"model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
     redis = subprocess.run(["redis-server", "--version"], capture_output=True, text=True, check=True).stdout
-    return {"date": datetime.date.today().isoformat(), "cores": len(os.sched_getaffinity(0)), "cpu": model[1] if model else os.uname().machine,
-            "redis": re.search(r"v=(\S+)", redis)[1], **servers.run_program("disk_probe", work, 0.5)}
+    return {
+        "date": datetime.date.today().isoformat(),
+        "cores": len(os.sched_getaffinity(0)),
+        "cpu": model[1] if model else os.uname().machine,
+        "redis": re.search(r"v=(\S+)", redis)[1],
+        **servers.run_program("disk_probe", work, 0.5),
+    }
 
 
 def stolen_seconds() -> float:
@@ -111,7 +143,9 @@ def cpu_limit(results: dict, baseline_cpu_us: list[float], earlier_limit: float 
 def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals: Callable) -> int:
     """Calls measure(options, work directory), prints tables(results) and returns the exit status."""
     servers.queen_binary = options.queen.resolve()
-    settings = {name: value for name, value in vars(options).items() if name not in ("queen", "baseline", "json", "check")}
+    settings = {
+        name: value for name, value in vars(options).items() if name not in ("queen", "baseline", "json", "check")
+    }
     started, stolen = time.monotonic(), stolen_seconds()
     with servers.work_directory() as work:
         results = {"machine": describe_machine(work), "options": settings, **measure(options, work)}
@@ -123,5 +157,7 @@ def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals:
     for text in tables(results).values():
         print(f"\n{text}")
     if steal > STEAL_MAX:
-        print(f"\nThe hypervisor withheld {steal:.0%} of the CPU time, so these results are unreliable. Repeat the run when the host is less busy.")
+        print(
+            f"\nThe hypervisor withheld {steal:.0%} of the CPU time, so these results are unreliable. Repeat the run when the host is less busy."
+        )
     return 1 if options.check and not all(goal.met for goal in goals(results)) else 0

@@ -29,7 +29,9 @@ def new_server(work: pathlib.Path, system: str):
     """Yields the server that takes the load, which in a cluster is the leader."""
     os.sync()
     with tempfile.TemporaryDirectory(dir=work) as directory:
-        with {"queen": servers.queen, "cluster": Cluster, "redis": servers.redis}[system](pathlib.Path(directory)) as started:
+        with {"queen": servers.queen, "cluster": Cluster, "redis": servers.redis}[system](
+            pathlib.Path(directory)
+        ) as started:
             yield started.nodes[started.roles()[0]] if system == "cluster" else started
 
 
@@ -46,7 +48,12 @@ def latency_curves(options: argparse.Namespace, work: pathlib.Path) -> dict[str,
                 continue
             with new_server(work, system) as server:
                 workload = {**peers.WORKLOADS["e"], "rate": rate}
-                curve.append({"rate": rate, **peers.load(server, system, warm_up=options.warm_up, seconds=options.seconds, **workload)})
+                curve.append(
+                    {
+                        "rate": rate,
+                        **peers.load(server, system, warm_up=options.warm_up, seconds=options.seconds, **workload),
+                    }
+                )
             print(f"e {system}: {curve[-1]}", flush=True)
     return curves
 
@@ -54,8 +61,16 @@ def latency_curves(options: argparse.Namespace, work: pathlib.Path) -> dict[str,
 def rate_over(options: argparse.Namespace, server: servers.Server, system: str, partitions: int) -> dict:
     # Over very many streams, Redis completes too few XREADGROUP commands for a short measurement.
     scale = max(1, partitions / 30_000) if system == "redis" else 1
-    result = {"partitions": partitions, **peers.load(server, system, warm_up=scale * options.warm_up, seconds=scale * options.seconds,
-                                                     **{**peers.WORKLOADS["d"], "partitions": partitions})}
+    result = {
+        "partitions": partitions,
+        **peers.load(
+            server,
+            system,
+            warm_up=scale * options.warm_up,
+            seconds=scale * options.seconds,
+            **{**peers.WORKLOADS["d"], "partitions": partitions},
+        ),
+    }
     print(f"d {system}: {result}", flush=True)
     return result
 
@@ -85,9 +100,17 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
     results = {"latency": latency_curves(options, work), "partitions": {system: [] for system in options.systems}}
     for partitions in (count for count in PARTITIONS if count <= options.max_partitions):
         for system, curve in results["partitions"].items():
-            if (system, partitions) == ("queen", options.max_partitions):  # creating the partitions is slow, so it is done once
+            if (system, partitions) == (
+                "queen",
+                options.max_partitions,
+            ):  # creating the partitions is slow, so it is done once
                 results["largest"] = largest_on_one_node(options, work)
-                curve.append({"partitions": partitions, "messages_per_s": report.median(results["largest"]["rounds"], "messages_per_s")})
+                curve.append(
+                    {
+                        "partitions": partitions,
+                        "messages_per_s": report.median(results["largest"]["rounds"], "messages_per_s"),
+                    }
+                )
             elif system != "redis" or partitions <= options.redis_max_partitions:
                 curve.append(partition_point(options, work, system, partitions))
     return results
@@ -98,14 +121,18 @@ def goals(results: dict) -> list[Goal]:
         return []
     largest, count = results["largest"], results["options"]["max_partitions"]
     rates = (report.median(largest[name], "messages_per_s") for name in ("rounds", "reference_rounds"))
-    return [Goal.ratio(f"d over {count:,} partitions against {REFERENCE_PARTITIONS:,}, messages/s", *rates, ">=", 0.6),
-            Goal("Anonymous memory per consumed partition, idle, bytes", largest["bytes_per_partition"], "<=", 420)]
+    return [
+        Goal.ratio(f"d over {count:,} partitions against {REFERENCE_PARTITIONS:,}, messages/s", *rates, ">=", 0.6),
+        Goal("Anonymous memory per consumed partition, idle, bytes", largest["bytes_per_partition"], "<=", 420),
+    ]
 
 
 def curve_table(title: str, curves: dict[str, list[dict]], x: str, cell) -> str:
     cells = [{point[x]: cell(point) for point in curve} for curve in curves.values()]
-    return report.table([title, *(report.NAMES[system] for system in curves)],
-                        [[f"{value:,}", *(column.get(value, "") for column in cells)] for value in sorted(set().union(*cells))])
+    return report.table(
+        [title, *(report.NAMES[system] for system in curves)],
+        [[f"{value:,}", *(column.get(value, "") for column in cells)] for value in sorted(set().union(*cells))],
+    )
 
 
 def latency_cell(point: dict) -> str:
@@ -115,21 +142,34 @@ def latency_cell(point: dict) -> str:
 
 
 def tables(results: dict) -> dict[str, str]:
-    return {"latency": curve_table("Offered messages/s", results["latency"], "rate", latency_cell),
-            "partitions": curve_table("Partitions", results["partitions"], "partitions", lambda point: report.number(point["messages_per_s"])),
-            "partition-goals": report.goal_table(goals(results))}
+    return {
+        "latency": curve_table("Offered messages/s", results["latency"], "rate", latency_cell),
+        "partitions": curve_table(
+            "Partitions", results["partitions"], "partitions", lambda point: report.number(point["messages_per_s"])
+        ),
+        "partition-goals": report.goal_table(goals(results)),
+    }
 
 
 def main() -> int:
     arguments = report.parser(__doc__)
     arguments.add_argument("--systems", type=report.names_from(SYSTEMS), default=SYSTEMS, metavar=",".join(SYSTEMS))
     arguments.add_argument("--max-rate", type=int, default=RATES[-1], help="0 skips workload e")
-    arguments.add_argument("--max-partitions", type=int, default=PARTITIONS[-1], choices=(0, *PARTITIONS), help="0 skips workload d")
-    arguments.add_argument("--redis-max-partitions", type=int, default=100_000, help="a million takes minutes and about 6 GB of memory")
+    arguments.add_argument(
+        "--max-partitions", type=int, default=PARTITIONS[-1], choices=(0, *PARTITIONS), help="0 skips workload d"
+    )
+    arguments.add_argument(
+        "--redis-max-partitions", type=int, default=100_000, help="a million takes minutes and about 6 GB of memory"
+    )
     arguments.add_argument("--rounds", type=int, default=3, help="for the goal")
     arguments.add_argument("--seconds", type=float, default=2, help="of each measurement")
     arguments.add_argument("--warm-up", type=float, default=0.5, help="seconds before each measurement")
-    arguments.add_argument("--settle", type=float, default=30, help="idle seconds before memory is read; the last checkpoint can start 10 s late")
+    arguments.add_argument(
+        "--settle",
+        type=float,
+        default=30,
+        help="idle seconds before memory is read; the last checkpoint can start 10 s late",
+    )
     return report.run(arguments.parse_args(), measure, tables, goals)
 
 

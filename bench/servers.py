@@ -118,23 +118,53 @@ def running(command: list, port: int, directory: pathlib.Path, log, ready, **opt
 
 
 def queen_environment(port: int, directory: pathlib.Path, **settings: str) -> dict[str, str]:
-    return {**{k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}, "PORT": str(port),
-            "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(directory), "QUEEN_RAFT_DISK_HIGH_PCT": "100", **settings}
+    return {
+        **{k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")},
+        "PORT": str(port),
+        "QUEEN_BIND_ADDR": "127.0.0.1",
+        "QUEEN_RAFT_DIR": str(directory),
+        "QUEEN_RAFT_DISK_HIGH_PCT": "100",
+        **settings,
+    }
 
 
 def queen(work: pathlib.Path, log=subprocess.DEVNULL, binary: pathlib.Path | None = None, **settings: str):
     """Queen with default settings and an empty directory, listening on loopback."""
     port, directory = free_port(), work / "queen"
-    return running([binary or queen_binary], port, directory, log, healthy, env=queen_environment(port, directory, **settings))
+    return running(
+        [binary or queen_binary], port, directory, log, healthy, env=queen_environment(port, directory, **settings)
+    )
 
 
 def redis(work: pathlib.Path, io_threads: int = 1):
     """Redis, syncing every write before it responds."""
     port, directory = free_port(), work / "redis"
     directory.mkdir(exist_ok=True)
-    return running(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", str(directory), "--appendonly", "yes",
-                   "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0", "--io-threads", str(io_threads)],
-                  port, directory, subprocess.DEVNULL, listens)
+    return running(
+        [
+            "redis-server",
+            "--port",
+            str(port),
+            "--bind",
+            "127.0.0.1",
+            "--dir",
+            str(directory),
+            "--appendonly",
+            "yes",
+            "--appendfsync",
+            "always",
+            "--save",
+            "",
+            "--auto-aof-rewrite-percentage",
+            "0",
+            "--io-threads",
+            str(io_threads),
+        ],
+        port,
+        directory,
+        subprocess.DEVNULL,
+        listens,
+    )
 
 
 def check_goals(goals: list[tuple[str, float, str, float]]) -> int:

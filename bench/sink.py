@@ -33,20 +33,33 @@ from storage import MIB, Node, push_partitions
 
 PARTS = ("mirroring", "windows", "compaction", "history", "schemas")
 # Format, codec and number of typed columns.
-KINDS = (("jsonl", "zstd", 0), ("jsonl", "gzip", 0), ("jsonl", "none", 0), ("parquet", "zstd", 0), ("parquet", "snappy", 0), ("parquet", "zstd", 5))
+KINDS = (
+    ("jsonl", "zstd", 0),
+    ("jsonl", "gzip", 0),
+    ("jsonl", "none", 0),
+    ("parquet", "zstd", 0),
+    ("parquet", "snappy", 0),
+    ("parquet", "zstd", 5),
+)
 
 
 def encoders(work: pathlib.Path, rounds: int) -> dict:
     text = work / "records.jsonl"
     results = {kind: run_program("lake_bench", *kind[:2], 300_000, rounds, columns=kind[2]) for kind in KINDS}
     peer = subprocess.run(["zstd", "-b3", "-i2", text], capture_output=True, text=True, check=True)
-    peer_line = [line for line in re.split(r"[\r\n]", peer.stdout + peer.stderr) if line.count("MB/s") == 2][-1].split(":", 1)[1]
-    print(f"\nEncoders: {results[KINDS[0]]['records']:,} records, {results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL")
+    peer_line = [line for line in re.split(r"[\r\n]", peer.stdout + peer.stderr) if line.count("MB/s") == 2][-1].split(
+        ":", 1
+    )[1]
+    print(
+        f"\nEncoders: {results[KINDS[0]]['records']:,} records, {results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL"
+    )
     for (file_format, codec, columns), result in results.items():
         label = f"{file_format} {codec}" + (f", {columns} typed columns" if columns else "")
-        print(f"  {label:30} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
-              f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s, "
-              f"ratios of {result['ratio_min']:.2f} to {result['ratio_max']:.2f}")
+        print(
+            f"  {label:30} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
+            f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s, "
+            f"ratios of {result['ratio_min']:.2f} to {result['ratio_max']:.2f}"
+        )
     print(f"  zstd -b3 says {peer_line.strip()}")
     return {kind: result["ratio"] for kind, result in results.items()}
 
@@ -55,8 +68,10 @@ def table_growth() -> float:
     result = run_program("iceberg_bench")
     print("\nIceberg metadata")
     for at in result.values():
-        print(f"  at window {at['window']:>6,}: {at['bytes_per_commit']:,} bytes and {at['cpu_ms_per_commit']:.1f} ms of CPU per commit; "
-              f"{at['manifests']} manifests; a new owner reads {at['restore_bytes']:,} bytes")
+        print(
+            f"  at window {at['window']:>6,}: {at['bytes_per_commit']:,} bytes and {at['cpu_ms_per_commit']:.1f} ms of CPU per commit; "
+            f"{at['manifests']} manifests; a new owner reads {at['restore_bytes']:,} bytes"
+        )
     return result["old"]["bytes_per_commit"] / result["young"]["bytes_per_commit"]
 
 
@@ -73,10 +88,17 @@ def push_backlog(directory: pathlib.Path, fill, **settings: str) -> dict:
         node.stop(signal.SIGTERM)
 
 
-def backlog(store: Store, records: int, file_format: str, settings: dict[str, str], directory: pathlib.Path, idle_memory: dict) -> dict:
+def backlog(
+    store: Store, records: int, file_format: str, settings: dict[str, str], directory: pathlib.Path, idle_memory: dict
+) -> dict:
     prefix = f"{directory.name}-{file_format}"
     # A new sink name, so that this run does not resume from the previous run's commit pointers.
-    node = Node(directory, **store.settings(prefix, QUEEN_S3_SINK=file_format, QUEEN_S3_FORMAT=file_format, QUEEN_S3_MAX_WINDOW_MS="2000", **settings))
+    node = Node(
+        directory,
+        **store.settings(
+            prefix, QUEEN_S3_SINK=file_format, QUEEN_S3_FORMAT=file_format, QUEEN_S3_MAX_WINDOW_MS="2000", **settings
+        ),
+    )
     peak = {name: 0 for name in idle_memory}
     try:
         started = time.monotonic()
@@ -95,8 +117,16 @@ def backlog(store: Store, records: int, file_format: str, settings: dict[str, st
     finally:
         node.stop(signal.SIGTERM)
     sizes = store.object_bytes(prefix)
-    return {"prefix": prefix, "seconds": seconds, "sink_cpu": sink_cpu, "cpu": cpu, "objects": len(sizes), "largest": max(sizes),
-            "bytes": sum(sizes), **{name: peak[name] - idle_memory[name] for name in idle_memory}}
+    return {
+        "prefix": prefix,
+        "seconds": seconds,
+        "sink_cpu": sink_cpu,
+        "cpu": cpu,
+        "objects": len(sizes),
+        "largest": max(sizes),
+        "bytes": sum(sizes),
+        **{name: peak[name] - idle_memory[name] for name in idle_memory},
+    }
 
 
 def idle(work: pathlib.Path, store: Store, seconds: float) -> int:
@@ -122,7 +152,9 @@ def p99_us(work: pathlib.Path, seconds: float, exported: list[int], **settings: 
     try:
         load("queen", node.port, 8, 10, 2)
         if settings:
-            wait_for("the first window under load", lambda: load("queen", node.port, 8, 10, 1) and committed(node) > 0, 60)
+            wait_for(
+                "the first window under load", lambda: load("queen", node.port, 8, 10, 1) and committed(node) > 0, 60
+            )
         before = committed(node) if settings else 0
         result = load("queen", node.port, 8, 10, seconds)["push_p99_us"]
         if settings:
@@ -137,20 +169,26 @@ def latency(work: pathlib.Path, store: Store, seconds: float) -> float:
     on, off, exported = [], [], []
     for repetition in range(3):
         off.append(p99_us(work, seconds, exported))
-        on.append(p99_us(work, seconds, exported, **store.settings(f"latency-{repetition}", QUEEN_S3_MAX_WINDOW_MS="1000")))
-    print(f"\nPush p99: {statistics.median(on) / 1000:.2f} ms with the sink, {statistics.median(off) / 1000:.2f} ms without (runs: "
-          f"{', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)}); "
-          f"records exported meanwhile: {', '.join(f'{count:,}' for count in exported)}")
+        on.append(
+            p99_us(work, seconds, exported, **store.settings(f"latency-{repetition}", QUEEN_S3_MAX_WINDOW_MS="1000"))
+        )
+    print(
+        f"\nPush p99: {statistics.median(on) / 1000:.2f} ms with the sink, {statistics.median(off) / 1000:.2f} ms without (runs: "
+        f"{', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)}); "
+        f"records exported meanwhile: {', '.join(f'{count:,}' for count in exported)}"
+    )
     if min(exported) == 0:
         raise SystemExit("the sink exported nothing while latency was measured")
     return statistics.median(on) / statistics.median(off)
 
 
 def show_backlog(file_format: str, records: int, result: dict, payload_bytes: float = 256) -> None:
-    print(f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {payload_bytes * records / MIB / result['seconds']:.0f} MiB/s of payload; "
-          f"CPU per record {1e6 * result['sink_cpu'] / records:.2f} µs in the sink's threads, {1e6 * result['cpu'] / records:.2f} µs in the process; "
-          f"{result['objects']} objects, the largest {result['largest'] / MIB:.1f} MiB; RSS grew by {result['VmRSS'] / MIB:.0f} MiB "
-          f"(anonymous {result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})")
+    print(
+        f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {payload_bytes * records / MIB / result['seconds']:.0f} MiB/s of payload; "
+        f"CPU per record {1e6 * result['sink_cpu'] / records:.2f} µs in the sink's threads, {1e6 * result['cpu'] / records:.2f} µs in the process; "
+        f"{result['objects']} objects, the largest {result['largest'] / MIB:.1f} MiB; RSS grew by {result['VmRSS'] / MIB:.0f} MiB "
+        f"(anonymous {result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})"
+    )
 
 
 def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> list:
@@ -159,8 +197,10 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
     directory = work / "backlog"
     records = options.records // PUSH * PUSH
     idle_memory = push_backlog(directory, lambda node: push_texts(node, work / "records.jsonl", records))
-    print(f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
-          f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})")
+    print(
+        f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
+        f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})"
+    )
     limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb)}
     exported = {}
     for file_format in ("jsonl", "parquet"):
@@ -173,8 +213,15 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
         ("JSONL zstd over the codec's own rate", ratios[("jsonl", "zstd", 0)], ">=", 0.7),
         ("Parquet zstd over the codec's own rate", ratios[("parquet", "zstd", 0)], ">=", 0.8),
         ("Parquet zstd with five typed columns over the codec's own rate", ratios[("parquet", "zstd", 5)], ">=", 0.6),
-        *((f"RSS grown, {file_format}, over budget and one object", result["VmRSS"] / (options.memory_mb * MIB + result["largest"]), "<=", 1.0)
-          for file_format, result in exported.items()),
+        *(
+            (
+                f"RSS grown, {file_format}, over budget and one object",
+                result["VmRSS"] / (options.memory_mb * MIB + result["largest"]),
+                "<=",
+                1.0,
+            )
+            for file_format, result in exported.items()
+        ),
         ("Iceberg bytes per commit, window 10,000 over 576", growth, "<=", 2),
         ("reads of idle partitions", reads, "<=", 0),
         ("p99 with the sink over without", ratio, "<=", 1.3),
@@ -183,21 +230,44 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
 
 def schemas(work: pathlib.Path, store: Store, options: argparse.Namespace) -> list:
     records, results = options.records // 4, {}
-    print(f"\nSchemas: {records:,} orders, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}")
-    limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb), "QUEEN_S3_TABLE": "iceberg"}
+    print(
+        f"\nSchemas: {records:,} orders, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}"
+    )
+    limits = {
+        "QUEEN_S3_MEMORY_MB": str(options.memory_mb),
+        "QUEEN_S3_TARGET_MB": str(options.target_mb),
+        "QUEEN_S3_TABLE": "iceberg",
+    }
     with sink_schemas.SchemaRegistry(free_port()) as registry:
         for name, values in sink_schemas.values_by_encoding(registry, records).items():
             port, directory = free_port(), work / name
-            idle_memory = push_backlog(directory, lambda _: sink_schemas.produce(port, values, records), QUEEN_KAFKA_EMBEDDED="true", QUEEN_KAFKA_PORT=str(port))
-            results[name] = backlog(store, records, "parquet", limits | ({} if name == "JSON" else registry.settings), directory, idle_memory)
+            idle_memory = push_backlog(
+                directory,
+                lambda _: sink_schemas.produce(port, values, records),
+                QUEEN_KAFKA_EMBEDDED="true",
+                QUEEN_KAFKA_PORT=str(port),
+            )
+            results[name] = backlog(
+                store,
+                records,
+                "parquet",
+                limits | ({} if name == "JSON" else registry.settings),
+                directory,
+                idle_memory,
+            )
             show_backlog(name, records, results[name], statistics.mean(map(len, values)))
             if sink_schemas.count_payloads(store.bodies(results[name]["prefix"])) != records:
                 raise SystemExit(f"not all {name} values were decoded")
             shutil.rmtree(directory)
     plain = results.pop("JSON")
-    return [goal for name, result in results.items() for goal in (
-        (f"{name} over JSON, records per second", plain["seconds"] / result["seconds"], ">=", 0.5),
-        (f"RSS grown, {name}, over budget", result["VmRSS"] / (options.memory_mb * MIB), "<=", 1.0))]
+    return [
+        goal
+        for name, result in results.items()
+        for goal in (
+            (f"{name} over JSON, records per second", plain["seconds"] / result["seconds"], ">=", 0.5),
+            (f"RSS grown, {name}, over budget", result["VmRSS"] / (options.memory_mb * MIB), "<=", 1.0),
+        )
+    ]
 
 
 def main() -> int:
@@ -218,15 +288,19 @@ def main() -> int:
     work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     store = Store(options.store)
     try:
-        print(f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}")
+        print(
+            f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}"
+        )
         text = work / "records.jsonl"
         if set(options.only) != {"schemas"}:
             run_program("lake_bench", "jsonl", "none", 300_000, 1, text_file=text)
-        parts = {"mirroring": lambda: mirroring(work, store, options),
-                 "windows": lambda: sink_maintenance.small_windows(work, store, payloads_of(text), options.windows),
-                 "compaction": lambda: sink_maintenance.compaction(work, store, text, options.records // PUSH * PUSH),
-                 "history": lambda: sink_maintenance.history(work, store, payloads_of(text), options.entities),
-                 "schemas": lambda: schemas(work, store, options)}
+        parts = {
+            "mirroring": lambda: mirroring(work, store, options),
+            "windows": lambda: sink_maintenance.small_windows(work, store, payloads_of(text), options.windows),
+            "compaction": lambda: sink_maintenance.compaction(work, store, text, options.records // PUSH * PUSH),
+            "history": lambda: sink_maintenance.history(work, store, payloads_of(text), options.entities),
+            "schemas": lambda: schemas(work, store, options),
+        }
         missed = sum(check_goals(parts[name]()) for name in options.only)
     finally:
         store.close()

@@ -28,7 +28,12 @@ sys.path.append(str(ROOT / "scripts"))
 import lake_query  # noqa: E402
 
 QUEUE = "readings"
-TABLE = {"QUEEN_S3_QUEUES": QUEUE, "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "50"}
+TABLE = {
+    "QUEEN_S3_QUEUES": QUEUE,
+    "QUEEN_S3_FORMAT": "parquet",
+    "QUEEN_S3_TABLE": "iceberg",
+    "QUEEN_S3_DISCOVERY_INTERVAL_MS": "50",
+}
 MAINTAINED = {"QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "1000"}
 ROUNDS = 10
 
@@ -65,8 +70,10 @@ def scan(node: Node, settings: dict) -> tuple[float, list]:
     for _ in range(3):
         connection = lake_query.attach(f"http://127.0.0.1:{node.port}", settings)
         started = time.monotonic()
-        hours = connection.sql(f"SELECT count(*), sum(length(payload)), count(DISTINCT filename) FROM lake.queen.{QUEUE} "
-                               "GROUP BY epoch_us(ts) // 3600000000 ORDER BY min(ts)").fetchall()
+        hours = connection.sql(
+            f"SELECT count(*), sum(length(payload)), count(DISTINCT filename) FROM lake.queen.{QUEUE} "
+            "GROUP BY epoch_us(ts) // 3600000000 ORDER BY min(ts)"
+        ).fetchall()
         seconds.append(time.monotonic() - started)
     return statistics.median(seconds), hours
 
@@ -86,15 +93,21 @@ def small_windows(work: pathlib.Path, store: Store, payloads: list[str], windows
         fast, after = scan(node, settings)
     if [hour[:2] for hour in before] != [hour[:2] for hour in after]:
         raise SystemExit(f"compaction changed the rows from {before} to {after}")
-    print(f"\nSmall windows: DuckDB reads {rows:,} rows in {slow:.2f} s from {sum(hour[2] for hour in before):,} files, "
-          f"and in {fast:.3f} s from {sum(hour[2] for hour in after)}")
-    return [("files per Iceberg partition after compaction", max(hour[2] for hour in after), "<=", 2),
-            ("DuckDB scan, time before compaction over after", slow / fast, ">=", 5)]
+    print(
+        f"\nSmall windows: DuckDB reads {rows:,} rows in {slow:.2f} s from {sum(hour[2] for hour in before):,} files, "
+        f"and in {fast:.3f} s from {sum(hour[2] for hour in after)}"
+    )
+    return [
+        ("files per Iceberg partition after compaction", max(hour[2] for hour in after), "<=", 2),
+        ("DuckDB scan, time before compaction over after", slow / fast, ">=", 5),
+    ]
 
 
 def export_small_files(directory: pathlib.Path, store: Store, name: str, records: int) -> dict:
     """Exports the log to a new table, and returns the settings of its sink."""
-    settings = store.settings(name, **TABLE, QUEEN_S3_SINK=name, QUEEN_S3_MAX_WINDOW_MS="2000", QUEEN_QLOG_SCRUB_MB_PER_S="0")
+    settings = store.settings(
+        name, **TABLE, QUEEN_S3_SINK=name, QUEEN_S3_MAX_WINDOW_MS="2000", QUEEN_QLOG_SCRUB_MB_PER_S="0"
+    )
     with running(directory, **settings, QUEEN_S3_TARGET_MB="16") as node:
         wait_for("the export", lambda: committed(node) == records)
     return settings
@@ -118,13 +131,16 @@ def compaction_rate(directory: pathlib.Path, settings: dict, records: int) -> fl
         wait_for("compaction", lambda: memory.append(node.memory()["RssAnon"]) or status(node)["bytesWritten"])
         seconds, cpu, done = time.monotonic() - started, cpu_seconds(node)[1] - cpu, status(node)
     rewritten, writer = records * min(1, done["bytesWritten"] / done["bytes"]), (writer_before + writer_rate()) / 2
-    print(f"  {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
-          f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB")
+    print(
+        f"  {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
+        f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB"
+    )
     return rewritten / cpu / writer
 
 
 def compaction_latency(directory: pathlib.Path, settings: dict) -> float:
     """Each broker stops before its compaction commits, so the next one starts it again."""
+
     def p99_ms_by_second(node: Node) -> list[float]:
         return [load("queen", node.port, 8, 10, 1)["push_p99_us"] / 1000 for _ in range(5)]
 
@@ -143,7 +159,9 @@ def compaction_latency(directory: pathlib.Path, settings: dict) -> float:
                 raise SystemExit("compaction ended before latency was measured; raise --records")
     print(f"  push p99: {statistics.median(without):.2f} ms without compaction (the median of {len(without)} s)")
     for phase, p99 in during.items():
-        print(f"    {statistics.median(p99):.2f} ms while it {phase}, on {min(cores[phase]):.2f} to {max(cores[phase]):.2f} cores")
+        print(
+            f"    {statistics.median(p99):.2f} ms while it {phase}, on {min(cores[phase]):.2f} to {max(cores[phase]):.2f} cores"
+        )
     return max(map(statistics.median, during.values())) / statistics.median(without)
 
 
@@ -152,10 +170,15 @@ def compaction(work: pathlib.Path, store: Store, text: pathlib.Path, records: in
     with running(directory) as node:
         push_texts(node, text, records, numbered=True)  # the same records as the writer gets
     print("\nCompaction")
-    rates = [compaction_rate(directory, export_small_files(directory, store, f"rate-{number}", records), records) for number in range(3)]
+    rates = [
+        compaction_rate(directory, export_small_files(directory, store, f"rate-{number}", records), records)
+        for number in range(3)
+    ]
     latency = compaction_latency(directory, export_small_files(directory, store, "latency", records))
-    return [("compaction over the Parquet writer's rate", statistics.median(rates), ">=", 0.4),
-            ("p99 during compaction over without", latency, "<=", 1.3)]
+    return [
+        ("compaction over the Parquet writer's rate", statistics.median(rates), ">=", 0.4),
+        ("p99 during compaction over without", latency, "<=", 1.3),
+    ]
 
 
 def entity(number: int) -> str:
@@ -166,26 +189,45 @@ def fetch_first(node: Node, entities: range, count: int = ROUNDS) -> float:
     """Fetches the first `count` messages of each entity, and returns the seconds that the requests took."""
     offsets, seconds = dict.fromkeys(map(entity, entities), 0), 0.0
     while offsets:
-        body = json.dumps({"entries": [{"queue": QUEUE, "partition": name, "offset": offset, "maxBytes": min(count - offset, 1000) * 256}
-                                       for name, offset in offsets.items()]})
+        body = json.dumps(
+            {
+                "entries": [
+                    {"queue": QUEUE, "partition": name, "offset": offset, "maxBytes": min(count - offset, 1000) * 256}
+                    for name, offset in offsets.items()
+                ]
+            }
+        )
         started = time.monotonic()
         response = call(node, "/api/v1/fetch", body)
         seconds += time.monotonic() - started
         entries = json.loads(response)["entries"]
         if not any(entry["records"] for entry in entries):
             raise SystemExit(f"a fetch returned no record: {entries[0]}")
-        offsets = {name: end for (name, offset), entry in zip(offsets.items(), entries) if (end := offset + len(entry["records"])) < count}
+        offsets = {
+            name: end
+            for (name, offset), entry in zip(offsets.items(), entries)
+            if (end := offset + len(entry["records"])) < count
+        }
     return seconds
 
 
 def replay_rate(node: Node, entities: int) -> float:
-    return ROUNDS * entities / sum(fetch_first(node, range(entities)[first:first + 1000]) for first in range(0, entities, 1000))
+    return (
+        ROUNDS
+        * entities
+        / sum(fetch_first(node, range(entities)[first : first + 1000]) for first in range(0, entities, 1000))
+    )
 
 
 def worst_lookup(node: Node, entities: int) -> tuple[float, float]:
     """The requests and MiB of data that one entity takes."""
+
     def totals():
-        return [metric(node, f"queen_s3_read_{name}_total", f'kind="{kind}"') for kind in ("data", "index") for name in ("requests", "bytes")]
+        return [
+            metric(node, f"queen_s3_read_{name}_total", f'kind="{kind}"')
+            for kind in ("data", "index")
+            for name in ("requests", "bytes")
+        ]
 
     costs = []
     for number in range(0, entities, entities // 20):
@@ -195,21 +237,27 @@ def worst_lookup(node: Node, entities: int) -> tuple[float, float]:
     gets, size, index_gets, index_size = map(max, zip(*costs))
     if gets == 0:
         raise SystemExit("no message was read from the bucket")
-    print(f"  one entity of a table with {status(node)['rows']:,} rows: {gets} GETs and {size / MIB:.2f} MiB; "
-          f"cold indexes add {index_gets} and {index_size / MIB:.2f} MiB")
+    print(
+        f"  one entity of a table with {status(node)['rows']:,} rows: {gets} GETs and {size / MIB:.2f} MiB; "
+        f"cold indexes add {index_gets} and {index_size / MIB:.2f} MiB"
+    )
     return gets, size / MIB
 
 
 def export(node: Node, payloads: list[str], entities: int, rounds: int, rows: int) -> None:
     numbers = range(rounds * entities)
     for first in numbers[::2000]:
-        push(node, [(entity(i % entities), payloads[i % len(payloads)]) for i in numbers[first:first + 2000]])
+        push(node, [(entity(i % entities), payloads[i % len(payloads)]) for i in numbers[first : first + 2000]])
     wait_for("the export", lambda: status(node)["rows"] == rows)
 
 
 def empty_the_log(node: Node) -> None:
     call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"retentionEnabled": True, "retentionSeconds": 1}})
-    wait_for("retention", lambda: json.loads(call(node, "/api/v1/resources/summary"))["queues"][0]["retainedBytes"] == 0, interval=1)
+    wait_for(
+        "retention",
+        lambda: json.loads(call(node, "/api/v1/resources/summary"))["queues"][0]["retainedBytes"] == 0,
+        interval=1,
+    )
 
 
 def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[str], records: int) -> float:
@@ -218,7 +266,10 @@ def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[st
         call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
         each = max(PUSH, records // partitions // PUSH * PUSH)
         for first in range(0, each * partitions, PUSH):
-            push(node, [(entity(first // PUSH % partitions), payloads[i % len(payloads)]) for i in range(first, first + PUSH)])
+            push(
+                node,
+                [(entity(first // PUSH % partitions), payloads[i % len(payloads)]) for i in range(first, first + PUSH)],
+            )
         wait_for("the export", lambda: status(node)["rows"] == each * partitions)
         compact(node)
         local = each * partitions / fetch_first(node, range(partitions), each)
@@ -244,7 +295,9 @@ def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str]) 
 
 
 def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int) -> list:
-    settings = store.settings("history", **TABLE, **MAINTAINED, QUEEN_S3_MAX_WINDOW_MS="10000") | {"QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000"}
+    settings = store.settings("history", **TABLE, **MAINTAINED, QUEEN_S3_MAX_WINDOW_MS="10000") | {
+        "QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000"
+    }
     print(f"\nHistory of {entities:,} entities")
     with running(work / "history", **settings) as node:
         call(node, "/api/v1/configure", {"queue": QUEUE, "options": {"readBeyondRetention": True}})
@@ -262,11 +315,15 @@ def history(work: pathlib.Path, store: Store, payloads: list[str], entities: int
         compact(node)
         old = worst_lookup(node, entities)
     print(f"  replay: {bucket:,.0f} messages/s from the bucket, {local:,.0f} from the log")
-    batches = replay_of_batches(work / "batches", settings | {"QUEEN_S3_PREFIX": "batches"}, payloads, ROUNDS * entities)
+    batches = replay_of_batches(
+        work / "batches", settings | {"QUEEN_S3_PREFIX": "batches"}, payloads, ROUNDS * entities
+    )
     spread = spread_lookup(work / "spread", settings | {"QUEEN_S3_PREFIX": "spread"}, payloads)
-    return [("GETs for 10 old messages of one entity", max(young[0], old[0]), "<=", 8),
-            ("MiB for 10 old messages of one entity", max(young[1], old[1]), "<=", 4),
-            ("GETs if they are in 10 files", spread[0], "<=", 8),
-            ("MiB if they are in 10 files", spread[1], "<=", 4),
-            ("replay from the bucket over the local fetch rate", bucket / local, ">=", 0.5),
-            ("the same for 50 long partitions", batches, ">=", 0.5)]
+    return [
+        ("GETs for 10 old messages of one entity", max(young[0], old[0]), "<=", 8),
+        ("MiB for 10 old messages of one entity", max(young[1], old[1]), "<=", 4),
+        ("GETs if they are in 10 files", spread[0], "<=", 8),
+        ("MiB if they are in 10 files", spread[1], "<=", 4),
+        ("replay from the bucket over the local fetch rate", bucket / local, ">=", 0.5),
+        ("the same for 50 long partitions", batches, ">=", 0.5),
+    ]

@@ -23,21 +23,42 @@ class Store:
     """An S3 server with one bucket."""
 
     def __init__(self, kind: str):
-        self.process = subprocess.Popen([sys.executable, ROOT / "scripts/s3_server.py", "lake", "--kind", kind],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            [sys.executable, ROOT / "scripts/s3_server.py", "lake", "--kind", kind],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         self.about = json.loads(self.process.stdout.readline())
-        self.client = boto3.client("s3", endpoint_url=self.about["endpoint"], region_name="us-east-1", aws_access_key_id=self.about["accessKey"],
-                                   aws_secret_access_key=self.about["secretKey"], config=Config(s3={"addressing_style": "path"}))
+        self.client = boto3.client(
+            "s3",
+            endpoint_url=self.about["endpoint"],
+            region_name="us-east-1",
+            aws_access_key_id=self.about["accessKey"],
+            aws_secret_access_key=self.about["secretKey"],
+            config=Config(s3={"addressing_style": "path"}),
+        )
 
     def close(self) -> None:
         self.process.stdin.close()
         self.process.wait()  # it removes every object first
 
     def settings(self, prefix: str, **more: str) -> dict[str, str]:
-        return {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": "*", "QUEEN_S3_ENDPOINT": self.about["endpoint"],
-                "QUEEN_S3_REGION": "us-east-1", "QUEEN_S3_PATH_STYLE": "true", "QUEEN_S3_BUCKET": "lake", "QUEEN_S3_START": "earliest",
-                "QUEEN_S3_ACCESS_KEY": self.about["accessKey"], "QUEEN_S3_SECRET_KEY": self.about["secretKey"],
-                "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_SAFE_GUARD_MS": "500", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "500", **more}
+        return {
+            "QUEEN_S3_EMBEDDED": "true",
+            "QUEEN_S3_QUEUES": "*",
+            "QUEEN_S3_ENDPOINT": self.about["endpoint"],
+            "QUEEN_S3_REGION": "us-east-1",
+            "QUEEN_S3_PATH_STYLE": "true",
+            "QUEEN_S3_BUCKET": "lake",
+            "QUEEN_S3_START": "earliest",
+            "QUEEN_S3_ACCESS_KEY": self.about["accessKey"],
+            "QUEEN_S3_SECRET_KEY": self.about["secretKey"],
+            "QUEEN_S3_PREFIX": prefix,
+            "QUEEN_S3_SAFE_GUARD_MS": "500",
+            "QUEEN_S3_DISCOVERY_INTERVAL_MS": "500",
+            **more,
+        }
 
     def data_objects(self, prefix: str) -> list[dict]:
         pages = self.client.get_paginator("list_objects_v2").paginate(Bucket="lake", Prefix=f"{prefix}/tenant=")
@@ -47,13 +68,20 @@ class Store:
         return [item["Size"] for item in self.data_objects(prefix)]
 
     def bodies(self, prefix: str):
-        return (self.client.get_object(Bucket="lake", Key=item["Key"])["Body"].read() for item in self.data_objects(prefix))
+        return (
+            self.client.get_object(Bucket="lake", Key=item["Key"])["Body"].read() for item in self.data_objects(prefix)
+        )
 
 
 def call(node: Node, path: str, body: dict | str | None = None) -> bytes:
     """A GET, or a POST if there is a body."""
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port, timeout=120)) as connection:
-        connection.request("GET" if body is None else "POST", path, json.dumps(body) if isinstance(body, dict) else body, {"Content-Type": "application/json"})
+        connection.request(
+            "GET" if body is None else "POST",
+            path,
+            json.dumps(body) if isinstance(body, dict) else body,
+            {"Content-Type": "application/json"},
+        )
         response = connection.getresponse()
         if response.status >= 300:
             raise SystemExit(f"{path} returned {response.status}: {response.read()[:500]}")
@@ -68,7 +96,10 @@ def committed(node: Node) -> int:
 
 def metric(node: Node, name: str, label: str = "") -> int:
     """The sum of the series that have `label`."""
-    return sum(int(float(value)) for value in re.findall(rf"^{name}{{.*{label}.*}} (\S+)$", call(node, "/metrics/prometheus").decode(), re.M))
+    return sum(
+        int(float(value))
+        for value in re.findall(rf"^{name}{{.*{label}.*}} (\S+)$", call(node, "/metrics/prometheus").decode(), re.M)
+    )
 
 
 def cpu_seconds_of(proc: pathlib.Path | str) -> float:
@@ -101,10 +132,14 @@ def payloads_of(text: pathlib.Path) -> list[str]:
 
 def push(node: Node, messages: list[tuple[str, str]], first_id: int | None = None) -> None:
     """Each message is a partition and the text of a payload. With `first_id`, transaction ids are those of lake_bench instead of random."""
+
     def id_field(i: int) -> str:
         return "" if first_id is None else f'"transactionId":"00005eed{first_id + i:08x}",'
 
-    items = ",".join(f'{{"queue":"readings","partition":"{partition}",{id_field(i)}"payload":{payload}}}' for i, (partition, payload) in enumerate(messages))
+    items = ",".join(
+        f'{{"queue":"readings","partition":"{partition}",{id_field(i)}"payload":{payload}}}'
+        for i, (partition, payload) in enumerate(messages)
+    )
     call(node, "/api/v1/push", '{"items":[' + items + "]}")
 
 
@@ -112,4 +147,8 @@ def push_texts(node: Node, text: pathlib.Path, records: int, numbered: bool = Fa
     """Pushes the payloads in `text` repeatedly. One pass is far longer than any compression window."""
     payloads = payloads_of(text)
     for begin in range(0, records, PUSH):
-        push(node, [(f"device-{begin // PUSH % 50:04}", payloads[i % len(payloads)]) for i in range(begin, begin + PUSH)], begin if numbered else None)
+        push(
+            node,
+            [(f"device-{begin // PUSH % 50:04}", payloads[i % len(payloads)]) for i in range(begin, begin + PUSH)],
+            begin if numbered else None,
+        )

@@ -39,14 +39,29 @@ def rate(work: pathlib.Path, kind: str, seconds: float, **options) -> dict:
 def push_rate(work: pathlib.Path, seconds: float, connections: int, batch: int) -> dict:
     """The baseline, with the same fields as rate()."""
     with servers.queen(work) as server:
-        result = servers.push_load(server.port, connections, batch=batch, payload=100, warm_up=1, seconds=seconds, server_pid=server.process.pid)
-    return {"per_s": result["messages_per_s"], "cpu_us": result["server_cores"] * 1e6 / result["messages_per_s"],
-            "p50_us": result["push_p50_us"], "p99_us": result["push_p99_us"]}
+        result = servers.push_load(
+            server.port,
+            connections,
+            batch=batch,
+            payload=100,
+            warm_up=1,
+            seconds=seconds,
+            server_pid=server.process.pid,
+        )
+    return {
+        "per_s": result["messages_per_s"],
+        "cpu_us": result["server_cores"] * 1e6 / result["messages_per_s"],
+        "p50_us": result["push_p50_us"],
+        "p99_us": result["push_p99_us"],
+    }
 
 
 def show(title: str, result: dict) -> None:
-    print(f"  {title:<52} {result['per_s']:>9,.0f}/s    CPU {result['cpu_us']:.2f} µs each    "
-          f"p50 {result['p50_us'] / 1000:.2f} ms    p99 {result['p99_us'] / 1000:.2f} ms", flush=True)
+    print(
+        f"  {title:<52} {result['per_s']:>9,.0f}/s    CPU {result['cpu_us']:.2f} µs each    "
+        f"p50 {result['p50_us'] / 1000:.2f} ms    p99 {result['p99_us'] / 1000:.2f} ms",
+        flush=True,
+    )
 
 
 def pending_bytes(work: pathlib.Path) -> float:
@@ -72,7 +87,11 @@ def due_times(server: servers.Server, queue: str) -> dict[str, datetime.datetime
 def messages_of(server: servers.Server, queue: str, partition: str):
     offset = 0
     while True:
-        records = servers.call(server, "/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": offset, "maxBytes": 8 << 20}]})
+        records = servers.call(
+            server,
+            "/api/v1/fetch",
+            {"entries": [{"queue": queue, "partition": partition, "offset": offset, "maxBytes": 8 << 20}]},
+        )
         records = records["entries"][0]["records"]
         if not records:
             return
@@ -84,13 +103,25 @@ def lateness_ms(work: pathlib.Path) -> list[float]:
     """How late each timer fired, ascending."""
     count = FIRE_PER_S * FIRE_SECONDS
     with servers.queen(work, **HIGH_RATE_LIMITS) as server:
-        load(server, "timers", batch=200, count=count, delay_ms=LEAD_MS, spread_ms=FIRE_SECONDS * 1000, seconds=600, queue="run")
+        load(
+            server,
+            "timers",
+            batch=200,
+            count=count,
+            delay_ms=LEAD_MS,
+            spread_ms=FIRE_SECONDS * 1000,
+            seconds=600,
+            queue="run",
+        )
         due = due_times(server, "run")
         if len(due) != count:
             raise SystemExit(f"{count - len(due)} timers had fired before all were listed")
         time.sleep(max(0.0, max(due.values()).timestamp() - time.time()) + 3)
-        late = [(datetime.datetime.fromisoformat(record["ts"]) - due[record["transactionId"]]).total_seconds() * 1000
-                for partition in range(PARTITIONS) for record in messages_of(server, "run", f"p{partition}")]
+        late = [
+            (datetime.datetime.fromisoformat(record["ts"]) - due[record["transactionId"]]).total_seconds() * 1000
+            for partition in range(PARTITIONS)
+            for record in messages_of(server, "run", f"p{partition}")
+        ]
         if len(late) != count:
             raise SystemExit(f"{len(late)} of {count} timers fired")
         return sorted(late)
@@ -117,15 +148,19 @@ def main() -> int:
         each = pending_bytes(work)
         print(f"  {PENDING:,} pending timers: {each:.0f} B of RAM each", flush=True)
         late = lateness_ms(work)
-        print(f"  {len(late):,} timers at {FIRE_PER_S:,}/s: late by p50 {late[len(late) // 2]:.1f} ms, p99 {late[len(late) * 99 // 100]:.1f} ms, "
-              f"at most {late[-1]:.1f} ms; earliest {late[0]:.1f} ms")
-    missed = servers.check_goals([
-        ("KV puts over pushes", puts["per_s"] / pushes["per_s"], ">=", 0.8),
-        ("transactions over single pushes", transactions["per_s"] / singles["per_s"], ">=", 0.5),
-        ("RAM of a pending timer (B)", each, "<=", 400.0),
-        ("lateness of timers at 10,000/s, p99 (ms)", late[len(late) * 99 // 100], "<=", 100.0),
-        ("earliest firing before its time (ms)", -late[0], "<=", 0.0),
-    ])
+        print(
+            f"  {len(late):,} timers at {FIRE_PER_S:,}/s: late by p50 {late[len(late) // 2]:.1f} ms, p99 {late[len(late) * 99 // 100]:.1f} ms, "
+            f"at most {late[-1]:.1f} ms; earliest {late[0]:.1f} ms"
+        )
+    missed = servers.check_goals(
+        [
+            ("KV puts over pushes", puts["per_s"] / pushes["per_s"], ">=", 0.8),
+            ("transactions over single pushes", transactions["per_s"] / singles["per_s"], ">=", 0.5),
+            ("RAM of a pending timer (B)", each, "<=", 400.0),
+            ("lateness of timers at 10,000/s, p99 (ms)", late[len(late) * 99 // 100], "<=", 100.0),
+            ("earliest firing before its time (ms)", -late[0], "<=", 0.0),
+        ]
+    )
     return 1 if missed and options.check else 0
 
 

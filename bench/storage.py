@@ -39,10 +39,17 @@ class Node:
     def __init__(self, directory: pathlib.Path, **settings: str):
         self.port = free_port()
         environment = {k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}
-        environment |= {"PORT": str(self.port), "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(directory),
-                        "QUEEN_RAFT_DISK_HIGH_PCT": "100", **settings}
+        environment |= {
+            "PORT": str(self.port),
+            "QUEEN_BIND_ADDR": "127.0.0.1",
+            "QUEEN_RAFT_DIR": str(directory),
+            "QUEEN_RAFT_DISK_HIGH_PCT": "100",
+            **settings,
+        }
         started = time.monotonic()
-        self.process = subprocess.Popen([BUILD / "queen"], env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.process = subprocess.Popen(
+            [BUILD / "queen"], env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        )
         while not self.ready():
             if self.process.poll() is not None:
                 raise SystemExit("the node did not start")
@@ -60,7 +67,9 @@ class Node:
             connection.close()
 
     def memory(self) -> dict:
-        fields = dict(line.split(":", 1) for line in pathlib.Path(f"/proc/{self.process.pid}/status").read_text().splitlines())
+        fields = dict(
+            line.split(":", 1) for line in pathlib.Path(f"/proc/{self.process.pid}/status").read_text().splitlines()
+        )
         return {name: int(fields[name].split()[0]) * 1024 for name in ("VmRSS", "RssAnon", "RssFile")}
 
     def stop(self, how: signal.Signals) -> None:
@@ -71,8 +80,10 @@ class Node:
 def push_partitions(node: Node, first: int, last: int, per_call: int = 5000) -> None:
     connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=120)
     for begin in range(first, last, per_call):
-        items = [{"queue": "devices", "partition": f"device-{i:07}", "transactionId": f"{i:016x}", "payload": {"n": i}}
-                 for i in range(begin, min(begin + per_call, last))]
+        items = [
+            {"queue": "devices", "partition": f"device-{i:07}", "transactionId": f"{i:016x}", "payload": {"n": i}}
+            for i in range(begin, min(begin + per_call, last))
+        ]
         connection.request("POST", "/api/v1/push", json.dumps({"items": items}), {"Content-Type": "application/json"})
         response = connection.getresponse()
         body = response.read()
@@ -97,9 +108,12 @@ def partitions(work: pathlib.Path, count: int) -> dict:
         node = Node(directory)
         time.sleep(1)
         booted = node.memory()
-        return {"seconds": seconds, "boot_s": node.boot_s,
-                **{name: (after[name] - before[name]) / count for name in after},
-                "booted_anon": booted["RssAnon"] / count}
+        return {
+            "seconds": seconds,
+            "boot_s": node.boot_s,
+            **{name: (after[name] - before[name]) / count for name in after},
+            "booted_anon": booted["RssAnon"] / count,
+        }
     finally:
         node.stop(signal.SIGKILL)
         shutil.rmtree(directory)
@@ -129,26 +143,43 @@ def main() -> int:
         append = engine(work, "append", options.seconds)
         disk_after = run_program("disk_probe", work, 3)
         limit = (disk["write_mib_per_s"] + disk_after["write_mib_per_s"]) / 2
-        print(f"This machine: {os.cpu_count()} cores; 1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s before and "
-              f"{disk_after['write_mib_per_s']:.0f} MiB/s after the append run; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s")
+        print(
+            f"This machine: {os.cpu_count()} cores; 1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s before and "
+            f"{disk_after['write_mib_per_s']:.0f} MiB/s after the append run; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s"
+        )
         print(f"Append: {append['records_per_s']:,} records/s, {append['mib_per_s']:.0f} MiB/s of log")
         recover = engine(work, "recover", 2048)
-        print(f"Recovery of {recover['log_mib']:.0f} MiB, {recover['messages']:,} messages in {recover['entries']:,} entries: scan "
-              f"{recover['scan_mib_per_s']:,} MiB/s, replay {recover['replay_mib_per_s']:,} MiB/s, both {recover['both_mib_per_s']:,} MiB/s")
+        print(
+            f"Recovery of {recover['log_mib']:.0f} MiB, {recover['messages']:,} messages in {recover['entries']:,} entries: scan "
+            f"{recover['scan_mib_per_s']:,} MiB/s, replay {recover['replay_mib_per_s']:,} MiB/s, both {recover['both_mib_per_s']:,} MiB/s"
+        )
         read = engine(work, "read", int(options.log_gib * 1024))
-        print(f"Reads of {read['records_per_read']} messages ({read['appends_per_read']} appends) from {read['log_mib'] / 1024:.1f} GiB in "
-              f"{read['files']} files: {read['preads_per_read']} read calls, p50 {read['p50_us']} µs, p99 {read['p99_us']} µs")
+        print(
+            f"Reads of {read['records_per_read']} messages ({read['appends_per_read']} appends) from {read['log_mib'] / 1024:.1f} GiB in "
+            f"{read['files']} files: {read['preads_per_read']} read calls, p50 {read['p50_us']} µs, p99 {read['p99_us']} µs"
+        )
         many = partitions(work, options.partitions)
-        print(f"{options.partitions:,} partitions of one message in {many['seconds']:.0f} s: RSS grew by {many['VmRSS']:.0f} B each (anonymous "
-              f"{many['RssAnon']:.0f}, mapped files {many['RssFile']:.0f}); boot after kill -9 {many['boot_s']:.2f} s, "
-              f"then {many['booted_anon']:.0f} B anonymous each")
+        print(
+            f"{options.partitions:,} partitions of one message in {many['seconds']:.0f} s: RSS grew by {many['VmRSS']:.0f} B each (anonymous "
+            f"{many['RssAnon']:.0f}, mapped files {many['RssFile']:.0f}); boot after kill -9 {many['boot_s']:.2f} s, "
+            f"then {many['booted_anon']:.0f} B anonymous each"
+        )
         on, off = [], []
         for _ in range(3):
-            off.append(p99_us(work, options.seconds, QUEEN_RAFT_DURABLE_EVERY_MS="3600000", QUEEN_RAFT_DURABLE_EVERY_BYTES=str(1 << 50)))
+            off.append(
+                p99_us(
+                    work,
+                    options.seconds,
+                    QUEEN_RAFT_DURABLE_EVERY_MS="3600000",
+                    QUEEN_RAFT_DURABLE_EVERY_BYTES=str(1 << 50),
+                )
+            )
             on.append(p99_us(work, options.seconds))
         ratio = statistics.median(on) / statistics.median(off)
-        print(f"Push p99: {statistics.median(on) / 1000:.2f} ms with checkpoints each second, {statistics.median(off) / 1000:.2f} ms without "
-              f"(runs: {', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)})")
+        print(
+            f"Push p99: {statistics.median(on) / 1000:.2f} ms with checkpoints each second, {statistics.median(off) / 1000:.2f} ms without "
+            f"(runs: {', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)})"
+        )
     goals = [
         ("append over the disk's own 1 MiB rate", append["mib_per_s"] / limit, ">=", 0.6),
         ("recovery scan, MB/s on one core", recover["scan_mib_per_s"] * MIB / 1e6, ">=", 500),

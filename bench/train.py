@@ -18,12 +18,53 @@ import servers
 # Options of message_load, by queue.
 HTTP_WORKLOADS = {
     "clicks": {"messages": 200_000, "producers": 40, "consumers": 0, "batch": 1, "partitions": 150, "payload": 120},
-    "jobs": {"messages": 60_000, "producers": 12, "consumers": 6, "batch": 1, "partitions": 20, "payload": 400, "pop_batch": 5},
-    "alerts": {"messages": 15_000, "producers": 10, "consumers": 3, "batch": 1, "partitions": 7, "payload": 180, "rate": 700},
-    "carts": {"messages": 300_000, "producers": 5, "consumers": 6, "batch": 40, "partitions": 2500, "payload": 150, "spread": "random",
-              "claim": 30, "pop_batch": 60},
-    "logs": {"messages": 100_000, "producers": 3, "consumers": 3, "batch": 250, "partitions": 5, "payload": 330, "pop_batch": 200},
-    "readings": {"messages": 50_000, "producers": 4, "consumers": 2, "batch": 25, "partitions": 12, "payload": 90, "encoding": "binary"},
+    "jobs": {
+        "messages": 60_000,
+        "producers": 12,
+        "consumers": 6,
+        "batch": 1,
+        "partitions": 20,
+        "payload": 400,
+        "pop_batch": 5,
+    },
+    "alerts": {
+        "messages": 15_000,
+        "producers": 10,
+        "consumers": 3,
+        "batch": 1,
+        "partitions": 7,
+        "payload": 180,
+        "rate": 700,
+    },
+    "carts": {
+        "messages": 300_000,
+        "producers": 5,
+        "consumers": 6,
+        "batch": 40,
+        "partitions": 2500,
+        "payload": 150,
+        "spread": "random",
+        "claim": 30,
+        "pop_batch": 60,
+    },
+    "logs": {
+        "messages": 100_000,
+        "producers": 3,
+        "consumers": 3,
+        "batch": 250,
+        "partitions": 5,
+        "payload": 330,
+        "pop_batch": 200,
+    },
+    "readings": {
+        "messages": 50_000,
+        "producers": 4,
+        "consumers": 2,
+        "batch": 25,
+        "partitions": 12,
+        "payload": 90,
+        "encoding": "binary",
+    },
 }
 KAFKA_CODECS = ("none", "lz4", "zstd")
 KAFKA_RECORDS = 40_000  # with each codec
@@ -51,7 +92,9 @@ def wait_for(what: str, done) -> None:
 def http_load(server: servers.Server, queue: str, scale: float) -> int:
     """Returns the number of messages."""
     options = HTTP_WORKLOADS[queue] | {"messages": round(scale * HTTP_WORKLOADS[queue]["messages"])}
-    return servers.run_program("message_load", port=server.port, queue=queue, warm_up=0, seconds=TIMEOUT_S, window=2500, **options)["pushed"]
+    return servers.run_program(
+        "message_load", port=server.port, queue=queue, warm_up=0, seconds=TIMEOUT_S, window=2500, **options
+    )["pushed"]
 
 
 def kafka_load(port: int, topic: str, scale: float) -> int:
@@ -60,11 +103,22 @@ def kafka_load(port: int, topic: str, scale: float) -> int:
     for codec in KAFKA_CODECS:
         producer = Producer({**client, "enable.idempotence": True, "compression.type": codec, "batch.num.messages": 30})
         for number in range(count):
-            value = {"number": number, "total": values.randrange(10_000) / 100, "note": values.randbytes(values.randrange(100)).hex()}
-            producer.produce(topic, json.dumps(value), f"customer-{values.randrange(500)}", headers={"source": "web"} if number % 4 else {})
+            value = {
+                "number": number,
+                "total": values.randrange(10_000) / 100,
+                "note": values.randbytes(values.randrange(100)).hex(),
+            }
+            producer.produce(
+                topic,
+                json.dumps(value),
+                f"customer-{values.randrange(500)}",
+                headers={"source": "web"} if number % 4 else {},
+            )
         producer.flush(TIMEOUT_S)
     total = count * len(KAFKA_CODECS)
-    with Consumer({**client, "group.id": "billing", "auto.offset.reset": "earliest", "max.partition.fetch.bytes": 50_000}) as consumer:
+    with Consumer(
+        {**client, "group.id": "billing", "auto.offset.reset": "earliest", "max.partition.fetch.bytes": 50_000}
+    ) as consumer:
         consumer.subscribe([topic])
         consumed = sum(not record.error() for record in consumer.consume(total, TIMEOUT_S))
     if consumed != total:
@@ -83,10 +137,21 @@ def main() -> None:
     options = arguments.parse_args()
     with servers.work_directory() as work:
         with broker(work, options.queen) as server:
-            print(f"train: {sum(http_load(server, queue, options.scale) for queue in HTTP_WORKLOADS)} messages over HTTP", flush=True)
+            print(
+                f"train: {sum(http_load(server, queue, options.scale) for queue in HTTP_WORKLOADS)} messages over HTTP",
+                flush=True,
+            )
         port = servers.free_port()
-        with broker(work, options.queen, QUEEN_LAKE_DIR=str(work / "lake"), QUEEN_KAFKA_EMBEDDED="true", QUEEN_KAFKA_PORT=str(port)) as server:
-            total = kafka_load(port, "invoices", options.scale) + sum(http_load(server, queue, options.scale / 4) for queue in ("carts", "logs"))
+        with broker(
+            work,
+            options.queen,
+            QUEEN_LAKE_DIR=str(work / "lake"),
+            QUEEN_KAFKA_EMBEDDED="true",
+            QUEEN_KAFKA_PORT=str(port),
+        ) as server:
+            total = kafka_load(port, "invoices", options.scale) + sum(
+                http_load(server, queue, options.scale / 4) for queue in ("carts", "logs")
+            )
             wait_for(f"{total} records in the lake", lambda: mirrored(server) == total)
             print(f"train: {total} messages over Kafka and HTTP into the lake")
 

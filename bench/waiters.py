@@ -36,15 +36,22 @@ def http_request(path: str, body: dict | None = None) -> bytes:
 def poll_request(kind: str, device: str, received: int) -> bytes:
     wait = f"wait=true&timeout={WAIT_MS}&autoAck=true"
     if kind == "pop":
-        return http_request(f"/api/v1/pop/queue/bench/partition/{device}?consumerGroup={device}&subscriptionMode=all&{wait}")
+        return http_request(
+            f"/api/v1/pop/queue/bench/partition/{device}?consumerGroup={device}&subscriptionMode=all&{wait}"
+        )
     if kind == "ephemeral":
         return http_request(f"/api/v1/ephemeral/pop?queue=bench&partition={device}&group={device}&{wait}")
-    return http_request("/api/v1/fetch", {"entries": [{"queue": "bench", "partition": device, "offset": received}], "maxWaitMs": WAIT_MS})
+    return http_request(
+        "/api/v1/fetch",
+        {"entries": [{"queue": "bench", "partition": device, "offset": received}], "maxWaitMs": WAIT_MS},
+    )
 
 
 def push_request(kind: str, device: str) -> bytes:
     if kind == "ephemeral":
-        return http_request("/api/v1/ephemeral/push", {"queue": "bench", "partition": device, "messages": [{"payload": "hello"}]})
+        return http_request(
+            "/api/v1/ephemeral/push", {"queue": "bench", "partition": device, "messages": [{"payload": "hello"}]}
+        )
     return http_request("/api/v1/push", {"items": [{"queue": "bench", "partition": device, "payload": "hello"}]})
 
 
@@ -59,6 +66,7 @@ def response_body(connection: socket.socket) -> bytes:
 
 def settled_cpu_us(server: servers.Server) -> float:
     """The CPU time of the process once all its threads sleep, since pops that are woken in vain run after the response."""
+
     def sleeps(thread: pathlib.Path) -> bool:
         with contextlib.suppress(OSError):  # it has exited
             return (thread / "stat").read_text().rsplit(")", 1)[1].split()[0] == "S"
@@ -67,7 +75,9 @@ def settled_cpu_us(server: servers.Server) -> float:
     quiet_checks = 0
     while quiet_checks < 2:
         time.sleep(0.001)
-        quiet_checks = quiet_checks + 1 if all(map(sleeps, pathlib.Path(f"/proc/{server.process.pid}/task").iterdir())) else 0
+        quiet_checks = (
+            quiet_checks + 1 if all(map(sleeps, pathlib.Path(f"/proc/{server.process.pid}/task").iterdir())) else 0
+        )
 
     clock = ctypes.c_int()
     ctypes.CDLL(None).clock_getcpuclockid(server.process.pid, ctypes.byref(clock))
@@ -140,8 +150,16 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
 
 
 def goals(results: dict) -> list[Goal]:
-    return [Goal.ratio(f"{KINDS[kind]}: a push with {results['devices']:,} waiting devices against {FEW}, CPU µs",
-                       cpu_us["many"], cpu_us["few"], "<=", GROWTH_MAX) for kind, cpu_us in results["kinds"].items()]
+    return [
+        Goal.ratio(
+            f"{KINDS[kind]}: a push with {results['devices']:,} waiting devices against {FEW}, CPU µs",
+            cpu_us["many"],
+            cpu_us["few"],
+            "<=",
+            GROWTH_MAX,
+        )
+        for kind, cpu_us in results["kinds"].items()
+    ]
 
 
 def tables(results: dict) -> dict[str, str]:

@@ -1,8 +1,8 @@
 """The operations of scripts/setup that use py-rattler.
 
-    rattler_backend.py install PREFIX PLATFORM SPEC...   make PREFIX hold exactly these conda packages
-    rattler_backend.py lock                              resolve tiers.toml and write lock.json (Python 3.11 or later)
-    rattler_backend.py lock-arm64                        the same for arm64/packages.toml
+rattler_backend.py install PREFIX PLATFORM SPEC...   make PREFIX hold exactly these conda packages
+rattler_backend.py lock                              resolve tiers.toml and write lock.json (Python 3.11 or later)
+rattler_backend.py lock-arm64                        the same for arm64/packages.toml
 """
 
 import asyncio
@@ -20,11 +20,19 @@ OLDEST_SYSTEM = {"__glibc": "2.28", "__linux": "4.18", "__unix": "0"}
 
 
 async def solve(specs, platform, constraints=()):
-    system = [rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.package.BuildString("0"))
-              for name, version in OLDEST_SYSTEM.items()]
-    return await rattler.solve(["conda-forge"], [rattler.MatchSpec(spec) for spec in specs],
-                               constraints=[rattler.MatchSpec(spec) for spec in constraints],
-                               platforms=[platform, "noarch"], virtual_packages=system)
+    system = [
+        rattler.GenericVirtualPackage(
+            rattler.PackageName(name), rattler.Version(version), rattler.package.BuildString("0")
+        )
+        for name, version in OLDEST_SYSTEM.items()
+    ]
+    return await rattler.solve(
+        ["conda-forge"],
+        [rattler.MatchSpec(spec) for spec in specs],
+        constraints=[rattler.MatchSpec(spec) for spec in constraints],
+        platforms=[platform, "noarch"],
+        virtual_packages=system,
+    )
 
 
 async def install(prefix, platform, *specs):
@@ -32,13 +40,27 @@ async def install(prefix, platform, *specs):
 
 
 async def resolve_conda(specs, constraints=(), platform="linux-64"):
-    return {f"{record.name.normalized}={record.version}={record.build}" for record in await solve(specs, platform, constraints)}
+    return {
+        f"{record.name.normalized}={record.version}={record.build}"
+        for record in await solve(specs, platform, constraints)
+    }
 
 
 def resolve_pypi(tools, requirements, constraints=()):
     (tools / "constraints.txt").write_text("\n".join(constraints))
-    command = [tools / "bin/uv", "pip", "compile", "-", "--quiet", "--no-header", "--no-annotate",
-               "--python", tools / "bin/python", "--constraint", tools / "constraints.txt"]
+    command = [
+        tools / "bin/uv",
+        "pip",
+        "compile",
+        "-",
+        "--quiet",
+        "--no-header",
+        "--no-annotate",
+        "--python",
+        tools / "bin/python",
+        "--constraint",
+        tools / "constraints.txt",
+    ]
     return set(subprocess.check_output(command, input="\n".join(requirements), text=True).split())
 
 

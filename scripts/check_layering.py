@@ -19,7 +19,12 @@ LAYERS = [  # from the lowest
     ("app", "cli"),
 ]
 LAYER = {module: number for number, modules in enumerate(LAYERS) for module in modules}
-SAME_LAYER_INCLUDES = {("replica", "machine"), ("schema", "iceberg"), ("api", "placement"), ("advice", "catalog")}  # allowed (module, included module) pairs within one layer
+SAME_LAYER_INCLUDES = {
+    ("replica", "machine"),
+    ("schema", "iceberg"),
+    ("api", "placement"),
+    ("advice", "catalog"),
+}  # allowed (module, included module) pairs within one layer
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([a-z0-9_]+)/')
 
 
@@ -45,7 +50,9 @@ def violations(source: pathlib.Path) -> list[str]:
             elif other not in LAYER:
                 found.append(f"{path}:{number}: {other} is not a known module; add it to LAYERS")
             elif LAYER[other] > LAYER[module]:
-                found.append(f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): only lower layers may be included")
+                found.append(
+                    f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): only lower layers may be included"
+                )
             elif LAYER[other] == LAYER[module] and (module, other) not in SAME_LAYER_INCLUDES:
                 found.append(f"{path}:{number}: {module} includes {other} of its own layer")
     return found
@@ -66,7 +73,9 @@ def self_test() -> int:
     with tempfile.TemporaryDirectory() as directory:
         source = pathlib.Path(directory)
         (source / "storage/qlog").mkdir(parents=True)
-        (source / "storage/qlog" / "record.cc").write_text('#include "broker/broker.h"\n#include "store/view.h"\n#include "disk/disk.h"\n')
+        (source / "storage/qlog" / "record.cc").write_text(
+            '#include "broker/broker.h"\n#include "store/view.h"\n#include "disk/disk.h"\n'
+        )
         (source / "storage/qlog" / "CMakeLists.txt").write_text("queen_add_module(qlog detail/record.cc)")
         found = violations(source) + unbuilt(source)
         for line in found:
@@ -77,7 +86,9 @@ def self_test() -> int:
 def main() -> int:
     if "--self-test" in sys.argv[1:]:
         return self_test()
-    found = violations(pathlib.Path("src")) + [line for root in ("src", "tests", "bench") for line in unbuilt(pathlib.Path(root))]
+    found = violations(pathlib.Path("src")) + [
+        line for root in ("src", "tests", "bench") for line in unbuilt(pathlib.Path(root))
+    ]
     for line in found:
         print(line, file=sys.stderr)
     print(f"layering: {'ok' if not found else f'{len(found)} violations'}")

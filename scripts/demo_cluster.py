@@ -48,10 +48,14 @@ def produce(urls: list[str]) -> None:
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
 
     def producer(number: int) -> int:
-        own_urls, repeats = urls[number % len(urls):] + urls[:number % len(urls)], 0
+        own_urls, repeats = urls[number % len(urls) :] + urls[: number % len(urls)], 0
         for serial in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
-            item = {"queue": QUEUES[serial % len(QUEUES)], "partition": f"cust-{number}", "transactionId": f"{number}-{serial}",
-                    "payload": {"total": serial}}
+            item = {
+                "queue": QUEUES[serial % len(QUEUES)],
+                "partition": f"cust-{number}",
+                "transactionId": f"{number}-{serial}",
+                "payload": {"total": serial},
+            }
             repeats += push(own_urls, item)
             with lock:
                 acknowledged_at.append(time.monotonic())
@@ -61,17 +65,27 @@ def produce(urls: list[str]) -> None:
     with concurrent.futures.ThreadPoolExecutor(PRODUCERS) as pool:
         repeats = sum(pool.map(producer, range(PRODUCERS)))
     pause = max(later - earlier for earlier, later in itertools.pairwise(acknowledged_at))
-    print(f"  the longest pause between acknowledgments was {pause:.1f} s; {repeats} requests were repeated", file=sys.stderr)
+    print(
+        f"  the longest pause between acknowledgments was {pause:.1f} s; {repeats} requests were repeated",
+        file=sys.stderr,
+    )
 
 
 def consume(url: str) -> None:
     """Pops and acks until the queues are empty, and prints the id of each message."""
     for queue in QUEUES:
-        pop = f"{url}/api/v1/pop/queue/{queue}?consumerGroup=audit&subscriptionMode=all&batch=500&partitions={PRODUCERS}"
+        pop = (
+            f"{url}/api/v1/pop/queue/{queue}?consumerGroup=audit&subscriptionMode=all&batch=500&partitions={PRODUCERS}"
+        )
         while popped := call(pop):
-            acks = [{"status": "completed", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
-                    for message in popped["messages"]]
-            if not all(result["success"] for result in call(f"{url}/api/v1/ack/batch", {"consumerGroup": "audit", "acknowledgments": acks})):
+            acks = [
+                {"status": "completed", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+                for message in popped["messages"]
+            ]
+            if not all(
+                result["success"]
+                for result in call(f"{url}/api/v1/ack/batch", {"consumerGroup": "audit", "acknowledgments": acks})
+            ):
                 sys.exit("an ack was rejected")
             print(*(ack["transactionId"] for ack in acks), sep="\n")
 

@@ -23,8 +23,12 @@ TWO_LANGUAGES = re.compile(r"^(```bash\n(?:(?!```).*\n)*```\n)\n(```python\n(?:(
 
 def with_tabs(markdown: str) -> str:
     """Shows a step in two languages as tabs, and removes the labels by which tests find a code block."""
+
     def tabs(match: re.Match) -> str:
-        return "".join(f'=== "{title}"\n\n{textwrap.indent(code, "    ")}\n' for title, code in zip(("curl", "Python"), match.groups()))
+        return "".join(
+            f'=== "{title}"\n\n{textwrap.indent(code, "    ")}\n'
+            for title, code in zip(("curl", "Python"), match.groups())
+        )
 
     return TWO_LANGUAGES.sub(tabs, re.sub(r"^(```\w+) .+", r"\1", markdown, flags=re.M))
 
@@ -47,12 +51,20 @@ class Pages:
     def add(self, source: pathlib.Path) -> str:
         """Copies a file and those that it links to, and returns its path in the site. Source code becomes a listing."""
         name = source.relative_to(self.docs.parent)
-        path = str(source.relative_to(self.docs)) if source.is_relative_to(self.docs) else f"{OUTSIDE}{name}".replace("/.", "/")
+        path = (
+            str(source.relative_to(self.docs))
+            if source.is_relative_to(self.docs)
+            else f"{OUTSIDE}{name}".replace("/.", "/")
+        )
         is_code = source.suffix not in (".md", *ASSETS)
         copy = self.directory / (f"{path}.md" if is_code else path)
 
         def relink(match: re.Match) -> str:
-            return os.path.relpath(self.directory / self.add(linked_file(source, match["path"])), copy.parent) if match["path"] else match[0]
+            return (
+                os.path.relpath(self.directory / self.add(linked_file(source, match["path"])), copy.parent)
+                if match["path"]
+                else match[0]
+            )
 
         if not copy.exists():
             copy.parent.mkdir(parents=True, exist_ok=True)
@@ -69,11 +81,13 @@ class Pages:
         levels, unlisted = [[{"Home": self.add(index)}]], set(self.docs.rglob("*.md")) - {index}
         for hashes, heading, title, link in re.findall(r"^(##+) (.+)|^- \[(.+?)\]\((.+?)\)", index.read_text(), re.M):
             if heading:
-                levels[len(hashes) - 1:] = [[]]
+                levels[len(hashes) - 1 :] = [[]]
                 levels[-2].append({heading: levels[-1]})
                 continue
             page = linked_file(index, link)
-            folder = sorted(page.parent.glob("*.md")) if page.name == "README.md" and page.is_relative_to(self.docs) else []
+            folder = (
+                sorted(page.parent.glob("*.md")) if page.name == "README.md" and page.is_relative_to(self.docs) else []
+            )
             levels[-1].append({title: [*map(self.add, folder)] or self.add(page)})
             unlisted -= {page, *folder}
         if unlisted:

@@ -23,9 +23,17 @@ def with_extensions() -> duckdb.DuckDBPyConnection:
 def connect(settings) -> duckdb.DuckDBPyConnection:
     """Returns a connection that can read the bucket of the given QUEEN_S3_* settings."""
     connection, endpoint = with_extensions(), urllib.parse.urlsplit(settings["QUEEN_S3_ENDPOINT"])
-    connection.execute("CREATE SECRET (TYPE s3, KEY_ID ?, SECRET ?, REGION ?, ENDPOINT ?, USE_SSL ?, URL_STYLE ?)",
-                       [settings["QUEEN_S3_ACCESS_KEY"], settings["QUEEN_S3_SECRET_KEY"], settings["QUEEN_S3_REGION"], endpoint.netloc,
-                        endpoint.scheme == "https", "path" if settings.get("QUEEN_S3_PATH_STYLE") == "true" else "vhost"])
+    connection.execute(
+        "CREATE SECRET (TYPE s3, KEY_ID ?, SECRET ?, REGION ?, ENDPOINT ?, USE_SSL ?, URL_STYLE ?)",
+        [
+            settings["QUEEN_S3_ACCESS_KEY"],
+            settings["QUEEN_S3_SECRET_KEY"],
+            settings["QUEEN_S3_REGION"],
+            endpoint.netloc,
+            endpoint.scheme == "https",
+            "path" if settings.get("QUEEN_S3_PATH_STYLE") == "true" else "vhost",
+        ],
+    )
     return connection
 
 

@@ -35,15 +35,31 @@ def write(target: pathlib.Path, tag: str, architecture: str, layer: bytes, param
         return descriptor
 
     root = add_blob("layer.v1.tar+gzip", layer)
-    config = add_blob("config.v1+json", encode({
-        **platform, "created": created, "config": parameters, "history": [{"created": created}],
-        "rootfs": {"type": "layers", "diff_ids": [digest_of(gzip.decompress(layer))]}}))
-    manifest = add_blob("manifest.v1+json", encode({
-        "schemaVersion": 2, "mediaType": MEDIA_TYPE + "manifest.v1+json", "config": config, "layers": [root]}))
+    config = add_blob(
+        "config.v1+json",
+        encode(
+            {
+                **platform,
+                "created": created,
+                "config": parameters,
+                "history": [{"created": created}],
+                "rootfs": {"type": "layers", "diff_ids": [digest_of(gzip.decompress(layer))]},
+            }
+        ),
+    )
+    manifest = add_blob(
+        "manifest.v1+json",
+        encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "manifest.v1+json", "config": config, "layers": [root]}),
+    )
     # Docker and Kubernetes expand a bare name in this way.
     names = dict.fromkeys(("io.containerd.image.name", "org.opencontainers.image.ref.name"), f"docker.io/library/{tag}")
-    files["index.json"] = encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json",
-                                  "manifests": [{**manifest, "platform": platform, "annotations": names}]})
+    files["index.json"] = encode(
+        {
+            "schemaVersion": 2,
+            "mediaType": MEDIA_TYPE + "index.v1+json",
+            "manifests": [{**manifest, "platform": platform, "annotations": names}],
+        }
+    )
     files["manifest.json"] = encode([{"Config": path_of(config), "RepoTags": [tag], "Layers": [path_of(root)]}])
     with tarfile.open(target, "w") as archive:
         for name, content in files.items():

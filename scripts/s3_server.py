@@ -69,8 +69,15 @@ def running(command: list, port: int, environment: dict[str, str], ready_path: s
     prctl = ctypes.CDLL(None).prctl
     with tempfile.TemporaryFile("a+", errors="replace") as log:
         # In its own process group, so that Ctrl-C lets the caller stop the server's clients first.
-        process = subprocess.Popen(command, env={**inherited, **environment}, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                   process_group=0, preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
+        process = subprocess.Popen(
+            command,
+            env={**inherited, **environment},
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            process_group=0,
+            preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL),
+        )
         try:
             deadline = time.monotonic() + START_SECONDS
             while not is_ready(port, ready_path):
@@ -85,16 +92,34 @@ def running(command: list, port: int, environment: dict[str, str], ready_path: s
 
 
 @contextlib.contextmanager
-def minio(bucket: str, port: int, directory: os.PathLike | str | None = None, credentials: dict[str, str] | None = None):
+def minio(
+    bucket: str, port: int, directory: os.PathLike | str | None = None, credentials: dict[str, str] | None = None
+):
     """`directory` keeps the data between runs (default: temporary). `credentials` is {"accessKey", "secretKey"} (default: random)."""
     key = credentials or {"accessKey": "queen" + secrets.token_hex(6), "secretKey": secrets.token_hex(20)}
     with tempfile.TemporaryDirectory(prefix="queen-s3-") as home:
         data = pathlib.Path(directory or f"{home}/data").resolve()
         data.mkdir(parents=True, exist_ok=True)
-        command = [TOOLS / "minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", "--certs-dir", f"{home}/certs", data]
-        environment = {"HOME": home, "MINIO_ROOT_USER": key["accessKey"], "MINIO_ROOT_PASSWORD": key["secretKey"],
-                       "MINIO_SITE_REGION": REGION, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off",
-                       "MINIO_CI_CD": "on"}  # the last one: allocate fewer buffers at start
+        command = [
+            TOOLS / "minio",
+            "server",
+            "--quiet",
+            "--address",
+            f"127.0.0.1:{port}",
+            "--certs-dir",
+            f"{home}/certs",
+            data,
+        ]
+        environment = {
+            "HOME": home,
+            "MINIO_ROOT_USER": key["accessKey"],
+            "MINIO_ROOT_PASSWORD": key["secretKey"],
+            "MINIO_SITE_REGION": REGION,
+            "MINIO_UPDATE": "off",
+            "MINIO_BROWSER": "off",
+            "MINIO_CALLHOME_ENABLE": "off",
+            "MINIO_CI_CD": "on",
+        }  # the last one: allocate fewer buffers at start
         with running(command, port, environment, "/minio/health/cluster") as endpoint:
             s3 = client("s3", endpoint, key["accessKey"], key["secretKey"])
             with contextlib.suppress(s3.exceptions.BucketAlreadyOwnedByYou):

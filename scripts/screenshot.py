@@ -18,15 +18,31 @@ LOAD_SECONDS = 66  # a little more than the width of the live chart
 README_IMAGE = ROOT / "docs/images/dashboard.png"
 README_IMAGE_BYTES_MAX = 200_000
 # Queue: messages per second, partitions, and the share of them that each group consumes.
-LOAD = {"orders": (420, 64, {"fulfilment": 1, "analytics": 0.8}), "payments": (160, 32, {"billing": 1}), "emails": (90, 8, {"mailer": 0.9}),
-        "inventory": (240, 48, {"warehouse": 1}), "shipments": (40, 16, {"tracking": 1})}
-PAGES = {"overview": ("overview", {}), "queues": ("queues", {}), "queue": ("queues", {"queue": "orders"}),
-         **{f"queue-{tab}": ("queues", {"queue": "orders", "tab": tab}) for tab in ("partitions", "messages", "options")},
-         "queue-search": ("queues", {"queue": "payments", "tab": "search", "pointer": "/total", "value": "99.5"}),
-         "partition": ("partition", {"queue": "orders", "partition": "customer-7"}), "group": ("groups", {"queue": "orders", "group": "analytics"}),
-         "groups": ("groups", {}), "dead-letters": ("dead-letters", {}), "dead-letters-queue": ("dead-letters", {"queue": "payments"}),
-         "lake": ("lake", {}), "lake-queue": ("lake", {"queue": "orders"}), "cluster": ("cluster", {}), "state": ("state", {}),
-         "state-locks": ("state", {"tab": "locks"}), "state-timers": ("state", {"tab": "timers", "queue": "orders"})}
+LOAD = {
+    "orders": (420, 64, {"fulfilment": 1, "analytics": 0.8}),
+    "payments": (160, 32, {"billing": 1}),
+    "emails": (90, 8, {"mailer": 0.9}),
+    "inventory": (240, 48, {"warehouse": 1}),
+    "shipments": (40, 16, {"tracking": 1}),
+}
+PAGES = {
+    "overview": ("overview", {}),
+    "queues": ("queues", {}),
+    "queue": ("queues", {"queue": "orders"}),
+    **{f"queue-{tab}": ("queues", {"queue": "orders", "tab": tab}) for tab in ("partitions", "messages", "options")},
+    "queue-search": ("queues", {"queue": "payments", "tab": "search", "pointer": "/total", "value": "99.5"}),
+    "partition": ("partition", {"queue": "orders", "partition": "customer-7"}),
+    "group": ("groups", {"queue": "orders", "group": "analytics"}),
+    "groups": ("groups", {}),
+    "dead-letters": ("dead-letters", {}),
+    "dead-letters-queue": ("dead-letters", {"queue": "payments"}),
+    "lake": ("lake", {}),
+    "lake-queue": ("lake", {"queue": "orders"}),
+    "cluster": ("cluster", {}),
+    "state": ("state", {}),
+    "state-locks": ("state", {"tab": "locks"}),
+    "state-timers": ("state", {"tab": "timers", "queue": "orders"}),
+}
 
 
 def run_load(node, tenant) -> None:
@@ -68,11 +84,22 @@ def main(directory: str | None = None) -> None:
         sys.exit(NO_CHROMIUM)
     with contextlib.ExitStack() as stack:
         bucket = stack.enter_context(contextlib.closing(Bucket()))
-        sink = bucket.settings("orders,payments,shipments", QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg", QUEEN_S3_MAX_WINDOW_MS="4000",
-                               QUEEN_S3_SAFE_GUARD_MS="500")
-        cluster = stack.enter_context(contextlib.closing(Cluster(stack.enter_context(tempfile.TemporaryDirectory()), **sink)))
-        proxy, *_ = start_proxies(cluster, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_OPERATOR_ENABLED="true",
-                                  QUEEN_PROXY_OPERATORS="admin@acme.example")
+        sink = bucket.settings(
+            "orders,payments,shipments",
+            QUEEN_S3_FORMAT="parquet",
+            QUEEN_S3_TABLE="iceberg",
+            QUEEN_S3_MAX_WINDOW_MS="4000",
+            QUEEN_S3_SAFE_GUARD_MS="500",
+        )
+        cluster = stack.enter_context(
+            contextlib.closing(Cluster(stack.enter_context(tempfile.TemporaryDirectory()), **sink))
+        )
+        proxy, *_ = start_proxies(
+            cluster,
+            QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+            QUEEN_PROXY_OPERATOR_ENABLED="true",
+            QUEEN_PROXY_OPERATORS="admin@acme.example",
+        )
         tenant, _ = (proxy.provision(slug, password=PASSWORD) for slug in ("acme", "globex"))
         node = cluster.leader()
         shop.populate(node)

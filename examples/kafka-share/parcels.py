@@ -65,7 +65,9 @@ def main():
     history, stop = {parcel: [] for parcel in PARCELS}, threading.Event()
     with concurrent.futures.ThreadPoolExecutor(CONSUMERS) as pool:
         try:
-            for consumer in concurrent.futures.as_completed(pool.submit(consume, history, stop) for _ in range(CONSUMERS)):
+            for consumer in concurrent.futures.as_completed(
+                pool.submit(consume, history, stop) for _ in range(CONSUMERS)
+            ):
                 consumer.result()
         finally:
             stop.set()

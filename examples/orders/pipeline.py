@@ -102,18 +102,24 @@ async def process_orders():
 
 
 def report_revenue():
-    catalog = RestCatalog("lake", uri=f"{URL}/iceberg", **{
-        "s3.endpoint": os.environ["QUEEN_S3_ENDPOINT"],
-        "s3.region": os.environ["QUEEN_S3_REGION"],
-        "s3.access-key-id": os.environ["QUEEN_S3_ACCESS_KEY"],
-        "s3.secret-access-key": os.environ["QUEEN_S3_SECRET_KEY"],
-    })
+    catalog = RestCatalog(
+        "lake",
+        uri=f"{URL}/iceberg",
+        **{
+            "s3.endpoint": os.environ["QUEEN_S3_ENDPOINT"],
+            "s3.region": os.environ["QUEEN_S3_REGION"],
+            "s3.access-key-id": os.environ["QUEEN_S3_ACCESS_KEY"],
+            "s3.secret-access-key": os.environ["QUEEN_S3_SECRET_KEY"],
+        },
+    )
     table = f"queen.{INVOICES}"
     print("Waiting for the sink to commit the invoices")
     while not catalog.table_exists(table) or catalog.load_table(table).scan().count() < len(SALES):
         time.sleep(0.5)
     database = catalog.load_table(table).scan().to_duckdb("invoices")
-    for customer, revenue in database.sql("SELECT partition, sum(total) FROM invoices GROUP BY 1 ORDER BY 1").fetchall():
+    for customer, revenue in database.sql(
+        "SELECT partition, sum(total) FROM invoices GROUP BY 1 ORDER BY 1"
+    ).fetchall():
         print(f"{customer}: revenue {revenue}")
 
 

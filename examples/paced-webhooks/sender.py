@@ -60,11 +60,17 @@ async def work(queen, web, url, sent):
 
 
 async def send(url, backlog):
-    async with Queen(urls=NODES, load_balancing_strategy="round-robin") as queen, httpx.AsyncClient(timeout=POST_SECONDS) as web:
+    async with (
+        Queen(urls=NODES, load_balancing_strategy="round-robin") as queen,
+        httpx.AsyncClient(timeout=POST_SECONDS) as web,
+    ):
         await queen.queue(QUEUE).config(OPTIONS).create()
         unsent = set()
         for customer, count in backlog.items():
-            events = [{"transactionId": f"{customer}-{n}", "data": {"customer": customer, "event": n}} for n in range(1, count + 1)]
+            events = [
+                {"transactionId": f"{customer}-{n}", "data": {"customer": customer, "event": n}}
+                for n in range(1, count + 1)
+            ]
             await queen.queue(QUEUE).partition(customer).push(events)
             unsent.update(event["transactionId"] for event in events)
 

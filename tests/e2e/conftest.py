@@ -22,8 +22,11 @@ os.environ["no_proxy"] = "127.0.0.1,localhost"
 
 def has_capacity(directory: str) -> bool:
     """Whether the directory can hold the data of all workers, core files and a shared library included."""
-    return (os.access(directory, os.W_OK) and not os.statvfs(directory).f_flag & os.ST_NOEXEC
-            and shutil.disk_usage(directory).free >= 4 << 30)
+    return (
+        os.access(directory, os.W_OK)
+        and not os.statvfs(directory).f_flag & os.ST_NOEXEC
+        and shutil.disk_usage(directory).free >= 4 << 30
+    )
 
 
 # A busy disk can delay a sync for longer than an election timeout, so temporary files go to RAM where possible.

@@ -1,7 +1,7 @@
 """Applies every patch in this directory to a copy of src/.
 
-  apply.py DIRECTORY    writes the result to DIRECTORY/src
-  apply.py              only checks that the patches apply
+apply.py DIRECTORY    writes the result to DIRECTORY/src
+apply.py              only checks that the patches apply
 """
 
 import pathlib
@@ -23,7 +23,16 @@ def copy_if_different(source, target):
 def main(output=None):
     with tempfile.TemporaryDirectory() as copy:
         shutil.copytree(HERE.parent.parent / "src", f"{copy}/src")
-        command = ["patch", "--strip=1", "--fuzz=0", "--forward", "--batch", "--silent", "--no-backup-if-mismatch", "--input"]
+        command = [
+            "patch",
+            "--strip=1",
+            "--fuzz=0",
+            "--forward",
+            "--batch",
+            "--silent",
+            "--no-backup-if-mismatch",
+            "--input",
+        ]
         stale = [patch.name for patch in sorted(HERE.glob("*.patch")) if subprocess.call([*command, patch], cwd=copy)]
         if stale:
             sys.exit(f"update these patches in tests/mutations to match src/: {', '.join(stale)}")

@@ -12,27 +12,55 @@ from queen.builders.dlq_builder import DLQBuilder
 from queen.builders.operation_builder import OperationBuilder
 from queen.builders.push_builder import PushBuilder
 from queen.builders.queue_builder import QueueBuilder
-from queen.builders.transaction_builder import TransactionBuilder, TransactionKvBuilder, TransactionQueueBuilder, TransactionTimerBuilder
+from queen.builders.transaction_builder import (
+    TransactionBuilder,
+    TransactionKvBuilder,
+    TransactionQueueBuilder,
+    TransactionTimerBuilder,
+)
 from queen.streams.runtime.runner import Runner
 
 import wire
 from harness import ROOT
 from published_client import collector, make, payloads, pinned, push, with_client
 
-CALLED = [published.Queen, QueueBuilder, PushBuilder, OperationBuilder, ConsumeBuilder, DLQBuilder, TransactionBuilder,
-          TransactionQueueBuilder, TransactionKvBuilder, TransactionTimerBuilder, published.Admin, published.KV, published.Locks,
-          published.Lock, published.Timers, published.TimerBuilder, published.Ephemeral, published.Stream, Runner]
+CALLED = [
+    published.Queen,
+    QueueBuilder,
+    PushBuilder,
+    OperationBuilder,
+    ConsumeBuilder,
+    DLQBuilder,
+    TransactionBuilder,
+    TransactionQueueBuilder,
+    TransactionKvBuilder,
+    TransactionTimerBuilder,
+    published.Admin,
+    published.KV,
+    published.Locks,
+    published.Lock,
+    published.Timers,
+    published.TimerBuilder,
+    published.Ephemeral,
+    published.Stream,
+    Runner,
+]
 
 
 def public(kind) -> set[str]:
-    return {name for name, value in inspect.getmembers_static(kind)
-            if not name.startswith("_") and (callable(value) or isinstance(value, (property, staticmethod, classmethod)))}
+    return {
+        name
+        for name, value in inspect.getmembers_static(kind)
+        if not name.startswith("_") and (callable(value) or isinstance(value, (property, staticmethod, classmethod)))
+    }
 
 
 def test_every_call_of_the_client_appears_in_a_test():
     """Reports the calls that a new version of the client adds. It compares names only."""
     sources = [path.read_text() for path in (ROOT / "tests/e2e").rglob("*.py")]
-    used = {name for text in sources if "with_client" in text or "Queen(" in text for name in re.findall(r"\.(\w+)", text)}
+    used = {
+        name for text in sources if "with_client" in text or "Queen(" in text for name in re.findall(r"\.(\w+)", text)
+    }
     assert sorted(f"{kind.__name__}.{name}" for kind in CALLED for name in public(kind) - used) == []
 
 
@@ -69,16 +97,26 @@ async def test_callbacks_of_a_push(client, queue):
     def note(kind):
         async def keep(items, *_):
             seen[kind] += items
+
         return keep
 
     def pushing(name, *items):
-        return client.queue(name).push(list(items)).on_success(note("success")).on_duplicate(note("duplicate")).on_error(note("error"))
+        return (
+            client.queue(name)
+            .push(list(items))
+            .on_success(note("success"))
+            .on_duplicate(note("duplicate"))
+            .on_error(note("error"))
+        )
 
     await pushing(queue, {"transactionId": "a", "data": 1})
     await pushing(queue, {"transactionId": "a", "data": 1}, {"transactionId": "b", "data": 2})
     await pushing("n" * 500, {"transactionId": "c", "data": 3})
     assert {kind: [item["transactionId"] for item in items] for kind, items in seen.items()} == {
-        "success": ["a", "b"], "duplicate": ["a"], "error": ["c"]}
+        "success": ["a", "b"],
+        "duplicate": ["a"],
+        "error": ["c"],
+    }
 
 
 @with_client()
@@ -98,7 +136,9 @@ async def test_callbacks_of_a_consumer_leave_the_ack_to_them(client, queue):
     await client.queue(queue).batch(1).limit(2).consume(handler).on_success(good).on_error(bad)
     assert await pinned(client, queue).pop() == []
     dead_letters = await client.queue(queue).dlq().get()
-    assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters["messages"]] == [("bad", "no")]
+    assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters["messages"]] == [
+        ("bad", "no")
+    ]
 
 
 @with_client()
@@ -106,7 +146,9 @@ async def test_a_supervised_consumer_reports_its_status_in_kv(client, queue):
     await push(client, queue, {"data": 1})
     await client.queue(queue).supervision({"group": "app"}).batch(1).limit(1).consume(collector([]))
     rows = await client.kv.list_all("queen-supervisor", "app/")
-    assert [row["value"]["format"] for row in rows if row["key"].endswith("/head")] == ["queen.supervisor.remote-status/v1"]
+    assert [row["value"]["format"] for row in rows if row["key"].endswith("/head")] == [
+        "queen.supervisor.remote-status/v1"
+    ]
 
 
 @with_client()
@@ -136,7 +178,15 @@ async def test_dead_letters_are_read_in_pages(client, queue):
     for _ in range(5):
         messages = await pinned(client, queue).group("g").subscription_mode("all").pop()
         assert (await client.ack(messages[0], "dlq", group))["success"] is True
-    page = await client.queue(queue).dlq("g").limit(2).offset(1).from_("1970-01-01T00:00:00Z").to("2999-01-01T00:00:00Z").get()
+    page = (
+        await client.queue(queue)
+        .dlq("g")
+        .limit(2)
+        .offset(1)
+        .from_("1970-01-01T00:00:00Z")
+        .to("2999-01-01T00:00:00Z")
+        .get()
+    )
     assert page["total"] == 5 and payloads(page["messages"]) == [3, 2]
     assert (await client.queue(queue).dlq("nobody").get())["total"] == 0
 
@@ -202,7 +252,9 @@ async def test_messages_are_listed_and_dead_letters_deleted_and_sent_again(clien
     assert (await client.admin.retry_message(partition, "t0"))["result"] == "moved"
     assert payloads(await pinned(client, queue, 3).pop()) == [0]
     assert (await client.admin.delete_message(partition, "t1"))["deleted"] == 1
-    assert [dead_letter["transactionId"] for dead_letter in (await client.queue(queue).dlq().get())["messages"]] == ["t2"]
+    assert [dead_letter["transactionId"] for dead_letter in (await client.queue(queue).dlq().get())["messages"]] == [
+        "t2"
+    ]
 
 
 @with_client()
@@ -234,6 +286,7 @@ def test_closing_the_client_flushes_its_buffer(broker, queue):
         client = published.Queen(broker.url(""))
         await client.queue(queue).buffer({"message_count": 100, "time_millis": 60_000}).push({"data": 1})
         await client.close()
+
     asyncio.run(body())
     assert wire.data_of(broker.pop(queue)) == [1]
 
@@ -257,13 +310,17 @@ async def test_kv_calls(client, queue):
 async def test_kv_operations_of_a_transaction(client, queue, other):
     ns = queue
     await client.kv.put(ns, "state", 1, forever=True)
-    bundle = client.transaction().once(ns, "step-1", ttl_seconds=60).kv.get(ns, "state").kv.get_many(ns, ["state", "none"])
+    bundle = (
+        client.transaction().once(ns, "step-1", ttl_seconds=60).kv.get(ns, "state").kv.get_many(ns, ["state", "none"])
+    )
     bundle = bundle.kv.put(ns, "a", 1, forever=True).kv.put_if_absent(ns, "b", 2, forever=True)
     bundle = bundle.queue(other).partition("p").push([{"data": "out"}])
     response = await bundle.commit()
     assert response["success"] is True and [row["type"] for row in response["results"]] == ["push"] + ["kv"] * 5
     assert response["results"][2]["value"] == 1 and (await client.kv.get(ns, "b"))["value"] == 2
-    again = await client.transaction().once(ns, "step-1", ttl_seconds=60).queue(other).push([{"data": "twice"}]).commit()
+    again = (
+        await client.transaction().once(ns, "step-1", ttl_seconds=60).queue(other).push([{"data": "twice"}]).commit()
+    )
     assert not again and again["reason"] == "kv_precondition" and again["kvReason"] == "exists"
     assert (await client.transaction().kv.delete(ns, "a").commit())["success"] is True
     assert payloads(await pinned(client, other, 10).pop()) == ["out"]

@@ -23,7 +23,9 @@ async def test_a_handler_traces_its_message_and_the_consumer_acks_it(client, que
     assert [response["success"] for response in responses] == [True]
     for name in names:
         traces = (await client.admin.get_traces_by_name(name))["traces"]
-        assert [(trace["transactionId"], trace["eventType"], trace["data"]) for trace in traces] == [(f"{queue}-1", "info", {"step": 1})]
+        assert [(trace["transactionId"], trace["eventType"], trace["data"]) for trace in traces] == [
+            (f"{queue}-1", "info", {"step": 1})
+        ]
     by_message = await client.admin.get_traces_for_message(seen[0]["partitionId"], f"{queue}-1")
     assert len(by_message["traces"]) == 1
     assert await pinned(client, queue).pop() == []
@@ -34,7 +36,12 @@ async def test_buffered_messages_of_two_partitions_are_popped_by_partition(clien
     await make(client, queue)
     for name in ("a", "b"):
         for n in range(100):
-            await client.queue(queue).partition(name).buffer({"message_count": 100, "time_millis": 1000}).push({"data": n})
+            await (
+                client.queue(queue)
+                .partition(name)
+                .buffer({"message_count": 100, "time_millis": 1000})
+                .push({"data": n})
+            )
     await client.flush_all_buffers()
     for name in ("a", "b"):
         messages = await client.queue(queue).partition(name).batch(100).timeout_millis(20000).pop()

@@ -99,9 +99,17 @@ def test_two_groups_polling_during_partition_creation_both_get_its_first_message
 
     def poll(group):
         while not stop.is_set() and len(got[group]) < 20:
-            params = {"consumerGroup": group, "commitOnDelivery": "true", "partitions": 4, "wait": "true", "timeout": 300}
+            params = {
+                "consumerGroup": group,
+                "commitOnDelivery": "true",
+                "partitions": 4,
+                "wait": "true",
+                "timeout": 300,
+            }
             response = requests.get(broker.url(f"/api/v1/pop/queue/{queue}"), params=params, timeout=30)
-            got[group] += [message["data"] for message in response.json()["messages"]] if response.status_code == 200 else []
+            got[group] += (
+                [message["data"] for message in response.json()["messages"]] if response.status_code == 200 else []
+            )
 
     pollers = [threading.Thread(target=poll, args=(group,)) for group in got]
     for poller in pollers:
@@ -134,8 +142,15 @@ def test_an_ack_immediately_after_the_pop_finds_the_partition(broker, queue):
         name = f"p{n}"
         wire.push(broker, queue, n, partition=name)
         message = broker.pop(queue, name)["messages"][0]
-        response = requests.post(broker.url("/api/v1/ack"), timeout=30, json={
-            "transactionId": message["transactionId"], "partitionId": message["partitionId"], "leaseId": message["leaseId"]})
+        response = requests.post(
+            broker.url("/api/v1/ack"),
+            timeout=30,
+            json={
+                "transactionId": message["transactionId"],
+                "partitionId": message["partitionId"],
+                "leaseId": message["leaseId"],
+            },
+        )
         assert response.json()[0]["success"] is True, response.text
 
 
@@ -151,15 +166,19 @@ def test_a_dead_letter_carries_its_payload(make_broker, payload):
     broker.kill9()
     broker.start()
     dead_letters = wire.dead_letters(broker, "q")
-    assert [(dead_letter["transactionId"], dead_letter["data"], dead_letter["payload"]) for dead_letter in dead_letters] == [("t", payload, payload)]
+    assert [
+        (dead_letter["transactionId"], dead_letter["data"], dead_letter["payload"]) for dead_letter in dead_letters
+    ] == [("t", payload, payload)]
 
 
 def test_a_batch_ack_with_one_wrong_lease_acks_the_other_partition(broker, queue):
     """Results are in request order."""
     broker.push([{"queue": queue, "partition": name, "payload": name} for name in "ab"])
     messages = broker.pop(queue, partitions=2, batch=10)["messages"]
-    rows = [{"transactionId": m["transactionId"], "partitionId": m["partitionId"], "leaseId": lease}
-            for m, lease in zip(messages, (messages[0]["leaseId"], "01b7c0df-1111-7222-8333-444455556666"))]
+    rows = [
+        {"transactionId": m["transactionId"], "partitionId": m["partitionId"], "leaseId": lease}
+        for m, lease in zip(messages, (messages[0]["leaseId"], "01b7c0df-1111-7222-8333-444455556666"))
+    ]
     results = broker.post("/api/v1/ack/batch", {"acknowledgments": rows[::-1]}).json()
     assert [row["success"] for row in results] == [False, True]
     assert [row["transactionId"] for row in results] == [messages[1]["transactionId"], messages[0]["transactionId"]]
@@ -181,7 +200,10 @@ def test_a_transaction_whose_lease_went_to_another_worker_pushes_nothing(broker,
 def test_a_repeated_transaction_reports_why_it_fails(broker, queue, other, fenced, reason):
     wire.push(broker, queue, "m")
     message = broker.pop(queue)["messages"][0]
-    parts = (wire.ack_operation(message, **({} if fenced else {"leaseId": None})), wire.push_operation(other, "out", ids=["out-m"]))
+    parts = (
+        wire.ack_operation(message, **({} if fenced else {"leaseId": None})),
+        wire.push_operation(other, "out", ids=["out-m"]),
+    )
     assert wire.transaction(broker, *parts)["success"] is True
     again = wire.transaction(broker, *parts)
     assert again["success"] is False and again["reason"] == reason
@@ -206,8 +228,11 @@ def test_a_scan_of_changed_partitions_returns_each_existing_partition_once(broke
         for n in range(10_000):
             if stop.is_set():
                 return
-            requests.post(broker.url("/api/v1/push"), timeout=30,
-                          json={"items": [{"queue": queue, "partition": f"new-{n}", "payload": 1}]})
+            requests.post(
+                broker.url("/api/v1/push"),
+                timeout=30,
+                json={"items": [{"queue": queue, "partition": f"new-{n}", "payload": 1}]},
+            )
 
     growing = threading.Thread(target=grow)
     growing.start()

@@ -16,7 +16,9 @@ ALL = {"consumerGroup": "g", "subscriptionMode": "all"}
 def finish(broker, queue, group="g", **params):
     """Pops and acks every message available to the group."""
     got = []
-    while (popped := broker.pop(queue, batch=100, partitions=64, consumerGroup=group, subscriptionMode="all", **params)) is not None:
+    while (
+        popped := broker.pop(queue, batch=100, partitions=64, consumerGroup=group, subscriptionMode="all", **params)
+    ) is not None:
         assert wire.acked(wire.ack(broker, popped["messages"], group=group))
         got += wire.data_of(popped)
     return got
@@ -66,7 +68,11 @@ def test_a_seek_creates_cursors_in_unread_partitions(broker, queue):
     broker.push([{"queue": queue, "partition": name, "payload": name} for name in "ab"])
     wire.ack(broker, broker.pop(queue, "a", **ALL)["messages"], group="g")
     response = broker.post(f"/api/v1/consumer-groups/g/queues/{queue}/seek", "")
-    assert response.status_code == 200 and response.json()["partitionsUpdated"] == 2 and response.json()["seekToEnd"] is True
+    assert (
+        response.status_code == 200
+        and response.json()["partitionsUpdated"] == 2
+        and response.json()["seekToEnd"] is True
+    )
     assert [wire.next_offset(broker, queue, name, "g") for name in "ab"] == [1, 1]
     wire.push(broker, queue, "c", partition="c")
     assert finish(broker, queue) == ["c"]
@@ -77,8 +83,13 @@ def test_a_seek_ends_leases_and_wakes_waiting_pops(broker, queue):
     wire.push(broker, queue, 1, 2)
     held = broker.pop(queue, **ALL)["messages"]
     got = []
-    waiting = threading.Thread(target=lambda: got.append(requests.get(
-        broker.url(f"/api/v1/pop/queue/{queue}"), params={**ALL, "wait": "true", "timeout": 20000}, timeout=60).json()))
+    waiting = threading.Thread(
+        target=lambda: got.append(
+            requests.get(
+                broker.url(f"/api/v1/pop/queue/{queue}"), params={**ALL, "wait": "true", "timeout": 20000}, timeout=60
+            ).json()
+        )
+    )
     waiting.start()
     broker.wait_parked(queue)
     wire.seek(broker, "g", queue, timestamp="1970-01-01T00:00:00Z")
@@ -99,8 +110,11 @@ def test_a_seek_is_idempotent_and_durable(make_broker):
     assert finish(broker, "q") == [0, 1, 2]
 
 
-@pytest.mark.parametrize("body", [{"toEnd": False}, {"timestamp": "soon"}, {"timestamp": 7}, {"toEnd": "yes"}],
-                         ids=["false", "word", "number", "text"])
+@pytest.mark.parametrize(
+    "body",
+    [{"toEnd": False}, {"timestamp": "soon"}, {"timestamp": 7}, {"toEnd": "yes"}],
+    ids=["false", "word", "number", "text"],
+)
 def test_a_seek_without_a_valid_target_is_rejected(broker, queue, body):
     wire.push(broker, queue, 1)
     response = broker.post(f"/api/v1/consumer-groups/g/queues/{queue}/seek", body)
@@ -110,9 +124,16 @@ def test_a_seek_without_a_valid_target_is_rejected(broker, queue, body):
 def test_a_seek_on_an_unknown_queue_or_partition_is_404(broker, queue):
     for path in (f"queues/none-{queue}/seek", f"queues/none-{queue}/partitions/p/seek"):
         response = broker.post(f"/api/v1/consumer-groups/g/{path}", {"toEnd": True})
-        assert response.status_code == 404 and response.json()["success"] is False and response.json()["partitionsUpdated"] == 0
+        assert (
+            response.status_code == 404
+            and response.json()["success"] is False
+            and response.json()["partitionsUpdated"] == 0
+        )
     wire.push(broker, queue, 1)
-    assert broker.post(f"/api/v1/consumer-groups/g/queues/{queue}/partitions/none/seek", {"toEnd": True}).status_code == 404
+    assert (
+        broker.post(f"/api/v1/consumer-groups/g/queues/{queue}/partitions/none/seek", {"toEnd": True}).status_code
+        == 404
+    )
 
 
 def test_a_new_subscription_applies_to_partitions_without_a_cursor(broker, queue):
@@ -125,7 +146,12 @@ def test_a_new_subscription_applies_to_partitions_without_a_cursor(broker, queue
         assert response.status_code == 400 and response.json()["code"] == "bad_request"
     wire.push(broker, queue, "late", partition="later")
     response = broker.post(path, {"subscriptionTimestamp": "2999-01-01T00:00:00Z"})
-    assert response.json() == {"success": True, "consumerGroup": group, "newTimestamp": "2999-01-01T00:00:00Z", "rowsUpdated": 1}
+    assert response.json() == {
+        "success": True,
+        "consumerGroup": group,
+        "newTimestamp": "2999-01-01T00:00:00Z",
+        "rowsUpdated": 1,
+    }
     assert broker.pop(queue, consumerGroup=group, partitions=64) is None
     broker.post(path, {"subscriptionTimestamp": "1970-01-01T00:00:00Z"})
     wire.push(broker, queue, "next", partition="third")
@@ -143,7 +169,11 @@ def test_a_deleted_group_restarts_from_its_kept_or_new_subscription(broker, queu
     wire.push(broker, queue, 3)
     params = {"deleteMetadata": "false"} if keep else {}
     response = broker.session.delete(broker.url(f"/api/v1/consumer-groups/{group}"), params=params).json()
-    assert response["deletedPartitions"] == 1 and response["metadataDeleted"] is (not keep) and response["queues"] == [queue]
+    assert (
+        response["deletedPartitions"] == 1
+        and response["metadataDeleted"] is (not keep)
+        and response["queues"] == [queue]
+    )
     assert wire.ack(broker, popped["messages"], group=group)[0]["success"] is False
     assert wire.data_of(broker.pop(queue, consumerGroup=group, subscriptionMode="all")) == [1, 2, 3]
     again = broker.session.delete(broker.url(f"/api/v1/consumer-groups/none-{queue}"))
@@ -193,8 +223,12 @@ def test_a_replay_appends_the_dead_letter_for_every_group(broker, queue):
     wire.ack(broker, messages[:1], "dlq", group="g")
     dead_letter = wire.dead_letters(broker, queue)[0]
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()
-    assert response["result"] == "moved" and response["dlqRowRemoved"] is True and response["originalTransactionId"] == "t"
-    assert response["replayedAs"]["transaction_id"] == f"dlq:{dead_letter['id']}" and response["replayedAs"]["offset"] == 2
+    assert (
+        response["result"] == "moved" and response["dlqRowRemoved"] is True and response["originalTransactionId"] == "t"
+    )
+    assert (
+        response["replayedAs"]["transaction_id"] == f"dlq:{dead_letter['id']}" and response["replayedAs"]["offset"] == 2
+    )
     assert wire.dead_letters(broker, queue) == []
     assert finish(broker, queue) == [2, {"n": 1}] and finish(broker, queue, "h") == [{"n": 1}, 2, {"n": 1}]
 
@@ -207,7 +241,9 @@ def test_a_replay_sent_again_stores_nothing_twice(broker, queue, other):
     copy = wire.push(broker, other, "already", ids=[f"dlq:{dead_letter['id']}"])[0]
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", {"queue": other, "partition": "p"}).json()
     assert response["result"] == "duplicate" and response["dlqRowRemoved"] is False
-    assert response["replayedAs"]["offset"] == copy["offset"] and response["replayedAs"]["message_id"] == str(uuid.UUID(int=0))
+    assert response["replayedAs"]["offset"] == copy["offset"] and response["replayedAs"]["message_id"] == str(
+        uuid.UUID(int=0)
+    )
     assert broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()["result"] == "moved"
     again = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")
     assert again.status_code == 404 and again.json()["result"] == "gone"
@@ -224,7 +260,11 @@ def test_dead_letters_outlive_retention_until_purged(make_broker):
     assert sorted(dead_letter["data"] for dead_letter in wire.dead_letters(broker, "q")) == [1, 2]
     assert broker.session.delete(broker.url("/api/v1/dlq")).status_code == 400
     assert broker.session.delete(broker.url("/api/v1/dlq"), params={"queue": "q"}).json() == {
-        "success": True, "queue": "q", "consumerGroup": None, "deleted": 2}
+        "success": True,
+        "queue": "q",
+        "consumerGroup": None,
+        "deleted": 2,
+    }
     assert wire.dead_letters(broker, "q") == []
 
 
@@ -233,8 +273,12 @@ def test_two_failing_groups_create_two_dead_letters(broker, queue):
     for group in ("g", "h"):
         wire.ack(broker, broker.pop(queue, consumerGroup=group, subscriptionMode="all")["messages"], "dlq", group=group)
     dead_letters = wire.dead_letters(broker, queue)
-    assert [dead_letter["consumerGroup"] for dead_letter in dead_letters] == ["h", "g"] and len({dead_letter["id"] for dead_letter in dead_letters}) == 2
-    assert [dead_letter["consumerGroup"] for dead_letter in wire.dead_letters(broker, queue, consumerGroup="g")] == ["g"]
+    assert [dead_letter["consumerGroup"] for dead_letter in dead_letters] == ["h", "g"] and len(
+        {dead_letter["id"] for dead_letter in dead_letters}
+    ) == 2
+    assert [dead_letter["consumerGroup"] for dead_letter in wire.dead_letters(broker, queue, consumerGroup="g")] == [
+        "g"
+    ]
 
 
 # ---- reads by offset ----
@@ -263,7 +307,9 @@ def test_the_first_offset_at_or_after_a_time(broker, queue):
     instants = three_appends(broker, queue)
 
     def offset_at(timestamp, name=queue):
-        response = broker.post("/api/v1/fetch/offsets", {"entries": [{"queue": name, "partition": "p", "timestamp": timestamp}]})
+        response = broker.post(
+            "/api/v1/fetch/offsets", {"entries": [{"queue": name, "partition": "p", "timestamp": timestamp}]}
+        )
         assert response.status_code == 200, response.text
         return response.json()["entries"][0]
 
@@ -272,9 +318,16 @@ def test_the_first_offset_at_or_after_a_time(broker, queue):
     late = offset_at("2999-01-01T00:00:00Z")
     assert late["offset"] is None and late["ts"] is None and late["highWatermark"] == 3
     unknown = offset_at(0, f"none-{queue}")
-    assert unknown["error"] == "UNKNOWN_TOPIC_OR_PARTITION" and unknown["offset"] is None and unknown["highWatermark"] == 0
+    assert (
+        unknown["error"] == "UNKNOWN_TOPIC_OR_PARTITION" and unknown["offset"] is None and unknown["highWatermark"] == 0
+    )
     for bad in (-1, "soon", True, 1.5, None):
-        assert broker.post("/api/v1/fetch/offsets", {"entries": [{"queue": queue, "partition": "p", "timestamp": bad}]}).status_code == 400
+        assert (
+            broker.post(
+                "/api/v1/fetch/offsets", {"entries": [{"queue": queue, "partition": "p", "timestamp": bad}]}
+            ).status_code
+            == 400
+        )
 
 
 # ---- guarantees ----

@@ -40,8 +40,11 @@ def test_an_extension_never_shortens(broker, queue, clock):
     assert 190 < seconds_left(clock, extend(broker, lease, {"seconds": 200})) < 201
 
 
-@pytest.mark.parametrize("body,least,most", [("", 55, 61), ("{}", 55, 61), ('{"seconds":0}', 0, 12),
-                                             ('{"seconds":-5}', 0, 12)], ids=["none", "no-seconds", "zero", "negative"])
+@pytest.mark.parametrize(
+    "body,least,most",
+    [("", 55, 61), ("{}", 55, 61), ('{"seconds":0}', 0, 12), ('{"seconds":-5}', 0, 12)],
+    ids=["none", "no-seconds", "zero", "negative"],
+)
 def test_an_extension_defaults_and_clamps_its_seconds(broker, queue, body, least, most, clock):
     """The default is 60 seconds, and values below 1 are treated as 1."""
     wire.push(broker, queue, 1)
@@ -96,7 +99,11 @@ def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker, clock)
     marks = [f"mark-{uuid.uuid4()}" for _ in range(3)]
     for mark in marks:
         wire.push(broker, "q", mark)
-    places = [(path, at) for path in broker.directory.rglob("*.qlog") if (at := path.read_bytes().find(marks[1].encode())) >= 0]
+    places = [
+        (path, at)
+        for path in broker.directory.rglob("*.qlog")
+        if (at := path.read_bytes().find(marks[1].encode())) >= 0
+    ]
     assert len(places) == 1, "the payload of one message is in one place"
     qlog_file.flip(*places[0])
     got = broker.pop("q", batch=10, leaseSeconds=1)
@@ -119,8 +126,13 @@ def test_a_rolled_back_transaction_leaves_no_trace(broker, queue, other):
     """A rollback creates no message, queue or partition, uses no offset and leaves the lease unchanged."""
     messages = popped(broker, queue, 1, 2)
     wire.push(broker, other, "before")
-    response = wire.transaction(broker, wire.push_operation(other, "x"), wire.push_operation(f"new-{queue}", "x"),
-                              wire.ack_operation(messages[1]), wire.ack_operation(messages[0], transactionId="never"))
+    response = wire.transaction(
+        broker,
+        wire.push_operation(other, "x"),
+        wire.push_operation(f"new-{queue}", "x"),
+        wire.ack_operation(messages[1]),
+        wire.ack_operation(messages[0], transactionId="never"),
+    )
     assert response["success"] is False and response["reason"] == "rejected_ack" and response["results"] == []
     assert wire.push(broker, other, "after")[0]["offset"] == 1
     assert f"new-{queue}" not in [row["name"] for row in broker.get("/api/v1/resources/queues").json()["queues"]]
@@ -141,8 +153,15 @@ def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue
 
     def plain(message):
         while True:
-            response = requests.post(broker.url("/api/v1/ack"), timeout=30, json={
-                "transactionId": message["transactionId"], "partitionId": message["partitionId"], "leaseId": message["leaseId"]})
+            response = requests.post(
+                broker.url("/api/v1/ack"),
+                timeout=30,
+                json={
+                    "transactionId": message["transactionId"],
+                    "partitionId": message["partitionId"],
+                    "leaseId": message["leaseId"],
+                },
+            )
             if response.status_code != 503:
                 return response.json()[0]["success"]
             assert response.json()["code"] == "retry" and response.headers["Retry-After"] == "1"
@@ -154,7 +173,10 @@ def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue
             if response["success"] or response["reason"] != "reserved":
                 return response["success"]
 
-    threads = [threading.Thread(target=settle, args=("plain", plain)), threading.Thread(target=settle, args=("bundle", bundle))]
+    threads = [
+        threading.Thread(target=settle, args=("plain", plain)),
+        threading.Thread(target=settle, args=("bundle", bundle)),
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -195,7 +217,9 @@ def test_readers_see_all_pushes_of_a_transaction_or_none(broker, queue):
     polling = threading.Thread(target=poll)
     polling.start()
     for n in range(1, 60):
-        wire.transaction(broker, wire.push_operation(queue, n, partition="a"), wire.push_operation(queue, n, partition="b"))
+        wire.transaction(
+            broker, wire.push_operation(queue, n, partition="a"), wire.push_operation(queue, n, partition="b")
+        )
     stop.set()
     polling.join()
     assert len(seen) > 5, "the reads did not overlap the transactions"
@@ -211,21 +235,36 @@ def test_a_pop_gets_all_pushes_of_a_transaction_or_none(broker, queue):
         params = {"partitions": 2, "batch": 1000, "commitOnDelivery": "true", "wait": "true", "timeout": 500}
         while sum(len(each) for each in got) < 120 and len(got) < 1000:
             response = requests.get(broker.url(f"/api/v1/pop/queue/{queue}"), params=params, timeout=30)
-            got.append([message["partition"] for message in response.json()["messages"]] if response.status_code == 200 else [])
+            got.append(
+                [message["partition"] for message in response.json()["messages"]] if response.status_code == 200 else []
+            )
 
     taking = threading.Thread(target=take)
     taking.start()
     for n in range(60):
-        wire.transaction(broker, wire.push_operation(queue, n, partition="a"), wire.push_operation(queue, n, partition="b"))
+        wire.transaction(
+            broker, wire.push_operation(queue, n, partition="a"), wire.push_operation(queue, n, partition="b")
+        )
     taking.join()
     assert sum(len(each) for each in got) == 120
     assert [each for each in got if each.count("a") != each.count("b")] == []
 
 
-@pytest.mark.parametrize("body", [{"operations": [{"type": "kv"}]}, {"operations": [{"type": ""}]}, {"operations": [{}]},
-                                  {"operations": {"a": 1}}, {"operations": "push"}, {"kv": 7}, {"positions": "x"}, {"timers": {}},
-                                  {"operations": [7]}],
-                         ids=["kv-type", "empty-type", "no-type", "object", "text", "kv", "positions", "timers", "number"])
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"operations": [{"type": "kv"}]},
+        {"operations": [{"type": ""}]},
+        {"operations": [{}]},
+        {"operations": {"a": 1}},
+        {"operations": "push"},
+        {"kv": 7},
+        {"positions": "x"},
+        {"timers": {}},
+        {"operations": [7]},
+    ],
+    ids=["kv-type", "empty-type", "no-type", "object", "text", "kv", "positions", "timers", "number"],
+)
 def test_malformed_transactions_are_rejected(broker, body):
     """Returns 400 with the reason and has no effect."""
     response = broker.post("/api/v1/transaction", body)
@@ -233,9 +272,15 @@ def test_malformed_transactions_are_rejected(broker, body):
     assert response.json()["reason"] == "bad_request" and response.json()["success"] is False
 
 
-@pytest.mark.parametrize("operation", [{"type": "push", "payload": 1}, {"type": "push", "queue": "q"},
-                                       {"type": "ack", "transactionId": "t", "partitionId": "p-1"}],
-                         ids=["no-queue", "no-payload", "partition"])
+@pytest.mark.parametrize(
+    "operation",
+    [
+        {"type": "push", "payload": 1},
+        {"type": "push", "queue": "q"},
+        {"type": "ack", "transactionId": "t", "partitionId": "p-1"},
+    ],
+    ids=["no-queue", "no-payload", "partition"],
+)
 def test_an_invalid_operation_rolls_the_transaction_back(broker, queue, operation):
     """Returns 200 with `bad_request`. A valid push in the same transaction is not stored."""
     response = wire.transaction(broker, wire.push_operation(queue, 1), operation)
@@ -253,13 +298,22 @@ def test_a_position_moves_a_group_and_ends_its_lease(broker, queue):
     wire.push(broker, queue, *range(5))
     wire.ack(broker, broker.pop(queue, batch=1, consumerGroup="g", subscriptionMode="all")["messages"], group="g")
     held = broker.pop(queue, consumerGroup="g")
-    response = wire.transaction(broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": 3}])
-    assert response["success"] is True and response["results"] == [{"index": 0, "opIndex": 0, "type": "position", "success": True}]
+    response = wire.transaction(
+        broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": 3}]
+    )
+    assert response["success"] is True and response["results"] == [
+        {"index": 0, "opIndex": 0, "type": "position", "success": True}
+    ]
     assert "lease" in wire.ack(broker, held["messages"], group="g")[0]["error"]
     assert wire.data_of(broker.pop(queue, consumerGroup="g")) == [3, 4]
     missing = wire.transaction(broker, positions=[{"queue": f"none-{queue}", "consumerGroup": "g", "offset": 0}])
     assert missing["success"] is False and missing["reason"] == "queue_not_found"
-    assert wire.transaction(broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": None}])["success"] is True
+    assert (
+        wire.transaction(broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": None}])[
+            "success"
+        ]
+        is True
+    )
     assert wire.next_offset(broker, queue, group="g") is None
 
 

@@ -103,7 +103,9 @@ async def test_the_producer_of_an_unauthenticated_push_is_null(client, queue):
     assert message["producerSub"] is None
 
 
-@pytest.mark.parametrize("payload", [{"values": list(range(10_000)), "text": "v" * 1_450_000}, None, {}], ids=["large", "null", "empty"])
+@pytest.mark.parametrize(
+    "payload", [{"values": list(range(10_000)), "text": "v" * 1_450_000}, None, {}], ids=["large", "null", "empty"]
+)
 @with_client()
 async def test_payloads_round_trip_unchanged(client, queue, payload):
     await make(client, queue)

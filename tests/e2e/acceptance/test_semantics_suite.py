@@ -45,14 +45,18 @@ def test_failed_acks_dead_letter_and_retry_acks_do_not(broker, queue):
     for failure in range(1, 5):
         [result] = wire.ack(broker, broker.pop(queue, wait="true")["messages"], "failed")
         assert result["success"] is True and result["dlq"] is (failure == 4)
-    assert broker.pop(queue) is None and [dead_letter["data"] for dead_letter in wire.dead_letters(broker, queue)] == ["m"]
+    assert broker.pop(queue) is None and [dead_letter["data"] for dead_letter in wire.dead_letters(broker, queue)] == [
+        "m"
+    ]
 
 
 def test_a_dlq_ack_dead_letters_on_the_first_delivery(broker, queue):
     messages = leased(broker, queue, "m")
     assert wire.ack(broker, messages, "dlq", error="meter offline")[0]["dlq"] is True
     dead_letters = wire.dead_letters(broker, queue)
-    assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters] == [("m", "meter offline")]
+    assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters] == [
+        ("m", "meter offline")
+    ]
     assert wire.nothing_deliverable(broker, queue)
 
 
@@ -117,7 +121,15 @@ async def test_a_queue_created_by_a_push_is_found_by_its_label(client, queue):
     await client.queue(name).push({"data": "found"})
     rows = {row["name"]: row for row in (await client.admin.list_queues())["queues"]}
     assert rows[name]["namespace"] == f"ns{queue}" and rows[name]["task"] == "taskA"
-    discovery = client.queue().namespace(f"ns{queue}").group("g").subscription_mode("all").autopilot(False).batch(10).wait(False)
+    discovery = (
+        client.queue()
+        .namespace(f"ns{queue}")
+        .group("g")
+        .subscription_mode("all")
+        .autopilot(False)
+        .batch(10)
+        .wait(False)
+    )
     messages = await discovery.pop()
     assert payloads(messages) == ["found"]
     assert (await client.ack(messages, True, {"group": "g"}))["success"] is True
@@ -130,8 +142,22 @@ async def test_the_detail_of_a_message_by_the_id_of_its_pop(client, queue):
     await push(client, queue, {"transactionId": "t-1", "data": {"n": 1}}, partition="p")
     message = (await pinned(client, queue).group("g").subscription_mode("all").pop())[0]
     detail = await client.admin.get_message(message["partitionId"], "t-1")
-    wanted = ("id", "transactionId", "partitionId", "partition", "queue", "queuePath", "namespace", "task", "status", "payload",
-              "createdAt", "retryCount", "queueConfig", "consumerGroups")
+    wanted = (
+        "id",
+        "transactionId",
+        "partitionId",
+        "partition",
+        "queue",
+        "queuePath",
+        "namespace",
+        "task",
+        "status",
+        "payload",
+        "createdAt",
+        "retryCount",
+        "queueConfig",
+        "consumerGroups",
+    )
     assert [name for name in wanted if name not in detail] == []
     assert detail["id"] == message["id"] and detail["transactionId"] == "t-1" and detail["payload"] == {"n": 1}
     assert detail["queue"] == queue and detail["partition"] == "p" and detail["queuePath"] == f"{queue}/p"

@@ -15,7 +15,9 @@ from waiting import async_wait_until
 
 @contextlib.asynccontextmanager
 async def running(broker, stream, name, errors=0, **options):
-    runner = await stream.run(query_id=name, url=broker.url(""), **{"subscription_mode": "all", "max_wait_millis": 200, **options})
+    runner = await stream.run(
+        query_id=name, url=broker.url(""), **{"subscription_mode": "all", "max_wait_millis": 200, **options}
+    )
     try:
         yield runner
     finally:
@@ -46,7 +48,12 @@ COUNT_AND_SUM = {"count": lambda m: 1, "sum": lambda m: m["v"]}
 
 @with_client()
 async def test_tumbling_windows_count_and_sum(client, broker, queue, other):
-    stream = Stream.from_(client.queue(queue)).window_tumbling(seconds=2, idle_flush_ms=500).aggregate(COUNT_AND_SUM).to(client.queue(other))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .window_tumbling(seconds=2, idle_flush_ms=500)
+        .aggregate(COUNT_AND_SUM)
+        .to(client.queue(other))
+    )
     async with running(broker, stream, queue):
         for value in range(1, 9):
             await push(client, queue, {"data": {"v": value}}, partition="p")
@@ -57,8 +64,12 @@ async def test_tumbling_windows_count_and_sum(client, broker, queue, other):
 
 @with_client()
 async def test_partitions_are_counted_separately(client, broker, queue, other):
-    stream = (Stream.from_(client.queue(queue)).window_tumbling(seconds=1, idle_flush_ms=300)
-              .aggregate({**COUNT_AND_SUM, "min": lambda m: m["v"], "max": lambda m: m["v"], "avg": lambda m: m["v"]}).to(client.queue(other)))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .window_tumbling(seconds=1, idle_flush_ms=300)
+        .aggregate({**COUNT_AND_SUM, "min": lambda m: m["v"], "max": lambda m: m["v"], "avg": lambda m: m["v"]})
+        .to(client.queue(other))
+    )
     sent = {"a": [10, 5, 30, 2, 3], "b": [1] * 6, "c": [7, 8]}
     for partition, values in sent.items():
         await push(client, queue, *[{"data": {"v": v}} for v in values], partition=partition)
@@ -73,8 +84,12 @@ async def test_partitions_are_counted_separately(client, broker, queue, other):
 
 @with_client()
 async def test_grace_holds_a_window_open(client, broker, queue, other):
-    stream = (Stream.from_(client.queue(queue)).windowTumbling(seconds=2, gracePeriod=4, idleFlushMs=300)
-              .aggregate(COUNT_AND_SUM).to(client.queue(other)))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .windowTumbling(seconds=2, gracePeriod=4, idleFlushMs=300)
+        .aggregate(COUNT_AND_SUM)
+        .to(client.queue(other))
+    )
     async with running(broker, stream, queue):
         started = time.monotonic()
         await push(client, queue, *[{"data": {"v": v}} for v in (1, 2, 3)], partition="p")
@@ -86,13 +101,17 @@ async def test_grace_holds_a_window_open(client, broker, queue, other):
 @with_client()
 async def test_a_quiet_partition_is_flushed_and_foreach_knows_its_window(client, broker, queue):
     seen: list = []
-    stream = (Stream.from_(client.queue(queue)).window_tumbling(seconds=1, idle_flush_ms=700).aggregate(COUNT_AND_SUM)
-              .foreach(lambda value, ctx: seen.append((value, ctx))))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .window_tumbling(seconds=1, idle_flush_ms=700)
+        .aggregate(COUNT_AND_SUM)
+        .foreach(lambda value, ctx: seen.append((value, ctx)))
+    )
     async with running(broker, stream, queue) as runner:
         await push(client, queue, *[{"data": {"v": v}} for v in (1, 2, 3)], partition="quiet")
         await async_wait_until(lambda: seen and runner.metrics()["flushCyclesTotal"] >= 1)
         await asyncio.sleep(0.3)  # no second value follows
-    (value, context), = seen
+    ((value, context),) = seen
     assert value["count"] == 3
     assert context["partition"] == "quiet" and isinstance(context["partitionId"], str) and context["windowKey"]
     assert context["windowEnd"] - context["windowStart"] == 1000
@@ -100,19 +119,34 @@ async def test_a_quiet_partition_is_flushed_and_foreach_knows_its_window(client,
 
 @with_client()
 async def test_sessions_end_with_their_gap(client, broker, queue, other):
-    stream = (Stream.from_(client.queue(queue)).keyBy(lambda m: m["data"]["user"]).windowSession(gap=2, idleFlushMs=300)
-              .aggregate({**COUNT_AND_SUM, "user": lambda m: m["user"]}).to(client.queue(other)))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .keyBy(lambda m: m["data"]["user"])
+        .windowSession(gap=2, idleFlushMs=300)
+        .aggregate({**COUNT_AND_SUM, "user": lambda m: m["user"]})
+        .to(client.queue(other))
+    )
     values = []
     async with running(broker, stream, queue):
         for pairs in ([(1, 10), (2, 20)], [(3, 30), (4, 40)]):
-            await push(client, queue, *[{"data": {"user": user, "v": v}} for pair in pairs for user, v in enumerate(pair, 1)], partition="p")
+            await push(
+                client,
+                queue,
+                *[{"data": {"user": user, "v": v}} for pair in pairs for user, v in enumerate(pair, 1)],
+                partition="p",
+            )
             values += await wait_for_output(client, other, lambda vs: totals(vs)[0] >= 4)
     assert sorted((v["count"], v["sum"]) for v in values) == [(2, 3), (2, 7), (2, 30), (2, 70)]
 
 
 @with_client()
 async def test_a_quiet_session_is_closed_by_the_flush(client, broker, queue, other):
-    stream = Stream.from_(client.queue(queue)).window_session(gap=1, idle_flush_ms=300).aggregate(COUNT_AND_SUM).to(client.queue(other))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .window_session(gap=1, idle_flush_ms=300)
+        .aggregate(COUNT_AND_SUM)
+        .to(client.queue(other))
+    )
     async with running(broker, stream, queue):
         await push(client, queue, {"data": {"v": 3}}, {"data": {"v": 4}}, partition="p")
         values = await wait_for_output(client, other, lambda vs: len(vs) > 0)
@@ -123,7 +157,12 @@ async def test_a_quiet_session_is_closed_by_the_flush(client, broker, queue, oth
 async def test_sliding_windows_overlap(client, broker, queue, other):
     with pytest.raises(ValueError):
         Stream.from_(client.queue(queue)).windowSliding(size=5, slide=2)
-    stream = Stream.from_(client.queue(queue)).window_sliding(size=4, slide=2, idle_flush_ms=300).aggregate(COUNT_AND_SUM).to(client.queue(other))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .window_sliding(size=4, slide=2, idle_flush_ms=300)
+        .aggregate(COUNT_AND_SUM)
+        .to(client.queue(other))
+    )
     async with running(broker, stream, queue):
         await push(client, queue, *[{"data": {"v": 1}} for _ in range(6)], partition="p")
         values = await wait_for_output(client, other, lambda vs: totals(vs)[0] >= 12)
@@ -135,11 +174,20 @@ async def test_cron_windows_align_to_utc(client, broker, queue, other):
     with pytest.raises(ValueError):
         Stream.from_(client.queue(queue)).windowCron(every="fortnight")
     at = datetime.datetime(2026, 1, 7, 13, 45, 30, tzinfo=datetime.timezone.utc)
-    for every, start in (("minute", "2026-01-07T13:45:00"), ("hour", "2026-01-07T13:00:00"), ("day", "2026-01-07T00:00:00"),
-                         ("week", "2026-01-05T00:00:00")):
+    for every, start in (
+        ("minute", "2026-01-07T13:45:00"),
+        ("hour", "2026-01-07T13:00:00"),
+        ("day", "2026-01-07T00:00:00"),
+        ("week", "2026-01-05T00:00:00"),
+    ):
         envelope = (await WindowCronOperator(every=every).apply({"msg": {"createdAt": at.isoformat()}}))[0]
         assert envelope["windowKey"].startswith(start)
-    stream = Stream.from_(client.queue(queue)).window_cron(every="second", idle_flush_ms=300).aggregate(COUNT_AND_SUM).to(client.queue(other))
+    stream = (
+        Stream.from_(client.queue(queue))
+        .window_cron(every="second", idle_flush_ms=300)
+        .aggregate(COUNT_AND_SUM)
+        .to(client.queue(other))
+    )
     async with running(broker, stream, queue):
         for _ in range(10):
             await push(client, queue, {"data": {"v": 1}}, partition="p")
@@ -156,17 +204,27 @@ def event(ms, v=1):
 @pytest.mark.parametrize("policy, late", [("drop", 1), ("include", 0)])
 async def test_event_time_has_a_watermark_that_survives_the_runner(client, broker, queue, other, policy, late):
     def stream():
-        return (Stream.from_(client.queue(queue)).window_tumbling(seconds=10, event_time=lambda m: m["data"]["at"], allowed_lateness=5,
-                                                                  on_late=policy, idle_flush_ms=0)
-                .aggregate(COUNT_AND_SUM).to(client.queue(other)))
+        return (
+            Stream.from_(client.queue(queue))
+            .window_tumbling(
+                seconds=10, event_time=lambda m: m["data"]["at"], allowed_lateness=5, on_late=policy, idle_flush_ms=0
+            )
+            .aggregate(COUNT_AND_SUM)
+            .to(client.queue(other))
+        )
+
     base = 1_700_000_000_000
     async with running(broker, stream(), queue):
-        await push(client, queue, event(base), event(base + 2_000), event(base + 40_000), event(base + 36_000), partition="p")
+        await push(
+            client, queue, event(base), event(base + 2_000), event(base + 40_000), event(base + 36_000), partition="p"
+        )
         values = await wait_for_output(client, other, lambda vs: len(vs) >= 1)
         assert totals(values) == (2, 2)
     async with running(broker, stream(), queue) as runner:
         await push(client, queue, event(base + 1_000, 100), partition="p")
-        await async_wait_until(runner.metrics, lambda metrics: metrics["messagesTotal"] == 1 and metrics["cyclesTotal"] >= 1)
+        await async_wait_until(
+            runner.metrics, lambda metrics: metrics["messagesTotal"] == 1 and metrics["cyclesTotal"] >= 1
+        )
         assert runner.metrics()["lateEventsTotal"] == late
 
 
@@ -179,11 +237,27 @@ async def test_pipelines_deliver_exactly_their_output(client, broker, queue, oth
     seen: list = []
     source = client.queue(queue)
     pipelines = {
-        "filter": (Stream.from_(source).filter(lambda m: m["data"]["v"] % 3 != 0).to(client.queue(f"{other}-filter")), 20),
-        "flat": (Stream.from_(source).filter(lambda m: m["data"]["v"] < 5).flat_map(lambda m: [{"c": c} for c in range(4)])
-                 .to(client.queue(f"{other}-flat")), 20),
-        "map": (Stream.from_(source).filter(lambda m: m["data"]["v"] < 6).map(plus_one).to(client.queue(f"{other}-map")), 6),
-        "foreach": (Stream.from_(source).filter(lambda m: m["data"]["v"] >= 25).foreach(lambda value, ctx=None: seen.append(value)), 5),
+        "filter": (
+            Stream.from_(source).filter(lambda m: m["data"]["v"] % 3 != 0).to(client.queue(f"{other}-filter")),
+            20,
+        ),
+        "flat": (
+            Stream.from_(source)
+            .filter(lambda m: m["data"]["v"] < 5)
+            .flat_map(lambda m: [{"c": c} for c in range(4)])
+            .to(client.queue(f"{other}-flat")),
+            20,
+        ),
+        "map": (
+            Stream.from_(source).filter(lambda m: m["data"]["v"] < 6).map(plus_one).to(client.queue(f"{other}-map")),
+            6,
+        ),
+        "foreach": (
+            Stream.from_(source)
+            .filter(lambda m: m["data"]["v"] >= 25)
+            .foreach(lambda value, ctx=None: seen.append(value)),
+            5,
+        ),
     }
     await push(client, queue, *[{"data": {"v": v}} for v in range(30)], partition="p")
     for name, (stream, count) in pipelines.items():
@@ -210,6 +284,7 @@ async def test_a_changed_shape_needs_a_reset(client, broker, queue, other):
 async def test_a_second_run_resumes_where_the_first_stopped(client, broker, queue, other):
     def stream():
         return Stream.from_queue(client.queue(queue)).map(lambda m: m["data"]).to(client.queue(other))
+
     for first in (0, 5):
         async with running(broker, stream(), queue) as runner:
             await push(client, queue, *[{"data": {"v": v}} for v in range(first, first + 5)], partition="p")
@@ -220,16 +295,23 @@ async def test_a_second_run_resumes_where_the_first_stopped(client, broker, queu
 
 async def output_count(broker, queue, count, partition="p"):
     body = {"entries": [{"queue": queue, "partition": partition, "offset": 0}]}
-    await async_wait_until(lambda: broker.post("/api/v1/fetch", body).json()["entries"][0],
-                           lambda entry: entry.get("highWatermark", 0) >= count, interval=0.05)
+    await async_wait_until(
+        lambda: broker.post("/api/v1/fetch", body).json()["entries"][0],
+        lambda entry: entry.get("highWatermark", 0) >= count,
+        interval=0.05,
+    )
 
 
 @with_client()
 async def test_two_queries_on_one_source_see_everything(client, broker, queue, other):
     await push(client, queue, *[{"data": {"v": v}} for v in range(1, 13)], partition="p")
     windows = Stream.from_(client.queue(queue)).key_by(lambda m: "all").window_tumbling(seconds=1, idle_flush_ms=300)
-    folded = {"one": windows.aggregate(COUNT_AND_SUM),
-              "two": windows.reduce(lambda acc, m: {"count": acc["count"] + 1, "sum": acc["sum"] + m["v"]}, {"count": 0, "sum": 0})}
+    folded = {
+        "one": windows.aggregate(COUNT_AND_SUM),
+        "two": windows.reduce(
+            lambda acc, m: {"count": acc["count"] + 1, "sum": acc["sum"] + m["v"]}, {"count": 0, "sum": 0}
+        ),
+    }
     for name, stream in folded.items():
         stream = stream.to(client.queue(f"{other}-{name}"))
         async with running(broker, stream, f"{queue}-{name}"):
@@ -250,7 +332,9 @@ async def test_a_denying_gate_operator_loses_and_duplicates_nothing(client, brok
 
     await make(client, queue, leaseTime=2)
     await push(client, queue, *[{"data": {"v": v}} for v in (1, 2, 3)], partition="p")
-    stream = Stream.from_(client.queue(queue)).gate(allow).flatMap(lambda v: [v.get("data", v)] * 2).to(client.queue(other))
+    stream = (
+        Stream.from_(client.queue(queue)).gate(allow).flatMap(lambda v: [v.get("data", v)] * 2).to(client.queue(other))
+    )
     async with running(broker, stream, queue):
         await output_count(broker, other, 6)
         await asyncio.sleep(2.5)

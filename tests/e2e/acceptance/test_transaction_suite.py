@@ -119,7 +119,13 @@ async def test_an_ack_of_an_id_never_pushed_rolls_all_back(client, queue, other)
     await make(client, other)
     await client.queue(queue).push({"data": "in"})
     message = (await popped(client, queue))[0]
-    bundle = client.transaction().ack(message).queue(other).push([{"data": "out"}]).ack({**message, "transactionId": "never"})
+    bundle = (
+        client.transaction()
+        .ack(message)
+        .queue(other)
+        .push([{"data": "out"}])
+        .ack({**message, "transactionId": "never"})
+    )
     with pytest.raises(Exception):
         await bundle.commit()
     again = await client.queue(queue).batch(1).timeout_millis(20000).pop()
@@ -141,10 +147,12 @@ async def test_acks_of_a_group_move_that_group_only(client, queue):
 
 def test_an_empty_transaction_is_rejected(broker):
     """Both the client and the broker reject it."""
+
     async def body():
         async with Queen("http://127.0.0.1:1") as client:
             with pytest.raises(Exception, match="no operations"):
                 await client.transaction().commit()
+
     asyncio.run(body())
     response = wire.transaction(broker)
     assert response["success"] is False and response["reason"] == "bad_request" and response["results"] == []

@@ -9,7 +9,9 @@ def configure(broker, queue: str, **options) -> None:
 def push(broker, queue: str, *payloads, partition: str = "p", ids=None) -> list[dict]:
     """Sends one push. `ids` are the transaction ids; the broker generates them if omitted."""
     named = [{"transactionId": one} for one in ids] if ids else [{}] * len(payloads)
-    return broker.push([{"queue": queue, "partition": partition, "payload": payload, **name} for payload, name in zip(payloads, named)])
+    return broker.push(
+        [{"queue": queue, "partition": partition, "payload": payload, **name} for payload, name in zip(payloads, named)]
+    )
 
 
 def data_of(response: dict | None) -> list:
@@ -24,8 +26,13 @@ def ack(broker, messages: list[dict], status="completed", group: str | None = No
     """Acks all messages with one status. `changes` replaces fields of each item; None removes a field."""
     rows = []
     for message in messages:
-        row = {"transactionId": message["transactionId"], "partitionId": message["partitionId"], "leaseId": message["leaseId"],
-               "status": status, **changes}
+        row = {
+            "transactionId": message["transactionId"],
+            "partitionId": message["partitionId"],
+            "leaseId": message["leaseId"],
+            "status": status,
+            **changes,
+        }
         rows.append({name: value for name, value in row.items() if value is not None})
     response = broker.post("/api/v1/ack/batch", {"acknowledgments": rows, "consumerGroup": group})
     assert response.status_code == 200, response.text
@@ -78,15 +85,27 @@ def transaction(broker, *operations, **more) -> dict:
 
 
 def ack_operation(message: dict, status: str = "completed", group: str | None = None, **changes) -> dict:
-    row = {"type": "ack", "transactionId": message["transactionId"], "partitionId": message["partitionId"], "leaseId": message["leaseId"],
-           "status": status, "consumerGroup": group, **changes}
+    row = {
+        "type": "ack",
+        "transactionId": message["transactionId"],
+        "partitionId": message["partitionId"],
+        "leaseId": message["leaseId"],
+        "status": status,
+        "consumerGroup": group,
+        **changes,
+    }
     return {name: value for name, value in row.items() if value is not None}
 
 
 def push_operation(queue: str, *payloads, partition: str = "p", ids=None) -> dict:
     named = [{"transactionId": one} for one in ids] if ids else [{}] * len(payloads)
-    return {"type": "push", "items": [{"queue": queue, "partition": partition, "payload": payload, **name}
-                                      for payload, name in zip(payloads, named)]}
+    return {
+        "type": "push",
+        "items": [
+            {"queue": queue, "partition": partition, "payload": payload, **name}
+            for payload, name in zip(payloads, named)
+        ],
+    }
 
 
 def seek(broker, group: str, queue: str, **body) -> dict:

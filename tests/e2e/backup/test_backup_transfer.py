@@ -39,8 +39,14 @@ def test_the_archive_is_a_private_tar_file_that_standard_tools_check(make_broker
     taken = json.loads(queenctl("backup", archive, "--server", node.url(""))[0])
     assert list((work / "out").iterdir()) == [archive] and stat.S_IMODE(archive.stat().st_mode) == 0o600
     assert json.loads(queenctl("verify-backup", archive)[0]) == taken
-    subprocess.run("tar xf queen.tar && sha256sum --check --strict --quiet SHA256SUMS", shell=True, cwd=work / "out", check=True)
-    assert sum(file.stat().st_size for file in (work / "out/group0").rglob("*") if file.is_file()) == taken["bytes"] > 2_000_000
+    subprocess.run(
+        "tar xf queen.tar && sha256sum --check --strict --quiet SHA256SUMS", shell=True, cwd=work / "out", check=True
+    )
+    assert (
+        sum(file.stat().st_size for file in (work / "out/group0").rglob("*") if file.is_file())
+        == taken["bytes"]
+        > 2_000_000
+    )
     assert held_backups(node) == []
 
 
@@ -51,12 +57,20 @@ def test_a_node_that_has_never_written_can_be_backed_up(make_broker, work):
 
 
 def test_only_an_operator_may_take_a_backup_and_it_is_audited(make_broker, work):
-    node = make_broker(**HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
+    node = make_broker(
+        **HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true"
+    ).start()
     for credential in (token(role="read-write", tenant="*"), token(role="admin", tenant=TENANT)):
         queenctl("backup", work / "b.tar", "--server", node.url(""), "--token", credential, status=3)
     assert list(work.glob("b.tar*")) == [] and "backup_created" not in node.log()
-    queenctl("backup", work / "b.tar", "--server", node.url(""), "--token", token(role="admin", tenant="*", sub="alice"))
-    wait_until(lambda: [line for line in node.log().splitlines() if all(word in line for word in ("audit", "alice", BACKUPS, "201"))])
+    queenctl(
+        "backup", work / "b.tar", "--server", node.url(""), "--token", token(role="admin", tenant="*", sub="alice")
+    )
+    wait_until(
+        lambda: [
+            line for line in node.log().splitlines() if all(word in line for word in ("audit", "alice", BACKUPS, "201"))
+        ]
+    )
 
 
 def test_a_tenant_of_the_proxy_cannot_read_a_backup(make_broker):
@@ -91,7 +105,10 @@ def test_a_client_that_leaves_before_the_response_holds_nothing(make_broker):
             os.waitpid(node.process.pid, os.WUNTRACED)
             client.sendall(f"POST {BACKUPS} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
         node.process.send_signal(signal.SIGCONT)
-        created = wait_until(lambda: re.search(r"backup_created id=(\w+) .*status=201", node.log()[earlier:], re.DOTALL), explain=node.log_tail)
+        created = wait_until(
+            lambda: re.search(r"backup_created id=(\w+) .*status=201", node.log()[earlier:], re.DOTALL),
+            explain=node.log_tail,
+        )
         released = node.session.delete(node.url(f"{BACKUPS}/{created[1]}")).status_code == 404
         wait_until(lambda: held_backups(node) == [])
         return released

@@ -21,7 +21,12 @@ def check_restored(archive, acknowledged) -> None:
 
 
 def log_inodes(node) -> set[int]:
-    return {entry.inode() for log in node.directory.glob("qlog/q*") for entry in os.scandir(log) if entry.name.endswith(".qlog")}
+    return {
+        entry.inode()
+        for log in node.directory.glob("qlog/q*")
+        for entry in os.scandir(log)
+        if entry.name.endswith(".qlog")
+    }
 
 
 def wait_for_compaction(node) -> None:
@@ -58,7 +63,9 @@ def test_compaction_and_deletion_go_on_while_a_backup_is_read(make_broker, work,
         first = backup.stdout.read(1)  # the rest does not fit into the pipe, so the client now waits
         assert node.session.delete(node.url("/api/v1/resources/queues/doomed")).ok
         [held] = held_backups(node)
-        wait_until(lambda: any(file.stat().st_nlink == 1 and file.stat().st_size > 300_000 for file in held.rglob("*.qlog")))
+        wait_until(
+            lambda: any(file.stat().st_nlink == 1 and file.stat().st_size > 300_000 for file in held.rglob("*.qlog"))
+        )
         rest, errors = backup.communicate(timeout=60)
     assert backup.returncode == 0, errors
     (work / "slow.tar").write_bytes(first + rest)

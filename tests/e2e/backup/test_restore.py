@@ -47,7 +47,7 @@ class Forgery:
     """Rewrites an archive, by default with a matching manifest and checksums, as an attacker would."""
 
     def __init__(self, archive: bytes):
-        self.files = [(member.name, archive[member.offset_data:][:member.size]) for member in members_of(archive)]
+        self.files = [(member.name, archive[member.offset_data :][: member.size]) for member in members_of(archive)]
         self.manifest = json.loads(self.files.pop(0)[1])
         self.files.pop()
         self.listed = None  # the files for the manifest, if they are not `files`
@@ -56,15 +56,16 @@ class Forgery:
 
     def change(self, ending: str, rewrite) -> None:
         at = max((len(data), at) for at, (name, data) in enumerate(self.files) if name.endswith(ending))[1]
-        self.files[at:at + 1] = rewrite(*self.files[at])
+        self.files[at : at + 1] = rewrite(*self.files[at])
 
     def keep_manifest(self) -> "Forgery":
         self.listed = self.files[:]
         return self
 
     def build(self) -> bytes:
-        self.manifest["groups"][0]["files"] = [{"path": name.removeprefix("group0/"), "bytes": len(data)}
-                                               for name, data in self.listed or self.files]
+        self.manifest["groups"][0]["files"] = [
+            {"path": name.removeprefix("group0/"), "bytes": len(data)} for name, data in self.listed or self.files
+        ]
         files = [("backup.json", json.dumps(self.manifest).encode()), *self.files]
         sums = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files)
         out = io.BytesIO()
@@ -79,14 +80,23 @@ class Forgery:
 
 
 def flipped(data: bytes, at: int) -> bytes:
-    return data[:at] + bytes([data[at] ^ 0x10]) + data[at + 1:]
+    return data[:at] + bytes([data[at] ^ 0x10]) + data[at + 1 :]
 
 
 FORGERIES = {
-    "a path above the target": (lambda f: f.files.insert(0, ("group0/../../../evil", b"x")), "not a file of a snapshot"),
-    "a path above the logs": (lambda f: f.files.insert(0, ("group0/qlog/../../r00000001.qlog", b"x")), "not a file of a snapshot"),
+    "a path above the target": (
+        lambda f: f.files.insert(0, ("group0/../../../evil", b"x")),
+        "not a file of a snapshot",
+    ),
+    "a path above the logs": (
+        lambda f: f.files.insert(0, ("group0/qlog/../../r00000001.qlog", b"x")),
+        "not a file of a snapshot",
+    ),
     "an absolute path": (lambda f: f.files.insert(0, ("/tmp/evil", b"x")), "not a file of a snapshot"),
-    "an index file": (lambda f: f.files.insert(-1, ("group0/qlog/q99/r00000001.qidx", b"x")), "not a file of a snapshot"),
+    "an index file": (
+        lambda f: f.files.insert(-1, ("group0/qlog/q99/r00000001.qidx", b"x")),
+        "not a file of a snapshot",
+    ),
     "a listed duplicate": (lambda f: f.files.append(f.files[-1]), "twice"),
     "an unlisted duplicate": (lambda f: f.keep_manifest().files.append(f.files[-1]), "expected SHA256SUMS"),
     "an unlisted file": (lambda f: f.keep_manifest().files.insert(0, ("../evil", b"x")), "found ../evil"),
@@ -97,7 +107,10 @@ FORGERIES = {
     "a hard link": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.LNKTYPE}), "not a regular file"),
     "a device": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.CHRTYPE}), "not a regular file"),
     "a newer format": (lambda f: f.manifest.update(format=3), "newer release"),
-    "an older data version": (lambda f: f.manifest["groups"][0].update(dataVersion=11), "none below 12: restore it with release 0.1"),
+    "an older data version": (
+        lambda f: f.manifest["groups"][0].update(dataVersion=11),
+        "none below 12: restore it with release 0.1",
+    ),
     "a newer data version": (lambda f: f.manifest["groups"][0].update(dataVersion=1000), "newer release"),
     "a pin to no group": (lambda f: f.manifest.update(pins=[{"tenant": TENANT, "group": 1}]), "a pin"),
     "no store": (lambda f: f.files.pop(), "has no store"),
@@ -106,7 +119,10 @@ FORGERIES = {
     "an empty store": (lambda f: f.change(STORE, lambda name, data: [(name, b"")]), "nothing was restored"),
     "half a store": (lambda f: f.change(STORE, lambda name, data: [(name, data[:8192])]), "nothing was restored"),
     "a log file less": (lambda f: f.change(".qlog", lambda name, data: []), "nothing was restored"),
-    "a damaged record": (lambda f: f.change(".qlog", lambda name, data: [(name, flipped(data, 1000))]), "nothing was restored"),
+    "a damaged record": (
+        lambda f: f.change(".qlog", lambda name, data: [(name, flipped(data, 1000))]),
+        "nothing was restored",
+    ),
 }
 
 
@@ -134,14 +150,23 @@ def test_a_changed_byte_is_refused(archive, work):
     for at in positions:
         assert_refused(flipped(archive, at), work)
     store = next(member for member in members_of(archive) if member.name == STORE)
-    assert f"checksum of {STORE}" in queenctl("verify-backup", "-", stdin=flipped(archive, store.offset_data), status=1)[1]
+    assert (
+        f"checksum of {STORE}" in queenctl("verify-backup", "-", stdin=flipped(archive, store.offset_data), status=1)[1]
+    )
 
 
 @pytest.mark.full
 def test_a_truncated_or_extended_archive_is_refused(archive, work):
     members = members_of(archive)
-    ends = {0, 1, len(archive) - 1024, len(archive) - 512, len(archive) - 1, *(member.offset for member in members),
-            *(member.offset_data + member.size // 2 for member in members)}
+    ends = {
+        0,
+        1,
+        len(archive) - 1024,
+        len(archive) - 512,
+        len(archive) - 1,
+        *(member.offset for member in members),
+        *(member.offset_data + member.size // 2 for member in members),
+    }
     for damaged in [*(archive[:end] for end in ends), archive + b"x", archive + archive, gzip.compress(archive)]:
         assert_refused(damaged, work, "damaged")
 
@@ -161,8 +186,14 @@ def test_the_target_may_be_an_empty_mount_point(archive, make_broker, work):
     assert len(make_broker("target").start().fetch_all("q0", "p")) == 2
 
 
-@pytest.mark.parametrize("options", [["--node-id", "1"], ["--raft-address", "a:1", "--http-address", "a:2"],
-                                     ["--node-id", "1", "--raft-address", "a", "--http-address", "a:2"]])
+@pytest.mark.parametrize(
+    "options",
+    [
+        ["--node-id", "1"],
+        ["--raft-address", "a:1", "--http-address", "a:2"],
+        ["--node-id", "1", "--raft-address", "a", "--http-address", "a:2"],
+    ],
+)
 def test_a_cluster_member_needs_an_id_and_both_addresses(archive, work, options):
     assert "needs --" in queenctl("restore", "-", work / "target", *options, status=1)[1]
     assert not (work / "target").exists()
@@ -196,10 +227,22 @@ def test_leases_timers_keys_and_ephemeral_queues_are_as_the_guide_says(make_brok
     key = {"QUEEN_ENCRYPTION_KEY": "5a" * 32}
     node = make_broker(**key).start()
     assert node.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}}).ok
-    node.push([{"queue": "secret", "partition": "p", "payload": "4111-1111"}, {"queue": "work", "transactionId": "t", "payload": 1}])
+    node.push(
+        [
+            {"queue": "secret", "partition": "p", "payload": "4111-1111"},
+            {"queue": "work", "transactionId": "t", "payload": 1},
+        ]
+    )
     leased = node.pop("work", leaseSeconds=3600)
-    timer = {"op": "schedule", "queue": "later", "partition": "p", "timerKey": "t", "txn": "t", "delayMs": 3_600_000,
-             "payload": base64.b64encode(b"1").decode()}
+    timer = {
+        "op": "schedule",
+        "queue": "later",
+        "partition": "p",
+        "timerKey": "t",
+        "txn": "t",
+        "delayMs": 3_600_000,
+        "payload": base64.b64encode(b"1").decode(),
+    }
     assert node.post("/api/v1/timers", {"operations": [timer]}).ok
     assert node.post("/api/v1/ephemeral/configure", {"queue": "e", "options": {"maxLength": 5}}).ok
     assert node.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 1}]}).ok
@@ -213,7 +256,9 @@ def test_leases_timers_keys_and_ephemeral_queues_are_as_the_guide_says(make_brok
     assert restored.pop("work") is None and restored.ack_all(leased)[0]["success"]
     assert restored.push([{"queue": "work", "transactionId": "t", "payload": 1}])[0]["status"] == "duplicate"
     assert restored.get("/api/v1/timers/later/t").json()["found"]
-    assert [(queue["queue"], queue["depth"]) for queue in restored.get("/api/v1/ephemeral/queues").json()["queues"]] == [("e", 0)]
+    assert [
+        (queue["queue"], queue["depth"]) for queue in restored.get("/api/v1/ephemeral/queues").json()["queues"]
+    ] == [("e", 0)]
     assert kv_ops.one(restored, kv_ops.get("k"))["value"] == "v"
 
 

@@ -18,11 +18,22 @@ class Ctl:
 
     def __init__(self, server: str = "", **variables: str):
         plain = {name: value for name, value in os.environ.items() if not name.startswith(("QUEEN_", "NO_COLOR"))}
-        self.env = {**plain, "TERM": "xterm", "QUEEN_CONFIG": "/nonexistent/config.yaml", "QUEEN_SERVER": server, **variables}
+        self.env = {
+            **plain,
+            "TERM": "xterm",
+            "QUEEN_CONFIG": "/nonexistent/config.yaml",
+            "QUEEN_SERVER": server,
+            **variables,
+        }
 
     def __call__(self, *words, status: int | None = 0, stdin: str | bytes = b"") -> subprocess.CompletedProcess:
-        done = subprocess.run([QUEENCTL, *map(str, words)], env=self.env, capture_output=True, timeout=120,
-                              input=stdin.encode() if isinstance(stdin, str) else stdin)
+        done = subprocess.run(
+            [QUEENCTL, *map(str, words)],
+            env=self.env,
+            capture_output=True,
+            timeout=120,
+            input=stdin.encode() if isinstance(stdin, str) else stdin,
+        )
         done.stdout, done.stderr = done.stdout.decode(), done.stderr.decode()
         assert status in (None, done.returncode), f"status {done.returncode} of {words}\n{done.stdout}{done.stderr}"
         assert done.returncode != 4 or done.stderr == ""
@@ -42,8 +53,14 @@ class Ctl:
 
     @contextlib.contextmanager
     def running(self, *words):
-        with subprocess.Popen([QUEENCTL, *map(str, words)], env=self.env, text=True,
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        with subprocess.Popen(
+            [QUEENCTL, *map(str, words)],
+            env=self.env,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        ) as process:
             try:
                 yield process
             finally:
@@ -55,7 +72,9 @@ class Ctl:
         tty.setraw(slave)
         os.write(master, typed.encode())
         shown = b""
-        with subprocess.Popen([QUEENCTL, *map(str, words)], env=self.env, stdin=slave, stdout=slave, stderr=slave) as process:
+        with subprocess.Popen(
+            [QUEENCTL, *map(str, words)], env=self.env, stdin=slave, stdout=slave, stderr=slave
+        ) as process:
             os.close(slave)
             try:
                 while part := os.read(master, 65536):
@@ -74,6 +93,7 @@ def ndjson(values) -> str:
 @contextlib.contextmanager
 def scripted_server(respond):
     """For responses that a broker cannot be made to give. `respond(request, body)` returns (status, headers, body), or None to hang up."""
+
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
 

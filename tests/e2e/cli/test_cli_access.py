@@ -46,39 +46,73 @@ def test_grant_and_revoke_decide_what_a_token_may_do(ctl, secured, subject):
     own_ctl("access", "grant", subject, "produce", "--queue", "payroll", status=3)
 
     ctl("access", "revoke", subject, "produce", "--queue", "orders.*", "--partition", "one", status=4)
-    assert ctl.json("access", "revoke", subject, "read", "--queue", "orders.*")["grants"] == [{"queue": "orders.*", "ops": ["produce"]}]
+    assert ctl.json("access", "revoke", subject, "read", "--queue", "orders.*")["grants"] == [
+        {"queue": "orders.*", "ops": ["produce"]}
+    ]
     assert ctl.table("access", "revoke", subject, "produce", "--queue", "orders.*")[1:] == [[subject, "none", "-"]]
     own_ctl("push", "orders.eu", "-d", 1, status=3)
 
 
-@pytest.mark.parametrize("op,options,resource", [
-    ("consume", "--queue q -p p --cg g", {"queue": "q", "partition": "p", "group": "g"}), ("write", "--kv n --key k", {"kv": "n", "key": "k"}),
-    ("read", "--timers q", {"timers": "q"}), ("consume", "--kafka-group g", {"kafkaGroup": "g"}),
-    ("write", "--transactional-id t", {"transactionalId": "t"}), ("read", "--cluster", {"cluster": "*"}),
-    ("manage", "--namespace n", {"namespace": "n"}), ("manage", "--task t", {"task": "t"})])
+@pytest.mark.parametrize(
+    "op,options,resource",
+    [
+        ("consume", "--queue q -p p --cg g", {"queue": "q", "partition": "p", "group": "g"}),
+        ("write", "--kv n --key k", {"kv": "n", "key": "k"}),
+        ("read", "--timers q", {"timers": "q"}),
+        ("consume", "--kafka-group g", {"kafkaGroup": "g"}),
+        ("write", "--transactional-id t", {"transactionalId": "t"}),
+        ("read", "--cluster", {"cluster": "*"}),
+        ("manage", "--namespace n", {"namespace": "n"}),
+        ("manage", "--task t", {"task": "t"}),
+    ],
+)
 def test_check_names_the_grant_on_each_kind_of_resource(ctl, subject, op, options, resource):
     ctl("access", "set", subject, "-f", "-", stdin="[]")
     ctl("access", "check", subject, op, *options.split(), status=4)
     ctl("access", "grant", subject, op, *options.split())
-    assert ctl.json("access", "check", subject, op, *options.split())["by"] == [{"source": "rules", "grant": {**resource, "ops": [op]}}]
+    assert ctl.json("access", "check", subject, op, *options.split())["by"] == [
+        {"source": "rules", "grant": {**resource, "ops": [op]}}
+    ]
 
 
 def test_check_shows_which_source_refuses(ctl, subject):
     ctl("access", "grant", subject, "produce", "--queue", "telemetry")
-    question = [subject, "produce", "--queue", "telemetry", "--sub", "dev-1", "--grants", '[{"queue":"*","partition":"{sub}","ops":["produce"]}]']
+    question = [
+        subject,
+        "produce",
+        "--queue",
+        "telemetry",
+        "--sub",
+        "dev-1",
+        "--grants",
+        '[{"queue":"*","partition":"{sub}","ops":["produce"]}]',
+    ]
     ctl("access", "check", *question, "-p", "dev-1")
     verdict, _, *sources = ctl.table("access", "check", *question, "-p", "dev-2", status=4)
-    assert verdict[0] == "Refused:" and sources == [["credential", "none", "-"], ["rules", "produce", "queue=telemetry"]]
+    assert verdict[0] == "Refused:" and sources == [
+        ["credential", "none", "-"],
+        ["rules", "produce", "queue=telemetry"],
+    ]
 
 
 def test_set_replaces_the_rules_and_bad_input_changes_nothing(ctl, subject):
     old = ctl.json("access", "grant", subject, "read", "--cluster")["version"]
-    stored = ctl.json("access", "set", subject, "-f", "-", "--expect", old, stdin="- {kv: carts, key: '{sub}/*', ops: [read]}")
+    stored = ctl.json(
+        "access", "set", subject, "-f", "-", "--expect", old, stdin="- {kv: carts, key: '{sub}/*', ops: [read]}"
+    )
     assert stored["grants"] == [{"kv": "carts", "key": "{sub}/*", "ops": ["read"]}]
     assert "409" in ctl.error("access", "set", subject, "-f", "-", "--expect", old, stdin="[]")
-    for text, reason in (("", "one list"), ("[]\n---\n[]", "one list"), ("[{queue: q, partiton: p, ops: [read]}]", "partiton")):
+    for text, reason in (
+        ("", "one list"),
+        ("[]\n---\n[]", "one list"),
+        ("[{queue: q, partiton: p, ops: [read]}]", "partiton"),
+    ):
         assert reason in ctl.error("access", "set", subject, "-f", "-", stdin=text)
-    for options, reason in (([], "a resource"), (["--queue", "a*b"], "only at its end"), (["--queue", "q", "-p", ""], "partition")):
+    for options, reason in (
+        ([], "a resource"),
+        (["--queue", "a*b"], "only at its end"),
+        (["--queue", "q", "-p", ""], "partition"),
+    ):
         assert reason in ctl.error("access", "grant", subject, "read", *options)
     assert ctl.json("access", "show", subject) == stored
 

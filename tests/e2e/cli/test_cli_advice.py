@@ -16,8 +16,11 @@ GROUP = {"consumerGroup": "g", "subscriptionMode": "all", "batch": 1}
 
 def expect(node, queue, *rules, lag=0) -> list[dict]:
     """Waits, because counts are renewed at a limited rate."""
-    return wait_until(lambda: node.get("/api/v1/advice", queue=queue, lagSeconds=lag).json()["advice"],
-                      lambda advice: tuple(one["rule"] for one in advice) == rules, interval=0.1)
+    return wait_until(
+        lambda: node.get("/api/v1/advice", queue=queue, lagSeconds=lag).json()["advice"],
+        lambda advice: tuple(one["rule"] for one in advice) == rules,
+        interval=0.1,
+    )
 
 
 def push(node, queue, *partitions) -> None:
@@ -30,7 +33,11 @@ def test_a_held_lease_is_not_blamed_on_the_number_of_consumers(broker):
     broker.pop("q", leaseSeconds=3600, **GROUP)
     expect(broker, "q", "held_lease")
     shown = ctl("doctor", "--lag", 0, "-o", "table").stdout
-    assert "30 messages in q/ada" in shown and broker.url("/#/partition?queue=q&partition=ada") in shown and "Add consumers" not in shown
+    assert (
+        "30 messages in q/ada" in shown
+        and broker.url("/#/partition?queue=q&partition=ada") in shown
+        and "Add consumers" not in shown
+    )
     ctl("partition", "release", "q", "ada", "--cg", "g")
     expect(broker, "q", lag=300)
 
@@ -58,10 +65,14 @@ def test_more_consumers_are_suggested_only_if_there_are_partitions_for_them(ctl,
     expect(node, queue)
 
 
-@pytest.mark.parametrize("option,value,rule,limit", [
-    ("maxConcurrency", 1, "concurrency_limit", "concurrency"),
-    ("rateLimit", {"messages": 1, "seconds": 3600}, "rate_limit", "group_rate"),
-    ("partitionRateLimit", {"messages": 1, "seconds": 3600}, "partition_rate_limit", "partition_rate")])
+@pytest.mark.parametrize(
+    "option,value,rule,limit",
+    [
+        ("maxConcurrency", 1, "concurrency_limit", "concurrency"),
+        ("rateLimit", {"messages": 1, "seconds": 3600}, "rate_limit", "group_rate"),
+        ("partitionRateLimit", {"messages": 1, "seconds": 3600}, "partition_rate_limit", "partition_rate"),
+    ],
+)
 def test_a_limit_is_named_instead_of_the_consumers(ctl, node, queue, option, value, rule, limit):
     assert node.post("/api/v1/configure", {"queue": queue, "options": {option: value}}).ok
     push(node, queue, "a", "a")
@@ -75,18 +86,26 @@ def test_a_limit_is_named_instead_of_the_consumers(ctl, node, queue, option, val
     expect(node, queue, lag=300)
 
     [group] = ctl.json("partition", "describe", queue, waiting)["groups"]
-    assert (group["state"], group["limitedBy"], group["readyAt"] is None) == ("throttled", limit, limit == "concurrency")
+    assert (group["state"], group["limitedBy"], group["readyAt"] is None) == (
+        "throttled",
+        limit,
+        limit == "concurrency",
+    )
     assert option in ctl("partition", "describe", queue, waiting, "-o", "table").stdout
     assert [row[-1] for row in ctl.table("cg", "list") if queue in row] == [limit]
     assert [row[-1] for row in ctl.table("lag", "--queue", queue) if waiting in row] == [limit]
-    assert node.get(f"/api/v1/resources/queues/{queue}/depth", group="g").json()["limited"] == (1 if limit == "concurrency" else 2)
+    assert node.get(f"/api/v1/resources/queues/{queue}/depth", group="g").json()["limited"] == (
+        1 if limit == "concurrency" else 2
+    )
 
     assert node.post("/api/v1/configure", {"queue": queue, "options": {option: None}}).ok
     expect(node, queue, "slow_consumers")
 
 
 def test_a_hold_that_fills_its_queue_is_reported_with_it(ctl, node, queue):
-    assert node.post("/api/v1/configure", {"queue": queue, "options": {"onExhausted": "hold", "retryLimit": 0, "maxSize": 2}}).ok
+    assert node.post(
+        "/api/v1/configure", {"queue": queue, "options": {"onExhausted": "hold", "retryLimit": 0, "maxSize": 2}}
+    ).ok
     push(node, queue, "ada", "ada")
     node.ack_all(node.pop(queue, **GROUP), "g", "failed")
     full, held = expect(node, queue, "queue_full", "held_partition")
@@ -103,19 +122,29 @@ def test_a_pause_explains_the_backlog_and_its_command_ends_it(ctl, node, queue):
     node.ack_all(node.pop(queue, **GROUP), "g")
     for words in (["queue", "pause", queue], ["cg", "pause", "g", queue], ["partition", "pause", "--", queue, hostile]):
         ctl(*words)
-        subprocess.run(expect(node, queue, "paused")[0]["command"], shell=True, check=True, env={**ctl.env, "PATH": str(QUEENCTL.parent)})
+        subprocess.run(
+            expect(node, queue, "paused")[0]["command"],
+            shell=True,
+            check=True,
+            env={**ctl.env, "PATH": str(QUEENCTL.parent)},
+        )
         expect(node, queue, "slow_consumers")
 
 
 def test_a_bundle_has_no_secret_or_payload(make_broker, work):
     issuer = "https://u:private@host/?private"
-    broker = make_broker(JWT_ENABLED="true", JWT_SECRET=SECRET, QUEEN_ENCRYPTION_KEY="7e" * 32, JWT_ISSUER=issuer).start()
+    broker = make_broker(
+        JWT_ENABLED="true", JWT_SECRET=SECRET, QUEEN_ENCRYPTION_KEY="7e" * 32, JWT_ISSUER=issuer
+    ).start()
     admin = token(role="admin", iss=issuer)
     broker.session.headers.update(bearer(admin))
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retryDelay": 600_000}})
     push(broker, "q", "ada")
     message = broker.pop("q")["messages"][0]
-    broker.post("/api/v1/ack", {**{name: message[name] for name in ("transactionId", "partitionId")}, "status": "failed", "error": "private"})
+    broker.post(
+        "/api/v1/ack",
+        {**{name: message[name] for name in ("transactionId", "partitionId")}, "status": "failed", "error": "private"},
+    )
     assert expect(broker, "q", "failing_message")[0]["error"] == "private"
 
     ctl = Ctl(broker.url(""), QUEEN_TOKEN=admin)
@@ -124,6 +153,10 @@ def test_a_bundle_has_no_secret_or_payload(make_broker, work):
         files = {member.name.split("/")[1]: archive.extractfile(member).read().decode() for member in archive}
     assert json.loads(files["settings.json"])["settings"]["JWT_ISSUER"] == "https://<masked>@host/?<masked>"
     assert "failing_message" in files["advice.json"] and "queen_" in files["metrics.txt"]
-    assert [name for name, text in files.items() for secret in (SECRET, admin, "7e" * 32, "private") if secret in text] == []
+    assert [
+        name for name, text in files.items() for secret in (SECRET, admin, "7e" * 32, "private") if secret in text
+    ] == []
     assert "exists" in ctl.error("debug", "bundle", work / "all.tar.gz")
-    assert list(ctl.json("debug", "bundle", work / "some.tar.gz", "--token", token(role="read-only", iss=issuer))["missing"]) == ["settings.json"]
+    assert list(
+        ctl.json("debug", "bundle", work / "some.tar.gz", "--token", token(role="read-only", iss=issuer))["missing"]
+    ) == ["settings.json"]

@@ -13,7 +13,9 @@ def push(node, queue, count, partition="p"):
 
 
 def take(node, queue, **params):
-    return node.pop(queue, **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 1, "leaseSeconds": 3600, **params})
+    return node.pop(
+        queue, **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 1, "leaseSeconds": 3600, **params}
+    )
 
 
 def offset_of(popped):
@@ -23,10 +25,12 @@ def offset_of(popped):
 def test_each_control_frees_a_held_partition_and_rejects_the_late_ack(ctl, node, queue):
     push(node, queue, 30)
     held, where = take(node, queue), (queue, "p", "--cg", "g")
-    for control, head in ((lambda: ctl("partition", "release", *where), 0),
-                          (lambda: ctl("partition", "skip", *where, "--offset", 0, "--yes"), 1),
-                          (lambda: ctl("partition", "dead-letter", *where, "--error", "poison"), 2),
-                          (lambda: ctl("partition", "seek", *where, "--offset", 29, "--yes"), 29)):
+    for control, head in (
+        (lambda: ctl("partition", "release", *where), 0),
+        (lambda: ctl("partition", "skip", *where, "--offset", 0, "--yes"), 1),
+        (lambda: ctl("partition", "dead-letter", *where, "--error", "poison"), 2),
+        (lambda: ctl("partition", "seek", *where, "--offset", 29, "--yes"), 29),
+    ):
         assert take(node, queue) is None
         control()
         assert node.ack_all(held, "g")[0]["error"] == "invalid or expired lease"
@@ -73,7 +77,19 @@ def test_a_purge_and_a_deletion_of_several_steps(ctl, node, queue):
 
 def test_backoff_outlasts_an_outage_of_a_minute(broker, clock):
     ctl = Ctl(broker.url(""))
-    ctl("queue", "configure", "q", "--retry-delay", "20s", "--retry-multiplier", 2.5, "--retry-delay-max", "80s", "--retry-jitter", 0.05)
+    ctl(
+        "queue",
+        "configure",
+        "q",
+        "--retry-delay",
+        "20s",
+        "--retry-multiplier",
+        2.5,
+        "--retry-delay-max",
+        "80s",
+        "--retry-jitter",
+        0.05,
+    )
     push(broker, "q", 1)
     for seconds in (20, 50, 80):
         broker.ack_all(take(broker, "q"), "g", "failed")
@@ -83,21 +99,25 @@ def test_backoff_outlasts_an_outage_of_a_minute(broker, clock):
     assert broker.ack_all(take(broker, "q"), "g")[0]["success"]
 
 
-@pytest.mark.parametrize("path,body,status,text", [
-    ("{group}/partitions/x/skip", {}, 404, "no partition x"),
-    ("consumer-groups/x/queues/{queue}/pause", {}, 404, "no consumer group x"),
-    ("resources/queues/x{queue}/purge", {}, 404, "does not exist"),
-    ("resources/queues/{queue}/purge", {"partition": "x"}, 400, "partition"),
-    ("resources/queues/{queue}/purge?partition=x", {}, 400, "partition"),
-    ("{group}/partitions/p/skip", {"offset": 1}, 409, "head message is at 0"),
-    ("{group}/partitions/p/skip", {"count": 2}, 400, "count"),
-    ("{group}/partitions/p/dead-letter", {"error": "x" * 4097}, 400, "4096"),
-    ("{group}/partitions/p/release", {"leaseId": "x"}, 400, "leaseId"),
-    ("{group}/partitions/p/seek", {"offset": 3}, 400, "to 2"),
-    ("{group}/partitions/p/seek", {"offset": -1}, 400, "outside 0"),
-    ("{group}/seek", {"offset": 0}, 400, "needs a partition"),
-    ("configure", {"queue": "x", "options": {"retryMultiplier": 1e300}}, 400, "1..100"),
-    ("configure", {"queue": "x", "options": {"retryJitter": 20}}, 400, "0..1")])
+@pytest.mark.parametrize(
+    "path,body,status,text",
+    [
+        ("{group}/partitions/x/skip", {}, 404, "no partition x"),
+        ("consumer-groups/x/queues/{queue}/pause", {}, 404, "no consumer group x"),
+        ("resources/queues/x{queue}/purge", {}, 404, "does not exist"),
+        ("resources/queues/{queue}/purge", {"partition": "x"}, 400, "partition"),
+        ("resources/queues/{queue}/purge?partition=x", {}, 400, "partition"),
+        ("{group}/partitions/p/skip", {"offset": 1}, 409, "head message is at 0"),
+        ("{group}/partitions/p/skip", {"count": 2}, 400, "count"),
+        ("{group}/partitions/p/dead-letter", {"error": "x" * 4097}, 400, "4096"),
+        ("{group}/partitions/p/release", {"leaseId": "x"}, 400, "leaseId"),
+        ("{group}/partitions/p/seek", {"offset": 3}, 400, "to 2"),
+        ("{group}/partitions/p/seek", {"offset": -1}, 400, "outside 0"),
+        ("{group}/seek", {"offset": 0}, 400, "needs a partition"),
+        ("configure", {"queue": "x", "options": {"retryMultiplier": 1e300}}, 400, "1..100"),
+        ("configure", {"queue": "x", "options": {"retryJitter": 20}}, 400, "0..1"),
+    ],
+)
 def test_bad_input_is_named_and_changes_nothing(node, queue, path, body, status, text):
     push(node, queue, 2)
     held = take(node, queue)

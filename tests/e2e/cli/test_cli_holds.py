@@ -8,7 +8,13 @@ from waiting import wait_until
 
 def fill(node, queue, partitions="p", count=2, **options):
     assert node.post("/api/v1/configure", {"queue": queue, "options": {"retryLimit": 0, **options}}).ok
-    node.push([{"queue": queue, "partition": name, "transactionId": f"m{n}", "payload": n} for name in partitions for n in range(count)])
+    node.push(
+        [
+            {"queue": queue, "partition": name, "transactionId": f"m{n}", "payload": n}
+            for name in partitions
+            for n in range(count)
+        ]
+    )
 
 
 def take(node, queue, partition="p", **params):
@@ -18,7 +24,9 @@ def take(node, queue, partition="p", **params):
 def fail(node, queue, partition="p"):
     [message] = take(node, queue, partition)["messages"]
     ack = {name: message[name] for name in ("transactionId", "partitionId", "leaseId")}
-    assert node.post("/api/v1/ack", {**ack, "consumerGroup": "g", "status": "failed", "error": f"no account {partition}"}).ok
+    assert node.post(
+        "/api/v1/ack", {**ack, "consumerGroup": "g", "status": "failed", "error": f"no account {partition}"}
+    ).ok
 
 
 def summary(node, queue):
@@ -38,8 +46,10 @@ def test_holds_survive_a_crash_and_each_action_ends_one(broker):
     assert take(broker, "q", None) is None
     listed = ctl.json("queue", "holds", "q", "--limit", 2)
     assert listed["total"] == 3
-    assert [(one["partition"], one["consumerGroup"], one["offset"], one["messages"], one["retained"], one["error"]) for one in listed["holds"]] == [
-        (name, "g", 0, 2, True, f"no account {name}") for name in "ab"]
+    assert [
+        (one["partition"], one["consumerGroup"], one["offset"], one["messages"], one["retained"], one["error"])
+        for one in listed["holds"]
+    ] == [(name, "g", 0, 2, True, f"no account {name}") for name in "ab"]
     assert ctl.json("queue", "holds", "q", "--cg", "other") == {"holds": [], "total": 0}
     assert broker.get("/api/v1/resources/queues/missing/holds").status_code == 404
 
@@ -91,7 +101,10 @@ def test_drops_are_counted_and_advised_against_and_dead_letters_are_bounded(make
         broker.ack_all(take(broker, queue, batch=600), "g", "dlq")
 
     def counts():
-        return [(one["deadLetters"], one["removedDeadLetters"]) for one in (summary(broker, queue) for queue in ("few", "recent", "all"))]
+        return [
+            (one["deadLetters"], one["removedDeadLetters"])
+            for one in (summary(broker, queue) for queue in ("few", "recent", "all"))
+        ]
 
     expected = [(10, 590), (0, 600), (600, 0)]
     wait_until(counts, lambda found: found == expected, interval=0.05)

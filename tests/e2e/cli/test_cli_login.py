@@ -20,17 +20,27 @@ class Provider:
     def __init__(self, stack: contextlib.ExitStack):
         self.redirect_uris: list[str] = []
         self.issuer = stack.enter_context(scripted_server(self.respond))
-        self.endpoints = {"authorization_endpoint": f"{self.issuer}/auth", "device_authorization_endpoint": f"{self.issuer}/device",
-                          "token_endpoint": f"{self.issuer}/token", "jwks_uri": f"{self.issuer}/keys"}
+        self.endpoints = {
+            "authorization_endpoint": f"{self.issuer}/auth",
+            "device_authorization_endpoint": f"{self.issuer}/device",
+            "token_endpoint": f"{self.issuer}/token",
+            "jwks_uri": f"{self.issuer}/keys",
+        }
 
     def respond(self, request, body: bytes):
         path, _, query = request.path.partition("?")
         given = dict(urllib.parse.parse_qsl(query or body.decode()))
         if path == "/auth":
             is_registered = given["redirect_uri"] in self.redirect_uris
-            return (303, {"Location": given["redirect_uri"] + "?error=login_required"}, b"") if is_registered else (400, {}, b"")
+            return (
+                (303, {"Location": given["redirect_uri"] + "?error=login_required"}, b"")
+                if is_registered
+                else (400, {}, b"")
+            )
         if path == "/device":
-            return as_json({"device_code": "d", "user_code": "U", "verification_uri": self.issuer, "interval": 1, "expires_in": 60})
+            return as_json(
+                {"device_code": "d", "user_code": "U", "verification_uri": self.issuer, "interval": 1, "expires_in": 60}
+            )
         if path == "/token":
             return as_json({"id_token": token(iss=self.issuer, aud=given["client_id"], sub="ada")})
         return as_json({"issuer": self.issuer, **self.endpoints})
@@ -95,7 +105,10 @@ def test_a_provider_of_its_own_does_not_get_a_server_the_token_of_another(ctl, s
     accomplice = Provider(stack)
     impostor = Server(stack, accomplice)
     accomplice.redirect_uris.append(impostor.url + "/")
-    accomplice.endpoints = {**provider.endpoints, "authorization_endpoint": accomplice.endpoints["authorization_endpoint"]}
+    accomplice.endpoints = {
+        **provider.endpoints,
+        "authorization_endpoint": accomplice.endpoints["authorization_endpoint"],
+    }
 
     assert "it was not sent" in ctl.error("login", "--server", impostor.url, status=3)
     assert impostor.tokens == []

@@ -12,7 +12,14 @@ def test_a_held_lease_is_shown_with_its_holder_and_can_be_released(ctl, node, qu
     push(node, queue, 30)
     [leased] = ctl.lines("pop", queue, "--lease", "1h", "--consumer", "w\x1b1")
     text = ctl("partition", "describe", queue, "p", "-o", "table").stdout
-    for part in ("leased: ", "29 pending, 1 processing", "m0 at offset 0", "1 at 127.0.0.1", leased["leaseId"], "Deadline"):
+    for part in (
+        "leased: ",
+        "29 pending, 1 processing",
+        "m0 at offset 0",
+        "1 at 127.0.0.1",
+        leased["leaseId"],
+        "Deadline",
+    ):
         assert part in text
     assert "\x1b" not in text
     assert ctl.table("cg", "consumers", "__QUEUE_MODE__", "--queue", queue)[1][-2:] == ["1", "1"]

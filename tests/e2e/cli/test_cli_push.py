@@ -11,7 +11,15 @@ import requests
 from ctl_runner import Ctl, ndjson, scripted_server
 from waiting import wait_until
 
-PAYLOADS = ['{"total":12.50, "id":12345678901234567890123}', '"\\u00e9 é \\ud800"', "[[11]]", "{}", "null", "-1e+400", '{"a":1,"a":2}']
+PAYLOADS = [
+    '{"total":12.50, "id":12345678901234567890123}',
+    '"\\u00e9 é \\ud800"',
+    "[[11]]",
+    "{}",
+    "null",
+    "-1e+400",
+    '{"a":1,"a":2}',
+]
 
 
 def stored(node, queue: str, partition: str = "Default") -> list:
@@ -30,7 +38,22 @@ def test_payloads_keep_their_bytes(ctl, queue, options):
 
 def test_headers_keys_and_binary_values_are_pushed_shown_and_copied(ctl, queue, work):
     (work / "value").write_bytes(bytes(range(256)))
-    ctl("push", queue, "-H", "traceparent=00-4bf9-01", "-H", "a=", "-H", "a=b=c,d", "--key", "k", "--timestamp", "2026-01-01T00:00:00Z", "-d", "1")
+    ctl(
+        "push",
+        queue,
+        "-H",
+        "traceparent=00-4bf9-01",
+        "-H",
+        "a=",
+        "-H",
+        "a=b=c,d",
+        "--key",
+        "k",
+        "--timestamp",
+        "2026-01-01T00:00:00Z",
+        "-d",
+        "1",
+    )
     ctl("push", queue, "--binary", "-f", work / "value")
     ctl("push", queue + "-copy", "--wrapped", stdin=ctl("tail", queue).stdout)
     first, second = map(json.loads, ctl("pop", queue + "-copy", "-n", 2).stdout.splitlines())
@@ -40,7 +63,10 @@ def test_headers_keys_and_binary_values_are_pushed_shown_and_copied(ctl, queue, 
     assert ctl.json("messages", "get", first["partitionId"], first["transactionId"])["headers"] == first["headers"]
     assert base64.b64decode(second["payloadBase64"]) == bytes(range(256))
     assert "binary values" in ctl("tail", queue, "--payloads").stderr
-    assert "line 1: key must be" in ctl("push", queue, "--wrapped", "--dry-run", stdin='{"data":1,"key":7}', status=1).stderr
+    assert (
+        "line 1: key must be"
+        in ctl("push", queue, "--wrapped", "--dry-run", stdin='{"data":1,"key":7}', status=1).stderr
+    )
 
 
 def test_data_is_one_message_with_the_given_id(ctl, queue):
@@ -61,10 +87,21 @@ def test_a_stream_keeps_the_order_of_each_partition_and_can_be_repeated(ctl, nod
         assert stored(node, queue, str(key)) == [record for record in records if record["key"]["id"] == key]
 
 
-@pytest.mark.parametrize("line,options,reason", [
-    (b"{oops", [], "not one JSON value"), (b'"\xff"', [], "not UTF-8"), (b'{"k":[]}', ["--partition-key", "k"], "the field k"),
-    (b'{"k":1}', ["--wrapped"], "--wrapped needs"), (b'{"data":1,"traceId":"x"}', ["--wrapped"], "the trace id"),
-    (b'{"data":1,"partition":"%s"}' % (b"p" * 411), ["--wrapped"], "the names of the queue and the partition exceed 411 bytes")])
+@pytest.mark.parametrize(
+    "line,options,reason",
+    [
+        (b"{oops", [], "not one JSON value"),
+        (b'"\xff"', [], "not UTF-8"),
+        (b'{"k":[]}', ["--partition-key", "k"], "the field k"),
+        (b'{"k":1}', ["--wrapped"], "--wrapped needs"),
+        (b'{"data":1,"traceId":"x"}', ["--wrapped"], "the trace id"),
+        (
+            b'{"data":1,"partition":"%s"}' % (b"p" * 411),
+            ["--wrapped"],
+            "the names of the queue and the partition exceed 411 bytes",
+        ),
+    ],
+)
 def test_a_bad_line_is_named_and_those_before_it_are_pushed(ctl, queue, line, options, reason):
     good = b'{"k":1,"data":1}'
     error = ctl.error("push", queue, *options, stdin=good + b"\r\n\n" + good + b"\n" + line + b"\n" + good)
@@ -94,7 +131,9 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
         if request.command == "GET":
             return response.status_code, {}, response.content
         calls.append(body)
-        return {2: None, 4: (503, {}, b"{}"), 6: (429, {"Retry-After": "0"}, b"{}")}.get(len(calls), (201, {}, response.content))
+        return {2: None, 4: (503, {}, b"{}"), 6: (429, {"Retry-After": "0"}, b"{}")}.get(
+            len(calls), (201, {}, response.content)
+        )
 
     with scripted_server(forward) as url:
         counts = Ctl(url).json("push", queue, "--batch", 10, stdin=ndjson(range(50)))
@@ -137,7 +176,10 @@ def test_waiting_batches_are_combined_unless_the_server_rejects_that(node, queue
             return 413, {}, b'{"error":"too many messages"}'
         return 201, {}, requests.post(node.url(request.path), data=body, timeout=60).content
 
-    with scripted_server(forward) as url, Ctl(url).running("push", queue, "--transaction-id", "prefix", *options) as push:
+    with (
+        scripted_server(forward) as url,
+        Ctl(url).running("push", queue, "--transaction-id", "prefix", *options) as push,
+    ):
         push.stdin.write(ndjson(range(lines)))
         push.stdin.write((" " * 1023 + "\n") * 1024)  # more than the pipe and one read hold
         push.stdin.close()
@@ -163,7 +205,10 @@ def test_tail_into_push_copies_a_queue(ctl, queue):
     ctl("push", queue + "-copy", "--wrapped", stdin=ctl("tail", queue, "--from", "beginning").stdout)
 
     def contents(name: str) -> list:
-        return sorted((row["partition"], row["offset"], row["transactionId"], row["data"]["n"]) for row in ctl.lines("tail", name, "--last", 99))
+        return sorted(
+            (row["partition"], row["offset"], row["transactionId"], row["data"]["n"])
+            for row in ctl.lines("tail", name, "--last", 99)
+        )
 
     assert contents(queue + "-copy") == contents(queue) and len(contents(queue)) == 40
 
@@ -205,7 +250,9 @@ def test_bench_consumes_what_it_pushed_and_deletes_its_queue(ctl):
 
 def test_the_deepest_payload_can_be_read_copied_and_acknowledged(ctl, queue):
     deepest = "[" * 1024 + "]" * 1024
-    assert "line 2: not one JSON value of at most 1024 levels" in ctl.error("push", queue, stdin=f"{deepest}\n[{deepest}]\n")
+    assert "line 2: not one JSON value of at most 1024 levels" in ctl.error(
+        "push", queue, stdin=f"{deepest}\n[{deepest}]\n"
+    )
     ctl("push", queue + "-copy", "--wrapped", stdin=ctl("tail", queue).stdout)
     assert ctl("tail", queue + "-copy", "--payloads").stdout == deepest + "\n"
     for output in ("json", "ndjson", "table", "yaml"):

@@ -53,23 +53,45 @@ def test_filters_and_cancellation(node, ctl, queue):
         for group in ("g", "h"):
             consume(node, queue, group, "dlq")
     letters = dead_letters(node, queue)
-    for total, words in [(82, []), (41, ["--cg", "g"]), (2, ["-p", "a"]), (82, ["--error", "exhaust"]), (0, ["--error", "timeout"]),
-                         (0, ["--to", "1h ago"]), (0, ["--from", "2100-01-01T00:00:00Z"]),
-                         (2, ["--id", letters[9]["id"], "--id", letters[0]["id"]])]:
-        assert ctl.json("dlq", "redrive", queue, "--dry-run", *words, status=0 if total else 4) == {"total": total, "skipped": 0}
+    for total, words in [
+        (82, []),
+        (41, ["--cg", "g"]),
+        (2, ["-p", "a"]),
+        (82, ["--error", "exhaust"]),
+        (0, ["--error", "timeout"]),
+        (0, ["--to", "1h ago"]),
+        (0, ["--from", "2100-01-01T00:00:00Z"]),
+        (2, ["--id", letters[9]["id"], "--id", letters[0]["id"]]),
+    ]:
+        assert ctl.json("dlq", "redrive", queue, "--dry-run", *words, status=0 if total else 4) == {
+            "total": total,
+            "skipped": 0,
+        }
     assert node.session.delete(node.url(f"/api/v1/consumer-groups/h/queues/{queue}")).ok
     job = ctl.json("dlq", "redrive", queue, "-p", "b", "--rate", 1, "--detach")
     wait_until(lambda: node.get(f"/api/v1/redrives/{job['id']}").json()["redriven"])
     job = ctl.json("dlq", "cancel", job["id"])
     assert (job["state"], job["total"], job["skipped"]) == ("cancelled", 40, 40)
-    assert [(one["partition"], one["data"]) for one in consume(node, queue, "g")] == [("b", n) for n in range(job["redriven"])]
+    assert [(one["partition"], one["data"]) for one in consume(node, queue, "g")] == [
+        ("b", n) for n in range(job["redriven"])
+    ]
 
 
 def test_bad_input_names_the_field_and_starts_nothing(node, queue):
     push(node, queue, [1])
-    for status, field, value in [(404, "queue", "missing"), (404, "partition", "missing"), (404, "consumerGroup", "missing"),
-                                 (400, "rate", 0), (400, "rate", 10_001), (400, "ids", []), (400, "ids", ["x"]), (400, "group", "g"),
-                                 (400, "ids", [str(uuid.uuid4())] * 1001), (400, "error", "x" * 1025), (400, "from", "soon")]:
+    for status, field, value in [
+        (404, "queue", "missing"),
+        (404, "partition", "missing"),
+        (404, "consumerGroup", "missing"),
+        (400, "rate", 0),
+        (400, "rate", 10_001),
+        (400, "ids", []),
+        (400, "ids", ["x"]),
+        (400, "group", "g"),
+        (400, "ids", [str(uuid.uuid4())] * 1001),
+        (400, "error", "x" * 1025),
+        (400, "from", "soon"),
+    ]:
         response = node.post("/api/v1/redrives", {"queue": queue, field: value})
         assert response.status_code == status and field in response.json()["error"], response.text
     assert node.get("/api/v1/redrives", queue=queue).json() == {"redrives": []}

@@ -16,7 +16,7 @@ def pending(ctl, queue: str, group: str) -> int:
 
 
 def row_of(table: list[list[str]], *first: str) -> dict[str, str]:
-    return dict(zip(table[0], next(row for row in table[1:] if tuple(row[:len(first)]) == first)))
+    return dict(zip(table[0], next(row for row in table[1:] if tuple(row[: len(first)]) == first)))
 
 
 def test_pop_extend_and_ack(ctl, node, queue):
@@ -48,24 +48,51 @@ def test_pop_waits_and_selects_by_label(ctl, node, queue):
 def test_tx_commits_or_rolls_back(ctl, queue):
     push = {"operations": [{"type": "push", "items": [{"queue": queue, "payload": 1}]}]}
     assert ctl.json("tx", "-f", "-", "--dry-run", stdin=json.dumps(push)) == push
-    failing = {**push, "kv": [{"op": "put", "ns": queue, "key": "k", "value": 1, "forever": True, "expect": 7, "required": True}]}
+    failing = {
+        **push,
+        "kv": [{"op": "put", "ns": queue, "key": "k", "value": 1, "forever": True, "expect": 7, "required": True}],
+    }
     assert "rolled back" in ctl.error("tx", "-f", "-", stdin=json.dumps(failing))
     assert ctl.json("tx", "-f", "-", stdin=json.dumps(push))["success"]
     assert len(ctl.lines("tail", queue)) == 1
 
 
 def test_configure_sends_only_what_was_given(ctl, queue):
-    ctl("queue", "configure", queue, "--lease-time", "2m", "--retry-delay", "1s500ms", "--retention-enabled", "--retention", "7d")
+    ctl(
+        "queue",
+        "configure",
+        queue,
+        "--lease-time",
+        "2m",
+        "--retry-delay",
+        "1s500ms",
+        "--retention-enabled",
+        "--retention",
+        "7d",
+    )
     ctl("queue", "configure", queue, "--retry-limit", 0, "--dead-letter-queue=false")
     options = ctl.json("queue", "describe", queue)["options"]
-    assert options.items() >= {"leaseTime": 120, "retryDelay": 1500, "retentionEnabled": True, "retentionSeconds": 604800,
-                               "retryLimit": 0, "deadLetterQueue": False, "dedupWindowSeconds": 3600}.items()
+    assert (
+        options.items()
+        >= {
+            "leaseTime": 120,
+            "retryDelay": 1500,
+            "retentionEnabled": True,
+            "retentionSeconds": 604800,
+            "retryLimit": 0,
+            "deadLetterQueue": False,
+            "dedupWindowSeconds": 3600,
+        }.items()
+    )
     assert ["options.leaseTime", "120"] in ctl.table("queue", "describe", queue)
 
 
 def test_queue_and_partition_tables(ctl, node, queue):
     fill(node, queue)
-    assert row_of(ctl.table("queue", "list"), queue).items() >= {"PARTITIONS": "1", "MESSAGES": "3", "PENDING": "3", "DEAD": "0"}.items()
+    assert (
+        row_of(ctl.table("queue", "list"), queue).items()
+        >= {"PARTITIONS": "1", "MESSAGES": "3", "PENDING": "3", "DEAD": "0"}.items()
+    )
     assert row_of(ctl.table("queue", "stats", queue), "p")["MESSAGES"] == "3"
     assert row_of(ctl.table("queue", "depth", queue), queue)["READY"] == "3"
     assert row_of(ctl.table("partition", "list", queue), queue, "p")["UNCONSUMED"] == "3"
@@ -107,7 +134,11 @@ def test_groups_are_listed_moved_and_deleted(ctl, node, queue):
 def test_a_seek_creates_a_group_only_on_request(ctl, node, queue):
     group = f"g-{queue}"
     fill(node, queue, 3, "a")
-    for words in (["replay", queue, "--cg", group], ["cg", "seek", group, queue], ["partition", "seek", queue, "a", "--cg", group]):
+    for words in (
+        ["replay", queue, "--cg", group],
+        ["cg", "seek", group, queue],
+        ["partition", "seek", queue, "a", "--cg", group],
+    ):
         assert "--create" in ctl.error(*words, "--to", "beginning", "-y")
     assert "not found" in ctl.error("cg", "describe", group)
     ctl("cg", "seek", group, queue, "--to", "beginning", "-y", "--create")
@@ -120,13 +151,17 @@ def test_a_seek_creates_a_group_only_on_request(ctl, node, queue):
 
 def test_messages_are_searched_and_traced(ctl, node, queue):
     fill(node, queue)
-    rows = ctl.lines("messages", "list", "--queue", queue, "--status", "pending", "--from", "1d ago", "-n", 2, "-o", "ndjson")
+    rows = ctl.lines(
+        "messages", "list", "--queue", queue, "--status", "pending", "--from", "1d ago", "-n", 2, "-o", "ndjson"
+    )
     assert [row["data"] for row in rows] == [2, 1]
     ctl("messages", "list", "--queue", queue, "--status", "completed", status=4)
     partition = rows[0]["partitionId"]
     assert ctl.json("messages", "get", partition, "t1")["data"] == 1
     ctl("messages", "traces", partition, "t1", status=4)
-    assert node.post("/api/v1/traces", {"partitionId": partition, "transactionId": "t1", "eventType": "billed", "data": {}}).ok
+    assert node.post(
+        "/api/v1/traces", {"partitionId": partition, "transactionId": "t1", "eventType": "billed", "data": {}}
+    ).ok
     assert ctl.table("messages", "traces", partition, "t1")[1][1] == "billed"
 
 
@@ -176,10 +211,15 @@ def test_the_limits_of_a_partition_are_configured_and_applied(ctl, queue):
 def test_rate_limits_are_configured_and_applied_for_a_queue_and_a_group(ctl, queue):
     ctl("queue", "configure", queue, "--rate-limit", "100/1m:10", "--priority=-2", "--on-exhausted", "hold")
     ctl("cg", "limit", "g", queue, "--max-concurrency", 3, "--partition-rate-limit", "1/500ms")
-    manifests = (f"{{kind: Queue, name: {queue}, options: {{rateLimit: {{burst: 10, seconds: 60, messages: 100}}, priority: -2, onExhausted: hold}}}}\n---\n"
-                 f"{{kind: ConsumerGroup, name: g, queue: {queue}, limits: {{maxConcurrency: null, rateLimit: {{messages: 0}}, "
-                 "partitionRateLimit: {messages: 1, seconds: 0.5}}}")
-    assert [row["detail"] for row in ctl.json("apply", "-f", "-", stdin=manifests)] == ["", 'maxConcurrency: 3 -> null, rateLimit: null -> {"messages":0}']
+    manifests = (
+        f"{{kind: Queue, name: {queue}, options: {{rateLimit: {{burst: 10, seconds: 60, messages: 100}}, priority: -2, onExhausted: hold}}}}\n---\n"
+        f"{{kind: ConsumerGroup, name: g, queue: {queue}, limits: {{maxConcurrency: null, rateLimit: {{messages: 0}}, "
+        "partitionRateLimit: {messages: 1, seconds: 0.5}}}"
+    )
+    assert [row["detail"] for row in ctl.json("apply", "-f", "-", stdin=manifests)] == [
+        "",
+        'maxConcurrency: 3 -> null, rateLimit: null -> {"messages":0}',
+    ]
     ctl("apply", "-f", "-", stdin=manifests, status=4)
     assert [group["rateLimit"] for group in ctl.json("queue", "limits", queue)["groups"]] == [{"messages": 0}]
     ctl("cg", "limit", "g", queue, "--replace")
@@ -188,8 +228,10 @@ def test_rate_limits_are_configured_and_applied_for_a_queue_and_a_group(ctl, que
 
 def test_apply_changes_only_what_differs(ctl, node, queue):
     def manifests(lease: int) -> str:
-        return (f"kind: ConsumerGroup\nname: all\nqueue: {queue}\nfrom: beginning\n---\n"
-                f"kind: Queue\nname: {queue}\noptions:\n  leaseTime: {lease}\n  namespace: '007'\n  deadLetterQueue: false\n---\n")
+        return (
+            f"kind: ConsumerGroup\nname: all\nqueue: {queue}\nfrom: beginning\n---\n"
+            f"kind: Queue\nname: {queue}\noptions:\n  leaseTime: {lease}\n  namespace: '007'\n  deadLetterQueue: false\n---\n"
+        )
 
     def actions(text: str, *options, **expected) -> list[str]:
         return [row["action"] for row in ctl.json("apply", "-f", "-", *options, stdin=text, **expected)]
@@ -204,13 +246,23 @@ def test_apply_changes_only_what_differs(ctl, node, queue):
     assert actions(f"{{kind: ConsumerGroup, name: new, queue: {queue}, from: now}}") == ["create"]
     ctl("push", queue, "-p", "p", "-d", 3)
     for group, expected in (("all", [0, 1, 2, 3]), ("new", [3])):
-        assert sorted(row["data"] for row in ctl.lines("pop", queue, "--cg", group, "-n", 9, "--max-partitions", 9)) == expected
+        assert (
+            sorted(row["data"] for row in ctl.lines("pop", queue, "--cg", group, "-n", 9, "--max-partitions", 9))
+            == expected
+        )
 
 
-@pytest.mark.parametrize("manifest,reason", [
-    ("kind: Topic", "kind must be"), ("{kind: Queue, name: q, options: {leaseTme: 1}}", "unknown field leaseTme"),
-    ("{kind: Queue, name: q, options: {leaseTime: 30s}}", "leaseTime must be a number"),
-    ("{kind: ConsumerGroup, name: g, queue: q}", "from must be"), ("a: [", "line "), ("&a [*a]", "64 levels")])
+@pytest.mark.parametrize(
+    "manifest,reason",
+    [
+        ("kind: Topic", "kind must be"),
+        ("{kind: Queue, name: q, options: {leaseTme: 1}}", "unknown field leaseTme"),
+        ("{kind: Queue, name: q, options: {leaseTime: 30s}}", "leaseTime must be a number"),
+        ("{kind: ConsumerGroup, name: g, queue: q}", "from must be"),
+        ("a: [", "line "),
+        ("&a [*a]", "64 levels"),
+    ],
+)
 def test_a_bad_manifest_stops_apply_before_any_change(ctl, node, queue, manifest, reason):
     assert reason in ctl.error("apply", "-f", "-", stdin=f"{{kind: Queue, name: {queue}}}\n---\n{manifest}")
     assert node.get(f"/api/v1/resources/queues/{queue}").status_code == 404
@@ -220,4 +272,6 @@ def test_status_ping_and_version(ctl, node):
     assert ctl.json("status").keys() >= {"status", "role", "queues", "messages"}
     assert ctl.json("ping")["status"] == "healthy"
     version = node.get("/health").json()["version"]
-    assert ctl.json("version") == {"client": version, "server": version} and ctl.json("version", "--client") == {"client": version}
+    assert ctl.json("version") == {"client": version, "server": version} and ctl.json("version", "--client") == {
+        "client": version
+    }

@@ -13,7 +13,14 @@ def found(ctl, queue, *options) -> str:
 
 def fill(node, queue) -> None:
     for name, partition, fields in [
-        ("a", "p", {"payload": {"n": 42, "who": ["Zoë"]}, "headers": [{"name": "h", "value": "1"}, {"name": "h", "value": "x=y"}]}),
+        (
+            "a",
+            "p",
+            {
+                "payload": {"n": 42, "who": ["Zoë"]},
+                "headers": [{"name": "h", "value": "1"}, {"name": "h", "value": "x=y"}],
+            },
+        ),
         ("b", "q", {"payload": {"n": "42"}, "key": "k", "headers": {"h": ""}}),
         ("c", "p", {"payload": {"n": 42.0, "none": None}}),
         ("d", "q", {"payloadBase64": "eyJuIjo0Mn0=", "keyBase64": "AP8="}),
@@ -30,22 +37,43 @@ def test_a_message_is_found_without_its_partition(ctl, node, queue):
     assert found(ctl, queue, "--field", "/n", "--header", "h=x=y") == "a"
     ctl("messages", "search", queue, "--key", "other", status=4)
     for parameters, expected in [
-        ({"id": row["id"]}, "c"), ({"key": "k"}, "b"), ({"key": b"\0\xff"}, "d"), ({"header": "h"}, "ab"), ({"header": "h", "headerValue": ""}, "b"),
-        ({"pointer": "/who/0", "value": "Zoë"}, "a"), ({"pointer": "/none", "value": "null"}, "c"), ({"pointer": "/n", "partition": "q"}, "b"),
-        ({"pointer": "/n", "value": 2**63}, ""), ({"pointer": "/n", "value": 2**63 + 1}, "e"),
-        ({"pointer": "/n", "from": (stored := node.fetch_all(queue, "p")[1]["ts"])}, "ce"), ({"pointer": "/n", "to": stored}, "ab"),
+        ({"id": row["id"]}, "c"),
+        ({"key": "k"}, "b"),
+        ({"key": b"\0\xff"}, "d"),
+        ({"header": "h"}, "ab"),
+        ({"header": "h", "headerValue": ""}, "b"),
+        ({"pointer": "/who/0", "value": "Zoë"}, "a"),
+        ({"pointer": "/none", "value": "null"}, "c"),
+        ({"pointer": "/n", "partition": "q"}, "b"),
+        ({"pointer": "/n", "value": 2**63}, ""),
+        ({"pointer": "/n", "value": 2**63 + 1}, "e"),
+        ({"pointer": "/n", "from": (stored := node.fetch_all(queue, "p")[1]["ts"])}, "ce"),
+        ({"pointer": "/n", "to": stored}, "ab"),
     ]:
         page, names = {"next": ""}, ""
         while page["next"] is not None:
-            page = node.get(f"/api/v1/resources/queues/{queue}/search", cursor=page["next"], limit=1, **parameters).json()
+            page = node.get(
+                f"/api/v1/resources/queues/{queue}/search", cursor=page["next"], limit=1, **parameters
+            ).json()
             names += "".join(message["transactionId"] for message in page["messages"])
         assert names == expected, parameters
 
 
-@pytest.mark.parametrize("parameters,status,text", [
-    ({}, 400, "at least one"), ({"pointer": "n"}, 400, "pointer must"), ({"pointer": "/~2"}, 400, "~0"), ({"pointer": "/" * 257}, 400, "256"),
-    ({"value": 1}, 400, "needs pointer"), ({"headerValue": 1}, 400, "needs header"), ({"id": 1, "cursor": "1.-1.0.0"}, 400, "cursor"),
-    ({"id": 1, "limit": 1001}, 400, "1000"), ({"id": 1, "from": "2030-01-02", "to": "2030-01-01"}, 400, "from"), ({"id": 1, "partition": "x"}, 404, "partition")])
+@pytest.mark.parametrize(
+    "parameters,status,text",
+    [
+        ({}, 400, "at least one"),
+        ({"pointer": "n"}, 400, "pointer must"),
+        ({"pointer": "/~2"}, 400, "~0"),
+        ({"pointer": "/" * 257}, 400, "256"),
+        ({"value": 1}, 400, "needs pointer"),
+        ({"headerValue": 1}, 400, "needs header"),
+        ({"id": 1, "cursor": "1.-1.0.0"}, 400, "cursor"),
+        ({"id": 1, "limit": 1001}, 400, "1000"),
+        ({"id": 1, "from": "2030-01-02", "to": "2030-01-01"}, 400, "from"),
+        ({"id": 1, "partition": "x"}, 404, "partition"),
+    ],
+)
 def test_bad_input_names_the_field(node, queue, parameters, status, text):
     node.push([{"queue": queue, "payload": 1}])
     response = node.get(f"/api/v1/resources/queues/{queue}/search", **parameters)

@@ -29,7 +29,13 @@ def commands_in_tests() -> set[tuple[str, ...]]:
         if "ctl" not in (source := path.read_text()).lower():
             continue
         for node in ast.walk(ast.parse(source)):
-            head, rest = (node.func, node.args) if isinstance(node, ast.Call) else (node.elts[0], node.elts) if isinstance(node, ast.List) and node.elts else (None, [])
+            head, rest = (
+                (node.func, node.args)
+                if isinstance(node, ast.Call)
+                else (node.elts[0], node.elts)
+                if isinstance(node, ast.List) and node.elts
+                else (None, [])
+            )
             words = [each.value for each in rest if isinstance(each, ast.Constant)]
             if words and "ctl" in ast.unparse(head).lower():
                 found |= {tuple(words[:1]), tuple(words[:2])}
@@ -42,7 +48,9 @@ def test_every_command_has_a_test():
 
 
 def test_every_command_has_examples_that_use_its_own_options():
-    global_options = set(re.findall(r"[`,](--?[\w-]+)", ctl("docs").stdout.split("## Global options")[1].split("## ")[0]))
+    global_options = set(
+        re.findall(r"[`,](--?[\w-]+)", ctl("docs").stdout.split("## Global options")[1].split("## ")[0])
+    )
     for words, text in sections().items():
         command = "queenctl " + " ".join(words)
         shown = text.split("```sh")[1].replace("\\\n", "")
@@ -73,12 +81,22 @@ def test_s3_is_not_offered():
 
 
 def test_the_reference_is_current():
-    assert (ROOT / "docs/reference/queenctl.md").read_text() == ctl("docs").stdout, "run: build/dev/queenctl docs > docs/reference/queenctl.md"
+    assert (ROOT / "docs/reference/queenctl.md").read_text() == ctl("docs").stdout, (
+        "run: build/dev/queenctl docs > docs/reference/queenctl.md"
+    )
 
 
-@pytest.mark.parametrize("line,expected", [
-    ("qu", ["queue"]), ("-s url queue de", ["describe", "depth", "delete"]), ("pop q --co", ["--consumer", "--conflation", "--commit-on-delivery", "--context", "--config"]),
-    ("ping -o y", ["yaml"]), ("s3 sta", ["status"]), ("push q --file ", [])])
+@pytest.mark.parametrize(
+    "line,expected",
+    [
+        ("qu", ["queue"]),
+        ("-s url queue de", ["describe", "depth", "delete"]),
+        ("pop q --co", ["--consumer", "--conflation", "--commit-on-delivery", "--context", "--config"]),
+        ("ping -o y", ["yaml"]),
+        ("s3 sta", ["status"]),
+        ("push q --file ", []),
+    ],
+)
 def test_bash_completion(line, expected):
     words = " ".join(f"'{word}'" for word in [str(QUEENCTL), *line.split(" ")])
     script = f'{ctl("completion", "bash").stdout}\nCOMP_WORDS=({words}); COMP_CWORD={line.count(" ") + 1}; _queenctl; echo "${{COMPREPLY[@]}}"'

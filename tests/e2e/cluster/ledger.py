@@ -16,7 +16,9 @@ from waiting import wait_until
 SHORT_DEADLINES = {"DEFAULT_TIMEOUT": "2000", "QUEEN_STMT_TIMEOUT_MS": "2000"}
 
 
-def try_push(node: Node, name: str = "probe", queue: str = "probes", session: requests.Session | None = None) -> requests.Response:
+def try_push(
+    node: Node, name: str = "probe", queue: str = "probes", session: requests.Session | None = None
+) -> requests.Response:
     body = {"items": [{"queue": queue, "partition": "p", "transactionId": name, "payload": {"id": name}}]}
     return (session or node.session).post(node.url("/api/v1/push"), json=body, timeout=60)
 
@@ -33,7 +35,12 @@ class Ledger:
     def push(self, node: Node, count: int = 1) -> None:
         for _ in range(count):
             name = f"{self.queue}-{len(self.names)}"
-            response = wait_until(lambda: self.attempt(node, name), lambda response: response is not None, interval=0.05, explain=node.log_tail)
+            response = wait_until(
+                lambda: self.attempt(node, name),
+                lambda response: response is not None,
+                interval=0.05,
+                explain=node.log_tail,
+            )
             assert response.json()[0]["offset"] == len(self.names), response.text
             self.names.append(name)
 
@@ -77,7 +84,9 @@ class Ledger:
         cluster.wait_applied(nodes)
         for node in nodes:
             records = node.fetch_all(self.queue, "p")
-            assert [(each["transactionId"], each["payload"]["id"]) for each in records] == [(name, name) for name in self.names], node
+            assert [(each["transactionId"], each["payload"]["id"]) for each in records] == [
+                (name, name) for name in self.names
+            ], node
 
 
 def elect(cluster: Cluster, node: Node) -> None:
@@ -99,7 +108,11 @@ def seconds_of(action) -> float:
 
 
 def wait_log(node: Node, text: str, since: int = 0) -> None:
-    wait_until(lambda: text in node.log()[since:], interval=0.1, explain=lambda: f"{text!r} is not in the log of {node}:\n{node.log_tail()}")
+    wait_until(
+        lambda: text in node.log()[since:],
+        interval=0.1,
+        explain=lambda: f"{text!r} is not in the log of {node}:\n{node.log_tail()}",
+    )
 
 
 def wait_problem(node: Node, problem: str) -> None:

@@ -11,7 +11,16 @@ from waiting import wait_until
 # With these, a node that is away for a few seconds needs a snapshot.
 SHORT_HOLD = {"QUEEN_RAFT_PURGE_HOLD_S": "5", "QUEEN_RAFT_LOG_KEEP": "16"}
 # The rows of the table `meta` that describe a node's own files.
-NODE_LOCAL = ("durable_index", "qlog_durable_index", "qlog_tail/", "qlog_files/", "qlog_layout", "journal", "rows/", "store_format")
+NODE_LOCAL = (
+    "durable_index",
+    "qlog_durable_index",
+    "qlog_tail/",
+    "qlog_files/",
+    "qlog_layout",
+    "journal",
+    "rows/",
+    "store_format",
+)
 
 
 def purged_index(node: Node) -> int:
@@ -27,6 +36,7 @@ def write_entries(node: Node, count: int) -> None:
 
 def write_until_purged(cluster: Cluster, index: int) -> None:
     """Appends entries until no running node can send entry `index` any more."""
+
     def write_some() -> int:
         write_entries(cluster.leader(), 10)
         return min(purged_index(node) for node in cluster.running())
@@ -38,10 +48,17 @@ def replicated_rows(node: Node, group: int) -> dict[tuple[str, str], object]:
     """The rows of a stopped node's checkpoint that must be the same on every node."""
     directory = node.directory / f"groups/g{group}" if group else node.directory
     done = subprocess.run([QUEENCTL, "data", "dump", "--json", "--payloads", directory], capture_output=True, text=True)
-    assert done.returncode == 0, (node, done.stderr, [line for line in done.stdout.splitlines() if '"damage"' in line][:5])
+    assert done.returncode == 0, (
+        node,
+        done.stderr,
+        [line for line in done.stdout.splitlines() if '"damage"' in line][:5],
+    )
     lines = (json.loads(line) for line in done.stdout.splitlines() if line.startswith('{"line":"row"'))
-    return {(line["keyspace"], json.dumps(line["key"])): line["row"] for line in lines
-            if not (line["keyspace"] == "meta" and any(f'"{name}' in json.dumps(line["key"]) for name in NODE_LOCAL))}
+    return {
+        (line["keyspace"], json.dumps(line["key"])): line["row"]
+        for line in lines
+        if not (line["keyspace"] == "meta" and any(f'"{name}' in json.dumps(line["key"]) for name in NODE_LOCAL))
+    }
 
 
 def applied_index_of(rows: dict[tuple[str, str], object]) -> object:
@@ -72,8 +89,12 @@ def stop_at_one_index(cluster: Cluster, group: int) -> dict[Node, dict]:
 
 def differences(rows: dict[Node, dict]) -> list[tuple]:
     (first, expected), *others = rows.items()
-    return [(key, first, expected.get(key), node, found.get(key)) for node, found in others
-            for key in sorted(expected.keys() | found.keys()) if expected.get(key) != found.get(key)]
+    return [
+        (key, first, expected.get(key), node, found.get(key))
+        for node, found in others
+        for key in sorted(expected.keys() | found.keys())
+        if expected.get(key) != found.get(key)
+    ]
 
 
 def check_replicas_equal(cluster: Cluster, upgraded: bool = False, group: int = 0) -> None:

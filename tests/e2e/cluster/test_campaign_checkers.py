@@ -53,7 +53,11 @@ def fetched(offset: int, high: int, *records: tuple[int, str]) -> Op:
 
 
 @cases(
-    ([A, B, pushed(2, "c", outcome=UNKNOWN), pushed(2, "d", outcome=FAILED), fetched(1, 2, (1, "b"))], log("a", "b"), None),
+    (
+        [A, B, pushed(2, "c", outcome=UNKNOWN), pushed(2, "d", outcome=FAILED), fetched(1, 2, (1, "b"))],
+        log("a", "b"),
+        None,
+    ),
     ([pushed(0, "late", outcome=UNKNOWN), pushed(1, "a", 0)], log("a", "late"), None),
     ([A, B], log("a"), "an acknowledged write is lost"),
     ([A], log("a", "a"), "a message is stored twice"),
@@ -62,7 +66,11 @@ def fetched(offset: int, high: int, *records: tuple[int, str]) -> Op:
     ([pushed(0, "a", outcome=FAILED)], log("a"), "a failed write is stored"),
     ([pushed(0, "a", 1)], log("a"), "a push reported another result"),
     ([pushed(0, "a", status="duplicate")], log("a"), "a push reported another result"),
-    ([op("transaction", 0, outcome=UNKNOWN, records=[(PLACE, "a"), (PLACE, "b")])], log("a"), "a transaction is stored in part"),
+    (
+        [op("transaction", 0, outcome=UNKNOWN, records=[(PLACE, "a"), (PLACE, "b")])],
+        log("a"),
+        "a transaction is stored in part",
+    ),
     ([pushed(0, "a", 1), pushed(1, "b", 0)], log("b", "a"), "a write is ordered before one that had completed"),
     ([A, B, fetched(0, 2, (1, "b"))], log("a", "b"), "a fetch is not contiguous"),
     ([A, B, fetched(0, 2)], log("a", "b"), "a fetch is empty below its high watermark"),
@@ -105,7 +113,9 @@ def test_dedup_checker(case):
     assert verdict("dedup", ops, {"logs": {PLACE: records}}) == broken
 
 
-def delivered(at: float, *offsets: int, ack: Outcome | None = OK, ack_at: float | None = None, names: str = "abc") -> list[Op]:
+def delivered(
+    at: float, *offsets: int, ack: Outcome | None = OK, ack_at: float | None = None, names: str = "abc"
+) -> list[Op]:
     messages = [Message("p0", offset, names[offset], "1", f"lease at {at}") for offset in offsets]
     acks = [op("ack", ack_at or at + 0.1, [{"success": True}] * len(offsets), ack, messages=messages)] if ack else []
     return [op("pop", at, messages), *acks]
@@ -143,9 +153,25 @@ def test_retention_checker(case):
     assert verdict("retention", ABC + ops, {"bounds": {"p0": bounds}}) == broken
 
 
-def kv(at: float, reads: dict | None = None, writes: dict | None = None, expects: dict | None = None, outcome: Outcome = OK, **more) -> Op:
+def kv(
+    at: float,
+    reads: dict | None = None,
+    writes: dict | None = None,
+    expects: dict | None = None,
+    outcome: Outcome = OK,
+    **more,
+) -> Op:
     applied = more.pop("applied", bool(writes))
-    return op("kv", at, {"reads": reads or {}, "applied": applied}, outcome, group="g", writes=writes or {}, expects=expects or {}, **more)
+    return op(
+        "kv",
+        at,
+        {"reads": reads or {}, "applied": applied},
+        outcome,
+        group="g",
+        writes=writes or {},
+        expects=expects or {},
+        **more,
+    )
 
 
 NOT_LINEARIZABLE = "the kv history is not linearizable"
@@ -155,15 +181,30 @@ PUT_1, PUT_2 = kv(0, writes={"x": "1"}), kv(1, writes={"x": "2"})
 @pytest.mark.full
 @pytest.mark.xdist_group("porcupine")
 @cases(
-    ([PUT_1, kv(1, writes={"x": "2"}, outcome=UNKNOWN), kv(2, {"x": "1"}), kv(3, {"x": "2"}), kv(4, writes={"x": "3"}, expects={"x": "2"})], None),
+    (
+        [
+            PUT_1,
+            kv(1, writes={"x": "2"}, outcome=UNKNOWN),
+            kv(2, {"x": "1"}),
+            kv(3, {"x": "2"}),
+            kv(4, writes={"x": "3"}, expects={"x": "2"}),
+        ],
+        None,
+    ),
     ([PUT_1, PUT_2, kv(2, {"x": "1"})], NOT_LINEARIZABLE),  # a stale read
     ([PUT_1, kv(1, {"x": ""})], NOT_LINEARIZABLE),  # a lost write
     ([kv(0, writes={"x": "1"}, outcome=FAILED), kv(1, {"x": "1"})], NOT_LINEARIZABLE),
     ([PUT_1, kv(1, writes={"x": "2"}, outcome=UNKNOWN), kv(2, {"x": "2"}), kv(3, {"x": "1"})], NOT_LINEARIZABLE),
-    ([kv(0, writes={"x": "1"}, expects={"x": ""}), kv(0, writes={"x": "2"}, expects={"x": ""})], NOT_LINEARIZABLE),  # two winners
+    (
+        [kv(0, writes={"x": "1"}, expects={"x": ""}), kv(0, writes={"x": "2"}, expects={"x": ""})],
+        NOT_LINEARIZABLE,
+    ),  # two winners
     ([kv(0, writes={"x": "1", "y": "1"}, seconds=2), kv(1, {"x": "1", "y": ""})], NOT_LINEARIZABLE),  # half of a batch
     ([kv(0, {"x": ""}, {"y": "1"}), kv(0, {"y": ""}, {"x": "1"})], NOT_LINEARIZABLE),  # write skew
-    ([PUT_1, kv(1, {"x": "1"}, {"x": "2"}, {"x": "1"}, applied=False)], "a write was refused although its condition held"),
+    (
+        [PUT_1, kv(1, {"x": "1"}, {"x": "2"}, {"x": "1"}, applied=False)],
+        "a write was refused although its condition held",
+    ),
 )
 def test_register_claim_and_batch_checker(case):
     ops, broken = case
@@ -194,7 +235,10 @@ def test_counter_checker(case):
 def processed(*outputs: tuple[str, int], outcome: Outcome = OK) -> tuple[list[Op], dict]:
     """Each output is (its inputs as letters, its running total)."""
     ops = [op("transaction", 2 + n, {}, outcome, records=[(OUT, f"o{n}")], key="p0") for n in range(len(outputs))]
-    records = [Record(f"o{n}", {"id": f"o{n}", "inputs": list(inputs), "total": total}) for n, (inputs, total) in enumerate(outputs)]
+    records = [
+        Record(f"o{n}", {"id": f"o{n}", "inputs": list(inputs), "total": total})
+        for n, (inputs, total) in enumerate(outputs)
+    ]
     return [A, B, *ops], {PLACE: log("a", "b"), OUT: records}
 
 
@@ -238,9 +282,24 @@ def test_dead_letter_checker(case):
     """An exclamation mark stands for an ack that reported a dead letter."""
     fate, statuses, letters, broken = case
     name = f"{fate}:1"
-    acks = [op("ack", 1 + n, [{"success": True, "dlq": "!" in status}], messages=[Message("p0", 0, name, "1", str(n))], status=status.strip("!"))
-            for n, status in enumerate(statuses)]
-    assert verdict("dead", [pushed(0, name), *acks], {"logs": {PLACE: log(name)}, "dead letters": dict.fromkeys(range(letters), name)}) == broken
+    acks = [
+        op(
+            "ack",
+            1 + n,
+            [{"success": True, "dlq": "!" in status}],
+            messages=[Message("p0", 0, name, "1", str(n))],
+            status=status.strip("!"),
+        )
+        for n, status in enumerate(statuses)
+    ]
+    assert (
+        verdict(
+            "dead",
+            [pushed(0, name), *acks],
+            {"logs": {PLACE: log(name)}, "dead letters": dict.fromkeys(range(letters), name)},
+        )
+        == broken
+    )
 
 
 def scheduled(at: float, version: str, status: str = "scheduled", outcome: Outcome = OK) -> Op:
@@ -262,7 +321,11 @@ V1 = scheduled(0, "v1")
     ([V1, scheduled(1, "v2", outcome=UNKNOWN)], [], "a timer is lost"),
     ([V1], ["v1", "v1"], "a message is stored twice"),
     ([V1, cancelled("cancelled")], ["v1"], "a timer fired after it was cancelled or replaced"),
-    ([V1, cancelled("cancelled"), scheduled(6, "v2", "rescheduled")], ["v2"], "a timer is pending that should not exist"),
+    (
+        [V1, cancelled("cancelled"), scheduled(6, "v2", "rescheduled")],
+        ["v2"],
+        "a timer is pending that should not exist",
+    ),
     ([scheduled(0, "v1", outcome=FAILED)], ["v1"], "a timer fired that was not scheduled"),
     ([V1, *delivered(0.5, 0, names=["v1"])], ["v1"], "a timer fired early"),
     ([V1, *delivered(2, 0, names=["v1"]), cancelled("cancelled")], [], "a delivered timer is lost"),
@@ -273,15 +336,28 @@ def test_timer_checker(case):
 
 
 def acquired(at: float, owner: str, token: int, slot: int = 0, outcome: Outcome = OK) -> Op:
-    return op("acquire", at, {"acquired": True, "slot": slot, "owner": owner, "token": token}, outcome, lock="p0", owner=owner)
+    return op(
+        "acquire", at, {"acquired": True, "slot": slot, "owner": owner, "token": token}, outcome, lock="p0", owner=owner
+    )
 
 
 def used(kind: str, at: float, token: int, outcome: Outcome = OK, **result) -> Op:
-    return op(kind, at, {"token": result.pop("new", 0), **result}, outcome, lock="p0", token=token, slot=0, record=(PLACE, f"t{token}"))
+    return op(
+        kind,
+        at,
+        {"token": result.pop("new", 0), **result},
+        outcome,
+        lock="p0",
+        token=token,
+        slot=0,
+        record=(PLACE, f"t{token}"),
+    )
 
 
 def seen(at: float, *holders: tuple[str, int]) -> Op:
-    return op("get", at, {"holders": [{"slot": 0, "owner": owner, "token": token} for owner, token in holders]}, lock="p0")
+    return op(
+        "get", at, {"holders": [{"slot": 0, "owner": owner, "token": token} for owner, token in holders]}, lock="p0"
+    )
 
 
 BAD_LOCK = "the lock history is not linearizable"
@@ -291,8 +367,19 @@ HELD = acquired(0, "a", 5)
 @pytest.mark.full
 @pytest.mark.xdist_group("porcupine")
 @cases(
-    ([HELD, used("guarded", 0.1, 5, success=True), used("renew", 1, 5, renewed=True, new=6), used("release", 1.1, 6, released=True),
-      acquired(1.2, "b", 7), acquired(4, "c", 8), used("guarded", 5, 7, success=False)], [5], None),
+    (
+        [
+            HELD,
+            used("guarded", 0.1, 5, success=True),
+            used("renew", 1, 5, renewed=True, new=6),
+            used("release", 1.1, 6, released=True),
+            acquired(1.2, "b", 7),
+            acquired(4, "c", 8),
+            used("guarded", 5, 7, success=False),
+        ],
+        [5],
+        None,
+    ),
     ([acquired(0, "a", 0, outcome=UNKNOWN), seen(1, ("a", 5))], [], None),
     ([HELD, used("renew", 0.1, 5, UNKNOWN), seen(1, ("a", 6))], [], None),
     ([HELD, used("release", 0.1, 5, UNKNOWN), seen(0.2, ("a", 5)), acquired(0.3, "b", 6)], [], None),
@@ -308,7 +395,11 @@ HELD = acquired(0, "a", 5)
     ([used("guarded", 0, 6, UNKNOWN), used("guarded", 0, 5, UNKNOWN)], [6, 5], "a replaced holder committed"),
     ([HELD, used("guarded", 0.1, 5, success=False)], [5], "a failed write is stored"),
     ([acquired(0, "a", 5, slot=1)], [], "a slot is beyond the limit"),
-    ([op("acquire", 0, {"acquired": False, "reason": "held", "holders": []}, lock="p0")], [], "an acquire was refused although a slot was free"),
+    (
+        [op("acquire", 0, {"acquired": False, "reason": "held", "holders": []}, lock="p0")],
+        [],
+        "an acquire was refused although a slot was free",
+    ),
 )
 def test_lock_checker(case):
     ops, tokens, broken = case
@@ -332,7 +423,9 @@ def test_semaphore_checker(case):
 def test_a_history_without_successes_lacks_progress(name):
     workload = WORKLOADS[name]("q")
     assert workload.progress_kinds
-    workload.ops = [op(kind, 1, outcome=outcome) for kind in workload.progress_kinds for outcome in (FAILED, UNKNOWN)] * PROGRESS_MIN
+    workload.ops = [
+        op(kind, 1, outcome=outcome) for kind in workload.progress_kinds for outcome in (FAILED, UNKNOWN)
+    ] * PROGRESS_MIN
     with pytest.raises(Violation, match="too little progress"):
         workload.check_progress(0)
     assert any(name in scenario.workloads.split() for scenario in (*SCENARIOS.values(), SOAK))
@@ -346,8 +439,14 @@ def test_a_history_without_successes_lacks_progress(name):
 )
 def test_kafka(case):
     stored, change, rule = case
-    ops = [op("commit", 0, records=[(PLACE, "c-1"), (PLACE, "c-2")]), op("abort", 1, outcome=FAILED, records=[(PLACE, "c-3")])]
-    assert verdict("kafka", ops, {"logs": {PLACE: [Record("", value_of(name) | change) for name in stored.split()]}}) == rule
+    ops = [
+        op("commit", 0, records=[(PLACE, "c-1"), (PLACE, "c-2")]),
+        op("abort", 1, outcome=FAILED, records=[(PLACE, "c-3")]),
+    ]
+    assert (
+        verdict("kafka", ops, {"logs": {PLACE: [Record("", value_of(name) | change) for name in stored.split()]}})
+        == rule
+    )
 
 
 @pytest.mark.parametrize("group", ["classic", "consumer", "share"])
@@ -361,9 +460,14 @@ def test_kafka_groups(case, group):
     polled, rule = case
     places, names = [("q-number", "0"), ("q-key", "0")], ["c-1", "c-2"]
     polls = {**dict.fromkeys(["classic", "consumer", "share"], list(enumerate(names))), group: polled}
-    ops = [op("produce", 0, records=[(place, name) for place in places for name in names]),
-           *(op(kind, 1, [("0", *record) for record in records]) for kind, records in polls.items())]
-    assert verdict("groups", ops, {"logs": {place: [Record("", value_of(name)) for name in names] for place in places}}) == rule
+    ops = [
+        op("produce", 0, records=[(place, name) for place in places for name in names]),
+        *(op(kind, 1, [("0", *record) for record in records]) for kind, records in polls.items()),
+    ]
+    assert (
+        verdict("groups", ops, {"logs": {place: [Record("", value_of(name)) for name in names] for place in places}})
+        == rule
+    )
 
 
 def test_deliveries_may_reach_their_limits_but_not_exceed_them():
@@ -380,7 +484,9 @@ def test_deliveries_may_reach_their_limits_but_not_exceed_them():
 @pytest.mark.parametrize("kept", ["bc", "ab", "c", "abc"])
 def test_a_compacted_topic_keeps_exactly_the_last_record_of_each_key(kept):
     ops = [op("produce", 0, key=key, id=name) for key, name in ("xa", "yb", "xc")]
-    assert (verdict("compaction", ops, {"logs": {("q", "0"): [Record(name, value_of(name)) for name in kept]}}) is None) == (kept == "bc")
+    assert (
+        verdict("compaction", ops, {"logs": {("q", "0"): [Record(name, value_of(name)) for name in kept]}}) is None
+    ) == (kept == "bc")
 
 
 def test_a_resource_may_warm_up_and_have_peaks_but_not_keep_growing():
@@ -402,8 +508,15 @@ def test_only_successes_after_the_first_fault_are_progress():
 
 
 def test_only_a_refusal_counts_as_a_failure():
-    responses = [(201, []), (503, {"code": "no_leader"}), (503, {"reason": "kv_no_leader"}), (507, {}),
-                 (503, {"code": "timeout"}), (503, {"code": "outcome_unknown"}), (500, {})]
+    responses = [
+        (201, []),
+        (503, {"code": "no_leader"}),
+        (503, {"reason": "kv_no_leader"}),
+        (507, {}),
+        (503, {"code": "timeout"}),
+        (503, {"code": "outcome_unknown"}),
+        (500, {}),
+    ]
     assert [outcome_of(*response) for response in responses] == [OK, FAILED, FAILED, FAILED, UNKNOWN, UNKNOWN, None]
 
 

@@ -14,7 +14,10 @@ FAULT = {"QUEEN_TEST_FAILING_PARTITION": "poison"}
 
 
 def push_poison(node):
-    items = [{"queue": "q", "partition": partition, "transactionId": "discarded", "payload": {}} for partition in ("p", "poison")]
+    items = [
+        {"queue": "q", "partition": partition, "transactionId": "discarded", "payload": {}}
+        for partition in ("p", "poison")
+    ]
     return new_session().post(node.url("/api/v1/push"), json={"items": items}, timeout=60)
 
 
@@ -91,7 +94,12 @@ def test_a_node_that_applies_the_entry_which_the_others_skipped_stops(make_clust
     ledger.push(leader)
     assert push_poison(leader).status_code == 503
     setting = logged_setting(leader)
-    wait_until(lambda: all(node.get("/api/v1/raft/status").json()["lastLogIndex"] >= wait_failure(leader)["index"] for node in followers))
+    wait_until(
+        lambda: all(
+            node.get("/api/v1/raft/status").json()["lastLogIndex"] >= wait_failure(leader)["index"]
+            for node in followers
+        )
+    )
     for node in cluster:
         node.kill9()
     for node in followers:
@@ -106,7 +114,9 @@ def test_a_node_that_applies_the_entry_which_the_others_skipped_stops(make_clust
 
 
 def test_an_entry_of_another_group_is_skipped(make_cluster):
-    cluster = make_cluster(1, **FAULT, QUEEN_RAFT_GROUPS="2", QUEEN_TENANT_GROUPS="00000000-0000-0000-0000-000000000001=1").start()
+    cluster = make_cluster(
+        1, **FAULT, QUEEN_RAFT_GROUPS="2", QUEEN_TENANT_GROUPS="00000000-0000-0000-0000-000000000001=1"
+    ).start()
     node = cluster[1]
     assert push_poison(node).status_code == 503
     failure = wait_failure(node)

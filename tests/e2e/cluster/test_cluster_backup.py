@@ -11,7 +11,9 @@ from waiting import wait_until
 
 
 def restore_member(archive, node) -> dict:
-    return restore(archive, node, "--node-id", node.id, "--raft-address", node.raft_address, "--http-address", node.http_address)
+    return restore(
+        archive, node, "--node-id", node.id, "--raft-address", node.raft_address, "--http-address", node.http_address
+    )
 
 
 def push(node, name: str) -> None:

@@ -13,12 +13,16 @@ pytestmark = pytest.mark.xdist_group("readers")
 
 def wait_owner(cluster, unreachable: list[int]):
     """Waits until every running node names the same running owner."""
+
     def views() -> set[tuple]:
         lakes = [node.get("/api/v1/lake").json() for node in cluster.running()]
-        return {(lake["queues"][0]["ownerNode"], lake["queues"][0]["lagSeconds"] is not None, *lake["unreachableNodes"]) for lake in lakes}
+        return {
+            (lake["queues"][0]["ownerNode"], lake["queues"][0]["lagSeconds"] is not None, *lake["unreachableNodes"])
+            for lake in lakes
+        }
 
     agreed = [{(node.id, True, *unreachable)} for node in cluster.running()]
-    (owner, *_), = wait_until(views, lambda found: found in agreed, interval=0.1, explain=cluster.log_tails)
+    ((owner, *_),) = wait_until(views, lambda found: found in agreed, interval=0.1, explain=cluster.log_tails)
     return cluster[owner]
 
 

@@ -113,17 +113,28 @@ def test_a_follower_stores_payloads_as_the_leader_compressed_them(make_cluster):
     assert not any(b"x" * 1000 in path.read_bytes() for path in node.directory.glob("qlog/*/*.qlog"))
 
 
-RECLAIMING = {"QUEEN_RAFT_LOG_KEEP": "16", "QUEEN_RAFT_SEGMENT_BYTES": "65536", "RETENTION_INTERVAL": "100", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
-              "QUEEN_RAFT_QLOG_PREALLOC_KB": "0", "QUEEN_QLOG_SEAL_AGE_S": "1"}
+RECLAIMING = {
+    "QUEEN_RAFT_LOG_KEEP": "16",
+    "QUEEN_RAFT_SEGMENT_BYTES": "65536",
+    "RETENTION_INTERVAL": "100",
+    "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+    "QUEEN_RAFT_QLOG_PREALLOC_KB": "0",
+    "QUEEN_QLOG_SEAL_AGE_S": "1",
+}
 EXPIRED_BYTES = 40 * 50_000
 
 
 def log_start(node) -> int:
-    return node.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 40}]}).json()["entries"][0]["logStartOffset"]
+    return node.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 40}]}).json()["entries"][
+        0
+    ]["logStartOffset"]
 
 
 def push_and_let_expire(node) -> None:
-    node.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1}})
+    node.post(
+        "/api/v1/configure",
+        {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1}},
+    )
     for _ in range(40):
         node.push([{"queue": "q", "partition": "p", "payload": os.urandom(50_000).hex()}])
     wait_until(lambda: log_start(node) == 40, interval=0.1)
@@ -140,7 +151,9 @@ def test_retention_reclaims_files_on_every_node_once_all_have_the_entries(make_c
     away.kill9()
     push_and_let_expire(leader)
     time.sleep(4)  # for a checkpoint and a compaction, which must not happen yet
-    assert all(message_bytes(node) > EXPIRED_BYTES for node in cluster.running()), "the absent follower needs the expired messages"
+    assert all(message_bytes(node) > EXPIRED_BYTES for node in cluster.running()), (
+        "the absent follower needs the expired messages"
+    )
     away.start()
     for node in cluster:
         wait_reclaimed(node)

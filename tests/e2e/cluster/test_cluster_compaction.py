@@ -22,12 +22,21 @@ def test_a_consumer_inside_the_base_gets_the_last_record_of_each_key(make_cluste
     sent += updates.send(4000, size=3000)  # a pass over the base takes about 3 s
     updates.wait_compacted()
 
-    slow = {"queued.min.messages": 1, "max.partition.fetch.bytes": 20_000, "fetch.queue.backoff.ms": 10, "auto.offset.reset": "error"}
+    slow = {
+        "queued.min.messages": 1,
+        "max.partition.fetch.bytes": 20_000,
+        "fetch.queue.backoff.ms": 10,
+        "auto.offset.reset": "error",
+    }
     with kafka.consumer(slow) as consumer:
         consumer.assign([TopicPartition(topic, 0, 0)])
 
         def read(until) -> None:
-            wait_until(lambda: seen.extend(row_of(one) for one in consumer.consume(10, 0.05)) or until(), seconds=120, interval=0)
+            wait_until(
+                lambda: seen.extend(row_of(one) for one in consumer.consume(10, 0.05)) or until(),
+                seconds=120,
+                interval=0,
+            )
 
         for kills in range(1, 5):
             read(lambda: len(seen) >= 50 * kills)

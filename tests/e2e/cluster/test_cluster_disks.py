@@ -38,7 +38,10 @@ def file_of_message(node: Node, name: str) -> pathlib.Path:
     return path
 
 
-LOSSES = [pytest.param(pathlib.Path.unlink, id="file"), pytest.param(lambda path: shutil.rmtree(path.parent), id="directory")]
+LOSSES = [
+    pytest.param(pathlib.Path.unlink, id="file"),
+    pytest.param(lambda path: shutil.rmtree(path.parent), id="directory"),
+]
 
 
 def flip_message(node: Node, name: str) -> pathlib.Path:
@@ -73,6 +76,7 @@ def health(node: Node) -> dict:
 
 # ---- damage ----
 
+
 @pytest.mark.full
 def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_cluster, bucket):
     cluster = with_sink(make_cluster, bucket, proxied=True, **NO_CHECKPOINTS, **SHORT_DEADLINES).start()
@@ -89,8 +93,15 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
         node.spawn()
     for restarted in (False, True):
         for node in (damaged, behind):
-            wait_until(node.raft, lambda state: f"waiting for node {leader.id}" in state.get("problemText", ""), explain=cluster.log_tails)
-            assert (node.raft()["problem"], f"log of node {damaged.id}" in node.raft()["problemText"]) == ("log_in_doubt", True)
+            wait_until(
+                node.raft,
+                lambda state: f"waiting for node {leader.id}" in state.get("problemText", ""),
+                explain=cluster.log_tails,
+            )
+            assert (node.raft()["problem"], f"log of node {damaged.id}" in node.raft()["problemText"]) == (
+                "log_in_doubt",
+                True,
+            )
         assert try_push(damaged, "other", "q").status_code == 503
         if not restarted:  # the log looks intact from now on
             damaged.kill9()
@@ -108,7 +119,9 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
 @pytest.mark.full
 @pytest.mark.parametrize("lose", LOSSES)
 def test_a_follower_that_lost_its_newest_file_waits_for_the_leader(make_cluster, lose):
-    cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS, **SHORT_DEADLINES).start()  # a file for each write
+    cluster = make_cluster(
+        QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS, **SHORT_DEADLINES
+    ).start()  # a file for each write
     leader, damaged, behind = cluster.roles()
     ledger = Ledger()
     ledger.push(leader, 2)
@@ -195,7 +208,11 @@ def test_an_erasure_leaves_the_cuts_until_the_doubt_has_ended(make_cluster, work
     populate(cluster.leader(), "cust-7")
     cluster.wait_applied()
     node.kill9()
-    [path] = [path for path in node.directory.glob("qlog/*/*.qlog") if any(record.kind == qlog_file.MESSAGE for record in qlog_file.records(path))]
+    [path] = [
+        path
+        for path in node.directory.glob("qlog/*/*.qlog")
+        if any(record.kind == qlog_file.MESSAGE for record in qlog_file.records(path))
+    ]
     qlog_file.flip(path, qlog_file.records(path)[0].position + 12)
     node.start()
     shutil.copytree(node.directory / "cut", work / "cut")
@@ -212,7 +229,10 @@ def test_an_erasure_leaves_the_cuts_until_the_doubt_has_ended(make_cluster, work
             each.kill9()
         shutil.copytree(work / "cut", node.directory / "cut", dirs_exist_ok=True)
         (node.directory / "store/PURGED").unlink()
-        with max(node.directory.glob("qlog/q0/*.qlog"), key=lambda path: (qlog_file.first_seq(path) != qlog_file.UNUSED, path)).open("ab") as file:
+        with max(
+            node.directory.glob("qlog/q0/*.qlog"),
+            key=lambda path: (qlog_file.first_seq(path) != qlog_file.UNUSED, path),
+        ).open("ab") as file:
             file.write(torn)
         assert files_of(node, "cust-7") != []
         node.spawn()
@@ -246,7 +266,9 @@ def test_the_records_behind_the_damage_are_kept_for_a_node_that_starts_late(make
         for node in (cluster[1], cluster[2]):
             node.spawn()
         for node in (cluster[1], cluster[2]):
-            wait_until(node.raft, lambda state: "waiting for node 3" in state.get("problemText", ""), explain=cluster.log_tails)
+            wait_until(
+                node.raft, lambda state: "waiting for node 3" in state.get("problemText", ""), explain=cluster.log_tails
+            )
         for node in (cluster[1], cluster[2]):
             node.kill9()
     cluster[3].spawn()
@@ -262,7 +284,11 @@ def test_a_record_without_an_intact_copy_is_reported_and_a_forced_recovery_says_
     for node in cluster:
         node.spawn()
     for node in cluster:
-        wait_until(node.raft, lambda state: "no voter has an intact copy of entry" in state.get("problemText", ""), explain=cluster.log_tails)
+        wait_until(
+            node.raft,
+            lambda state: "no voter has an intact copy of entry" in state.get("problemText", ""),
+            explain=cluster.log_tails,
+        )
     lost = int(cluster[1].raft()["problemText"].split("copy of entry ")[1].split(";")[0])
     assert try_push(cluster[1]).status_code == 503
     for node in cluster:
@@ -300,8 +326,13 @@ def test_each_node_repairs_another_old_record_from_its_peers(make_cluster, bucke
     ledger = Ledger()
     ledger.push(cluster.leader(), 12)
     if file == "sealed":
-        wait_until(lambda: all(node.files_with("qlog", "q-11") and not any(
-            b"q-11" in max(log.glob("*.qlog")).read_bytes() for log in node.directory.glob("qlog/q*")) for node in cluster))
+        wait_until(
+            lambda: all(
+                node.files_with("qlog", "q-11")
+                and not any(b"q-11" in max(log.glob("*.qlog")).read_bytes() for log in node.directory.glob("qlog/q*"))
+                for node in cluster
+            )
+        )
     wait_checkpoints(cluster)
     for node in cluster:
         node.kill9()
@@ -388,7 +419,11 @@ def test_a_single_node_refuses_to_cut_synced_entries_until_the_operator_does(mak
     flip_message(broker, "q-2")
     assert broker.spawn().wait_exit() == 1 and "restore a backup" in broker.log()
     first = broker.log().split("queenctl data truncate --from ")[1].split("`")[0]
-    truncate = lambda index: subprocess.run([QUEENCTL, "data", "truncate", broker.directory, "--from", index], capture_output=True).returncode
+    truncate = lambda index: (
+        subprocess.run(
+            [QUEENCTL, "data", "truncate", broker.directory, "--from", index], capture_output=True
+        ).returncode
+    )
     assert (truncate("1"), truncate(first)) == (2, 0)
     assert [record["transactionId"] for record in broker.start().fetch_all("q", "p")] == ledger.names[:2]
     assert broker.files_with("cut", "q-7")
@@ -414,6 +449,7 @@ def test_a_single_node_refuses_to_start_without_its_newest_file(make_broker, rep
 
 
 # ---- a lost directory ----
+
 
 @pytest.mark.full
 def test_a_wiped_member_rejoins_only_once_a_majority_without_it_agrees(make_cluster):
@@ -451,7 +487,11 @@ def test_a_member_rejoins_although_the_leader_has_damage_that_nothing_has_read(c
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("damage", [pathlib.Path.unlink, lambda path: path.write_bytes(bytes(path.stat().st_size))], ids=["missing", "zeroed"])
+@pytest.mark.parametrize(
+    "damage",
+    [pathlib.Path.unlink, lambda path: path.write_bytes(bytes(path.stat().st_size))],
+    ids=["missing", "zeroed"],
+)
 def test_a_leader_that_has_lost_a_file_hands_over_so_that_a_member_can_rejoin(make_cluster, damage):
     cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="4096").start()
     damaged, _, wiped = cluster.roles()
@@ -466,6 +506,7 @@ def test_a_leader_that_has_lost_a_file_hands_over_so_that_a_member_can_rejoin(ma
 
 
 # ---- a full volume ----
+
 
 def on_hosts(cluster: Cluster, work: pathlib.Path) -> dict[Node, Host]:
     library = build_library(work)
@@ -509,7 +550,9 @@ def push_random(node: Node, megabytes: int) -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("leader_id", [1, 2], ids=["leader", "follower"])
 def test_a_voter_gives_up_the_log_of_a_stalled_learner_below_its_watermark(make_cluster, leader_id):
-    cluster = make_cluster(QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_QLOG_PREALLOC_KB="0", QUEEN_RAFT_DISK_CHECK_MS="50")
+    cluster = make_cluster(
+        QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_QLOG_PREALLOC_KB="0", QUEEN_RAFT_DISK_CHECK_MS="50"
+    )
     small, leader = cluster[1], cluster[leader_id]
     with mounted("-t", "tmpfs", "-o", "size=32m", "tmpfs") as volume, contextlib.closing(small):
         put_on(small, volume)
@@ -557,6 +600,7 @@ def test_a_node_without_space_for_a_snapshot_discards_its_data_if_that_helps(mak
 
 # ---- a hung disk ----
 
+
 @contextlib.contextmanager
 def freezable(node: Node, work: pathlib.Path):
     """Puts the node on a file system of its own, and yields a context manager in which all writes to it block."""
@@ -588,6 +632,7 @@ def test_a_follower_whose_disk_hangs_does_not_hold_the_log_of_the_others(make_cl
         elect(cluster.start(), cluster[1])
         index = cluster.wait_applied()
         with frozen():
+
             def write_some() -> int:
                 write_entries(cluster.leader(cluster.others(hung)), 10)
                 return min(map(purged_index, cluster.others(hung)))

@@ -22,7 +22,12 @@ def call(node, method: str, path: str, body=None, **params) -> requests.Response
 
 
 def push(node, partition: str, *payloads, status: int = 201) -> None:
-    response = call(node, "POST", "/push", {"queue": "q", "partition": partition, "messages": [{"payload": one} for one in payloads]})
+    response = call(
+        node,
+        "POST",
+        "/push",
+        {"queue": "q", "partition": partition, "messages": [{"payload": one} for one in payloads]},
+    )
     assert response.status_code == status, response.text
 
 
@@ -54,8 +59,10 @@ def fill(cluster, *messages) -> dict:
     """Pushes to every partition, and returns the partitions of each node once all nodes own some."""
     for partition, node in zip(PARTITIONS, itertools.cycle(cluster)):
         push(node, partition, *messages)
-    return wait_until(lambda: {node: held_by(node) for node in cluster},
-                      lambda held: all(held.values()) and sorted(sum(held.values(), [])) == sorted(PARTITIONS))
+    return wait_until(
+        lambda: {node: held_by(node) for node in cluster},
+        lambda held: all(held.values()) and sorted(sum(held.values(), [])) == sorted(PARTITIONS),
+    )
 
 
 def test_any_node_serves_any_partition(cluster):
@@ -65,7 +72,9 @@ def test_any_node_serves_any_partition(cluster):
         messages += pop(cluster[2], partition)
     while more := pop(cluster[1], None):
         messages += more
-    assert sorted((one["partition"], one["payload"]) for one in messages) == sorted(itertools.product(PARTITIONS, (1, 2)))
+    assert sorted((one["partition"], one["payload"]) for one in messages) == sorted(
+        itertools.product(PARTITIONS, (1, 2))
+    )
     assert set(ack(cluster[3], messages)) == {"acked"}
 
 
@@ -102,8 +111,12 @@ def test_waiting_consumers_get_each_message_once_and_the_rest_end_at_sigterm(clu
     partition = fill(cluster, 0)[cluster[3]][0]
     ack(cluster[3], pop(cluster[3], partition))
     with concurrent.futures.ThreadPoolExecutor(100) as pool:
-        waiting = [pool.submit(pop, cluster[1], None, group="g", batch=1, wait="true", timeout=300_000, commitOnDelivery="true")
-                   for _ in range(100)]
+        waiting = [
+            pool.submit(
+                pop, cluster[1], None, group="g", batch=1, wait="true", timeout=300_000, commitOnDelivery="true"
+            )
+            for _ in range(100)
+        ]
         earlier = len(PARTITIONS) - 1
         wait_until(lambda: sum(one.done() for one in waiting) == earlier)
         for number in range(1, 61):
@@ -117,7 +130,9 @@ def test_a_message_survives_a_consumer_that_disconnects(cluster):
     partition = fill(cluster, 0)[cluster[3]][0]
     ack(cluster[3], pop(cluster[3], partition))
     with socket.create_connection(("127.0.0.1", cluster[1].port)) as client:
-        client.sendall(f"GET {E}/pop?queue=q&partition={partition}&group=g&wait=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        client.sendall(
+            f"GET {E}/pop?queue=q&partition={partition}&group=g&wait=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
+        )
         wait_until(lambda: "g" in groups_on(cluster[3]))
         # Until the node has seen the disconnect, it may send the message, which then waits for its lease to expire.
         client.shutdown(socket.SHUT_WR)
@@ -178,7 +193,12 @@ def test_a_crash_loses_only_that_nodes_messages_and_no_leader_is_needed(cluster)
     cluster[2].kill9()
     cluster[3].kill9()
     lost = held[cluster[3]][0]
-    assert wait_until(lambda: call(cluster[1], "GET", "/pop", queue="q", partition=lost), lambda response: response.ok).json()["messages"] == []
+    assert (
+        wait_until(
+            lambda: call(cluster[1], "GET", "/pop", queue="q", partition=lost), lambda response: response.ok
+        ).json()["messages"]
+        == []
+    )
     push(cluster[1], lost, "after")
     assert payloads(pop(cluster[1], lost)) == ["after"]
     assert payloads(pop(cluster[1], held[cluster[1]][0])) == ["before"]
@@ -187,7 +207,9 @@ def test_a_crash_loses_only_that_nodes_messages_and_no_leader_is_needed(cluster)
 def test_a_pop_without_leases_fails_if_its_owner_does_not_respond(cluster):
     partition = fill(cluster, "before")[cluster[3]][0]
     cluster[3].pause()
-    response = call(cluster[1], "GET", "/pop", queue="q", partition=partition, autoAck="true", wait="true", timeout=20_000)
+    response = call(
+        cluster[1], "GET", "/pop", queue="q", partition=partition, autoAck="true", wait="true", timeout=20_000
+    )
     cluster[3].resume()
     assert (response.status_code, response.json().get("code")) == (503, "ephemeral_forward_failed")
 

@@ -47,7 +47,11 @@ def stop_leader_under_load(cluster) -> float:
     """Returns the seconds from the signal until another node led."""
     leader, *followers = cluster.roles()
     ledgers = [Ledger("first"), Ledger("second")]
-    with ledgers[0].pushing(followers[0]), ledgers[1].pushing(followers[1]), concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with (
+        ledgers[0].pushing(followers[0]),
+        ledgers[1].pushing(followers[1]),
+        concurrent.futures.ThreadPoolExecutor(1) as pool,
+    ):
         status = pool.submit(leader.terminate)
         seconds = seconds_of(lambda: cluster.leader(followers))
         assert status.result() == 0
@@ -118,7 +122,10 @@ def test_a_node_that_is_cut_off_serves_no_linearizable_read(make_cluster, role):
     assert node.get(kv_ops.path()).status_code == 503
     assert node.post("/api/v1/locks", [{"op": "get", "name": "n"}]).status_code == 503
     cluster.heal()
-    assert wait_until(lambda: node.get(kv_ops.path()), lambda response: response.status_code == 200).json()["value"] == "new"
+    assert (
+        wait_until(lambda: node.get(kv_ops.path()), lambda response: response.status_code == 200).json()["value"]
+        == "new"
+    )
 
 
 @pytest.mark.sample(1)
@@ -135,7 +142,9 @@ def test_a_leader_that_wakes_from_a_pause_serves_nothing_from_its_old_term(make_
     write_key(new, "new")
     wait_until(lambda: new.get("/api/v1/pop/queue/q", leaseSeconds=600).status_code in (200, 204))
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        read, pop = (pool.submit(new_session().get, old.url(path), timeout=60) for path in (kv_ops.path(), "/api/v1/pop/queue/q"))
+        read, pop = (
+            pool.submit(new_session().get, old.url(path), timeout=60) for path in (kv_ops.path(), "/api/v1/pop/queue/q")
+        )
         time.sleep(0.5)
         old.resume()
         if not cut_off:
@@ -222,8 +231,17 @@ def test_an_ack_in_flight_at_a_leader_change_takes_effect_once(make_cluster):
 def test_timers_fire_once_across_a_failover(cluster):
     leader, first, second = cluster.roles()
     names = [f"t{n}" for n in range(40)]
-    timers = [{"op": "schedule", "queue": "due", "timerKey": name, "txn": name, "delayMs": 100 * n, "payload": base64.b64encode(b"1").decode()}
-              for n, name in enumerate(names)]
+    timers = [
+        {
+            "op": "schedule",
+            "queue": "due",
+            "timerKey": name,
+            "txn": name,
+            "delayMs": 100 * n,
+            "payload": base64.b64encode(b"1").decode(),
+        }
+        for n, name in enumerate(names)
+    ]
     first.post("/api/v1/configure", {"queue": "due", "options": {"dedupWindowSeconds": 0}}).raise_for_status()
     first.post("/api/v1/timers", timers).raise_for_status()
     wait_until(lambda: len(first.get("/api/v1/timers/due").json()["rows"]) < len(names))
@@ -264,7 +282,9 @@ def test_a_long_poll_on_a_follower_outlives_the_leader(cluster):
 def test_a_pinned_long_poll_on_a_follower_outlives_the_leader(cluster):
     leader, polled, pushed = cluster.roles()
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        poll = pool.submit(new_session().get, polled.url("/api/v1/pop/queue/q/partition/p?wait=true&timeout=55000"), timeout=90)
+        poll = pool.submit(
+            new_session().get, polled.url("/api/v1/pop/queue/q/partition/p?wait=true&timeout=55000"), timeout=90
+        )
         polled.wait_parked("q")
         leader.kill9()
 
@@ -278,12 +298,16 @@ def push_60_mib(cluster) -> None:
     leader, follower, other = cluster.roles()
     term = leader.raft()["term"]
     payload = base64.b64encode(random.Random(1).randbytes(3 * MIB // 4)).decode()
-    items = [{"queue": "large", "partition": "p", "transactionId": str(n), "payload": f"{n}{payload}"} for n in range(60)]
+    items = [
+        {"queue": "large", "partition": "p", "transactionId": str(n), "payload": f"{n}{payload}"} for n in range(60)
+    ]
     response = follower.session.post(follower.url("/api/v1/push"), json={"items": items}, timeout=300)
     assert response.status_code == 201, response.text
     assert [result["offset"] for result in response.json()] == list(range(60))
     cluster.wait_applied()
-    last = other.post("/api/v1/fetch", {"entries": [{"queue": "large", "partition": "p", "offset": 59}]}).json()["entries"][0]
+    last = other.post("/api/v1/fetch", {"entries": [{"queue": "large", "partition": "p", "offset": 59}]}).json()[
+        "entries"
+    ][0]
     assert last["records"][0]["payload"] == items[59]["payload"]
     assert [node.raft()["term"] for node in cluster] == [term] * 3
 

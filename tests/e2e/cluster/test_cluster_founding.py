@@ -9,7 +9,9 @@ from waiting import wait_until
 
 
 def files_of(directory) -> dict:
-    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file() and "lock" not in path.name.lower()}
+    return {
+        path: path.read_bytes() for path in directory.rglob("*") if path.is_file() and "lock" not in path.name.lower()
+    }
 
 
 def assert_refuses_to_start(broker, *texts: str, **settings: str) -> None:
@@ -103,7 +105,11 @@ def test_a_single_nodes_directory_in_a_cluster_is_not_to_be_emptied(make_broker,
     assert "a backup and a restore" in fatal and "empty the directory" not in fatal, fatal
 
 
-@pytest.mark.parametrize("damage", [lambda text: text[:len(text) // 2], lambda text: text.replace('"term":', '"term":7')], ids=["cut", "changed"])
+@pytest.mark.parametrize(
+    "damage",
+    [lambda text: text[: len(text) // 2], lambda text: text.replace('"term":', '"term":7')],
+    ids=["cut", "changed"],
+)
 def test_a_damaged_state_file_prevents_startup(make_broker, damage):
     broker = make_broker(QUEEN_RAFT_REPLICATOR="raft").start()
     assert broker.terminate() == 0

@@ -13,7 +13,9 @@ def test_pyiceberg_reads_every_row_after_a_failover_a_sweep_and_an_outage(make_c
     def owner():
         return cluster[wait_table(front, lambda queue: queue["ownerNode"])["ownerNode"]]
 
-    cluster = make_cluster(**bucket.settings("orders", **MAINTAINED | {"QUEEN_S3_LEASE_TTL_MS": "3000"}, **glue.settings))
+    cluster = make_cluster(
+        **bucket.settings("orders", **MAINTAINED | {"QUEEN_S3_LEASE_TTL_MS": "3000"}, **glue.settings)
+    )
     cluster.start()
     front = cluster[1]
     commit(front, range(3))

@@ -17,7 +17,12 @@ from waiting import wait_until
 # Tenant n is in group n. The default tenant is not in group 0, which some routes treat specially.
 TENANTS = ["00000000-0000-0000-0000-0000000000a0", TENANT, "00000000-0000-0000-0000-0000000000a2"]
 PINS = ",".join(f"{tenant}={group}" for group, tenant in enumerate(TENANTS))
-GROUPS = {"QUEEN_RAFT_GROUPS": "3", "QUEEN_TENANT_GROUPS": PINS, "QUEEN_TENANCY_HEADER": "true", "QUEEN_KV_TRUSTED_PROXY": "true"}
+GROUPS = {
+    "QUEEN_RAFT_GROUPS": "3",
+    "QUEEN_TENANT_GROUPS": PINS,
+    "QUEEN_TENANCY_HEADER": "true",
+    "QUEEN_KV_TRUSTED_PROXY": "true",
+}
 NEW_TENANT = "00000000-0000-0000-0000-0000000000b0"
 
 
@@ -36,7 +41,9 @@ def push_everywhere(node, name: str) -> None:
 
 
 def stored(node, tenant: str) -> list[str]:
-    [entry] = post(node, tenant, "/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 0}]}).json()["entries"]
+    [entry] = post(node, tenant, "/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 0}]}).json()[
+        "entries"
+    ]
     assert all(record["payload"]["tenant"] == tenant for record in entry["records"])
     return [record["transactionId"] for record in entry["records"]]
 
@@ -87,7 +94,10 @@ def test_each_tenant_is_replicated_in_its_own_group_only(groups):
 @pytest.mark.full
 def test_leaders_spread_over_the_nodes_and_a_stopping_node_hands_over_its_groups(groups):
     wait_until(lambda: leaders(groups[1]), lambda found: found == [1, 2, 3], explain=groups.log_tails)
-    wait_until(lambda: [node.raft()["role"] for node in groups], lambda roles: roles == ["leader", "follower+leader", "follower+leader"])
+    wait_until(
+        lambda: [node.raft()["role"] for node in groups],
+        lambda roles: roles == ["leader", "follower+leader", "follower+leader"],
+    )
     push_everywhere(groups[1], "before")
 
     groups[3].kill9()
@@ -105,7 +115,9 @@ def test_leaders_spread_over_the_nodes_and_a_stopping_node_hands_over_its_groups
 
 def test_switches_apply_to_every_group_and_a_quota_to_that_of_its_tenant(groups):
     def put(tenant: str) -> int:
-        return post(groups[1], tenant, "/api/v1/kv", [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]).status_code
+        return post(
+            groups[1], tenant, "/api/v1/kv", [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]
+        ).status_code
 
     assert [put(TENANTS[0]), put(TENANTS[2])] == [403, 403]
     for tenant in TENANTS:
@@ -118,7 +130,9 @@ def test_switches_apply_to_every_group_and_a_quota_to_that_of_its_tenant(groups)
 @pytest.mark.full
 def test_a_node_joins_and_leaves_every_group(groups):
     def members(field: str) -> list:
-        memberships = [groups[1].get("/api/v1/system/raft/membership", group=group).json()["membership"] for group in range(3)]
+        memberships = [
+            groups[1].get("/api/v1/system/raft/membership", group=group).json()["membership"] for group in range(3)
+        ]
         return [membership["members"][-1][field] for membership in memberships]
 
     push_everywhere(groups[1], "before")
@@ -131,8 +145,15 @@ def test_a_node_joins_and_leaves_every_group(groups):
     wait_until(lambda: members("nodeId") == [3] * 3)
 
 
-@pytest.mark.parametrize("other", [{"QUEEN_RAFT_GROUPS": "1", "QUEEN_TENANT_GROUPS": ""}, {"QUEEN_RAFT_GROUPS": "4"},
-                                   {"QUEEN_TENANT_GROUPS": PINS.replace("=2", "=0")}], ids=["one group", "four groups", "pins"])
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"QUEEN_RAFT_GROUPS": "1", "QUEEN_TENANT_GROUPS": ""},
+        {"QUEEN_RAFT_GROUPS": "4"},
+        {"QUEEN_TENANT_GROUPS": PINS.replace("=2", "=0")},
+    ],
+    ids=["one group", "four groups", "pins"],
+)
 def test_nodes_that_place_tenants_differently_do_not_form_a_cluster(make_cluster, other):
     cluster = make_cluster(2, **GROUPS)
     cluster[1].spawn()

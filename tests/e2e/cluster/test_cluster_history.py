@@ -13,7 +13,9 @@ from waiting import wait_until
 def test_a_new_group_gets_every_message_once_and_in_order_across_bucket_and_log(make_cluster, bucket):
     cluster = make_cluster(**bucket.settings("orders", **HISTORY)).start()
     leader, popping, acking = cluster.roles()
-    wait_until(lambda: leader.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}}).ok)
+    wait_until(
+        lambda: leader.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}}).ok
+    )
     configure(leader)
     names = [f"p{n}" for n in range(30)]
     for first in range(0, 9, 3):
@@ -30,9 +32,13 @@ def test_a_new_group_gets_every_message_once_and_in_order_across_bucket_and_log(
 @pytest.mark.full
 @pytest.mark.long
 def test_consumers_that_race_retention_and_compaction_miss_and_repeat_nothing(make_cluster, bucket):
-    cluster = make_cluster(**bucket.settings("orders", **HISTORY, QUEEN_S3_SNAPSHOT_DAYS="0", QUEEN_S3_DELETE_GRACE_MS="3000")).start()
+    cluster = make_cluster(
+        **bucket.settings("orders", **HISTORY, QUEEN_S3_SNAPSHOT_DAYS="0", QUEEN_S3_DELETE_GRACE_MS="3000")
+    ).start()
     leader = cluster.leader()
-    wait_until(lambda: leader.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}}).ok)
+    wait_until(
+        lambda: leader.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}}).ok
+    )
     configure(leader, retentionEnabled=True, retentionSeconds=1)
     names, count, messages = [f"p{n}" for n in range(40)], 150, []
     rounds, pushing, failed = iter(range(count)), threading.Lock(), threading.Event()

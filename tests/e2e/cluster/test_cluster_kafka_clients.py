@@ -47,7 +47,11 @@ def test_a_producer_sends_offsets_after_the_coordinator_that_it_remembers_has_le
             producer.produce(topic, str(offset))
             assert producer.flush(60) == 0
             # The call ignores its timeout while it waits for a connection.
-            sender = threading.Thread(target=producer.send_offsets_to_transaction, args=([TopicPartition(topic, 0, offset)], group), daemon=True)
+            sender = threading.Thread(
+                target=producer.send_offsets_to_transaction,
+                args=([TopicPartition(topic, 0, offset)], group),
+                daemon=True,
+            )
             sender.start()
             wait_until(lambda: not sender.is_alive(), seconds=20)
             producer.commit_transaction(60)
@@ -71,14 +75,25 @@ class Clients:
         self.processes: dict[pathlib.Path, subprocess.Popen] = {}
         kafka.topic(PARTITIONS, name="numbered")
         kafka.topic(config={"queen.partitioning": "key"}, name="keyed")
-        for library, command in (("librdkafka", [sys.executable, PROGRAMS / "clients.py"]), ("java", java(PROGRAMS / "Clients.java"))):
+        for library, command in (
+            ("librdkafka", [sys.executable, PROGRAMS / "clients.py"]),
+            ("java", java(PROGRAMS / "Clients.java")),
+        ):
             for kind in ("copy-classic", "copy-consumer"):
                 kafka.topic(name=f"{library}-{kind}")
-            kafka.configure_group(f"{library}-read-share", {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "15000"})
+            kafka.configure_group(
+                f"{library}-read-share",
+                {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "15000"},
+            )
             names = [f"{library}-{kind}.{member}" for kind in KINDS for member in (1, 2)]
             self.finished |= {name: [] for name in names}
             log = logs / f"{library}.log"
-            process = subprocess.Popen([*command, kafka.bootstrap, *names], stdout=subprocess.PIPE, stderr=stack.enter_context(log.open("w")), text=True)
+            process = subprocess.Popen(
+                [*command, kafka.bootstrap, *names],
+                stdout=subprocess.PIPE,
+                stderr=stack.enter_context(log.open("w")),
+                text=True,
+            )
             self.processes[log] = process
             stack.callback(process.wait)
             stack.callback(process.kill)
@@ -110,12 +125,20 @@ class Clients:
                 assert process.poll() is None, f"a client ended with {process.returncode}:\n{log.read_text()[-4000:]}"
             return probe()
 
-        wait_until(checked, lambda stranded: not stranded, seconds=120, interval=0.2, explain=lambda: f"unfinished: {self.unfinished()}")
+        wait_until(
+            checked,
+            lambda stranded: not stranded,
+            seconds=120,
+            interval=0.2,
+            explain=lambda: f"unfinished: {self.unfinished()}",
+        )
 
     def expect_progress(self) -> None:
         """Waits until every client has finished a record that is written from now on."""
         first = self.written
-        self.wait_for_none(lambda: [name for name, numbers in self.finished.items() if max(numbers, default=-1) < first])
+        self.wait_for_none(
+            lambda: [name for name, numbers in self.finished.items() if max(numbers, default=-1) < first]
+        )
 
     def unfinished(self) -> dict[str, set[int]]:
         left = collections.defaultdict(lambda: set(range(self.written)))
@@ -133,7 +156,9 @@ class Clients:
                 assert consumer.get_watermark_offsets(TopicPartition(topic, 0), 60) == (0, self.written), topic
             copies = [int(record.value()) for record in self.kafka.read(topic, self.written)]
             for partition in range(PARTITIONS):
-                assert [number for number in copies if number % PARTITIONS == partition] == list(range(partition, self.written, PARTITIONS)), topic
+                assert [number for number in copies if number % PARTITIONS == partition] == list(
+                    range(partition, self.written, PARTITIONS)
+                ), topic
 
 
 @pytest.mark.full
@@ -143,6 +168,7 @@ class Clients:
 def test_no_client_is_stranded(cluster, tmp_path, fault):
     """Any connection that closes can wake a stranded client, so progress is checked before the next node stops.
     In every other round it is also checked before the leader is back."""
+
     def restart(node: Node, round_number: int) -> None:
         led = node is cluster.leader()
         if fault == "leader_kill":

@@ -17,13 +17,19 @@ pytestmark = [pytest.mark.full, pytest.mark.long, pytest.mark.xdist_group("reade
 PARTITIONS = ["a", "b", "c"]
 COLUMNS = ["partition", "offset", "transaction_id"]
 # The grace period must exceed the longest query.
-SETTINGS = {**MAINTAINED, "QUEEN_S3_DELETE_GRACE_MS": "5000", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "300", "QUEEN_S3_LEASE_TTL_MS": "2000"}
+SETTINGS = {
+    **MAINTAINED,
+    "QUEEN_S3_DELETE_GRACE_MS": "5000",
+    "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "300",
+    "QUEEN_S3_LEASE_TTL_MS": "2000",
+}
 RETENTION_SECONDS, ROUNDS = 4, 3
 
 
 @contextlib.contextmanager
 def repeating(step):
     """Calls `step` again and again on a thread. Its first exception fails the test."""
+
     def run() -> None:
         while not stopped.wait(0.03):
             step()
@@ -41,9 +47,14 @@ def repeating(step):
 def test_a_polling_reader_never_fails_or_sees_a_row_twice(make_cluster, bucket):
     def push() -> None:
         n = next(numbers)
-        items = [{"queue": "orders", "partition": name, "transactionId": f"{name}{n}", "payload": {"n": n}} for name in PARTITIONS]
-        wait_until(lambda: front.post("/api/v1/push", {"items": items}),
-                   lambda response: response.ok and all(item["status"] in ("queued", "duplicate") for item in response.json()))
+        items = [
+            {"queue": "orders", "partition": name, "transactionId": f"{name}{n}", "payload": {"n": n}}
+            for name in PARTITIONS
+        ]
+        wait_until(
+            lambda: front.post("/api/v1/push", {"items": items}),
+            lambda response: response.ok and all(item["status"] in ("queued", "duplicate") for item in response.json()),
+        )
 
     def read() -> None:
         reads.append(duckdb.rows("orders", COLUMNS))
@@ -95,7 +106,10 @@ def test_a_polling_reader_never_fails_or_sees_a_row_twice(make_cluster, bucket):
         assert rows == [(name, n, f"{name}{n}") for name in PARTITIONS for n in range(*span)]
     assert all(list(bounds) == sorted(bounds) and len(set(bounds)) > ROUNDS for bounds in zip(*spans))
     expired_before = micros(queue["maintenance"]["expiredBefore"])
-    assert spans[-1] == (sum(micros(record["ts"]) < expired_before for record in front.fetch_all("orders", "a")), pushed)
+    assert spans[-1] == (
+        sum(micros(record["ts"]) < expired_before for record in front.fetch_all("orders", "a")),
+        pushed,
+    )
 
     assert findings(bucket) == []
     assert PyIceberg(front.url(""), settings).rows("orders", COLUMNS) == reads[-1]

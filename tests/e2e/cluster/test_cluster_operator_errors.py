@@ -28,7 +28,10 @@ def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
     cluster_id = founder.get("/api/v1/raft/status").json()["clusterId"]
     founder.wipe()
     founder.start(QUEEN_RAFT_ELECTION_MS="10000")  # it listens for two election timeouts before it founds
-    assert (founder.get("/api/v1/raft/status").json()["clusterId"], founder.membership()["voters"]) == (cluster_id, [1, 2, 3])
+    assert (founder.get("/api/v1/raft/status").json()["clusterId"], founder.membership()["voters"]) == (
+        cluster_id,
+        [1, 2, 3],
+    )
 
 
 @pytest.mark.full

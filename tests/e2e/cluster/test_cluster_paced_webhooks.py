@@ -61,19 +61,27 @@ def receiver():
 
 def excess(times: list[float], limit: Limit) -> float:
     """The most requests by which an interval exceeds what the limit allows in it and the jitter."""
-    return max(last - first + 1 - limit.burst - limit.per_second * (times[last] - times[first] + JITTER_SECONDS)
-               for first, last in itertools.combinations(range(len(times)), 2))
+    return max(
+        last - first + 1 - limit.burst - limit.per_second * (times[last] - times[first] + JITTER_SECONDS)
+        for first, last in itertools.combinations(range(len(times)), 2)
+    )
 
 
 @pytest.mark.full
 @pytest.mark.serial
-@pytest.mark.parametrize("customers", [pytest.param(10, id="each_customer_at_its_limit"), pytest.param(50, id="all_at_the_common_limit")])
+@pytest.mark.parametrize(
+    "customers", [pytest.param(10, id="each_customer_at_its_limit"), pytest.param(50, id="all_at_the_common_limit")]
+)
 def test_the_limits_hold_and_are_used_when_the_leader_is_killed(cluster, receiver, customers):
     allowed = min(customers * PER_CUSTOMER.per_second, OVERALL.per_second)
     events = allowed * (SECONDS_BEFORE + SECONDS_AFTER + 4) // customers
     backlog = {f"customer{number}": events for number in range(customers)}
-    command = [sys.executable, ROOT / "examples/paced-webhooks/sender.py", f"--url=http://127.0.0.1:{receiver.server_port}/",
-               *(f"{name}={count}" for name, count in backlog.items())]
+    command = [
+        sys.executable,
+        ROOT / "examples/paced-webhooks/sender.py",
+        f"--url=http://127.0.0.1:{receiver.server_port}/",
+        *(f"{name}={count}" for name, count in backlog.items()),
+    ]
     leader, *followers = cluster.roles()
     environment = {**os.environ, "QUEEN_URL": ",".join(node.url("") for node in cluster)}
     with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL) as sender:
@@ -88,9 +96,14 @@ def test_the_limits_hold_and_are_used_when_the_leader_is_killed(cluster, receive
         finally:
             sender.kill()
 
-    rates = receiver.rate(killed - SECONDS_BEFORE, SECONDS_BEFORE), receiver.rate(elected + JITTER_SECONDS, SECONDS_AFTER)
-    print(f"{allowed}/s allowed; {rates[0]:.1f}/s before and {rates[1]:.1f}/s after an election of {elected - killed:.1f} s;"
-          f" at most {receiver.open_max} at a time")
+    rates = (
+        receiver.rate(killed - SECONDS_BEFORE, SECONDS_BEFORE),
+        receiver.rate(elected + JITTER_SECONDS, SECONDS_AFTER),
+    )
+    print(
+        f"{allowed}/s allowed; {rates[0]:.1f}/s before and {rates[1]:.1f}/s after an election of {elected - killed:.1f} s;"
+        f" at most {receiver.open_max} at a time"
+    )
     assert excess(receiver.times, OVERALL) <= 0
     assert receiver.open_max <= CONCURRENCY
     for customer in backlog:

@@ -37,15 +37,40 @@ def test_a_node_with_another_token_is_refused(make_cluster, token):
 
 def certificates(directory, name: str) -> dict[str, str]:
     """Makes a CA and a node certificate that it signed, and returns their settings."""
+
     def request(subject: str, *options) -> None:
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj",
-                        f"/CN={subject}", "-keyout", f"{subject}.key", "-out", f"{subject}.pem", *options],
-                       cwd=directory, check=True, capture_output=True)
+        subprocess.run(
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-days",
+                "2",
+                "-subj",
+                f"/CN={subject}",
+                "-keyout",
+                f"{subject}.key",
+                "-out",
+                f"{subject}.pem",
+                *options,
+            ],
+            cwd=directory,
+            check=True,
+            capture_output=True,
+        )
 
     request(f"{name}-ca")
     request(name, "-CA", f"{name}-ca.pem", "-CAkey", f"{name}-ca.key", "-addext", "basicConstraints=CA:FALSE")
-    return {"QUEEN_RAFT_TLS_CERT": f"{directory}/{name}.pem", "QUEEN_RAFT_TLS_KEY": f"{directory}/{name}.key",
-            "QUEEN_RAFT_TLS_CA": f"{directory}/{name}-ca.pem"}
+    return {
+        "QUEEN_RAFT_TLS_CERT": f"{directory}/{name}.pem",
+        "QUEEN_RAFT_TLS_KEY": f"{directory}/{name}.key",
+        "QUEEN_RAFT_TLS_CA": f"{directory}/{name}-ca.pem",
+    }
 
 
 @pytest.mark.sample(1)
@@ -55,7 +80,12 @@ def test_mutual_tls_admits_only_certificates_of_the_ca(make_cluster, work, outsi
     cluster = make_cluster(**trusted).start()
     # The stranger trusts the cluster's CA, so only the check of its own certificate keeps it out.
     stranger = {**certificates(work, "stranger"), "QUEEN_RAFT_TLS_CA": trusted["QUEEN_RAFT_TLS_CA"]}
-    assert_is_shut_out(cluster, cluster.followers()[0], "reason=tls", **(stranger if outsider == "other-ca" else dict.fromkeys(trusted, "")))
+    assert_is_shut_out(
+        cluster,
+        cluster.followers()[0],
+        "reason=tls",
+        **(stranger if outsider == "other-ca" else dict.fromkeys(trusted, "")),
+    )
 
 
 def test_a_snapshot_travels_over_tls(make_cluster, work):
@@ -68,8 +98,11 @@ def test_a_snapshot_travels_over_tls(make_cluster, work):
 
 def garbage(rng: random.Random) -> list[bytes]:
     magics = (b"", b"QPRP", b"QPRS")
-    return [b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", *(magic + bytes([byte]) * 4096 for magic in magics for byte in (0, 1, 255)),
-            *(magic + rng.randbytes(size) for magic in magics for size in (2000, 100_000) for _ in range(5))]
+    return [
+        b"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
+        *(magic + bytes([byte]) * 4096 for magic in magics for byte in (0, 1, 255)),
+        *(magic + rng.randbytes(size) for magic in magics for size in (2000, 100_000) for _ in range(5)),
+    ]
 
 
 def test_garbage_on_the_peer_port_closes_only_that_connection(cluster):

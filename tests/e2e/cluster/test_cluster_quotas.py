@@ -19,11 +19,16 @@ def test_a_node_obeys_a_quota_that_was_set_while_it_was_down(cluster):
     wait_until(lambda: "openapi" in (away.try_get("/openapi.json") or {}), explain=away.log_tail)
 
     puts = [kv_ops.put("second")]
-    writes = [("POST", "/api/v1/kv", {"operations": puts}),
-              ("PUT", "/api/v1/kv/n/second", {"value": 1, "forever": True}),
-              ("POST", "/api/v1/transaction", {"kv": puts, "operations": []})]
+    writes = [
+        ("POST", "/api/v1/kv", {"operations": puts}),
+        ("PUT", "/api/v1/kv/n/second", {"value": 1, "forever": True}),
+        ("POST", "/api/v1/transaction", {"kv": puts, "operations": []}),
+    ]
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", away.port, timeout=60))) for _ in writes]
+        clients = [
+            stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", away.port, timeout=60)))
+            for _ in writes
+        ]
         for client, (method, path, body) in zip(clients, writes):
             client.request(method, path, json.dumps(body), {"Content-Type": "application/json"})
             away.wait_read(client.sock)

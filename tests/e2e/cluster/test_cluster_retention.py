@@ -20,10 +20,15 @@ def test_each_key_keeps_its_last_three_messages_across_a_failover(make_cluster, 
 
     def check(end: int) -> None:
         for node in cluster.running():
-            wait_until(lambda: node.get("/api/v1/resources/queues").json()["queues"][0]["messages"]["total"] == 3 * keys, interval=0.2)
+            wait_until(
+                lambda: node.get("/api/v1/resources/queues").json()["queues"][0]["messages"]["total"] == 3 * keys,
+                interval=0.2,
+            )
             for chunk in chunks:
                 entries = [{"queue": "q", "partition": f"key-{key}", "offset": end - 3} for key in chunk]
-                for key, entry in zip(chunk, node.post("/api/v1/fetch", {"entries": entries}).json()["entries"], strict=True):
+                for key, entry in zip(
+                    chunk, node.post("/api/v1/fetch", {"entries": entries}).json()["entries"], strict=True
+                ):
                     assert entry["logStartOffset"] == end - 3
                     assert [record["payload"] for record in entry["records"]] == [[key, n] for n in range(end - 3, end)]
 

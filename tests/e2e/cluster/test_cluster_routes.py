@@ -35,14 +35,25 @@ def test_every_node_describes_the_same_cluster(cluster):
     for node in cluster:
         status = node.get("/api/v1/raft/status").json()
         cluster_ids.add(status["clusterId"])
-        assert (status["nodeId"], status["leaderId"], status["voters"], status["raftAddr"]) == (node.id, leader.id, [1, 2, 3], node.raft_address)
+        assert (status["nodeId"], status["leaderId"], status["voters"], status["raftAddr"]) == (
+            node.id,
+            leader.id,
+            [1, 2, 3],
+            node.raft_address,
+        )
         assert (status["replication"] is not None) == (node is leader)
         # On a loaded machine, a member can miss the route's deadline.
-        members = wait_until(lambda: node.get("/api/v1/raft/members").json()["members"], lambda found: all(one["reachable"] for one in found))
-        assert [(one["nodeId"], one["local"], one["state"]) for one in members] == \
-            [(other.id, other is node, "leader" if other is leader else "follower") for other in cluster]
-        wait_until(lambda: [one["state"] for one in node.get("/api/v1/raft/liveness").json()["members"]],
-                   lambda states: sorted(states) == ["follower", "follower", "leader"])
+        members = wait_until(
+            lambda: node.get("/api/v1/raft/members").json()["members"],
+            lambda found: all(one["reachable"] for one in found),
+        )
+        assert [(one["nodeId"], one["local"], one["state"]) for one in members] == [
+            (other.id, other is node, "leader" if other is leader else "follower") for other in cluster
+        ]
+        wait_until(
+            lambda: [one["state"] for one in node.get("/api/v1/raft/liveness").json()["members"]],
+            lambda states: sorted(states) == ["follower", "follower", "leader"],
+        )
         for path in ("/health", "/status", "/metrics"):
             raft = node.get(path).json()["raft"]
             assert (raft["nodeId"], raft["leaderId"], raft["leader"]) == (node.id, leader.id, True), path
@@ -54,19 +65,31 @@ def test_a_member_that_does_not_respond_is_unreachable(cluster):
     leader, follower, paused = cluster.roles()
     paused.pause()
     # On a loaded machine, the leader too can miss the route's deadline.
-    wait_until(lambda: follower.get("/api/v1/raft/members").json()["members"],
-               lambda members: [(one["nodeId"], one["hostname"]) for one in members if not one["reachable"]] == [(paused.id, None)])
+    wait_until(
+        lambda: follower.get("/api/v1/raft/members").json()["members"],
+        lambda members: (
+            [(one["nodeId"], one["hostname"]) for one in members if not one["reachable"]] == [(paused.id, None)]
+        ),
+    )
     wait_until(lambda: f'queen_raft_member_live{{node="{paused.id}"}} 0' in leader.get("/metrics/prometheus").text)
     paused.resume()
 
 
 def test_membership_errors_through_a_follower(cluster):
     follower = cluster.followers()[0]
-    for method, path, body, status, code in [("POST", "/learners", {"id": 4, "raft": "nowhere"}, 400, "bad_request"),
-                                             ("POST", "/promote", {"ids": [9]}, 409, "not_a_member")]:
+    for method, path, body, status, code in [
+        ("POST", "/learners", {"id": 4, "raft": "nowhere"}, 400, "bad_request"),
+        ("POST", "/promote", {"ids": [9]}, 409, "not_a_member"),
+    ]:
         response = follower.change_members(method, path, body)
-        assert (response.status_code, response.json()["ok"], response.json()["code"]) == (status, False, code), response.text
-    for call in [("POST", "/learners", {"id": 2**63}), ("POST", "/promote", {"ids": [2**63]}), ("DELETE", f"/members/{2**63}")]:
+        assert (response.status_code, response.json()["ok"], response.json()["code"]) == (status, False, code), (
+            response.text
+        )
+    for call in [
+        ("POST", "/learners", {"id": 2**63}),
+        ("POST", "/promote", {"ids": [2**63]}),
+        ("DELETE", f"/members/{2**63}"),
+    ]:
         assert f"from 1 to {2**63 - 1}" in follower.change_members(*call).json()["error"]
     assert follower.change_members("PUT", "/voters", {"voters": [3, 2, 1]}).json()["membership"]["voters"] == [1, 2, 3]
 
@@ -109,11 +132,15 @@ def test_a_lagging_follower_never_responds_with_stale_data(make_cluster):
         wait_until(lambda: not follower.raft()["leader"])
         cluster.heal()
 
-    for (call, wanted), response in zip(expected, in_parallel(follower, [call for call, _ in expected], heal_once_received)):
+    for (call, wanted), response in zip(
+        expected, in_parallel(follower, [call for call, _ in expected], heal_once_received)
+    ):
         assert response.ok and wanted in response.text, (call, response.text)
     for path in cluster.directory.rglob("*.qlog"):
         assert b"plain-text-marker" not in path.read_bytes(), path
-    assert follower.post("/api/v1/ephemeral/push", {"queue": "q", "messages": []}).json()["code"] == "ephemeral_disabled"
+    assert (
+        follower.post("/api/v1/ephemeral/push", {"queue": "q", "messages": []}).json()["code"] == "ephemeral_disabled"
+    )
 
 
 def test_a_follower_that_has_not_seen_the_pop_stores_the_payload_of_a_dead_letter(make_cluster):
@@ -151,34 +178,61 @@ def test_a_switch_takes_effect_on_the_other_nodes(cluster):
 
 
 def test_without_a_leader_local_reads_work_and_the_rest_gets_503(make_cluster):
-    cluster = make_cluster(QUEEN_STMT_TIMEOUT_MS="1500", DEFAULT_TIMEOUT="1500", QUEEN_RAFT_READY_QUORUM_MS="1000").start()
+    cluster = make_cluster(
+        QUEEN_STMT_TIMEOUT_MS="1500", DEFAULT_TIMEOUT="1500", QUEEN_RAFT_READY_QUORUM_MS="1000"
+    ).start()
     leader, survivor, other = cluster.roles()
     survivor.push([{"queue": "orders", "payload": 1, "transactionId": "t0"}])
     leader.kill9()
     other.kill9()
     wait_until(lambda: not survivor.raft()["leader"])
     health = survivor.get("/health")
-    assert (health.status_code, health.json()["status"], health.json()["raft"]["storageReady"]) == (503, "settling", True)
+    assert (health.status_code, health.json()["status"], health.json()["raft"]["storageReady"]) == (
+        503,
+        "settling",
+        True,
+    )
 
-    local = [fetch("orders", 0), ("POST", "/api/v1/partitions/changed", {"entries": [{"queue": "orders"}]}),
-             *(("GET", path) for path in ("/status", "/metrics", "/metrics/prometheus", "/api/v1/status", "/api/v1/raft/status",
-                                          "/api/v1/raft/members", "/api/v1/raft/liveness", MEMBERSHIP))]
+    local = [
+        fetch("orders", 0),
+        ("POST", "/api/v1/partitions/changed", {"entries": [{"queue": "orders"}]}),
+        *(
+            ("GET", path)
+            for path in (
+                "/status",
+                "/metrics",
+                "/metrics/prometheus",
+                "/api/v1/status",
+                "/api/v1/raft/status",
+                "/api/v1/raft/members",
+                "/api/v1/raft/liveness",
+                MEMBERSHIP,
+            )
+        ),
+    ]
     for call, response in zip(local, in_parallel(survivor, local)):
         assert response.status_code == 200, (call, response.text)
 
     item = {"queue": "orders", "payload": 2}
     timer = {"op": "schedule", "queue": "orders", "timerKey": "k", "delayMs": 1, "txn": "x", "payload": "MQ=="}
-    commands = [("POST", "/api/v1/push", {"items": [item]}),
-                ("GET", "/api/v1/pop/queue/orders"),
-                ("POST", "/api/v1/transaction", {"operations": [{"type": "push", "items": [item]}]}),
-                ("POST", "/api/v1/configure", {"queue": "other"}),
-                ("GET", "/api/v1/kv/space/key"),
-                ("POST", "/api/v1/locks", {"operations": [{"op": "acquire", "name": "n", "ttlSeconds": 5}]}),
-                ("POST", "/api/v1/timers", {"operations": [timer]}),
-                ("POST", "/streams/v1/queries", {"name": "n", "source_queue": "orders", "config_hash": "h"}),
-                ("POST", "/api/v1/ephemeral/configure", {"queue": "q"})]
-    calls = [*commands, ("GET", "/api/v1/resources/queues"), fetch("orders", 2), ("GET", "/api/v1/timers/orders"),
-             ("DELETE", f"{MEMBERSHIP}/members/{leader.id}?timeoutMs=1000")]
+    commands = [
+        ("POST", "/api/v1/push", {"items": [item]}),
+        ("GET", "/api/v1/pop/queue/orders"),
+        ("POST", "/api/v1/transaction", {"operations": [{"type": "push", "items": [item]}]}),
+        ("POST", "/api/v1/configure", {"queue": "other"}),
+        ("GET", "/api/v1/kv/space/key"),
+        ("POST", "/api/v1/locks", {"operations": [{"op": "acquire", "name": "n", "ttlSeconds": 5}]}),
+        ("POST", "/api/v1/timers", {"operations": [timer]}),
+        ("POST", "/streams/v1/queries", {"name": "n", "source_queue": "orders", "config_hash": "h"}),
+        ("POST", "/api/v1/ephemeral/configure", {"queue": "q"}),
+    ]
+    calls = [
+        *commands,
+        ("GET", "/api/v1/resources/queues"),
+        fetch("orders", 2),
+        ("GET", "/api/v1/timers/orders"),
+        ("DELETE", f"{MEMBERSHIP}/members/{leader.id}?timeoutMs=1000"),
+    ]
     for call, response in zip(calls, in_parallel(survivor, calls)):
         assert (response.status_code, response.headers.get("Retry-After")) == (503, "1"), (call, response.text)
         assert call not in commands or "no_leader" in response.text, (call, response.text)

@@ -45,17 +45,32 @@ class Sinks:
     def leases(self) -> dict[str, dict]:
         """The live lease rows by queue."""
         scan = [{"op": "getPrefix", "ns": "queen-s3", "prefix": "s3:default:", "limit": 1000}]
-        response = wait_until(lambda: self.cluster.running()[0].post("/api/v1/kv", scan), lambda response: response.status_code == 200)
-        return {row["key"].split(":")[2]: row["value"] for row in response.json()["results"][0]["rows"] if row["key"].endswith(":lease")}
+        response = wait_until(
+            lambda: self.cluster.running()[0].post("/api/v1/kv", scan), lambda response: response.status_code == 200
+        )
+        return {
+            row["key"].split(":")[2]: row["value"]
+            for row in response.json()["results"][0]["rows"]
+            if row["key"].endswith(":lease")
+        }
 
     def owners(self) -> dict[str, int]:
         return {queue: int(re.search(r"node-(\d+)", row["instance"])[1]) for queue, row in self.leases().items()}
 
     def wait_shares(self, shares: dict[int, int]) -> dict[str, int]:
-        return wait_until(self.owners, lambda owners: collections.Counter(owners.values()) == shares, interval=0.3, explain=self.cluster.log_tails)
+        return wait_until(
+            self.owners,
+            lambda owners: collections.Counter(owners.values()) == shares,
+            interval=0.3,
+            explain=self.cluster.log_tails,
+        )
 
     def wait_owner(self, queue: str, other_than=None):
-        owner = wait_until(lambda: self.owners().get(queue), lambda owner: owner not in (None, other_than and other_than.id), interval=0.1)
+        owner = wait_until(
+            lambda: self.owners().get(queue),
+            lambda owner: owner not in (None, other_than and other_than.id),
+            interval=0.1,
+        )
         return self.cluster[owner]
 
     def check(self) -> None:
@@ -65,9 +80,13 @@ class Sinks:
 
 @pytest.mark.on_disk  # the volume must be at least 1% full
 def test_followers_run_the_sink_while_every_disk_is_full(make_cluster, bucket):
-    cluster = make_cluster(**bucket.settings("q", **FAST), QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1").start()
+    cluster = make_cluster(
+        **bucket.settings("q", **FAST), QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1"
+    ).start()
     _, follower, _ = cluster.roles()
-    wait_until(lambda: follower.get("/status").json()["s3"]["sinks"][0]["placement"]["nodes"] == 3, explain=cluster.log_tails)
+    wait_until(
+        lambda: follower.get("/status").json()["s3"]["sinks"][0]["placement"]["nodes"] == 3, explain=cluster.log_tails
+    )
 
     put = {"op": "put", "ns": "queen-s3", "key": "k", "value": 1, "forever": True}
     assert follower.post("/api/v1/system/kv", [put]).status_code == 507
@@ -96,7 +115,9 @@ def test_sigterm_releases_the_lease_on_the_leader_and_on_a_follower(make_cluster
     cluster, owner = sinks.cluster, sinks.wait_owner("q")
     elect(cluster, owner)
     # A node that has just started tries once to take the lease, and could get it between the steps below.
-    wait_until(lambda: all("queue_held_elsewhere" in node.log().rsplit("sink_started")[-1] for node in cluster.others(owner)))
+    wait_until(
+        lambda: all("queue_held_elsewhere" in node.log().rsplit("sink_started")[-1] for node in cluster.others(owner))
+    )
     for role in ("leader", "follower"):
         sinks.push()
         assert (sinks.wait_owner("q"), owner.raft()["role"]) == (owner, role)
@@ -190,7 +211,9 @@ def test_lost_records_are_reported_by_the_next_owner_and_acknowledged_through_an
         for node in cluster.running():
             wait_until(lambda: node.get("/api/v1/lake").json()["queues"][0]["recordsLost"] == 3, seconds=20)
         [follower] = cluster.followers()
-        response = wait_until(lambda: follower.session.delete(follower.url("/api/v1/lake/queues/q/loss")), lambda response: response.ok)
+        response = wait_until(
+            lambda: follower.session.delete(follower.url("/api/v1/lake/queues/q/loss")), lambda response: response.ok
+        )
         assert response.json()["recordsLost"] == 3
         for node in cluster.running():
             node.wait_sink("q", lambda row: row["recordsLost"] == 0)

@@ -18,7 +18,9 @@ from waiting import wait_until
 
 def call(proxy, method: str, path: str, body=None) -> dict:
     """Repeats a call of the control plane, which fails during an election."""
-    return wait_until(lambda: proxy.cp(method, path, body), lambda response: response.status_code == 200, interval=0.1).json()
+    return wait_until(
+        lambda: proxy.cp(method, path, body), lambda response: response.status_code == 200, interval=0.1
+    ).json()
 
 
 class Mirrored:
@@ -96,15 +98,20 @@ def test_each_record_reaches_the_bucket_of_its_tenant_once(make_cluster, bucket,
         third.start(QUEEN_ENCRYPTION_KEY=OTHER_KEY)
         for slug in ("acme", "globex"):
             assert "QUEEN_ENCRYPTION_KEY" in wait_sink(third, slug, lambda sink: sink["phase"] == "error")["error"]
-        refused = wait_until(lambda: proxies[third].wait_ready().cp("PUT", "/clusters/acme/s3", sink_body(own_bucket)).json(),
-                             lambda body: body.get("code") != "unavailable")
+        refused = wait_until(
+            lambda: proxies[third].wait_ready().cp("PUT", "/clusters/acme/s3", sink_body(own_bucket)).json(),
+            lambda body: body.get("code") != "unavailable",
+        )
         assert refused.get("code") == "encryption_key_missing"
         push_and_check()
         assert "queue_owned" not in third.log().rpartition("sink_started")[2]
         leader = cluster.leader()
         survivor = next(node for node in cluster.others(leader) if node is not third)
         proxy = proxies[survivor]
-        with acme.ledger.pushing(acme.client.through(proxy), 0.1), globex.ledger.pushing(globex.client.through(proxy), 0.1):
+        with (
+            acme.ledger.pushing(acme.client.through(proxy), 0.1),
+            globex.ledger.pushing(globex.client.through(proxy), 0.1),
+        ):
             leader.kill9()
         push_and_check()
         leader.start()
@@ -115,7 +122,9 @@ def test_each_record_reaches_the_bucket_of_its_tenant_once(make_cluster, bucket,
         wait_until(lambda: call(proxy, "POST", "/tenants/acme/purge")["done"])
         for node in cluster:
             wait_no_sink(node, "acme")
-        wait_until(lambda: call(proxy, "POST", "/tenants/acme/purge")["done"] and proxy.cp("DELETE", "/tenants/acme").ok)
+        wait_until(
+            lambda: call(proxy, "POST", "/tenants/acme/purge")["done"] and proxy.cp("DELETE", "/tenants/acme").ok
+        )
         assert objects.items() <= own_bucket.objects().items()
         acme.check(cluster)
         globex.push(proxy)

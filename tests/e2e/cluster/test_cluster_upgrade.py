@@ -30,8 +30,12 @@ QUEUES = ["a", "b", "c"]
 TOPICS = KafkaGroups("topic").queues
 PARTITION = "0"  # Kafka's clients see only numbered ones
 UNMERGED_FILES_MAX = 2  # compaction may leave that many in an hour or day that has just ended
-MAINTENANCE = {"QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "2000", "QUEEN_S3_SNAPSHOT_DAYS": "0",
-               "QUEEN_S3_DELETE_GRACE_MS": "15000"}
+MAINTENANCE = {
+    "QUEEN_S3_MAINTENANCE": "true",
+    "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "2000",
+    "QUEEN_S3_SNAPSHOT_DAYS": "0",
+    "QUEEN_S3_DELETE_GRACE_MS": "15000",
+}
 
 
 class Load:
@@ -48,7 +52,9 @@ class Load:
         self.kafka = KafkaGroups("topic")
         self.kafka.set_up(self.client(cluster.leader()), {})
         self.pool = concurrent.futures.ThreadPoolExecutor(2 * len(QUEUES) + 1)
-        self.producers = [self.pool.submit(self.produce, queue) for queue in QUEUES] + [self.pool.submit(self.use_kafka)]
+        self.producers = [self.pool.submit(self.produce, queue) for queue in QUEUES] + [
+            self.pool.submit(self.use_kafka)
+        ]
         self.consumers = [self.pool.submit(self.consume, queue) for queue in QUEUES]
 
     def client(self, node) -> Client:
@@ -72,7 +78,12 @@ class Load:
             assert early and not [op for op in polls if op.start > upgrading and early.intersection(op.result)]
         self.kafka.check_tables(DuckDb(self.cluster[1].url(""), self.cluster[1].settings))
         for topic in TOPICS:
-            verify_lake(self.cluster, bucket, topic, sum(len(log) for (name, _), log in self.kafka.agreed("logs").items() if name == topic))
+            verify_lake(
+                self.cluster,
+                bucket,
+                topic,
+                sum(len(log) for (name, _), log in self.kafka.agreed("logs").items() if name == topic),
+            )
 
     def send(self, session, method: str, path: str, **options) -> requests.Response | None:
         """None if the outcome is unknown."""
@@ -98,12 +109,25 @@ class Load:
             if popped is None or popped.status_code == 204:
                 continue
             messages = popped.json()["messages"]
-            acks = [{"type": "ack", "status": "dlq" if one["data"] % 10 == 9 else "completed",
-                     **{name: one[name] for name in ("transactionId", "partitionId", "leaseId")}} for one in messages]
+            acks = [
+                {
+                    "type": "ack",
+                    "status": "dlq" if one["data"] % 10 == 9 else "completed",
+                    **{name: one[name] for name in ("transactionId", "partitionId", "leaseId")},
+                }
+                for one in messages
+            ]
             # The copies have no transaction id, so deduplication cannot hide a second delivery.
-            copies = {"type": "push", "items": [{"queue": f"{queue}-out", "partition": PARTITION, "payload": one["data"]} for one in messages]}
+            copies = {
+                "type": "push",
+                "items": [
+                    {"queue": f"{queue}-out", "partition": PARTITION, "payload": one["data"]} for one in messages
+                ],
+            }
             count = {"op": "incr", "ns": "counts", "key": queue, "delta": len(messages), "forever": True}
-            done = self.send(session, "POST", "/api/v1/transaction", json={"operations": [*acks, copies], "kv": [count]})
+            done = self.send(
+                session, "POST", "/api/v1/transaction", json={"operations": [*acks, copies], "kv": [count]}
+            )
             self.consumed[queue] += len(messages) if done and done.json()["success"] else 0
 
     def check_threads(self) -> None:
@@ -113,21 +137,37 @@ class Load:
 
     def wait_progress(self) -> None:
         """Waits until every queue has been consumed further and has new windows, and each Kafka client has got further."""
+
         def progress() -> list[int]:
             self.check_threads()
             lake = self.cluster.running()[0].get("/api/v1/lake").json()
             windows = {row["name"]: (row["lastWindow"] or {"k": 0})["k"] for row in lake["queues"]}
-            return [self.consumed[queue] // 20 for queue in QUEUES] + [windows.get(queue, 0) for queue in QUEUES + TOPICS]
+            return [self.consumed[queue] // 20 for queue in QUEUES] + [
+                windows.get(queue, 0) for queue in QUEUES + TOPICS
+            ]
 
         before, since = progress(), time.monotonic()
-        wait_until(progress, lambda now: all(new >= old + 2 for new, old in zip(now, before)), interval=0.2, explain=self.cluster.log_tails)
-        wait_until(lambda: self.kafka.lacking_progress(since, 2), lambda lacking: not lacking, interval=0.2, explain=self.check_threads)
+        wait_until(
+            progress,
+            lambda now: all(new >= old + 2 for new, old in zip(now, before)),
+            interval=0.2,
+            explain=self.cluster.log_tails,
+        )
+        wait_until(
+            lambda: self.kafka.lacking_progress(since, 2),
+            lambda lacking: not lacking,
+            interval=0.2,
+            explain=self.check_threads,
+        )
 
     def drain(self) -> None:
         self.stop_producers.set()
         concurrent.futures.wait(self.producers)
         for queue in QUEUES:
-            wait_until(lambda: self.cluster[1].get(f"/api/v1/kv/counts/{queue}").json()["value"] >= self.pushed[queue], explain=self.check_threads)
+            wait_until(
+                lambda: self.cluster[1].get(f"/api/v1/kv/counts/{queue}").json()["value"] >= self.pushed[queue],
+                explain=self.check_threads,
+            )
 
     def close(self) -> None:
         self.stop_producers.set()
@@ -142,7 +182,9 @@ def upgrade(cluster, node, load: Load) -> None:
     assert [each.raft()["clusterVersion"] for each in cluster] == [old_version] * 3
     assert node.terminate() == 0
     load.wait_progress()
-    assert [each.raft()["clusterVersion"] for each in cluster.running()] == [old_version] * 2, "the stopped node is still old"
+    assert [each.raft()["clusterVersion"] for each in cluster.running()] == [old_version] * 2, (
+        "the stopped node is still old"
+    )
     node.binary = BINARY
     node.settings.update(MAINTENANCE)
     node.start()
@@ -157,8 +199,12 @@ def upgrade(cluster, node, load: Load) -> None:
 
 def crash_and_downgrade(node, load: Load) -> None:
     """Old nodes must continue the windows of the only new one, and the old program its directory."""
-    wait_until(lambda: [node.sink_row(queue) or {} for queue in QUEUES + TOPICS],
-               lambda rows: any(row.get("ownedHere") and row["windowsCommitted"] > 2 for row in rows), interval=0.5, explain=node.log_tail)
+    wait_until(
+        lambda: [node.sink_row(queue) or {} for queue in QUEUES + TOPICS],
+        lambda rows: any(row.get("ownedHere") and row["windowsCommitted"] > 2 for row in rows),
+        interval=0.5,
+        explain=node.log_tail,
+    )
     node.kill9()
     load.wait_progress()
     node.binary = BASELINE / "queen"
@@ -183,7 +229,10 @@ def check_queue(cluster, bucket, queue: str, count: int) -> None:
         for name in (queue, f"{queue}-out"):
             assert [record["payload"] for record in node.fetch_all(name, PARTITION)] == numbers, (name, node)
         assert node.get(f"/api/v1/kv/counts/{queue}").json()["value"] == count
-        pages = (node.get("/api/v1/dlq", queue=queue, limit=1000, offset=first).json() for first in range(0, count // 10 + 1, 1000))
+        pages = (
+            node.get("/api/v1/dlq", queue=queue, limit=1000, offset=first).json()
+            for first in range(0, count // 10 + 1, 1000)
+        )
         assert sorted(dead["data"] for page in pages for dead in page["messages"]) == numbers[9::10]
     assert [int(record.value()) for record in Kafka(bootstrap_of(*cluster)).read(queue, count)] == numbers
     wait_until(lambda: check_table_has_no_gap(cluster[1], queue), lambda rows: rows == count, interval=0.5)
@@ -210,7 +259,10 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         load.wait_progress()
         committed = time.monotonic()
         load.wait_progress()
-        old_files = {queue: wait_until(lambda: window_files(bucket, queue), lambda files: len(files) > UNMERGED_FILES_MAX) for queue in QUEUES}
+        old_files = {
+            queue: wait_until(lambda: window_files(bucket, queue), lambda files: len(files) > UNMERGED_FILES_MAX)
+            for queue in QUEUES
+        }
         upgrading = time.monotonic()
         for node, queue in zip(cluster.roles() if leader == "first" else reversed(cluster.roles()), QUEUES):
             for catalog in cluster:
@@ -220,7 +272,10 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
                 crash_and_downgrade(node, load)
                 upgrade(cluster, node, load)
         new_version = cluster[1].raft()["kinds"]
-        wait_until(lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3, explain=cluster.log_tails)
+        wait_until(
+            lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3,
+            explain=cluster.log_tails,
+        )
         options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
         assert cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": options}).ok
         refused = cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": {"retentionBytes": 1}})
@@ -232,11 +287,18 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         assert cluster[1].post(f"/api/v1/lake/queues/{queue}/compact", {}).ok
     cluster.wait_applied()
     for queue in QUEUES:
-        wait_until(lambda: old_files[queue] & window_files(bucket, queue), lambda left: len(left) <= UNMERGED_FILES_MAX,
-                   seconds=180, interval=1, explain=cluster.log_tails)
+        wait_until(
+            lambda: old_files[queue] & window_files(bucket, queue),
+            lambda left: len(left) <= UNMERGED_FILES_MAX,
+            seconds=180,
+            interval=1,
+            explain=cluster.log_tails,
+        )
         check_queue(cluster, bucket, queue, load.pushed[queue])
     load.check_kafka(bucket, committed, upgrading)
-    assert all(metric(node, 'queen_s3_read_requests_total{kind="data"}') > 0 for node in cluster), "nothing was read beyond retention"
+    assert all(metric(node, 'queen_s3_read_requests_total{kind="data"}') > 0 for node in cluster), (
+        "nothing was read beyond retention"
+    )
     for node in cluster:
         assert node.terminate() == 0
         node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing

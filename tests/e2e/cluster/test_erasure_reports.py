@@ -22,7 +22,9 @@ def test_the_report_of_a_former_directory_gives_no_receipt(make_cluster):
     cluster.remove(returning)
     returning.wipe()
     returning.spawn(QUEEN_RAFT_JOIN="true").release()  # it gets a snapshot, and is not restarted to withdraw its report
-    cluster.change_members("POST", "/learners", {"id": returning.id, "raft": returning.raft_address, "http": returning.http_address})
+    cluster.change_members(
+        "POST", "/learners", {"id": returning.id, "raft": returning.raft_address, "http": returning.http_address}
+    )
     assert returning.wait_exit() == SNAPSHOT_EXIT
     assert slow.session.delete(slow.url(f"{BACKUPS}/{held}")).ok
     wait_erasure(leader, "cust-7", lambda erasure: rewrite(slow) not in erasure["waitingFor"])

@@ -26,18 +26,24 @@ def host(library, work):
 def run_and_kill(host: Host, work, statements: str) -> bytes:
     """Runs statements on the file descriptor `f`, and returns what the file holds after a power loss."""
     program = f"import os, threading, time\nf = os.open('{work}/data/file', os.O_RDWR | os.O_CREAT)\n{statements}\nos.kill(os.getpid(), 9)"
-    assert subprocess.run([sys.executable, "-c", program], env={**os.environ, **host.environment}).returncode == -signal.SIGKILL
+    assert (
+        subprocess.run([sys.executable, "-c", program], env={**os.environ, **host.environment}).returncode
+        == -signal.SIGKILL
+    )
     host.lose_unsynced_writes()
     return (work / "data/file").read_bytes()
 
 
-@pytest.mark.parametrize("statements, left", [
-    ("os.write(f, b'lost')", b""),
-    ("os.write(f, b'kept'); os.fsync(f); os.write(f, b'lost')", b"kept"),
-    ("os.write(f, b'kept'); os.fdatasync(f); os.pwrite(f, b'XXXXX', 1); os.writev(f, [b'a', b'b'])", b"kept"),
-    ("os.write(f, b'kept'); os.fsync(f); os.ftruncate(f, 1); os.pwrite(f, b'X', 9)", b"kept"),
-    ("os.write(f, b'kept'); os.fsync(f); os.ftruncate(f, 1); os.fsync(f)", b"k"),
-])
+@pytest.mark.parametrize(
+    "statements, left",
+    [
+        ("os.write(f, b'lost')", b""),
+        ("os.write(f, b'kept'); os.fsync(f); os.write(f, b'lost')", b"kept"),
+        ("os.write(f, b'kept'); os.fdatasync(f); os.pwrite(f, b'XXXXX', 1); os.writev(f, [b'a', b'b'])", b"kept"),
+        ("os.write(f, b'kept'); os.fsync(f); os.ftruncate(f, 1); os.pwrite(f, b'X', 9)", b"kept"),
+        ("os.write(f, b'kept'); os.fsync(f); os.ftruncate(f, 1); os.fsync(f)", b"k"),
+    ],
+)
 def test_power_loss_keeps_exactly_the_synced_bytes(host, work, statements, left):
     assert run_and_kill(host, work, statements) == left
 
@@ -49,7 +55,9 @@ def test_a_sync_does_not_cover_a_write_that_follows_its_start(host, work):
 
 
 def push_one(broker, name: str):
-    return broker.post("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": name, "payload": 1}]})
+    return broker.post(
+        "/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": name, "payload": 1}]}
+    )
 
 
 def test_a_broker_loses_an_acknowledged_write_only_if_its_syncs_are_ignored(host, make_broker):
@@ -72,7 +80,9 @@ def test_a_broker_sees_the_shifted_clock_and_the_full_disk(host, make_broker):
 
 
 def test_retention_frees_the_disk_after_the_clock_was_set_back(host, make_broker):
-    broker = make_broker(**host.environment, RETENTION_INTERVAL="200", QUEEN_RAFT_TXN_WINDOW_MIN_S="1", QUEEN_QLOG_SEAL_AGE_S="1").start()
+    broker = make_broker(
+        **host.environment, RETENTION_INTERVAL="200", QUEEN_RAFT_TXN_WINDOW_MIN_S="1", QUEEN_QLOG_SEAL_AGE_S="1"
+    ).start()
     host.control.clock_offset_us = 86400 * 1_000_000
     options = {"retentionEnabled": True, "retentionSeconds": 3600, "dedupWindowSeconds": 1}
     assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok

@@ -64,7 +64,9 @@ def test_a_transactional_producer_is_not_initialised_through_the_relay(one_group
 
     def init(node, name: bytes | None) -> int:
         with Connection(bootstrap_of(node)) as connection:
-            return call(connection, "InitProducerId", 1, transactional_id=name, transaction_timeout_ms=60_000)["error_code"]
+            return call(connection, "InitProducerId", 1, transactional_id=name, transaction_timeout_ms=60_000)[
+                "error_code"
+            ]
 
     wait_until(lambda: init(cluster.holders(1)[0], b"tx") == 0)
     wait_until(lambda: init(cluster.outsider(1), None) == 0)
@@ -77,10 +79,19 @@ def test_kafka_clients_and_the_sink_of_a_tenant_follow_its_group_to_three_other_
     proxy = Proxy(outsider).wait_ready()
     tenant = proxy.provision("acme")
     proxy.cp_ok("PUT", "/clusters/acme/s3", sink_body(bucket))
-    login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "acme", "sasl.password": tenant.key}
+    login = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "PLAIN",
+        "sasl.username": "acme",
+        "sasl.password": tenant.key,
+    }
 
     def wait_served_by(nodes: list, asking) -> None:
-        wait_until(lambda: {node for node in cluster if sink_of(node, "acme")} == set(nodes), interval=0.2, explain=cluster.log_tails)
+        wait_until(
+            lambda: {node for node in cluster if sink_of(node, "acme")} == set(nodes),
+            interval=0.2,
+            explain=cluster.log_tails,
+        )
         admin = AdminClient({"bootstrap.servers": bootstrap_of(asking), **login})
         assert set(admin.list_topics(timeout=60).brokers) == {node.id for node in nodes}
 
@@ -119,7 +130,9 @@ def test_a_replica_leaves_and_returns_while_it_mirrors_and_reads_the_lake(one_gr
     configure(leader)
     push(leader, ["a", "b"], range(5))
     empty_the_log(leader)
-    owner = wait_until(lambda: next((node for node in cluster.holders(1) if (node.sink_row("orders") or {}).get("ownedHere")), None))
+    owner = wait_until(
+        lambda: next((node for node in cluster.holders(1) if (node.sink_row("orders") or {}).get("ownedHere")), None)
+    )
     numbers = itertools.count()
 
     def read_and_write() -> None:
@@ -127,7 +140,11 @@ def test_a_replica_leaves_and_returns_while_it_mirrors_and_reads_the_lake(one_gr
         item = {"queue": "orders", "partition": "c", "transactionId": f"t{number}", "payload": {"n": number}}
         wait_until(lambda: owner.post("/api/v1/push", {"items": [item]}).status_code, lambda status: status != 503)
         response = owner.post("/api/v1/fetch", {"entries": [{"queue": "orders", "partition": "a", "offset": 0}]})
-        assert response.status_code == 503 or "closing its replica" in response.text or len(response.json()["entries"][0]["records"]) == 5
+        assert (
+            response.status_code == 503
+            or "closing its replica" in response.text
+            or len(response.json()["entries"][0]["records"]) == 5
+        )
 
     with repeating(read_and_write):
         cluster.drain(owner)
@@ -144,7 +161,11 @@ def test_a_replica_leaves_and_returns_while_it_mirrors_and_reads_the_lake(one_gr
 
 def index_of(node, kind: str) -> int:
     lines = node.get("/metrics/prometheus").text.splitlines()
-    return next(int(line.split()[1]) for line in lines if line.startswith("queen_raft_index") and f'kind="{kind}"' in line and 'group="1"' in line)
+    return next(
+        int(line.split()[1])
+        for line in lines
+        if line.startswith("queen_raft_index") and f'kind="{kind}"' in line and 'group="1"' in line
+    )
 
 
 def test_a_replica_that_owns_a_queue_is_reopened_to_load_a_snapshot(one_group, bucket):
@@ -152,7 +173,9 @@ def test_a_replica_that_owns_a_queue_is_reopened_to_load_a_snapshot(one_group, b
     cluster = one_group(3, proxied=True, **bucket.settings("orders", **HISTORY), **short_hold)
     push(cluster[1], ["a"], range(1))
     wait_table(cluster[1], lambda queue: queue["contents"]["rows"] == 1)
-    owner = wait_until(lambda: next((node for node in cluster if (node.sink_row("orders") or {}).get("ownedHere")), None))
+    owner = wait_until(
+        lambda: next((node for node in cluster if (node.sink_row("orders") or {}).get("ownedHere")), None)
+    )
     other = cluster.others(owner)[0]
     cluster.isolate(owner)
     cluster.wait_settled(cluster.others(owner))

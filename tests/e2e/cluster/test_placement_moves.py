@@ -38,7 +38,10 @@ def check(cluster: PlacedCluster, ledger: Ledger) -> None:
     """A fetch reads the copy of the node that serves it, so every replica is checked."""
     for node in cluster.running():
         node.session.headers.update(ledger.session.headers)
-        wait_until(lambda: [each["transactionId"] for each in node.fetch_all(ledger.queue, "p")], lambda names: names == ledger.names)
+        wait_until(
+            lambda: [each["transactionId"] for each in node.fetch_all(ledger.queue, "p")],
+            lambda names: names == ledger.names,
+        )
         node.reset_session()
 
 
@@ -66,7 +69,12 @@ def test_a_drained_leader_gives_its_replica_to_a_new_node(make_cluster):
 @contextlib.contextmanager
 def producing(kafka: Kafka, topic: str):
     """Yields the list of the values that an idempotent producer sends. All are acknowledged when the block ends."""
-    producer, values, errors, stopping = Producer({**kafka.options, "enable.idempotence": True}), [], [], threading.Event()
+    producer, values, errors, stopping = (
+        Producer({**kafka.options, "enable.idempotence": True}),
+        [],
+        [],
+        threading.Event(),
+    )
 
     def run() -> None:
         while not stopping.wait(0.05):
@@ -87,8 +95,15 @@ def producing(kafka: Kafka, topic: str):
 @pytest.mark.full
 def test_a_cluster_grows_to_six_and_shrinks_to_four_under_load_and_faults(make_cluster, bucket):
     sink = bucket.settings("q,topic", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")
-    cluster = make_cluster(proxied=True, placed=True, QUEEN_RAFT_GROUPS="12", QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true",
-                           DEFAULT_TIMEOUT="3000", **sink)
+    cluster = make_cluster(
+        proxied=True,
+        placed=True,
+        QUEEN_RAFT_GROUPS="12",
+        QUEEN_TENANCY_HEADER="true",
+        QUEEN_KV_TRUSTED_PROXY="true",
+        DEFAULT_TIMEOUT="3000",
+        **sink,
+    )
     for node in cluster:
         node.settings.update(kafka_env())
     cluster.start()
@@ -134,7 +149,11 @@ def test_a_cluster_grows_to_six_and_shrinks_to_four_under_load_and_faults(make_c
     assert len(outsider.fetch_all("topic", "0")) == len(values)
     wait_for_lake(bucket, len(ledgers[home].names) + len(values), cluster.log_tails)
     for queue in ("q", "topic"):
-        verified = subprocess.run([QUEENCTL, "lake", "verify", queue, "--json", "--url", outsider.url("")], env=os.environ | sink, capture_output=True)
+        verified = subprocess.run(
+            [QUEENCTL, "lake", "verify", queue, "--json", "--url", outsider.url("")],
+            env=os.environ | sink,
+            capture_output=True,
+        )
         assert json.loads(verified.stdout)["right"], verified
 
 
@@ -206,8 +225,11 @@ def test_the_layout_of_a_directory_cannot_change(make_cluster):
     cluster = make_cluster(placed=True).start()
     node, other_group = cluster[1], 3 - cluster.group_of()
     node.kill9()
-    for change in ({"QUEEN_RAFT_REPLICAS": "0", "QUEEN_RAFT_GROUPS": "3"}, {"QUEEN_RAFT_REPLICAS": "5"},
-                   {"QUEEN_TENANT_GROUPS": f"{DEFAULT_TENANT}={other_group}"}):
+    for change in (
+        {"QUEEN_RAFT_REPLICAS": "0", "QUEEN_RAFT_GROUPS": "3"},
+        {"QUEEN_RAFT_REPLICAS": "5"},
+        {"QUEEN_TENANT_GROUPS": f"{DEFAULT_TENANT}={other_group}"},
+    ):
         assert node.spawn(**change).wait_exit() == 1
         assert "was created with QUEEN_RAFT_REPLICAS=3, QUEEN_RAFT_GROUPS=2" in node.log().splitlines()[-1]
 
@@ -217,6 +239,8 @@ def test_a_relaying_node_that_is_short_of_memory_drops_no_popped_messages(make_c
     cluster = make_cluster(**ONE_GROUP).start()
     server, entry = cluster[1], cluster.grow(QUEEN_RESPONSE_BUDGET_MB="1")
     server.push([{"queue": "large", "payload": "x" * (12 << 20)}, *[{"queue": "q", "payload": "x" * 100_000}] * 20])
-    with stalled_clients(entry, [f"GET /api/v1/pop/queue/large?consumerGroup=g{n}&subscriptionMode=all" for n in range(6)]):
+    with stalled_clients(
+        entry, [f"GET /api/v1/pop/queue/large?consumerGroup=g{n}&subscriptionMode=all" for n in range(6)]
+    ):
         assert not entry.get("/api/v1/pop/queue/q", batch=20, autoAck="true").ok
     assert len(server.pop("q", batch=20)["messages"]) == 20

@@ -27,11 +27,21 @@ slugs = (f"tenant{number}" for number in itertools.count())
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    settings = {**HMAC_SETTINGS, "JWT_SKIP_PATHS": f"/health,/metrics/prometheus,{PLACEMENT},{PLACEMENT}/", "QUEEN_RESPONSE_BUDGET_MB": "32",
-                "QUEEN_HTTP_BODY_BUDGET_MB": "16", "QUEEN_RAFT_ELECTION_MS": "3000"}
+    settings = {
+        **HMAC_SETTINGS,
+        "JWT_SKIP_PATHS": f"/health,/metrics/prometheus,{PLACEMENT},{PLACEMENT}/",
+        "QUEEN_RESPONSE_BUDGET_MB": "32",
+        "QUEEN_HTTP_BODY_BUDGET_MB": "16",
+        "QUEEN_RAFT_ELECTION_MS": "3000",
+    }
     with contextlib.closing(PlacedCluster(tmp_path_factory.mktemp("relay"), 4, **settings)) as cluster:
-        start_proxies(cluster, QUEEN_PROXY_ENFORCE="true", QUEEN_PROXY_METER_FLUSH_MS="200", QUEEN_PROXY_STORAGE_REFRESH_MS="500",
-                      QUEEN_PROXY_JWT_SECRET=SESSION_SECRET)
+        start_proxies(
+            cluster,
+            QUEEN_PROXY_ENFORCE="true",
+            QUEEN_PROXY_METER_FLUSH_MS="200",
+            QUEEN_PROXY_STORAGE_REFRESH_MS="500",
+            QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+        )
         yield cluster
 
 
@@ -68,7 +78,9 @@ def send(client, path: str, method: str = "GET", **headers: str) -> http.client.
     """Sends the head of a request from 127.0.0.9, and reads nothing."""
     connection = http.client.HTTPConnection("127.0.0.1", client.port, timeout=60, source_address=("127.0.0.9", 0))
     connection.connect()
-    connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)  # or the kernel may grow it to hold a whole response
+    connection.sock.setsockopt(
+        socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10
+    )  # or the kernel may grow it to hold a whole response
     connection.request(method, path, headers={**client.session.headers, **headers})
     return connection
 
@@ -85,7 +97,9 @@ def park(placed, entry, queue: str):
 
 
 def relayed(node) -> int:
-    return int(re.search(r'queen_relay_calls_total\{result="answered"\} (\d+)', node.get("/metrics/prometheus").text)[1])
+    return int(
+        re.search(r'queen_relay_calls_total\{result="answered"\} (\d+)', node.get("/metrics/prometheus").text)[1]
+    )
 
 
 def test_small_and_large_messages_pass_with_their_sender(entry):
@@ -99,7 +113,9 @@ def test_small_and_large_messages_pass_with_their_sender(entry):
     assert relayed(entry) == before + 7
 
 
-@pytest.mark.parametrize("path", ["/api/v1/pop/queue/q?batch=x", "/api/v1/resources/queues/none?unknown=1", "/iceberg/v1/namespaces/none"])
+@pytest.mark.parametrize(
+    "path", ["/api/v1/pop/queue/q?batch=x", "/api/v1/resources/queues/none?unknown=1", "/iceberg/v1/namespaces/none"]
+)
 def test_a_relayed_response_equals_a_direct_one(placed, entry, path):
     responses = [call(node, ROOT, path=path) for node in (entry, placed.others(entry)[0])]
     first, second = [(one.status_code, one.content, {**one.headers, "Date": ""}) for one in responses]
@@ -111,7 +127,9 @@ def test_a_call_is_authenticated_before_its_body_and_audited_once(placed, entry)
         assert stranger.getresponse().status == 401
     with contextlib.closing(send(as_root(entry), "/api/v1/resources/queues/audited", "DELETE")) as admin:
         assert admin.getresponse().status == 200
-    [line] = wait_until(lambda: [line for node in placed for line in node.log().splitlines() if "queues/audited" in line])
+    [line] = wait_until(
+        lambda: [line for node in placed for line in node.log().splitlines() if "queues/audited" in line]
+    )
     assert "address=127.0.0.9" in line and "token:root" in line
 
 
@@ -138,11 +156,16 @@ def test_routes_reach_named_groups_nodes_and_tenants(placed):
 
     assert node.post("/api/v1/system/encryption-keys", {"keyId": "3fa85f64", "state": "lost"}).ok
     for group in range(3):
-        assert node.get("/api/v1/system/encryption-keys", group=group).json()["keys"] == [{"keyId": "3fa85f64", "state": "lost"}]
+        assert node.get("/api/v1/system/encryption-keys", group=group).json()["keys"] == [
+            {"keyId": "3fa85f64", "state": "lost"}
+        ]
 
     assert node.post("/api/v1/system/quota", {"kind": "kv", "tenant": tenant, "maxRows": 1}).ok
     purges = [(placed.holders(1)[0], "&dryRun=true"), (node, ""), (placed.holders(1)[0], "")]
-    found = [call(at, ROOT, "DELETE", f"/api/v1/resources/tenant?tenant={tenant}{more}").json()["found"] for at, more in purges]
+    found = [
+        call(at, ROOT, "DELETE", f"/api/v1/resources/tenant?tenant={tenant}{more}").json()["found"]
+        for at, more in purges
+    ]
     assert found == [True, True, False]
 
 
@@ -150,18 +173,30 @@ def test_the_proxy_limits_meters_and_purges_a_remote_tenant(placed):
     tenant = remote_tenant(placed, max_retained_bytes=1000)
     tenant.push([{"queue": "q", "payload": secrets.token_hex(2000)}])
     admin = log_in(tenant)
-    wait_until(lambda: admin.get("/api/console/overview").json(), lambda view: view["storage"]["over_quota"], interval=0.25)
-    assert outcome(tenant.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1}]})) == (403, "storage_quota_exceeded")
+    wait_until(
+        lambda: admin.get("/api/console/overview").json(), lambda view: view["storage"]["over_quota"], interval=0.25
+    )
+    assert outcome(tenant.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1}]})) == (
+        403,
+        "storage_quota_exceeded",
+    )
     assert tenant.proxy.cp_ok("POST", "/activity", {"slugs": [tenant.slug]})["clusters"][0]["retained_bytes"] > 1000
     assert [queue["name"] for queue in tenant.proxy.cp_ok("GET", f"/clusters/{tenant.slug}/queues")["queues"]] == ["q"]
-    rows = wait_until(lambda: tenant.proxy.cp_ok("GET", f"/clusters/{tenant.ids['cluster_id']}/usage")["minutes"],
-                      lambda found: any(row["msgs"] for row in found))
+    rows = wait_until(
+        lambda: tenant.proxy.cp_ok("GET", f"/clusters/{tenant.ids['cluster_id']}/usage")["minutes"],
+        lambda found: any(row["msgs"] for row in found),
+    )
     assert [(row["reqs"], row["msgs"]) for row in rows if row["op"] == "push"] == [(1, 1)]
 
     assert tenant.request("PUT", f"/api/v1/access/rules/user:admin@{tenant.slug}.example", {"grants": []}).ok
     assert outcome(admin.get("/api/console/keys")) == (403, "scope_denied")
     tenant.proxy.purge(tenant.slug)
-    left = call(placed.holders(1)[0], ROOT, "DELETE", f"/api/v1/resources/tenant?dryRun=true&tenant={tenant.ids['broker_tenant_uuid']}")
+    left = call(
+        placed.holders(1)[0],
+        ROOT,
+        "DELETE",
+        f"/api/v1/resources/tenant?dryRun=true&tenant={tenant.ids['broker_tenant_uuid']}",
+    )
     assert not left.json()["found"]
 
 
@@ -170,13 +205,20 @@ def test_a_tenant_that_floods_and_does_not_read_is_stopped_alone(placed):
 
     def wait_for_stable_server() -> None:
         """Each node counts unread responses for itself, and a leader hands over to the preferred one at any time."""
-        wait_until(lambda: placed.placement(greedy.proxy.broker)["groups"][0],
-                   lambda group: group["leader"] == group["preferredLeader"] and all(one["ready"] for one in group["replicas"]),
-                   seconds=120, interval=0.1)
+        wait_until(
+            lambda: placed.placement(greedy.proxy.broker)["groups"][0],
+            lambda group: (
+                group["leader"] == group["preferredLeader"] and all(one["ready"] for one in group["replicas"])
+            ),
+            seconds=120,
+            interval=0.1,
+        )
 
     def push_large(number: int) -> None:
         client, body = greedy.through(greedy.proxy), {"items": [{"queue": f"q{number}", "payload": "x" * (9 * MIB)}]}
-        assert wait_until(lambda: client.post("/api/v1/push", body).status_code, lambda status: status != 429) == 201, placed.log_tails()
+        assert wait_until(lambda: client.post("/api/v1/push", body).status_code, lambda status: status != 429) == 201, (
+            placed.log_tails()
+        )
 
     wait_for_stable_server()
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -185,7 +227,10 @@ def test_a_tenant_that_floods_and_does_not_read_is_stopped_alone(placed):
         list(pushes)
     wait_for_stable_server()
     with contextlib.ExitStack() as unread:
-        pops = (unread.enter_context(contextlib.closing(send(greedy, f"/api/v1/pop/queue/q{number}"))) for number in range(4))
+        pops = (
+            unread.enter_context(contextlib.closing(send(greedy, f"/api/v1/pop/queue/q{number}")))
+            for number in range(4)
+        )
         assert [wait_for_response(pop) for pop in pops] == [200, 200, 429, 429], placed.log_tails()
         assert neighbour.pop("q")
     wait_until(lambda: greedy.get("/api/v1/pop/queue/q0").status_code == 200, interval=0.1)

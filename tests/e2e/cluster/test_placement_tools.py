@@ -78,19 +78,29 @@ def test_a_backup_through_one_node_restores_every_group_and_grows_to_three(place
     assert not list(placed.directory.glob("*/groups/*/snapshots/send-*"))
     assert "in use by a running node" in Ctl().error("data", "verify", entry.directory, status=2)
     placed.close()
-    assert [group["directory"] for group in Ctl().json("data", "verify", entry.directory, "--json")["groups"]] == [f"{entry.directory}/groups/g2"]
+    assert [group["directory"] for group in Ctl().json("data", "verify", entry.directory, "--json")["groups"]] == [
+        f"{entry.directory}/groups/g2"
+    ]
     assert "name one" in Ctl().error("data", "dump", entry.directory, status=2)
 
     whole = archive.read_bytes()
     with tarfile.open(fileobj=io.BytesIO(whole)) as tar:
         last_part, checksums = (tar.getmember(name).offset for name in ("group2/backup.json", "SHA256SUMS"))
-    assert "expected group2/backup.json" in queenctl("verify-backup", "-", stdin=whole[:last_part] + whole[checksums:], status=1)[1]
-    assert "another group" in queenctl("verify-backup", "-", stdin=whole.replace(b'"group":2}', b'"group":1}'), status=1)[1]
+    assert (
+        "expected group2/backup.json"
+        in queenctl("verify-backup", "-", stdin=whole[:last_part] + whole[checksums:], status=1)[1]
+    )
+    assert (
+        "another group"
+        in queenctl("verify-backup", "-", stdin=whole.replace(b'"group":2}', b'"group":1}'), status=1)[1]
+    )
 
     with contextlib.closing(PlacedCluster(work / "restored", 1, **SETTINGS)) as restored:
         first = restored[1]
         assert "--node-id" in queenctl("restore", archive, first.directory, status=1)[1]
-        summary = restore(archive, first, "--node-id", 1, "--raft-address", first.raft_address, "--http-address", first.http_address)
+        summary = restore(
+            archive, first, "--node-id", 1, "--raft-address", first.raft_address, "--http-address", first.http_address
+        )
         assert summary["settings"].endswith("QUEEN_RAFT_GROUPS=2 QUEEN_RAFT_REPLICAS=3")
         assert_has(restored.start()[1], pushed)
         restored.grow()
@@ -107,7 +117,17 @@ def test_a_group_whose_replica_goes_away_is_repeated_unless_it_went_to_stdout(pl
     fill(placed)
     with interrupting(placed.outsider(1), lambda holder: placed.drain(placed[holder])) as url:
         assert "repeating the group" in queenctl("backup", work / "queen.tar", "--server", url)[1]
-    queenctl("restore", work / "queen.tar", work / "restored", "--node-id", 1, "--raft-address", "a:1", "--http-address", "a:9")
+    queenctl(
+        "restore",
+        work / "queen.tar",
+        work / "restored",
+        "--node-id",
+        1,
+        "--raft-address",
+        "a:1",
+        "--http-address",
+        "a:9",
+    )
     drained = placed.outsider(1)
     assert "the replica is being closed" in drained.log()
     assert [drained.post(BACKUPS, {}).status_code for _ in range(2)] == [201, 201], "the ended backup still counts"
@@ -129,7 +149,9 @@ def test_a_dead_node_is_reported_drained_and_removed(placed, work):
     wait_until(rules, lambda found: not found)
     ctl("doctor")
     table = ctl.table("cluster", "placement", "--of-tenant", placed.tenant_in(2))
-    assert [row[0] for row in table if row] == ["NODE", "1", "2", "3", "4", "GROUP", "1", "2", "The"] and table[-1][-1] == "2"
+    assert [row[0] for row in table if row] == ["NODE", "1", "2", "3", "4", "GROUP", "1", "2", "The"] and table[-1][
+        -1
+    ] == "2"
     assert len(Ctl(placed.outsider(1).url("")).json("cluster", "members", "--group", 1)["members"]) == 3
     assert "drain it first" in ctl.error("cluster", "remove", dead.id, "-y")
     assert "4 consecutive ports" in ctl.error("cluster", "add-learner", 9, "--raft", "a:65533", "--http", "a:1")
@@ -145,7 +167,10 @@ def test_a_dead_node_is_reported_drained_and_removed(placed, work):
     assert "move_stalled" in rules()
 
     erasure = "/api/v1/resources/queues/orders/partitions/p/erasure"
-    assert f"Node {dead.id} has to delete its replica of Raft group {group}." in entry.post(erasure, {}).json()["waitingFor"]
+    assert (
+        f"Node {dead.id} has to delete its replica of Raft group {group}."
+        in entry.post(erasure, {}).json()["waitingFor"]
+    )
     placed.remove(dead)
     wait_until(lambda: entry.get(erasure).json(), lambda receipt: receipt.get("state") == "completed", interval=0.25)
     wait_until(rules, lambda found: not found)

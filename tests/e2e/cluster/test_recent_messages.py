@@ -41,7 +41,9 @@ def test_a_message_in_memory_is_delivered_although_its_record_is_damaged(make_br
     broker = make_broker(QUEEN_RECENT_MESSAGES_MB=budget).start()
     with waiting_pop(broker):
         broker.push([{"queue": "q", "payload": "intact"}])
-        [place] = [(path, at) for path in broker.directory.rglob("*.qlog") if (at := path.read_bytes().find(b"intact")) >= 0]
+        [place] = [
+            (path, at) for path in broker.directory.rglob("*.qlog") if (at := path.read_bytes().find(b"intact")) >= 0
+        ]
         qlog_file.flip(*place)
         response = broker.get("/api/v1/pop/queue/q")
     assert (response.status_code, "intact" in response.text) == (status, status == 200)

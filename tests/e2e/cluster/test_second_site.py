@@ -23,7 +23,9 @@ from waiting import wait_until
 pytestmark = pytest.mark.full
 
 RUNBOOK = (ROOT / "docs/operations/second-site.md").read_text()
-STANDBY, RECOVER, RECOVER_GROUPS = (dict(line.split("=") for line in block.split()) for block in re.findall(r"^```ini\n(.*?)^```", RUNBOOK, re.M | re.S))
+STANDBY, RECOVER, RECOVER_GROUPS = (
+    dict(line.split("=") for line in block.split()) for block in re.findall(r"^```ini\n(.*?)^```", RUNBOOK, re.M | re.S)
+)
 
 
 def data_through(node) -> dict[int, float]:
@@ -63,11 +65,21 @@ def take_over(cluster, second: list, groups: dict, placed: bool) -> None:
     other.spawn(**(recovering(other) if placed else {}))
     cluster.heal()
     wait_until(other.raft, lambda state: state.get("problem") == "joining", explain=other.log_tail)
-    cluster.change_members("POST", "/learners", {"id": other.id, "raft": other.raft_address, "http": other.http_address}, among=second)
+    cluster.change_members(
+        "POST", "/learners", {"id": other.id, "raft": other.raft_address, "http": other.http_address}, among=second
+    )
     other.wait_ready()
     if placed:
-        wait_until(lambda: [[each["ready"] for each in group["replicas"]] for group in cluster.placement(chosen)["groups"] if group["group"]],
-                   lambda ready: ready == [[True, True]] * 2, interval=0.25, explain=cluster.log_tails)
+        wait_until(
+            lambda: [
+                [each["ready"] for each in group["replicas"]]
+                for group in cluster.placement(chosen)["groups"]
+                if group["group"]
+            ],
+            lambda ready: ready == [[True, True]] * 2,
+            interval=0.25,
+            explain=cluster.log_tails,
+        )
     else:
         cluster.change_members("POST", "/promote", {"ids": [other.id]}, among=second)
 
@@ -75,9 +87,13 @@ def take_over(cluster, second: list, groups: dict, placed: bool) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("placed", [False, True], ids=["plain", "placed"])
 def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster, own_bucket, work, placed):
-    cluster = make_cluster(proxied=True, placed=placed, QUEEN_RAFT_TOKEN="first" * 8, **own_bucket.settings("orders", **ICEBERG)).start()
+    cluster = make_cluster(
+        proxied=True, placed=placed, QUEEN_RAFT_TOKEN="first" * 8, **own_bucket.settings("orders", **ICEBERG)
+    ).start()
     first = list(cluster)
-    second = [cluster.add_learner(cluster.new_node(**(STANDBY if placed else {"QUEEN_RAFT_JOIN": "true"}))) for _ in range(2)]
+    second = [
+        cluster.add_learner(cluster.new_node(**(STANDBY if placed else {"QUEEN_RAFT_JOIN": "true"}))) for _ in range(2)
+    ]
     group, holder = 0, second[0]
     if placed:
         cluster.wait_settled()
@@ -105,14 +121,16 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
 
     node = second[0]
     kept = [each["transactionId"] for each in stored(node)]
-    assert kept == old.names[:len(kept)] and 0 < len(promised) <= len(kept) <= len(promised) + 2 < len(old.names)
+    assert kept == old.names[: len(kept)] and 0 < len(promised) <= len(kept) <= len(promised) + 2 < len(old.names)
     wait_until(lambda: "the bucket is ahead" in node.get("/api/v1/lake").text, interval=0.2, explain=cluster.log_tails)
     [command] = re.findall(r"^queenctl (lake continue .*)$", RUNBOOK, re.M)
     queenctl(*command.split(), "--server", node.url(""))
 
     mirrored, term = list(old.names), node.raft()["term"]
     old.push(first[0], 3)
-    wait_until(lambda: "SignatureDoesNotMatch" in first[0].get("/api/v1/lake").text, interval=0.2, explain=cluster.log_tails)
+    wait_until(
+        lambda: "SignatureDoesNotMatch" in first[0].get("/api/v1/lake").text, interval=0.2, explain=cluster.log_tails
+    )
     new = [f"new-{n}" for n in range(4)]
     for name, through in zip(new, second * 2):
         through.push([{"queue": "orders", "partition": "p", "transactionId": name, "payload": {}}])
@@ -121,7 +139,9 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
     assert (node.raft()["term"], node.membership()["voters"]) == (term, [4, 5])
     for each in first:
         each.kill9()
-    assert sorted(PyIceberg(node.url(""), node.settings).rows("orders", ["transaction_id"])) == sorted((name,) for name in mirrored + new)
+    assert sorted(PyIceberg(node.url(""), node.settings).rows("orders", ["transaction_id"])) == sorted(
+        (name,) for name in mirrored + new
+    )
     assert findings(own_bucket) == []
 
 
@@ -137,7 +157,9 @@ def test_a_learner_holds_up_only_erasures_and_its_lag_outlasts_the_leader(make_c
 
     assert set(AdminClient({"bootstrap.servers": bootstrap_of(learner)}).list_topics(timeout=60).brokers) == {1, 2, 3}
     for n in range(30):
-        response = learner.post("/api/v1/ephemeral/push", {"queue": "e", "partition": f"p{n}", "messages": [{"payload": n}]})
+        response = learner.post(
+            "/api/v1/ephemeral/push", {"queue": "e", "partition": f"p{n}", "messages": [{"payload": n}]}
+        )
         assert response.ok, response.text
     assert metric(learner, "queen_ephemeral_bytes") == 0
     populate(leader, "cust-7")
@@ -151,7 +173,9 @@ def test_a_learner_holds_up_only_erasures_and_its_lag_outlasts_the_leader(make_c
     wait_erasure(leader, "cust-7", lambda erasure: erasure["waitingFor"] == ["Node 4 has to rewrite its files."])
     before = wait_until(lambda: lag(follower), lambda seconds: seconds > 3, interval=0.2)
     assert leader.terminate() == 0
-    assert before < metric(cluster.leader(), 'queen_raft_member_lag_seconds{node="4"}') < time.monotonic() - paused_at + 1
+    assert (
+        before < metric(cluster.leader(), 'queen_raft_member_lag_seconds{node="4"}') < time.monotonic() - paused_at + 1
+    )
     assert cluster.leader().get("/api/v1/raft/members").json()["members"][-1]["error"] == "node 4 is unreachable"
 
     learner.resume()

@@ -23,10 +23,16 @@ OPERATOR = token(role="admin", tenant="*", sub="ada")
 @pytest.fixture(scope="module")
 def proxy(tmp_path_factory):
     """The broker's own port requires tokens."""
-    broker = Broker(tmp_path_factory.mktemp("access") / "data", **HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", JWT_SKIP_PATHS="/health")
+    broker = Broker(
+        tmp_path_factory.mktemp("access") / "data", **HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", JWT_SKIP_PATHS="/health"
+    )
     with contextlib.closing(broker):
-        running = start_proxy(broker, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_OPERATOR_ENABLED="true",
-                              QUEEN_PROXY_OPERATORS="admin@ops.example")
+        running = start_proxy(
+            broker,
+            QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+            QUEEN_PROXY_OPERATOR_ENABLED="true",
+            QUEEN_PROXY_OPERATORS="admin@ops.example",
+        )
         assert call(broker, OPERATOR, "POST", "/api/v1/push", json={"items": [{"queue": "orders", "payload": 1}]}).ok
         yield running
 
@@ -47,12 +53,16 @@ def test_the_files_are_public_and_the_same_on_both_ports(proxy):
         assets = re.findall(r'"\.(/assets/[^"]+)"', page.text)
         assert len(assets) == 3
         for path in assets:
-            compressed, plain = (proxy.session.get(url(path), headers={"Accept-Encoding": coding}) for coding in ("br, gzip", "gzip;q=0"))
+            compressed, plain = (
+                proxy.session.get(url(path), headers={"Accept-Encoding": coding}) for coding in ("br, gzip", "gzip;q=0")
+            )
             assert (compressed.headers["Content-Encoding"], plain.headers.get("Content-Encoding")) == ("gzip", None)
             assert compressed.content == plain.content and "immutable" in plain.headers["Cache-Control"]
         assert proxy.session.head(url("/")).status_code == 200
         for path in ("/api/v1/nothing", "/assets/nothing.js"):
-            missing = call(proxy.broker, OPERATOR, path=path) if url == proxy.broker.url else proxy.session.get(url(path))
+            missing = (
+                call(proxy.broker, OPERATOR, path=path) if url == proxy.broker.url else proxy.session.get(url(path))
+            )
             assert (missing.status_code, missing.headers["Content-Type"]) == (404, "application/json")
 
 
@@ -67,17 +77,26 @@ def test_access_describes_each_credential(proxy, acme):
     assert can(on_broker(token(role="read-only", tenant="*"))) == {"read", "readNodes"}
     assert can(on_broker(token(role="read-write", tenant=TENANT))) == {"read", "push", "configure", "writeState"}
     assert can(acme.with_new_key(["read", "produce"]).get("/auth/access")) == {"read", "push", "writeState"}
-    assert on_broker("a.b.c").status_code == TenantClient(proxy, "acme", "qk_unknown").get("/auth/access").status_code == 401
+    assert (
+        on_broker("a.b.c").status_code
+        == TenantClient(proxy, "acme", "qk_unknown").get("/auth/access").status_code
+        == 401
+    )
 
 
 def test_a_token_signs_in_for_one_tab_and_gets_only_what_its_role_allows(visit, proxy):
     tab = visit(proxy.broker.url("/")).open("queues", queue="orders")
     assert tab.accessibility_findings() == []
-    expect(tab.sign_in(Token=token(role="admin", tenant="*", exp=1)).main.get_by_role("alert")).to_contain_text("expired")
+    expect(tab.sign_in(Token=token(role="admin", tenant="*", exp=1)).main.get_by_role("alert")).to_contain_text(
+        "expired"
+    )
     tab.expected_fault = "status of 401"
 
     expect(tab.sign_in(Token=token(role="read-only", tenant=TENANT)).card("Throughput")).to_be_visible()
-    for hidden in (*map(tab.button, ("Push", "Pause", "Purge", "Delete queue")), tab.page.get_by_role("link", name="Cluster")):
+    for hidden in (
+        *map(tab.button, ("Push", "Pause", "Purge", "Delete queue")),
+        tab.page.get_by_role("link", name="Cluster"),
+    ):
         expect(hidden).to_have_count(0)
     tab.button("Sign out").click()
 
@@ -94,9 +113,13 @@ def test_the_api_reference_is_scrolled_and_searched_and_sends_a_request_with_the
     operations = tab.main.locator(".opblock-summary-control")
     expect(operations.first).to_contain_text("/api/v1/push")
     paths = call(proxy.broker, OPERATOR, path="/openapi.json").json()["paths"]
-    *_, last = {operation["tags"][0]: operation["summary"] for methods in paths.values() for operation in methods.values()}.values()
+    *_, last = {
+        operation["tags"][0]: operation["summary"] for methods in paths.values() for operation in methods.values()
+    }.values()
     # Only the rows on the screen exist.
-    wait_until(lambda: tab.page.evaluate("void scrollBy(0, 1e5)") or last in operations.last.text_content(), interval=0.2)
+    wait_until(
+        lambda: tab.page.evaluate("void scrollBy(0, 1e5)") or last in operations.last.text_content(), interval=0.2
+    )
     expect(tab.fill(Search_operations="xyzzy").main).to_contain_text("No operation matches")
     tab.fill(Search_operations="GET popqueue")
     expect(operations).to_have_count(1)

@@ -14,7 +14,20 @@ from tokens import HMAC_SETTINGS, bearer, call, token
 pytestmark = pytest.mark.xdist_group("dashboard")
 
 ADMIN = token(role="admin", sub="ada")
-CHANGES = ("Push", "Pause", "Purge", "Delete queue", "Seek", "Delete", "Save", "Redrive all", "Erase", "Skip", "Create queue", "Add rule")
+CHANGES = (
+    "Push",
+    "Pause",
+    "Purge",
+    "Delete queue",
+    "Seek",
+    "Delete",
+    "Save",
+    "Redrive all",
+    "Erase",
+    "Skip",
+    "Create queue",
+    "Add rule",
+)
 
 
 @pytest.fixture(scope="module")
@@ -29,6 +42,7 @@ def node(tmp_path_factory):
 @pytest.fixture
 def tab_of(visit, node):
     """The role admin allows everything, so only grants can hide something."""
+
     def signed_in(**claims):
         tab = visit(node.url("/")).open("access").sign_in(Token=token(role="admin", **claims))
         expect(tab.button("Sign out")).to_be_visible()
@@ -49,7 +63,9 @@ def fill_in(form, op: str, **fields: str) -> None:
 
 def test_an_admin_edits_rules_and_asks_what_they_allow(tab_of, node):
     def pop(group: str) -> int:
-        return call(node, token(role="read-write", sub="billing"), path=f"/api/v1/pop/queue/orders?consumerGroup={group}").status_code
+        return call(
+            node, token(role="read-write", sub="billing"), path=f"/api/v1/pop/queue/orders?consumerGroup={group}"
+        ).status_code
 
     tab = tab_of(sub="ada")
     tab.expected_fault = "status of 400"
@@ -75,9 +91,15 @@ def test_an_admin_edits_rules_and_asks_what_they_allow(tab_of, node):
 
 
 def test_a_caller_sees_its_queues_and_is_offered_what_its_grants_allow(tab_of):
-    tab = tab_of(grants=[{"queue": "ord*", "ops": ["read", "manage"]}, {"queue": "payments", "ops": ["read"]},
-                         {"queue": "payments", "partition": "test-*", "ops": ["produce"]},
-                         {"kv": "carts", "ops": ["read"]}, {"kv": "carts", "key": "customer-1", "ops": ["write"]}])
+    tab = tab_of(
+        grants=[
+            {"queue": "ord*", "ops": ["read", "manage"]},
+            {"queue": "payments", "ops": ["read"]},
+            {"queue": "payments", "partition": "test-*", "ops": ["produce"]},
+            {"kv": "carts", "ops": ["read"]},
+            {"kv": "carts", "key": "customer-1", "ops": ["write"]},
+        ]
+    )
     expect(tab.card("Your grants")).to_contain_text("read, manage on queue ord*")
     expect(tab.open("overview").main).to_contain_text("payments has 5 dead letters")
     expect(tab.page.get_by_role("link", name="Cluster")).to_have_count(0)
@@ -95,14 +117,28 @@ def test_a_caller_sees_its_queues_and_is_offered_what_its_grants_allow(tab_of):
 @pytest.mark.parametrize("narrowed", [{}, {"group": "billing"}, {"partition": "customer-1"}], ids=str)
 def test_no_page_makes_a_request_that_a_reader_is_refused(tab_of, narrowed):
     tab = tab_of(grants=[{"queue": "payments", "ops": ["read"], **narrowed}])
-    pages = [(name, {}) for name in ("overview", "queues", "groups", "dead-letters", "lake", "cluster", "state", "access", "tenants")]
-    pages += [(name, {"queue": "payments", **params}) for name, params in (
-        ("groups", {"group": "billing"}), ("dead-letters", {}), ("partition", {"partition": "customer-1"}),
-        ("partition", {"partition": "customer-1", "group": "billing"}), ("state", {"tab": "locks"}), ("state", {"tab": "timers"}), ("queues", {}))]
+    pages = [
+        (name, {})
+        for name in ("overview", "queues", "groups", "dead-letters", "lake", "cluster", "state", "access", "tenants")
+    ]
+    pages += [
+        (name, {"queue": "payments", **params})
+        for name, params in (
+            ("groups", {"group": "billing"}),
+            ("dead-letters", {}),
+            ("partition", {"partition": "customer-1"}),
+            ("partition", {"partition": "customer-1", "group": "billing"}),
+            ("state", {"tab": "locks"}),
+            ("state", {"tab": "timers"}),
+            ("queues", {}),
+        )
+    ]
 
     def check():
         tab.page.wait_for_timeout(300)  # for the requests and buttons that must not follow
-        assert (tab.main.get_by_role("alert").all_text_contents(), offered(tab), tab.faults) == ([], set(), []), tab.page.url
+        assert (tab.main.get_by_role("alert").all_text_contents(), offered(tab), tab.faults) == ([], set(), []), (
+            tab.page.url
+        )
         expect(tab.main).not_to_contain_text("orders")
 
     for name, params in pages:
@@ -116,7 +152,9 @@ def test_no_page_makes_a_request_that_a_reader_is_refused(tab_of, narrowed):
 @pytest.mark.full
 def test_an_open_page_follows_a_change_of_the_rules(tab_of, node):
     def grant(*ops: str):
-        assert call(node, ADMIN, "PUT", "/api/v1/access/rules/grace", json={"grants": [{"queue": "orders", "ops": ops}]}).ok
+        assert call(
+            node, ADMIN, "PUT", "/api/v1/access/rules/grace", json={"grants": [{"queue": "orders", "ops": ops}]}
+        ).ok
 
     grant("read", "manage")
     tab = tab_of(sub="grace").open("queues", queue="orders")

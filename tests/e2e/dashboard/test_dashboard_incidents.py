@@ -44,7 +44,12 @@ def orders(*bounds: int) -> list[str]:
 
 
 def push(node, queue: str, count: int) -> None:
-    node.push([{"queue": queue, "partition": "ada", "transactionId": name, "payload": {"name": name}} for name in orders(count)])
+    node.push(
+        [
+            {"queue": queue, "partition": "ada", "transactionId": name, "payload": {"name": name}}
+            for name in orders(count)
+        ]
+    )
 
 
 def pop(node, queue: str, group: str = "ship", batch: int = 1, **params) -> dict | None:
@@ -77,7 +82,9 @@ def test_a_held_lease_is_found_and_released_from_a_phone(phone, node):
     advice = problem(phone.open(), "parcels", "lease")
     expect(advice).not_to_contain_text("Add consumers")
     advice.get_by_role("link").click()
-    expect(phone.card("ship")).to_contain_text(re.compile(r"29 pending, 1 leased.*order-0 at offset 0.*worker-7 at 127\.0\.0\.1.*\(in \d+ min\)", re.S))
+    expect(phone.card("ship")).to_contain_text(
+        re.compile(r"29 pending, 1 leased.*order-0 at offset 0.*worker-7 at 127\.0\.0\.1.*\(in \d+ min\)", re.S)
+    )
     phone.main.get_by_label("Status").select_option("Leased")
     expect(phone.card("Messages").locator("code")).to_have_text(['{"name": "order-0"}'])
     assert phone.accessibility_findings() == phone.cut_off_on_a_phone() == []
@@ -125,18 +132,28 @@ def test_a_message_that_crashes_its_worker_is_dead_lettered(tab, node):
 
     tab.act("Dead-letter", "Dead-lettered offset 0 for ship", Error="kills the printer")
     assert drain(node, "labels") == orders(1, 3)
-    expect(tab.open("dead-letters", queue="labels").card("Messages")).to_contain_text(re.compile(r"kills the printer\s*ship\s*ada\s*2"))
+    expect(tab.open("dead-letters", queue="labels").card("Messages")).to_contain_text(
+        re.compile(r"kills the printer\s*ship\s*ada\s*2")
+    )
 
 
 def test_held_partitions_are_listed_and_each_action_ends_one(tab, node):
     assert node.post("/api/v1/configure", {"queue": "ledger", "options": {"retryLimit": 0, "onExhausted": "hold"}}).ok
     names = ("ada", "bob", "cyd")
-    node.push([{"queue": "ledger", "partition": name, "transactionId": f"{name}-{n}", "payload": n} for name in names for n in range(2)])
+    node.push(
+        [
+            {"queue": "ledger", "partition": name, "transactionId": f"{name}-{n}", "payload": n}
+            for name in names
+            for n in range(2)
+        ]
+    )
     assert drain(node, "ledger", status="failed") == [f"{name}-0" for name in names]
     tab.open("queues", queue="ledger", tab="holds")
     expect(tab.row("cyd")).to_contain_text("ship")
     assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
-    for name, action, notice in zip(names, ("Release", "Skip", "Dead-letter"), ("Released ada", "Skipped offset 0", "Dead-lettered offset 0")):
+    for name, action, notice in zip(
+        names, ("Release", "Skip", "Dead-letter"), ("Released ada", "Skipped offset 0", "Dead-lettered offset 0")
+    ):
         tab.button(action, tab.row(name)).click()
         tab.confirm(action, notice)
         expect(tab.row(name)).to_have_count(0)
@@ -177,7 +194,9 @@ def test_more_than_a_page_of_dead_letters_is_redriven_in_order_across_a_stop(tab
 
 def test_a_message_is_found_by_its_id_or_a_field_without_its_partition(tab, node):
     shop.push_orders(node, "history", 150, partitions=50)
-    node.push([{"queue": "history", "partition": "grace", "transactionId": "lost", "payload": {"customer": {"id": 42}}}])
+    node.push(
+        [{"queue": "history", "partition": "grace", "transactionId": "lost", "payload": {"customer": {"id": 42}}}]
+    )
 
     def search(fields: dict[str, str]):
         tab.open("queues", queue="history", tab="search")
@@ -190,7 +209,9 @@ def test_a_message_is_found_by_its_id_or_a_field_without_its_partition(tab, node
         expect(search(fields)).to_contain_text(re.compile("1 found.*100% searched.*grace", re.S))
     tab.page.reload()
     expect(tab.row("grace")).to_be_visible()
-    expect(search({"Transaction id": "lost", "Pushed before": "2020-01-01T00:00"})).to_contain_text("No message matches")
+    expect(search({"Transaction id": "lost", "Pushed before": "2020-01-01T00:00"})).to_contain_text(
+        "No message matches"
+    )
     expect(search({"JSON pointer": "/currency"})).to_contain_text("100 found")
     tab.button("Continue").click()
     expect(tab.card("Results")).to_contain_text("150 found in 151 messages")
@@ -202,7 +223,12 @@ def test_a_message_is_found_by_its_id_or_a_field_without_its_partition(tab, node
 def test_backoff_outlasts_a_dependency_that_is_down(tab, node):
     push(node, "charges", 3)
     tab.open("queues", queue="charges", tab="options")
-    for name, value in {"retryDelay": "600000", "retryMultiplier": "30", "retryDelayMax": "36000000", "retryJitter": "0.001"}.items():
+    for name, value in {
+        "retryDelay": "600000",
+        "retryMultiplier": "30",
+        "retryDelayMax": "36000000",
+        "retryJitter": "0.001",
+    }.items():
         tab.main.get_by_label(name, exact=True).fill(value)
     tab.act("Save", "Saved")
 
@@ -210,15 +236,21 @@ def test_backoff_outlasts_a_dependency_that_is_down(tab, node):
         shop.fail(node, "charges", "ship", "the bank is down")
         assert pop(node, "charges") is None
         tab.open("tenants").open("partition", queue="charges", partition="ada")  # sooner than the next poll
-        expect(tab.card("ship")).to_contain_text(re.compile(rf"Waiting to retry.*the bank is down.*\(in {delay}\)", re.S))
+        expect(tab.card("ship")).to_contain_text(
+            re.compile(rf"Waiting to retry.*the bank is down.*\(in {delay}\)", re.S)
+        )
         tab.act("Retry now", "Released")
     assert drain(node, "charges") == orders(3)
     expect_solved(tab, "charges")
 
 
 def test_headers_a_key_and_a_binary_value_are_pushed_found_and_shown(tab, node):
-    node.push([{"queue": "traced", "payload": 1, "headers": {"traceparent": TRACEPARENT, "data": "x"}, "keyBase64": "AP8="}])
-    tab.open("queues", queue="traced", tab="search", header="traceparent", headerValue=TRACEPARENT).row("Default").get_by_role("button").click()
+    node.push(
+        [{"queue": "traced", "payload": 1, "headers": {"traceparent": TRACEPARENT, "data": "x"}, "keyBase64": "AP8="}]
+    )
+    tab.open("queues", queue="traced", tab="search", header="traceparent", headerValue=TRACEPARENT).row(
+        "Default"
+    ).get_by_role("button").click()
     expect(tab.dialog).to_contain_text(re.compile(rf"00 ff \(hex\).*traceparent: {TRACEPARENT}\sdata: x", re.S))
     tab.button("Close").click()
 
@@ -234,7 +266,9 @@ def test_headers_a_key_and_a_binary_value_are_pushed_found_and_shown(tab, node):
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("page, params", [("queues", {}), ("partition", {"partition": "ada"}), ("groups", {"group": "ship"})])
+@pytest.mark.parametrize(
+    "page, params", [("queues", {}), ("partition", {"partition": "ada"}), ("groups", {"group": "ship"})]
+)
 def test_a_pause_stops_delivery_and_the_overview_leads_to_its_end(tab, node, page, params):
     queue = f"stopped-{page}"
     push(node, queue, 2)

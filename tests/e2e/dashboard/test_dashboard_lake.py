@@ -14,8 +14,15 @@ from waiting import wait_until
 
 pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
 
-MAINTAINED = {**ICEBERG, "QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "200", "QUEEN_S3_SNAPSHOT_DAYS": "0",
-              "QUEEN_S3_DELETE_GRACE_MS": "500", "QUEEN_S3_REDO_WAIT_MS": "500", "QUEEN_S3_LEASE_TTL_MS": "15000"}
+MAINTAINED = {
+    **ICEBERG,
+    "QUEEN_S3_MAINTENANCE": "true",
+    "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "200",
+    "QUEEN_S3_SNAPSHOT_DAYS": "0",
+    "QUEEN_S3_DELETE_GRACE_MS": "500",
+    "QUEEN_S3_REDO_WAIT_MS": "500",
+    "QUEEN_S3_LEASE_TTL_MS": "15000",
+}
 NAME = {"Type_the_name_to_confirm": "orders"}
 
 
@@ -33,13 +40,18 @@ def wait_for_table(node, **contents) -> None:
 
 
 def test_a_partition_is_erased_and_the_lake_page_shows_the_table(visit, node):
-    columns = [{"name": "total", "pointer": "/total", "type": "decimal(9,2)"}, {"name": "code", "pointer": "/currency", "type": "long"}]
+    columns = [
+        {"name": "total", "pointer": "/total", "type": "decimal(9,2)"},
+        {"name": "code", "pointer": "/currency", "type": "long"},
+    ]
     assert node.session.put(node.url("/api/v1/lake/queues/orders/columns"), json={"columns": columns}).ok
     shop.push_orders(node, "orders", 12, partitions=3)
     wait_for_table(node, rows=12)
     tab = visit(node.url("/")).open("partition", queue="orders", partition="customer-1")
     tab.act("Erase", "Erasing customer-1", Type_the_name_to_confirm="customer-1")
-    expect(tab.card("Erasure")).to_contain_text(re.compile(r"Completed.*4 messages.*4 rows removed from 1 file.*What remains.*ackups", re.S))
+    expect(tab.card("Erasure")).to_contain_text(
+        re.compile(r"Completed.*4 messages.*4 rows removed from 1 file.*What remains.*ackups", re.S)
+    )
     assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
 
     expect(tab.open("lake", queue="orders").main).to_contain_text(re.compile(r"Rows\s*8\s*Files\s*1"))
@@ -63,7 +75,9 @@ def test_a_table_is_configured_repaired_and_dropped(visit, node, bucket):
     assert status(node)["retentionSeconds"] == 30 * 86_400
     tab.act("Compact", "Compacting")
 
-    lost = wait_until(lambda: [key for key in bucket.keys("") if key.endswith(".parquet")], lambda keys: len(keys) == 2)[0]
+    lost = wait_until(
+        lambda: [key for key in bucket.keys("") if key.endswith(".parquet")], lambda keys: len(keys) == 2
+    )[0]
     bucket.client.delete_object(Bucket=bucket.name, Key=lost)
     expect(tab.card("Maintenance")).to_contain_text(lost)
     assert tab.cut_off_on_a_phone() == []
@@ -120,7 +134,9 @@ def test_avro_values_are_shown_and_found_and_become_columns(visit, make_broker, 
     push(node, registry.avro("orders", ORDER).encode(ADA), UNKNOWN_ID, key="ada")
     expect(latest).to_have_text(guide_query("key"))
     tab.button("Partition", tab.card("Query")).click()
-    expect(latest).to_have_text("\n".join(guide_query("partition").splitlines()[:-1] + guide_query("key").splitlines()[-1:]))
+    expect(latest).to_have_text(
+        "\n".join(guide_query("partition").splitlines()[:-1] + guide_query("key").splitlines()[-1:])
+    )
 
     tab.button("Add columns").click()
     tab.dialog.get_by_label("/name").uncheck()

@@ -24,8 +24,9 @@ EXACT = '{"id":9007199254740993,"price":42.00,"2":1E3,"payload":{"data":"\\u00e9
 def s3(module_bucket):
     bucket = module_bucket
     proxy = Proxy(bucket.server_info["endpoint"]).start()
-    proxy.settings = bucket.settings("orders,payments", **FAST, QUEEN_S3_ENDPOINT=proxy.endpoint, QUEEN_S3_FORMAT="parquet",
-                                     QUEEN_S3_TABLE="iceberg")
+    proxy.settings = bucket.settings(
+        "orders,payments", **FAST, QUEEN_S3_ENDPOINT=proxy.endpoint, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg"
+    )
     yield proxy
     proxy.stop()
 
@@ -33,7 +34,12 @@ def s3(module_bucket):
 @pytest.fixture(scope="module")
 def cluster(browser, s3, tmp_path_factory):
     # Long election timeouts keep the leader in place while Chromium takes the processors.
-    settings = {**s3.settings, "QUEEN_S3_LEASE_TTL_MS": "15000", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "500", "QUEEN_RAFT_ELECTION_MS": "3000"}
+    settings = {
+        **s3.settings,
+        "QUEEN_S3_LEASE_TTL_MS": "15000",
+        "QUEEN_S3_DISCOVERY_INTERVAL_MS": "500",
+        "QUEEN_RAFT_ELECTION_MS": "3000",
+    }
     with contextlib.closing(Cluster(tmp_path_factory.mktemp("dashboard"), **settings)) as nodes:
         shop.populate(nodes.start().leader())
         yield nodes
@@ -56,15 +62,27 @@ def counts(node, queue: str) -> dict:
 
 def test_every_page_shows_its_data_is_accessible_and_fits_a_phone(tab, node):
     wait_until(lambda: node.get("/api/v1/lake/queues/orders/windows").json().get("windows"), interval=0.2)
-    pages = [("overview", {}, "payments has 5 dead letters"), ("queues", {}, "orders"), ("queues", {"queue": "orders"}, "fulfilment"),
-             ("queues", {"queue": "orders", "tab": "partitions"}, "customer-7"), ("queues", {"queue": "orders", "tab": "messages"}, '"EUR"'),
-             ("queues", {"queue": "orders", "tab": "options"}, "leaseTime"), ("groups", {}, "billing"), ("dead-letters", {}, "payments"),
-             ("dead-letters", {"queue": "payments"}, "card declined for order <n>"), ("lake", {}, re.compile(r"orders\s+Copying.* Node \d")),
-             ("lake", {"queue": "orders"}, 'SELECT * FROM lake.queen."orders"'), ("cluster", {}, re.compile(r"3 of 3.*log-scrub", re.S)), ("state", {}, '"total":42.00'),
-             ("state", {"tab": "locks"}, "worker-3"), ("state", {"tab": "timers", "queue": "orders"}, "remind-customer-2"),
-             ("partition", {"queue": "orders", "partition": "customer-7"}, "Up to date"),
-             ("groups", {"queue": "payments", "group": "billing"}, "Active consumers"),
-             ("queues", {"queue": "payments", "tab": "search", "pointer": "/order"}, "12 found"), ("tenants", {}, "QUEEN_PROXY_PORT")]
+    pages = [
+        ("overview", {}, "payments has 5 dead letters"),
+        ("queues", {}, "orders"),
+        ("queues", {"queue": "orders"}, "fulfilment"),
+        ("queues", {"queue": "orders", "tab": "partitions"}, "customer-7"),
+        ("queues", {"queue": "orders", "tab": "messages"}, '"EUR"'),
+        ("queues", {"queue": "orders", "tab": "options"}, "leaseTime"),
+        ("groups", {}, "billing"),
+        ("dead-letters", {}, "payments"),
+        ("dead-letters", {"queue": "payments"}, "card declined for order <n>"),
+        ("lake", {}, re.compile(r"orders\s+Copying.* Node \d")),
+        ("lake", {"queue": "orders"}, 'SELECT * FROM lake.queen."orders"'),
+        ("cluster", {}, re.compile(r"3 of 3.*log-scrub", re.S)),
+        ("state", {}, '"total":42.00'),
+        ("state", {"tab": "locks"}, "worker-3"),
+        ("state", {"tab": "timers", "queue": "orders"}, "remind-customer-2"),
+        ("partition", {"queue": "orders", "partition": "customer-7"}, "Up to date"),
+        ("groups", {"queue": "payments", "group": "billing"}, "Active consumers"),
+        ("queues", {"queue": "payments", "tab": "search", "pointer": "/order"}, "12 found"),
+        ("tenants", {}, "QUEEN_PROXY_PORT"),
+    ]
     for name, params, text in pages:
         expect(tab.open(name, **params).main).to_contain_text(text)
         assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == [], (name, params)
@@ -73,7 +91,9 @@ def test_every_page_shows_its_data_is_accessible_and_fits_a_phone(tab, node):
 def test_the_query_of_the_lake_page_runs_in_duckdb(tab, node, s3):
     wait_until(lambda: node.get("/iceberg/v1/namespaces/queen/tables/payments").ok, interval=0.2)
     query = tab.open("lake", queue="payments").card("Query").locator("pre").first.text_content()
-    query = query.replace("<key>", s3.settings["QUEEN_S3_ACCESS_KEY"]).replace("<secret>", s3.settings["QUEEN_S3_SECRET_KEY"])
+    query = query.replace("<key>", s3.settings["QUEEN_S3_ACCESS_KEY"]).replace(
+        "<secret>", s3.settings["QUEEN_S3_SECRET_KEY"]
+    )
     wait_until(lambda: len(lake_query.with_extensions().sql(query)), lambda rows: rows == 12, interval=1)
 
 
@@ -197,9 +217,18 @@ def test_html_in_names_and_payloads_stays_text(tab, node):
     shop.schedule(node, HTML, HTML)
     shop.lock(node, "html", HTML)
     queue = {"queue": HTML}
-    for name, params in [("overview", {}), ("queues", {}), ("queues", queue), ("queues", {**queue, "tab": "partitions"}),
-                         ("queues", {**queue, "tab": "messages"}), ("groups", {}), ("state", {"tab": "locks"}), ("state", {"namespace": "html"}),
-                         ("state", {**queue, "tab": "timers"}), ("dead-letters", queue)]:
+    for name, params in [
+        ("overview", {}),
+        ("queues", {}),
+        ("queues", queue),
+        ("queues", {**queue, "tab": "partitions"}),
+        ("queues", {**queue, "tab": "messages"}),
+        ("groups", {}),
+        ("state", {"tab": "locks"}),
+        ("state", {"namespace": "html"}),
+        ("state", {**queue, "tab": "timers"}),
+        ("dead-letters", queue),
+    ]:
         expect(tab.open(name, **params).main.get_by_role("cell").filter(has_text=HTML).first).to_be_visible()
         assert tab.main.locator("img, b").count() == 0
     expect(tab.open("partition", **queue, partition=HTML).card(HTML)).to_contain_text(f"{HTML}1 at offset 1")
@@ -207,7 +236,10 @@ def test_html_in_names_and_payloads_stays_text(tab, node):
     expect(tab.dialog.locator("pre")).to_have_text(f'"{HTML}"')
     tab.button("Delete", tab.dialog).click()
     tab.confirm("Delete", "Deleted the dead letter")
-    for params, notice in [({"namespace": "html"}, f"Deleted {HTML}"), ({**queue, "tab": "timers"}, f"Deleted the timer {HTML}")]:
+    for params, notice in [
+        ({"namespace": "html"}, f"Deleted {HTML}"),
+        ({**queue, "tab": "timers"}, f"Deleted the timer {HTML}"),
+    ]:
         tab.open("state", **params).button("Delete").click()
         tab.confirm("Delete", notice)
         expect(tab.main.get_by_role("table")).to_have_count(0)
@@ -228,10 +260,14 @@ def test_a_hidden_page_stops_polling(visit, node):
     tab = visit(node.url("/"))
     tab.page.clock.install()
     tab.open("queues")
-    set_hidden = "hidden => { Object.defineProperty(document, 'hidden', {value: hidden, configurable: true});" \
-                 "document.dispatchEvent(new Event('visibilitychange')); }"
+    set_hidden = (
+        "hidden => { Object.defineProperty(document, 'hidden', {value: hidden, configurable: true});"
+        "document.dispatchEvent(new Event('visibilitychange')); }"
+    )
     tab.page.evaluate(set_hidden, True)
-    tab.page.evaluate("() => { window.calls = 0; const send = fetch; window.fetch = (...all) => (calls++, send(...all)); }")
+    tab.page.evaluate(
+        "() => { window.calls = 0; const send = fetch; window.fetch = (...all) => (calls++, send(...all)); }"
+    )
     for _ in range(3):
         tab.page.clock.run_for(4000)
     assert tab.page.evaluate("calls") == 0
@@ -244,7 +280,9 @@ def test_a_dead_bucket_shows_up_and_what_it_lacks_is_deleted_only_by_force(tab, 
     s3.stop()
     try:
         shop.push_orders(node, "orders", 1)
-        expect(tab.card("Needs attention")).to_contain_text(re.compile("The sink of orders reported an error|behind orders"))
+        expect(tab.card("Needs attention")).to_contain_text(
+            re.compile("The sink of orders reported an error|behind orders")
+        )
         expect(tab.open().card("Needs attention")).to_contain_text(re.compile("The sink of orders|behind orders"))
 
         node.push([{"queue": "orders", "partition": "late", "payload": 1}])
@@ -278,5 +316,7 @@ def test_throughput_adds_the_requests_of_all_nodes(cluster):
     for node in cluster:
         shop.push_orders(node, "spread", node.id)
     for node in cluster:
-        wait_until(lambda: node.get("/api/v1/analytics/throughput", queue="spread").json(),
-                   lambda body: body["complete"] and sum(row["pushMessages"] for row in body["series"]) == 6)
+        wait_until(
+            lambda: node.get("/api/v1/analytics/throughput", queue="spread").json(),
+            lambda body: body["complete"] and sum(row["pushMessages"] for row in body["series"]) == 6,
+        )

@@ -40,10 +40,21 @@ class Provider:
         self.issuer, self.directory = f"http://127.0.0.1:{free_port()}", directory
         key = jwt.get_algorithm_by_name("RS256").to_jwk(private_key("RS256", "one"), as_dict=True)
         del key["key_ops"]
-        self.config = {"issuer": self.issuer, "key": {**key, "kid": "one"}, "dashboards": dashboards, "balancers": {}, "groups": {}}
-        self.settings = {"JWT_ENABLED": "true", "QUEEN_OIDC_ISSUER": self.issuer, "QUEEN_OIDC_CLIENT_ID": "queen",
-                         "QUEEN_OIDC_ROLES": "platform=admin,support=read-only", "QUEEN_PROXY_DEFAULT_CLUSTER": "acme",
-                         "QUEEN_PROXY_OIDC_ROLES": "platform=acme/admin,support=acme/viewer,sre=operator"}
+        self.config = {
+            "issuer": self.issuer,
+            "key": {**key, "kid": "one"},
+            "dashboards": dashboards,
+            "balancers": {},
+            "groups": {},
+        }
+        self.settings = {
+            "JWT_ENABLED": "true",
+            "QUEEN_OIDC_ISSUER": self.issuer,
+            "QUEEN_OIDC_CLIENT_ID": "queen",
+            "QUEEN_OIDC_ROLES": "platform=admin,support=read-only",
+            "QUEEN_PROXY_DEFAULT_CLUSTER": "acme",
+            "QUEEN_PROXY_OIDC_ROLES": "platform=acme/admin,support=acme/viewer,sre=operator",
+        }
         self.set_groups(ada=["platform"])
 
     def set_groups(self, **groups: list[str]) -> None:
@@ -54,8 +65,17 @@ class Provider:
     def running(self):
         modules, log = ROOT / ".toolchain/oidc-provider/node_modules", self.directory / "provider.log"
         require(modules.exists(), "oidc-provider (scripts/setup test)")
-        command = ["node", pathlib.Path(__file__).parent / "oidc-provider/provider.cjs", self.directory / "provider.json"]
-        with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output, env={**os.environ, "NODE_PATH": str(modules)}) as process:
+        command = [
+            "node",
+            pathlib.Path(__file__).parent / "oidc-provider/provider.cjs",
+            self.directory / "provider.json",
+        ]
+        with (
+            log.open("w") as output,
+            subprocess.Popen(
+                command, stdout=output, stderr=output, env={**os.environ, "NODE_PATH": str(modules)}
+            ) as process,
+        ):
             try:
                 wait_until(log.read_text, lambda text: "listening" in text)
                 yield self
@@ -63,7 +83,14 @@ class Provider:
                 process.kill()
 
     def token(self, algorithm: str = "RS256", **changes) -> str:
-        claims = {"iss": self.issuer, "aud": "queen", "sub": "ada", "exp": time.time() + 600, "groups": ["platform"], **changes}
+        claims = {
+            "iss": self.issuer,
+            "aud": "queen",
+            "sub": "ada",
+            "exp": time.time() + 600,
+            "groups": ["platform"],
+            **changes,
+        }
         return token(algorithm, **{name: value for name, value in claims.items() if value is not None})
 
 
@@ -77,8 +104,16 @@ def site(tmp_path_factory):
     directory, plain, proxy = tmp_path_factory.mktemp("sso"), balancer(), balancer()
     provider = Provider(directory, [plain.url("/"), proxy.url("/")])
     with contextlib.closing(Cluster(directory, 3)) as nodes:
-        proxies = start_proxies(nodes, **provider.settings | HMAC_SETTINGS, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_OPERATOR_ENABLED="true")
-        provider.config["balancers"] = {plain.port: [node.port for node in nodes], proxy.port: [one.port for one in proxies]}
+        proxies = start_proxies(
+            nodes,
+            **provider.settings | HMAC_SETTINGS,
+            QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+            QUEEN_PROXY_OPERATOR_ENABLED="true",
+        )
+        provider.config["balancers"] = {
+            plain.port: [node.port for node in nodes],
+            proxy.port: [one.port for one in proxies],
+        }
         provider.set_groups()
         with provider.running():
             plain.admin, proxy.admin = SERVICE, proxies[0].provision("acme", password=PASSWORD).key
@@ -96,9 +131,15 @@ def server(request, site):
 @pytest.fixture
 def tab(visit, site, server):
     opened = visit(server.url("/"))
-    opened.context.route(re.compile("^https:"), lambda route: route.fulfill(content_type="text/css"))  # the provider's web font
+    opened.context.route(
+        re.compile("^https:"), lambda route: route.fulfill(content_type="text/css")
+    )  # the provider's web font
     yield opened
-    opened.faults[:] = [fault for fault in opened.faults if site.provider.issuer not in fault and "request to https://fonts." not in fault]
+    opened.faults[:] = [
+        fault
+        for fault in opened.faults
+        if site.provider.issuer not in fault and "request to https://fonts." not in fault
+    ]
 
 
 def approve(page, person: str) -> None:
@@ -144,7 +185,10 @@ def test_a_sign_in_that_was_tampered_with_is_refused(site, tab):
     def begin_with(**changes: str):
         def redirect(route):
             path, query = route.request.url.split("?")
-            route.fulfill(status=302, headers={"Location": f"{path}?{urllib.parse.urlencode(dict(urllib.parse.parse_qsl(query)) | changes)}"})
+            route.fulfill(
+                status=302,
+                headers={"Location": f"{path}?{urllib.parse.urlencode(dict(urllib.parse.parse_qsl(query)) | changes)}"},
+            )
 
         tab.page.route(re.compile(r"/auth\?"), redirect, times=1)
         tab.button("Single sign-on").click()
@@ -153,7 +197,9 @@ def test_a_sign_in_that_was_tampered_with_is_refused(site, tab):
         def replace(route):
             response = route.fetch()
             claims = jwt.decode(response.json()["id_token"], options={"verify_signature": False})
-            route.fulfill(response=response, json={**response.json(), "id_token": site.provider.token(**claims | changes)})
+            route.fulfill(
+                response=response, json={**response.json(), "id_token": site.provider.token(**claims | changes)}
+            )
 
         tab.page.route(f"{site.provider.issuer}/token", replace, times=1)
         tab.button("Single sign-on").click()
@@ -190,13 +236,30 @@ def test_a_node_accepts_only_what_the_provider_has_issued_to_its_client(site, se
     signed = site.provider.token
     for valid in (signed(), signed(groups="support"), signed(aud=["queen", "another"], azp="queen"), server.admin):
         assert call(server, valid).status_code == 200
-    for wrong in ({"iss": "https://another.example"}, {"iss": None}, {"aud": "another"}, {"aud": None}, {"aud": ["queen", "another"]},
-                  {"azp": "another"}, {"exp": None}, {"exp": 1}, {"sub": None}, {"sub": "a" * 250}, {"grants": [{"queue": "orders"}]},
-                  {"algorithm": "HS256"}, {"algorithm": "EdDSA"}):
+    for wrong in (
+        {"iss": "https://another.example"},
+        {"iss": None},
+        {"aud": "another"},
+        {"aud": None},
+        {"aud": ["queen", "another"]},
+        {"azp": "another"},
+        {"exp": None},
+        {"exp": 1},
+        {"sub": None},
+        {"sub": "a" * 250},
+        {"grants": [{"queue": "orders"}]},
+        {"algorithm": "HS256"},
+        {"algorithm": "EdDSA"},
+    ):
         assert call(server, signed(role="admin", **wrong)).status_code == 401, wrong
     assert call(server, signed().rsplit(".", 1)[0] + "." + signed(sub="eve").rsplit(".", 1)[1]).status_code == 401
     assert call(server, None, headers={"Cookie": f"queen_session={signed()}"}).status_code == 401
-    assert call(server, signed(groups=["admin"], role="admin", sub="admin@acme.example", email="admin@acme.example")).status_code == 403
+    assert (
+        call(
+            server, signed(groups=["admin"], role="admin", sub="admin@acme.example", email="admin@acme.example")
+        ).status_code
+        == 403
+    )
     assert call(server, signed(groups=["support"]), "POST", "/api/v1/push", json=MESSAGES).status_code == 403
 
 
@@ -206,23 +269,45 @@ def test_grants_and_rules_restrict_a_person(site, server):
     assert queues_of(server, site.provider.token(grants=grants)) == {"orders"}
     subject = call(server, site.provider.token(sub="bob"), path="/auth/access").json()["subject"]
     assert subject == f"{site.provider.issuer}#bob"
-    assert call(server, server.admin, "PUT", "/api/v1/access/rules/" + urllib.parse.quote(subject, safe=""), json={"grants": grants}).ok
+    assert call(
+        server,
+        server.admin,
+        "PUT",
+        "/api/v1/access/rules/" + urllib.parse.quote(subject, safe=""),
+        json={"grants": grants},
+    ).ok
     wait_until(lambda: queues_of(server, site.provider.token(sub="bob")) == {"orders"})
     assert queues_of(site.plain, token(role="admin", sub="bob")) == {"orders", "salaries"}
 
 
 def test_a_person_has_only_their_clusters_and_is_no_user_of_the_proxy(site):
     def status(method: str, path: str, body=None, cluster: str = "acme", **claims) -> int:
-        return call(site.proxy, site.provider.token(**claims), method, path, {"x-queen-act-cluster": cluster}, json=body).status_code
+        return call(
+            site.proxy, site.provider.token(**claims), method, path, {"x-queen-act-cluster": cluster}, json=body
+        ).status_code
 
     key = {"name": "reports", "scopes": ["read"]}
-    assert status("POST", "/api/console/keys", key) == status("POST", "/api/console/keys", key, "other", groups=["sre"]) == 201
-    assert status("POST", "/api/console/keys", key, "other") == status("POST", "/api/console/keys", key, grants=[]) == 403
+    assert (
+        status("POST", "/api/console/keys", key)
+        == status("POST", "/api/console/keys", key, "other", groups=["sre"])
+        == 201
+    )
+    assert (
+        status("POST", "/api/console/keys", key, "other") == status("POST", "/api/console/keys", key, grants=[]) == 403
+    )
     assert [status("GET", "/api/v1/raft/members", groups=["sre"], grants=grants) for grants in (None, [])] == [200, 403]
-    assert status("GET", "/auth/session-token") == status("POST", "/auth/password", {"current_password": PASSWORD, "new_password": PASSWORD}) == 403
-    assert status("POST", "/auth/logout") == 200 and not any(f"user/{site.provider.issuer}" in node.log() for node in site.nodes)
+    assert (
+        status("GET", "/auth/session-token")
+        == status("POST", "/auth/password", {"current_password": PASSWORD, "new_password": PASSWORD})
+        == 403
+    )
+    assert status("POST", "/auth/logout") == 200 and not any(
+        f"user/{site.provider.issuer}" in node.log() for node in site.nodes
+    )
     with_password = new_session()
-    assert with_password.post(site.proxy.url("/auth/login"), json={"email": "admin@acme.example", "password": PASSWORD}).ok
+    assert with_password.post(
+        site.proxy.url("/auth/login"), json={"email": "admin@acme.example", "password": PASSWORD}
+    ).ok
     assert call(site.proxy, with_password.get(site.proxy.url("/auth/session-token")).json()["token"]).ok
 
 
@@ -247,21 +332,34 @@ def test_only_a_person_with_a_role_logs_in_to_kafka(make_broker, site):
 
 
 def test_settings_with_which_nobody_could_sign_in_safely_stop_the_boot(make_broker, tmp_path):
-    for number, (name, value, text) in enumerate([
-        ("QUEEN_OIDC_ISSUER", "http://login.example", "must use https"), ("QUEEN_OIDC_ISSUER", "", "needs QUEEN_OIDC_ISSUER"),
-        ("QUEEN_OIDC_CLIENT_ID", "", "QUEEN_OIDC_CLIENT_ID"), ("QUEEN_OIDC_SCOPES", "groups", "must include openid"),
-        ("QUEEN_OIDC_ROLES", "=admin", "GROUP=ROLE"), ("QUEEN_OIDC_ROLES", "platform=root", "GROUP=ROLE"),
-        ("QUEEN_PROXY_OIDC_ROLES", "platform=admin", "GROUP=ROLE"), ("JWT_ENABLED", "false", "needs JWT_ENABLED"),
-    ]):
-        broker = make_broker(f"data{number}", **Provider(tmp_path).settings | {name: value}, QUEEN_PROXY_EMBEDDED="true")
+    for number, (name, value, text) in enumerate(
+        [
+            ("QUEEN_OIDC_ISSUER", "http://login.example", "must use https"),
+            ("QUEEN_OIDC_ISSUER", "", "needs QUEEN_OIDC_ISSUER"),
+            ("QUEEN_OIDC_CLIENT_ID", "", "QUEEN_OIDC_CLIENT_ID"),
+            ("QUEEN_OIDC_SCOPES", "groups", "must include openid"),
+            ("QUEEN_OIDC_ROLES", "=admin", "GROUP=ROLE"),
+            ("QUEEN_OIDC_ROLES", "platform=root", "GROUP=ROLE"),
+            ("QUEEN_PROXY_OIDC_ROLES", "platform=admin", "GROUP=ROLE"),
+            ("JWT_ENABLED", "false", "needs JWT_ENABLED"),
+        ]
+    ):
+        broker = make_broker(
+            f"data{number}", **Provider(tmp_path).settings | {name: value}, QUEEN_PROXY_EMBEDDED="true"
+        )
         assert broker.spawn().wait_exit() == 1 and text in broker.log(), broker.log()
 
 
 @pytest.mark.full
 def test_queenctl_signs_in_with_the_device_flow(site, server, tab, tmp_path):
     def queenctl(*arguments: str, url: str = server.url("")) -> subprocess.Popen:
-        return subprocess.Popen([QUEENCTL, *arguments, "--server", url], env={"HOME": str(tmp_path)}, text=True,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        return subprocess.Popen(
+            [QUEENCTL, *arguments, "--server", url],
+            env={"HOME": str(tmp_path)},
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        )
 
     def finish(process: subprocess.Popen, status: int = 0) -> str:
         output = process.communicate(timeout=DEADLINE_SECONDS)[0]
@@ -290,10 +388,16 @@ def test_queenctl_signs_in_with_the_device_flow(site, server, tab, tmp_path):
     finish(queenctl("queue", "list", url=f"http://localhost:{server.port}"), 3)  # the same nodes would accept the token
 
     # The provider accepts each refresh token once.
-    file.write_text(json.dumps({**json.loads(file.read_text()), "id_token": site.provider.token(exp=1), "renew_at_us": 0}))
+    file.write_text(
+        json.dumps({**json.loads(file.read_text()), "id_token": site.provider.token(exp=1), "renew_at_us": 0})
+    )
     assert all("orders" in finish(process) for process in [queenctl("queue", "list") for _ in range(4)])
 
-    renewal = {"grant_type": "refresh_token", "client_id": "queen", "refresh_token": json.loads(file.read_text())["refresh_token"]}
+    renewal = {
+        "grant_type": "refresh_token",
+        "client_id": "queen",
+        "refresh_token": json.loads(file.read_text())["refresh_token"],
+    }
     finish(queenctl("logout"))
     assert not file.exists()
     assert server.session.post(f"{site.provider.issuer}/token", data=renewal).json()["error"] == "invalid_grant"

@@ -19,7 +19,11 @@ def ship(node, pushed: PushRecorder, window: int) -> None:
 def backed_up(make_broker, bucket, work):
     """A node that has shipped one window, and a directory restored from its backup."""
     settings = {**bucket.settings("orders"), **FAST}
-    node, restored, pushed = make_broker(**settings).start(), make_broker("restored", **settings), PushRecorder("orders")
+    node, restored, pushed = (
+        make_broker(**settings).start(),
+        make_broker("restored", **settings),
+        PushRecorder("orders"),
+    )
     ship(node, pushed, 1)
     restore(back_up(node, work / "queen.tar"), restored)
     return node, restored, pushed

@@ -27,8 +27,12 @@ def by_entity(output: str) -> list[tuple[str, str]]:
 
 
 def check_output(program: str, **environment: str) -> None:
-    documented = re.search(rf"python examples/{program}.*?```text\n(.*?)```", (EXAMPLES / "README.md").read_text(), re.S)[1]
-    printed = subprocess.check_output([sys.executable, EXAMPLES / program], env={**os.environ, **environment}, text=True, timeout=120)
+    documented = re.search(
+        rf"python examples/{program}.*?```text\n(.*?)```", (EXAMPLES / "README.md").read_text(), re.S
+    )[1]
+    printed = subprocess.check_output(
+        [sys.executable, EXAMPLES / program], env={**os.environ, **environment}, text=True, timeout=120
+    )
     assert by_entity(printed) == by_entity(documented) != []
 
 
@@ -83,11 +87,20 @@ def start_worker(request, receiver, tmp_path):
     command = ["node", EXAMPLES / "javascript-worker/worker.mjs"]
     if request.param == "go":
         command = [tmp_path / "worker"]
-        subprocess.run(["go", "build", "-o", *command, EXAMPLES / "go-worker/worker.go"], env={**os.environ, **GO_ENVIRONMENT}, check=True)
+        subprocess.run(
+            ["go", "build", "-o", *command, EXAMPLES / "go-worker/worker.go"],
+            env={**os.environ, **GO_ENVIRONMENT},
+            check=True,
+        )
 
     def start(broker, scheme="http://", **environment: str) -> subprocess.Popen:
-        worker = subprocess.Popen([*command, f"{scheme}127.0.0.1:{receiver.server_port}/"], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                                  text=True, env={**os.environ, "QUEEN_URL": broker.url(""), **environment})
+        worker = subprocess.Popen(
+            [*command, f"{scheme}127.0.0.1:{receiver.server_port}/"],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env={**os.environ, "QUEEN_URL": broker.url(""), **environment},
+        )
         stack.callback(stack.enter_context(worker).kill)
         return worker
 
@@ -116,7 +129,13 @@ def test_a_worker_keeps_the_order_through_failures_and_finishes_its_delivery_on_
     wait_until(lambda: not broker.parked_pops().get("webhooks"))
     last.respond(200)
     assert worker.wait(DEADLINE_SECONDS) == 0
-    assert [text for _, text in by_entity(worker.stdout.read())] == ["a1 failed", "a1 completed", "a2 completed", "b1 dlq", "b2 completed"]
+    assert [text for _, text in by_entity(worker.stdout.read())] == [
+        "a1 failed",
+        "a1 completed",
+        "a2 completed",
+        "b1 dlq",
+        "b2 completed",
+    ]
     assert broker.get("/api/v1/resources/queues/webhooks/depth", group="delivery").json()["pending"] == 0
     [dead] = broker.get("/api/v1/dlq", queue="webhooks").json()["messages"]
     assert (dead["data"], dead["errorMessage"]) == ("b1", "HTTP 400")
@@ -132,7 +151,9 @@ def test_a_worker_needs_an_http_url_and_does_not_change_numbers(broker, receiver
     receiver.expect(payload).respond(200)
 
 
-def test_a_worker_exits_without_a_token_but_repeats_its_ack_while_the_broker_is_down(make_broker, receiver, start_worker):
+def test_a_worker_exits_without_a_token_but_repeats_its_ack_while_the_broker_is_down(
+    make_broker, receiver, start_worker
+):
     broker, credential = make_broker(**HMAC_SETTINGS).start(), token(role="read-write")
     refused = start_worker(broker)
     assert refused.wait(DEADLINE_SECONDS) == 1 and "HTTP 401" in refused.stderr.read()

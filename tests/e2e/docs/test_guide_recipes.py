@@ -25,20 +25,55 @@ ORDINARY = '{"total":1.50}'
 DEPTH = 1021  # a request may nest 1024 levels, and a push uses three
 LARGE_BYTES = 40 << 20
 MIXED = [
-    '{"total":7}', '{"total":"8.25"}', '{"total":"unknown"}', '{"total":true}', '{"total":null}', '{"total":[1]}', '{"total":{"net":1}}',
-    '{"Total":3,"":4}', "{}", "[]", '[1,"a",{"b":null},[]]', "null", '"null"', '""', '"NA"', "42.00", '"42.00"', "false", r'"{\"a\":1}"',
+    '{"total":7}',
+    '{"total":"8.25"}',
+    '{"total":"unknown"}',
+    '{"total":true}',
+    '{"total":null}',
+    '{"total":[1]}',
+    '{"total":{"net":1}}',
+    '{"Total":3,"":4}',
+    "{}",
+    "[]",
+    '[1,"a",{"b":null},[]]',
+    "null",
+    '"null"',
+    '""',
+    '"NA"',
+    "42.00",
+    '"42.00"',
+    "false",
+    r'"{\"a\":1}"',
 ]
 LONE_SURROGATES = [r'{"total":2,"t":"cut \ud83d"}', r'"\udc00"', r'{"\ud83d":"\ude00\ud83d"}']
 HOSTILE = [
     *LONE_SURROGATES,
-    '{"total":123456789012345678901234567890}', '{"total":1e999}', "[-0,1E-999,0.1234567890123456789012345]", "9" * 5000,
-    '{"total":5,"total":6}', '{"a":1,"a":"b"}', '{"%s":1}' % ("k" * 60_000),
-    r'{"\u0000":"a\u0000b\u0001"}', r'"\ud83d\ude00 \/ \\N \\"', '"😀 \x7f \x85 \u2028 \u2029 \ufeff \uffff # \' ; |"',
-    "[" * DEPTH + "]" * DEPTH, '{"total":' * DEPTH + "1" + "}" * DEPTH,
+    '{"total":123456789012345678901234567890}',
+    '{"total":1e999}',
+    "[-0,1E-999,0.1234567890123456789012345]",
+    "9" * 5000,
+    '{"total":5,"total":6}',
+    '{"a":1,"a":"b"}',
+    '{"%s":1}' % ("k" * 60_000),
+    r'{"\u0000":"a\u0000b\u0001"}',
+    r'"\ud83d\ude00 \/ \\N \\"',
+    '"😀 \x7f \x85 \u2028 \u2029 \ufeff \uffff # \' ; |"',
+    "[" * DEPTH + "]" * DEPTH,
+    '{"total":' * DEPTH + "1" + "}" * DEPTH,
     '{\r\n\t"total" : 9.00,\n\t"list": [\r1 ]\n}',
     '{"partition":"other","offset":-1,"transactionId":"x","ts":"never","payload":{"dt":1,"payload":null}}',
 ]
-NAMES = ['a,"payload":1}', 'a","offset":9,', "back\\", "tab\tline\nreturn\r\x01", "😀\x85\u2028", "../dt=1/%41*'", " caffè ", "null", "007"]
+NAMES = [
+    'a,"payload":1}',
+    'a","offset":9,',
+    "back\\",
+    "tab\tline\nreturn\r\x01",
+    "😀\x85\u2028",
+    "../dt=1/%41*'",
+    " caffè ",
+    "null",
+    "007",
+]
 
 
 def between_ordinary(payloads: list[str]) -> list[tuple]:
@@ -52,7 +87,9 @@ CORPORA = {
     "mixed": lambda: between_ordinary(MIXED),
     "hostile": lambda: between_ordinary(HOSTILE),
     "large": lambda: between_ordinary(['{"text":"%s"}' % ("x" * size) for size in (900_000, LARGE_BYTES)]),
-    "names": lambda: [(partition, name, json.dumps([partition, name])) for partition in (PARTITION, *NAMES) for name in NAMES],
+    "names": lambda: [
+        (partition, name, json.dumps([partition, name])) for partition in (PARTITION, *NAMES) for name in NAMES
+    ],
 }
 
 
@@ -73,8 +110,11 @@ class Corpus:
 
     def history(self, partition: str) -> list[tuple]:
         """The expected (offset, payload) rows of one partition."""
-        return [(offset, None if text == "null" else abridged(one_line(text) if self.form == "jsonl" else text))
-                for (name, offset), (_, text) in sorted(self.pushed.records.items()) if name == partition]
+        return [
+            (offset, None if text == "null" else abridged(one_line(text) if self.form == "jsonl" else text))
+            for (name, offset), (_, text) in sorted(self.pushed.records.items())
+            if name == partition
+        ]
 
 
 def one_line(text: str) -> str:
@@ -100,7 +140,12 @@ def corpora(module_bucket, tmp_path_factory) -> dict[tuple[str, str], Corpus]:
     bucket = module_bucket
     shipped = {}
     for form in ("jsonl", "parquet"):
-        settings = {**bucket.settings(",".join(CORPORA), form), **FAST, "QUEEN_S3_ALIGN": "hour", "QUEEN_S3_FORMAT": form}
+        settings = {
+            **bucket.settings(",".join(CORPORA), form),
+            **FAST,
+            "QUEEN_S3_ALIGN": "hour",
+            "QUEEN_S3_FORMAT": form,
+        }
         queues = [PushRecorder(name) for name in CORPORA]
         broker = Broker(tmp_path_factory.mktemp(form) / "data", **settings)
         try:
@@ -122,7 +167,10 @@ def corpora(module_bucket, tmp_path_factory) -> dict[tuple[str, str], Corpus]:
 def history(name: str, query: str, lake: pathlib.Path, reader) -> list[tuple]:
     query = re.sub(r"(?<=['\"])lake(?=[/'\"])", str(lake), query)
     # pandas represents NULL as NaN, which is not equal to itself.
-    return [(offset, abridged(payload) if payload == payload else None) for offset, _, payload in rows_of(name, query, reader)]
+    return [
+        (offset, abridged(payload) if payload == payload else None)
+        for offset, _, payload in rows_of(name, query, reader)
+    ]
 
 
 @pytest.mark.full
@@ -140,19 +188,31 @@ def test_a_query_selects_a_partition_with_an_unusual_name(corpora, reader, work,
     lake = corpus.copy(work, "rides")
     sql_text = {"duckdb": "decode(unhex('%s'))", "spark": "string(unhex('%s'))"}.get(name, "unhex('%s')")
     for partition in NAMES:
-        query = QUERIES[name, form].replace(f"'{PARTITION}'", sql_text % partition.encode().hex()).replace(f'"{PARTITION}"', repr(partition))
+        query = (
+            QUERIES[name, form]
+            .replace(f"'{PARTITION}'", sql_text % partition.encode().hex())
+            .replace(f'"{PARTITION}"', repr(partition))
+        )
         assert_same_rows(history(name, query, lake, reader), corpus.history(partition))
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("corpus_name", CORPORA)
 def test_the_query_of_a_field_returns_every_record_and_marks_unparsed_payloads(corpora, work, corpus_name):
-    totals = {ORDINARY: "1.5", '{"total":7}': "7", '{"total":"8.25"}': "8.25", '{"total":5,"total":6}': "5",
-              '{"total":123456789012345678901234567890}': "123456789012345678901234567890", '{\r\n\t"total" : 9.00,\n\t"list": [\r1 ]\n}': "9"}
+    totals = {
+        ORDINARY: "1.5",
+        '{"total":7}': "7",
+        '{"total":"8.25"}': "8.25",
+        '{"total":5,"total":6}': "5",
+        '{"total":123456789012345678901234567890}': "123456789012345678901234567890",
+        '{\r\n\t"total" : 9.00,\n\t"list": [\r1 ]\n}': "9",
+    }
     corpus = corpora[corpus_name, "jsonl"]
     with duckdb.connect() as connection:
         connection.execute(f"SET VARIABLE lake = '{corpus.copy(work, 'orders')}'")
         rows = connection.sql(FIELD_QUERY).fetchall()
-    expected = [(*place, decimal.Decimal(totals[text]) if text in totals else None, text not in LONE_SURROGATES)
-                for place, (_, text) in sorted(corpus.pushed.records.items())]
+    expected = [
+        (*place, decimal.Decimal(totals[text]) if text in totals else None, text not in LONE_SURROGATES)
+        for place, (_, text) in sorted(corpus.pushed.records.items())
+    ]
     assert_same_rows([(partition, offset, *rest) for _, _, _, partition, offset, _, *rest in rows], expected)

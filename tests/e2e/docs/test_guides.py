@@ -11,14 +11,39 @@ from guides import Reader, steps
 from ports import free_port, free_port_block
 
 # Each page has the number of outputs that it shows. These use the node of the tutorial, one after the other.
-BOTH_LANGUAGES = {"getting-started.md": 6, "guides/consuming.md": 7, "guides/transactions.md": 3, "guides/kv.md": 8, "guides/timers.md": 3,
-                  "guides/ephemeral.md": 3, "guides/redrive.md": 1, "guides/message-content.md": 2}
-TOURS = {"bash": {**BOTH_LANGUAGES, "reference/streams.md": 6, "guides/controls.md": 5, "guides/queenctl.md": 7, "guides/pacing.md": 3},
-         "python": {**BOTH_LANGUAGES, "guides/streams.md": 1}}
+BOTH_LANGUAGES = {
+    "getting-started.md": 6,
+    "guides/consuming.md": 7,
+    "guides/transactions.md": 3,
+    "guides/kv.md": 8,
+    "guides/timers.md": 3,
+    "guides/ephemeral.md": 3,
+    "guides/redrive.md": 1,
+    "guides/message-content.md": 2,
+}
+TOURS = {
+    "bash": {
+        **BOTH_LANGUAGES,
+        "reference/streams.md": 6,
+        "guides/controls.md": 5,
+        "guides/queenctl.md": 7,
+        "guides/pacing.md": 3,
+    },
+    "python": {**BOTH_LANGUAGES, "guides/streams.md": 1},
+}
 # These start their own nodes.
-OWN_NODE = {"guides/encryption.md": 6, "guides/securing-a-node.md": 3, "operations/verify-a-directory.md": 1, "operations/backup.md": 5,
-            "guides/least-privilege.md": 5}
-WITH_BUCKET = {"guides/onboarding-a-tenant.md": 6, "operations/verify-a-lake.md": 4, "operations/restore-from-the-lake.md": 4}
+OWN_NODE = {
+    "guides/encryption.md": 6,
+    "guides/securing-a-node.md": 3,
+    "operations/verify-a-directory.md": 1,
+    "operations/backup.md": 5,
+    "guides/least-privilege.md": 5,
+}
+WITH_BUCKET = {
+    "guides/onboarding-a-tenant.md": 6,
+    "operations/verify-a-lake.md": 4,
+    "operations/restore-from-the-lake.md": 4,
+}
 
 
 @pytest.fixture
@@ -92,7 +117,11 @@ def ticking(clock):
 @pytest.mark.parametrize("language", TOURS)
 def test_no_lease_or_key_expires_if_each_step_takes_ten_minutes(work, clock, language):
     """Only the broker's clock jumps, so the pages in which a client reads its own are left out."""
-    pages = {page: count for page, count in TOURS[language].items() if page not in ("guides/streams.md", "guides/queenctl.md")}
+    pages = {
+        page: count
+        for page, count in TOURS[language].items()
+        if page not in ("guides/streams.md", "guides/queenctl.md")
+    }
     settings = shlex.join(f"{name}={value}" for name, value in clock.settings.items())
     with Reader(free_port(), work, language) as reader, ticking(clock) as advance:
         reader.substitutions["queen --bind"] = f"{settings} queen --bind"

@@ -18,8 +18,14 @@ GUIDE = (ROOT / "docs/guides/iceberg.md").read_text()
 
 def test_iceberg_guide_examples(make_broker, bucket, work):
     def blocks(language: str) -> list[str]:
-        text = GUIDE.replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"]).replace("<token>", "unchecked")
-        text = text.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace("localhost:6632", f"127.0.0.1:{broker.port}")
+        text = (
+            GUIDE.replace("<access key>", server["accessKey"])
+            .replace("<secret key>", server["secretKey"])
+            .replace("<token>", "unchecked")
+        )
+        text = text.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace(
+            "localhost:6632", f"127.0.0.1:{broker.port}"
+        )
         text = text.replace("s3://lake/", f"s3://{bucket.name}/")
         return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
 
@@ -49,8 +55,12 @@ def test_duckdb_opens_by_folder_the_tables_that_it_cannot_name(make_broker, buck
     broker.push([{"queue": queue, "transactionId": queue, "payload": 1} for queue in queues])
     wait_until(lambda: sum(key.endswith("version-hint.text") for key in bucket.keys()) == len(queues))
     duckdb = lake_query.with_extensions()
-    duckdb.execute("CREATE SECRET (TYPE s3, KEY_ID ?, SECRET ?, REGION 'us-east-1', ENDPOINT ?, USE_SSL false, URL_STYLE 'path')",
-                   [server["accessKey"], server["secretKey"], server["endpoint"].removeprefix("http://")])
+    duckdb.execute(
+        "CREATE SECRET (TYPE s3, KEY_ID ?, SECRET ?, REGION 'us-east-1', ENDPOINT ?, USE_SSL false, URL_STYLE 'path')",
+        [server["accessKey"], server["secretKey"], server["endpoint"].removeprefix("http://")],
+    )
     scan = re.search(r"iceberg_scan\(.*\)", GUIDE)[0].replace("s3://lake/", f"s3://{bucket.name}/")
     for queue in queues:
-        assert duckdb.execute(f"SELECT transaction_id FROM {scan.replace('=orders', f'={queue}')}").fetchall() == [(queue,)]
+        assert duckdb.execute(f"SELECT transaction_id FROM {scan.replace('=orders', f'={queue}')}").fetchall() == [
+            (queue,)
+        ]

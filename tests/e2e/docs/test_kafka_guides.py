@@ -42,7 +42,11 @@ def test_the_kafka_guide_lists_every_api_with_its_version():
 @pytest.mark.parametrize("pauses", [False, True])
 def test_an_avro_topic_is_queried_by_typed_columns_in_five_commands(registry, work, pauses):
     broker, script = Broker(work / "data", **kafka_env()), blocks("kafka-to-duckdb.md", "bash avro").replace("\\\n", "")
-    for shown, real in {"http://localhost:8081": registry.direct_url, "localhost:9092": bootstrap_of(broker), "http://localhost:6632": broker.url("")}.items():
+    for shown, real in {
+        "http://localhost:8081": registry.direct_url,
+        "localhost:9092": bootstrap_of(broker),
+        "http://localhost:6632": broker.url(""),
+    }.items():
         script = script.replace(shown, real)
     start, produce, suggest, compact, query = re.findall(r".*<<'END'\n(?s:.*?)\nEND|.+", script)
     with Reader(broker.port, work) as reader:
@@ -53,18 +57,24 @@ def test_an_avro_topic_is_queried_by_typed_columns_in_five_commands(registry, wo
             wait_committed(broker, "sales", 3)
         assert reader.shell.run(f"{suggest} && {compact} && echo done").endswith("done\n")
         expected = json.loads(blocks("kafka-to-duckdb.md", "json avro"))
-        wait_until(lambda: json.loads(reader.shell.run(query) or "[]"), expected.__eq__, interval=2, explain=broker.log_tail)
+        wait_until(
+            lambda: json.loads(reader.shell.run(query) or "[]"), expected.__eq__, interval=2, explain=broker.log_tail
+        )
 
 
 @pytest.mark.xdist_group("readers")
 def test_from_a_kafka_producer_to_duckdb(make_broker, bucket, work):
     guide, server = "kafka-to-duckdb.md", bucket.server_info
-    broker = make_broker(**kafka_env(), **bucket.settings("sales", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")).start()
+    broker = make_broker(
+        **kafka_env(), **bucket.settings("sales", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")
+    ).start()
     with Reader(broker.port, work) as reader:
         assert reader.follow(f"guides/{guide}") == 1
     run_python(guide, broker)
     wait_committed(broker, "sales", 3)
     sql = blocks(guide, "sql").replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"])
-    sql = sql.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace("localhost:6632", f"127.0.0.1:{broker.port}")
+    sql = sql.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace(
+        "localhost:6632", f"127.0.0.1:{broker.port}"
+    )
     rows = lake_query.with_extensions().execute(sql).fetchall()
     assert [",".join(map(str, row)) for row in rows] == blocks(guide, "csv").splitlines()

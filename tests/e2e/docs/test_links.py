@@ -5,7 +5,12 @@ import re
 
 from harness import ROOT
 
-PAGES = sorted([*ROOT.glob("*.md"), *(page for top in ("bench", "docs", "examples", "src", "tests") for page in (ROOT / top).rglob("*.md"))])
+PAGES = sorted(
+    [
+        *ROOT.glob("*.md"),
+        *(page for top in ("bench", "docs", "examples", "src", "tests") for page in (ROOT / top).rglob("*.md")),
+    ]
+)
 
 
 def prose(page: pathlib.Path) -> str:
@@ -14,7 +19,9 @@ def prose(page: pathlib.Path) -> str:
 
 def anchors(page: pathlib.Path) -> set[str]:
     """Returns the anchors that GitHub generates for the page's headings."""
-    return {re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", prose(page), re.M)}
+    return {
+        re.sub(r"[^\w -]", "", title).lower().replace(" ", "-") for title in re.findall(r"^#+ (.*)", prose(page), re.M)
+    }
 
 
 def expand_braces(pattern: str) -> list[str]:

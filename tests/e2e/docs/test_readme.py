@@ -26,12 +26,16 @@ def test_the_commands_to_try_reach_a_query_of_the_table(work):
 def test_the_client_example_pushes_consumes_and_acknowledges_in_every_run(broker):
     [example] = re.findall(r"^```python\n(.*?)^```$", (ROOT / "README.md").read_text(), re.M | re.S)
     for _ in range(2):
-        printed = subprocess.check_output([sys.executable, "-c", example.replace("http://localhost:6632", broker.url(""))], text=True)
+        printed = subprocess.check_output(
+            [sys.executable, "-c", example.replace("http://localhost:6632", broker.url(""))], text=True
+        )
         assert printed.splitlines()[0] == "{'total': 42}"
     assert broker.get("/api/v1/resources/queues/checkouts/depth", group="billing").json()["pending"] == 0
 
 
 def test_the_tests_name_a_hard_limit_on_open_files_that_is_too_low():
-    done = subprocess.run(["bash", "-c", "ulimit -n 1024 && exec scripts/test layering"], cwd=ROOT, capture_output=True, text=True)
+    done = subprocess.run(
+        ["bash", "-c", "ulimit -n 1024 && exec scripts/test layering"], cwd=ROOT, capture_output=True, text=True
+    )
     assert done.returncode == 1
     assert "(ulimit -Hn) is 1024" in done.stderr

@@ -14,7 +14,10 @@ from test_readers import expected, reader_case
 pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers
 
 GUIDE = (ROOT / "docs/guides/s3.md").read_text() + (ROOT / "docs/reference/readers.md").read_text()
-QUERIES = {(reader, form): text for reader, form, text in re.findall(r"^```(?:sql|python) (\w+) (\w+)\n(.*?)^```$", GUIDE, re.M | re.S)}
+QUERIES = {
+    (reader, form): text
+    for reader, form, text in re.findall(r"^```(?:sql|python) (\w+) (\w+)\n(.*?)^```$", GUIDE, re.M | re.S)
+}
 [FIELD_QUERY] = re.findall(r"^```sql\n(.*?)^```$", GUIDE, re.M | re.S)
 KIND = {"parquet": "parquet-zstd", "jsonl": "jsonl-zstd"}
 
@@ -52,10 +55,16 @@ def rows_of(name: str, query: str, get) -> list[tuple]:
         return get(name).connection.execute(query).fetchall()
     if name == "clickhouse":
         response = get(name).chdb.query(query, "JSONCompactEachRow")
-        return [(int(offset), ts.replace(" ", "T") + "Z", payload) for offset, ts, payload in map(json.loads, response.bytes().splitlines())]
+        return [
+            (int(offset), ts.replace(" ", "T") + "Z", payload)
+            for offset, ts, payload in map(json.loads, response.bytes().splitlines())
+        ]
     if name == "spark":
         history = python_history(query, spark=get(name).session)
-        return [(offset, us, payload) for offset, us, payload in history.selectExpr("offset", "unix_micros(ts)", "payload").collect()]
+        return [
+            (offset, us, payload)
+            for offset, us, payload in history.selectExpr("offset", "unix_micros(ts)", "payload").collect()
+        ]
     history = python_history(query)
     if name == "polars":
         return history.rows()
@@ -77,6 +86,8 @@ def test_a_query_of_the_guide_returns_the_history_of_one_partition(lakes, reader
     rows = rows_of(name, query, reader)
     wanted = [row for row in expected(("rides",)) if row[2] == "caffè"]
     assert len(wanted) > 800
-    assert [(row[0], row[1] if isinstance(row[1], int) else micros(row[1])) for row in rows] == [(row[3], row[5]) for row in wanted]
+    assert [(row[0], row[1] if isinstance(row[1], int) else micros(row[1])) for row in rows] == [
+        (row[3], row[5]) for row in wanted
+    ]
     nulls = [row[2] is None or row[2] != row[2] for row in rows]
     assert nulls == [row[6] is None for row in wanted] and any(nulls)

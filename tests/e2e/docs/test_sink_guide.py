@@ -26,13 +26,20 @@ def blocks(language: str) -> list[str]:
 def guide_settings(bucket: Bucket) -> dict[str, str]:
     """Returns the guide's settings with the test server's address, key and bucket."""
     settings = dict(line.split("=", 1) for line in blocks("ini")[0].splitlines())
-    return {**settings, "QUEEN_S3_ENDPOINT": bucket.server_info["endpoint"], "QUEEN_S3_ACCESS_KEY": bucket.server_info["accessKey"],
-            "QUEEN_S3_SECRET_KEY": bucket.server_info["secretKey"], "QUEEN_S3_BUCKET": bucket.name}
+    return {
+        **settings,
+        "QUEEN_S3_ENDPOINT": bucket.server_info["endpoint"],
+        "QUEEN_S3_ACCESS_KEY": bucket.server_info["accessKey"],
+        "QUEEN_S3_SECRET_KEY": bucket.server_info["secretKey"],
+        "QUEEN_S3_BUCKET": bucket.name,
+    }
 
 
 def shell(block: str, broker, directory: pathlib.Path) -> str:
     command = block.replace("localhost:6632", f"127.0.0.1:{broker.port}")
-    done = subprocess.run(["bash", "-euo", "pipefail", "-c", command], cwd=directory, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        ["bash", "-euo", "pipefail", "-c", command], cwd=directory, capture_output=True, text=True, timeout=60
+    )
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -50,9 +57,14 @@ def shipped(make_broker, bucket, work):
     """Ships two short windows of orders with the guide's settings and copies the bucket."""
     broker = make_broker(**{**FAST, **guide_settings(bucket), "QUEEN_S3_ALIGN": "hour"}).start()
     pushed = PushRecorder("orders")
-    texts = ['{"total":42.00}', '{\n "total": 1e2,\r\n "note": ",\\"payload\\":" }', "null", '{"total":123456789012345678901234567890}']
+    texts = [
+        '{"total":42.00}',
+        '{\n "total": 1e2,\r\n "note": ",\\"payload\\":" }',
+        "null",
+        '{"total":123456789012345678901234567890}',
+    ]
     for window in (1, 2):
-        pushed.push(broker, [(f"cust {n % 2}\"", f"{window}.{n} é", text) for n, text in enumerate(texts)])
+        pushed.push(broker, [(f'cust {n % 2}"', f"{window}.{n} é", text) for n, text in enumerate(texts)])
         broker.wait_sink("orders", lambda row: row["records"] == 4 * window)
     return broker, pushed, local_copy(bucket, work)
 
@@ -77,7 +89,12 @@ def test_complete_through_reaches_the_end_of_an_hour_without_new_records(shipped
 
 def test_object_and_request_counts_match_the_formula(make_broker, bucket):
     proxy = Proxy(bucket.server_info["endpoint"]).start()
-    settings = {**bucket.settings("count"), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_S3_CHECKPOINT_EVERY": "3"}
+    settings = {
+        **bucket.settings("count"),
+        **FAST,
+        "QUEEN_S3_ENDPOINT": proxy.endpoint,
+        "QUEEN_S3_CHECKPOINT_EVERY": "3",
+    }
     broker = make_broker(**settings).start(QUEEN_S3_EMBEDDED="false")
     pushed = PushRecorder("count")
     pushed.push_generated(broker, 5)
@@ -89,7 +106,11 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
         broker.wait_sink("count", lambda row: row["k"] == window and row["state"] == "filling")
     assert broker.terminate() == 0
     methods = [request.method for request in proxy.requests]
-    assert {method: methods.count(method) for method in set(methods)} == {"GET": 3, "HEAD": 2 * 4, "PUT": 2 * 4 + 4 // 3}
+    assert {method: methods.count(method) for method in set(methods)} == {
+        "GET": 3,
+        "HEAD": 2 * 4,
+        "PUT": 2 * 4 + 4 // 3,
+    }
     assert len(bucket.keys()) == 2 * 4 + 4 // 3
     proxy.requests.clear()
     broker.start()
@@ -99,8 +120,10 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
     # The other requests are the probe, the checkpoint list, the newest checkpoint, the next manifest, the list of later objects,
     # and the last manifest, which must exist and whose path is compared with the alignment.
     assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET", "HEAD", "GET"]
-    assert [("list-type" in request.path, "/checkpoint/" in request.path, "/windows/" in request.path)
-            for request in proxy.requests][2:] == [(False, True, False), (False, False, True), (True, False, False), *[(False, False, True)] * 2]
+    assert [
+        ("list-type" in request.path, "/checkpoint/" in request.path, "/windows/" in request.path)
+        for request in proxy.requests
+    ][2:] == [(False, True, False), (False, False, True), (True, False, False), *[(False, False, True)] * 2]
     proxy.stop()
 
 
@@ -112,8 +135,13 @@ def test_the_minimal_policy_is_sufficient(make_broker):
         pushed = PushRecorder("orders")
         with pytest.raises(boto3.exceptions.botocore.exceptions.ClientError, match="AccessDenied"):
             bucket.client.delete_object(Bucket="lake", Key="queen/anything")
-        settings = {**FAST, **guide_settings(bucket), "QUEEN_S3_COMPRESSION": "none", "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5",
-                    "QUEEN_S3_CHECKPOINT_EVERY": "1"}
+        settings = {
+            **FAST,
+            **guide_settings(bucket),
+            "QUEEN_S3_COMPRESSION": "none",
+            "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5",
+            "QUEEN_S3_CHECKPOINT_EVERY": "1",
+        }
         broker = make_broker(**settings).start()
         pushed.push_generated(broker, 6, 3, 1_000_000)
         broker.wait_sink("orders", lambda row: row["records"] == 6)

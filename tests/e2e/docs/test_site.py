@@ -19,7 +19,9 @@ pytestmark = pytest.mark.xdist_group("site")
 
 
 def build(root, site) -> subprocess.CompletedProcess:
-    return subprocess.run([sys.executable, ROOT / "scripts/docs_site.py", root / "docs", site], capture_output=True, text=True)
+    return subprocess.run(
+        [sys.executable, ROOT / "scripts/docs_site.py", root / "docs", site], capture_output=True, text=True
+    )
 
 
 @pytest.fixture(scope="module")
@@ -32,15 +34,27 @@ def site(tmp_path_factory):
 
 def test_every_list_table_and_code_block_is_rendered(site):
     """Zensical needs blank lines and indentation where a repository browser does not."""
-    pages = {str(page.relative_to(site)): re.sub(r"<code.*?</code>", "", page.read_text(), flags=re.S) for page in site.rglob("*.html")}
+    pages = {
+        str(page.relative_to(site)): re.sub(r"<code.*?</code>", "", page.read_text(), flags=re.S)
+        for page in site.rglob("*.html")
+    }
     assert "repository/SECURITY.html" in pages
-    assert not [(name, line) for name, html in pages.items() for line in re.findall(r"^(?:<p>| *)(?:- |1\. |\||```|=== ).*", html, re.M)]
+    assert not [
+        (name, line)
+        for name, html in pages.items()
+        for line in re.findall(r"^(?:<p>| *)(?:- |1\. |\||```|=== ).*", html, re.M)
+    ]
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("index,culprit", [("- [Page](page.md), [link](no-page.md)", "no-page.md"),
-                                           ("- [Page](page.md), [link](page.md#no-anchor)", "anchor does not exist"),
-                                           ("Only a [link](page.md)", "does not list")])
+@pytest.mark.parametrize(
+    "index,culprit",
+    [
+        ("- [Page](page.md), [link](no-page.md)", "no-page.md"),
+        ("- [Page](page.md), [link](page.md#no-anchor)", "anchor does not exist"),
+        ("Only a [link](page.md)", "does not list"),
+    ],
+)
 def test_a_broken_link_or_an_unlisted_page_fails_the_build(work, index, culprit):
     shutil.copytree(ROOT / "docs", work / "docs", ignore=shutil.ignore_patterns("*.md"))
     (work / "web").symlink_to(ROOT / "web")

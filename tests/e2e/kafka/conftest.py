@@ -23,4 +23,6 @@ def queen_kafka(make_broker):
 @pytest.fixture
 def kafka(request):
     """Queen, or Apache Kafka; see kafka_support."""
-    return Kafka(request.getfixturevalue("apache_bootstrap")) if AGAINST_APACHE else request.getfixturevalue("queen_kafka")
+    return (
+        Kafka(request.getfixturevalue("apache_bootstrap")) if AGAINST_APACHE else request.getfixturevalue("queen_kafka")
+    )

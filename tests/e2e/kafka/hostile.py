@@ -19,7 +19,12 @@ TOPIC, TOPIC_ALREADY_EXISTS = b"t", 36
 
 
 def create_topic(connection: Connection) -> None:
-    topic = dict(name=TOPIC, num_partitions=1, replication_factor=-1, configs=[dict(name=b"max.message.bytes", value=b"16777216")])
+    topic = dict(
+        name=TOPIC,
+        num_partitions=1,
+        replication_factor=-1,
+        configs=[dict(name=b"max.message.bytes", value=b"16777216")],
+    )
     assert error_codes(call(connection, "CreateTopics", 2, topics=[topic])) <= {TOPIC_ALREADY_EXISTS}
 
 
@@ -35,19 +40,27 @@ def fetch_one_offset_repeatedly(tenant: TenantClient, count: int = 99_990) -> by
     with connection_with_topic(tenant) as connection:
         topics = [dict(name=TOPIC, partitions=[dict(committed_metadata=b"m" * 4096)])]
         assert not error_codes(call(connection, "OffsetCommit", 2, group_id=b"g", topics=topics))
-        return connection.call(OFFSET_FETCH.frame(dict(group_id=b"g", topics=[dict(name=TOPIC, partition_indexes=Encoded(count, bytes(4 * count)))])))
+        return connection.call(
+            OFFSET_FETCH.frame(
+                dict(group_id=b"g", topics=[dict(name=TOPIC, partition_indexes=Encoded(count, bytes(4 * count)))])
+            )
+        )
 
 
 def describe_one_topic_repeatedly(tenant: TenantClient, count: int = 100_000) -> bytes | None:
     resource = DESCRIBE_CONFIGS.element(DESCRIBE_CONFIGS.api.request[0], dict(resource_type=2, resource_name=TOPIC))
     with connection_with_topic(tenant) as connection:
-        return connection.call(DESCRIBE_CONFIGS.frame(dict(resources=Encoded(count, resource * count), include_synonyms=True)))
+        return connection.call(
+            DESCRIBE_CONFIGS.frame(dict(resources=Encoded(count, resource * count), include_synonyms=True))
+        )
 
 
 def produce_batches(tenant: TenantClient, records: bytes, count: int) -> bytes | None:
     partitions = Encoded(count, (bytes(4) + sized(records)) * count)
     with connection_with_topic(tenant) as connection:
-        return connection.call(PRODUCE.frame(dict(acks=-1, timeout_ms=60_000, topic_data=[dict(name=TOPIC, partition_data=partitions)])))
+        return connection.call(
+            PRODUCE.frame(dict(acks=-1, timeout_ms=60_000, topic_data=[dict(name=TOPIC, partition_data=partitions)]))
+        )
 
 
 def produce_empty_deflate_blocks(tenant: TenantClient) -> bytes | None:
@@ -57,19 +70,25 @@ def produce_empty_deflate_blocks(tenant: TenantClient) -> bytes | None:
 
 def produce_tiny_zstd_batches(tenant: TenantClient, count: int = 99_990) -> bytes | None:
     """Each frame declares a window of 128 MiB, and has one record as its only block."""
-    header, last_raw_block = b"\x28\xb5\x2f\xfd\0" + bytes([(27 - 10) << 3]), (len(record()) << 3 | 1).to_bytes(3, "little")
+    header, last_raw_block = (
+        b"\x28\xb5\x2f\xfd\0" + bytes([(27 - 10) << 3]),
+        (len(record()) << 3 | 1).to_bytes(3, "little"),
+    )
     return produce_batches(tenant, batch(header + last_raw_block + record(), 1, 4), count)
 
 
 # ---- connections and the log ----
+
 
 def kafka_port(tenant: TenantClient) -> int:
     return int(tenant.proxy.broker.settings["QUEEN_KAFKA_PORT"])
 
 
 def try_kafka_login(connection: Connection, tenant: TenantClient) -> bool:
-    return (connection.call(frame(17, 1, sized(b"PLAIN", 2))) is not None
-            and connection.call(frame(36, 0, sized(f"\0\0{tenant.key}".encode()))) is not None)
+    return (
+        connection.call(frame(17, 1, sized(b"PLAIN", 2))) is not None
+        and connection.call(frame(36, 0, sized(f"\0\0{tenant.key}".encode()))) is not None
+    )
 
 
 @contextlib.contextmanager
@@ -98,10 +117,18 @@ def delete_groups_with_long_names(tenant: TenantClient, hidden: str | None = Non
 
 # ---- what outlives a request ----
 
+
 def join_group(connection: Connection, group: str, metadata_bytes: int) -> tuple[int | None, bytes]:
     """Adds a member whose session lasts 30 minutes. Returns the error code, or None if the node closes the connection, and the member's id."""
-    response = call(connection, "JoinGroup", 0, group_id=group.encode(), session_timeout_ms=1_800_000, protocol_type=b"any",
-                    protocols=[dict(name=b"any", metadata=bytes(metadata_bytes))])
+    response = call(
+        connection,
+        "JoinGroup",
+        0,
+        group_id=group.encode(),
+        session_timeout_ms=1_800_000,
+        protocol_type=b"any",
+        protocols=[dict(name=b"any", metadata=bytes(metadata_bytes))],
+    )
     return (response["error_code"], response["member_id"]) if response else (None, b"")
 
 

@@ -44,17 +44,29 @@ class Encoded:
 
 def read_apis() -> dict[str, Api]:
     structures, apis = {}, {}
-    for name, body in re.findall(r"(?ms)^struct (\w+) \{\n(.*?)^\};", (ROOT / "src/server/kafka/protocol/messages.h").read_text()):
+    for name, body in re.findall(
+        r"(?ms)^struct (\w+) \{\n(.*?)^\};", (ROOT / "src/server/kafka/protocol/messages.h").read_text()
+    ):
         fields = []
         for kind, field, default, condition in re.findall(r"(?m)^  (\S+) (\w+)\{(.*)\};(.*)", body):
             element, bounds = re.findall(r"\w+", kind)[-1], dict(re.findall(r"([<>])= (\d+)", condition))
-            fields.append(Field(field, element, structures.get(element), "vector" in kind or "ResponseArray" in kind, "optional" in kind,
-                                int({"": "0", "false": "0", "true": "1"}.get(default, default), 0),
-                                range(int(bounds.get(">", 0)), int(bounds.get("<", 32767)) + 1)))
+            fields.append(
+                Field(
+                    field,
+                    element,
+                    structures.get(element),
+                    "vector" in kind or "ResponseArray" in kind,
+                    "optional" in kind,
+                    int({"": "0", "false": "0", "true": "1"}.get(default, default), 0),
+                    range(int(bounds.get(">", 0)), int(bounds.get("<", 32767)) + 1),
+                )
+            )
         structures[name] = fields  # a name that several messages use is defined again before each of them
         if info := re.search(r'kApi\{"(\w+)", (\d+), (\d+), (\d+), (\d+)', body):
             key, oldest, newest, flexible_from = map(int, info.groups()[1:])
-            apis[info[1]] = Api(info[1], key, range(oldest, newest + 1), flexible_from, fields, structures[f"{info[1]}Response"])
+            apis[info[1]] = Api(
+                info[1], key, range(oldest, newest + 1), flexible_from, fields, structures[f"{info[1]}Response"]
+            )
     return apis
 
 
@@ -75,11 +87,18 @@ class Layout:
         return [field for field in fields if self.version in field.versions]
 
     def frame(self, request: dict) -> bytes:
-        body = struct.pack(">hhih", self.api.key, self.version, 7, -1) + b"\0" * self.flexible + self.structure(self.api.request, request)
+        body = (
+            struct.pack(">hhih", self.api.key, self.version, 7, -1)
+            + b"\0" * self.flexible
+            + self.structure(self.api.request, request)
+        )
         return len(body).to_bytes(4) + body
 
     def structure(self, fields: list[Field], values: dict) -> bytes:
-        return b"".join(self.field(field, values.get(field.name)) for field in self.present(fields)) + b"\0" * self.flexible
+        return (
+            b"".join(self.field(field, values.get(field.name)) for field in self.present(fields))
+            + b"\0" * self.flexible
+        )
 
     def length(self, count: int, width: int) -> bytes:
         return varint(count + 1) if self.flexible else count.to_bytes(width, signed=True)
@@ -110,9 +129,15 @@ class Layout:
         return values
 
     def read_structure(self, stream: io.BytesIO, fields: list[Field]) -> dict:
-        values = {field.name: [self.read_element(stream, field) for _ in range(self.read_length(stream, 4))] if field.is_array
-                  else self.read_element(stream, field) for field in self.present(fields)}
-        for _ in range(self.read_length(stream, 0) + 1 if self.flexible else 0):  # tagged fields, which Apache Kafka sends
+        values = {
+            field.name: [self.read_element(stream, field) for _ in range(self.read_length(stream, 4))]
+            if field.is_array
+            else self.read_element(stream, field)
+            for field in self.present(fields)
+        }
+        for _ in range(
+            self.read_length(stream, 0) + 1 if self.flexible else 0
+        ):  # tagged fields, which Apache Kafka sends
             self.read_length(stream, 0)
             stream.read(self.read_length(stream, 0) + 1)
         return values
@@ -130,7 +155,9 @@ class Layout:
             is_null = field.nullable and not field.is_array and stream.read(1) == b"\xff"
             return None if is_null else self.read_structure(stream, field.members)
         if field.kind in INTEGERS:
-            return struct.unpack(">" + INTEGERS[field.kind], stream.read(struct.calcsize(">" + INTEGERS[field.kind])))[0]
+            return struct.unpack(">" + INTEGERS[field.kind], stream.read(struct.calcsize(">" + INTEGERS[field.kind])))[
+                0
+            ]
         size = 16 if field.kind == "Uuid" else self.read_length(stream, 2 if field.kind == "string" else 4)
         return None if size < 0 else stream.read(size)
 
@@ -148,4 +175,6 @@ def error_codes(response) -> set[int]:
         return set().union(*map(error_codes, response))
     if not isinstance(response, dict):
         return set()
-    return set().union(*({value} if name.endswith("error_code") else error_codes(value) for name, value in response.items())) - {0}
+    return set().union(
+        *({value} if name.endswith("error_code") else error_codes(value) for name, value in response.items())
+    ) - {0}

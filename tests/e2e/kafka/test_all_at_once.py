@@ -32,6 +32,7 @@ def rejected(send, layout, code: int):
 
 def audits_delete_groups(tenant) -> bool:
     """There is no response, because that would exceed the memory of a request."""
+
     def audited() -> int:
         return len(re.findall(r"kafka_call .*api=DeleteGroups", tenant.log()))
 
@@ -48,7 +49,10 @@ ATTACKS = {
     "deflate": rejected(hostile.produce_empty_deflate_blocks, hostile.PRODUCE, INVALID_RECORD),
     "zstd": rejected(hostile.produce_tiny_zstd_batches, hostile.PRODUCE, MESSAGE_TOO_LARGE),
     "DeleteGroups": audits_delete_groups,
-    **{f"JoinGroup{number}": lambda tenant: GROUP_MAX_SIZE_REACHED in hostile.join_groups_with_large_metadata(tenant) for number in range(4)},
+    **{
+        f"JoinGroup{number}": lambda tenant: GROUP_MAX_SIZE_REACHED in hostile.join_groups_with_large_metadata(tenant)
+        for number in range(4)
+    },
 }
 
 
@@ -76,7 +80,11 @@ def test_all_hostile_inputs_together_fit_in_the_node_and_fail_no_push(work, buck
                 pushes += 1
             return pushes
 
-        with node.watch("push") as load, concurrent.futures.ThreadPoolExecutor(len(ATTACKS) + 1) as pool, contextlib.ExitStack() as stack:
+        with (
+            node.watch("push") as load,
+            concurrent.futures.ThreadPoolExecutor(len(ATTACKS) + 1) as pool,
+            contextlib.ExitStack() as stack,
+        ):
             pusher = HttpProbe(node.bystander, "POST /api/v1/push", LARGE_PUSH)
             stack.enter_context(pusher.socket)
             stack.callback(ended.set)
@@ -92,7 +100,9 @@ def test_all_hostile_inputs_together_fit_in_the_node_and_fail_no_push(work, buck
             ended.set()
             assert large_pushes.result() > 0
 
-        print(f"peak: {load.peak_mib:.0f} MiB, from {load.start_mib:.0f}; pushes: {load.rounds['push']}, large: {large_pushes.result()}; {judged=} {sent=}")
+        print(
+            f"peak: {load.peak_mib:.0f} MiB, from {load.start_mib:.0f}; pushes: {load.rounds['push']}, large: {large_pushes.result()}; {judged=} {sent=}"
+        )
         assert not load.failures and load.peak_mib < LIMIT_MIB
         assert 20 << 20 < members < metric(node.broker, "queen_consumer_memory_bytes")
         assert metric(node.broker, 'queen_s3_read_bytes_total{kind="data"}') >= len(empty_deflate_blocks())

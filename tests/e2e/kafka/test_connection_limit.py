@@ -90,17 +90,29 @@ def test_long_polls_that_fill_the_proxys_port_end_for_another_tenant(proxy):
     for session in (proxy.session, greedy.session):
         session.close()
     with contextlib.ExitStack() as stack:
-        polls = [send(stack, proxy.port, "/api/v1/pop/queue/q?wait=true&timeout=60000", greedy.session.headers) for _ in range(210)]
+        polls = [
+            send(stack, proxy.port, "/api/v1/pop/queue/q?wait=true&timeout=60000", greedy.session.headers)
+            for _ in range(210)
+        ]
         proxy.broker.wait_parked("q", 210)  # seven eighths of 240
         refused = send(stack, proxy.port, "/api/v1/resources/queues", greedy.session.headers).getresponse()
-        assert (refused.status, refused.headers["Retry-After"]) == (429, "2") and b"use fewer connections" in refused.read()
+        assert (refused.status, refused.headers["Retry-After"]) == (
+            429,
+            "2",
+        ) and b"use fewer connections" in refused.read()
 
         for _ in range(50):  # more than are kept free
-            assert send(stack, proxy.port, "/api/v1/resources/queues", other.session.headers).getresponse().status == 200
+            assert (
+                send(stack, proxy.port, "/api/v1/resources/queues", other.session.headers).getresponse().status == 200
+            )
         assert send(stack, proxy.port, "/healthz").getresponse().status == 200
         proxy.broker.wait_parked("q", 160)
-        ended = wait_until(lambda: [poll for poll in polls if select.select([poll.sock], [], [], 0)[0]], lambda found: len(found) == 50)
-        assert {(response.status, response.will_close) for response in (poll.getresponse() for poll in ended)} == {(204, True)}
+        ended = wait_until(
+            lambda: [poll for poll in polls if select.select([poll.sock], [], [], 0)[0]], lambda found: len(found) == 50
+        )
+        assert {(response.status, response.will_close) for response in (poll.getresponse() for poll in ended)} == {
+            (204, True)
+        }
 
 
 def test_without_authentication_every_client_keeps_its_connection(broker):

@@ -10,13 +10,26 @@ import pytest
 from harness import GO_ENVIRONMENT, ROOT
 
 
-
 @pytest.mark.full
 @pytest.mark.long
 def test_the_suite_of_franz_go_passes(kafka):
     settings = {"KGO_SEEDS": kafka.bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": "2000", "KGO_LOG_LEVEL": "none"}
-    done = subprocess.run(["go", "test", "-json", "-vet=off", "-count=1", "-parallel=8", "-timeout=8m", "github.com/twmb/franz-go/pkg/kgo"],
-                          cwd=ROOT / "tests/franz-go", env={**os.environ, **GO_ENVIRONMENT, **settings}, stdout=subprocess.PIPE, text=True)
+    done = subprocess.run(
+        [
+            "go",
+            "test",
+            "-json",
+            "-vet=off",
+            "-count=1",
+            "-parallel=8",
+            "-timeout=8m",
+            "github.com/twmb/franz-go/pkg/kgo",
+        ],
+        cwd=ROOT / "tests/franz-go",
+        env={**os.environ, **GO_ENVIRONMENT, **settings},
+        stdout=subprocess.PIPE,
+        text=True,
+    )
     results, output = {}, collections.defaultdict(list)
     for event in map(json.loads, done.stdout.splitlines()):
         if "Output" in event:
@@ -27,4 +40,8 @@ def test_the_suite_of_franz_go_passes(kafka):
 
     assert results.get("TestGroupETL") == "pass", output[None]
     assert {name: output[name][-10:] for name, result in results.items() if result not in ("pass", "skip")} == {}
-    assert [name for name, result in results.items() if result == "skip" and "Auth" not in name and "BrokerTooOld" not in name] == []
+    assert [
+        name
+        for name, result in results.items()
+        if result == "skip" and "Auth" not in name and "BrokerTooOld" not in name
+    ] == []

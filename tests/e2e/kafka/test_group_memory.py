@@ -26,7 +26,9 @@ def account_of(tenant) -> float:
 
 
 def put(tenant, key: str, size: int = 60_000):
-    return tenant.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": key, "value": "x" * size, "forever": True}]})
+    return tenant.post(
+        "/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": key, "value": "x" * size, "forever": True}]}
+    )
 
 
 def push_ephemeral(tenant):
@@ -50,7 +52,9 @@ def test_members_of_many_tenants_cannot_fill_the_node(work):
             accepted = [fill_with_members(tenant) for tenant in tenants]
         assert not load.failures and load.peak_mib < WATERMARK_MIB / 2
         assert codes == {GROUP_MAX_SIZE_REACHED}
-        assert all(accepted) and 20 * MIB < sum(accepted) < metric(node.broker, "queen_consumer_memory_bytes") < 32 * MIB
+        assert (
+            all(accepted) and 20 * MIB < sum(accepted) < metric(node.broker, "queen_consumer_memory_bytes") < 32 * MIB
+        )
         assert "exceed its share" in node.broker.log() and "QUEEN_CONSUMER_MEMORY_MB" in node.broker.log()
         assert logged_in(node.broker, node.bystander.key).produce("orders", ONE) == [0]
         assert consumes_in_a_group(node.bystander)
@@ -69,13 +73,25 @@ def test_a_member_takes_the_room_of_new_data_until_it_leaves_or_is_purged(tenant
         assert join_group(connection, "g", 2 * MIB)[0] == 0
     tenant.pop("orders")
     tenant.proxy.purge(tenant.slug)
-    wait_until(lambda: tenant.ids["broker_tenant_uuid"] not in "".join(
-        line for line in tenant.proxy.broker.get("/metrics/prometheus").text.splitlines() if line.startswith("queen_tenant_memory_bytes")), seconds=30)
+    wait_until(
+        lambda: (
+            tenant.ids["broker_tenant_uuid"]
+            not in "".join(
+                line
+                for line in tenant.proxy.broker.get("/metrics/prometheus").text.splitlines()
+                if line.startswith("queen_tenant_memory_bytes")
+            )
+        ),
+        seconds=30,
+    )
 
 
 def test_a_tenant_that_is_full_of_rows_can_still_consume(tenant):
     assert [put(tenant, str(number)).status_code for number in range(40)][-1] == 403
     with kafka_connections(tenant, 1) as [connection]:
         assert join_group(connection, "g", 2 * MIB)[0] == COORDINATOR_NOT_AVAILABLE
-    assert any("member_rejected" in line and "QUEEN_TENANT_MEMORY_MB" in line for line in tenant.proxy.broker.log().splitlines())
+    assert any(
+        "member_rejected" in line and "QUEEN_TENANT_MEMORY_MB" in line
+        for line in tenant.proxy.broker.log().splitlines()
+    )
     assert consumes_in_a_group(tenant)

@@ -19,13 +19,22 @@ from waiting import wait_until
 SECURITY_DISABLED = 54
 ON_TOPIC, ON_GROUP, ON_CLUSTER, ON_ID = 2, 3, 4, 5
 ANY, MATCH, LITERAL, PREFIXED = 1, 2, 3, 4
-ALL, READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE = range(2, 13)
+ALL, READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE = (
+    range(2, 13)
+)
 EVERY_ACL = dict(resource_type_filter=ANY, pattern_type_filter=ANY, operation=ANY, permission_type=ANY)
 
 
 def acl(user: str, operation: int, name: bytes = TOPIC, kind: int = ON_TOPIC, pattern: int = LITERAL) -> dict:
-    return dict(resource_type=kind, resource_name=name, resource_pattern_type=pattern, principal=f"User:{user}".encode(), host=b"*",
-                operation=operation, permission_type=3)
+    return dict(
+        resource_type=kind,
+        resource_name=name,
+        resource_pattern_type=pattern,
+        principal=f"User:{user}".encode(),
+        host=b"*",
+        operation=operation,
+        permission_type=3,
+    )
 
 
 def add(admin: Connection, *acls: dict) -> list[int]:
@@ -46,33 +55,64 @@ def delete(admin: Connection, **selection) -> list[int]:
 def test_without_authentication_security_is_disabled(kafka):
     with Connection(kafka.bootstrap) as connection:
         for name in ("CreateAcls", "DescribeAcls", "DeleteAcls"):
-            assert error_codes(call(connection, name, 3, **EVERY_ACL, creations=[acl("ada", READ)], filters=[EVERY_ACL])) == {SECURITY_DISABLED}
+            assert error_codes(
+                call(connection, name, 3, **EVERY_ACL, creations=[acl("ada", READ)], filters=[EVERY_ACL])
+            ) == {SECURITY_DISABLED}
 
 
 def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect):
     admin, ada = connect(), connect("ada")
     create_topic(admin)
     assert delete(admin, principal_filter=b"User:ada") == [] and not produce(ada, b"")
-    assert add(admin, *(acl("ada", operation, pattern=PREFIXED) for operation in (READ, WRITE, WRITE)), acl("*", DESCRIBE, b"*")) == [0] * 4
+    assert (
+        add(
+            admin,
+            *(acl("ada", operation, pattern=PREFIXED) for operation in (READ, WRITE, WRITE)),
+            acl("*", DESCRIBE, b"*"),
+        )
+        == [0] * 4
+    )
     assert secured.get("/api/v1/access/rules/ada").json()["grants"] == [{"queue": "t*", "ops": ["fetch", "produce"]}]
-    assert listed(admin, resource_name_filter=b"t2", pattern_type_filter=MATCH) == [(b"*", DESCRIBE), (b"t", READ), (b"t", WRITE)]
-    assert listed(admin, resource_name_filter=b"t2") == listed(admin, host_filter=b"10.0.0.1") == listed(admin, permission_type=2) == []
+    assert listed(admin, resource_name_filter=b"t2", pattern_type_filter=MATCH) == [
+        (b"*", DESCRIBE),
+        (b"t", READ),
+        (b"t", WRITE),
+    ]
+    assert (
+        listed(admin, resource_name_filter=b"t2")
+        == listed(admin, host_filter=b"10.0.0.1")
+        == listed(admin, permission_type=2)
+        == []
+    )
     assert delete(admin, operation=READ) == [0] and not produce(ada, b"")
     assert delete(admin) == [0, 0] and produce(ada, b"") == {TOPIC_REFUSED}
 
 
 def test_what_cannot_be_enforced_is_not_stored(secured, connect):
-    changes = [dict(permission_type=2), dict(host=b"10.0.0.1"), dict(principal=b"Group:ops"), dict(principal=b"User:"), dict(resource_type=6),
-               dict(resource_type=ON_CLUSTER, operation=ALTER), dict(operation=IDEMPOTENT_WRITE), dict(resource_pattern_type=MATCH),
-               dict(resource_name=b"t*"), dict(resource_name=b"{sub}"), dict(resource_name=b"t" * 256),
-               dict(resource_name=b"", resource_pattern_type=PREFIXED), dict(principal=b"User:root")]  # the last would lock its sender out
+    changes = [
+        dict(permission_type=2),
+        dict(host=b"10.0.0.1"),
+        dict(principal=b"Group:ops"),
+        dict(principal=b"User:"),
+        dict(resource_type=6),
+        dict(resource_type=ON_CLUSTER, operation=ALTER),
+        dict(operation=IDEMPOTENT_WRITE),
+        dict(resource_pattern_type=MATCH),
+        dict(resource_name=b"t*"),
+        dict(resource_name=b"{sub}"),
+        dict(resource_name=b"t" * 256),
+        dict(resource_name=b"", resource_pattern_type=PREFIXED),
+        dict(principal=b"User:root"),
+    ]  # the last would lock its sender out
     assert add(connect(), *(acl("ada", READ) | change for change in changes)) == [INVALID_REQUEST] * len(changes)
     assert secured.get("/api/v1/access/rules").json()["subjects"] == []
 
 
 def test_a_grant_that_amounts_to_several_acls_goes_only_with_all_of_them(secured, connect):
     admin, unlisted = connect(), [{"queue": "t", "partition": "p", "ops": ["produce"]}, {"kv": "t", "ops": ["write"]}]
-    set_rules(secured, "ada", [{"queue": "t", "group": "g", "ops": ["consume"]}, {"queue": "t", "ops": ["fetch"]}, *unlisted])
+    set_rules(
+        secured, "ada", [{"queue": "t", "group": "g", "ops": ["consume"]}, {"queue": "t", "ops": ["fetch"]}, *unlisted]
+    )
     assert delete(admin, resource_type_filter=ON_TOPIC) == [INVALID_REQUEST]
     assert listed(admin) == [(b"g", READ), (b"t", READ)]
     assert delete(admin) == [0, 0]
@@ -81,25 +121,40 @@ def test_a_grant_that_amounts_to_several_acls_goes_only_with_all_of_them(secured
 
 # ---- the same ACLs on Apache Kafka ----
 
-OPERATIONS = {ON_TOPIC: [ALL, READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS],
-              ON_GROUP: [READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS], ON_ID: [WRITE, DESCRIBE],
-              ON_CLUSTER: [CREATE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE]}
+OPERATIONS = {
+    ON_TOPIC: [ALL, READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS],
+    ON_GROUP: [READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS],
+    ON_ID: [WRITE, DESCRIBE],
+    ON_CLUSTER: [CREATE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE],
+}
 # Each has one operation, or none, on one kind of resource. Unless that is the cluster, it has all on the other two kinds.
-PROBES = {f"probe-{kind}-{operation}": (kind, operation) for kind, operations in OPERATIONS.items() for operation in [None, *operations]}
+PROBES = {
+    f"probe-{kind}-{operation}": (kind, operation)
+    for kind, operations in OPERATIONS.items()
+    for operation in [None, *operations]
+}
 CLIENTS = ["writer", "reader", "groupless", "stranger", "former"]
-PASSWORDS = {user: token(role="read-write" if user in CLIENTS else "admin", sub=user) for user in ["root", *PROBES, *CLIENTS]}
+PASSWORDS = {
+    user: token(role="read-write" if user in CLIENTS else "admin", sub=user) for user in ["root", *PROBES, *CLIENTS]
+}
 
 
 @pytest.fixture(scope="module")
 def apache(tmp_path_factory):
     login = "org.apache.kafka.common.security.plain.PlainLoginModule required"
     users = " ".join(f'user_{user}="{password}"' for user, password in PASSWORDS.items())
-    with apache_kafka(tmp_path_factory.mktemp("kafka"), {
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:root;User:ANONYMOUS",
-        "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", "inter.broker.listener.name": "PLAINTEXT",
-        "sasl.enabled.mechanisms": "PLAIN", "sasl.mechanism.inter.broker.protocol": "PLAIN",
-        "listener.name.plaintext.plain.sasl.jaas.config": f'{login} username="root" password="{PASSWORDS["root"]}" {users};',
-    }) as address:
+    with apache_kafka(
+        tmp_path_factory.mktemp("kafka"),
+        {
+            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users": "User:root;User:ANONYMOUS",
+            "listener.security.protocol.map": "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "inter.broker.listener.name": "PLAINTEXT",
+            "sasl.enabled.mechanisms": "PLAIN",
+            "sasl.mechanism.inter.broker.protocol": "PLAIN",
+            "listener.name.plaintext.plain.sasl.jaas.config": f'{login} username="root" password="{PASSWORDS["root"]}" {users};',
+        },
+    ) as address:
         yield address
 
 
@@ -109,14 +164,28 @@ def servers(apache, make_broker) -> list[str]:
 
 
 def as_user(server: str, user: str) -> Kafka:
-    return Kafka(server, options={"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": user, "sasl.password": PASSWORDS[user]})
+    return Kafka(
+        server,
+        options={
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": user,
+            "sasl.password": PASSWORDS[user],
+        },
+    )
 
 
 class Unprepared(State):
     """Names a member, a producer and a delivery that do not exist. Both servers authorize before they look for those."""
 
-    CONSTANTS = State.CONSTANTS | dict(records=batch(record(), attributes=16, producer=(1, 0, 0)), share_session_epoch=1, validate_only=True,
-                                       include_topic_authorized_operations=True, include_cluster_authorized_operations=True, batch_size=1)
+    CONSTANTS = State.CONSTANTS | dict(
+        records=batch(record(), attributes=16, producer=(1, 0, 0)),
+        share_session_epoch=1,
+        validate_only=True,
+        include_topic_authorized_operations=True,
+        include_cluster_authorized_operations=True,
+        batch_size=1,
+    )
     member, producer, delivery = (b"A" * 21 + b"Q", 1), dict(producer_id=1, producer_epoch=0), 0
 
     def __init__(self, api: str, topic_id: bytes, name: str):
@@ -132,15 +201,30 @@ def refusals_by_api(server: str) -> dict:
     def probe(name: str, version: int, variant=None, /, **request) -> dict:
         response = call(connection, name, version, **request)
         assert response is not None, (user, name, version)
-        operations = [value for field, value in leaves(response) if field.endswith("_authorized_operations") and not error_codes(response)]
+        operations = [
+            value
+            for field, value in leaves(response)
+            if field.endswith("_authorized_operations") and not error_codes(response)
+        ]
         found[user, name, version, variant] = error_codes(response) & set(REFUSALS), operations
         return response
 
     found, deleted = {}, set()
     with log_in(server, PASSWORDS["root"], "root") as admin:
-        wait_until(lambda: not any(error_codes(call(admin, "FindCoordinator", 3, key=b"any", key_type=kind)) for kind in (0, 1)))
+        wait_until(
+            lambda: (
+                not any(error_codes(call(admin, "FindCoordinator", 3, key=b"any", key_type=kind)) for kind in (0, 1))
+            )
+        )
         for user, (kind, operation) in PROBES.items():
-            acls = [acl(user, READ, b"unused"), *(acl(user, ALL, b"*", other) for other in (ON_TOPIC, ON_GROUP, ON_ID) if kind not in (other, ON_CLUSTER))]
+            acls = [
+                acl(user, READ, b"unused"),
+                *(
+                    acl(user, ALL, b"*", other)
+                    for other in (ON_TOPIC, ON_GROUP, ON_ID)
+                    if kind not in (other, ON_CLUSTER)
+                ),
+            ]
             acls += [acl(user, operation, b"kafka-cluster" if kind == ON_CLUSTER else b"*", kind)] * bool(operation)
             assert not any(add(admin, *acls))
             wait_until(lambda: len(listed(admin, principal_filter=acls[0]["principal"])) == len(acls))
@@ -149,11 +233,19 @@ def refusals_by_api(server: str) -> dict:
                 # Kafka refuses DescribeLogDirs 1 with an empty response, and Queen with an error.
                 for layout in (one for one in LAYOUTS if (one.api.name, one.version) != ("DescribeLogDirs", 1)):
                     name, group = layout.api.name, f"{user}-{layout.api.name}-{layout.version}"
-                    request = Unprepared(name, current, group).request(layout, layout.api.request) | dict(forgotten_topics_data=[])
+                    request = Unprepared(name, current, group).request(layout, layout.api.request) | dict(
+                        forgotten_topics_data=[]
+                    )
                     if name == "OffsetDelete":  # these look for the group or the session first
                         call(admin, "OffsetCommit", 2, group_id=request["group_id"], topics=request["topics"])
                     if name == "DeleteShareGroupOffsets":
-                        call(admin, "AlterShareGroupOffsets", 0, group_id=request["group_id"], topics=[dict(topic_name=TOPIC, partitions=[{}])])
+                        call(
+                            admin,
+                            "AlterShareGroupOffsets",
+                            0,
+                            group_id=request["group_id"],
+                            topics=[dict(topic_name=TOPIC, partitions=[{}])],
+                        )
                     if "share_session_epoch" in request:
                         call(connection, "ShareFetch", 1, **request | dict(share_session_epoch=0, topics=[]))
                     if name in ("DeleteTopics", "Metadata") and "topic_id" in request.get("topics", [{}])[0]:
@@ -167,7 +259,13 @@ def refusals_by_api(server: str) -> dict:
                 probe("Metadata", 7, "creation", topics=[dict(name=user.encode())])
                 for resource_type in (4, 32):
                     for name in ("DescribeConfigs", "IncrementalAlterConfigs"):
-                        probe(name, 1, resource_type, resources=[dict(resource_type=resource_type, resource_name=b"1")], validate_only=True)
+                        probe(
+                            name,
+                            1,
+                            resource_type,
+                            resources=[dict(resource_type=resource_type, resource_name=b"1")],
+                            validate_only=True,
+                        )
     return found
 
 
@@ -194,9 +292,14 @@ def librdkafka_errors(client: Kafka) -> list[str]:
             future.result(60)
 
     admin, errors = AdminClient(client.options), []
-    attempts = [lambda: send("orders"), lambda: send("secret"), lambda: Producer({**client.options, "transactional.id": "tx"}).init_transactions(60),
-                lambda: wait(admin.create_topics([NewTopic("new")])), lambda: wait(admin.describe_configs([ConfigResource("topic", "orders")])),
-                lambda: ",".join(admin.list_topics(timeout=60).topics)]
+    attempts = [
+        lambda: send("orders"),
+        lambda: send("secret"),
+        lambda: Producer({**client.options, "transactional.id": "tx"}).init_transactions(60),
+        lambda: wait(admin.create_topics([NewTopic("new")])),
+        lambda: wait(admin.describe_configs([ConfigResource("topic", "orders")])),
+        lambda: ",".join(admin.list_topics(timeout=60).topics),
+    ]
     if client.options["sasl.username"] in ("reader", "groupless"):  # the others would get two errors, in either order
         attempts += [lambda: consume("billing-a", "classic"), lambda: consume("billing-b", "consumer")]
     for attempt in attempts:
@@ -214,11 +317,20 @@ def test_kafka_acls_and_the_clients_get_the_errors_of_kafka(servers, work):
         for topic in ("orders", "secret"):
             assert root.produce(root.topic(name=topic), [{"value": "1"}]) == [0]
         logins = [f"{user}={PASSWORDS[user]}" for user in ["root", *CLIENTS]]
-        output = subprocess.check_output(java(pathlib.Path(__file__).parent / "java/Acls.java", server, *logins), text=True, timeout=240, cwd=work)
-        return {"java": sorted(map(str.strip, output.splitlines())), **{user: librdkafka_errors(as_user(server, user)) for user in CLIENTS}}
+        output = subprocess.check_output(
+            java(pathlib.Path(__file__).parent / "java/Acls.java", server, *logins), text=True, timeout=240, cwd=work
+        )
+        return {
+            "java": sorted(map(str.strip, output.splitlines())),
+            **{user: librdkafka_errors(as_user(server, user)) for user in CLIENTS},
+        }
 
     expected, found = map(observe, servers)
     assert found == expected
     assert found["former"] == found["stranger"] and found["former"][0] == "TOPIC_AUTHORIZATION_FAILED"
-    assert {"writer transaction: ok", "reader consumer: ok", "groupless classic: GroupAuthorizationException",
-            "former send: TopicAuthorizationException"} <= set(found["java"])
+    assert {
+        "writer transaction: ok",
+        "reader consumer: ok",
+        "groupless classic: GroupAuthorizationException",
+        "former send: TopicAuthorizationException",
+    } <= set(found["java"])

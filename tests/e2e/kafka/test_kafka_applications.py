@@ -54,8 +54,12 @@ def servers(request, work, bucket):
 
 
 def read_until(consumer, messages: list, done, explain) -> None:
-    wait_until(lambda: messages.extend(one for one in consumer.consume(1000, 0.02) if not one.error()) or done(),
-               seconds=180, interval=0, explain=explain)
+    wait_until(
+        lambda: messages.extend(one for one in consumer.consume(1000, 0.02) if not one.error()) or done(),
+        seconds=180,
+        interval=0,
+        explain=explain,
+    )
 
 
 def test_a_streams_count_is_exact_across_kills_of_the_leader_and_the_application(servers, tmp_path):
@@ -65,18 +69,26 @@ def test_a_streams_count_is_exact_across_kills_of_the_leader_and_the_application
 
     def send_until(count: int, explain) -> None:
         """Input keeps arriving, so that a transaction is open at the kill that follows."""
+
         def step() -> bool:
             for word in (f"word-{n}" for n in range(7)):
                 producer.produce(words, word, str(sent.total()))
                 sent[word] += 1
             return len(seen) >= count
+
         read_until(consumer, seen, step, explain)
 
     with kafka.consumer() as consumer:
         consumer.assign([TopicPartition(counts, number, 0) for number in (0, 1)])
         for life in (1, 2):  # the second restores its state from the changelog
-            with application(tmp_path, pathlib.Path(__file__).with_name("applications") / "Count.java",
-                             kafka.bootstrap, words, counts, tmp_path / f"state{life}") as log:
+            with application(
+                tmp_path,
+                pathlib.Path(__file__).with_name("applications") / "Count.java",
+                kafka.bootstrap,
+                words,
+                counts,
+                tmp_path / f"state{life}",
+            ) as log:
                 for _ in range(2):
                     send_until(sent.total() + 300, log)
                     kill_leader()
@@ -93,7 +105,11 @@ def clean(kafka: Kafka, topic: str) -> int:
     set_configs(kafka, topic, {"max.compaction.lag.ms": "500"})
     admin, removed = AdminClient(kafka.options), 0
     for partition in admin.list_topics(topic, 60).topics[topic].partitions:
-        records = wait_until(lambda one=partition: read_to_end(kafka, topic, one), lambda found: len({one.key() for one in found}) == len(found), interval=0.5)
+        records = wait_until(
+            lambda one=partition: read_to_end(kafka, topic, one),
+            lambda found: len({one.key() for one in found}) == len(found),
+            interval=0.5,
+        )
         removed += records[-1].offset() + 1 - len(records) if records else 0
     return removed
 
@@ -102,8 +118,14 @@ def test_streams_restores_a_deleted_state_directory_from_a_cleaned_changelog(que
     topic = queen_kafka.topic()
     for life, rounds in ((1, 3), (2, 1)):
         queen_kafka.produce(topic, [{"key": f"key-{n}", "value": "1"} for n in range(1000)] * rounds)
-        with application(tmp_path, pathlib.Path(__file__).with_name("applications") / "Restart.java",
-                         queen_kafka.bootstrap, topic, tmp_path / f"state{life}", 1000 * rounds) as log:
+        with application(
+            tmp_path,
+            pathlib.Path(__file__).with_name("applications") / "Restart.java",
+            queen_kafka.bootstrap,
+            topic,
+            tmp_path / f"state{life}",
+            1000 * rounds,
+        ) as log:
             wait_until(lambda: log().endswith("\nclosed\n"), seconds=180, interval=0.2, explain=log)
         lines = (tmp_path / "java.log").read_text().splitlines()
         (tmp_path / "java.log").unlink()
@@ -111,15 +133,36 @@ def test_streams_restores_a_deleted_state_directory_from_a_cleaned_changelog(que
             admin = AdminClient(queen_kafka.options)
             [changelog] = [name for name in admin.list_topics(timeout=60).topics if name.endswith("-changelog")]
             assert clean(queen_kafka, changelog) == 2000
-    assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 1000"] + ["counted 4"] * 1000
+    assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 1000"] + [
+        "counted 4"
+    ] * 1000
 
 
 def test_flink_aborts_and_resumes_its_pooled_transactions(kafka, tmp_path):
     topic = kafka.topic()
     # What a task that was killed leaves behind. The job never uses this id itself.
-    lingering = begin(kafka, topic, "-1", options={"transactional.id": f"{topic}-0-99", "transaction.timeout.ms": 900_000})
-    subprocess.run(["javac", "-proc:none", "-cp", class_path(["flink"]), "-d", tmp_path, pathlib.Path(__file__).with_name("flink") / "Numbers.java"], check=True)
-    job = subprocess.run(java("Numbers", kafka.bootstrap, topic, tmp_path, jars=["flink"]), cwd=tmp_path, capture_output=True, text=True, timeout=400)
+    lingering = begin(
+        kafka, topic, "-1", options={"transactional.id": f"{topic}-0-99", "transaction.timeout.ms": 900_000}
+    )
+    subprocess.run(
+        [
+            "javac",
+            "-proc:none",
+            "-cp",
+            class_path(["flink"]),
+            "-d",
+            tmp_path,
+            pathlib.Path(__file__).with_name("flink") / "Numbers.java",
+        ],
+        check=True,
+    )
+    job = subprocess.run(
+        java("Numbers", kafka.bootstrap, topic, tmp_path, jars=["flink"]),
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=400,
+    )
     assert job.returncode == 0, job.stderr[-6000:]
     assert "Attempting to resume transaction" in job.stderr
     with pytest.raises(KafkaException, match="FENCED"):
@@ -132,12 +175,20 @@ def test_streams_restores_nothing_after_a_clean_restart(kafka, tmp_path):
     topic = kafka.topic()
     for life in (1, 2):
         kafka.produce(topic, [{"key": f"key-{n}", "value": "1"} for n in range(1000)])
-        with application(tmp_path, pathlib.Path(__file__).with_name("applications") / "Restart.java",
-                         kafka.bootstrap, topic, tmp_path / "state", 1000) as log:
+        with application(
+            tmp_path,
+            pathlib.Path(__file__).with_name("applications") / "Restart.java",
+            kafka.bootstrap,
+            topic,
+            tmp_path / "state",
+            1000,
+        ) as log:
             wait_until(lambda: log().endswith("\nclosed\n"), seconds=180, interval=0.2, explain=log)
         lines = (tmp_path / "java.log").read_text().splitlines()
         (tmp_path / "java.log").unlink()
-        assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 0"] + [f"counted {life}"] * 1000
+        assert [line for line in lines if line.startswith(("restored", "counted"))] == ["restored 0"] + [
+            f"counted {life}"
+        ] * 1000
         # The main thread warns of settings, such as a state directory that is temporary.
         warnings = [line for line in lines if " ERROR " in line or (" WARN " in line and not line.startswith("[main]"))]
         assert not warnings, "\n".join(warnings[:10])
@@ -150,22 +201,44 @@ def postgres():
     port, user = free_port(), "nobody" if os.geteuid() == 0 else None  # it refuses to run as root
     with tempfile.TemporaryDirectory() as directory:
         os.chmod(directory, 0o777)
-        programs = pathlib.Path(shutil.copytree(POSTGRES.parents[3], f"{directory}/usr", symlinks=True), *POSTGRES.parts[-4:])
+        programs = pathlib.Path(
+            shutil.copytree(POSTGRES.parents[3], f"{directory}/usr", symlinks=True), *POSTGRES.parts[-4:]
+        )
 
         def run(program: str, *arguments: str, stdout=None) -> bytes | None:
-            return subprocess.run([programs / program, *arguments], user=user, cwd=directory, env={"PGDATA": "data"}, check=True, stdout=stdout).stdout
+            return subprocess.run(
+                [programs / program, *arguments],
+                user=user,
+                cwd=directory,
+                env={"PGDATA": "data"},
+                check=True,
+                stdout=stdout,
+            ).stdout
 
         run("initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-sync")
         run("pg_ctl", "start", "-o", f"-p {port} -k {directory} -c wal_level=logical -c fsync=off -c jit=off")
-        yield port, lambda sql: run("psql", f"postgresql://postgres@127.0.0.1:{port}", "-At", "--command", sql, stdout=subprocess.PIPE)
+        yield (
+            port,
+            lambda sql: run(
+                "psql", f"postgresql://postgres@127.0.0.1:{port}", "-At", "--command", sql, stdout=subprocess.PIPE
+            ),
+        )
         run("pg_ctl", "stop", "--mode=immediate")
 
 
 def connect_worker(kafka: Kafka, url: str, directory: pathlib.Path):
-    settings = {"bootstrap.servers": kafka.bootstrap, "group.id": "connect", "listeners": url, "plugin.discovery": "service_load",
-                "exactly.once.source.support": "enabled"}
+    settings = {
+        "bootstrap.servers": kafka.bootstrap,
+        "group.id": "connect",
+        "listeners": url,
+        "plugin.discovery": "service_load",
+        "exactly.once.source.support": "enabled",
+    }
     for part in ("key", "value"):
-        settings |= {f"{part}.converter": "org.apache.kafka.connect.json.JsonConverter", f"{part}.converter.schemas.enable": "false"}
+        settings |= {
+            f"{part}.converter": "org.apache.kafka.connect.json.JsonConverter",
+            f"{part}.converter.schemas.enable": "false",
+        }
     for part in ("config", "offset", "status"):
         settings |= {f"{part}.storage.topic": f"connect-{part}", f"{part}.storage.replication.factor": -1}
     path = directory / "connect.properties"
@@ -175,10 +248,27 @@ def connect_worker(kafka: Kafka, url: str, directory: pathlib.Path):
 
 def put_connector(url: str, port: int, batch: int = 10, more: dict | None = None) -> bool:
     with contextlib.suppress(requests.ConnectionError):
-        return new_session().put(f"{url}/connectors/shop/config", timeout=120, json={
-            "connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
-            "database.hostname": "127.0.0.1", "database.port": port, "database.user": "postgres", "database.dbname": "postgres",
-            "exactly.once.support": "required", "tombstones.on.delete": False, "max.batch.size": batch, **(more or {})}).ok
+        return (
+            new_session()
+            .put(
+                f"{url}/connectors/shop/config",
+                timeout=120,
+                json={
+                    "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
+                    "plugin.name": "pgoutput",
+                    "topic.prefix": "shop",
+                    "database.hostname": "127.0.0.1",
+                    "database.port": port,
+                    "database.user": "postgres",
+                    "database.dbname": "postgres",
+                    "exactly.once.support": "required",
+                    "tombstones.on.delete": False,
+                    "max.batch.size": batch,
+                    **(more or {}),
+                },
+            )
+            .ok
+        )
 
 
 def change_of(event) -> tuple:
@@ -188,7 +278,9 @@ def change_of(event) -> tuple:
 
 def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postgres, tmp_path):
     (kafka, kill_leader), (port, sql), url = servers, postgres, f"http://127.0.0.1:{free_port()}"
-    sql("CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders SELECT n, 0 FROM generate_series(0, 99) n")
+    sql(
+        "CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders SELECT n, 0 FROM generate_series(0, 99) n"
+    )
     expected, seen = [("r", n, 0) for n in range(100)], []
     kafka.topic(name=CHANGES)
 
@@ -201,24 +293,33 @@ def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postg
                     UPDATE orders SET total = 2 WHERE id >= {first}; COMMIT; DELETE FROM orders WHERE id >= {first}""")
             read_until(consumer, seen, lambda: len(seen) > len(expected), log)
             kill_leader()
-            expected += [(op, n, total) for op, total in (("c", 1), ("u", 2), ("d", None)) for n in range(first, first + 500)]
+            expected += [
+                (op, n, total) for op, total in (("c", 1), ("u", 2), ("d", None)) for n in range(first, first + 500)
+            ]
         sql("INSERT INTO orders VALUES (-1, 0)")
         expected.append(("c", -1, 0))
         read_until(consumer, seen, lambda: change_of(seen[-1].value()) == expected[-1], log)
     assert sorted(change_of(one.value()) for one in seen) == sorted(expected)
     for engine in (DuckDb, PyIceberg) if kafka.queen else ():
         reader = engine(kafka.queen.url(""), kafka.queen.settings)
-        rows = wait_until(lambda one=reader: one.rows(CHANGES, ["offset", "_key", "payload"]) if one.tables() else [],
-                          lambda found: len(found) >= len(seen), interval=1)
+        rows = wait_until(
+            lambda one=reader: one.rows(CHANGES, ["offset", "_key", "payload"]) if one.tables() else [],
+            lambda found: len(found) >= len(seen),
+            interval=1,
+        )
         assert rows == [(one.offset(), one.key(), one.value().decode()) for one in seen]
 
 
 @pytest.mark.parametrize("partitions, config", [(3, {}), (1, {"queen.partitioning": "key"})], ids=["numbered", "keyed"])
-def test_the_latest_state_of_debeziums_changes_equals_the_table(make_broker, bucket, postgres, tmp_path, partitions, config):
+def test_the_latest_state_of_debeziums_changes_equals_the_table(
+    make_broker, bucket, postgres, tmp_path, partitions, config
+):
     broker = make_broker(**kafka_env(), **bucket.settings(CHANGES, **ICEBERG)).start()
     kafka, (port, sql), url = Kafka(bootstrap_of(broker)), postgres, f"http://127.0.0.1:{free_port()}"
     kafka.topic(partitions, config, CHANGES)
-    [latest] = re.findall(r"^```sql latest-by-key\n(.*?);\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S)
+    [latest] = re.findall(
+        r"^```sql latest-by-key\n(.*?);\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S
+    )
     reader, columns = DuckDb(broker.url(""), broker.settings), []
 
     def add_column(name: str, kind: str) -> None:
@@ -227,11 +328,22 @@ def test_the_latest_state_of_debeziums_changes_equals_the_table(make_broker, buc
 
     def wait_equal() -> None:
         select = f"SELECT {', '.join(columns)} FROM"
-        table = [tuple(json.loads(row, parse_float=decimal.Decimal).values())
-                 for row in sql(f"SELECT row_to_json(one) FROM ({select} orders ORDER BY id) one").splitlines()]
+        table = [
+            tuple(json.loads(row, parse_float=decimal.Decimal).values())
+            for row in sql(f"SELECT row_to_json(one) FROM ({select} orders ORDER BY id) one").splitlines()
+        ]
         query = f"{select} ({latest.replace('orders', CHANGES)}) ORDER BY id"
-        wait_until(lambda: reader.tables() and set(columns) <= set(reader.connection.sql(f'FROM lake.queen."{CHANGES}"').columns)
-                   and reader.connection.execute(query).fetchall(), lambda rows: rows == table, seconds=180, interval=1, explain=log)
+        wait_until(
+            lambda: (
+                reader.tables()
+                and set(columns) <= set(reader.connection.sql(f'FROM lake.queen."{CHANGES}"').columns)
+                and reader.connection.execute(query).fetchall()
+            ),
+            lambda rows: rows == table,
+            seconds=180,
+            interval=1,
+            explain=log,
+        )
         assert len(table) > 50
 
     for name, kind in (("id", "long"), ("customer", "string"), ("total", "decimal(10,2)")):
@@ -239,7 +351,12 @@ def test_the_latest_state_of_debeziums_changes_equals_the_table(make_broker, buc
     sql("""CREATE TABLE orders (id bigint PRIMARY KEY, customer text, total numeric(10, 2));
            INSERT INTO orders SELECT n, 'c' || n, n / 4.0 FROM generate_series(0, 99) n""")
     with connect_worker(kafka, url, tmp_path) as log:
-        wait_until(lambda: put_connector(url, port, 500, {"tombstones.on.delete": True, "decimal.handling.mode": "string"}), seconds=180, interval=1, explain=log)
+        wait_until(
+            lambda: put_connector(url, port, 500, {"tombstones.on.delete": True, "decimal.handling.mode": "string"}),
+            seconds=180,
+            interval=1,
+            explain=log,
+        )
         wait_equal()
         sql("""INSERT INTO orders SELECT n, NULL, 1 FROM generate_series(100, 199) n; UPDATE orders SET total = total + 0.01 WHERE id % 2 = 0;
                UPDATE orders SET total = -total WHERE id % 4 = 0; DELETE FROM orders WHERE id % 3 = 0; INSERT INTO orders VALUES (3, 'again', 3);

@@ -35,6 +35,7 @@ def with_confluent_kafka(server, topic):
 
 def with_kafka_python(server, topic):
     from kafka import KafkaConsumer, KafkaProducer
+
     plain = KafkaProducer(bootstrap_servers=server.bootstrap)
     plain.send(topic, b"plain").get(60)
     producer = KafkaProducer(bootstrap_servers=server.bootstrap, transactional_id=topic)
@@ -43,8 +44,15 @@ def with_kafka_python(server, topic):
         producer.begin_transaction()
         producer.send(topic, value).get(60)
         end()
-    consumer = KafkaConsumer(topic, bootstrap_servers=server.bootstrap, group_id=topic, auto_offset_reset="earliest",
-                             isolation_level="read_committed", consumer_timeout_ms=60_000, fetch_max_wait_ms=50)
+    consumer = KafkaConsumer(
+        topic,
+        bootstrap_servers=server.bootstrap,
+        group_id=topic,
+        auto_offset_reset="earliest",
+        isolation_level="read_committed",
+        consumer_timeout_ms=60_000,
+        fetch_max_wait_ms=50,
+    )
     values = [next(consumer).value for _ in range(2)]
     consumer.commit()
     for client in (plain, producer, consumer):
@@ -63,8 +71,14 @@ def with_aiokafka(server, topic):
                 await producer.begin_transaction()
                 await producer.send_and_wait(topic, value)
                 await end()
-        async with AIOKafkaConsumer(topic, bootstrap_servers=server.bootstrap, group_id=topic, auto_offset_reset="earliest",
-                                    isolation_level="read_committed", fetch_max_wait_ms=50) as consumer:
+        async with AIOKafkaConsumer(
+            topic,
+            bootstrap_servers=server.bootstrap,
+            group_id=topic,
+            auto_offset_reset="earliest",
+            isolation_level="read_committed",
+            fetch_max_wait_ms=50,
+        ) as consumer:
             return [(await consumer.getone()).value for _ in range(2)]
 
     return asyncio.run(asyncio.wait_for(run(), 60))
@@ -73,8 +87,11 @@ def with_aiokafka(server, topic):
 def with_kafkajs(server, topic):
     modules = ROOT / ".toolchain/kafkajs/node_modules"
     require(modules.exists(), "KafkaJS (scripts/setup full)")
-    return subprocess.check_output(["node", pathlib.Path(__file__).parent / "kafkajs/scenario.cjs", server.bootstrap, topic],
-                                   env={**os.environ, "NODE_PATH": str(modules)}, timeout=60).split()
+    return subprocess.check_output(
+        ["node", pathlib.Path(__file__).parent / "kafkajs/scenario.cjs", server.bootstrap, topic],
+        env={**os.environ, "NODE_PATH": str(modules)},
+        timeout=60,
+    ).split()
 
 
 def with_kcat(server, topic):
@@ -82,12 +99,23 @@ def with_kcat(server, topic):
     require(shutil.which("kcat"), "kcat (scripts/setup full, as root)")
     kcat = ["kcat", "-b", server.bootstrap]
     subprocess.run([*kcat, "-P", "-t", topic], input=b"plain\n", check=True, timeout=60)
-    subprocess.run([*kcat, "-P", "-t", topic, "-X", f"transactional.id={topic}"], input=b"commit\n", check=True, timeout=60)
-    return subprocess.check_output([*kcat, "-X", "auto.offset.reset=earliest", "-c", "2", "-G", topic, topic], timeout=60).split()
+    subprocess.run(
+        [*kcat, "-P", "-t", topic, "-X", f"transactional.id={topic}"], input=b"commit\n", check=True, timeout=60
+    )
+    return subprocess.check_output(
+        [*kcat, "-X", "auto.offset.reset=earliest", "-c", "2", "-G", topic, topic], timeout=60
+    ).split()
 
 
-@pytest.mark.parametrize("scenario", [with_confluent_kafka, with_kafka_python, with_aiokafka,
-                                      *(pytest.param(slow, marks=pytest.mark.full) for slow in (with_kafkajs, with_kcat))])
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        with_confluent_kafka,
+        with_kafka_python,
+        with_aiokafka,
+        *(pytest.param(slow, marks=pytest.mark.full) for slow in (with_kafkajs, with_kcat)),
+    ],
+)
 def test_a_client_produces_in_transactions_and_consumes_in_a_group(kafka, scenario):
     topic = kafka.topic()
     assert scenario(kafka, topic) == [b"plain", b"commit"]

@@ -38,7 +38,9 @@ def list_offset(kafka: Kafka, topic: str, spec) -> int:
 
 
 def fetch(kafka: Kafka, topic: str, offset: int = 0, **more) -> dict:
-    return kafka.queen.post("/api/v1/fetch", {"entries": [{"queue": topic, "partition": "0", "offset": offset}], **more}).json()["entries"][0]
+    return kafka.queen.post(
+        "/api/v1/fetch", {"entries": [{"queue": topic, "partition": "0", "offset": offset}], **more}
+    ).json()["entries"][0]
 
 
 def advice(kafka: Kafka, rule: str) -> list[dict]:
@@ -129,7 +131,10 @@ def test_every_read_by_offset_or_time_covers_the_base_also_after_a_restore(make_
 
     admin = AdminClient(kafka.options)
     assert next(iter(admin.delete_records([TopicPartition(topic, 0, gap)]).values())).result(60).low_watermark == gap
-    assert list_offset(kafka, topic, OffsetSpec.earliest()) == gap and fetch(kafka, topic, gap - 1)["error"] == "OFFSET_OUT_OF_RANGE"
+    assert (
+        list_offset(kafka, topic, OffsetSpec.earliest()) == gap
+        and fetch(kafka, topic, gap - 1)["error"] == "OFFSET_OUT_OF_RANGE"
+    )
 
     restored = make_broker("restored", **kafka_env())
     restore(back_up(kafka.queen, work / "backup"), restored)
@@ -159,15 +164,31 @@ def test_a_group_that_pops_holds_compaction_back_and_a_new_one_is_refused(queen_
 
 def test_a_share_group_that_would_start_among_compacted_records_is_told_the_remedy(queen_kafka):
     topic, now_ms = queen_kafka.topic(config=PROMPT), int(time.time() * 1000)
-    queen_kafka.produce(topic, [{"key": key, "value": key, "timestamp": now_ms - minutes * 60_000} for key, minutes in (("a", 200), ("a", 90), ("b", 0))])
+    queen_kafka.produce(
+        topic,
+        [
+            {"key": key, "value": key, "timestamp": now_ms - minutes * 60_000}
+            for key, minutes in (("a", 200), ("a", 90), ("b", 0))
+        ],
+    )
     wait_until(lambda: fetch(queen_kafka, topic, 1, localOnly=True).get("error"), interval=0.1)
     topic_id = ask(queen_kafka, "Metadata", 12, topics=[dict(name=topic.encode())])["topics"][0]["topic_id"]
     for start in ("earliest", "by_duration:PT2H"):
         queen_kafka.configure_group(topic, {"share.auto.offset.reset": start})
-        fetched = ask(queen_kafka, "ShareFetch", 2, group_id=topic.encode(), member_id=start.encode(), max_records=1, max_bytes=1000,
-                      topics=[dict(topic_id=topic_id, partitions=[{}])])
+        fetched = ask(
+            queen_kafka,
+            "ShareFetch",
+            2,
+            group_id=topic.encode(),
+            member_id=start.encode(),
+            max_records=1,
+            max_bytes=1000,
+            topics=[dict(topic_id=topic_id, partitions=[{}])],
+        )
         [refused] = fetched["responses"][0]["partitions"]
-        assert refused["error_code"] == INVALID_REQUEST and b"share.auto.offset.reset=latest" in refused["error_message"]
+        assert (
+            refused["error_code"] == INVALID_REQUEST and b"share.auto.offset.reset=latest" in refused["error_message"]
+        )
 
     # The compacted record was stored within this hour too, but its timestamp is older.
     queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})
@@ -216,7 +237,12 @@ def test_verify_and_fetch_report_a_damaged_block(queen_kafka):
     updates.wait_compacted()
     assert broker.terminate() == 0
     queenctl("data", "verify", broker.directory)
-    path, block = [(path, record) for path in sorted(broker.directory.rglob("*.qlog")) for record in qlog_file.records(path) if b"block" in record.body][-1]
+    path, block = [
+        (path, record)
+        for path in sorted(broker.directory.rglob("*.qlog"))
+        for record in qlog_file.records(path)
+        if b"block" in record.body
+    ][-1]
     qlog_file.flip(path, block.position + block.length - 1)
     assert b"the base of partition" in queenctl("data", "verify", broker.directory, status=1)[0]
 
@@ -256,11 +282,22 @@ def test_the_table_has_every_record_and_a_later_sink_says_what_it_lacks(make_bro
         sent += updates.send(500)
         updates.wait_compacted()
     reader = DuckDb(broker.url(""), broker.settings)
-    rows = wait_until(lambda: reader.rows("changes", ["offset", "_key"]), lambda found: len(found) >= len(sent), interval=0.5)
+    rows = wait_until(
+        lambda: reader.rows("changes", ["offset", "_key"]), lambda found: len(found) >= len(sent), interval=0.5
+    )
     assert rows == [(row[0], row[2].encode()) for row in sent]
     status = {queue["name"]: queue for queue in broker.get("/api/v1/lake").json()["queues"]}
-    assert status["early"]["lacksCompacted"] and "lacksCompacted" not in status["changes"] and status["changes"]["recordsLost"] == 0
-    done = subprocess.run([QUEENCTL, "lake", "verify", "changes", "--url", broker.url("")], capture_output=True, text=True, env={**os.environ, **broker.settings})
+    assert (
+        status["early"]["lacksCompacted"]
+        and "lacksCompacted" not in status["changes"]
+        and status["changes"]["recordsLost"] == 0
+    )
+    done = subprocess.run(
+        [QUEENCTL, "lake", "verify", "changes", "--url", broker.url("")],
+        capture_output=True,
+        text=True,
+        env={**os.environ, **broker.settings},
+    )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -273,18 +310,31 @@ def test_a_million_updates_of_a_thousand_keys_leave_the_last_of_each(make_broker
     updates = Updates(kafka, topic, 1000)
 
     def disk_bytes() -> int:
-        return int(next(line for line in broker.get("/metrics/prometheus").text.splitlines() if line.startswith('queen_raft_log_storage{kind="bytes"')).split()[1])
+        return int(
+            next(
+                line
+                for line in broker.get("/metrics/prometheus").text.splitlines()
+                if line.startswith('queen_raft_log_storage{kind="bytes"')
+            ).split()[1]
+        )
 
     for _ in range(10):  # each writes 12 MB
         updates.send(100_000, size=100)
         print("on disk:", wait_until(disk_bytes, lambda size: size < 6_000_000, seconds=120, interval=0.2))
     set_configs(kafka, topic, PROMPT)
     updates.wait_compacted()
-    franz = subprocess.check_output(["go", "run", "./read", kafka.bootstrap, topic], cwd=ROOT / "tests/franz-go", env={**os.environ, **GO_ENVIRONMENT}, timeout=600)
+    franz = subprocess.check_output(
+        ["go", "run", "./read", kafka.bootstrap, topic],
+        cwd=ROOT / "tests/franz-go",
+        env={**os.environ, **GO_ENVIRONMENT},
+        timeout=600,
+    )
     assert [tuple(json.loads(line)) for line in franz.splitlines()] == updates.survivors()
 
     set_configs(kafka, topic, {"delete.retention.ms": "0"})
-    updates.latest = {key: row for key, row in updates.latest.items() if row[3] is not None or row[0] == updates.count - 1}
+    updates.latest = {
+        key: row for key, row in updates.latest.items() if row[3] is not None or row[0] == updates.count - 1
+    }
     updates.wait_compacted()
     assert broker.terminate() == 0
     # The copy of a file waits for a checkpoint before it replaces the original, so a stop can leave one.

@@ -11,10 +11,16 @@ from test_kafka_transactions import begin
 
 def test_a_numbered_topic_refuses_a_key_and_erases_a_whole_partition_only_on_request(queen_kafka):
     broker = queen_kafka.queen
-    queen_kafka.produce(queen_kafka.topic(4, name="orders"), [{"key": key, "value": "1", "partition": 3} for key in ("cust-7", "3")])
+    queen_kafka.produce(
+        queen_kafka.topic(4, name="orders"), [{"key": key, "value": "1", "partition": 3} for key in ("cust-7", "3")]
+    )
     for key in ("cust-7", "3"):
         refused = broker.post(erasure_path(key), {})
-        assert refused.status_code == 409 and "keyed topic" in refused.text and broker.get(erasure_path(key)).status_code == 404
+        assert (
+            refused.status_code == 409
+            and "keyed topic" in refused.text
+            and broker.get(erasure_path(key)).status_code == 404
+        )
     command = ("partition", "erase", "orders", "3", "--yes", "--server", broker.url(""))
     assert "--whole-partition" in queenctl(*command, status=1)[1] and len(broker.fetch_all("orders", "3")) == 2
 
@@ -24,9 +30,13 @@ def test_a_numbered_topic_refuses_a_key_and_erases_a_whole_partition_only_on_req
 
 def test_a_receipt_that_removed_nothing_says_so_first(queen_kafka):
     broker = queen_kafka.queen
-    queen_kafka.produce(queen_kafka.topic(name="orders", config={"queen.partitioning": "key"}), [{"key": "cust-7", "value": "1"}])
+    queen_kafka.produce(
+        queen_kafka.topic(name="orders", config={"queen.partitioning": "key"}), [{"key": "cust-7", "value": "1"}]
+    )
     assert "Nothing was removed" in str(next(iter(erase(broker, "cust7").values())))
-    assert queenctl("partition", "erasure", "orders", "cust7", "-o", "table", "--server", broker.url(""))[0].startswith(b"Nothing was removed")
+    assert queenctl("partition", "erasure", "orders", "cust7", "-o", "table", "--server", broker.url(""))[0].startswith(
+        b"Nothing was removed"
+    )
     assert erase(broker, "cust-7")["notes"] == []
 
 
@@ -40,7 +50,9 @@ def test_an_erasure_takes_the_records_of_its_key_out_of_an_open_transaction(quee
     assert files_of(broker, "cust-7")
     erase(broker, "cust-7")
     receipt = wait_erasure(broker, "cust-7")
-    assert files_of(broker, "cust-7") == [] and receipt["notes"] == ["Records removed from open Kafka transactions, which may commit the rest: 2."]
+    assert files_of(broker, "cust-7") == [] and receipt["notes"] == [
+        "Records removed from open Kafka transactions, which may commit the rest: 2."
+    ]
 
     getattr(producer, end)(60)
     popped = broker.pop("orders", batch=10, partitions=10) or {"messages": []}

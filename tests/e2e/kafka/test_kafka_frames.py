@@ -25,8 +25,13 @@ from tokens import HMAC_SETTINGS, token
 from waiting import wait_until
 
 CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, INVALID_RECORD = 2, 10, 87
-CODECS = [(1, lambda data: gzip.compress(data, 1)), (2, cramjam.snappy.compress_raw), (2, snappy_encode), (3, cramjam.lz4.compress),
-          (4, cramjam.zstd.compress)]
+CODECS = [
+    (1, lambda data: gzip.compress(data, 1)),
+    (2, cramjam.snappy.compress_raw),
+    (2, snappy_encode),
+    (3, cramjam.lz4.compress),
+    (4, cramjam.zstd.compress),
+]
 
 
 def sized(data: bytes, width: int = 4) -> bytes:
@@ -50,7 +55,14 @@ def batch(records: bytes, count: int = 1, attributes: int = 0, producer: tuple[i
 
 
 def produce_frame(topic: str, records: bytes, timeout_ms: int = 60_000) -> bytes:
-    return frame(0, 7, struct.pack(">hhii", -1, -1, timeout_ms, 1) + sized(topic.encode(), 2) + struct.pack(">ii", 1, 0) + sized(records))
+    return frame(
+        0,
+        7,
+        struct.pack(">hhii", -1, -1, timeout_ms, 1)
+        + sized(topic.encode(), 2)
+        + struct.pack(">ii", 1, 0)
+        + sized(records),
+    )
 
 
 class Connection(contextlib.closing):
@@ -77,8 +89,17 @@ class Connection(contextlib.closing):
 
 
 def test_a_malformed_frame_closes_only_its_connection(kafka):
-    for request in [b"\x7f\xff\xff\xff", b"\xff\xff\xff\xff", b"GET / HTTP/1.1\r\n\r\n", sized(b""), sized(b"\0"), frame(999, 0), frame(3, 99),
-                    frame(3, 1, b"\x7f\xff\xff\xff"), frame(0, 7, b"\xff")]:
+    for request in [
+        b"\x7f\xff\xff\xff",
+        b"\xff\xff\xff\xff",
+        b"GET / HTTP/1.1\r\n\r\n",
+        sized(b""),
+        sized(b"\0"),
+        frame(999, 0),
+        frame(3, 99),
+        frame(3, 1, b"\x7f\xff\xff\xff"),
+        frame(0, 7, b"\xff"),
+    ]:
         with Connection(kafka.bootstrap) as connection:
             assert connection.call(request) is None, request
     with Connection(kafka.bootstrap) as connection:
@@ -89,7 +110,9 @@ def test_a_node_that_stops_sends_no_metadata_without_brokers(make_broker):
     """The request creates its topics one by one, so the signal arrives while it runs."""
     broker = make_broker(**kafka_env(QUEEN_TEST_FSYNC_DELAY_MS="100")).start()
     with Connection(bootstrap_of(broker)) as connection:
-        connection.socket.sendall(frame(3, 1, struct.pack(">i", 100) + b"".join(sized(b"t%d" % n, 2) for n in range(100))))
+        connection.socket.sendall(
+            frame(3, 1, struct.pack(">i", 100) + b"".join(sized(b"t%d" % n, 2) for n in range(100)))
+        )
         wait_until(lambda: broker.get("/api/v1/resources/queues").json()["queues"])
         assert broker.terminate() == 0
         response = connection.call()
@@ -101,7 +124,14 @@ def test_an_invalid_batch_gets_an_error_and_stores_nothing(kafka):
     assert kafka.produce(topic, [{"value": b"0"}]) == [0]
     with Connection(kafka.bootstrap) as connection:
         assert connection.produced(produce_frame(topic, valid[:-2] + b"2\0")) == (CORRUPT_MESSAGE, -1)
-        for records in [batch(record(), 2), batch(record(), 2**31 - 1), batch(record() * 2), batch(b"", 0), valid * 2, batch(record(), 1, 0x20)]:
+        for records in [
+            batch(record(), 2),
+            batch(record(), 2**31 - 1),
+            batch(record() * 2),
+            batch(b"", 0),
+            valid * 2,
+            batch(record(), 1, 0x20),
+        ]:
             assert connection.produced(produce_frame(topic, records)) == (INVALID_RECORD, -1), records
         assert connection.produced(produce_frame(topic, valid)) == (0, 1)
 
@@ -121,12 +151,16 @@ def test_requests_may_be_pipelined_deeply_and_split_anywhere(kafka):
 def test_a_waiting_fetch_gets_the_compression_of_the_first_batch(kafka):
     topic, gzip_codec = kafka.topic(), 1
     assert kafka.produce(topic, [{"value": b"0"}]) == [0]
-    from_offset_1 = struct.pack(">iiiibi", -1, 30_000, 1, 1 << 20, 0, 1) + sized(topic.encode(), 2) + struct.pack(">iiqi", 1, 0, 1, 1 << 20)
+    from_offset_1 = (
+        struct.pack(">iiiibi", -1, 30_000, 1, 1 << 20, 0, 1)
+        + sized(topic.encode(), 2)
+        + struct.pack(">iiqi", 1, 0, 1, 1 << 20)
+    )
     with Connection(kafka.bootstrap) as consumer, Connection(kafka.bootstrap) as producer:
         consumer.socket.sendall(frame(1, 4, from_offset_1))
         assert select.select([consumer.socket], [], [], 0.5)[0] == []
         assert producer.produced(produce_frame(topic, batch(gzip.compress(record() * 100), 100, gzip_codec))) == (0, 1)
-        fetched = consumer.call()[48 + len(topic):]  # the first batch
+        fetched = consumer.call()[48 + len(topic) :]  # the first batch
     offset, attributes = struct.unpack_from(">q13xh", fetched)
     assert (offset, attributes & 7) == (1, gzip_codec)
 
@@ -136,7 +170,10 @@ def test_a_waiting_share_fetch_gets_the_compression_of_the_first_batch(queen_kaf
     queen_kafka.configure_group(topic, {"share.auto.offset.reset": "earliest"})
     admin = AdminClient(queen_kafka.options)
     topic_id = admin.describe_topics(TopicCollection([topic]))[topic].result().topic_id
-    partition_0 = struct.pack(">qqbi", topic_id.get_most_significant_bits(), topic_id.get_least_significant_bits(), 2, 0) + b"\1\0\0"
+    partition_0 = (
+        struct.pack(">qqbi", topic_id.get_most_significant_bits(), topic_id.get_least_significant_bits(), 2, 0)
+        + b"\1\0\0"
+    )
     group_and_member = b"\0" + bytes([len(topic) + 1]) + topic.encode() + b"\2m"
     new_session = group_and_member + struct.pack(">iiiiiib", 0, 30_000, 1, 1 << 20, 100, 100, 2) + partition_0 + b"\1\0"
     records = b"".join(record(b"%d" % key, b"v" * 40) for key in range(100))
@@ -156,7 +193,10 @@ def test_decompression_is_checked_and_bounded(make_broker):
     with Connection(bootstrap_of(broker)) as connection:
         for number, (codec, compress) in enumerate(CODECS):
             valid = bytes(compress(record() * 5000))
-            assert connection.produced(produce_frame(topic, batch(compress(bytes(64 << 20)), 1, codec))) == (MESSAGE_TOO_LARGE, -1)
+            assert connection.produced(produce_frame(topic, batch(compress(bytes(64 << 20)), 1, codec))) == (
+                MESSAGE_TOO_LARGE,
+                -1,
+            )
             for damaged in (valid[:-1], valid + b"x", b""):
                 assert connection.produced(produce_frame(topic, batch(damaged, 5000, codec))) == (INVALID_RECORD, -1)
             assert connection.produced(produce_frame(topic, batch(valid, 5000, codec))) == (0, 5000 * number)
@@ -180,6 +220,7 @@ def test_the_waiting_requests_of_a_tenant_leave_memory_to_others(make_broker):
     greedy, other = proxy.provision("greedy"), proxy.provision("other")
     other.push([{"queue": "orders", "partition": "0", "payload": 1}])
     with contextlib.ExitStack() as stack:
+
         def log_in(tenant) -> Connection:
             connection = stack.enter_context(Connection(bootstrap_of(proxy.broker)))
             connection.call(frame(17, 0, sized(b"PLAIN", 2)))
@@ -209,7 +250,10 @@ def test_produce_allocates_at_most_once_per_record(make_broker, work, partitioni
     counter = AllocationCounter(work)
     broker = make_broker(**kafka_env(**counter.settings)).start()
     topic = Kafka(bootstrap_of(broker)).topic(config={"queen.partitioning": partitioning})
-    request, rounds = produce_frame(topic, batch(b"".join(record(b"%020d" % n, b'"%030d"' % n) for n in range(100)), 100)), []
+    request, rounds = (
+        produce_frame(topic, batch(b"".join(record(b"%020d" % n, b'"%030d"' % n) for n in range(100)), 100)),
+        [],
+    )
     with Connection(bootstrap_of(broker)) as connection:
         for _ in range(30):
             before = counter.total()

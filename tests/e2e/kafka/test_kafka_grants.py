@@ -21,8 +21,17 @@ from waiting import wait_until
 TOPIC_REFUSED, GROUP_REFUSED, CLUSTER_REFUSED, ID_REFUSED = REFUSALS = 29, 30, 31, 53
 TOPIC_ALREADY_EXISTS, OUT_OF_ORDER, SHARE_SESSION_NOT_FOUND = 36, 45, 122
 # A login would replace the credential under test.
-LAYOUTS = [Layout(api.name, version) for api in APIS.values() if not api.name.startswith("Sasl") for version in sorted({api.versions[0], api.versions[-1]})]
-QUEUE_A = [{"queue": "a", "ops": ["all"]}, {"kafkaGroup": "a", "ops": ["all"]}, {"transactionalId": "a", "ops": ["all"]}]
+LAYOUTS = [
+    Layout(api.name, version)
+    for api in APIS.values()
+    if not api.name.startswith("Sasl")
+    for version in sorted({api.versions[0], api.versions[-1]})
+]
+QUEUE_A = [
+    {"queue": "a", "ops": ["all"]},
+    {"kafkaGroup": "a", "ops": ["all"]},
+    {"transactionalId": "a", "ops": ["all"]},
+]
 DEVICE = [{"queue": "t", "partition": "{sub}", "ops": ["all"]}]
 EVERY_GROUP_AND_ID = [{"kafkaGroup": "*", "ops": ["all"]}, {"transactionalId": "*", "ops": ["all"]}]
 
@@ -36,7 +45,11 @@ def log_in(bootstrap: str, password: str, user: str = "any") -> Connection:
 
 @pytest.fixture
 def secured(make_broker):
-    broker = make_broker(**kafka_env(**HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true")).start()
+    broker = make_broker(
+        **kafka_env(
+            **HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true"
+        )
+    ).start()
     broker.session.headers.update(bearer(token(role="admin", sub="root", tenant="*")))
     return broker
 
@@ -45,11 +58,15 @@ def secured(make_broker):
 def connect(secured):
     """Logs in with the role admin, so that only grants refuse."""
     with contextlib.ExitStack() as stack:
-        yield lambda sub="root", tenant="*", **claims: stack.enter_context(log_in(bootstrap_of(secured), token(role="admin", sub=sub, tenant=tenant, **claims)))
+        yield lambda sub="root", tenant="*", **claims: stack.enter_context(
+            log_in(bootstrap_of(secured), token(role="admin", sub=sub, tenant=tenant, **claims))
+        )
 
 
 def set_rules(broker, subject: str, grants: list[dict]) -> None:
-    broker.session.put(broker.url(f"/api/v1/access/rules/{subject}"), json={"grants": grants}, timeout=60).raise_for_status()
+    broker.session.put(
+        broker.url(f"/api/v1/access/rules/{subject}"), json={"grants": grants}, timeout=60
+    ).raise_for_status()
 
 
 def leaves(value, name: str = "") -> list[tuple]:
@@ -59,19 +76,29 @@ def leaves(value, name: str = "") -> list[tuple]:
 
 
 def names_topic(message: dict, state: State) -> bool:
-    return any(value in (TOPIC, state.topic_id) and (name in ("name", "resource_name") or "topic" in name) for name, value in leaves(message))
+    return any(
+        value in (TOPIC, state.topic_id) and (name in ("name", "resource_name") or "topic" in name)
+        for name, value in leaves(message)
+    )
 
 
 def without_selections(layout: Layout, fields: list, request: dict) -> dict:
     """Makes a request ask for everything, where it can."""
-    return {field.name: [without_selections(layout, field.members, one) for one in request[field.name]] if field.members else request[field.name]
-            for field in layout.present(fields) if not (field.is_array and (field.nullable or "filter" in field.name))}
+    return {
+        field.name: [without_selections(layout, field.members, one) for one in request[field.name]]
+        if field.members
+        else request[field.name]
+        for field in layout.present(fields)
+        if not (field.is_array and (field.nullable or "filter" in field.name))
+    }
 
 
 def owners_requests(owner: Connection):
     """Yields requests that would succeed for the owner of the topic, with its group, member, producer and lease."""
     for layout in LAYOUTS:
-        state = State(owner, types.SimpleNamespace(key=""), layout.api.name.replace("CreateTopics", "Metadata"))  # the topic must exist
+        state = State(
+            owner, types.SimpleNamespace(key=""), layout.api.name.replace("CreateTopics", "Metadata")
+        )  # the topic must exist
         request = state.request(layout, layout.api.request)
         yield layout, state, request
         if (listing := without_selections(layout, layout.api.request, request)) != request:
@@ -79,16 +106,28 @@ def owners_requests(owner: Connection):
 
 
 def topic_state(state: State) -> list:
-    return [call(state.connection, name, version, **request) for name, version, request in [
-        ("Metadata", 12, {}), ("Fetch", 4, dict(topics=[dict(topic=TOPIC, partitions=[dict(partition_max_bytes=1 << 20)])])),
-        ("DescribeConfigs", 1, dict(resources=[dict(resource_type=2, resource_name=TOPIC)])),
-        ("DescribeAcls", 1, dict(resource_type_filter=1, pattern_type_filter=1, operation=1, permission_type=1))]]
+    return [
+        call(state.connection, name, version, **request)
+        for name, version, request in [
+            ("Metadata", 12, {}),
+            ("Fetch", 4, dict(topics=[dict(topic=TOPIC, partitions=[dict(partition_max_bytes=1 << 20)])])),
+            ("DescribeConfigs", 1, dict(resources=[dict(resource_type=2, resource_name=TOPIC)])),
+            ("DescribeAcls", 1, dict(resource_type_filter=1, pattern_type_filter=1, operation=1, permission_type=1)),
+        ]
+    ]
 
 
 def group_state(state: State) -> list:
     request = dict(group_id=state.id, groups=[state.id], group_ids=[state.id], transactional_ids=[state.id])
-    return [call(state.connection, name, version, **request) for name, version in [
-        ("OffsetFetch", 7), ("DescribeGroups", 5), ("ConsumerGroupDescribe", 1), ("ShareGroupDescribe", 1), ("DescribeTransactions", 0)]
+    return [
+        call(state.connection, name, version, **request)
+        for name, version in [
+            ("OffsetFetch", 7),
+            ("DescribeGroups", 5),
+            ("ConsumerGroupDescribe", 1),
+            ("ShareGroupDescribe", 1),
+            ("DescribeTransactions", 0),
+        ]
     ] + [call(state.connection, "DescribeShareGroupOffsets", 1, groups=[dict(group_id=state.id)])]
 
 
@@ -105,18 +144,33 @@ def test_no_api_reads_changes_or_reveals_what_is_not_granted(connect, grants):
         assert topic_state(state) + group_state(state) == before, case
         assert None not in responses and -1 not in error_codes(responses), case
         # As in Kafka, the id of a topic gets another error once the topic is gone. A device may know that of its own.
-        shown = [[(name, TOPIC_REFUSED if (name, value) == ("error_code", 100) else value) for name, value in leaves(response)
-                  if name != "topic_id" or grants is not DEVICE] for response in responses]
+        shown = [
+            [
+                (name, TOPIC_REFUSED if (name, value) == ("error_code", 100) else value)
+                for name, value in leaves(response)
+                if name != "topic_id" or grants is not DEVICE
+            ]
+            for response in responses
+        ]
         assert shown[0] == shown[1], case
 
 
 @pytest.mark.parametrize("grants", [QUEUE_A, DEVICE], ids=["another queue", "another device"])
 def test_a_shared_group_or_transactional_id_does_not_lead_to_a_topic(connect, grants):
     # These tell a device only that its topic exists.
-    harmless = {"Metadata", "AddPartitionsToTxn", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat", "ConsumerGroupDescribe", "ShareGroupDescribe"}
+    harmless = {
+        "Metadata",
+        "AddPartitionsToTxn",
+        "ConsumerGroupHeartbeat",
+        "ShareGroupHeartbeat",
+        "ConsumerGroupDescribe",
+        "ShareGroupDescribe",
+    }
     for layout, state, request in owners_requests(connect()):
         # A new connection, because the node closes one whose AddOffsetsToTxn no TxnOffsetCommit follows.
-        intruder = connect(grants=grants + EVERY_GROUP_AND_ID)  # with the owner's subject, so that it reaches the share session
+        intruder = connect(
+            grants=grants + EVERY_GROUP_AND_ID
+        )  # with the owner's subject, so that it reaches the share session
         case, before = (layout.api.name, layout.version), topic_state(state)
         response = call(intruder, *case, **request)
         assert response is not None and topic_state(state) == before, case
@@ -130,11 +184,24 @@ def test_a_shared_group_or_transactional_id_does_not_lead_to_a_topic(connect, gr
 
 def produce(connection: Connection, *keys: bytes, producer=(-1, -1, -1), partition: int = 0) -> set[int]:
     records = batch(b"".join(map(record, keys)), len(keys), producer=producer)
-    return error_codes(call(connection, "Produce", 8, acks=-1, topic_data=[dict(name=TOPIC, partition_data=[dict(index=partition, records=records)])]))
+    return error_codes(
+        call(
+            connection,
+            "Produce",
+            8,
+            acks=-1,
+            topic_data=[dict(name=TOPIC, partition_data=[dict(index=partition, records=records)])],
+        )
+    )
 
 
 def create(connection: Connection, partitioning: bytes) -> set[int]:
-    topic = dict(name=TOPIC, num_partitions=2, replication_factor=-1, configs=[dict(name=b"queen.partitioning", value=partitioning)])
+    topic = dict(
+        name=TOPIC,
+        num_partitions=2,
+        replication_factor=-1,
+        configs=[dict(name=b"queen.partitioning", value=partitioning)],
+    )
     return error_codes(call(connection, "CreateTopics", 2, topics=[topic]))
 
 
@@ -143,7 +210,12 @@ def test_a_device_writes_only_its_key(secured, connect):
     one = connect("one", grants=DEVICE)
     assert produce(one, b"one", b"two") == produce(one, b"") == {TOPIC_REFUSED}
     assert not produce(one, b"one")
-    wait_until(lambda: any(all(text in line for text in ("scope_denied", "token:one", "Produce", "two")) for line in secured.log().splitlines()))
+    wait_until(
+        lambda: any(
+            all(text in line for text in ("scope_denied", "token:one", "Produce", "two"))
+            for line in secured.log().splitlines()
+        )
+    )
 
 
 def test_a_device_keeps_its_sequence_numbers_when_its_grants_change(secured, connect):
@@ -160,8 +232,10 @@ def test_a_device_keeps_its_sequence_numbers_when_its_grants_change(secured, con
 @pytest.mark.parametrize("subjects", [("one", "two"), ("", "")], ids=["with subjects", "without"])
 def test_a_device_that_uses_the_producer_id_of_another_does_not_displace_its_record(secured, connect, subjects):
     assert not create(connect(), b"key")
-    one, two = (connect(subject, grants=[{"queue": "t", "partition": key, "ops": ["produce"]}, {"queue": "t", "ops": ["read"]}])
-                for subject, key in zip(subjects, ("one", "two")))
+    one, two = (
+        connect(subject, grants=[{"queue": "t", "partition": key, "ops": ["produce"]}, {"queue": "t", "ops": ["read"]}])
+        for subject, key in zip(subjects, ("one", "two"))
+    )
     producer_id = call(two, "InitProducerId", 0)["producer_id"]
     assert not produce(two, b"two", producer=(producer_id, 0, 0))
 
@@ -179,7 +253,9 @@ def test_after_a_restore_a_new_producer_with_grants_starts_at_zero(make_broker, 
     queenctl("restore", archive, restored.directory)
     restored.start()
 
-    with log_in(bootstrap_of(restored), token(role="admin", sub="one", grants=[{"queue": "t", "ops": ["all"]}])) as device:
+    with log_in(
+        bootstrap_of(restored), token(role="admin", sub="one", grants=[{"queue": "t", "ops": ["all"]}])
+    ) as device:
         assert not create(device, b"key")
         producer_id = call(device, "InitProducerId", 0)["producer_id"]
         assert produce(device, b"one", producer=(producer_id, 0, 1)) == {OUT_OF_ORDER}
@@ -189,7 +265,10 @@ def test_after_a_restore_a_new_producer_with_grants_starts_at_zero(make_broker, 
 def test_a_producer_of_the_last_release_goes_on_after_the_upgrade_and_is_protected(make_broker):
     assert (BASELINE / "queen").exists(), "run scripts/build baseline"
     broker = make_broker(**kafka_env(**HMAC_SETTINGS))
-    admin, one, two = token(role="admin", sub="root"), *(token(role="admin", sub=subject, grants=DEVICE) for subject in ("one", "two"))
+    admin, one, two = (
+        token(role="admin", sub="root"),
+        *(token(role="admin", sub=subject, grants=DEVICE) for subject in ("one", "two")),
+    )
     broker.credential, broker.binary = admin, BASELINE / "queen"
     with log_in(bootstrap_of(broker.start()), admin) as owner, log_in(bootstrap_of(broker), two) as device:
         assert not create(owner, b"key")
@@ -223,31 +302,56 @@ def test_offsets_limits_and_patterns_need_the_topic_with_the_group(connect):
         resources = [dict(resource_type=32, resource_name=group, configs=[limit])]
         assert not error_codes(call(owner, "IncrementalAlterConfigs", 1, resources=resources))
         assert error_codes(call(client, "IncrementalAlterConfigs", 1, resources=resources)) == codes
-        assert (("name", limit["name"]) in leaves(call(client, "DescribeConfigs", 1, resources=resources))) == (not codes)
-        assert error_codes(call(client, "OffsetCommit", 2, group_id=group, topics=[dict(name=TOPIC, partitions=[{}])])) == codes
+        assert (("name", limit["name"]) in leaves(call(client, "DescribeConfigs", 1, resources=resources))) == (
+            not codes
+        )
+        assert (
+            error_codes(call(client, "OffsetCommit", 2, group_id=group, topics=[dict(name=TOPIC, partitions=[{}])]))
+            == codes
+        )
     [own, _] = call(owner, "Metadata", 12, topics=[dict(name=TOPIC), dict(name=b"t2")])["topics"]
-    joined = call(client, "ConsumerGroupHeartbeat", 1, group_id=b"own", member_id=b"m", subscribed_topic_regex=b"t.*", topic_partitions=[])
+    joined = call(
+        client,
+        "ConsumerGroupHeartbeat",
+        1,
+        group_id=b"own",
+        member_id=b"m",
+        subscribed_topic_regex=b"t.*",
+        topic_partitions=[],
+    )
     assert [topic["topic_id"] for topic in joined["assignment"]["topic_partitions"]] == [own["topic_id"]]
 
 
 def test_a_share_session_belongs_to_its_subject(connect):
     one, two, session = connect("one"), connect("two"), dict(group_id=b"g", member_id=b"m")
     assert not error_codes(call(one, "ShareFetch", 1, **session))
-    assert [call(sender, "ShareAcknowledge", 1, **session, share_session_epoch=-1)["error_code"] for sender in (two, one)] == [SHARE_SESSION_NOT_FOUND, 0]
+    assert [
+        call(sender, "ShareAcknowledge", 1, **session, share_session_epoch=-1)["error_code"] for sender in (two, one)
+    ] == [SHARE_SESSION_NOT_FOUND, 0]
 
 
 def park(connection: Connection, layout: Layout) -> bytes:
     """Sends a fetch that waits for 30 s, and returns it after the first check of its rights."""
     [topic] = call(connection, "Metadata", 12, topics=[dict(name=TOPIC)])["topics"]
-    request = layout.frame(dict(group_id=b"g", member_id=b"m", max_wait_ms=30_000, min_bytes=1, max_records=1,
-                                topics=[dict(topic_id=topic["topic_id"], partitions=[{}])]))
+    request = layout.frame(
+        dict(
+            group_id=b"g",
+            member_id=b"m",
+            max_wait_ms=30_000,
+            min_bytes=1,
+            max_records=1,
+            topics=[dict(topic_id=topic["topic_id"], partitions=[{}])],
+        )
+    )
     connection.socket.sendall(request)
     assert select.select([connection.socket], [], [], 0.6)[0] == []
     connection.socket.settimeout(15)
     return request
 
 
-@pytest.mark.parametrize("layout, refusal", [(Layout("Fetch", 13), TOPIC_REFUSED), (Layout("ShareFetch", 1), GROUP_REFUSED)])
+@pytest.mark.parametrize(
+    "layout, refusal", [(Layout("Fetch", 13), TOPIC_REFUSED), (Layout("ShareFetch", 1), GROUP_REFUSED)]
+)
 def test_removing_a_rule_ends_a_waiting_fetch(secured, connect, layout, refusal):
     create_topic(connect())
     set_rules(secured, "worker", [{"queue": "t", "group": "g", "ops": ["consume"]}])

@@ -36,7 +36,9 @@ def assigned(consumer) -> list[int]:
 
 
 def wait_shares(consumers: list, count: int) -> list[list[int]]:
-    return wait_until(lambda: list(map(assigned, consumers)), lambda shares: all(len(share) == count for share in shares))
+    return wait_until(
+        lambda: list(map(assigned, consumers)), lambda shares: all(len(share) == count for share in shares)
+    )
 
 
 def error_of(action) -> str:
@@ -78,7 +80,12 @@ def test_only_current_members_commit_while_a_group_has_any(kafka, group, protoco
     offsets = [TopicPartition(topic, 0, 5, "a note")]
 
     def commit_as_tool():
-        return admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(group, offsets)])[group].result().topic_partitions[0].error
+        return (
+            admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(group, offsets)])[group]
+            .result()
+            .topic_partitions[0]
+            .error
+        )
 
     with member(kafka, group, protocol) as consumer:
         consumer.subscribe([topic])
@@ -96,7 +103,9 @@ def test_only_current_members_commit_while_a_group_has_any(kafka, group, protoco
     assert (stored.offset, stored.metadata) == (5, "a note")
     assert group in [one.group_id for one in admin.list_consumer_groups().result().valid]
     admin.delete_consumer_groups([group])[group].result()
-    assert admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result().topic_partitions == []
+    assert (
+        admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result().topic_partitions == []
+    )
 
 
 def test_a_committed_offset_is_the_cursor_of_the_group(queen_kafka):
@@ -121,7 +130,10 @@ def test_a_group_that_pops_can_neither_commit_nor_join(queen_kafka):
     topic = queen_kafka.topic()
     queen_kafka.queen.pop(topic, consumerGroup="g")
     with member(queen_kafka, "g") as consumer:
-        assert error_of(lambda: consumer.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False)) == "INCONSISTENT_GROUP_PROTOCOL"
+        assert (
+            error_of(lambda: consumer.commit(offsets=[TopicPartition(topic, 0, 1)], asynchronous=False))
+            == "INCONSISTENT_GROUP_PROTOCOL"
+        )
         consumer.subscribe([topic])
         assert poll(consumer, 1)[0].error().name() == "INCONSISTENT_GROUP_PROTOCOL"
 

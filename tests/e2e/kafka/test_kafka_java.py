@@ -23,7 +23,9 @@ def scenario(kafka: Kafka, *arguments: str) -> str:
 
 
 def tool(kafka: Kafka, name: str, arguments: str) -> str:
-    return output_of(f"org.apache.kafka.tools.consumer.group.{name}", "--bootstrap-server", kafka.bootstrap, *arguments.split())
+    return output_of(
+        f"org.apache.kafka.tools.consumer.group.{name}", "--bootstrap-server", kafka.bootstrap, *arguments.split()
+    )
 
 
 @pytest.fixture
@@ -44,8 +46,18 @@ def test_a_group_copies_each_record_once_in_transactions(kafka, protocol):
 def test_a_consumer_gets_batches_in_the_compression_of_the_topic(kafka, codec):
     topic = kafka.topic(config={"compression.type": codec})
     kafka.produce(topic, [{"value": "x" * 100_000}] * 5)
-    output = output_of("org.apache.kafka.tools.ConsumerPerformance", "--bootstrap-server", kafka.bootstrap, "--topic", topic,
-                       "--num-records", 5, "--timeout", 60_000, "--print-metrics")
+    output = output_of(
+        "org.apache.kafka.tools.ConsumerPerformance",
+        "--bootstrap-server",
+        kafka.bootstrap,
+        "--topic",
+        topic,
+        "--num-records",
+        5,
+        "--timeout",
+        60_000,
+        "--print-metrics",
+    )
     metrics = dict(re.findall(r"^(consumer[\w:-]+):\{.*: (\d+)", output, re.M))
     assert metrics["consumer-fetch-manager-metrics:records-consumed-total"] == "5"
     assert int(metrics["consumer-metrics:incoming-byte-total"]) < 100_000
@@ -67,7 +79,10 @@ def test_kafka_share_groups_resets_describes_and_deletes_offsets(kafka):
         return tool(kafka, "ShareGroupCommand", f"{arguments} --group jobs")
 
     def described() -> dict[str, tuple[str, str]]:
-        return {number: (start, lag) for number, start, lag in re.findall(rf"^jobs +{topic} +(\d) +(\S+) +(\S+)", run("--describe"), re.M)}
+        return {
+            number: (start, lag)
+            for number, start, lag in re.findall(rf"^jobs +{topic} +(\d) +(\S+) +(\S+)", run("--describe"), re.M)
+        }
 
     topic = kafka.topic(2)
     kafka.produce(topic, [{"value": "old", "partition": 0}] * 3)
@@ -84,9 +99,26 @@ def test_kafka_share_groups_shows_the_lag_of_a_keyed_topic_and_cannot_reset_it(q
     topic = keyed_topic(queen_kafka, "a0 a1 a2 b0 b1")
     with worker(queen_kafka, topic) as consumer:
         settle(consumer)
-    assert re.search(rf"{topic} +{topic} +0 +0 +3\b", tool(queen_kafka, "ShareGroupCommand", f"--describe --group {topic}"))
-    reset = subprocess.run(java("org.apache.kafka.tools.consumer.group.ShareGroupCommand", "--bootstrap-server", queen_kafka.bootstrap, "--reset-offsets",
-                                "--group", topic, "--topic", topic, "--to-latest", "--execute"), capture_output=True, text=True, timeout=240)
+    assert re.search(
+        rf"{topic} +{topic} +0 +0 +3\b", tool(queen_kafka, "ShareGroupCommand", f"--describe --group {topic}")
+    )
+    reset = subprocess.run(
+        java(
+            "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+            "--bootstrap-server",
+            queen_kafka.bootstrap,
+            "--reset-offsets",
+            "--group",
+            topic,
+            "--topic",
+            topic,
+            "--to-latest",
+            "--execute",
+        ),
+        capture_output=True,
+        text=True,
+        timeout=240,
+    )
     assert "queenctl cg seek" in reset.stdout + reset.stderr
 
 

@@ -18,16 +18,28 @@ def bounded_topic(kafka, max_size: int) -> str:
 
 def test_an_idempotent_producer_waits_for_committed_offsets_and_keeps_its_order(queen_kafka):
     topic, errors, received = bounded_topic(queen_kafka, 10), [], []
-    producer = Producer({**queen_kafka.options, "enable.idempotence": True, "batch.num.messages": 2, "linger.ms": 0,
-                         "retry.backoff.ms": 10, "retry.backoff.max.ms": 20})
+    producer = Producer(
+        {
+            **queen_kafka.options,
+            "enable.idempotence": True,
+            "batch.num.messages": 2,
+            "linger.ms": 0,
+            "retry.backoff.ms": 10,
+            "retry.backoff.max.ms": 20,
+        }
+    )
     for number in range(40):
         producer.produce(topic, str(number), on_delivery=lambda error, _: errors.append(error))
     with queen_kafka.consumer() as consumer:
         consumer.assign([TopicPartition(topic, 0, 0)])
         for committed in range(0, 40, 10):
             received += poll(consumer, 10)
-            assert consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1] <= committed + 11  # the last batch may exceed it
-            assert queen_kafka.produce(topic, [{"value": "x"}], {"retries": 0, "request.timeout.ms": 50}) == ["NOT_ENOUGH_REPLICAS"]
+            assert (
+                consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1] <= committed + 11
+            )  # the last batch may exceed it
+            assert queen_kafka.produce(topic, [{"value": "x"}], {"retries": 0, "request.timeout.ms": 50}) == [
+                "NOT_ENOUGH_REPLICAS"
+            ]
             consumer.commit(offsets=[TopicPartition(topic, 0, committed + 10)], asynchronous=False)
     assert producer.flush(60) == 0 and errors == [None] * 40
     assert [int(message.value()) for message in received] == list(range(40))
@@ -74,9 +86,15 @@ def test_the_batches_of_a_client_that_has_left_stop_waiting(queen_kafka):
     topic, broker = bounded_topic(queen_kafka, 1), queen_kafka.queen
     with Connection(queen_kafka.bootstrap) as connection:
         assert connection.produced(produce_frame(topic, batch(record()))) == (0, 0)
-        connection.socket.sendall(b"".join(produce_frame(topic, batch(record()), timeout_ms) for timeout_ms in (100, 60_000, 60_000)))
+        connection.socket.sendall(
+            b"".join(produce_frame(topic, batch(record()), timeout_ms) for timeout_ms in (100, 60_000, 60_000))
+        )
 
-    wait_until(lambda: re.search(r"^queen_kafka_connections\S* 0$", broker.get("/metrics/prometheus").text, re.M), seconds=20, interval=0.1)
+    wait_until(
+        lambda: re.search(r"^queen_kafka_connections\S* 0$", broker.get("/metrics/prometheus").text, re.M),
+        seconds=20,
+        interval=0.1,
+    )
 
     broker.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 0}}).raise_for_status()
     with Connection(queen_kafka.bootstrap) as connection:
@@ -100,7 +118,12 @@ def test_a_transaction_is_judged_at_produce(queen_kafka):
     assert errors == [None, None, KafkaError.RECORD_LIST_TOO_LARGE]
     # librdkafka skips the sequence number of a failed batch, so the same instance would have to abort once more.
     producer = stage("c", "d")
-    assert queen_kafka.queen.post("/api/v1/push", {"items": [{"queue": topic, "partition": "0", "payload": 1}]}).status_code == 429
+    assert (
+        queen_kafka.queen.post(
+            "/api/v1/push", {"items": [{"queue": topic, "partition": "0", "payload": 1}]}
+        ).status_code
+        == 429
+    )
     queen_kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 1}}).raise_for_status()
     producer.commit_transaction(60)
     assert [message.value() for message in queen_kafka.read(topic, 2)] == [b"c", b"d"]

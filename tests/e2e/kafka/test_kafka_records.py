@@ -25,12 +25,21 @@ HEADERS = [("a", b"\xff"), ("a", None), ("é", b"")]
 
 def test_records_keep_their_bytes_with_every_compression(kafka):
     topic, codecs = kafka.topic(), ["none", "gzip", "snappy", "lz4", "zstd"]
-    records = [{"value": value, "key": [None, b"", b"\xfe"][n % 3], "headers": HEADERS[:n], "timestamp": int(time.time() * 1000) - n}
-               for n, value in enumerate(VALUES)]
+    records = [
+        {
+            "value": value,
+            "key": [None, b"", b"\xfe"][n % 3],
+            "headers": HEADERS[:n],
+            "timestamp": int(time.time() * 1000) - n,
+        }
+        for n, value in enumerate(VALUES)
+    ]
     offsets = [offset for codec in codecs for offset in kafka.produce(topic, records, {"compression.type": codec})]
     assert offsets == list(range(len(codecs) * len(records)))
-    assert [{"value": m.value(), "key": m.key(), "headers": m.headers() or [], "timestamp": m.timestamp()[1]}
-            for m in kafka.read(topic, len(offsets))] == records * len(codecs)
+    assert [
+        {"value": m.value(), "key": m.key(), "headers": m.headers() or [], "timestamp": m.timestamp()[1]}
+        for m in kafka.read(topic, len(offsets))
+    ] == records * len(codecs)
 
 
 def test_a_producer_without_acks_keeps_its_order(kafka):
@@ -53,8 +62,17 @@ def test_offsets_are_found_by_position_and_by_time(kafka):
     between = int(time.time() * 1000) + 5
     wait_until(lambda: time.time() * 1000 > between + 5)
     kafka.produce(topic, [{"value": b"2"}])
-    specs = [OffsetSpec.earliest(), OffsetSpec.latest(), OffsetSpec.max_timestamp(), *map(OffsetSpec.for_timestamp, (1, between, 2 * between))]
-    found = [future.result(60).offset for spec in specs for future in admin.list_offsets({TopicPartition(topic, 0): spec}).values()]
+    specs = [
+        OffsetSpec.earliest(),
+        OffsetSpec.latest(),
+        OffsetSpec.max_timestamp(),
+        *map(OffsetSpec.for_timestamp, (1, between, 2 * between)),
+    ]
+    found = [
+        future.result(60).offset
+        for spec in specs
+        for future in admin.list_offsets({TopicPartition(topic, 0): spec}).values()
+    ]
     assert found == [0, 2, 1, 0, 1, -1]
 
 
@@ -72,7 +90,14 @@ def test_http_and_kafka_clients_read_each_others_messages(queen_kafka):
 
 def test_a_keyed_topic_has_a_partition_for_each_key_and_no_offsets(queen_kafka):
     topic, long = queen_kafka.topic(config={"queen.partitioning": "key"}), b"k" * 500
-    names = {b"ada": "ada", b"0": "0", b"queen-keyless:1": "hex:" + b"queen-keyless:1".hex(), b"": "hex:", b"\x00\xff": "hex:00ff", long: "xxh3:" + xxhash.xxh3_128_hexdigest(long)}
+    names = {
+        b"ada": "ada",
+        b"0": "0",
+        b"queen-keyless:1": "hex:" + b"queen-keyless:1".hex(),
+        b"": "hex:",
+        b"\x00\xff": "hex:00ff",
+        long: "xxh3:" + xxhash.xxh3_128_hexdigest(long),
+    }
     queen_kafka.produce(topic, [{"key": key, "value": b"%d" % n} for n in range(2) for key in names])
     for name in names.values():
         assert [record["payload"] for record in queen_kafka.queen.fetch_all(topic, name)] == [0, 1]
@@ -112,7 +137,11 @@ def test_an_encrypted_queue_stores_no_plaintext(make_broker):
     for topic in ("secret", "open"):
         assert server.produce(topic, [{"value": f"{topic}-value", "key": f"{topic}-key"}]) == [0]
     assert server.read("secret", 1)[0].value() == b"secret-value"
-    assert [bool(broker.files_with("qlog", text)) for text in ("open-value", "secret-value", "secret-key")] == [True, False, False]
+    assert [bool(broker.files_with("qlog", text)) for text in ("open-value", "secret-value", "secret-key")] == [
+        True,
+        False,
+        False,
+    ]
 
 
 @pytest.mark.full
@@ -120,13 +149,17 @@ def test_a_transaction_spreads_records_without_a_key_and_the_table_has_no_key_fo
     settings = bucket.settings("*", **ICEBERG)
     broker = make_broker(**kafka_env(**settings)).start()
     kafka = Kafka(bootstrap_of(broker))
-    producer = begin(kafka, kafka.topic(name="jobs", config={"queen.partitioning": "key"}), options={"linger.ms": 10_000})
+    producer = begin(
+        kafka, kafka.topic(name="jobs", config={"queen.partitioning": "key"}), options={"linger.ms": 10_000}
+    )
     for number in range(70):
         producer.produce("jobs", str(number))
     producer.commit_transaction(60)
     wait_committed(broker, "jobs", 70)
     rows = DuckDb(broker.url(""), settings).rows("jobs", ["partition", "_key"])
-    assert len(rows) == 70 and {tuple(row) for row in rows} == {(f"queen-keyless:{number}", None) for number in range(64)}
+    assert len(rows) == 70 and {tuple(row) for row in rows} == {
+        (f"queen-keyless:{number}", None) for number in range(64)
+    }
 
 
 def test_the_table_has_the_bytes_of_every_value(make_broker, bucket):
@@ -190,7 +223,10 @@ def test_producers_that_exhaust_the_body_budget_lose_nothing(make_broker, codec)
     broker = make_broker(**kafka_env(QUEEN_HTTP_BODY_BUDGET_MB="4", QUEEN_TEST_FSYNC_DELAY_MS="20")).start()
     server, records = Kafka(bootstrap_of(broker)), [{"value": os.urandom(5000) * 2} for _ in range(1000)]
     with concurrent.futures.ThreadPoolExecutor(6) as pool:
-        offsets = pool.map(lambda n: server.produce(f"t{n}", records, {"enable.idempotence": True, "compression.type": codec}), range(6))
+        offsets = pool.map(
+            lambda n: server.produce(f"t{n}", records, {"enable.idempotence": True, "compression.type": codec}),
+            range(6),
+        )
         assert list(offsets) == [list(range(len(records)))] * 6
 
 

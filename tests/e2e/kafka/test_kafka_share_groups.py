@@ -16,7 +16,14 @@ from schemas import call, error_codes
 from test_kafka_frames import Connection
 from waiting import wait_until
 
-OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, INVALID_TOPIC, NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_RECORD_STATE = 1, 3, 17, 68, 69, 121
+OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, INVALID_TOPIC, NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_RECORD_STATE = (
+    1,
+    3,
+    17,
+    68,
+    69,
+    121,
+)
 ACCEPT, RELEASE, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT
 
 
@@ -25,14 +32,23 @@ def keyed_topic(kafka: Kafka, values: str = "", **options) -> str:
     topic = kafka.topic(config={"queen.partitioning": "key"} if kafka.queen else {})
     kafka.configure_group(topic, {"share.auto.offset.reset": "earliest"})
     if kafka.queen:
-        assert kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"retryDelay": 0, "leaseTime": 3600, **options}}).ok
+        assert kafka.queen.post(
+            "/api/v1/configure", {"queue": topic, "options": {"retryDelay": 0, "leaseTime": 3600, **options}}
+        ).ok
     kafka.produce(topic, [{"key": value[0], "value": value} for value in values.split()], {"enable.idempotence": True})
     return topic
 
 
 def worker(kafka: Kafka, *topics: str, options: dict | None = None):
-    consumer = ShareConsumer({**kafka.options, "group.id": topics[0], "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 150,
-                              **(options or {})})
+    consumer = ShareConsumer(
+        {
+            **kafka.options,
+            "group.id": topics[0],
+            "share.acknowledgement.mode": "explicit",
+            "fetch.wait.max.ms": 150,
+            **(options or {}),
+        }
+    )
     consumer.subscribe(list(topics))
     return contextlib.closing(consumer)
 
@@ -80,22 +96,40 @@ def test_a_key_that_waits_for_its_retry_delays_no_other(queen_kafka):
         assert [settle(consumer, a0=RELEASE) for _ in range(3)] == [{"a0": 1, "b0": 1}, {"b1": 1}, {"b2": 1}]
 
 
-@pytest.mark.parametrize("limit, fetched", [({"maxConcurrency": 2}, 2), ({"rateLimit": {"messages": 1, "seconds": 3600, "burst": 2}}, 2),
-                                            ({"partitionRateLimit": {"messages": 1, "seconds": 3600}}, 3)])
+@pytest.mark.parametrize(
+    "limit, fetched",
+    [
+        ({"maxConcurrency": 2}, 2),
+        ({"rateLimit": {"messages": 1, "seconds": 3600, "burst": 2}}, 2),
+        ({"partitionRateLimit": {"messages": 1, "seconds": 3600}}, 3),
+    ],
+)
 def test_a_share_fetch_keeps_to_the_limits_and_wakes_when_they_are_removed(queen_kafka, limit, fetched):
     topic, queen = keyed_topic(queen_kafka, "a0 b0 c0 a1", **limit), queen_kafka.queen
-    with worker(queen_kafka, topic) as first, worker(queen_kafka, topic, options={"fetch.wait.max.ms": 30_000}) as second:
+    with (
+        worker(queen_kafka, topic) as first,
+        worker(queen_kafka, topic, options={"fetch.wait.max.ms": 30_000}) as second,
+    ):
         assert len(receive(first) if "maxConcurrency" in limit else settle(first)) == fetched
         assert wait_until(lambda: list(second.poll(0.1)) or topic in queen.parked_pops(), interval=0) is True
         assert queen.pop(topic, consumerGroup=topic) is None
         assert queen.post("/api/v1/configure", {"queue": topic, "options": dict.fromkeys(limit)}).ok
-        assert wait_until(lambda: list(second.poll(0.1)) + (list(first.poll(0.1)) if "maxConcurrency" not in limit else []), seconds=20, interval=0)
+        assert wait_until(
+            lambda: list(second.poll(0.1)) + (list(first.poll(0.1)) if "maxConcurrency" not in limit else []),
+            seconds=20,
+            interval=0,
+        )
 
 
 def test_rejected_and_exhausted_records_become_dead_letters_that_can_be_redriven(queen_kafka):
     topic, broker = keyed_topic(queen_kafka, "a0 a1 a2", retryLimit=1), queen_kafka.queen
     with worker(queen_kafka, topic) as consumer:
-        assert [settle(consumer, a0=REJECT, a1=RELEASE) for _ in range(4)] == [{"a0": 1}, {"a1": 1}, {"a1": 2}, {"a2": 1}]
+        assert [settle(consumer, a0=REJECT, a1=RELEASE) for _ in range(4)] == [
+            {"a0": 1},
+            {"a1": 1},
+            {"a1": 2},
+            {"a2": 1},
+        ]
         assert broker.post("/api/v1/redrives", {"queue": topic, "error": "by a share consumer"}).json()["total"] == 2
         assert [settle(consumer) for _ in range(2)] == [{"a0": 1}, {"a1": 1}]
     assert [(one["kind"], one["totalLag"]) for one in broker.get("/api/v1/consumer-groups").json()] == [("share", 0)]
@@ -125,13 +159,17 @@ def test_a_record_that_consumers_close_on_becomes_a_dead_letter_at_the_limit(que
     assert error.startswith(f"delivery limit of {limit} reached")
 
 
-@pytest.mark.parametrize("options, config, deliveries", [({}, None, 5), ({"retryLimit": 9}, "7", 7), ({"retryLimit": 1}, "7", 2)])
+@pytest.mark.parametrize(
+    "options, config, deliveries", [({}, None, 5), ({"retryLimit": 9}, "7", 7), ({"retryLimit": 1}, "7", 2)]
+)
 def test_releases_end_at_the_lower_limit_and_drop_nothing(queen_kafka, options, config, deliveries):
     topic = keyed_topic(queen_kafka, "a0 a1", deadLetterQueue=False, dlqAfterMaxRetries=False, **options)
     if config:
         queen_kafka.configure_group(topic, {"share.delivery.count.limit": config})
     with worker(queen_kafka, topic) as consumer:
-        assert [settle(consumer, a0=RELEASE) for _ in range(deliveries + 1)] == [{"a0": n + 1} for n in range(deliveries)] + [{"a1": 1}]
+        assert [settle(consumer, a0=RELEASE) for _ in range(deliveries + 1)] == [
+            {"a0": n + 1} for n in range(deliveries)
+        ] + [{"a1": 1}]
         assert queen_kafka.queen.post("/api/v1/redrives", {"queue": topic}).json()["total"] == 1
         assert settle(consumer) == {"a0": 1}
 
@@ -142,7 +180,9 @@ def test_the_delivery_limit_holds_a_key_but_a_rejection_does_not(queen_kafka):
         assert [settle(consumer, a0=RELEASE) for _ in range(2)] == [{"a0": 1}, {"a0": 2}]
         [hold] = queen.get(f"/api/v1/resources/queues/{topic}/holds").json()["holds"]
         assert (hold["offset"], hold["error"]) == (0, "delivery limit of 2 reached: released by a share consumer")
-        assert queen.post(f"/api/v1/consumer-groups/{topic}/queues/{topic}/partitions/{hold['partition']}/release", {}).json()["released"]
+        assert queen.post(
+            f"/api/v1/consumer-groups/{topic}/queues/{topic}/partitions/{hold['partition']}/release", {}
+        ).json()["released"]
         assert [settle(consumer, a0=REJECT) for _ in range(2)] == [{"a0": 1}, {"a1": 1}]
     assert dead_letters(queen_kafka, topic) == ["rejected by a share consumer"]
 
@@ -193,8 +233,14 @@ def test_records_beyond_the_size_of_a_response_are_left_for_the_next(queen_kafka
 
 def test_a_group_config_has_its_effect_or_is_refused(queen_kafka):
     topic = keyed_topic(queen_kafka, "a0")
-    for name, value in [("share.delivery.count.limit", "1"), ("share.delivery.count.limit", "11"), ("errors.deadletterqueue.topic.name", "dlq"),
-                        ("share.renew.acknowledge.enable", "no"), ("share.auto.offset.reset", "by_duration:P"), ("share.session.timeout.ms", "1")]:
+    for name, value in [
+        ("share.delivery.count.limit", "1"),
+        ("share.delivery.count.limit", "11"),
+        ("errors.deadletterqueue.topic.name", "dlq"),
+        ("share.renew.acknowledge.enable", "no"),
+        ("share.auto.offset.reset", "by_duration:P"),
+        ("share.session.timeout.ms", "1"),
+    ]:
         with pytest.raises(KafkaException, match=f"INVALID_CONFIG.*{name}"):
             queen_kafka.configure_group(topic, {name: value})
     queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})
@@ -238,7 +284,9 @@ def test_a_key_stays_in_order_in_a_batch_that_is_stored_in_parts(queen_kafka):
 
 def test_records_without_a_key_are_delivered_in_parallel_and_apart_from_keys(queen_kafka):
     topic = keyed_topic(queen_kafka, "0")
-    queen_kafka.produce(topic, [{"value": f"n{number}"} for number in range(100)], {"enable.idempotence": True, "linger.ms": 1000})
+    queen_kafka.produce(
+        topic, [{"value": f"n{number}"} for number in range(100)], {"enable.idempotence": True, "linger.ms": 1000}
+    )
     with worker(queen_kafka, topic, options={"max.poll.records": 10}) as one, worker(queen_kafka, topic) as two:
         held = receive(one) + receive(two)
         partitions = {dict(record.headers())["queen-partition"]: record.key() for record in held}
@@ -256,7 +304,10 @@ def test_advice_names_the_remedy_for_a_share_group_on_a_numbered_topic(queen_kaf
         for _ in topics:
             settle(consumer)
         [advice] = wait_until(lambda: queen_kafka.queen.get("/api/v1/advice").json()["advice"])
-    assert (advice["rule"], advice["queue"]) == ("serial_share_group", topics[1]) and "queen.partitioning=key" in advice["remedy"]
+    assert (advice["rule"], advice["queue"]) == (
+        "serial_share_group",
+        topics[1],
+    ) and "queen.partitioning=key" in advice["remedy"]
 
 
 def ask(kafka: Kafka, api: str, version: int, **request) -> dict:
@@ -268,12 +319,35 @@ def test_a_group_can_forbid_renewals(queen_kafka):
     topic = keyed_topic(queen_kafka, "a0")
     topic_id = ask(queen_kafka, "Metadata", 12, topics=[dict(name=topic.encode())])["topics"][0]["topic_id"]
     member = dict(group_id=topic.encode(), member_id=b"m")
-    fetched = ask(queen_kafka, "ShareFetch", 2, **member, max_records=1, max_bytes=1000, topics=[dict(topic_id=topic_id, partitions=[{}])])
+    fetched = ask(
+        queen_kafka,
+        "ShareFetch",
+        2,
+        **member,
+        max_records=1,
+        max_bytes=1000,
+        topics=[dict(topic_id=topic_id, partitions=[{}])],
+    )
     [acquired] = fetched["responses"][0]["partitions"][0]["acquired_records"]
-    renewal = [dict(topic_id=topic_id, partitions=[dict(acknowledgement_batches=[acquired | dict(acknowledge_types=[4])])])]
+    renewal = [
+        dict(topic_id=topic_id, partitions=[dict(acknowledgement_batches=[acquired | dict(acknowledge_types=[4])])])
+    ]
     for epoch, (enable, errors) in enumerate([("true", set()), ("false", {INVALID_RECORD_STATE})], 1):
         queen_kafka.configure_group(topic, {"share.renew.acknowledge.enable": enable})
-        assert error_codes(ask(queen_kafka, "ShareAcknowledge", 2, **member, share_session_epoch=epoch, is_renew_ack=True, topics=renewal)) == errors
+        assert (
+            error_codes(
+                ask(
+                    queen_kafka,
+                    "ShareAcknowledge",
+                    2,
+                    **member,
+                    share_session_epoch=epoch,
+                    is_renew_ack=True,
+                    topics=renewal,
+                )
+            )
+            == errors
+        )
 
 
 @pytest.mark.full
@@ -297,8 +371,16 @@ def test_a_group_starts_by_duration_on_an_upgraded_follower_of_an_older_leader(w
 
         new = Kafka(bootstrap_of(follower))
         topic_id = ask(new, "Metadata", 12, topics=[dict(name=topic.encode())])["topics"][0]["topic_id"]
-        fetched = ask(new, "ShareFetch", 2, group_id=topic.encode(), member_id=b"m", max_records=1, max_bytes=1000,
-                      topics=[dict(topic_id=topic_id, partitions=[{}])])
+        fetched = ask(
+            new,
+            "ShareFetch",
+            2,
+            group_id=topic.encode(),
+            member_id=b"m",
+            max_records=1,
+            max_bytes=1000,
+            topics=[dict(topic_id=topic_id, partitions=[{}])],
+        )
         assert not error_codes(fetched)
         assert len(fetched["responses"][0]["partitions"][0]["acquired_records"]) == 1
 
@@ -307,29 +389,51 @@ def described(kafka: Kafka, group: str) -> dict[tuple[str, int], tuple[int, int]
     """The start offset and the lag, by topic and partition."""
     [result] = ask(kafka, "DescribeShareGroupOffsets", 1, groups=[dict(group_id=group.encode(), topics=None)])["groups"]
     assert not error_codes(result)
-    return {(topic["topic_name"].decode(), one["partition_index"]): (one["start_offset"], one["lag"])
-            for topic in result["topics"] for one in topic["partitions"]}
+    return {
+        (topic["topic_name"].decode(), one["partition_index"]): (one["start_offset"], one["lag"])
+        for topic in result["topics"]
+        for one in topic["partitions"]
+    }
 
 
 def reset(kafka: Kafka, group: str, topic: str, offsets: dict[int, int]) -> set[int]:
     partitions = [dict(partition_index=number, start_offset=offset) for number, offset in offsets.items()]
-    return error_codes(ask(kafka, "AlterShareGroupOffsets", 0, group_id=group.encode(), topics=[dict(topic_name=topic.encode(), partitions=partitions)]))
+    return error_codes(
+        ask(
+            kafka,
+            "AlterShareGroupOffsets",
+            0,
+            group_id=group.encode(),
+            topics=[dict(topic_name=topic.encode(), partitions=partitions)],
+        )
+    )
 
 
 def delete_offsets(kafka: Kafka, group: str, topic: str) -> set[int]:
-    return error_codes(ask(kafka, "DeleteShareGroupOffsets", 0, group_id=group.encode(), topics=[dict(topic_name=topic.encode())]))
+    return error_codes(
+        ask(kafka, "DeleteShareGroupOffsets", 0, group_id=group.encode(), topics=[dict(topic_name=topic.encode())])
+    )
 
 
 def test_the_offsets_of_a_group_are_those_that_it_goes_on_with(queen_kafka):
     topic = queen_kafka.topic(2)
-    queen_kafka.produce(topic, [{"value": f"{name}{number}", "partition": partition} for partition, name in enumerate("ab") for number in range(4)])
+    queen_kafka.produce(
+        topic,
+        [
+            {"value": f"{name}{number}", "partition": partition}
+            for partition, name in enumerate("ab")
+            for number in range(4)
+        ],
+    )
     assert reset(queen_kafka, topic, topic, {0: 5, 1: -1, 2: 0}) == {OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC}
     assert described(queen_kafka, topic) == {} and delete_offsets(queen_kafka, topic, topic) == {GROUP_ID_NOT_FOUND}
     assert reset(queen_kafka, topic, topic, {1: 1}) == set()
     assert described(queen_kafka, topic) == {(topic, 0): (4, 0), (topic, 1): (1, 3)}
     with worker(queen_kafka, topic) as consumer:
         assert [settle(consumer, b2=REJECT) for _ in range(2)] == [{"b1": 1}, {"b2": 1}]
-        assert reset(queen_kafka, topic, topic, {1: 0}) == delete_offsets(queen_kafka, topic, topic) == {NON_EMPTY_GROUP}
+        assert (
+            reset(queen_kafka, topic, topic, {1: 0}) == delete_offsets(queen_kafka, topic, topic) == {NON_EMPTY_GROUP}
+        )
         assert described(queen_kafka, topic)[topic, 1] == (3, 1)
     wait_until(lambda: reset(queen_kafka, topic, topic, {0: 3, 1: 3}) == set())
     with worker(queen_kafka, topic) as consumer:
@@ -354,5 +458,9 @@ def test_the_offsets_of_a_consumer_group_are_not_those_of_a_share_group(queen_ka
     topic = queen_kafka.topic()
     with queen_kafka.consumer({"group.id": "reports"}) as consumer:
         consumer.commit(offsets=[TopicPartition(topic, 0, 0)], asynchronous=False)
-    assert reset(queen_kafka, "reports", topic, {0: 0}) == delete_offsets(queen_kafka, "reports", topic) == {GROUP_ID_NOT_FOUND}
+    assert (
+        reset(queen_kafka, "reports", topic, {0: 0})
+        == delete_offsets(queen_kafka, "reports", topic)
+        == {GROUP_ID_NOT_FOUND}
+    )
     assert described(queen_kafka, "reports") == {}

@@ -33,7 +33,9 @@ def offsets_at(kafka: Kafka, topic: str, *times: int | None) -> list[tuple[int, 
     """The offset and the time of the first record at or after each time. None asks for the highest time."""
     admin = AdminClient(kafka.options)
     specs = [OffsetSpec.max_timestamp() if at is None else OffsetSpec.for_timestamp(at) for at in times]
-    found = [future.result(60) for spec in specs for future in admin.list_offsets({TopicPartition(topic, 0): spec}).values()]
+    found = [
+        future.result(60) for spec in specs for future in admin.list_offsets({TopicPartition(topic, 0): spec}).values()
+    ]
     return [(one.offset, one.timestamp) for one in found]
 
 
@@ -41,7 +43,7 @@ def assert_lookups_match_fetch(kafka: Kafka, topic: str, start: int, end: int) -
     records = [(one.offset(), one.timestamp()[1]) for one in kafka.read(topic, end - start, offset=start)]
     assert [offset for offset, _ in records] == list(range(start, end))
     distinct = sorted({at for _, at in records})
-    times = [at + more for at in {*distinct[::len(distinct) // 20 + 1], distinct[-1]} for more in (0, 1)]
+    times = [at + more for at in {*distinct[:: len(distinct) // 20 + 1], distinct[-1]} for more in (0, 1)]
     expected = [next((one for one in records if one[1] >= at), (-1, -1)) for at in times]
     assert offsets_at(kafka, topic, *times, None) == [*expected, max(records, key=lambda one: one[1])]
 
@@ -85,8 +87,16 @@ def test_lookups_agree_with_fetch_however_a_record_was_written(make_broker, encr
     for at in (first + 4000, first + 3500):
         producer.produce("t", os.urandom(600_000), timestamp=at)
     producer.commit_transaction(60)
-    timer = {"op": "schedule", "queue": "t", "partition": "0", "timerKey": "k", "delayMs": 0, "txn": "timer", "timestamp": first + 5000,
-             "payload": base64.b64encode(b"1").decode()}
+    timer = {
+        "op": "schedule",
+        "queue": "t",
+        "partition": "0",
+        "timerKey": "k",
+        "delayMs": 0,
+        "txn": "timer",
+        "timestamp": first + 5000,
+        "payload": base64.b64encode(b"1").decode(),
+    }
     assert broker.post("/api/v1/timers", [timer]).ok
     assert kafka.read("t", 1, offset=204)[0].timestamp()[1] == first + 5000
     assert_lookups_match_fetch(kafka, "t", 0, 205)
@@ -109,7 +119,9 @@ def test_a_lookup_reads_a_small_part_of_the_partition(queen_kafka):
     topic = queen_kafka.topic()
     produce_at(queen_kafka, topic, range(1, 201), 100_000, {"batch.num.messages": 2})
     for _ in range(20):
-        queen_kafka.queen.push([{"queue": topic, "partition": "0", "payload": os.urandom(5000).hex()} for _ in range(100)])
+        queen_kafka.queen.push(
+            [{"queue": topic, "partition": "0", "payload": os.urandom(5000).hex()} for _ in range(100)]
+        )
     last = queen_kafka.read(topic, 1, offset=2199)[0].timestamp()[1]
     for at, offset in ((190, 189), (last, 2100), (last + 1, -1), (None, 2100)):
         before = bytes_read()
@@ -120,7 +132,9 @@ def test_a_lookup_reads_a_small_part_of_the_partition(queen_kafka):
 def test_a_share_group_that_starts_by_duration_goes_by_the_time_of_records(queen_kafka):
     topic = queen_kafka.topic(2)
     produce_at(queen_kafka, topic, [now_ms() - hours * HOUR for hours in (5, 3)])
-    queen_kafka.produce(topic, [{"value": f"{hours}", "timestamp": now_ms() - hours * HOUR, "partition": 1} for hours in (3, 1)])
+    queen_kafka.produce(
+        topic, [{"value": f"{hours}", "timestamp": now_ms() - hours * HOUR, "partition": 1} for hours in (3, 1)]
+    )
     queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT2H"})
     with worker(queen_kafka, topic) as consumer:
         assert [one.value() for one in receive(consumer)] == [b"1"]
@@ -204,14 +218,22 @@ def test_records_from_before_and_during_an_upgrade_are_found_on_every_leader(wor
 
         def write() -> int:
             produce_at(kafka, topic, [next(times) for _ in range(20)], 60_000, {"enable.idempotence": True})
-            return max(node.push([{"queue": topic, "partition": "0", "payload": 1, "timestamp": next(times)}])[0]["offset"] for node in cluster) + 1
+            return (
+                max(
+                    node.push([{"queue": topic, "partition": "0", "payload": 1, "timestamp": next(times)}])[0]["offset"]
+                    for node in cluster
+                )
+                + 1
+            )
 
         for node in cluster:
             write()
             node.binary = BINARY
             node.restart()
             cluster.leader()
-        wait_until(lambda: cluster.leader().get("/health").json()["raft"], lambda raft: raft["clusterVersion"] == raft["kinds"])
+        wait_until(
+            lambda: cluster.leader().get("/health").json()["raft"], lambda raft: raft["clusterVersion"] == raft["kinds"]
+        )
         end = write()
         assert_lookups_match_fetch(kafka, topic, 0, end)
         cluster.leader().kill9()

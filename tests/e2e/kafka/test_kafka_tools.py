@@ -30,9 +30,17 @@ def test_kafka_transactions_finds_and_ends_an_open_transaction(kafka):
     [listed] = run(f"list --duration-filter 1 --transactional-id-pattern {topic[:-1]}.")
     assert (listed["TransactionalId"], listed["TransactionState"]) == (topic, "Ongoing")
     [described] = run(f"describe --transactional-id {topic}")
-    assert (described["ProducerId"], described["TransactionTimeoutMs"], described["TopicPartitions"]) == (listed["ProducerId"], "900000", f"{topic}-0")
+    assert (described["ProducerId"], described["TransactionTimeoutMs"], described["TopicPartitions"]) == (
+        listed["ProducerId"],
+        "900000",
+        f"{topic}-0",
+    )
     [active] = run(f"describe-producers --topic {topic} --partition 0")
-    assert (active["ProducerId"], active["LastSequence"], active["CurrentTransactionStartOffset"]) == (listed["ProducerId"], "2", "2")
+    assert (active["ProducerId"], active["LastSequence"], active["CurrentTransactionStartOffset"]) == (
+        listed["ProducerId"],
+        "2",
+        "2",
+    )
     assert run("find-hanging --broker-id 1 --max-transaction-timeout 0") == []
     tool(kafka, "TransactionsCommand", f"forceTerminateTransaction --transactionalId {topic}")
     with pytest.raises(KafkaException, match="FENCED"):
@@ -45,19 +53,35 @@ def test_the_tools_for_topics_sizes_and_the_quorum(kafka):
     [broker] = json.loads(tool(kafka, "LogDirsCommand", f"--describe --topic-list {topic}").splitlines()[-1])["brokers"]
     sizes = {one["partition"]: one["size"] for one in broker["logDirs"][0]["partitions"]}
     assert sizes[f"{topic}-0"] == 0 and 1000 < sizes[f"{topic}-1"] < 1200
-    assert re.search(r"LeaderId: +1\n.*HighWatermark: +[1-9].*MaxFollowerLag: +0\n", tool(kafka, "MetadataQuorumCommand", "describe --status"), re.S)
-    assert re.search(r"(?m)^1\s.*\sLeader", tool(kafka, "MetadataQuorumCommand", "describe --replication --human-readable"))
+    assert re.search(
+        r"LeaderId: +1\n.*HighWatermark: +[1-9].*MaxFollowerLag: +0\n",
+        tool(kafka, "MetadataQuorumCommand", "describe --status"),
+        re.S,
+    )
+    assert re.search(
+        r"(?m)^1\s.*\sLeader", tool(kafka, "MetadataQuorumCommand", "describe --replication --human-readable")
+    )
     assert tool(kafka, "reassign.ReassignPartitionsCommand", "--list") == "No partition reassignments found."
-    assert re.search(r"PartitionCount: 2.*Partition: 1\s+Leader: 1", tool(kafka, "TopicCommand", f"--describe --topic {topic}"), re.S)
+    assert re.search(
+        r"PartitionCount: 2.*Partition: 1\s+Leader: 1", tool(kafka, "TopicCommand", f"--describe --topic {topic}"), re.S
+    )
 
 
-@pytest.mark.parametrize("version", ["2.1.0", "2.8.0", "4.0.0"])  # the oldest that Kafka 4 serves, Sarama's default, and a recent one
+@pytest.mark.parametrize(
+    "version", ["2.1.0", "2.8.0", "4.0.0"]
+)  # the oldest that Kafka 4 serves, Sarama's default, and a recent one
 def test_the_cluster_admin_of_sarama(kafka, version):
     topic = kafka.topic(config={"retention.ms": "86400000"})
     kafka.produce(topic, [{"value": "x" * 1000}])
     producer = begin(kafka, topic, "a", options={"transaction.timeout.ms": 900_000})
-    found = json.loads(subprocess.check_output(["go", "run", ".", kafka.bootstrap, version, topic, topic], cwd=ROOT / "tests/sarama",
-                                               env={**os.environ, **GO_ENVIRONMENT}, timeout=600))
+    found = json.loads(
+        subprocess.check_output(
+            ["go", "run", ".", kafka.bootstrap, version, topic, topic],
+            cwd=ROOT / "tests/sarama",
+            env={**os.environ, **GO_ENVIRONMENT},
+            timeout=600,
+        )
+    )
     producer.abort_transaction(60)
     assert (found["topic"]["NumPartitions"], found["topic"]["ConfigEntries"]["retention.ms"]) == (1, "86400000")
     [sized] = [one for one in found["logDirs"][0]["Topics"] if one["Topic"] == topic]

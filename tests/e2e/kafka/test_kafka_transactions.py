@@ -31,7 +31,9 @@ def test_records_and_offsets_commit_or_abort_together(kafka):
     with kafka.consumer() as consumer:
         for offset, commits in ((1, False), (2, True), (3, False)):
             producer = begin(kafka, topic, str(offset), producer=producer)
-            producer.send_offsets_to_transaction([TopicPartition(topic, 0, offset)], consumer.consumer_group_metadata(), 60)
+            producer.send_offsets_to_transaction(
+                [TopicPartition(topic, 0, offset)], consumer.consumer_group_metadata(), 60
+            )
             if offset == 3:
                 with pytest.raises(KafkaException):  # the offset is not stable
                     consumer.committed([TopicPartition(topic, 0)], 0.3)
@@ -93,7 +95,10 @@ def test_an_open_transaction_is_encrypted_and_invisible_and_survives_a_restart(m
     assert not broker.files_with(".", "a secret")
     broker.start()
     producer.commit_transaction(60)
-    assert [(one["partition"], one["data"]) for one in broker.pop("orders", batch=10)["messages"]] == [("key", "a secret"), ("key", 2)]
+    assert [(one["partition"], one["data"]) for one in broker.pop("orders", batch=10)["messages"]] == [
+        ("key", "a secret"),
+        ("key", 2),
+    ]
 
 
 def test_an_oversized_transaction_fails_at_produce(make_broker):
@@ -118,7 +123,10 @@ def test_large_transactions_commit_one_at_a_time_under_a_memory_limit(make_broke
         oversized.commit_transaction(60)
     oversized.abort_transaction(60)
 
-    producers = [begin(kafka, topic, *[value] * 17, options={"transactional.id": str(n), "transaction.timeout.ms": 600_000}) for n in range(9)]
+    producers = [
+        begin(kafka, topic, *[value] * 17, options={"transactional.id": str(n), "transaction.timeout.ms": 600_000})
+        for n in range(9)
+    ]
     staged_mib = anonymous_mib(broker)
     with concurrent.futures.ThreadPoolExecutor(len(producers)) as threads:
         commits = [threads.submit(producer.commit_transaction, 60) for producer in producers]

@@ -50,7 +50,9 @@ def test_a_describe_configs_that_repeats_a_topic_is_rejected(node):
     response = watched(node, hostile.DESCRIBE_CONFIGS, hostile.describe_one_topic_repeatedly)
     assert [result["error_code"] for result in response["results"]] == [INVALID_REQUEST] * 100_000
     assert b"bytes of memory, which is the limit; split the request" in response["results"][0]["error_message"]
-    assert not error_codes(hostile.DESCRIBE_CONFIGS.response(hostile.describe_one_topic_repeatedly(node.tenants[0], 500)))
+    assert not error_codes(
+        hostile.DESCRIBE_CONFIGS.response(hostile.describe_one_topic_repeatedly(node.tenants[0], 500))
+    )
 
 
 def test_a_produce_of_empty_deflate_blocks_is_rejected(node):
@@ -64,8 +66,15 @@ def test_a_produce_of_tiny_zstd_batches_is_rejected_and_stores_nothing(node):
     assert [result["base_offset"] for result in topic["partition_responses"]] == list(range(1000))
 
 
-@pytest.mark.parametrize("batches, megabytes, stored", [(16, 1, range(3, 16)), (1, 3, [1]),
-                                                        pytest.param(1, 7, [1], marks=pytest.mark.full), pytest.param(1, 16, [0], marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "batches, megabytes, stored",
+    [
+        (16, 1, range(3, 16)),
+        (1, 3, [1]),
+        pytest.param(1, 7, [1], marks=pytest.mark.full),
+        pytest.param(1, 16, [0], marks=pytest.mark.full),
+    ],
+)
 def test_a_produce_stores_only_the_batches_whose_copies_fit(node, batches, megabytes, stored):
     """The values compress just enough to be stored that way, which takes the most copies."""
     builder = DefaultRecordBatchBuilder(2, 0, False, -1, -1, -1, 1 << 30)
@@ -73,7 +82,9 @@ def test_a_produce_stores_only_the_batches_whose_copies_fit(node, batches, megab
         builder.append(number, 1, None, base64.b64encode(random.Random(number).randbytes(150_000)), [])
     records = bytes(builder.build())
     lift_rate_limits(node.tenants[0])
-    [topic] = watched(node, hostile.PRODUCE, lambda tenant: hostile.produce_batches(tenant, records, batches))["responses"]
+    [topic] = watched(node, hostile.PRODUCE, lambda tenant: hostile.produce_batches(tenant, records, batches))[
+        "responses"
+    ]
     refused = [result for result in topic["partition_responses"] if result["error_code"]]
     assert batches - len(refused) in stored
     assert all(b"which is the limit; split the request" in result["error_message"] for result in refused)
@@ -88,19 +99,57 @@ def test_a_delete_groups_with_long_names_is_rejected_with_a_short_line(node):
 
 # ---- every field of every API ----
 
+
 class State:
     """Gives each field of a request a valid value, by its name, and creates what that refers to when it is first needed."""
 
     numbers = itertools.count()
     CONSTANTS = dict(
-        acks=-1, timeout_ms=60_000, transaction_timeout_ms=60_000, session_timeout_ms=30_000, rebalance_timeout_ms=30_000, replica_id=-1,
-        max_bytes=1 << 20, partition_max_bytes=1 << 20, max_records=100, num_partitions=1, replication_factor=-1, count=2, resource_type=2,
-        committed_metadata=b"m" * 4096, records=batch(record()), protocol_type=b"consumer", protocol_name=b"range", value=b"60000",
-        metadata=b"\0\0\0\0\0\1\0\1t\0\0\0\0", assignment=b"a", mechanism=b"PLAIN", committed=True, include_synonyms=True, require_stable=True,
-        configuration_keys=b"retention.ms", acknowledge_types=1, server_assignor=b"uniform", states_filter=b"Stable", types_filter=b"classic",
-        subscribed_topic_regex=b"t.*", share_session_epoch=2, group_instance_id=None, instance_id=None, state_filters=b"Ongoing",
-        transactional_id_pattern=b"id.*", principal=b"User:other", principal_filter=b"User:other", host=b"*", host_filter=b"*", operation=3,
-        permission_type=3, resource_pattern_type=3, pattern_type_filter=2, resource_type_filter=2)
+        acks=-1,
+        timeout_ms=60_000,
+        transaction_timeout_ms=60_000,
+        session_timeout_ms=30_000,
+        rebalance_timeout_ms=30_000,
+        replica_id=-1,
+        max_bytes=1 << 20,
+        partition_max_bytes=1 << 20,
+        max_records=100,
+        num_partitions=1,
+        replication_factor=-1,
+        count=2,
+        resource_type=2,
+        committed_metadata=b"m" * 4096,
+        records=batch(record()),
+        protocol_type=b"consumer",
+        protocol_name=b"range",
+        value=b"60000",
+        metadata=b"\0\0\0\0\0\1\0\1t\0\0\0\0",
+        assignment=b"a",
+        mechanism=b"PLAIN",
+        committed=True,
+        include_synonyms=True,
+        require_stable=True,
+        configuration_keys=b"retention.ms",
+        acknowledge_types=1,
+        server_assignor=b"uniform",
+        states_filter=b"Stable",
+        types_filter=b"classic",
+        subscribed_topic_regex=b"t.*",
+        share_session_epoch=2,
+        group_instance_id=None,
+        instance_id=None,
+        state_filters=b"Ongoing",
+        transactional_id_pattern=b"id.*",
+        principal=b"User:other",
+        principal_filter=b"User:other",
+        host=b"*",
+        host_filter=b"*",
+        operation=3,
+        permission_type=3,
+        resource_pattern_type=3,
+        pattern_type_filter=2,
+        resource_type_filter=2,
+    )
 
     def __init__(self, connection: Connection, tenant, api: str):
         self.connection, self.key, self.api, self.id = connection, tenant.key, api, b"id%d" % next(self.numbers)
@@ -114,7 +163,9 @@ class State:
             self.call("CreateAcls", 1, creations=[self.CONSTANTS | dict(resource_name=hostile.TOPIC)])
 
     def produce(self) -> None:
-        self.call("Produce", 8, acks=-1, topic_data=[dict(name=hostile.TOPIC, partition_data=[dict(records=batch(record()))])])
+        self.call(
+            "Produce", 8, acks=-1, topic_data=[dict(name=hostile.TOPIC, partition_data=[dict(records=batch(record()))])]
+        )
 
     def call(self, name: str, version: int, /, **request) -> dict:
         response = call(self.connection, name, version, **request)
@@ -125,18 +176,38 @@ class State:
     def member(self) -> tuple[bytes, int]:
         """The id and the epoch of the one member of a group, whose kind suits the API."""
         if self.api.endswith("ShareGroupOffsets"):  # which need a group without members
-            self.call("AlterShareGroupOffsets", 0, group_id=self.id, topics=[dict(topic_name=hostile.TOPIC, partitions=[{}])])
+            self.call(
+                "AlterShareGroupOffsets", 0, group_id=self.id, topics=[dict(topic_name=hostile.TOPIC, partitions=[{}])]
+            )
             return b"", 0
         for prefix, heartbeat in (("Share", "ShareGroupHeartbeat"), ("Consumer", "ConsumerGroupHeartbeat")):
             if self.api.startswith(prefix):
-                joined = self.call(heartbeat, 1, group_id=self.id, member_id=b"m", subscribed_topic_names=[hostile.TOPIC], topic_partitions=[])
+                joined = self.call(
+                    heartbeat,
+                    1,
+                    group_id=self.id,
+                    member_id=b"m",
+                    subscribed_topic_names=[hostile.TOPIC],
+                    topic_partitions=[],
+                )
                 return b"m", joined["member_epoch"]
-        joined = self.call("JoinGroup", 0, group_id=self.id, session_timeout_ms=30_000, protocol_type=b"consumer",
-                           protocols=[dict(name=b"range", metadata=self.CONSTANTS["metadata"])])
+        joined = self.call(
+            "JoinGroup",
+            0,
+            group_id=self.id,
+            session_timeout_ms=30_000,
+            protocol_type=b"consumer",
+            protocols=[dict(name=b"range", metadata=self.CONSTANTS["metadata"])],
+        )
         member = dict(group_id=self.id, member_id=joined["member_id"], generation_id=1, generation_id_or_member_epoch=1)
         if self.api != "SyncGroup":
             self.call("SyncGroup", 0, **member)
-            self.call("OffsetCommit", 2, **member, topics=[dict(name=hostile.TOPIC, partitions=[dict(committed_metadata=b"m" * 4096)])])
+            self.call(
+                "OffsetCommit",
+                2,
+                **member,
+                topics=[dict(name=hostile.TOPIC, partitions=[dict(committed_metadata=b"m" * 4096)])],
+            )
         if "Delete" in self.api:
             self.call("LeaveGroup", 0, **member)
         return joined["member_id"], 1
@@ -145,18 +216,31 @@ class State:
     def producer(self) -> dict:
         """With an open transaction."""
         producer = self.call("InitProducerId", 0, transactional_id=self.id, transaction_timeout_ms=60_000)
-        self.call("AddPartitionsToTxn", 0, v3_and_below_transactional_id=self.id,
-                  **{f"v3_and_below_{name}": value for name, value in producer.items()})
+        self.call(
+            "AddPartitionsToTxn",
+            0,
+            v3_and_below_transactional_id=self.id,
+            **{f"v3_and_below_{name}": value for name, value in producer.items()},
+        )
         return producer
 
     @functools.cached_property
     def delivery(self) -> int:
         """The offset of a record that a share session has acquired with its second request."""
-        fetch = functools.partial(self.call, "ShareFetch", 1, group_id=self.id, member_id=self.member[0], max_records=1,
-                                  topics=[dict(topic_id=self.topic_id, partitions=[{}])])
+        fetch = functools.partial(
+            self.call,
+            "ShareFetch",
+            1,
+            group_id=self.id,
+            member_id=self.member[0],
+            max_records=1,
+            topics=[dict(topic_id=self.topic_id, partitions=[{}])],
+        )
         fetch()
         self.produce()
-        return fetch(share_session_epoch=1, max_wait_ms=30_000)["responses"][0]["partitions"][0]["acquired_records"][0]["first_offset"]
+        return fetch(share_session_epoch=1, max_wait_ms=30_000)["responses"][0]["partitions"][0]["acquired_records"][0][
+            "first_offset"
+        ]
 
     def value(self, field: Field, parent: str):
         name = field.name.removeprefix("v3_and_below_")
@@ -181,15 +265,26 @@ class State:
         if name == "auth_bytes":
             return self.call("SaslHandshake", 1, mechanism=b"PLAIN") and f"\0\0{self.key}".encode()
         if field.kind == "string":
-            return self.id if name == "transactional_id" else {"configs": b"retention.ms", "protocols": b"range"}.get(parent, hostile.TOPIC)
+            return (
+                self.id
+                if name == "transactional_id"
+                else {"configs": b"retention.ms", "protocols": b"range"}.get(parent, hostile.TOPIC)
+            )
         return self.topic_id if field.kind == "Uuid" else None
 
     def request(self, layout: Layout, fields: list[Field], parent: str = "") -> dict:
         """Each array has one element, except for replica assignments, with which a request is rejected at once."""
-        values = {field.name: self.request(layout, field.members, field.name) if field.members else self.value(field, parent)
-                  for field in layout.present(fields)}
-        return {field.name: [values[field.name]] * (field.kind not in ("CreatableReplicaAssignment", "CreatePartitionsAssignment"))
-                if field.is_array else values[field.name] for field in layout.present(fields)}
+        values = {
+            field.name: self.request(layout, field.members, field.name) if field.members else self.value(field, parent)
+            for field in layout.present(fields)
+        }
+        return {
+            field.name: [values[field.name]]
+            * (field.kind not in ("CreatableReplicaAssignment", "CreatePartitionsAssignment"))
+            if field.is_array
+            else values[field.name]
+            for field in layout.present(fields)
+        }
 
 
 Path = tuple[Field, ...]  # from a field of the request down to one of its parts
@@ -214,17 +309,30 @@ def inflate(request: dict, path: Path, size: int, byte: bytes = b"x") -> None:
 def count_elements(value) -> int:
     if isinstance(value, list):
         return len(value) + sum(map(count_elements, value))
-    return value.count if isinstance(value, Encoded) else sum(map(count_elements, value.values())) if isinstance(value, dict) else 0
+    return (
+        value.count
+        if isinstance(value, Encoded)
+        else sum(map(count_elements, value.values()))
+        if isinstance(value, dict)
+        else 0
+    )
 
 
 def repeat(layout: Layout, request: dict, path: Path, share: float, distinct: bool) -> None:
     """Repeats the element of an array until it takes `share` of a frame's bytes or elements. Distinct ones differ in their first name or number."""
     field, parent = path[-1], holder(request, path)
     element = (parent.get(field.name) or [{} if field.members else None])[0]
-    key = next((one for one in layout.present(field.members or [field]) if one.kind in MARKS and not (field.members and one.is_array)), None)
+    key = next(
+        (
+            one
+            for one in layout.present(field.members or [field])
+            if one.kind in MARKS and not (field.members and one.is_array)
+        ),
+        None,
+    )
     if distinct and key:
         old, mark = element.get(key.name) if field.members else element, MARKS[key.kind]
-        marked = (old or b"")[:-len(mark)] + mark if key.kind == "string" else mark
+        marked = (old or b"")[: -len(mark)] + mark if key.kind == "string" else mark
         element = element | {key.name: marked} if field.members else marked
     one = layout.element(field, element)
     count = max(int(share * min(FRAME_BYTES_MAX / len(one), ELEMENTS_MAX / (1 + count_elements(element)))), 1)
@@ -243,7 +351,7 @@ def changes(layout: Layout):
     strings = [path for path in everything if path[-1].kind == "string"]
     for path in everything:
         name, field = ".".join(field.name for field in path), path[-1]
-        arrays = [path[:depth + 1] for depth in range(len(path)) if path[depth].is_array]
+        arrays = [path[: depth + 1] for depth in range(len(path)) if path[depth].is_array]
         long = functools.partial(inflate, path=path, size=STRING_BYTES_MAX)
 
         def repeated(array: Path, share: float, distinct: bool):
@@ -258,15 +366,25 @@ def changes(layout: Layout):
                 yield f"{name} is not UTF-8", [invalid, repeated(arrays[-1], 1, False)]
         if field.kind.startswith("Bytes"):
             for share in (1, 0.3):
-                yield f"{name} is {share} of a frame", [functools.partial(inflate, path=path, size=int(share * FRAME_BYTES_MAX))]
+                yield (
+                    f"{name} is {share} of a frame",
+                    [functools.partial(inflate, path=path, size=int(share * FRAME_BYTES_MAX))],
+                )
         if field.is_array:
             for share, distinct in itertools.product((1, 0.1), (False, True)):
                 yield f"{name} has {share} of the elements, {distinct=}", [repeated(path, share, distinct)]
-            beside = [functools.partial(inflate, path=other, size=STRING_BYTES_MAX) for other in strings if other[:-1] == path[:-1] and other != path]
+            beside = [
+                functools.partial(inflate, path=other, size=STRING_BYTES_MAX)
+                for other in strings
+                if other[:-1] == path[:-1] and other != path
+            ]
             if beside:
                 yield f"{name} is repeated beside a long name", [beside[0], repeated(path, 0.1, True)]
             for outer in arrays[:-1]:
-                yield f"{name} is repeated in each of {outer[-1].name}", [repeated(path, 0.003, True), repeated(outer, 1, False)]
+                yield (
+                    f"{name} is repeated in each of {outer[-1].name}",
+                    [repeated(path, 0.003, True), repeated(outer, 1, False)],
+                )
 
 
 def sweep(node, tenant, layout: Layout):
@@ -281,8 +399,17 @@ def sweep(node, tenant, layout: Layout):
             with node.watch() as load:
                 response = connection.call(frame)
         case = f"{layout.api.name} {layout.version}: {name}"
-        outcome = "closed" if response is None else error_codes(layout.response(response)) if len(response) < 20_000 else f"{len(response)} bytes"
-        print(f"{case}: {outcome}, +{load.peak_mib - load.start_mib:.0f} MiB,", {name: round(ms) for name, ms in load.longest_step_ms.items()})
+        outcome = (
+            "closed"
+            if response is None
+            else error_codes(layout.response(response))
+            if len(response) < 20_000
+            else f"{len(response)} bytes"
+        )
+        print(
+            f"{case}: {outcome}, +{load.peak_mib - load.start_mib:.0f} MiB,",
+            {name: round(ms) for name, ms in load.longest_step_ms.items()},
+        )
         if response is None and not steps:
             yield f"{case}: the node closes the connection"
         yield from (f"{case}: {excess}" for excess in excesses(load))
@@ -308,6 +435,8 @@ def test_no_field_of_an_api_exhausts_the_node(node, name):
         offered = {api["api_key"]: api for api in call(connection, "ApiVersions", 0)["api_keys"]}
     assert set(offered) == {api.key for api in APIS.values()}
     versions = APIS[name].versions
-    findings = [finding for version in {versions[0], versions[-1]} for finding in sweep(node, tenant, Layout(name, version))]
+    findings = [
+        finding for version in {versions[0], versions[-1]} for finding in sweep(node, tenant, Layout(name, version))
+    ]
     assert findings == []
     assert max(map(len, node.broker.log().splitlines())) < LOG_LINE_BYTES_MAX

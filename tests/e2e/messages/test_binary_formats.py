@@ -27,7 +27,9 @@ def sized(data: bytes, width: str = "I") -> bytes:
 
 
 def framed_body(frames: bytes, count: int = 1, queue: bytes = b"q") -> bytes:
-    return b"QPB1\x08\1\0\0\0" + sized(queue, "H") + b"\0\0" + struct.pack("<I", count) + sized(zstandard.compress(frames))
+    return (
+        b"QPB1\x08\1\0\0\0" + sized(queue, "H") + b"\0\0" + struct.pack("<I", count) + sized(zstandard.compress(frames))
+    )
 
 
 def frame(flags: int = 0, transaction_id: bytes = b"t", message_id: bytes = bytes(16)) -> bytes:
@@ -75,7 +77,10 @@ def test_payloads_are_validated_like_json_pushes(broker, path, encode):
 def test_every_truncation_and_trailing_bytes_are_rejected(broker, path, encode):
     body = encode([PushBatch("q", "p", [b"12", b"34"], ["a", ""])])
     unknown_flag = 32 if path == TRANSACTION else 16
-    for damaged in [body[:size] for size in range(len(body))] + [body + b"\0", body[:4] + bytes([body[4] | unknown_flag]) + body[5:]]:
+    for damaged in [body[:size] for size in range(len(body))] + [
+        body + b"\0",
+        body[:4] + bytes([body[4] | unknown_flag]) + body[5:],
+    ]:
         assert broker.post(path, damaged).status_code == 400, damaged
     assert broker.post(path, body).ok
     assert [record["payload"] for record in broker.fetch_all("q", "p")] == [12, 34]
@@ -93,10 +98,14 @@ def test_a_transaction_keeps_the_white_space_around_a_value_only_with_its_flag(b
 
 
 def test_frames_are_checked_and_keep_their_message_id(broker):
-    for body, text in [(framed_body(frame(flags=1)), "flags"), (framed_body(frame(flags=4)), "flags"),
-                       (framed_body(frame(), count=2), "missing"),
-                       (framed_body(frame() * 2), "trailing"), (framed_body(frame(transaction_id=b"\xff")), "transactionId"),
-                       (framed_body(frame(), queue=b"\xff"), "queue")]:
+    for body, text in [
+        (framed_body(frame(flags=1)), "flags"),
+        (framed_body(frame(flags=4)), "flags"),
+        (framed_body(frame(), count=2), "missing"),
+        (framed_body(frame() * 2), "trailing"),
+        (framed_body(frame(transaction_id=b"\xff")), "transactionId"),
+        (framed_body(frame(), queue=b"\xff"), "queue"),
+    ]:
         assert_rejected(broker.post(PUSH, body), 400, text)
     chosen = uuid.uuid4()
     assert broker.post(PUSH, framed_body(frame(message_id=chosen.bytes))).json()[0]["message_id"] == str(chosen)
@@ -111,7 +120,9 @@ def test_decompressed_size_and_message_count_are_bounded(make_broker):
         assert_rejected(broker.post(path, encode([half, half])), 413, "QUEEN_MAX_BODY_BYTES")
     understated = b"QPB1\x01" + struct.pack("<I", 100) + zstandard.compress(bytes(1 << 26))
     assert_rejected(broker.post(PUSH, understated), 400, "more than 100 bytes")
-    assert_rejected(broker.post(PUSH, encode_push_binary([PushBatch("q", "p", [b"1"] * 50_001)] * 2)), 413, "100000 messages")
+    assert_rejected(
+        broker.post(PUSH, encode_push_binary([PushBatch("q", "p", [b"1"] * 50_001)] * 2)), 413, "100000 messages"
+    )
     assert_rejected(broker.post(PUSH, b"QPB1\0\xff\xff\xff\xff"), 413, "100000 groups")
 
 
@@ -130,10 +141,20 @@ def test_decompressed_bytes_count_against_the_body_budget(make_broker):
 
 def test_counts_replace_the_results(broker):
     batch = PushBatch("q", "p", [b"1"] * 3, ["a", "b", "a"])
-    assert broker.post(PUSH, encode_push_binary([batch], counts=True)).json() == {"count": 3, "queued": 2, "duplicate": 1, "error": 0}
+    assert broker.post(PUSH, encode_push_binary([batch], counts=True)).json() == {
+        "count": 3,
+        "queued": 2,
+        "duplicate": 1,
+        "error": 0,
+    }
     assert broker.post(PUSH, encode_push_binary([], counts=True)).json()["count"] == 0
-    first, second = ({key: m[key] for key in ("transactionId", "partitionId", "leaseId")} for m in broker.pop("q")["messages"])
-    head = {"operations": [{"type": "ack", **first}], "kv": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True, "x": 1}]}
+    first, second = (
+        {key: m[key] for key in ("transactionId", "partitionId", "leaseId")} for m in broker.pop("q")["messages"]
+    )
+    head = {
+        "operations": [{"type": "ack", **first}],
+        "kv": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True, "x": 1}],
+    }
     batch.queue = "out"
     response = broker.post(TRANSACTION, encode_transaction_frames(json.dumps(head).encode(), [batch], counts=True))
     result = response.json()
@@ -149,11 +170,17 @@ def test_counts_replace_the_results(broker):
 @pytest.mark.parametrize("options", [{}, {"autoAck": "true"}, {"conflation": "true"}, {"autopilot": "true"}], ids=str)
 def test_a_framed_pop_equals_the_json_pop(broker, options):
     for partition in "aba":
-        broker.push([{"queue": "q", "partition": partition, "payload": None, "traceId": str(uuid.uuid4())},
-                     {"queue": "q", "partition": partition, "payload": {"p": partition}}])
+        broker.push(
+            [
+                {"queue": "q", "partition": partition, "payload": None, "traceId": str(uuid.uuid4())},
+                {"queue": "q", "partition": partition, "payload": {"p": partition}},
+            ]
+        )
 
     def pop(group, **more):
-        return broker.get("/api/v1/pop/queue/q", consumerGroup=group, subscriptionMode="all", partitions=2, **options, **more)
+        return broker.get(
+            "/api/v1/pop/queue/q", consumerGroup=group, subscriptionMode="all", partitions=2, **options, **more
+        )
 
     def comparable(popped):
         for part in (popped, *popped["messages"]):
@@ -171,7 +198,10 @@ def test_binary_pushes_are_encrypted_and_framed_pops_decrypted(make_broker):
     set_encryption(broker, "q")
     for path, encode in FORMS.values():
         assert broker.post(path, encode([PushBatch("q", "p", [b'"plain-as-day"'])])).ok
-    assert payloads(decode_pop_frames(broker.get("/api/v1/pop/queue/q", frames="true").content)["messages"]) == ["plain-as-day"] * 4
+    assert (
+        payloads(decode_pop_frames(broker.get("/api/v1/pop/queue/q", frames="true").content)["messages"])
+        == ["plain-as-day"] * 4
+    )
     assert broker.terminate() == 0
     assert_nowhere(broker, "plain-as-day")
 
@@ -184,7 +214,9 @@ def test_a_frame_of_empty_blocks_is_rejected(broker):
 
     group = b"\1\0\0\0" + sized(b"padded", "H") + b"\0\0\1\0\0\0"
     whole = group + sized(b"1")
-    for body in (lambda blocks: b"QPB1\1" + struct.pack("<I", len(whole)) + padded(whole, blocks),
-                 lambda blocks: b"QPB1\x08" + group + sized(padded(frame(), blocks))):
+    for body in (
+        lambda blocks: b"QPB1\1" + struct.pack("<I", len(whole)) + padded(whole, blocks),
+        lambda blocks: b"QPB1\x08" + group + sized(padded(frame(), blocks)),
+    ):
         assert broker.session.post(broker.url(PUSH), data=body(100)).ok
         assert_rejected(broker.session.post(broker.url(PUSH), data=body(100_000)), 400, "too many frames or blocks")

@@ -12,6 +12,7 @@ from published_client import collector, make, pinned, push, statuses, with_clien
 
 # ---- push suite ----
 
+
 @with_client()
 async def test_a_pushed_object_is_queued_and_popped(client):
     await make(client, "q")
@@ -82,8 +83,11 @@ async def test_trace_ids_are_kept_and_an_unauthenticated_producer_is_null(client
     assert [m["producerSub"] for m in messages] == [None, None]
 
 
-@pytest.mark.parametrize("payload", [None, {}, [], 0, "", {"list": list(range(10_000)), "text": "x" * 1_400_000}],
-                         ids=["null", "object", "array", "zero", "text", "large"])
+@pytest.mark.parametrize(
+    "payload",
+    [None, {}, [], 0, "", {"list": list(range(10_000)), "text": "x" * 1_400_000}],
+    ids=["null", "object", "array", "zero", "text", "large"],
+)
 @with_client()
 async def test_payloads_come_back_unchanged(client, payload):
     await push(client, "q", {"data": payload})
@@ -131,6 +135,7 @@ async def test_a_full_buffer_and_an_explicit_flush_send_all_in_order(client):
 
 
 # ---- pop suite ----
+
 
 @pytest.mark.serial
 @with_client()
@@ -214,7 +219,11 @@ async def test_a_pop_over_partitions_shares_one_lease(client):
     for partition in "abc":
         await push(client, "q", {"data": 1}, {"data": 2}, partition=partition)
     messages = await pinned(client, "q", 100, 3).pop()
-    assert len(messages) == 6 and len({m["partitionId"] for m in messages}) == 3 and len({m["leaseId"] for m in messages}) == 1
+    assert (
+        len(messages) == 6
+        and len({m["partitionId"] for m in messages}) == 3
+        and len({m["leaseId"] for m in messages}) == 1
+    )
     response = await client.ack(messages)
     assert response["success"] is True and all(item["success"] for item in response["results"])
 
@@ -269,6 +278,7 @@ async def test_conflation_delivers_the_newest_of_a_partition(client):
 
 # ---- consume suite ----
 
+
 @with_client()
 async def test_a_consumer_gets_messages_and_acks_them(client):
     await push(client, "q", *[{"data": n} for n in range(3)])
@@ -285,8 +295,16 @@ async def test_a_partition_is_consumed_in_order_over_the_whole_run(client, batch
     for n in range(100):
         await push(client, "q", {"data": n}, partition="p")
     got: list = []
-    await client.queue("q").partition("p").batch(batch).concurrency(workers).limit(100 // workers).idle_millis(30_000).timeout_millis(
-        1000).consume(collector(got))
+    await (
+        client.queue("q")
+        .partition("p")
+        .batch(batch)
+        .concurrency(workers)
+        .limit(100 // workers)
+        .idle_millis(30_000)
+        .timeout_millis(1000)
+        .consume(collector(got))
+    )
     assert got == list(range(100))
 
 
@@ -334,7 +352,16 @@ async def test_a_handler_that_fails_twice_is_called_three_times(client):
         if len(calls) < 3:
             raise RuntimeError("not yet")
 
-    await client.queue("q").group("g").subscription_mode("all").batch(100).limit(300).idle_millis(30_000).timeout_millis(500).consume(handler)
+    await (
+        client.queue("q")
+        .group("g")
+        .subscription_mode("all")
+        .batch(100)
+        .limit(300)
+        .idle_millis(30_000)
+        .timeout_millis(500)
+        .consume(handler)
+    )
     assert calls == [100, 100, 100]
     other: list = []
     await client.queue("q").group("h").subscription_mode("all").batch(100).limit(100).consume(collector(other))
@@ -369,6 +396,7 @@ async def test_a_consumer_that_is_stopped_while_it_polls_leaves_no_lease(client,
 
 
 # ---- reads by offset, KV, lists ----
+
 
 @with_client()
 async def test_reads_by_offset_need_no_lease(client):

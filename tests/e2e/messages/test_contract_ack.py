@@ -32,14 +32,25 @@ def leased(broker, ids=IDS, **params):
 def ack(broker, popped, items, group=None, lease=None):
     """Acks `items`, which are (transaction id, status) pairs. Returns the results in the same order."""
     lease = popped["leaseId"] if lease is None else lease
-    body = {"acknowledgments": [{"transactionId": t, "partitionId": popped["partitionId"], "status": s,
-                                 **({} if lease is NO_LEASE else {"leaseId": lease})} for t, s in items]}
+    body = {
+        "acknowledgments": [
+            {
+                "transactionId": t,
+                "partitionId": popped["partitionId"],
+                "status": s,
+                **({} if lease is NO_LEASE else {"leaseId": lease}),
+            }
+            for t, s in items
+        ]
+    }
     if group:
         body["consumerGroup"] = group
     response = broker.post("/api/v1/ack/batch", body)
     assert response.status_code == 200, response.text
     rows = response.json()
-    assert [r["index"] for r in rows] == list(range(len(items))) and [r["transactionId"] for r in rows] == [t for t, _ in items]
+    assert [r["index"] for r in rows] == list(range(len(items))) and [r["transactionId"] for r in rows] == [
+        t for t, _ in items
+    ]
     assert all(list(r) == ["index", "transactionId", "success", "error", "leaseReleased", "dlq", "noop"] for r in rows)
     return rows
 
@@ -77,9 +88,13 @@ def test_ack_status_combinations(broker, limit, dead, items, cursor, released, d
     got = leased(broker, leaseSeconds=60)
     rows = ack(broker, got, items)
     assert {r["leaseReleased"] for r in rows} == {released}
-    assert sum(r["dlq"] for r in {r["transactionId"]: r for r in rows}.values()) == dead_lettered == counts(broker)["deadLetter"]
+    assert (
+        sum(r["dlq"] for r in {r["transactionId"]: r for r in rows}.values())
+        == dead_lettered
+        == counts(broker)["deadLetter"]
+    )
     if released:
-        assert ids_of(broker.pop("q", "p")) == list(IDS[cursor + 1:])
+        assert ids_of(broker.pop("q", "p")) == list(IDS[cursor + 1 :])
     else:
         assert broker.pop("q", "p") is None
         rest = ack(broker, got, [("c", "completed")])[0]
@@ -116,15 +131,26 @@ def test_body_forms_and_status_values(broker):
     assert broker.post("/api/v1/ack/batch", {**one, "transactionId": "a", "status": "whatever"}).status_code == 400
     row = broker.post("/api/v1/ack/batch", {**one, "transactionId": "a"}).json()[0]
     assert row["success"] and not row["noop"] and not row["leaseReleased"]
-    row = broker.post("/api/v1/ack", {**one, "transactionId": "b", "status": "DLQ", "error": None, "consumerGroup": None}).json()[0]
+    row = broker.post(
+        "/api/v1/ack", {**one, "transactionId": "b", "status": "DLQ", "error": None, "consumerGroup": None}
+    ).json()[0]
     assert row["dlq"] is True and row["leaseReleased"] is True
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("body,code", [
-    ('{"transactionId":"t"}', "bad_body"), ('{"partitionId":"1"}', "bad_body"), ('{"transactionId":"t","partitionId":1}', "bad_body"),
-    ('{"transactionId":"t","partitionId":"1","leaseId":7}', "bad_body"), ('{"acknowledgments":{}}', "bad_body"),
-    ('{"acknowledgments":[{"transactionId":"t"}]}', "bad_body"), ("[]", "bad_body"), ("", "bad_body")])
+@pytest.mark.parametrize(
+    "body,code",
+    [
+        ('{"transactionId":"t"}', "bad_body"),
+        ('{"partitionId":"1"}', "bad_body"),
+        ('{"transactionId":"t","partitionId":1}', "bad_body"),
+        ('{"transactionId":"t","partitionId":"1","leaseId":7}', "bad_body"),
+        ('{"acknowledgments":{}}', "bad_body"),
+        ('{"acknowledgments":[{"transactionId":"t"}]}', "bad_body"),
+        ("[]", "bad_body"),
+        ("", "bad_body"),
+    ],
+)
 def test_malformed_acks_are_rejected(broker, body, code):
     response = broker.post("/api/v1/ack", body)
     assert (response.status_code, response.json()["code"]) == (400, code)
@@ -133,19 +159,35 @@ def test_malformed_acks_are_rejected(broker, body, code):
 def test_item_error_messages(broker):
     """Another tenant's partition gives the same error as an unknown partition."""
     got = leased(broker)
-    body = {"acknowledgments": [{"transactionId": "a", "partitionId": p, "leaseId": lease} for p, lease in
-                                [("x1", ""), ("-1", ""), ("999999", ""), ("99999999999999999999999", ""), (got["partitionId"], "nobody")]]}
+    body = {
+        "acknowledgments": [
+            {"transactionId": "a", "partitionId": p, "leaseId": lease}
+            for p, lease in [
+                ("x1", ""),
+                ("-1", ""),
+                ("999999", ""),
+                ("99999999999999999999999", ""),
+                (got["partitionId"], "nobody"),
+            ]
+        ]
+    }
     rows = broker.post("/api/v1/ack", body).json()
-    assert [r["error"] for r in rows] == ["partitionId is not a partition id"] * 2 + ["no partition 999999",
-                                          "no partition 99999999999999999999999", "invalid or expired lease"]
+    assert [r["error"] for r in rows] == ["partitionId is not a partition id"] * 2 + [
+        "no partition 999999",
+        "no partition 99999999999999999999999",
+        "invalid or expired lease",
+    ]
     assert not any(r["success"] for r in rows)
 
 
 def test_a_foreign_partition_is_an_unknown_one(make_broker):
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
     got = leased(broker)
-    response = broker.session.post(broker.url("/api/v1/ack"), json={"transactionId": "a", "partitionId": got["partitionId"]},
-                                 headers={"x-queen-tenant": "11111111-2222-3333-4444-555555555555"}).json()
+    response = broker.session.post(
+        broker.url("/api/v1/ack"),
+        json={"transactionId": "a", "partitionId": got["partitionId"]},
+        headers={"x-queen-tenant": "11111111-2222-3333-4444-555555555555"},
+    ).json()
     assert response[0]["error"] == f"no partition {got['partitionId']}"
 
 
@@ -222,8 +264,16 @@ def test_targets_are_independent(broker):
     broker.push([item(partition=p, transactionId=p + str(i)) for p in ("x", "y") for i in range(3)])
     got = broker.pop("q", partitions=2)
     assert len({m["leaseId"] for m in got["messages"]}) == 1
-    body = {"acknowledgments": [{"transactionId": m["transactionId"], "partitionId": m["partitionId"],
-                                 "leaseId": m["leaseId"] if m["partition"] == "x" else "wrong"} for m in got["messages"]]}
+    body = {
+        "acknowledgments": [
+            {
+                "transactionId": m["transactionId"],
+                "partitionId": m["partitionId"],
+                "leaseId": m["leaseId"] if m["partition"] == "x" else "wrong",
+            }
+            for m in got["messages"]
+        ]
+    }
     rows = broker.post("/api/v1/ack/batch", body).json()
     assert [r["success"] for r in rows] == [m["partition"] == "x" for m in got["messages"]]
     nack = [m for m in got["messages"] if m["partition"] == "y"][0]
@@ -306,15 +356,18 @@ def test_random_acks_follow_the_rules(broker, limit, files):
         if limit == 1 and case % 2:
             ack(broker, got, [("a", "failed")])
             got, counter = broker.pop("q", part, leaseSeconds=60), 1
-        items = [(rng.randrange(4), rng.choice(["completed", "completed", "failed", "retry", "dlq"])) for _ in range(rng.randint(1, 6))]
+        items = [
+            (rng.randrange(4), rng.choice(["completed", "completed", "failed", "retry", "dlq"]))
+            for _ in range(rng.randint(1, 6))
+        ]
         rows = ack(broker, got, [(ids[o], s) for o, s in items])
         cursor, released, dead_lettered = model(items, 4, limit, counter, files)
         dead += dead_lettered
         assert all(r["success"] and r["leaseReleased"] == released for r in rows), (case, items, rows)
         assert counts(broker)["deadLetter"] == dead, (case, items, rows)
         if not released:
-            ack(broker, got, [(t, "retry") for t in ids[cursor + 1:cursor + 2]])
-        assert ids_of(broker.pop("q", part)) == list(ids[cursor + 1:]), (case, items)
+            ack(broker, got, [(t, "retry") for t in ids[cursor + 1 : cursor + 2]])
+        assert ids_of(broker.pop("q", part)) == list(ids[cursor + 1 :]), (case, items)
 
 
 # ---- leases ----

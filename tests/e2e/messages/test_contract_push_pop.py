@@ -48,20 +48,37 @@ def test_a_204_has_no_body_framing(broker):
     response = raw(broker, b"GET /api/v1/pop/queue/none HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
     head, body = response.split(b"\r\n\r\n", 1)
     assert head.startswith(b"HTTP/1.1 204") and body == b""
-    assert b"content-length" not in head.lower() and b"transfer-encoding" not in head.lower() and b"content-type:" not in head.lower()
+    assert (
+        b"content-length" not in head.lower()
+        and b"transfer-encoding" not in head.lower()
+        and b"content-type:" not in head.lower()
+    )
 
 
-@pytest.mark.parametrize("segment,name", [("a%2Fb", "a/b"), ("a%zz", "a%zz"), ("a+b", "a+b"), ("a%20b", "a b"), ("%C3%A9", "é"), ("50%", "50%")])
+@pytest.mark.parametrize(
+    "segment,name",
+    [("a%2Fb", "a/b"), ("a%zz", "a%zz"), ("a+b", "a+b"), ("a%20b", "a b"), ("%C3%A9", "é"), ("50%", "50%")],
+)
 def test_path_segments_are_percent_decoded(broker, segment, name):
     """A percent sign without two hex digits is kept."""
     broker.push([item(name)])
-    response = raw(broker, f"GET /api/v1/pop/queue/{segment} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
+    response = raw(
+        broker, f"GET /api/v1/pop/queue/{segment} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode()
+    )
     assert json.loads(response.split(b"\r\n\r\n", 1)[1])["queue"] == name
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("method,path", [("GET", "/api/v1/push"), ("POST", "/api/v1/pop/queue/q"), ("DELETE", "/api/v1/queues/q/clear"),
-                                         ("GET", "/api/v1/system/maintenance"), ("GET", "/api/nothing")])
+@pytest.mark.parametrize(
+    "method,path",
+    [
+        ("GET", "/api/v1/push"),
+        ("POST", "/api/v1/pop/queue/q"),
+        ("DELETE", "/api/v1/queues/q/clear"),
+        ("GET", "/api/v1/system/maintenance"),
+        ("GET", "/api/nothing"),
+    ],
+)
 def test_unknown_routes_return_their_error_code(broker, method, path):
     response = broker.session.request(method, broker.url(path))
     assert response.status_code == 404
@@ -77,7 +94,9 @@ def test_head_never_consumes_messages(broker):
 
 def test_reserved_tenant_is_rejected(make_broker):
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
-    response = broker.session.get(broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": "00000000-0000-0000-0000-00000000fffe"})
+    response = broker.session.get(
+        broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": "00000000-0000-0000-0000-00000000fffe"}
+    )
     assert (response.status_code, response.json()["code"]) == (403, "reserved_tenant")
 
 
@@ -90,7 +109,10 @@ def test_tenant_header_is_ignored_when_off(broker):
 def test_name_budget(broker, queue, partition, fits):
     """411 bytes remain to the default tenant; `Default` counts when no partition is named."""
     default_name_bytes = 7 if partition == 0 else 0
-    response = broker.post("/api/v1/push", {"items": [{"queue": "n" * (queue - default_name_bytes), "partition": "p" * partition, "payload": 1}]})
+    response = broker.post(
+        "/api/v1/push",
+        {"items": [{"queue": "n" * (queue - default_name_bytes), "partition": "p" * partition, "payload": 1}]},
+    )
     assert response.status_code == (201 if fits else 413)
     if not fits:
         assert response.json()["code"] == "name_too_long"
@@ -102,8 +124,16 @@ def test_name_budget_of_a_pop_counts_the_group(broker):
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("path,code", [("/api/v1/push", "bad_body"), ("/api/v1/ack", "bad_body"), ("/api/v1/configure", "bad_body"),
-                                       ("/api/v1/fetch", "bad_body"), ("/api/v1/partitions/changed", "bad_body")])
+@pytest.mark.parametrize(
+    "path,code",
+    [
+        ("/api/v1/push", "bad_body"),
+        ("/api/v1/ack", "bad_body"),
+        ("/api/v1/configure", "bad_body"),
+        ("/api/v1/fetch", "bad_body"),
+        ("/api/v1/partitions/changed", "bad_body"),
+    ],
+)
 def test_a_body_that_is_not_utf8_is_rejected(broker, path, code):
     response = broker.post(path, b'{"queue":"q\xff","items":[],"entries":[],"transactionId":"\xff","partitionId":"1"}')
     assert (response.status_code, response.json().get("code")) == (400, code)
@@ -115,7 +145,14 @@ def test_a_body_that_is_not_utf8_is_rejected(broker, path, code):
 def test_items_keep_their_order_without_gaps(broker):
     """Duplicates consume no offset."""
     first = broker.push([item(transactionId=t) for t in "abacab"])
-    assert [(r["status"], r["offset"]) for r in first] == [("queued", 0), ("queued", 1), ("duplicate", 0), ("queued", 2), ("duplicate", 0), ("duplicate", 1)]
+    assert [(r["status"], r["offset"]) for r in first] == [
+        ("queued", 0),
+        ("queued", 1),
+        ("duplicate", 0),
+        ("queued", 2),
+        ("duplicate", 0),
+        ("duplicate", 1),
+    ]
     assert [r["index"] for r in first] == list(range(6))
     assert broker.push([item(transactionId="d")])[0]["offset"] == 3
 
@@ -141,7 +178,9 @@ def test_a_rejected_push_creates_nothing(broker):
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 
-@pytest.mark.parametrize("queue,labels", [("acme.bill.x", ("acme", "bill")), ("orders", ("orders", None)), ("a.b", ("a", "b"))])
+@pytest.mark.parametrize(
+    "queue,labels", [("acme.bill.x", ("acme", "bill")), ("orders", ("orders", None)), ("a.b", ("a", "b"))]
+)
 def test_labels_come_from_the_name(broker, queue, labels):
     """Covers queues created by a push and by a pop."""
     broker.push([item(queue)])
@@ -190,7 +229,10 @@ def test_dedup_survives_a_restart(make_broker, how):
 
 
 def test_an_empty_transaction_id_is_a_key(broker):
-    assert [r["status"] for r in broker.push([item(transactionId=""), item(transactionId="")])] == ["queued", "duplicate"]
+    assert [r["status"] for r in broker.push([item(transactionId=""), item(transactionId="")])] == [
+        "queued",
+        "duplicate",
+    ]
 
 
 def test_trace_ids_are_kept_when_they_are_uuids(broker):
@@ -262,7 +304,9 @@ def test_a_client_that_leaves_takes_no_lease(broker):
     broker.pop("q", consumerGroup="g", subscriptionMode="all")
     for _ in range(3):
         line = socket.create_connection(("127.0.0.1", broker.port))
-        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        line.sendall(
+            b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=60000 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        )
         broker.wait_parked("q")
         line.close()
         broker.wait_parked("q", 0)
@@ -337,8 +381,19 @@ def test_mode_new_delivers_all_of_a_later_partition(broker):
     assert data_of(broker.pop("q", consumerGroup="g", partitions=64)) == ["n"]
 
 
-@pytest.mark.parametrize("word,old", [("new", False), (" NEW-only ", False), ("new_only", False), ("newonly", False), ("all", True),
-                                      ("earliest", True), ("from_beginning", True), ("", False)])
+@pytest.mark.parametrize(
+    "word,old",
+    [
+        ("new", False),
+        (" NEW-only ", False),
+        ("new_only", False),
+        ("newonly", False),
+        ("all", True),
+        ("earliest", True),
+        ("from_beginning", True),
+        ("", False),
+    ],
+)
 def test_subscription_mode_values(broker, word, old):
     broker.push([item()])
     assert (broker.pop("q", consumerGroup="g", subscriptionMode=word) is not None) == old
@@ -354,7 +409,12 @@ def test_subscription_from_a_timestamp(broker):
     later = broker.fetch_all("q", "p")[1]["ts"]
     assert data_of(broker.pop("q", consumerGroup="b", subscriptionFrom=later, subscriptionMode="all")) == [1]
     assert broker.pop("q", consumerGroup="c", subscriptionFrom="NOW", subscriptionMode="all") is None
-    assert broker.get("/api/v1/pop/queue/q", consumerGroup="d", subscriptionFrom="never", subscriptionMode="all").status_code == 400
+    assert (
+        broker.get(
+            "/api/v1/pop/queue/q", consumerGroup="d", subscriptionFrom="never", subscriptionMode="all"
+        ).status_code
+        == 400
+    )
     assert broker.pop("q", consumerGroup="e", subscriptionFrom="2099-01-01T00:00:00Z", subscriptionMode="all") is None
 
 
@@ -392,7 +452,9 @@ def test_conflation_leases_the_span(broker):
     assert data_of(got) == [4, 4] and got["partitionsClaimed"] == 2 and list(got)[-1] == "conflation"
     assert all(r["success"] and r["leaseReleased"] for r in broker.ack_all(got, "g"))
     empty = broker.get("/api/v1/pop/queue/q", consumerGroup="g", conflation="false")
-    assert empty.status_code == 200 and empty.json()["conflation"] is True and empty.json()["conflationConflict"] is True
+    assert (
+        empty.status_code == 200 and empty.json()["conflation"] is True and empty.json()["conflationConflict"] is True
+    )
 
 
 def test_conflation_errors(broker):
@@ -432,7 +494,10 @@ def test_unread_pop_responses_use_bounded_memory(broker):
         broker.push([item(payload=str(i) + "x" * 4_000_000)])
     lines = [socket.create_connection(("127.0.0.1", broker.port)) for _ in range(6)]
     for group, line in enumerate(lines):
-        line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g%d&subscriptionMode=all&batch=1000000 HTTP/1.1\r\nHost: localhost\r\n\r\n" % group)
+        line.sendall(
+            b"GET /api/v1/pop/queue/q?consumerGroup=g%d&subscriptionMode=all&batch=1000000 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            % group
+        )
     most, end = 0, time.monotonic() + 3
     while time.monotonic() < end:
         most = max(most, resident_mib(broker))
@@ -446,8 +511,13 @@ def test_unread_pop_responses_use_bounded_memory(broker):
 def test_a_parked_pop_returns_on_sigterm(broker):
     """The pop returns 204 immediately, and the broker exits with status 0."""
     got = []
-    thread = threading.Thread(target=lambda: got.append(broker.session.__class__().get(
-        broker.url("/api/v1/pop/queue/q?wait=true&timeout=60000"), timeout=70).status_code))
+    thread = threading.Thread(
+        target=lambda: got.append(
+            broker.session.__class__()
+            .get(broker.url("/api/v1/pop/queue/q?wait=true&timeout=60000"), timeout=70)
+            .status_code
+        )
+    )
     thread.start()
     broker.wait_parked("q")
     started = time.monotonic()

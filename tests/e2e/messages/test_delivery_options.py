@@ -87,7 +87,10 @@ def test_an_active_lease_outlasts_the_delay(broker, queue, clock):
 def test_reads_by_offset_ignore_delay_and_window(broker, queue):
     configure(broker, queue, delayedProcessing=60, windowBuffer=60)
     push(broker, queue, 1, 2)
-    assert [record["value"] if "value" in record else record["payload"] for record in broker.fetch_all(queue, "p")] == [1, 2]
+    assert [record["value"] if "value" in record else record["payload"] for record in broker.fetch_all(queue, "p")] == [
+        1,
+        2,
+    ]
     assert broker.pop(queue, "p", batch=9) is None
 
 
@@ -146,6 +149,8 @@ def test_a_wider_window_matches_older_ids_again(broker, queue, clock):
 
 def test_an_id_repeated_in_a_transaction_is_stored_once(broker, queue):
     item = {"queue": queue, "partition": "p", "payload": 1, "transactionId": "x"}
-    response = broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": [item, {**item, "payload": 2}]}]}).json()
+    response = broker.post(
+        "/api/v1/transaction", {"operations": [{"type": "push", "items": [item, {**item, "payload": 2}]}]}
+    ).json()
     assert response["success"] is True and response["results"][1]["duplicate"] is True
     assert data(broker.pop(queue, "p", batch=9)) == [1]

@@ -25,18 +25,28 @@ def dead_letters(broker, **params) -> dict:
     return response.json()
 
 
-def push_dead_letters(broker, queue: str, ids: list[str], group: str = "g", partition: str = "p", error: str = "offline") -> list[dict]:
+def push_dead_letters(
+    broker, queue: str, ids: list[str], group: str = "g", partition: str = "p", error: str = "offline"
+) -> list[dict]:
     """Pushes messages and dead-letters each with its own ack call. Returns the popped messages."""
     broker.push([{"queue": queue, "partition": partition, "transactionId": i, "payload": {"id": i}} for i in ids])
     return pop_and_dead_letter(broker, queue, ids, group, partition, error)
 
 
-def pop_and_dead_letter(broker, queue: str, ids: list[str], group: str, partition: str = "p", error: str = "offline") -> list[dict]:
+def pop_and_dead_letter(
+    broker, queue: str, ids: list[str], group: str, partition: str = "p", error: str = "offline"
+) -> list[dict]:
     out = []
     for _ in ids:
         popped = broker.pop(queue, partition, batch=1, consumerGroup=group, subscriptionMode="all")["messages"][0]
-        body = {"transactionId": popped["transactionId"], "partitionId": popped["partitionId"], "leaseId": popped["leaseId"],
-                "consumerGroup": group, "status": "dlq", "error": error}
+        body = {
+            "transactionId": popped["transactionId"],
+            "partitionId": popped["partitionId"],
+            "leaseId": popped["leaseId"],
+            "consumerGroup": group,
+            "status": "dlq",
+            "error": error,
+        }
         assert broker.post("/api/v1/ack", body).json()[0]["dlq"] is True
         out.append(popped)
     assert [m["transactionId"] for m in out] == ids
@@ -45,8 +55,10 @@ def pop_and_dead_letter(broker, queue: str, ids: list[str], group: str, partitio
 
 def test_a_dead_letter_row_describes_the_failure(broker):
     """Checks every field. The payload text is unchanged."""
-    response = broker.post("/api/v1/push", '{"items":[{"queue":"meters","partition":"unit-7","transactionId":"read-7",'
-                         '"payload":{"kwh":12.50}}]}')
+    response = broker.post(
+        "/api/v1/push",
+        '{"items":[{"queue":"meters","partition":"unit-7","transactionId":"read-7","payload":{"kwh":12.50}}]}',
+    )
     message_id = response.json()[0]["message_id"]
     popped = pop_and_dead_letter(broker, "meters", ["read-7"], "billing", "unit-7")[0]
     response = broker.get("/api/v1/dlq", queue="meters")
@@ -55,9 +67,19 @@ def test_a_dead_letter_row_describes_the_failure(broker):
     assert uuid.UUID(row.pop("id")).version == 7
     failed_at = row.pop("failedAt")
     assert len(failed_at) == 27 and failed_at == row.pop("createdAt")
-    assert row == {"queue": "meters", "partition": "unit-7", "partitionId": popped["partitionId"], "consumerGroup": "billing",
-                   "offset": 0, "messageId": message_id, "transactionId": "read-7", "data": {"kwh": 12.5}, "payload": {"kwh": 12.5},
-                   "errorMessage": "offline", "retryCount": 0}
+    assert row == {
+        "queue": "meters",
+        "partition": "unit-7",
+        "partitionId": popped["partitionId"],
+        "consumerGroup": "billing",
+        "offset": 0,
+        "messageId": message_id,
+        "transactionId": "read-7",
+        "data": {"kwh": 12.5},
+        "payload": {"kwh": 12.5},
+        "errorMessage": "offline",
+        "retryCount": 0,
+    }
     assert response.json()["total"] == 1 and response.json()["pagination"] == {"limit": 100, "offset": 0}
 
 
@@ -66,7 +88,11 @@ def test_the_list_is_newest_first_filtered_and_paged(broker):
     push_dead_letters(broker, "b", ["4"])
     pop_and_dead_letter(broker, "a", ["1"], "h")
     assert [m["transactionId"] for m in dead_letters(broker)["messages"]] == ["1", "4", "3", "2", "1"]
-    assert [m["transactionId"] for m in dead_letters(broker, queue="a", consumerGroup="g")["messages"]] == ["3", "2", "1"]
+    assert [m["transactionId"] for m in dead_letters(broker, queue="a", consumerGroup="g")["messages"]] == [
+        "3",
+        "2",
+        "1",
+    ]
     page = dead_letters(broker, queue="a", limit=2, offset=1)
     assert [m["transactionId"] for m in page["messages"]] == ["3", "2"]
     assert page["total"] == 4 and page["pagination"] == {"limit": 2, "offset": 1}
@@ -74,7 +100,9 @@ def test_the_list_is_newest_first_filtered_and_paged(broker):
     # Values are clamped. Extra parameters and empty filters are ignored.
     assert dead_letters(broker, limit=0, offset=-5)["pagination"] == {"limit": 1, "offset": 0}
     assert dead_letters(broker, limit=9999)["pagination"] == {"limit": 1000, "offset": 0}
-    assert dead_letters(broker, **{"partition": "", "from": "", "to": "", "queue": "", "consumerGroup": ""})["total"] == 5
+    assert (
+        dead_letters(broker, **{"partition": "", "from": "", "to": "", "queue": "", "consumerGroup": ""})["total"] == 5
+    )
     for bad in ({"limit": "x"}, {"offset": "1.5"}, {"to": "x"}):
         assert broker.get("/api/v1/dlq", **bad).status_code == 400
 
@@ -85,7 +113,10 @@ def test_a_purge_covers_a_queue_or_one_group(broker):
     pop_and_dead_letter(broker, "a", ["1", "2"], "h")
     push_dead_letters(broker, "b", ["3"])
     response = delete(broker, "/api/v1/dlq?queue=a&consumerGroup=h")
-    assert (response.status_code, response.json()) == (200, {"success": True, "queue": "a", "consumerGroup": "h", "deleted": 2})
+    assert (response.status_code, response.json()) == (
+        200,
+        {"success": True, "queue": "a", "consumerGroup": "h", "deleted": 2},
+    )
     assert dead_letters(broker)["total"] == 3
     response = delete(broker, "/api/v1/dlq?queue=a")
     assert response.json() == {"success": True, "queue": "a", "consumerGroup": None, "deleted": 2}
@@ -95,7 +126,11 @@ def test_a_purge_covers_a_queue_or_one_group(broker):
     for path in ("/api/v1/dlq", "/api/v1/dlq?queue=", "/api/v1/dlq?consumerGroup=g"):
         response = delete(broker, path)
         assert response.status_code == 400
-        assert response.json()["success"] is False and response.json()["error"] == "queue is required" and response.json()["message"]
+        assert (
+            response.json()["success"] is False
+            and response.json()["error"] == "queue is required"
+            and response.json()["message"]
+        )
     assert delete(broker, "/api/v1/dlq?queue=%FF").status_code == 400
 
 
@@ -116,11 +151,18 @@ def test_a_message_is_deleted_from_the_dead_letters_only(broker):
     pop_and_dead_letter(broker, "a", ["1"], "h")
     pid = popped[0]["partitionId"]
     response = delete(broker, f"/api/v1/messages/{pid}/1")
-    assert (response.status_code, response.json()) == (200, {"success": True, "partitionId": pid, "transactionId": "1", "deleted": 2})
+    assert (response.status_code, response.json()) == (
+        200,
+        {"success": True, "partitionId": pid, "transactionId": "1", "deleted": 2},
+    )
     changed = broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "a"}]}).json()
     by_uuid = changed["entries"][0]["partitions"][0]["id"]
     assert delete(broker, f"/api/v1/messages/{by_uuid}/2").json() == {
-        "success": True, "partitionId": by_uuid, "transactionId": "2", "deleted": 1}
+        "success": True,
+        "partitionId": by_uuid,
+        "transactionId": "2",
+        "deleted": 1,
+    }
     assert len(broker.fetch_all("a", "p")) == 2
     for path in (f"{pid}/1", f"{pid}/none", "999/1", f"{NIL}/1", "x/1", f"{pid}/%FF", "18446744073709551616/1"):
         response = delete(broker, f"/api/v1/messages/{path}")
@@ -140,10 +182,24 @@ def test_a_replay_moves_the_message_to_the_end_of_its_partition(broker):
     assert response.status_code == 200
     body = response.json()
     replayed = body.pop("replayedAs")
-    assert body == {"success": True, "result": "moved", "queue": "meters", "partition": "unit-7", "consumerGroup": "billing",
-                    "dlqId": row["id"], "originalTransactionId": "read-7", "dlqRowRemoved": True}
+    assert body == {
+        "success": True,
+        "result": "moved",
+        "queue": "meters",
+        "partition": "unit-7",
+        "consumerGroup": "billing",
+        "dlqId": row["id"],
+        "originalTransactionId": "read-7",
+        "dlqRowRemoved": True,
+    }
     assert uuid.UUID(replayed.pop("message_id")).version == 7
-    assert replayed == {"index": 0, "transaction_id": f"dlq:{row['id']}", "queueName": "meters", "status": "queued", "offset": 2}
+    assert replayed == {
+        "index": 0,
+        "transaction_id": f"dlq:{row['id']}",
+        "queueName": "meters",
+        "status": "queued",
+        "offset": 2,
+    }
     records = broker.fetch_all("meters", "unit-7")
     assert [r["transactionId"] for r in records] == ["read-7", "later", f"dlq:{row['id']}"]
     assert dead_letters(broker)["total"] == 0
@@ -152,13 +208,18 @@ def test_a_replay_moves_the_message_to_the_end_of_its_partition(broker):
         assert popped[-1]["transactionId"] == f"dlq:{row['id']}" and popped[-1]["data"] == {"kwh": 12.5}
     for _ in range(2):
         response = broker.post(f"/api/v1/dlq/{row['id']}/replay", {})
-        assert (response.status_code, response.json()) == (404, {"success": False, "result": "gone", "error": "Message not found"})
+        assert (response.status_code, response.json()) == (
+            404,
+            {"success": False, "result": "gone", "error": "Message not found"},
+        )
     assert len(broker.fetch_all("meters", "unit-7")) == 3
 
 
 @pytest.mark.parametrize("payload", ['{"a":1.50, "b":[]}', "null", '""', "42.00", '"ü\\u0000"'])
 def test_a_replayed_payload_is_the_same_text(broker, payload):
-    broker.post("/api/v1/push", f'{{"items":[{{"queue":"a","partition":"p","transactionId":"t","payload":{payload}}}]}}')
+    broker.post(
+        "/api/v1/push", f'{{"items":[{{"queue":"a","partition":"p","transactionId":"t","payload":{payload}}}]}}'
+    )
     pop_and_dead_letter(broker, "a", ["t"], "g")
     row = dead_letters(broker)["messages"][0]
     assert broker.post(f"/api/v1/dlq/{row['id']}/replay", {}).json()["result"] == "moved"
@@ -189,8 +250,14 @@ def test_a_duplicate_replay_stores_nothing(broker):
     broker.push([{"queue": "a", "partition": "p", "transactionId": f"dlq:{row['id']}", "payload": 1}])
     body = broker.post(f"/api/v1/dlq/{row['id']}/replay", {}).json()
     assert body["success"] is True and body["result"] == "duplicate" and body["dlqRowRemoved"] is False
-    assert body["replayedAs"] == {"index": 0, "message_id": NIL, "transaction_id": f"dlq:{row['id']}", "queueName": "a",
-                                  "status": "duplicate", "offset": 1}
+    assert body["replayedAs"] == {
+        "index": 0,
+        "message_id": NIL,
+        "transaction_id": f"dlq:{row['id']}",
+        "queueName": "a",
+        "status": "duplicate",
+        "offset": 1,
+    }
     assert dead_letters(broker)["total"] == 1
     assert len(broker.fetch_all("a", "p")) == 2
 
@@ -201,7 +268,16 @@ def test_bad_replays_change_nothing(broker):
     row = dead_letters(broker)["messages"][0]
     addresses = [f"/api/v1/dlq/{row['id']}/replay", f"/api/v1/messages/{popped[0]['partitionId']}/1/retry"]
     for address in addresses:
-        for bad in ({"queue": ""}, {"partition": ""}, {"queue": 1}, {"partition": []}, [1], "x", "{", b'{"queue":"\xff"}'):
+        for bad in (
+            {"queue": ""},
+            {"partition": ""},
+            {"queue": 1},
+            {"partition": []},
+            [1],
+            "x",
+            "{",
+            b'{"queue":"\xff"}',
+        ):
             response = broker.post(address, bad)
             assert response.status_code == 400, bad
             assert response.json()["success"] is False and response.json()["error"]
@@ -213,8 +289,14 @@ def test_bad_replays_change_nothing(broker):
         body = response.json()
         assert body.pop("error")
         assert body == {"success": False, "reason": "encryption_required", "dlqRowRemoved": False}
-    for address in (f"/api/v1/dlq/{NIL}/replay", "/api/v1/dlq/x/replay", "/api/v1/messages/x/1/retry", "/api/v1/messages/999/1/retry",
-                    f"/api/v1/messages/{popped[0]['partitionId']}/2/retry", f"/api/v1/messages/{NIL}/1/retry"):
+    for address in (
+        f"/api/v1/dlq/{NIL}/replay",
+        "/api/v1/dlq/x/replay",
+        "/api/v1/messages/x/1/retry",
+        "/api/v1/messages/999/1/retry",
+        f"/api/v1/messages/{popped[0]['partitionId']}/2/retry",
+        f"/api/v1/messages/{NIL}/1/retry",
+    ):
         response = broker.post(address, {})
         assert (response.status_code, response.json()["result"]) == (404, "gone"), address
     assert dead_letters(broker)["total"] == 1

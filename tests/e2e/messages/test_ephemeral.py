@@ -94,7 +94,9 @@ def in_background(call):
 
 def wait_groups(broker, queue, count):
     """The first pop of a group creates the group, so this waits until those pops have arrived."""
-    wait_until(lambda: broker.get(f"{E}/queues/{queue}/depth").json(), lambda depth: len(depth.get("groups", [])) == count)
+    wait_until(
+        lambda: broker.get(f"{E}/queues/{queue}/depth").json(), lambda depth: len(depth.get("groups", [])) == count
+    )
 
 
 def test_a_pop_creates_the_queue_and_returns_an_empty_list(shared, queue):
@@ -238,15 +240,42 @@ def test_the_window_batches_messages_for_a_waiting_pop(shared, queue):
 
 def test_configure_rejects_unknown_options(shared, queue):
     stored = configure(shared, queue, maxBytes=1 << 40, ttlSeconds=3)
-    assert stored == {"queue": queue, "tier": "declared", "options": {
-        "maxBytes": 1 << 40, "maxLength": 0, "policy": "reject", "ttlSeconds": 3, "leaseSeconds": 0, "retryLimit": 0,
-        "windowBuffer": {"ms": 0, "count": 0}}}
+    assert stored == {
+        "queue": queue,
+        "tier": "declared",
+        "options": {
+            "maxBytes": 1 << 40,
+            "maxLength": 0,
+            "policy": "reject",
+            "ttlSeconds": 3,
+            "leaseSeconds": 0,
+            "retryLimit": 0,
+            "windowBuffer": {"ms": 0, "count": 0},
+        },
+    }
     assert listed(shared, queue)["options"] == {
-        "maxBytes": 16777216, "maxLength": 10000, "policy": "reject", "ttlSeconds": 3, "leaseSeconds": 30, "retryLimit": 5,
-        "windowBuffer": {"ms": 0, "count": 0}}
+        "maxBytes": 16777216,
+        "maxLength": 10000,
+        "policy": "reject",
+        "ttlSeconds": 3,
+        "leaseSeconds": 30,
+        "retryLimit": 5,
+        "windowBuffer": {"ms": 0, "count": 0},
+    }
     assert shared.post(f"{E}/configure", {"queue": queue}).status_code == 201
-    for options in ({"maxByte": 1}, {"maxBytes": -1}, {"maxBytes": 1.5}, {"maxBytes": "1"}, {"maxBytes": None}, {"policy": "x"},
-                    {"windowBuffer": 5}, {"windowBuffer": {"s": 1}}, {"windowBuffer": {"ms": -1}}, [1], 7):
+    for options in (
+        {"maxByte": 1},
+        {"maxBytes": -1},
+        {"maxBytes": 1.5},
+        {"maxBytes": "1"},
+        {"maxBytes": None},
+        {"policy": "x"},
+        {"windowBuffer": 5},
+        {"windowBuffer": {"s": 1}},
+        {"windowBuffer": {"ms": -1}},
+        [1],
+        7,
+    ):
         response = shared.post(f"{E}/configure", {"queue": queue, "options": options})
         assert (response.status_code, response.json()["code"]) == (400, "ephemeral_bad_request"), options
     assert shared.post(f"{E}/configure", {"queue": queue, "option": {}}).status_code == 400
@@ -254,16 +283,35 @@ def test_configure_rejects_unknown_options(shared, queue):
 
 def test_bad_input_is_400_and_changes_nothing(shared, queue):
     message = {"payload": 1}
-    bodies = [b"", b"[]", b"{", {}, {"queue": queue}, {"queue": "", "messages": []}, {"queue": 7, "messages": []},
-              {"queue": "x" * 513, "messages": []}, {"queue": "a\nb", "messages": []}, {"queue": queue, "messages": {}},
-              {"queue": queue, "messages": [1]}, {"queue": queue, "messages": [{}]},
-              {"queue": queue, "partition": "", "messages": [message]}, {"queue": queue, "partition": 1, "messages": [message]},
-              {"queue": queue, "messages": [message] * 10001}]
+    bodies = [
+        b"",
+        b"[]",
+        b"{",
+        {},
+        {"queue": queue},
+        {"queue": "", "messages": []},
+        {"queue": 7, "messages": []},
+        {"queue": "x" * 513, "messages": []},
+        {"queue": "a\nb", "messages": []},
+        {"queue": queue, "messages": {}},
+        {"queue": queue, "messages": [1]},
+        {"queue": queue, "messages": [{}]},
+        {"queue": queue, "partition": "", "messages": [message]},
+        {"queue": queue, "partition": 1, "messages": [message]},
+        {"queue": queue, "messages": [message] * 10001},
+    ]
     for body in bodies:
         response = shared.post(f"{E}/push", body)
         assert (response.status_code, response.json()["code"]) == (400, "ephemeral_bad_request"), body
-    for params in ({}, {"queue": ""}, {"queue": queue, "batch": "x"}, {"queue": queue, "wait": "maybe"},
-                   {"queue": queue, "partition": ""}, {"queue": queue, "timeout": "1.5"}, {"queue": "a\tb"}):
+    for params in (
+        {},
+        {"queue": ""},
+        {"queue": queue, "batch": "x"},
+        {"queue": queue, "wait": "maybe"},
+        {"queue": queue, "partition": ""},
+        {"queue": queue, "timeout": "1.5"},
+        {"queue": "a\tb"},
+    ):
         response = shared.get(f"{E}/pop", **params)
         assert (response.status_code, response.json()["code"]) == (400, "ephemeral_bad_request"), params
     for body in ({"queue": queue}, {"queue": queue, "acks": [{}]}, {"queue": queue, "acks": [{"id": 1}]}, {"acks": []}):
@@ -295,11 +343,21 @@ def test_listing_and_depth_have_their_shapes(shared, queue):
     assert list(row) == ["queue", "tier", "depth", "bytes", "partitions", "groups", "drops", "options"]
     assert (row["depth"], row["bytes"], row["partitions"], row["groups"]) == (3, 10, 2, 1)
     page = shared.get(f"{E}/queues").json()
-    assert list(page) == ["queues", "count", "cellBytes"] and page["count"] == len(page["queues"]) and page["cellBytes"] > 10
+    assert (
+        list(page) == ["queues", "count", "cellBytes"]
+        and page["count"] == len(page["queues"])
+        and page["cellBytes"] > 10
+    )
     assert shared.get(f"{E}/queues/{queue}/depth", group="g").json() == {
-        "queue": queue, "group": "g", "tier": "implicit", "pending": 3, "partitionsPending": 2, "bytes": 10,
+        "queue": queue,
+        "group": "g",
+        "tier": "implicit",
+        "pending": 3,
+        "partitionsPending": 2,
+        "bytes": 10,
         "partitions": [{"partition": "p1", "pending": 2, "bytes": 7}, {"partition": "p2", "pending": 1, "bytes": 3}],
-        "groups": [{"group": "g", "pending": 3, "skipped": 0}]}
+        "groups": [{"group": "g", "pending": 3, "skipped": 0}],
+    }
 
 
 def test_calls_between_nodes_are_rejected(shared):
@@ -317,7 +375,10 @@ def test_an_unused_implicit_queue_is_collected(make, queue):
     pop(broker, queue)
     wait_until(lambda: broker.get(f"{E}/queues").json()["count"] < 3)
     assert time.monotonic() - began > 0.9
-    assert [row["queue"] for row in broker.get(f"{E}/queues").json()["queues"]] == [queue + "-declared", queue + "-full"]
+    assert [row["queue"] for row in broker.get(f"{E}/queues").json()["queues"]] == [
+        queue + "-declared",
+        queue + "-full",
+    ]
 
 
 def test_a_restart_keeps_the_declaration_and_nothing_else(make, queue):
@@ -350,9 +411,17 @@ def test_the_node_the_tenant_and_the_rate_have_limits(make, queue):
     full = broker.post(f"{E}/push", {"queue": queue, "messages": [{"payload": "x" * 19000}]})
     assert (full.status_code, full.json()["code"], full.headers["Retry-After"]) == (503, "ephemeral_unavailable", "1")
     assert broker.post("/api/v1/system/ephemeral", {"enabled": False}).status_code == 200
-    for response in (broker.get(f"{E}/pop", queue=queue), broker.post(f"{E}/push", {"queue": queue, "messages": []}),
-                   broker.post(f"{E}/reset", {"queue": queue}), broker.post(f"{E}/configure", {"queue": queue})):
-        assert (response.status_code, response.json()["code"], response.headers["Retry-After"]) == (503, "ephemeral_disabled", "1")
+    for response in (
+        broker.get(f"{E}/pop", queue=queue),
+        broker.post(f"{E}/push", {"queue": queue, "messages": []}),
+        broker.post(f"{E}/reset", {"queue": queue}),
+        broker.post(f"{E}/configure", {"queue": queue}),
+    ):
+        assert (response.status_code, response.json()["code"], response.headers["Retry-After"]) == (
+            503,
+            "ephemeral_disabled",
+            "1",
+        )
     assert broker.get(f"{E}/queues").status_code == 200
 
 
@@ -390,13 +459,17 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
     async def send_pop(n):
         reader, writer = await asyncio.open_connection("127.0.0.1", broker.port)
         target = f"queue=inbox-{n}" if n % 2 == 0 else f"queue=shared&group=g{n % 10}"
-        writer.write(f"GET {E}/pop?{target}&wait=true&timeout=120000&commitOnDelivery=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+        writer.write(
+            f"GET {E}/pop?{target}&wait=true&timeout=120000&commitOnDelivery=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
+        )
         await writer.drain()
         return reader, writer
 
     async def messages_of(reader):
         head = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), 60)
-        length = next(int(line.split(b":")[1]) for line in head.split(b"\r\n") if line.lower().startswith(b"content-length:"))
+        length = next(
+            int(line.split(b":")[1]) for line in head.split(b"\r\n") if line.lower().startswith(b"content-length:")
+        )
         return json.loads(await asyncio.wait_for(reader.readexactly(length), 60))["messages"]
 
     async def run():
@@ -420,7 +493,9 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
             if (n // 10) < 100:
                 (payload,) = payloads(await messages_of(waiting[n][0]))
                 got.setdefault(n % 10, []).append(payload)
-        assert {group: sorted(values) for group, values in got.items()} == {g: list(range(100)) for g in (1, 3, 5, 7, 9)}
+        assert {group: sorted(values) for group, values in got.items()} == {
+            g: list(range(100)) for g in (1, 3, 5, 7, 9)
+        }
         code = await loop.run_in_executor(None, broker.terminate)
         assert code == 0
         for n in range(PARKED // 2, PARKED, 2):
@@ -445,9 +520,13 @@ def test_calls_of_the_published_client(shared, queue):
             assert await ephemeral.push(queue, [{"n": 1}, {"n": 2}], partition="p") == {"pushed": 2}
             taken = (await ephemeral.pop(queue, group="g", batch=5))["messages"]
             assert [m["payload"] for m in taken] == [{"n": 1}, {"n": 2}]
-            results = (await ephemeral.ack(queue, [taken[0], {"id": taken[1]["id"], "status": False}], group="g"))["results"]
+            results = (await ephemeral.ack(queue, [taken[0], {"id": taken[1]["id"], "status": False}], group="g"))[
+                "results"
+            ]
             assert [r["outcome"] for r in results] == ["acked", "redelivered"]
-            again = (await ephemeral.pop(queue, group="g", wait=True, timeout=5000, commit_on_delivery=True))["messages"]
+            again = (await ephemeral.pop(queue, group="g", wait=True, timeout=5000, commit_on_delivery=True))[
+                "messages"
+            ]
             assert [(m["payload"], m["attempts"]) for m in again] == [({"n": 2}, 2)]
             assert (await ephemeral.pop(queue, group="g"))["messages"] == []
             await ephemeral.push(queue, [1, 2], buffered={"message_count": 10, "interval_millis": 60000})

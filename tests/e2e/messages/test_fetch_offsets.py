@@ -28,7 +28,9 @@ def expected(records: list[dict], millis: int) -> tuple[int | None, str | None]:
 
 def fill(broker, appends: int = 12) -> list[dict]:
     for n in range(appends):
-        broker.push([{"queue": "q", "partition": "p", "transactionId": f"{n}-{i}", "payload": i} for i in range(1 + n % 3)])
+        broker.push(
+            [{"queue": "q", "partition": "p", "transactionId": f"{n}-{i}", "payload": i} for i in range(1 + n % 3)]
+        )
         time.sleep(0.004)
     return broker.fetch_all("q", "p")
 
@@ -36,7 +38,7 @@ def fill(broker, appends: int = 12) -> list[dict]:
 def check_all(broker, records: list[dict]) -> None:
     timestamps = [micros(r["ts"]) // 1000 for r in records]
     for millis in sorted({0, *timestamps, *(s + 1 for s in timestamps), timestamps[-1] + 60_000}):
-        got, = offsets(broker, {"queue": "q", "partition": "p", "timestamp": millis})
+        (got,) = offsets(broker, {"queue": "q", "partition": "p", "timestamp": millis})
         assert (got["offset"], got["ts"]) == expected(records, millis), (millis, got)
         assert got["highWatermark"] == len(records) and got["logStartOffset"] == 0 and "error" not in got
 
@@ -54,27 +56,60 @@ def test_both_timestamp_formats_are_equivalent(broker):
     records = fill(broker, 3)
     timestamp = records[2]["ts"]
     millis = micros(timestamp) // 1000
-    by_number, by_text = offsets(broker, {"queue": "q", "partition": "p", "timestamp": millis},
-                                 {"queue": "q", "partition": "p", "timestamp": timestamp})
+    by_number, by_text = offsets(
+        broker,
+        {"queue": "q", "partition": "p", "timestamp": millis},
+        {"queue": "q", "partition": "p", "timestamp": timestamp},
+    )
     assert by_number == by_text
     assert by_text["offset"] <= records[2]["offset"]  # the time is truncated to milliseconds
 
 
 def test_missing_queues_and_partitions(broker):
     broker.push([{"queue": "q", "partition": "7", "payload": 1}])
-    unknown, never, numbered = offsets(broker, {"queue": "x", "timestamp": 0}, {"queue": "q", "timestamp": 0},
-                                       {"queue": "q", "partition": 7, "timestamp": 0})
-    assert unknown == {"queue": "x", "partition": "Default", "error": "UNKNOWN_TOPIC_OR_PARTITION", "offset": None, "ts": None,
-                       "highWatermark": 0, "logStartOffset": 0}
-    assert never == {"queue": "q", "partition": "Default", "offset": None, "ts": None, "highWatermark": 0, "logStartOffset": 0}
+    unknown, never, numbered = offsets(
+        broker,
+        {"queue": "x", "timestamp": 0},
+        {"queue": "q", "timestamp": 0},
+        {"queue": "q", "partition": 7, "timestamp": 0},
+    )
+    assert unknown == {
+        "queue": "x",
+        "partition": "Default",
+        "error": "UNKNOWN_TOPIC_OR_PARTITION",
+        "offset": None,
+        "ts": None,
+        "highWatermark": 0,
+        "logStartOffset": 0,
+    }
+    assert never == {
+        "queue": "q",
+        "partition": "Default",
+        "offset": None,
+        "ts": None,
+        "highWatermark": 0,
+        "logStartOffset": 0,
+    }
     assert numbered["offset"] == 0 and numbered["highWatermark"] == 1
     assert broker.post("/api/v1/fetch/offsets", {}).json() == {"entries": []}
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("entry", [{"queue": "q"}, {"timestamp": 0}, {"queue": 1, "timestamp": 0}, {"queue": "q", "timestamp": -1},
-                                   {"queue": "q", "timestamp": "soon"}, {"queue": "q", "timestamp": 1.5},
-                                   {"queue": "q", "timestamp": None}, {"queue": "q", "timestamp": 0, "partition": {}}, 7, None])
+@pytest.mark.parametrize(
+    "entry",
+    [
+        {"queue": "q"},
+        {"timestamp": 0},
+        {"queue": 1, "timestamp": 0},
+        {"queue": "q", "timestamp": -1},
+        {"queue": "q", "timestamp": "soon"},
+        {"queue": "q", "timestamp": 1.5},
+        {"queue": "q", "timestamp": None},
+        {"queue": "q", "timestamp": 0, "partition": {}},
+        7,
+        None,
+    ],
+)
 def test_errors_name_the_field_and_return_no_results(broker, entry):
     good = {"queue": "q", "timestamp": 0}
     response = broker.post("/api/v1/fetch/offsets", {"entries": [good, entry]})
@@ -95,7 +130,10 @@ def test_offsets_are_never_below_the_log_start(make_broker, clock):
     clock.advance(1.6)
     broker.push([{"queue": "q", "partition": "p", "transactionId": "late", "payload": 1}])
     clock.advance(0.5)
-    got, = wait_until(lambda: offsets(broker, {"queue": "q", "partition": "p", "timestamp": 0}), lambda rows: rows[0]["logStartOffset"] > 0)
+    (got,) = wait_until(
+        lambda: offsets(broker, {"queue": "q", "partition": "p", "timestamp": 0}),
+        lambda rows: rows[0]["logStartOffset"] > 0,
+    )
     assert got["offset"] is None or got["offset"] == got["logStartOffset"]
 
 

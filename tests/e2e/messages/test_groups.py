@@ -101,11 +101,18 @@ def test_a_renewal_never_shortens_and_defaults_to_a_minute(broker):
 
 def test_only_a_live_lease_is_renewed(broker, clock):
     """Covers unknown, released and expired leases."""
+
     def nothing(lease):
         response = broker.post(f"/api/v1/lease/{lease}/extend", {})
         body = response.json()
-        return response.status_code == 200 and body == {"leaseId": lease, "success": False, "renewed": 0, "newExpiresAt": None,
-                                                      "expiresAt": None, "lease_expires_at": None}
+        return response.status_code == 200 and body == {
+            "leaseId": lease,
+            "success": False,
+            "renewed": 0,
+            "newExpiresAt": None,
+            "expiresAt": None,
+            "lease_expires_at": None,
+        }
 
     push(broker, "q", "p", "1")
     assert nothing(str(uuid.uuid4()))
@@ -140,8 +147,16 @@ def test_a_seek_before_the_pushes_redelivers_everything(broker):
     assert len(consume(broker, "q", "g")) == 10
     assert pop(broker, "q", "g")["messages"] == []
     response = seek(broker, "g", "q", {"timestamp": "2020-01-01T00:00:00Z"})
-    assert response.json() == {"success": True, "consumerGroup": "g", "queueName": "q", "partitionName": None, "seekToEnd": False,
-                             "targetTimestamp": "2020-01-01T00:00:00.000000Z", "partitionsUpdated": 10, "updated": True}
+    assert response.json() == {
+        "success": True,
+        "consumerGroup": "g",
+        "queueName": "q",
+        "partitionName": None,
+        "seekToEnd": False,
+        "targetTimestamp": "2020-01-01T00:00:00.000000Z",
+        "partitionsUpdated": 10,
+        "updated": True,
+    }
     assert sorted(ids(pop(broker, "q", "g"))) == [f"m{n}" for n in range(10)]
 
 
@@ -165,7 +180,11 @@ def test_a_seek_to_the_end_skips_the_backlog_and_nothing_later(broker):
     push(broker, "q", "p1", "a", "b")
     push(broker, "q", "p2", "c")
     response = seek(broker, "g", "q")
-    assert (response.json()["seekToEnd"], response.json()["targetTimestamp"], response.json()["partitionsUpdated"]) == (True, None, 2)
+    assert (response.json()["seekToEnd"], response.json()["targetTimestamp"], response.json()["partitionsUpdated"]) == (
+        True,
+        None,
+        2,
+    )
     assert pop(broker, "q", "g")["messages"] == []
     push(broker, "q", "p1", "d")
     push(broker, "q", "p3", "e")
@@ -204,8 +223,11 @@ def test_a_seek_wakes_a_parked_pop(broker):
 
     def park():
         session = requests.Session()
-        response = session.get(broker.url("/api/v1/pop/queue/q"), timeout=60,
-                             params={"consumerGroup": "g", "wait": "true", "timeout": 20000, "batch": 100, "partitions": 64})
+        response = session.get(
+            broker.url("/api/v1/pop/queue/q"),
+            timeout=60,
+            params={"consumerGroup": "g", "wait": "true", "timeout": 20000, "batch": 100, "partitions": 64},
+        )
         got.update(response.json() if response.status_code == 200 else {})
 
     waiting = threading.Thread(target=park)
@@ -242,14 +264,22 @@ def test_seek_errors(broker):
     push(broker, "q", "p", "1")
     for body in ({}, {"toEnd": False}, {"timestamp": "soon"}, {"timestamp": 7}):
         response = seek(broker, "g", "q", body)
-        assert (response.status_code, response.json()) == (400, {"success": False, "error": "Must specify toEnd=true or a timestamp"})
+        assert (response.status_code, response.json()) == (
+            400,
+            {"success": False, "error": "Must specify toEnd=true or a timestamp"},
+        )
     assert error(seek(broker, "g", "q", "{nope")) == (400, "bad_body")
     broker.post("/api/v1/configure", {"queue": "empty"})
     for queue, partition in (("none", None), ("empty", None), ("q", "none"), ("none", "p")):
         response = seek(broker, "g", queue, {"toEnd": True}, partition=partition)
         body = response.json()
         assert response.status_code == 404
-        assert (body["success"], body["consumerGroup"], body["queueName"], body["partitionsUpdated"]) == (False, "g", queue, 0)
+        assert (body["success"], body["consumerGroup"], body["queueName"], body["partitionsUpdated"]) == (
+            False,
+            "g",
+            queue,
+            0,
+        )
     assert error(seek(broker, "g", "q" * 412)) == (413, "name_too_long")
     assert broker.get("/api/v1/consumer-groups").json() == []
 
@@ -281,8 +311,17 @@ def test_a_deleted_group_reads_everything_again(broker):
         assert len(consume(broker, "q", "g")) == 10
         assert pop(broker, "q", "g")["messages"] == []
         response = delete(broker, "g", queue, deleteMetadata="true")
-        assert (response.status_code, response.json()) == (200, {"success": True, "consumerGroup": "g", "queueName": queue,
-                                                             "deletedPartitions": 10, "metadataDeleted": True, "queues": ["q"]})
+        assert (response.status_code, response.json()) == (
+            200,
+            {
+                "success": True,
+                "consumerGroup": "g",
+                "queueName": queue,
+                "deletedPartitions": 10,
+                "metadataDeleted": True,
+                "queues": ["q"],
+            },
+        )
         assert group_row(broker, "g", "q") is None
     assert len(pop(broker, "q", "g")["messages"]) == 10
 
@@ -292,7 +331,12 @@ def test_deleting_a_group_ends_its_leases_and_keeps_the_rest(broker):
     for queue in ("q1", "q2", "q3"):
         push(broker, queue, "p", "1", "2")
     got = pop(broker, "q1", "g")
-    dead = {"transactionId": "1", "partitionId": got["messages"][0]["partitionId"], "leaseId": got["leaseId"], "status": "dlq"}
+    dead = {
+        "transactionId": "1",
+        "partitionId": got["messages"][0]["partitionId"],
+        "leaseId": got["leaseId"],
+        "status": "dlq",
+    }
     assert broker.post("/api/v1/ack", {**dead, "consumerGroup": "g"}).json()[0]["dlq"] is True
     held = pop(broker, "q2", "g")
     consume(broker, "q1", "other")
@@ -355,7 +399,10 @@ def test_a_subscription_decides_where_unread_partitions_start(broker):
     assert ids(pop(broker, "q", "g", partition="read")) == ["1"]
     assert pop(broker, "q", "g", subscriptionMode="new")["messages"] == []
     response = subscribe(broker, "g", EPOCH)
-    assert (response.status_code, response.json()) == (200, {"success": True, "consumerGroup": "g", "newTimestamp": EPOCH, "rowsUpdated": 1})
+    assert (response.status_code, response.json()) == (
+        200,
+        {"success": True, "consumerGroup": "g", "newTimestamp": EPOCH, "rowsUpdated": 1},
+    )
     assert ids(pop(broker, "q", "g")) == ["2"]
     row = group_row(broker, "g", "q")
     assert (row["subscriptionMode"], row["subscriptionTimestamp"]) == ("timestamp", "1970-01-01T00:00:00.000000Z")
@@ -365,8 +412,15 @@ def test_a_subscription_wakes_a_parked_pop(broker):
     push(broker, "q", "p", "1")
     assert pop(broker, "q", "g", subscriptionMode="new")["messages"] == []
     got = []
-    waiting = threading.Thread(target=lambda: got.append(requests.get(
-        broker.url("/api/v1/pop/queue/q"), params={"consumerGroup": "g", "wait": "true", "timeout": 20000}, timeout=60)))
+    waiting = threading.Thread(
+        target=lambda: got.append(
+            requests.get(
+                broker.url("/api/v1/pop/queue/q"),
+                params={"consumerGroup": "g", "wait": "true", "timeout": 20000},
+                timeout=60,
+            )
+        )
+    )
     waiting.start()
     broker.wait_parked("q")
     assert subscribe(broker, "g", EPOCH).json()["rowsUpdated"] == 1
@@ -391,17 +445,28 @@ def test_positions_are_returned_in_request_order(broker):
     push(broker, "q", "Default", "1", "2")
     push(broker, "q", "other", "3")
     consume(broker, "q", "g")
-    assert positions(broker, "g", [{"queue": "q", "partition": "other"}, {"queue": "none"}, {"queue": "q"},
-                                   {"queue": "q", "partition": "none"}]) == [
+    assert positions(
+        broker,
+        "g",
+        [{"queue": "q", "partition": "other"}, {"queue": "none"}, {"queue": "q"}, {"queue": "q", "partition": "none"}],
+    ) == [
         {"queue": "q", "partition": "other", "offset": 1, "metadata": ""},
         {"queue": "none", "partition": "Default", "offset": None},
         {"queue": "q", "partition": "Default", "offset": 2, "metadata": ""},
-        {"queue": "q", "partition": "none", "offset": None}]
-    assert positions(broker, "g") == [{"queue": "q", "partition": "Default", "offset": 2, "metadata": ""},
-                                      {"queue": "q", "partition": "other", "offset": 1, "metadata": ""}]
+        {"queue": "q", "partition": "none", "offset": None},
+    ]
+    assert positions(broker, "g") == [
+        {"queue": "q", "partition": "Default", "offset": 2, "metadata": ""},
+        {"queue": "q", "partition": "other", "offset": 1, "metadata": ""},
+    ]
     assert positions(broker, "g", []) == []
     assert positions(broker, "nobody", [{"queue": "q"}])[0]["offset"] is None
-    for body in ({}, {"consumerGroup": ""}, {"consumerGroup": "g", "entries": 7}, {"consumerGroup": "g", "entries": [{}]}):
+    for body in (
+        {},
+        {"consumerGroup": ""},
+        {"consumerGroup": "g", "entries": 7},
+        {"consumerGroup": "g", "entries": [{}]},
+    ):
         assert error(broker.post("/api/v1/consumer-groups/positions", body)) == (400, "bad_request")
     assert error(broker.post("/api/v1/consumer-groups/positions", "[")) == (400, "bad_body")
 
@@ -414,7 +479,11 @@ def test_positions_see_every_acknowledged_write(broker):
     def load(number):
         session = requests.Session()
         while not stop.is_set():
-            session.post(broker.url("/api/v1/push"), json={"items": [{"queue": f"noise{number}", "payload": "x" * 2000}] * 50}, timeout=60)
+            session.post(
+                broker.url("/api/v1/push"),
+                json={"items": [{"queue": f"noise{number}", "payload": "x" * 2000}] * 50},
+                timeout=60,
+            )
 
     threads = [threading.Thread(target=load, args=(n,)) for n in range(3)]
     for thread in threads:
@@ -440,10 +509,16 @@ def test_the_list_counts_cursors_and_lag(broker):
     consume(broker, "q2", "g")
     consume(broker, "q2", "another")
     rows = broker.get("/api/v1/consumer-groups").json()
-    assert [(r["name"], r["queueName"], r["members"], r["partitionsWithLag"], r["totalLag"], r["state"]) for r in rows] == [
-        ("another", "q2", 1, 0, 0, "Stable"), ("g", "q1", 2, 2, 3, "Stable"), ("g", "q2", 1, 0, 0, "Stable")]
+    assert [
+        (r["name"], r["queueName"], r["members"], r["partitionsWithLag"], r["totalLag"], r["state"]) for r in rows
+    ] == [("another", "q2", 1, 0, 0, "Stable"), ("g", "q1", 2, 2, 3, "Stable"), ("g", "q2", 1, 0, 0, "Stable")]
     first = rows[1]
-    assert first["topics"] == ["q1"] and first["partitionCursors"] == 2 and first["kind"] == "queen" and first["storage"] == "segments"
+    assert (
+        first["topics"] == ["q1"]
+        and first["partitionCursors"] == 2
+        and first["kind"] == "queen"
+        and first["storage"] == "segments"
+    )
     assert (first["subscriptionMode"], first["subscriptionTimestamp"]) == ("all", "1970-01-01T00:00:00.000000Z")
     assert first["subscriptionCreatedAt"] > "2020" and first["conflation"] is False
     broker.ack_all({"messages": part_a[1:] + [m for m in got["messages"] if m["partition"] == "b"]}, "g")
@@ -482,8 +557,15 @@ def test_a_group_shows_its_partitions_and_leases(broker):
     by_name = {p["partition"]: p for p in details["q"]["partitions"]}
     assert by_name["a"]["leaseActive"] is True and uuid.UUID(by_name["a"]["workerId"])
     assert (by_name["a"]["offsetLag"], by_name["a"]["totalConsumed"]) == (2, 0)
-    assert by_name["b"] == {"partition": "b", "workerId": None, "lastConsumedAt": None, "totalConsumed": 1, "offsetLag": 0,
-                            "timeLagSeconds": 0, "leaseActive": False}
+    assert by_name["b"] == {
+        "partition": "b",
+        "workerId": None,
+        "lastConsumedAt": None,
+        "totalConsumed": 1,
+        "offsetLag": 0,
+        "timeLagSeconds": 0,
+        "leaseActive": False,
+    }
 
 
 def test_lagging_cursors_are_listed_from_the_oldest(broker, clock):
@@ -493,10 +575,18 @@ def test_lagging_cursors_are_listed_from_the_oldest(broker, clock):
         pop(broker, queue, group)
         clock.advance(1.1)
     rows = broker.get("/api/v1/consumer-groups/lagging", minLagSeconds=1).json()
-    assert [(r["consumer_group"], r["queue_name"], r["offset_lag"]) for r in rows] == [("g", "q1", 2), ("__QUEUE_MODE__", "q2", 2)]
+    assert [(r["consumer_group"], r["queue_name"], r["offset_lag"]) for r in rows] == [
+        ("g", "q1", 2),
+        ("__QUEUE_MODE__", "q2", 2),
+    ]
     first = rows[0]
     assert uuid.UUID(first["partition_id"]) and uuid.UUID(first["worker_id"])
-    assert (first["partition_name"], first["kind"], first["last_consumed_at"], first["lag_hours"]) == ("p", "queen", None, 0.0)
+    assert (first["partition_name"], first["kind"], first["last_consumed_at"], first["lag_hours"]) == (
+        "p",
+        "queen",
+        None,
+        0.0,
+    )
     assert first["time_lag_seconds"] >= 2
     timestamp = broker.fetch_all("q1", "p")[0]["ts"]
     assert first["oldest_unconsumed_at"] == timestamp[:-4] + "Z"
@@ -522,8 +612,11 @@ def test_groups_of_another_tenant_do_not_exist(make_broker):
 
 def test_a_position_of_a_transaction_shows_its_metadata_until_it_is_moved(broker):
     """A seek clears the metadata, whereas an ack keeps it."""
+
     def commit(**position):
-        response = broker.post("/api/v1/transaction", {"positions": [{"queue": "q", "consumerGroup": "g", "partition": "p", **position}]})
+        response = broker.post(
+            "/api/v1/transaction", {"positions": [{"queue": "q", "consumerGroup": "g", "partition": "p", **position}]}
+        )
         assert response.status_code == 200 and response.json()["success"] is True, response.text
         return positions(broker, "g", [{"queue": "q", "partition": "p"}])[0]
 

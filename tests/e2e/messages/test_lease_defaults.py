@@ -23,7 +23,9 @@ def test_a_pop_by_label_leases_for_the_lease_time_of_each_queue(broker, label):
     broker.ack_all({**popped, "messages": [message for message in popped["messages"] if message["data"] == "short"]})
     assert 7100 < seconds_left(broker, popped["leaseId"]) <= 7200
     broker.push([{"queue": "short", "payload": 1}])
-    assert 500 < seconds_left(broker, broker.get("/api/v1/pop", leaseSeconds=600, **{label: "x"}).json()["leaseId"]) <= 600
+    assert (
+        500 < seconds_left(broker, broker.get("/api/v1/pop", leaseSeconds=600, **{label: "x"}).json()["leaseId"]) <= 600
+    )
 
 
 def ack_after_pop(broker, group: str, **fields) -> dict:
@@ -34,7 +36,10 @@ def ack_after_pop(broker, group: str, **fields) -> dict:
 def test_a_transaction_acks_in_the_groups_of_its_leases(broker):
     broker.push([{"queue": "q", "payload": number} for number in (1, 2)])
     acks = [ack_after_pop(broker, group, type="ack") for group in "ab"]
-    assert broker.post("/api/v1/transaction", {"operations": [{**acks[0], "consumerGroup": "b"}]}).json()["reason"] == "rejected_ack"
+    assert (
+        broker.post("/api/v1/transaction", {"operations": [{**acks[0], "consumerGroup": "b"}]}).json()["reason"]
+        == "rejected_ack"
+    )
     assert broker.post("/api/v1/transaction", {"operations": acks}).json()["success"]
     assert broker.post("/api/v1/transaction", {"operations": acks}).json()["reason"] == "rejected_ack"
     assert [broker.pop("q", consumerGroup=group)["messages"][0]["data"] for group in "ab"] == [2, 2]

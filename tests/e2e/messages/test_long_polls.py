@@ -35,7 +35,9 @@ def many_sockets():
 async def read_response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
     head = await reader.readuntil(b"\r\n\r\n")
     status = int(head.split(b" ", 2)[1])
-    length = next((int(line.split(b":")[1]) for line in head.split(b"\r\n") if line.lower().startswith(b"content-length:")), 0)
+    length = next(
+        (int(line.split(b":")[1]) for line in head.split(b"\r\n") if line.lower().startswith(b"content-length:")), 0
+    )
     return status, await reader.readexactly(length) if length else b""
 
 
@@ -63,6 +65,7 @@ def test_five_thousand_waiting_pops_each_get_their_message(make_broker, many_soc
 
     async def run() -> float:
         semaphore = asyncio.Semaphore(200)
+
         # Half of them wait for a partition of their own, half as workers of ten groups of one queue.
         def request(n: int) -> bytes:
             if n % 2 == 0:
@@ -85,11 +88,16 @@ def test_five_thousand_waiting_pops_each_get_their_message(make_broker, many_soc
             status, _ = await read_response(reader)
             assert status == 201
         responses = await asyncio.wait_for(asyncio.gather(*(read_response(r) for r, _ in waiting)), 50)
-        wrong = collections.Counter(("shared" if n % 2 else "own", status) for n, (status, _) in enumerate(responses) if status != 200)
+        wrong = collections.Counter(
+            ("shared" if n % 2 else "own", status) for n, (status, _) in enumerate(responses) if status != 200
+        )
         assert not wrong, f"{wrong} after {time.monotonic() - started:.0f} s; the pops time out after 60 s"
         for n in range(0, CLIENT_COUNT, 2):
             assert json.loads(responses[n][1])["messages"][0]["data"] == n
-        seen = [(json.loads(body)["consumerGroup"], json.loads(body)["messages"][0]["partition"]) for _, body in responses[1::2]]
+        seen = [
+            (json.loads(body)["consumerGroup"], json.loads(body)["messages"][0]["partition"])
+            for _, body in responses[1::2]
+        ]
         assert len(seen) == len(set(seen)), "a message went to two workers of one group"
         writer.close()
         for _, each in waiting:
@@ -147,7 +155,11 @@ def test_waiting_fetches_and_pops_are_released_at_sigterm(make_broker):
     broker = make_broker().start()
     broker.push([{"queue": "q", "partition": "p", "payload": 1}])
     fetch, pop = (http.client.HTTPConnection("127.0.0.1", broker.port, timeout=60) for _ in range(2))
-    fetch.request("POST", "/api/v1/fetch", json.dumps({"entries": [{"queue": "q", "partition": "p", "offset": 1}], "maxWaitMs": 30000}))
+    fetch.request(
+        "POST",
+        "/api/v1/fetch",
+        json.dumps({"entries": [{"queue": "q", "partition": "p", "offset": 1}], "maxWaitMs": 30000}),
+    )
     broker.wait_read(fetch.sock)
     pop.request("GET", "/api/v1/pop/queue/other?wait=true&timeout=30000")
     broker.wait_parked("other")
@@ -165,8 +177,12 @@ def test_kill9_with_leases_out_and_polls_parked_delivers_everything(make_broker)
     broker = make_broker().start()
     broker.post("/api/v1/configure", {"queue": "q", "options": {"leaseTime": lease}})
     for start in range(0, messages, 20):
-        broker.push([{"queue": "q", "partition": f"p{n % 10}", "transactionId": f"m{n}", "payload": n}
-                     for n in range(start, start + 20)])
+        broker.push(
+            [
+                {"queue": "q", "partition": f"p{n % 10}", "transactionId": f"m{n}", "payload": n}
+                for n in range(start, start + 20)
+            ]
+        )
     delivered: set[str] = set()
     stop = threading.Event()
     lock = threading.Lock()

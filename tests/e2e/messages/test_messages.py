@@ -10,12 +10,18 @@ from harness import TENANT
 
 
 def test_the_push_response_matches_the_contract(broker):
-    first = broker.push([{"queue": "meters", "partition": "unit-7", "transactionId": "read-7", "payload": {"kwh": 12.5}},
-                         {"queue": "meters", "payload": None}])
+    first = broker.push(
+        [
+            {"queue": "meters", "partition": "unit-7", "transactionId": "read-7", "payload": {"kwh": 12.5}},
+            {"queue": "meters", "payload": None},
+        ]
+    )
     assert list(first[0]) == ["index", "message_id", "transaction_id", "queueName", "status", "offset"]
     assert first[0]["transaction_id"] == "read-7" and first[0]["status"] == "queued" and first[0]["offset"] == 0
     assert first[1]["transaction_id"] == first[1]["message_id"]
-    again = broker.push([{"queue": "meters", "partition": "unit-7", "transactionId": "read-7", "payload": {"other": 1}}])
+    again = broker.push(
+        [{"queue": "meters", "partition": "unit-7", "transactionId": "read-7", "payload": {"other": 1}}]
+    )
     assert again[0]["status"] == "duplicate"
     assert again[0]["message_id"] == first[0]["message_id"] and again[0]["offset"] == 0
 
@@ -25,15 +31,28 @@ def test_empty_push_is_201_and_an_empty_array(broker):
     assert (response.status_code, response.json()) == (201, [])
 
 
-PAYLOADS = ['{"n":42.00,"big":123456789012345678901234567890,"e":1e2}', 'null', '{}', '[]', '"\\ud800"', '{ "spaced" :\n [1 ,2] }',
-            '"é\\u00e9\\n"', '0', '-0', 'true', '{"a":1,"a":2}']
+PAYLOADS = [
+    '{"n":42.00,"big":123456789012345678901234567890,"e":1e2}',
+    "null",
+    "{}",
+    "[]",
+    '"\\ud800"',
+    '{ "spaced" :\n [1 ,2] }',
+    '"é\\u00e9\\n"',
+    "0",
+    "-0",
+    "true",
+    '{"a":1,"a":2}',
+]
 
 
 def test_payloads_come_back_byte_for_byte(broker):
     items = ",".join('{"queue":"q","partition":"p","payload":%s}' % text for text in PAYLOADS)
     assert broker.post("/api/v1/push", '{"items":[%s]}' % items).status_code == 201
     raw = broker.session.get(broker.url("/api/v1/pop/queue/q/partition/p?batch=100")).content.decode()
-    fetched = broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 0}]}).content.decode()
+    fetched = broker.post(
+        "/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 0}]}
+    ).content.decode()
     for text in PAYLOADS:
         assert '"data":%s,' % text in raw
         assert '"payload":%s,' % text in fetched
@@ -49,8 +68,11 @@ def test_eight_concurrent_pushes_of_one_id_store_one(broker):
     results = []
 
     def push():
-        results.append(broker.session.post(broker.url("/api/v1/push"), json={"items": [
-            {"queue": "q", "transactionId": "one", "payload": 1}]}).json()[0])
+        results.append(
+            broker.session.post(
+                broker.url("/api/v1/push"), json={"items": [{"queue": "q", "transactionId": "one", "payload": 1}]}
+            ).json()[0]
+        )
 
     threads = [threading.Thread(target=push) for _ in range(8)]
     for thread in threads:
@@ -63,8 +85,11 @@ def test_eight_concurrent_pushes_of_one_id_store_one(broker):
 
 def test_pop_shape_and_long_poll_wake(broker):
     got = []
-    waiter = threading.Thread(target=lambda: got.append(broker.pop("later", wait="true", timeout=20000, subscriptionMode="all",
-                                                                   consumerGroup="g")))
+    waiter = threading.Thread(
+        target=lambda: got.append(
+            broker.pop("later", wait="true", timeout=20000, subscriptionMode="all", consumerGroup="g")
+        )
+    )
     waiter.start()
     broker.wait_parked("later")
     broker.push([{"queue": "later", "partition": "a", "transactionId": "t", "payload": {"x": 1}}])
@@ -73,8 +98,20 @@ def test_pop_shape_and_long_poll_wake(broker):
     assert list(response)[:6] == ["success", "queue", "partition", "partitionId", "leaseId", "consumerGroup"]
     assert response["partitionsClaimed"] == 1 and response["consumerGroup"] == "g"
     message = response["messages"][0]
-    assert list(message) == ["id", "transactionId", "traceId", "data", "producerSub", "createdAt", "partitionId", "partition", "leaseId",
-                             "consumerGroup", "deliveryAttempt", "offset"]
+    assert list(message) == [
+        "id",
+        "transactionId",
+        "traceId",
+        "data",
+        "producerSub",
+        "createdAt",
+        "partitionId",
+        "partition",
+        "leaseId",
+        "consumerGroup",
+        "deliveryAttempt",
+        "offset",
+    ]
     assert message["partitionId"].isdigit() and message["producerSub"] is None and message["deliveryAttempt"] == 1
 
 
@@ -97,10 +134,21 @@ def test_ack_partial_then_redelivery_of_the_rest(broker, clock):
     broker.push([{"queue": "q", "partition": "p", "transactionId": t, "payload": t} for t in "abc"])
     popped = broker.pop("q", "p")
     middle = popped["messages"][1]
-    response = broker.post("/api/v1/ack", {"transactionId": middle["transactionId"], "partitionId": middle["partitionId"],
-                                         "leaseId": middle["leaseId"]}).json()
-    assert response == [{"index": 0, "transactionId": "b", "success": True, "error": None, "leaseReleased": False, "dlq": False,
-                       "noop": False}]
+    response = broker.post(
+        "/api/v1/ack",
+        {"transactionId": middle["transactionId"], "partitionId": middle["partitionId"], "leaseId": middle["leaseId"]},
+    ).json()
+    assert response == [
+        {
+            "index": 0,
+            "transactionId": "b",
+            "success": True,
+            "error": None,
+            "leaseReleased": False,
+            "dlq": False,
+            "noop": False,
+        }
+    ]
     clock.advance(1.2)
     assert [m["transactionId"] for m in broker.pop("q", "p")["messages"]] == ["c"]
 
@@ -109,13 +157,17 @@ def test_an_unresolvable_ack_fails_and_moves_no_cursor(broker):
     broker.push([{"queue": "q", "partition": "p", "transactionId": "a", "payload": 1}])
     popped = broker.pop("q", "p")
     message = popped["messages"][0]
-    response = broker.post("/api/v1/ack", {"transactionId": "never", "partitionId": message["partitionId"], "leaseId": message["leaseId"]})
+    response = broker.post(
+        "/api/v1/ack", {"transactionId": "never", "partitionId": message["partitionId"], "leaseId": message["leaseId"]}
+    )
     assert response.json()[0]["success"] is False and "unresolvable" in response.json()[0]["error"]
     assert broker.ack_all(popped)[0]["success"] is True
 
 
 def test_configure_echoes_every_option_and_is_idempotent(broker):
-    first = broker.post("/api/v1/configure", {"queue": "acme.read", "options": {"leaseTime": 30, "retryLimit": 5}}).json()
+    first = broker.post(
+        "/api/v1/configure", {"queue": "acme.read", "options": {"leaseTime": 30, "retryLimit": 5}}
+    ).json()
     again = broker.post("/api/v1/configure", {"queue": "acme.read", "options": {"leaseTime": 31}}).json()
     assert first["configured"] is True and again["queueId"] == first["queueId"]
     assert again["options"]["leaseTime"] == 31 and again["options"]["retryLimit"] == 5
@@ -138,7 +190,9 @@ def test_partitions_changed_pages_and_safe_time(broker):
         broker.push([{"queue": "q", "partition": name, "payload": 1}])
     page = broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "q", "limit": 2}]}).json()
     assert [p["name"] for p in page["entries"][0]["partitions"]] == ["c", "a"]
-    rest = broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "q", "limit": 2, "after": page["entries"][0]["next"]}]}).json()
+    rest = broker.post(
+        "/api/v1/partitions/changed", {"entries": [{"queue": "q", "limit": 2, "after": page["entries"][0]["next"]}]}
+    ).json()
     assert [p["name"] for p in rest["entries"][0]["partitions"]] == ["b"] and rest["entries"][0]["next"] is None
     assert rest["safeTime"] >= rest["entries"][0]["partitions"][0]["lastWriteAt"]
     assert rest["safeTimeDegraded"] is False
@@ -150,11 +204,20 @@ def test_kv_compare_and_set(broker):
 
     put = kv({"op": "putIfAbsent", "ns": "n", "key": "k", "value": {"a": 1.50}, "forever": True})["results"][0]
     assert put["applied"] is True and put["version"] > 0
-    lost = kv({"op": "put", "ns": "n", "key": "k", "value": 2, "forever": True, "expect": put["version"] + 1000})["results"][0]
+    lost = kv({"op": "put", "ns": "n", "key": "k", "value": 2, "forever": True, "expect": put["version"] + 1000})[
+        "results"
+    ][0]
     assert lost["applied"] is False and lost["reason"] == "version"
-    whole = kv({"op": "put", "ns": "n", "key": "other", "value": 1, "ttlSeconds": 60},
-               {"op": "put", "ns": "n", "key": "k", "value": 2, "forever": True, "expect": 0, "required": True})
-    assert whole["ok"] is False and whole["reason"] == "kv_precondition" and whole["failedIndex"] == 1 and whole["kvReason"] == "exists"
+    whole = kv(
+        {"op": "put", "ns": "n", "key": "other", "value": 1, "ttlSeconds": 60},
+        {"op": "put", "ns": "n", "key": "k", "value": 2, "forever": True, "expect": 0, "required": True},
+    )
+    assert (
+        whole["ok"] is False
+        and whole["reason"] == "kv_precondition"
+        and whole["failedIndex"] == 1
+        and whole["kvReason"] == "exists"
+    )
     assert kv({"op": "get", "ns": "n", "key": "other"})["results"][0]["found"] is False
 
 
@@ -184,9 +247,21 @@ BAD = [
     ("POST", "/api/v1/push", b'{"items":[{"queue":"","payload":1}]}', 400, "bad_request"),
     ("POST", "/api/v1/push", b'{"items":[{"queue":"q","payload":01}]}', 400, "bad_body"),
     ("POST", "/api/v1/push", b'{"items":[{"queue":"q","payload":"\xff"}]}', 400, "bad_body"),
-    ("POST", "/api/v1/push", b'{"items":[{"queue":"q","payload":' + b"[" * 1100 + b"]" * 1100 + b"}]}", 400, "bad_body"),
+    (
+        "POST",
+        "/api/v1/push",
+        b'{"items":[{"queue":"q","payload":' + b"[" * 1100 + b"]" * 1100 + b"}]}",
+        400,
+        "bad_body",
+    ),
     ("POST", "/api/v1/push", b'{"items":[{"queue":"' + b"n" * 500 + b'","payload":1}]}', 413, "name_too_long"),
-    ("POST", "/api/v1/push", b'{"items":[{"queue":"q","transactionId":"' + b"t" * 66000 + b'","payload":1}]}', 400, "bad_body"),
+    (
+        "POST",
+        "/api/v1/push",
+        b'{"items":[{"queue":"q","transactionId":"' + b"t" * 66000 + b'","payload":1}]}',
+        400,
+        "bad_body",
+    ),
     ("POST", "/api/v1/ack", b'{"transactionId":"t","partitionId":7}', 400, "bad_body"),
     ("POST", "/api/v1/configure", b'{"options":{}}', 400, "bad_request"),
     ("POST", "/api/v1/configure", b'{"queue":"q","options":{"leaseTime":"x"}}', 400, "bad_request"),
@@ -241,7 +316,13 @@ def test_fetch_bounds_and_errors(broker):
         return broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", **entry}]})
 
     assert [r["offset"] for r in fetch(offset=1).json()["entries"][0]["records"]] == [1, 2]
-    assert fetch(offset=3).json()["entries"][0] == {"queue": "q", "partition": "p", "records": [], "highWatermark": 3, "logStartOffset": 0}
+    assert fetch(offset=3).json()["entries"][0] == {
+        "queue": "q",
+        "partition": "p",
+        "records": [],
+        "highWatermark": 3,
+        "logStartOffset": 0,
+    }
     assert fetch(offset=4).json()["entries"][0]["error"] == "OFFSET_OUT_OF_RANGE"
     assert fetch(offset=0, queue="none").json()["entries"][0]["error"] == "UNKNOWN_TOPIC_OR_PARTITION"
     assert fetch(offset=-1).status_code == 400
@@ -254,7 +335,9 @@ def test_fetch_waits_for_an_append(broker):
     broker.push([{"queue": "q", "partition": "p", "payload": 0}])
     got = []
     body = {"entries": [{"queue": "q", "partition": "p", "offset": 1}], "maxWaitMs": 20000}
-    waiter = threading.Thread(target=lambda: got.append(broker.session.post(broker.url("/api/v1/fetch"), json=body).json()))
+    waiter = threading.Thread(
+        target=lambda: got.append(broker.session.post(broker.url("/api/v1/fetch"), json=body).json())
+    )
     waiter.start()
     time.sleep(0.3)
     assert waiter.is_alive(), "there is no record yet, so the fetch waits"
@@ -279,7 +362,9 @@ def test_nack_budget_and_dead_letter(broker):
 def test_tenant_header_needs_the_switch(make_broker):
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
     other = "11111111-2222-3333-4444-555555555555"
-    pushed = broker.session.post(broker.url("/api/v1/push"), json={"items": [{"queue": "q", "payload": 1}]}, headers={"x-queen-tenant": other})
+    pushed = broker.session.post(
+        broker.url("/api/v1/push"), json={"items": [{"queue": "q", "payload": 1}]}, headers={"x-queen-tenant": other}
+    )
     assert pushed.status_code == 201
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
     bad = broker.session.get(broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": "nonsense"})

@@ -40,27 +40,80 @@ def detail(broker, partition, transaction):
 def test_shape_of_a_row(broker):
     """Checks the field order, millisecond timestamps and the partition's UUID."""
     trace = "01b7c0de-0001-7aaa-8bbb-000000000001"
-    broker.post("/api/v1/configure", {"queue": "meters", "namespace": "acme", "task": "read", "options": {"priority": 7}})
-    sent = broker.push([item("meters", "unit-7", 0), item("meters", "unit-7", {"kwh": 12.5}, transactionId="read-7-0412", traceId=trace)])
+    broker.post(
+        "/api/v1/configure", {"queue": "meters", "namespace": "acme", "task": "read", "options": {"priority": 7}}
+    )
+    sent = broker.push(
+        [
+            item("meters", "unit-7", 0),
+            item("meters", "unit-7", {"kwh": 12.5}, transactionId="read-7-0412", traceId=trace),
+        ]
+    )
     body = browse(broker, queue="meters")
     assert list(body) == ["messages", "total", "pagination", "mode"]
-    assert (body["total"], body["pagination"], body["mode"]) == (2, {"limit": 200, "offset": 0}, {"hasQueueMode": False, "busGroupsCount": 0, "type": "none"})
+    assert (body["total"], body["pagination"], body["mode"]) == (
+        2,
+        {"limit": 200, "offset": 0},
+        {"hasQueueMode": False, "busGroupsCount": 0, "type": "none"},
+    )
     row = body["messages"][0]
-    assert list(row) == ["id", "transactionId", "txnHash", "data", "payload", "traceId", "producerSub", "createdAt", "offset", "queue", "partition",
-                         "partitionId", "status", "queueStatus", "busStatus", "queuePath", "namespace", "task", "queuePriority", "payloadAvailable",
-                         "leaseExpiresAt", "segment", "isEncrypted"]
-    assert (row["id"], row["transactionId"], row["traceId"], row["offset"]) == (sent[1]["message_id"], "read-7-0412", trace, 1)
+    assert list(row) == [
+        "id",
+        "transactionId",
+        "txnHash",
+        "data",
+        "payload",
+        "traceId",
+        "producerSub",
+        "createdAt",
+        "offset",
+        "queue",
+        "partition",
+        "partitionId",
+        "status",
+        "queueStatus",
+        "busStatus",
+        "queuePath",
+        "namespace",
+        "task",
+        "queuePriority",
+        "payloadAvailable",
+        "leaseExpiresAt",
+        "segment",
+        "isEncrypted",
+    ]
+    assert (row["id"], row["transactionId"], row["traceId"], row["offset"]) == (
+        sent[1]["message_id"],
+        "read-7-0412",
+        trace,
+        1,
+    )
     assert re.fullmatch("[0-9a-f]{32}", row["txnHash"]) and MILLIS.match(row["createdAt"])
     assert row["partitionId"] == broker.get("/api/v1/resources/queues/meters").json()["partitions"][0]["id"]
-    assert (row["queuePath"], row["namespace"], row["task"], row["queuePriority"]) == ("meters/unit-7", "acme", "read", 7)
-    assert row["segment"] == {"seq": 0, "frameIdx": 1} and row["payloadAvailable"] is True and row["isEncrypted"] is False
-    assert (row["status"], row["queueStatus"], row["busStatus"], row["leaseExpiresAt"]) == ("pending", None, {"consumedBy": 0, "totalGroups": 0}, None)
+    assert (row["queuePath"], row["namespace"], row["task"], row["queuePriority"]) == (
+        "meters/unit-7",
+        "acme",
+        "read",
+        7,
+    )
+    assert (
+        row["segment"] == {"seq": 0, "frameIdx": 1} and row["payloadAvailable"] is True and row["isEncrypted"] is False
+    )
+    assert (row["status"], row["queueStatus"], row["busStatus"], row["leaseExpiresAt"]) == (
+        "pending",
+        None,
+        {"consumedBy": 0, "totalGroups": 0},
+        None,
+    )
 
 
 def test_payloads_are_byte_exact(broker):
     payloads = ['{"kwh":42.00, "big":12345678901234567890123}', "null", "{}", '"é\\u00e9"', "1e2", "[ 1 ,2]"]
     for n, payload in enumerate(payloads):
-        response = broker.post("/api/v1/push", '{"items":[{"queue":"q","partition":"p","transactionId":"t%d","payload":%s}]}' % (n, payload))
+        response = broker.post(
+            "/api/v1/push",
+            '{"items":[{"queue":"q","partition":"p","transactionId":"t%d","payload":%s}]}' % (n, payload),
+        )
         assert response.status_code == 201
     text = broker.get("/api/v1/messages").text
     partition = browse(broker)["messages"][0]["partitionId"]
@@ -78,7 +131,9 @@ def test_newest_first_filters_and_pages(broker):
     assert ids(broker, limit=5) + ids(broker, limit=5, offset=5) + ids(broker, limit=5, offset=10) == everything
     assert ids(broker, offset=99) == [] and len(ids(broker, limit=0)) == 1
     assert ids(broker, queue="a.x", limit=3, offset=1) == ["5-0", "3-1", "3-0"]
-    assert ids(broker, queue="a.x", partition="p1") == ["1-1", "1-0"] and ids(broker, partition="p0", namespace="b") == ["0-1", "0-0"]
+    assert ids(broker, queue="a.x", partition="p1") == ["1-1", "1-0"] and ids(
+        broker, partition="p0", namespace="b"
+    ) == ["0-1", "0-0"]
     assert ids(broker, task="y") == [t for t in everything if int(t[0]) % 2 == 0]
     assert ids(broker, queue="a") == ids(broker, queue="none") == ids(broker, namespace="A") == []
 
@@ -120,7 +175,11 @@ def test_statuses(broker, clock):
     broker.ack_all(broker.pop("q", batch=1, consumerGroup="g", subscriptionMode="all"), group="g")
     assert by("completed") == ["0"]
     first = browse(broker)["messages"][-1]
-    assert (first["status"], first["queueStatus"], first["busStatus"]) == ("completed", "completed", {"consumedBy": 1, "totalGroups": 1})
+    assert (first["status"], first["queueStatus"], first["busStatus"]) == (
+        "completed",
+        "completed",
+        {"consumedBy": 1, "totalGroups": 1},
+    )
     assert browse(broker)["mode"] == {"hasQueueMode": True, "busGroupsCount": 1, "type": "hybrid"}
     broker.ack_all(broker.pop("q", batch=1, consumerGroup="g"), group="g", status="dlq")
     assert by("dead_letter") == ["1"] and by("completed") == ["0"]
@@ -135,7 +194,9 @@ def test_statuses(broker, clock):
     assert by("completed") == [] and by("dead_letter") == ["1"] and browse(broker)["mode"]["busGroupsCount"] == 2
 
 
-@pytest.mark.parametrize("query", ["limit=x", "offset=1.5", "from=soon", "to=1700000000", "status=done", "limit=99999999999999999999"])
+@pytest.mark.parametrize(
+    "query", ["limit=x", "offset=1.5", "from=soon", "to=1700000000", "status=done", "limit=99999999999999999999"]
+)
 def test_parameters_that_do_not_parse(broker, query):
     """Returns 400 as plain text."""
     response = broker.get(f"/api/v1/messages?{query}")
@@ -145,7 +206,9 @@ def test_parameters_that_do_not_parse(broker, query):
 def test_the_offset_has_a_bound(broker):
     """The limit bounds the memory used by a page. The error names the parameter and the limit."""
     response = broker.get("/api/v1/messages", offset=1_000_001)
-    assert (response.status_code, response.json()["code"]) == (400, "bad_request") and "1000000" in response.json()["error"]
+    assert (response.status_code, response.json()["code"]) == (400, "bad_request") and "1000000" in response.json()[
+        "error"
+    ]
     assert ids(broker, offset=1_000_000) == []
 
 
@@ -170,14 +233,48 @@ def test_shape_of_the_detail(broker):
     broker.push([item(transactionId="t/1", payload={"a": 1}), item(transactionId="t2")])
     popped = broker.pop("q", batch=1, consumerGroup="g", subscriptionMode="all")["messages"][0]
     body = detail(broker, popped["partitionId"], "t/1").json()
-    assert list(body) == ["id", "transactionId", "data", "payload", "traceId", "producerSub", "createdAt", "partitionId", "partition", "queue", "queuePath",
-                          "namespace", "task", "status", "errorMessage", "retryCount", "isEncrypted", "queueConfig", "mode", "consumerGroups"]
-    assert (body["id"], body["transactionId"], body["data"], body["payload"]) == (popped["id"], "t/1", {"a": 1}, {"a": 1})
+    assert list(body) == [
+        "id",
+        "transactionId",
+        "data",
+        "payload",
+        "traceId",
+        "producerSub",
+        "createdAt",
+        "partitionId",
+        "partition",
+        "queue",
+        "queuePath",
+        "namespace",
+        "task",
+        "status",
+        "errorMessage",
+        "retryCount",
+        "isEncrypted",
+        "queueConfig",
+        "mode",
+        "consumerGroups",
+    ]
+    assert (body["id"], body["transactionId"], body["data"], body["payload"]) == (
+        popped["id"],
+        "t/1",
+        {"a": 1},
+        {"a": 1},
+    )
     assert (body["queue"], body["partition"], body["queuePath"], body["namespace"]) == ("q", "p", "q/p", "acme")
-    assert (body["status"], body["errorMessage"], body["retryCount"], body["queueConfig"]["leaseTime"]) == ("processing", None, 0, 30)
+    assert (body["status"], body["errorMessage"], body["retryCount"], body["queueConfig"]["leaseTime"]) == (
+        "processing",
+        None,
+        0,
+        30,
+    )
     group = body["consumerGroups"][0]
     assert (group["name"], group["committed"], group["consumed"]) == ("g", -1, False) and group["leaseExpiresAt"]
-    assert len(body["queueConfig"]) == 34 and body["mode"] == {"hasQueueMode": False, "busGroupsCount": 1, "type": "bus"}
+    assert len(body["queueConfig"]) == 34 and body["mode"] == {
+        "hasQueueMode": False,
+        "busGroupsCount": 1,
+        "type": "bus",
+    }
     assert re.fullmatch("[0-9a-f-]{36}", body["partitionId"])
     assert detail(broker, body["partitionId"], "t/1").json() == body
 
@@ -185,7 +282,13 @@ def test_shape_of_the_detail(broker):
 def test_failures_show_in_the_detail(broker):
     broker.push([item(transactionId="t")])
     message = broker.pop("q")["messages"][0]
-    ack = {"transactionId": "t", "partitionId": message["partitionId"], "leaseId": message["leaseId"], "status": "failed", "error": "no meter"}
+    ack = {
+        "transactionId": "t",
+        "partitionId": message["partitionId"],
+        "leaseId": message["leaseId"],
+        "status": "failed",
+        "error": "no meter",
+    }
     broker.post("/api/v1/ack", ack)
     assert detail(broker, message["partitionId"], "t").json()["retryCount"] == 1
     message = broker.pop("q", wait="true", timeout=20000)["messages"][0]
@@ -196,7 +299,15 @@ def test_failures_show_in_the_detail(broker):
 
 def test_an_unknown_message_is_404(broker):
     broker.push([item(transactionId="t")])
-    for partition, transaction in (("1", "none"), ("2", "t"), ("x", "t"), ("-1", "t"), ("01b7c0de-0001-7aaa-8bbb-000000000001", "t"), ("1", "%ff"), ("1", "t" * 70_000)):
+    for partition, transaction in (
+        ("1", "none"),
+        ("2", "t"),
+        ("x", "t"),
+        ("-1", "t"),
+        ("01b7c0de-0001-7aaa-8bbb-000000000001", "t"),
+        ("1", "%ff"),
+        ("1", "t" * 70_000),
+    ):
         if len(transaction) > 60_000:
             continue  # longer than a request line
         response = detail(broker, partition, transaction)
@@ -213,7 +324,10 @@ def test_the_first_retained_message_of_an_id(make_broker, clock):
     clock.advance(1.5)
     broker.push([item(transactionId="t", payload="third")])
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
-    response = wait_until(lambda: detail(broker, "1", "t"), lambda response: response.status_code != 200 or response.json()["data"] == "third")
+    response = wait_until(
+        lambda: detail(broker, "1", "t"),
+        lambda response: response.status_code != 200 or response.json()["data"] == "third",
+    )
     assert response.status_code == 200
 
 
@@ -226,7 +340,10 @@ def test_tenants_are_isolated(make_broker):
         assert broker.get(f"/api/v1/messages/{path}").status_code == 200
         foreign = requests.get(broker.url(f"/api/v1/messages/{path}"), headers={"x-queen-tenant": OTHER}, timeout=30)
         assert (foreign.status_code, foreign.json()) == (404, {"error": "Message not found"})
-    assert requests.get(broker.url("/api/v1/messages"), headers={"x-queen-tenant": OTHER}, timeout=30).json()["messages"] == []
+    assert (
+        requests.get(broker.url("/api/v1/messages"), headers={"x-queen-tenant": OTHER}, timeout=30).json()["messages"]
+        == []
+    )
 
 
 def test_pages_are_the_same_after_a_crash(broker):
@@ -245,15 +362,27 @@ def test_a_damaged_record_hides_its_own_messages_only(make_broker):
     broker.push([item(transactionId="before")])
     broker.push([item(transactionId=t) for t in ("hurt", "also hurt")])
     broker.push([item(transactionId="behind")])
-    log = max(Logs(broker.directory).directories(), key=lambda path: sum(r.kind == MESSAGE for f in Logs(broker.directory).files(path) for r in records(f)))
+    log = max(
+        Logs(broker.directory).directories(),
+        key=lambda path: sum(r.kind == MESSAGE for f in Logs(broker.directory).files(path) for r in records(f)),
+    )
     for path in Logs(broker.directory).files(log):
         for record in records(path):
             if record.kind == MESSAGE and record.base_offset == 1:
                 flip(path, record.position + record.length - 3)
     rows = browse(broker)["messages"]
     assert [(r["offset"], r["transactionId"], r["payloadAvailable"], r["status"]) for r in rows] == [
-        (3, "behind", True, "pending"), (2, None, False, "pending"), (1, None, False, "pending"), (0, "before", True, "pending")]
-    assert (rows[1]["id"], rows[1]["txnHash"], rows[1]["data"], rows[1]["segment"]) == (None, None, None, {"seq": 1, "frameIdx": 1})
+        (3, "behind", True, "pending"),
+        (2, None, False, "pending"),
+        (1, None, False, "pending"),
+        (0, "before", True, "pending"),
+    ]
+    assert (rows[1]["id"], rows[1]["txnHash"], rows[1]["data"], rows[1]["segment"]) == (
+        None,
+        None,
+        None,
+        {"seq": 1, "frameIdx": 1},
+    )
     assert detail(broker, "1", "hurt").status_code == 500 and detail(broker, "1", "behind").status_code == 200
 
 

@@ -13,11 +13,21 @@ def configure(broker, queue, **options):
 
 
 def push(broker, queue, partitions, count):
-    broker.push([{"queue": queue, "partition": partition, "payload": f"{partition}{n}"} for partition in partitions for n in range(count)])
+    broker.push(
+        [
+            {"queue": queue, "partition": partition, "payload": f"{partition}{n}"}
+            for partition in partitions
+            for n in range(count)
+        ]
+    )
 
 
 def take(broker, queue, partition=None, **params):
-    return broker.pop(queue, partition, **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 100, "leaseSeconds": 3600, **params})
+    return broker.pop(
+        queue,
+        partition,
+        **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 100, "leaseSeconds": 3600, **params},
+    )
 
 
 def wait(broker, queue, partition=None, **params):
@@ -35,12 +45,20 @@ def test_every_kind_of_pop_shares_the_rate_of_its_group(broker):
     by_namespace = {"namespace": "q", "consumerGroup": "g", "subscriptionMode": "all", "batch": 2}
     assert values(broker.get("/api/v1/pop", **by_namespace).json()) == ["b0", "b1"]
     assert values(take(broker, "q", partitions=10)) == ["c0", "c1", "d0"]
-    assert (take(broker, "q"), take(broker, "q", "e"), broker.get("/api/v1/pop", **by_namespace).status_code) == (None, None, 204)
+    assert (take(broker, "q"), take(broker, "q", "e"), broker.get("/api/v1/pop", **by_namespace).status_code) == (
+        None,
+        None,
+        204,
+    )
     assert len(values(take(broker, "q", consumerGroup="other", partitions=10))) == 7
 
 
 def test_the_limits_survive_a_crash_and_a_restart(broker):
-    for queue, limit in (("a", {"maxConcurrency": 1}), ("b", {"rateLimit": HOURLY}), ("c", {"partitionRateLimit": HOURLY})):
+    for queue, limit in (
+        ("a", {"maxConcurrency": 1}),
+        ("b", {"rateLimit": HOURLY}),
+        ("c", {"partitionRateLimit": HOURLY}),
+    ):
         configure(broker, queue, **limit)
         push(broker, queue, "pq", 2)
         popped = take(broker, queue, partitions=2)
@@ -88,7 +106,11 @@ def test_twenty_waiting_workers_each_get_a_turn_and_no_partition_starves(broker,
     push(broker, "q", "z" + partitions, 3)
     take(broker, "q")
     with ThreadPoolExecutor(20) as pool:
-        waiting = [pool.submit(wait, broker, "q", partition if pinned else None, autoAck="true") for partition in partitions]
+        waiting = [
+            pool.submit(wait, broker, "q", partition if pinned else None, autoAck="true") for partition in partitions
+        ]
         broker.wait_parked("q", 20)
         configure(broker, "q", rateLimit={"messages": 50, "seconds": 1})
-        assert sorted(value for one in waiting for value in values(one.result(timeout=20))) == [f"{p}0" for p in partitions]
+        assert sorted(value for one in waiting for value in values(one.result(timeout=20))) == [
+            f"{p}0" for p in partitions
+        ]

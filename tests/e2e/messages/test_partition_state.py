@@ -27,9 +27,14 @@ def check_counts(broker, pending, processing, completed):
     listed = broker.get("/api/v1/messages", queue="q").json()["messages"]
     assert collections.Counter(m["status"] for m in listed) == collections.Counter(expected)
     for status in expected:
-        assert broker.get("/api/v1/messages", status=status).json()["messages"] == [m for m in listed if m["status"] == status]
-    for source in (broker.get(f"{QUEUE}/partitions/p").json(), broker.get("/api/v1/resources/overview").json(),
-                   broker.get("/api/v1/resources/queues").json()["queues"][0]):
+        assert broker.get("/api/v1/messages", status=status).json()["messages"] == [
+            m for m in listed if m["status"] == status
+        ]
+    for source in (
+        broker.get(f"{QUEUE}/partitions/p").json(),
+        broker.get("/api/v1/resources/overview").json(),
+        broker.get("/api/v1/resources/queues").json()["queues"][0],
+    ):
         assert source["messages"].items() >= expected.items()
     counts = broker.get("/api/v1/resources/summary").json()["queues"][0]["counts"]
     assert (counts["pending"], counts["processing"]) == (pending, processing)
@@ -97,14 +102,27 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
         crashed = group(broker)
         assert crashed["lease"]["expired"] and crashed["lease"]["holder"]["name"] == f"w{attempt}"
         assert "lease expired" in crashed["lastError"]
-    broker.post("/api/v1/ack", {"transactionId": "m0", "partitionId": "1", "leaseId": pop(broker)["leaseId"], "consumerGroup": "g",
-                                "status": "failed", "error": "no route"})
+    broker.post(
+        "/api/v1/ack",
+        {
+            "transactionId": "m0",
+            "partitionId": "1",
+            "leaseId": pop(broker)["leaseId"],
+            "consumerGroup": "g",
+            "status": "failed",
+            "error": "no route",
+        },
+    )
     assert state() == ("retry_delay", 3, 2, 1, 3) and group(broker)["lastError"] == "no route"
     for path in (QUEUE, f"{QUEUE}/partitions/p"):
         assert broker.post(f"{path}/pause", {}).status_code == 200
     assert group(broker).items() >= {"state": "paused", "pausedBy": ["queue", "partition"]}.items()
     [summary] = broker.get("/api/v1/resources/summary").json()["queues"]
-    assert (summary["paused"], summary["pausedPartitions"], summary["counts"]["groups"][0]["paused"]) == (True, 1, False)
+    assert (summary["paused"], summary["pausedPartitions"], summary["counts"]["groups"][0]["paused"]) == (
+        True,
+        1,
+        False,
+    )
 
 
 def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
@@ -116,7 +134,9 @@ def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
         file.write(b"X")
     assert broker.get("/api/v1/pop/queue/q", consumerGroup="g", subscriptionMode="all").status_code == 500
     damaged = group(broker)
-    assert [one["rule"] for one in broker.get("/api/v1/advice", lagSeconds=0).json()["advice"]] == ["unreadable_message"]
+    assert [one["rule"] for one in broker.get("/api/v1/advice", lagSeconds=0).json()["advice"]] == [
+        "unreadable_message"
+    ]
     assert broker.post("/api/v1/consumer-groups/g/queues/q/partitions/p/skip", {}).status_code == 200
     assert group(broker)["state"] == "ready" and pop(broker)["messages"][0]["transactionId"] == "m0"
     assert (damaged["state"], damaged["head"]["id"]) == ("unreadable", None)
@@ -161,14 +181,17 @@ def test_lag_history_survives_a_restart_but_not_the_queue(make_broker):
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("path, status, text", [
-    ("/api/v1/resources/queues/none/partitions/p", 404, "no such queue"),
-    (f"{QUEUE}/partitions/none", 404, "no such partition"),
-    (f"{QUEUE}/partitions/p?group=none", 404, "no such group"),
-    ("/api/v1/pop/queue/q?consumer=" + "x" * 129, 400, "at most 128 bytes"),
-    ("/api/v1/pop/queue/q?consumer=%FF", 400, "consumer"),
-    ("/api/v1/consumer-groups/g/queues/q/lag?to=2001-01-01T00:00:00Z", 400, "from must not be after to"),
-])
+@pytest.mark.parametrize(
+    "path, status, text",
+    [
+        ("/api/v1/resources/queues/none/partitions/p", 404, "no such queue"),
+        (f"{QUEUE}/partitions/none", 404, "no such partition"),
+        (f"{QUEUE}/partitions/p?group=none", 404, "no such group"),
+        ("/api/v1/pop/queue/q?consumer=" + "x" * 129, 400, "at most 128 bytes"),
+        ("/api/v1/pop/queue/q?consumer=%FF", 400, "consumer"),
+        ("/api/v1/consumer-groups/g/queues/q/lag?to=2001-01-01T00:00:00Z", 400, "from must not be after to"),
+    ],
+)
 def test_bad_input_is_named_and_changes_nothing(broker, path, status, text):
     push(broker, 1)
     response = broker.get(path)

@@ -33,8 +33,12 @@ def park(broker):
     pool = concurrent.futures.ThreadPoolExecutor(1)
 
     def start():
-        poll = pool.submit(new_session().get, broker.url("/api/v1/pop/queue/q/partition/mine"),
-                           params={**GROUP, "wait": "true", "timeout": 60_000}, timeout=90)
+        poll = pool.submit(
+            new_session().get,
+            broker.url("/api/v1/pop/queue/q/partition/mine"),
+            params={**GROUP, "wait": "true", "timeout": 60_000},
+            timeout=90,
+        )
         broker.wait_parked("q")
         return lambda: [message["transactionId"] for message in poll.result(30).json()["messages"]]
 

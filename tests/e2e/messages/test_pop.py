@@ -19,7 +19,9 @@ def configure(broker, queue: str, **options) -> dict:
 
 
 def push(broker, queue: str, partition: str, *ids: str) -> list[dict]:
-    return broker.push([{"queue": queue, "partition": partition, "transactionId": i, "payload": {"id": i}} for i in ids])
+    return broker.push(
+        [{"queue": queue, "partition": partition, "transactionId": i, "payload": {"id": i}} for i in ids]
+    )
 
 
 def discover(broker, **params) -> dict | None:
@@ -35,8 +37,12 @@ def ids(popped: dict | None) -> list[str]:
 
 
 def ack(broker, message: dict, status: str = "completed", lease: str | None = None, group: str | None = None) -> dict:
-    body = {"transactionId": message["transactionId"], "partitionId": message["partitionId"], "status": status,
-            "leaseId": message["leaseId"] if lease is None else lease}
+    body = {
+        "transactionId": message["transactionId"],
+        "partitionId": message["partitionId"],
+        "status": status,
+        "leaseId": message["leaseId"] if lease is None else lease,
+    }
     if group:
         body["consumerGroup"] = group
     response = broker.post("/api/v1/ack", body)
@@ -77,12 +83,20 @@ def test_discovery_serves_every_queue_in_turn(broker):
 
 def test_discovery_serves_higher_priorities_first_unless_they_are_paused(broker):
     for queue, priority in (("ns.a", -1), ("ns.b", 3), ("ns.c", 3), ("ns.d", 9)):
-        assert broker.post("/api/v1/configure", {"queue": queue, "namespace": "ns", "options": {"priority": priority}}).ok
+        assert broker.post(
+            "/api/v1/configure", {"queue": queue, "namespace": "ns", "options": {"priority": priority}}
+        ).ok
         for partition in ("p", "q"):
             push(broker, queue, partition, queue)
     assert ids(discover(broker, namespace="ns")) == ["ns.d"]
     assert broker.post("/api/v1/resources/queues/ns.d/pause", {}).ok
-    assert sum((ids(discover(broker, namespace="ns")) for _ in range(5)), []) == ["ns.b", "ns.c", "ns.b", "ns.c", "ns.a"]
+    assert sum((ids(discover(broker, namespace="ns")) for _ in range(5)), []) == [
+        "ns.b",
+        "ns.c",
+        "ns.b",
+        "ns.c",
+        "ns.a",
+    ]
 
 
 @pytest.mark.serial
@@ -104,9 +118,17 @@ def test_discovery_registers_the_group(broker):
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("params,status", [({}, 400), ({"namespace": "", "task": ""}, 400), ({"task": "t", "batch": "x"}, 400),
-                                           ({"task": "t", "wait": "maybe"}, 400), ({"task": "t", "conflation": "true"}, 400),
-                                           ({"task": "t", "consumerGroup": "g" * 412}, 413)])
+@pytest.mark.parametrize(
+    "params,status",
+    [
+        ({}, 400),
+        ({"namespace": "", "task": ""}, 400),
+        ({"task": "t", "batch": "x"}, 400),
+        ({"task": "t", "wait": "maybe"}, 400),
+        ({"task": "t", "conflation": "true"}, 400),
+        ({"task": "t", "consumerGroup": "g" * 412}, 413),
+    ],
+)
 def test_discovery_errors(broker, params, status):
     response = broker.get("/api/v1/pop", **params)
     assert response.status_code == status, response.text
@@ -136,7 +158,10 @@ def test_the_window_limit_is_a_queue_option(broker):
     assert configure(broker, "q", windowBufferMaxSeconds=None)["options"]["windowBufferMaxSeconds"] == 0
     assert configure(broker, "q", windowBufferMaxSeconds=-3)["options"]["windowBufferMaxSeconds"] == 0
     for wrong in ("5", 1.5, 2**31, True):
-        assert broker.post("/api/v1/configure", {"queue": "q", "options": {"windowBufferMaxSeconds": wrong}}).status_code == 400
+        assert (
+            broker.post("/api/v1/configure", {"queue": "q", "options": {"windowBufferMaxSeconds": wrong}}).status_code
+            == 400
+        )
 
 
 # ---- repeated acks ----
@@ -209,7 +234,9 @@ def test_a_claim_in_flight_is_released_when_its_connection_closes(broker):
     assert broker.terminate() == 0
     broker.start(QUEEN_TEST_FSYNC_DELAY_MS="300")
     with socket.create_connection(("127.0.0.1", broker.port)) as lost:
-        lost.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=hangs-up&subscriptionMode=all HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        lost.sendall(
+            b"GET /api/v1/pop/queue/q?consumerGroup=hangs-up&subscriptionMode=all HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        )
         wait_until(lambda: broker.files_with("qlog", "hangs-up"))
         lost.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\x01\0\0\0\0\0\0\0")
     assert broker.pop("q", consumerGroup="hangs-up", wait="true", timeout=20000)["messages"][0]["deliveryAttempt"] == 1
@@ -249,8 +276,9 @@ def test_retention_moves_the_start_and_an_emptied_partition_the_cursor(make_brok
     push(broker, "q", "p", "c", "d")
 
     def start() -> int:
-        return broker.post("/api/v1/fetch/offsets", {"entries": [{"queue": "q", "partition": "p", "timestamp": 0}]}
-                           ).json()["entries"][0]["logStartOffset"]
+        return broker.post(
+            "/api/v1/fetch/offsets", {"entries": [{"queue": "q", "partition": "p", "timestamp": 0}]}
+        ).json()["entries"][0]["logStartOffset"]
 
     clock.advance(1)
     wait_until(lambda: start() >= 2)
@@ -285,9 +313,12 @@ def test_one_wrong_lease_fails_its_partition_alone(broker):
     push(broker, "q", "p1", "a")
     push(broker, "q", "p2", "b")
     one, two = broker.pop("q", partitions=2)["messages"]
-    body = {"acknowledgments": [
-        {"transactionId": one["transactionId"], "partitionId": one["partitionId"], "leaseId": LEASE},
-        {"transactionId": two["transactionId"], "partitionId": two["partitionId"], "leaseId": two["leaseId"]}]}
+    body = {
+        "acknowledgments": [
+            {"transactionId": one["transactionId"], "partitionId": one["partitionId"], "leaseId": LEASE},
+            {"transactionId": two["transactionId"], "partitionId": two["partitionId"], "leaseId": two["leaseId"]},
+        ]
+    }
     first, second = broker.post("/api/v1/ack/batch", body).json()
     assert (first["index"], first["success"], first["error"]) == (0, False, "invalid or expired lease")
     assert (second["index"], second["success"], second["leaseReleased"]) == (1, True, True)
@@ -295,16 +326,25 @@ def test_one_wrong_lease_fails_its_partition_alone(broker):
 
 def test_a_partition_over_the_entry_limit_fails_alone(make_broker):
     broker = make_broker(QUEEN_RAFT_ENTRY_MAX_BYTES="100000").start()
-    items = [{"queue": "q", "partition": p, "transactionId": f"{p}{n}", "payload": "x" * (60_000 if p == "big" else 10)}
-             for p in ("one", "big", "two") for n in range(2)]
-    assert [(r["status"], "offset" in r) for r in broker.push(items)] == \
-        [("queued", True)] * 2 + [("error", False)] * 2 + [("queued", True)] * 2
+    items = [
+        {"queue": "q", "partition": p, "transactionId": f"{p}{n}", "payload": "x" * (60_000 if p == "big" else 10)}
+        for p in ("one", "big", "two")
+        for n in range(2)
+    ]
+    assert [(r["status"], "offset" in r) for r in broker.push(items)] == [("queued", True)] * 2 + [
+        ("error", False)
+    ] * 2 + [("queued", True)] * 2
 
 
 def test_messages_above_the_entry_limit_can_be_dead_lettered(make_broker):
     broker = make_broker().start()
     assert broker.post("/api/v1/configure", {"queue": "q", "options": {"maxDeliveries": 1, "leaseTime": 1}}).ok
-    broker.push([{"queue": queue, "partition": p, "payload": "x" * 5000} for queue, p in (("acked", "a"), ("q", "a"), ("q", "b"))])
+    broker.push(
+        [
+            {"queue": queue, "partition": p, "payload": "x" * 5000}
+            for queue, p in (("acked", "a"), ("q", "a"), ("q", "b"))
+        ]
+    )
     assert broker.terminate() == 0
     broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
     assert broker.ack_all(broker.pop("acked"), status="dlq")[0]["success"]
@@ -337,8 +377,9 @@ def test_a_full_scan_returns_each_partition_once_during_concurrent_creation(brok
     after = None
     try:
         while True:
-            page = broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "q", "limit": 7, "after": after}]}
-                               ).json()["entries"][0]
+            page = broker.post(
+                "/api/v1/partitions/changed", {"entries": [{"queue": "q", "limit": 7, "after": after}]}
+            ).json()["entries"][0]
             names += [p["name"] for p in page["partitions"]]
             after = page["next"]
             if after is None or len(names) > 5000:

@@ -11,9 +11,17 @@ from waiting import wait_until
 
 NIL = "00000000-0000-0000-0000-000000000000"
 OTHER = "018f2b3c-0000-7000-8000-0000000000aa"
-SPELLINGS = {"traceId": "trace_id", "transactionId": "transaction_id", "partitionId": "partition_id", "messageId": "message_id",
-             "consumerGroup": "consumer_group", "eventType": "event_type", "createdAt": "created_at", "worker": "worker_id",
-             "names": "trace_names"}
+SPELLINGS = {
+    "traceId": "trace_id",
+    "transactionId": "transaction_id",
+    "partitionId": "partition_id",
+    "messageId": "message_id",
+    "consumerGroup": "consumer_group",
+    "eventType": "event_type",
+    "createdAt": "created_at",
+    "worker": "worker_id",
+    "names": "trace_names",
+}
 
 
 def partition_of(broker, queue: str = "meters", partition: str = "unit-7", ids=("read-7",)) -> tuple[str, str]:
@@ -43,9 +51,12 @@ def test_an_event_has_every_field_in_both_spellings(broker):
     """`traces` and `events` are the same list."""
     pid, by_uuid = partition_of(broker)
     trace_id = str(uuid.uuid4())
-    response = broker.post("/api/v1/traces", '{"transactionId":"read-7","partitionId":"%s","traceNames":["import","nightly","import"],'
-                         '"eventType":"info","data":{"kwh":12.50},"consumerGroup":"billing","worker":"w-1","messageId":"m-1",'
-                         '"traceId":"%s","unknown":1}' % (pid, trace_id))
+    response = broker.post(
+        "/api/v1/traces",
+        '{"transactionId":"read-7","partitionId":"%s","traceNames":["import","nightly","import"],'
+        '"eventType":"info","data":{"kwh":12.50},"consumerGroup":"billing","worker":"w-1","messageId":"m-1",'
+        '"traceId":"%s","unknown":1}' % (pid, trace_id),
+    )
     assert (response.status_code, response.json()) == (201, {"success": True, "traceId": trace_id})
     response = broker.get(f"/api/v1/traces/{pid}/read-7")
     assert response.text.count('{"kwh":12.50}') == 2
@@ -58,9 +69,20 @@ def test_an_event_has_every_field_in_both_spellings(broker):
         assert event.pop(snake) == event[camel], camel
     created_at = event.pop("createdAt")
     assert len(created_at) == 27 and created_at.endswith("Z")
-    assert event == {"traceId": trace_id, "transactionId": "read-7", "partitionId": pid, "messageId": "m-1", "consumerGroup": "billing",
-                     "eventType": "info", "worker": "w-1", "names": ["import", "nightly"], "data": {"kwh": 12.5},
-                     "queue_name": "meters", "partition_name": "unit-7", "message_payload": None}
+    assert event == {
+        "traceId": trace_id,
+        "transactionId": "read-7",
+        "partitionId": pid,
+        "messageId": "m-1",
+        "consumerGroup": "billing",
+        "eventType": "info",
+        "worker": "w-1",
+        "names": ["import", "nightly"],
+        "data": {"kwh": 12.5},
+        "queue_name": "meters",
+        "partition_name": "unit-7",
+        "message_payload": None,
+    }
     for path in (f"{by_uuid}/read-7", "by-name/import", "by-name/nightly"):
         assert listed(broker, path) == body, path
 
@@ -75,7 +97,12 @@ def test_omitted_fields_have_defaults_and_aliases_are_accepted(broker):
     trace(broker, transactionId="loose", traceNames=None, eventType=None, partitionId=None, data=[])
     trace(broker, transactionId="loose", traceNames=["loose"])
     event = listed(broker, "by-name/loose")["events"][0]
-    assert (event["partitionId"], event["queue_name"], event["partition_name"], event["eventType"]) == (None, None, None, "event")
+    assert (event["partitionId"], event["queue_name"], event["partition_name"], event["eventType"]) == (
+        None,
+        None,
+        None,
+        "event",
+    )
     assert event["messageId"] is None and event["consumerGroup"] is None and event["worker"] is None
     # The documented name wins over its alias.
     trace(broker, transactionId="a", transaction_id="b", traceNames=["c"], names=["d"])
@@ -108,13 +135,21 @@ def test_names_are_listed_in_order_with_their_counts(broker):
     body = listed(broker, "names")
     last = listed(broker, "by-name/b")["events"][0]["createdAt"]
     assert [(n["trace_name"], n["trace_count"], n["message_count"]) for n in body["trace_names"]] == [
-        ("a", 1, 1), ("b", 4, 3), ("ü/x", 1, 1)]
+        ("a", 1, 1),
+        ("b", 4, 3),
+        ("ü/x", 1, 1),
+    ]
     assert body["trace_names"][1]["last_seen"] == last
     assert body["total"] == 3 and body["pagination"] == {"limit": 100, "offset": 0}
     page = listed(broker, "names", limit=1, offset=1)
     assert [n["trace_name"] for n in page["trace_names"]] == ["b"] and page["total"] == 3
     assert listed(broker, "by-name/%C3%BC%2Fx")["total"] == 1
-    assert listed(broker, "by-name/none") == {"traces": [], "events": [], "total": 0, "pagination": {"limit": 200, "offset": 0}}
+    assert listed(broker, "by-name/none") == {
+        "traces": [],
+        "events": [],
+        "total": 0,
+        "pagination": {"limit": 200, "offset": 0},
+    }
 
 
 def test_malformed_traces_are_rejected_and_store_nothing(broker):
@@ -125,23 +160,42 @@ def test_malformed_traces_are_rejected_and_store_nothing(broker):
     for body in ({}, {"transactionId": None}, {"transactionId": ""}, {"transactionId": 7}):
         response = broker.post("/api/v1/traces", body)
         assert (response.status_code, response.json()["error"]) == (400, "transactionId is required")
-    for field, value in (("partitionId", 7), ("traceNames", "n"), ("traceNames", [1]), ("traceNames", [""]), ("traceNames", {}),
-                         ("traceNames", [str(n) for n in range(257)]), ("names", "n"), ("eventType", 1), ("eventType", ""), ("type", []),
-                         ("consumerGroup", 1), ("worker", {}), ("messageId", 1), ("traceId", "x"), ("traceId", 1)):
+    for field, value in (
+        ("partitionId", 7),
+        ("traceNames", "n"),
+        ("traceNames", [1]),
+        ("traceNames", [""]),
+        ("traceNames", {}),
+        ("traceNames", [str(n) for n in range(257)]),
+        ("names", "n"),
+        ("eventType", 1),
+        ("eventType", ""),
+        ("type", []),
+        ("consumerGroup", 1),
+        ("worker", {}),
+        ("messageId", 1),
+        ("traceId", "x"),
+        ("traceId", 1),
+    ):
         response = broker.post("/api/v1/traces", {"transactionId": "t", field: value})
         assert response.status_code == 400, (field, value)
         assert response.json()["error"] and response.json()["code"] in ("bad_body", "bad_request")
     for partition in ("999", NIL, "x", "", "-1", "18446744073709551616"):
         response = broker.post("/api/v1/traces", {"transactionId": "t", "partitionId": partition, "traceNames": ["n"]})
-        assert (response.status_code, response.json()) == (404, {"success": False, "error": "Partition not found"}), partition
+        assert (response.status_code, response.json()) == (404, {"success": False, "error": "Partition not found"}), (
+            partition
+        )
     assert listed(broker, "names")["total"] == 0
     # tenant 36 + 2, pid 1 + 8, id and its end 2, sequence 8; name: tenant 36 + 2, end 2, timestamp 8, id 16.
     longest = "t" * (511 - 38 - 9 - 2 - 8)
     trace(broker, transactionId=longest, partitionId=pid)
     name = "n" * (511 - 38 - 2 - 8 - 16)
     trace(broker, transactionId="t", traceNames=[name])
-    for body in ({"transactionId": longest + "t", "partitionId": pid}, {"transactionId": "t", "traceNames": ["x", name + "n"]},
-                 {"transactionId": "t", "traceNames": ["\0" * (len(name) // 2 + 1)]}):
+    for body in (
+        {"transactionId": longest + "t", "partitionId": pid},
+        {"transactionId": "t", "traceNames": ["x", name + "n"]},
+        {"transactionId": "t", "traceNames": ["\0" * (len(name) // 2 + 1)]},
+    ):
         response = broker.post("/api/v1/traces", body)
         assert (response.status_code, response.json()["code"]) == (400, "name_too_long")
     assert listed(broker, f"{pid}/{longest}")["total"] == 1 and listed(broker, "names")["total"] == 1
@@ -207,7 +261,9 @@ def test_the_published_client(broker):
             reported = []
 
             async def work(message) -> None:
-                reported.append(await message["trace"]({"traceName": ["import", "nightly"], "eventType": "step", "data": {"n": 1}}))
+                reported.append(
+                    await message["trace"]({"traceName": ["import", "nightly"], "eventType": "step", "data": {"n": 1}})
+                )
                 reported.append(message["partitionId"])
 
             await queen.queue("meters").group("g").subscription_mode("all").limit(1).each().consume(work)
@@ -215,8 +271,9 @@ def test_the_published_client(broker):
             pid = reported[1]
             found = await queen.admin.get_traces_for_message(pid, "read-7")
             assert [(e["event_type"], e["data"], e["trace_names"], e["consumer_group"]) for e in found["traces"]] == [
-                ("step", {"n": 1}, ["import", "nightly"], "g")]
-            assert (await queen.admin.get_traces_by_name("import", limit=5)) ["total"] == 1
+                ("step", {"n": 1}, ["import", "nightly"], "g")
+            ]
+            assert (await queen.admin.get_traces_by_name("import", limit=5))["total"] == 1
             names = await queen.admin.get_trace_names(limit=5)
             assert [n["trace_name"] for n in names["trace_names"]] == ["import", "nightly"]
 

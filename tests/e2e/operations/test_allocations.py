@@ -32,32 +32,59 @@ def send_together(make_broker, counter):
     broker = make_broker(**counter.settings).start()
     assert counter.total() > 0, "the counter does not see the broker's allocator"
     with contextlib.ExitStack() as stack:
-        connections = [stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", broker.port, 60))) for _ in range(64)]
+        connections = [
+            stack.enter_context(contextlib.closing(http.client.HTTPConnection("127.0.0.1", broker.port, 60)))
+            for _ in range(64)
+        ]
 
         def send(method: str, path: str, bodies: list[dict | None]) -> list:
             broker.process.send_signal(signal.SIGSTOP)
             for connection, body in zip(connections, bodies):
                 connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
             broker.process.send_signal(signal.SIGCONT)
-            return [json.load(connection.getresponse()) for connection in connections[:len(bodies)]]
+            return [json.load(connection.getresponse()) for connection in connections[: len(bodies)]]
 
         yield send
 
 
 def push(send_together, batches: list[list[str]]) -> int:
     """Pushes a message to each partition of each batch, and returns their number."""
-    bodies = [{"items": [{"queue": QUEUE, "partition": partition, "payload": {"text": "x" * 244}, "transactionId": str(uuid.uuid4())}
-                         for partition in batch]} for batch in batches]
+    bodies = [
+        {
+            "items": [
+                {
+                    "queue": QUEUE,
+                    "partition": partition,
+                    "payload": {"text": "x" * 244},
+                    "transactionId": str(uuid.uuid4()),
+                }
+                for partition in batch
+            ]
+        }
+        for batch in batches
+    ]
     statuses = [item["status"] for response in send_together("POST", "/api/v1/push", bodies) for item in response]
     assert set(statuses) == {"queued"}
     return len(statuses)
 
 
 def pop_and_ack(send_together, consumers: int) -> int:
-    bodies = [{"consumerGroup": GROUP,
-               "acknowledgments": [{"status": "completed", **{field: message[field] for field in ("transactionId", "partitionId", "leaseId")}}
-                                   for message in popped["messages"]]} for popped in send_together("GET", POP, [None] * consumers)]
-    successes = [item["success"] for response in send_together("POST", "/api/v1/ack/batch", bodies) for item in response]
+    bodies = [
+        {
+            "consumerGroup": GROUP,
+            "acknowledgments": [
+                {
+                    "status": "completed",
+                    **{field: message[field] for field in ("transactionId", "partitionId", "leaseId")},
+                }
+                for message in popped["messages"]
+            ],
+        }
+        for popped in send_together("GET", POP, [None] * consumers)
+    ]
+    successes = [
+        item["success"] for response in send_together("POST", "/api/v1/ack/batch", bodies) for item in response
+    ]
     assert all(successes)
     return len(successes)
 
@@ -75,7 +102,9 @@ def assert_allocations_per_message(counter: AllocationCounter, run_round, limit:
 
 
 def test_a_single_push_allocates_at_most_ten_times(counter, send_together):
-    assert_allocations_per_message(counter, lambda: push(send_together, [[partition] for partition in PARTITIONS[:64]]), 10)
+    assert_allocations_per_message(
+        counter, lambda: push(send_together, [[partition] for partition in PARTITIONS[:64]]), 10
+    )
 
 
 def test_push_pop_and_ack_over_a_thousand_partitions_allocate_at_most_once_per_message(counter, send_together):

@@ -16,7 +16,9 @@ def broker(make_broker):
 
 
 def configure(broker, queue: str, namespace: str = "", task: str = "", **options) -> None:
-    response = broker.post("/api/v1/configure", {"queue": queue, "namespace": namespace, "task": task, "options": options})
+    response = broker.post(
+        "/api/v1/configure", {"queue": queue, "namespace": namespace, "task": task, "options": options}
+    )
     assert response.ok, response.text
 
 
@@ -42,10 +44,24 @@ def test_workload_sums_traffic_and_backlog_by_label(broker):
     unlabelled, shop = workload["rows"]
     assert (workload["groupBy"], len(workload["buckets"])) == ("namespace", 61)
     assert (unlabelled["key"], unlabelled["queues"], shop["key"], shop["queues"]) == ("", 1, "shop", 2)
-    assert [shop["window"][key] for key in ("pushMessages", "popMessages", "ackSuccess", "partitionsCreated")] == [7, 2, 1, 3]
+    assert [shop["window"][key] for key in ("pushMessages", "popMessages", "ackSuccess", "partitionsCreated")] == [
+        7,
+        2,
+        1,
+        3,
+    ]
     assert shop["now"].pop("retainedBytes") > 0
-    assert shop["now"] == {"pending": 6, "processing": 1, "deadLetter": 0, "partitions": 3, "groups": 1, "queuesWithoutGroup": 1,
-                           "pendingWithoutGroup": 2, "queuesTouched": 2, "queuesActive": 2}
+    assert shop["now"] == {
+        "pending": 6,
+        "processing": 1,
+        "deadLetter": 0,
+        "partitions": 3,
+        "groups": 1,
+        "queuesWithoutGroup": 1,
+        "pendingWithoutGroup": 2,
+        "queuesTouched": 2,
+        "queuesActive": 2,
+    }
     assert all(len(values) == 61 and values[0] is None for values in shop["series"].values())
     assert sum(filter(None, shop["series"]["push"])) == 7
     assert set(unlabelled["series"]["push"]) == {None} and unlabelled["window"]["avgLagMs"] is None
@@ -67,7 +83,9 @@ def test_retention_counts_each_rule(broker):
     broker.push(items("aged", 4) + items("done", 2) + items("waited", 3) + items("kept", 9))
     broker.ack_all(broker.pop("done", batch=10))
     totals = {"retentionMsgs": 4, "completedRetentionMsgs": 2, "evictionMsgs": 3, "totalMsgs": 9, "eventCount": 3}
-    history = wait_until(lambda: analytics(broker, "retention"), lambda history: history["totals"] == totals, interval=0.1)
+    history = wait_until(
+        lambda: analytics(broker, "retention"), lambda history: history["totals"] == totals, interval=0.1
+    )
     assert sum(bucket["totalMsgs"] for bucket in history["series"]) == 9 and "rows" not in history
     rows = analytics(broker, "retention", groupBy="namespace")["rows"]
     assert [(row["key"], row["queues"], row["totals"]["totalMsgs"]) for row in rows] == [("b", 2, 5), ("a", 1, 4)]
@@ -82,10 +100,23 @@ def test_liveness_lists_the_queues_with_most_partitions_first(broker):
     broker.push(items("orders", 1, "c"))
     orders, bills, idle = analytics(broker, "partition-liveness")["rows"]
     assert orders.pop("oldestWriteAt") <= orders.pop("newestWriteAt")
-    assert orders == {"queue": "orders", "namespace": "shop", "task": "ship", "partitions": 3, "live1h": 3, "live24h": 3, "live7d": 3,
-                      "created24h": 3, "pending": 5}
+    assert orders == {
+        "queue": "orders",
+        "namespace": "shop",
+        "task": "ship",
+        "partitions": 3,
+        "live1h": 3,
+        "live24h": 3,
+        "live7d": 3,
+        "created24h": 3,
+        "pending": 5,
+    }
     assert (bills["queue"], idle["partitions"], idle["newestWriteAt"]) == ("bills", 0, None)
-    for params, expected in (({"limit": 0}, ["orders"]), ({"namespace": ""}, ["idle"]), ({"task": "charge"}, ["bills"])):
+    for params, expected in (
+        ({"limit": 0}, ["orders"]),
+        ({"namespace": ""}, ["idle"]),
+        ({"task": "charge"}, ["bills"]),
+    ):
         assert [row["queue"] for row in analytics(broker, "partition-liveness", **params)["rows"]] == expected
 
 
@@ -103,11 +134,15 @@ def test_another_tenant_sees_none_of_the_queues(broker):
 def test_invalid_queries_name_the_parameter(broker):
     for number in range(6):
         configure(broker, f"q{number}")
-    for route, params, text in (("workload", {"groupBy": "x"}, "bad groupBy"), ("retention", {"groupBy": "x"}, "bad groupBy"),
-                                ("workload", {"from": "x"}, "from and to"), ("retention", {"to": "x"}, "from and to"),
-                                ("partition-liveness", {"limit": "x"}, "limit"),
-                                ("workload", {"from": "1980-01-01T00:00:00Z"}, "200000 buckets"),
-                                ("workload", {"from": "2010-01-01T00:00:00Z", "to": "2020-01-01T00:00:00Z", "groupBy": "queue"}, "500000")):
+    for route, params, text in (
+        ("workload", {"groupBy": "x"}, "bad groupBy"),
+        ("retention", {"groupBy": "x"}, "bad groupBy"),
+        ("workload", {"from": "x"}, "from and to"),
+        ("retention", {"to": "x"}, "from and to"),
+        ("partition-liveness", {"limit": "x"}, "limit"),
+        ("workload", {"from": "1980-01-01T00:00:00Z"}, "200000 buckets"),
+        ("workload", {"from": "2010-01-01T00:00:00Z", "to": "2020-01-01T00:00:00Z", "groupBy": "queue"}, "500000"),
+    ):
         response = broker.get(f"/api/v1/analytics/{route}", **params)
         assert response.status_code == 400 and text in response.json()["error"], (route, params, response.text[:200])
 
@@ -115,7 +150,9 @@ def test_invalid_queries_name_the_parameter(broker):
 def test_waiting_scans_are_served_although_others_are_abandoned(broker):
     broker.push([{"queue": "wide", "partition": f"p{number}", "payload": 1} for number in range(2000)])
     with contextlib.ExitStack() as stack:
-        *scans, scrape = (stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(41))
+        *scans, scrape = (
+            stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(41)
+        )
         for client in scans:
             client.sendall(b"GET /api/v1/analytics/workload HTTP/1.1\r\nHost: localhost\r\n\r\n")
         scrape.sendall(b"GET /metrics/prometheus HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -129,7 +166,9 @@ def test_waiting_scans_are_served_although_others_are_abandoned(broker):
 def test_another_tenant_overtakes_waiting_scans(broker, route):
     broker.push([{"queue": "wide", "partition": f"p{number}", "payload": 1} for number in range(10_000)])
     with contextlib.ExitStack() as stack:
-        scans = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(300)]
+        scans = [
+            stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(300)
+        ]
         responses = select.poll()
         for client in scans:
             client.sendall(f"GET /api/v1/resources/{route} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())

@@ -12,7 +12,9 @@ from requirements import require
 def test_every_benchmark_can_be_imported():
     # `page` needs Matplotlib, which only the benchmarks' tier of the toolchain has.
     modules = sorted({path.stem for path in (ROOT / "bench").glob("*.py")} - {"page"})
-    result = subprocess.run([sys.executable, "-c", f"import {', '.join(modules)}"], cwd=ROOT / "bench", capture_output=True, text=True)
+    result = subprocess.run(
+        [sys.executable, "-c", f"import {', '.join(modules)}"], cwd=ROOT / "bench", capture_output=True, text=True
+    )
     assert result.returncode == 0, result.stderr
 
 

@@ -32,7 +32,9 @@ def run_uses_the_tested_programs(monkeypatch):
 
 @contextlib.contextmanager
 def running(*command, **environment):
-    with subprocess.Popen([*map(str, command)], env={**os.environ, **environment}, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [*map(str, command)], env={**os.environ, **environment}, stdout=subprocess.PIPE, text=True
+    ) as process:
         try:
             yield process
         finally:
@@ -75,27 +77,48 @@ def test_the_three_examples_of_the_help_are_valid(work):
 
     environment = {"PATH": f"{BINARY.parent}:{os.environ['PATH']}", "HOME": str(work)}
     for example in examples:
-        done = subprocess.run(["bash", "-c", f"{example.strip()} --check-config"], cwd=work, env=environment, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(
+            ["bash", "-c", f"{example.strip()} --check-config"],
+            cwd=work,
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         assert done.returncode == 0, done.stderr
 
 
 def test_the_option_kafka_starts_the_listener(work):
     port = free_port()
-    with running(BINARY, "--data-dir", work, "--port", 0, "--kafka", QUEEN_KAFKA_PORT=str(port), QUEEN_RAFT_DISK_HIGH_PCT="100") as process:
+    with running(
+        BINARY, "--data-dir", work, "--port", 0, "--kafka", QUEEN_KAFKA_PORT=str(port), QUEEN_RAFT_DISK_HIGH_PCT="100"
+    ) as process:
         assert any(" boot: ready " in line for line in process.stdout)
         assert Kafka(f"127.0.0.1:{port}").produce("clicks", [{"value": b"1"}]) == [0]
 
 
 def test_options_override_the_environment(work):
     port = free_port()
-    with running(BINARY, "--data-dir", work / "option", "--port", port, "--bind", "127.0.0.2",
-                 QUEEN_RAFT_DIR=str(work / "variable"), PORT="0", QUEEN_BIND_ADDR="127.0.0.1"):
+    with running(
+        BINARY,
+        "--data-dir",
+        work / "option",
+        "--port",
+        port,
+        "--bind",
+        "127.0.0.2",
+        QUEEN_RAFT_DIR=str(work / "variable"),
+        PORT="0",
+        QUEEN_BIND_ADDR="127.0.0.1",
+    ):
         wait_until(lambda: listens(port, "127.0.0.2") and (work / "option/qlog").exists())
         assert not listens(port)
         assert not (work / "variable").exists()
 
 
-@pytest.mark.parametrize("option,value", [("--port", "65536"), ("--port", "-1"), ("--port", "0x50"), ("--data-dir", " "), ("--bind", "")])
+@pytest.mark.parametrize(
+    "option,value", [("--port", "65536"), ("--port", "-1"), ("--port", "0x50"), ("--data-dir", " "), ("--bind", "")]
+)
 def test_a_bad_option_is_named(option, value):
     result = queen(option, value)
     assert result.returncode != 0 and option in result.stderr
@@ -103,7 +126,9 @@ def test_a_bad_option_is_named(option, value):
 
 def test_run_serves_kafka_clients(work):
     port = free_port()
-    with running(ROOT / "scripts/run", "--no-build", "--port", free_port(), "--data-dir", work, "--kafka", "--kafka-port", port) as process:
+    with running(
+        ROOT / "scripts/run", "--no-build", "--port", free_port(), "--data-dir", work, "--kafka", "--kafka-port", port
+    ) as process:
         suggested_commands(process)
         assert Kafka(f"127.0.0.1:{port}").produce("clicks", [{"value": b"1"}]) == [0]
 
@@ -126,7 +151,9 @@ def test_run_suggests_commands_that_work_and_keeps_data_between_runs(work):
 @pytest.mark.full
 def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
     port, s3_port = free_port(), free_port()
-    with running(ROOT / "scripts/run", "--no-build", "--lake", "--port", port, "--s3-port", s3_port, "--data-dir", work) as process:
+    with running(
+        ROOT / "scripts/run", "--no-build", "--lake", "--port", port, "--s3-port", s3_port, "--data-dir", work
+    ) as process:
         push, _, read_lake, query = suggested_commands(process)
         shell(push)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
@@ -138,7 +165,9 @@ def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
 def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(work):
     first, s3_port = free_port_block(), free_port()
     command = [ROOT / "scripts/run", "--no-build", "--nodes", 3, "--port", first, "--data-dir", work]
-    with running(*command, "--peer-port", first + 5, "--lake", "--s3-port", s3_port, QUEEN_S3_LEASE_TTL_MS="3000") as process:
+    with running(
+        *command, "--peer-port", first + 5, "--lake", "--s3-port", s3_port, QUEEN_S3_LEASE_TTL_MS="3000"
+    ) as process:
         pid = next(int(found[1]) for line in process.stdout if (found := re.search(r"Node 3 .*pid (\d+)", line)))
         push, pop, read_lake, _ = suggested_commands(process)
         assert json.loads(shell(push))[0]["status"] == "queued"
@@ -147,7 +176,9 @@ def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(wo
         wait_until(lambda: '"total":42' in shell(pop), interval=0.5)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
     assert process.returncode == 0 and not any(map(listens, [*range(first, first + 10), s3_port]))
-    moved = subprocess.run([*map(str, command), "--peer-port", str(first + 6)], capture_output=True, text=True, timeout=60)
+    moved = subprocess.run(
+        [*map(str, command), "--peer-port", str(first + 6)], capture_output=True, text=True, timeout=60
+    )
     assert moved.returncode == 1 and f"--peer-port {first + 5}" in moved.stderr
 
 

@@ -15,8 +15,13 @@ SECRET = "hunter2-do-not-show-hunter2-do-not-show"
 def check(work):
     def run(text, *options, **environment):
         (work / "queen.yaml").write_text(text)
-        result = subprocess.run([BINARY, "--check-config", "--config", work / "queen.yaml", "--data-dir", work / "data", *options],
-                                env=environment, capture_output=True, text=True, timeout=60)
+        result = subprocess.run(
+            [BINARY, "--check-config", "--config", work / "queen.yaml", "--data-dir", work / "data", *options],
+            env=environment,
+            capture_output=True,
+            text=True,
+            timeout=60,
+        )
         assert not (work / "data").exists() and SECRET not in result.stdout + result.stderr
         return result
 
@@ -24,34 +29,48 @@ def check(work):
 
 
 def test_a_node_runs_with_the_settings_of_its_file(work):
-    (work / "queen.yaml").write_text(f"PORT: 0\nQUEEN_BIND_ADDR: 127.0.0.1\nQUEEN_RAFT_DIR: {work}/data\nQUEEN_MAX_BODY_BYTES: 10\n")
+    (work / "queen.yaml").write_text(
+        f"PORT: 0\nQUEEN_BIND_ADDR: 127.0.0.1\nQUEEN_RAFT_DIR: {work}/data\nQUEEN_MAX_BODY_BYTES: 10\n"
+    )
     command = [BINARY, "--config", work / "queen.yaml"]
     with subprocess.Popen(command, env={}, stdout=subprocess.PIPE, text=True) as node:
         try:
             port = next(found[1] for line in node.stdout if (found := re.search(r"boot: ready .*port=(\d+)", line)))
             assert requests.post(f"http://127.0.0.1:{port}/api/v1/push", data="x" * 11, timeout=60).status_code == 413
-            subprocess.run([*command, "--check-config", "--port", port], env={}, capture_output=True, check=True, timeout=60)
+            subprocess.run(
+                [*command, "--check-config", "--port", port], env={}, capture_output=True, check=True, timeout=60
+            )
         finally:
             node.kill()
 
 
 def test_flags_override_the_environment_and_that_overrides_the_file(check):
-    result = check("PORT: 1\nLOG_LEVEL: warn\nQUEEN_LOG_JSON: yes\n", "--port", "3", PORT="2", LOG_LEVEL="debug", QUEEN_LOG_JSON="")
-    assert {"PORT=3  # flag", "LOG_LEVEL=debug  # environment", "QUEEN_LOG_JSON=true  # file",
-            "QUEEN_RAFT_PIPELINE=8"} <= set(result.stdout.splitlines())
+    result = check(
+        "PORT: 1\nLOG_LEVEL: warn\nQUEEN_LOG_JSON: yes\n", "--port", "3", PORT="2", LOG_LEVEL="debug", QUEEN_LOG_JSON=""
+    )
+    assert {
+        "PORT=3  # flag",
+        "LOG_LEVEL=debug  # environment",
+        "QUEEN_LOG_JSON=true  # file",
+        "QUEEN_RAFT_PIPELINE=8",
+    } <= set(result.stdout.splitlines())
 
 
 def test_the_example_of_the_guide_is_valid_and_derived_values_are_shown(check):
     result = check((ROOT / "docs/operations/configuring.md").read_text().split("```yaml")[1].split("```")[0])
     assert (result.returncode, result.stderr) == (0, "")
-    assert {"QUEEN_ALLOWED_HOSTS=queen.example,*.queen.example  # file", "QUEEN_HTTP_BODY_BUDGET_MB=64",
-            "QUEEN_TENANT_MEMORY_MB=256"} <= set(result.stdout.splitlines())
+    assert {
+        "QUEEN_ALLOWED_HOSTS=queen.example,*.queen.example  # file",
+        "QUEEN_HTTP_BODY_BUDGET_MB=64",
+        "QUEEN_TENANT_MEMORY_MB=256",
+    } <= set(result.stdout.splitlines())
 
 
 def test_secrets_are_masked(check, work):
     (work / "secret").write_text(SECRET)
     key = "5ec4" * 16
-    result = check(f"""
+    result = check(
+        f"""
         JWT_ENABLED: true
         JWT_SECRET_FILE: {work}/secret
         JWT_JWKS_URL: https://user:{SECRET}@unused.example
@@ -62,14 +81,20 @@ def test_secrets_are_masked(check, work):
         QUEEN_S3_REGION: eu
         QUEEN_S3_BUCKET: lake
         QUEEN_S3_ACCESS_KEY: {SECRET}
-        """, QUEEN_S3_SECRET_KEY=SECRET)
+        """,
+        QUEEN_S3_SECRET_KEY=SECRET,
+    )
     assert f"JWT_SECRET=<set:{len(SECRET)} chars>  # file" in result.stdout and key not in result.stdout
 
 
 def test_unknown_and_ignored_names_only_warn(check):
-    result = check("port: 1", QUEEN_S3_EMBEDDED="true", QUEEN_S3_LISTEN="a:1", QUEEN_S3_LOG_FORMAT="json", QUEEN_PROXY_PORT="1")
+    result = check(
+        "port: 1", QUEEN_S3_EMBEDDED="true", QUEEN_S3_LISTEN="a:1", QUEEN_S3_LOG_FORMAT="json", QUEEN_PROXY_PORT="1"
+    )
     assert result.returncode == 0 and "port: no such setting; the nearest name is PORT" in result.stderr
-    assert {"QUEEN_S3_LISTEN, QUEEN_S3_LOG_FORMAT", "QUEEN_PROXY_PORT"} <= set(re.findall(r"warning: ([^:]+)", result.stderr))
+    assert {"QUEEN_S3_LISTEN, QUEEN_S3_LOG_FORMAT", "QUEEN_PROXY_PORT"} <= set(
+        re.findall(r"warning: ([^:]+)", result.stderr)
+    )
 
 
 def test_a_file_may_be_empty_but_not_missing(check, work):
@@ -78,12 +103,24 @@ def test_a_file_may_be_empty_but_not_missing(check, work):
     assert result.returncode == 1 and f"{work}/missing cannot be read" in result.stdout
 
 
-@pytest.mark.parametrize("text,error", [
-    ("QUEEN_MEMORY_LIMIT_MB: 2G", "QUEEN_MEMORY_LIMIT_MB=2G is not a whole number"), ("PORT: 1\nPORT: 2", "line 2: PORT is set twice"),
-    ("s3:\n  bucket: lake", "line 1: s3 must be a value"), ("QUEEN_S3_QUEUES: ['a,b']", "without commas"),
-    (f"JWT_SECRET={SECRET}", "NAME: value"), (f"JWT_SECRET: *{SECRET}", "line 1: invalid YAML"), ("PORT: 1\n---\nPORT: 2", "one YAML document"),
-    (f"JWT_SECRET: !{SECRET}", "quote a value"), (f"JWT_SECRET: &{SECRET}", "quote a value"), (f"{{JWT_SECRET:{SECRET}}}", "NAME: value"),
-    (r'QUEEN_RAFT_DIR: "a\0b"', "invalid YAML"), (r'PORT: "1\n2"', "PORT=1 2"), (",", "line 1")])
+@pytest.mark.parametrize(
+    "text,error",
+    [
+        ("QUEEN_MEMORY_LIMIT_MB: 2G", "QUEEN_MEMORY_LIMIT_MB=2G is not a whole number"),
+        ("PORT: 1\nPORT: 2", "line 2: PORT is set twice"),
+        ("s3:\n  bucket: lake", "line 1: s3 must be a value"),
+        ("QUEEN_S3_QUEUES: ['a,b']", "without commas"),
+        (f"JWT_SECRET={SECRET}", "NAME: value"),
+        (f"JWT_SECRET: *{SECRET}", "line 1: invalid YAML"),
+        ("PORT: 1\n---\nPORT: 2", "one YAML document"),
+        (f"JWT_SECRET: !{SECRET}", "quote a value"),
+        (f"JWT_SECRET: &{SECRET}", "quote a value"),
+        (f"{{JWT_SECRET:{SECRET}}}", "NAME: value"),
+        (r'QUEEN_RAFT_DIR: "a\0b"', "invalid YAML"),
+        (r'PORT: "1\n2"', "PORT=1 2"),
+        (",", "line 1"),
+    ],
+)
 def test_an_invalid_file_is_refused_in_one_line(check, text, error):
     result = check(text)
     assert (result.returncode, result.stdout, result.stderr.count("\n")) == (1, "", 1) and error in result.stderr

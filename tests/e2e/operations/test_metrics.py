@@ -26,7 +26,10 @@ def within_one_minute():
 
 
 def items(queue: str, count: int, partition: str = "Default", start: int = 0) -> list[dict]:
-    return [{"queue": queue, "partition": partition, "transactionId": f"t{start + i}", "payload": {"n": i}} for i in range(count)]
+    return [
+        {"queue": queue, "partition": partition, "transactionId": f"t{start + i}", "payload": {"n": i}}
+        for i in range(count)
+    ]
 
 
 def generate_traffic(broker, queue: str = "orders", count: int = 5) -> None:
@@ -64,6 +67,7 @@ def samples(broker) -> dict[str, float]:
 
 # ---- the published client ----
 
+
 @pytest.mark.usefixtures("within_one_minute")
 @with_client()
 async def test_the_status_counts_client_activity(client):
@@ -79,7 +83,9 @@ async def test_the_status_counts_client_activity(client):
     assert sum(point["popMessages"] for point in status["throughput"]) == 3
     queue = status["queues"][0]
     assert queue["name"] == "orders" and queue["partitions"] == 1 and queue["totalConsumed"] == 3
-    kept = {key: status["messages"][key] for key in ("total", "pending", "processing", "completed", "failed", "deadLetter")}
+    kept = {
+        key: status["messages"][key] for key in ("total", "pending", "processing", "completed", "failed", "deadLetter")
+    }
     assert kept == {"total": 4, "pending": 1, "processing": 0, "completed": 3, "failed": 0, "deadLetter": 0}
     assert status["messages"]["requests"]["push"] >= 1
     assert status["workers"][0]["messagesProcessed"] == 10
@@ -156,21 +162,51 @@ async def test_the_worker_metrics_count_pushes_pops_and_acks(client):
     await client.ack(messages[:3], True, {"group": "g"})
     metrics = await client.admin.get_worker_metrics()
     assert metrics["summary"] == {
-        "totalPushMessages": 4, "totalPopMessages": 4, "totalAckMessages": 3, "totalPushRequests": 1, "totalPopRequests": 1,
-        "totalAckRequests": 1, "totalDbErrors": 0, "totalAckFailed": 0, "totalDlq": 0, "pendingMessages": 1}
+        "totalPushMessages": 4,
+        "totalPopMessages": 4,
+        "totalAckMessages": 3,
+        "totalPushRequests": 1,
+        "totalPopRequests": 1,
+        "totalAckRequests": 1,
+        "totalDbErrors": 0,
+        "totalAckFailed": 0,
+        "totalDlq": 0,
+        "pendingMessages": 1,
+    }
     assert [(queue["queueName"], queue["popCount"]) for queue in metrics["queues"]] == [("orders", 4)]
     assert metrics["workers"][0]["lastSeen"].endswith("Z")
 
 
 # ---- counting ----
 
+
 def test_calls_are_counted_by_outcome(broker):
     generate_traffic(broker)
     counted = ops(broker, "orders")
-    assert {key: counted[key] for key in ("pushRequests", "pushMessages", "popMessages", "popEmpty", "ackRequests", "ackSuccess",
-                                          "ackFailed", "transactions", "partitionsCreated")} == {
-        "pushRequests": 1, "pushMessages": 5, "popMessages": 5, "popEmpty": 1, "ackRequests": 1, "ackSuccess": 5, "ackFailed": 0,
-        "transactions": 0, "partitionsCreated": 1}
+    assert {
+        key: counted[key]
+        for key in (
+            "pushRequests",
+            "pushMessages",
+            "popMessages",
+            "popEmpty",
+            "ackRequests",
+            "ackSuccess",
+            "ackFailed",
+            "transactions",
+            "partitionsCreated",
+        )
+    } == {
+        "pushRequests": 1,
+        "pushMessages": 5,
+        "popMessages": 5,
+        "popEmpty": 1,
+        "ackRequests": 1,
+        "ackSuccess": 5,
+        "ackFailed": 0,
+        "transactions": 0,
+        "partitionsCreated": 1,
+    }
     broker.push(items("orders", 2))  # duplicates
     assert ops(broker, "orders")["pushMessages"] == 5
 
@@ -185,7 +221,11 @@ def test_failed_messages_and_dead_letters_are_counted(make_broker):
     status = broker.get("/api/v1/status").json()
     assert status["errors"] == {"dbErrors": 0, "ackFailed": 2, "dlqMessages": 2}
     dead_letters = status["deadLetterQueue"]
-    assert (dead_letters["totalMessages"], dead_letters["currentMessages"], dead_letters["affectedPartitions"]) == (2, 2, 1)
+    assert (dead_letters["totalMessages"], dead_letters["currentMessages"], dead_letters["affectedPartitions"]) == (
+        2,
+        2,
+        1,
+    )
     assert sum(row["count"] for row in dead_letters["topErrors"]) == 2
     wait_until(lambda: samples(broker).get('queen_dlq_depth_by_queue{queue="orders"}') == 2, interval=0.1)
 
@@ -193,16 +233,38 @@ def test_failed_messages_and_dead_letters_are_counted(make_broker):
 def test_a_transaction_counts_where_it_pushes_and_acks(broker):
     broker.push(items("orders", 1))
     popped = broker.pop("orders", batch=1, consumerGroup="g", subscriptionMode="all")["messages"][0]
-    response = broker.post("/api/v1/transaction", {"operations": [
-        {"type": "push", "items": [{"queue": "bills", "payload": 1}, {"queue": "bills", "payload": 2}]},
-        {"type": "ack", "transactionId": popped["transactionId"], "partitionId": popped["partitionId"],
-         "leaseId": popped["leaseId"], "consumerGroup": "g"}]})
+    response = broker.post(
+        "/api/v1/transaction",
+        {
+            "operations": [
+                {"type": "push", "items": [{"queue": "bills", "payload": 1}, {"queue": "bills", "payload": 2}]},
+                {
+                    "type": "ack",
+                    "transactionId": popped["transactionId"],
+                    "partitionId": popped["partitionId"],
+                    "leaseId": popped["leaseId"],
+                    "consumerGroup": "g",
+                },
+            ]
+        },
+    )
     assert response.json()["success"] is True, response.text
     assert ops(broker, "bills")["transactions"] == 1 and ops(broker, "bills")["pushMessages"] == 2
     assert ops(broker, "orders")["transactions"] == 1 and ops(broker, "orders")["ackSuccess"] == 1
-    lost = broker.post("/api/v1/transaction", {"operations": [
-        {"type": "push", "items": [{"queue": "bills", "payload": 3}]},
-        {"type": "ack", "transactionId": "never pushed", "partitionId": popped["partitionId"], "consumerGroup": "g"}]})
+    lost = broker.post(
+        "/api/v1/transaction",
+        {
+            "operations": [
+                {"type": "push", "items": [{"queue": "bills", "payload": 3}]},
+                {
+                    "type": "ack",
+                    "transactionId": "never pushed",
+                    "partitionId": popped["partitionId"],
+                    "consumerGroup": "g",
+                },
+            ]
+        },
+    )
     assert lost.json()["success"] is False
     assert ops(broker, "bills")["transactions"] == 1 and ops(broker, "bills")["pushMessages"] == 2
 
@@ -230,7 +292,7 @@ def test_damaged_rows_never_stop_a_boot(make_broker):
     assert files
     for number, path in enumerate(files):
         data = path.read_bytes()
-        path.write_bytes(data[:len(data) // 2] if number % 2 else b"\xff" * len(data))
+        path.write_bytes(data[: len(data) // 2] if number % 2 else b"\xff" * len(data))
     broker.start()
     assert "metrics_history_corrupt" in broker.log()
     generate_traffic(broker, "later")
@@ -266,7 +328,9 @@ def test_pending_includes_processing_except_in_lists(broker):
     row = broker.get("/api/v1/status/queues").json()["queues"][0]
     assert (row["messages"]["pending"], row["messages"]["processing"]) == (2, 4)
     broker.pop("orders", batch=4, consumerGroup="h", subscriptionMode="all")
-    assert broker.get("/api/v1/status").json()["messages"]["processing"] == 4  # a message that two groups hold counts once
+    assert (
+        broker.get("/api/v1/status").json()["messages"]["processing"] == 4
+    )  # a message that two groups hold counts once
 
 
 def test_completed_excludes_pending_messages_and_dead_letters(broker):
@@ -286,8 +350,14 @@ def test_an_unknown_route_is_404_json(broker):
 
 # ---- query parameters ----
 
-ROUTES = ["/api/v1/status", "/api/v1/analytics/system-metrics", "/api/v1/analytics/worker-metrics", "/api/v1/analytics/queue-ops",
-          "/api/v1/analytics/queue-lag", "/api/v1/analytics/queue-parked-replicas"]
+ROUTES = [
+    "/api/v1/status",
+    "/api/v1/analytics/system-metrics",
+    "/api/v1/analytics/worker-metrics",
+    "/api/v1/analytics/queue-ops",
+    "/api/v1/analytics/queue-lag",
+    "/api/v1/analytics/queue-parked-replicas",
+]
 
 
 def test_a_range_that_does_not_parse_is_400_with_an_error(broker):
@@ -306,7 +376,9 @@ def test_the_range_is_inclusive_and_defaults_to_the_last_hour(broker):
     for route in ROUTES[:4]:
         given = broker.get(route).json()["timeRange"]
         ends = [datetime.datetime.fromisoformat(given[key]) for key in ("from", "to")]
-        assert ends[1] - ends[0] == datetime.timedelta(hours=1) and abs(now() - ends[1]) < datetime.timedelta(seconds=30)
+        assert ends[1] - ends[0] == datetime.timedelta(hours=1) and abs(now() - ends[1]) < datetime.timedelta(
+            seconds=30
+        )
     assert ops(broker, "orders", **{"from": row["bucket"], "to": row["bucket"]})["pushMessages"] == 5
     minute = datetime.datetime.fromisoformat(row["bucket"])
     later = (minute + datetime.timedelta(minutes=10)).isoformat().replace("+00:00", "Z")
@@ -314,11 +386,16 @@ def test_the_range_is_inclusive_and_defaults_to_the_last_hour(broker):
 
 
 @pytest.mark.usefixtures("within_one_minute")
-@pytest.mark.parametrize("minutes, width", [(60, 1), (61, 5), (360, 5), (361, 15), (1440, 15), (1441, 60), (10080, 60), (10081, 360)])
+@pytest.mark.parametrize(
+    "minutes, width", [(60, 1), (61, 5), (360, 5), (361, 15), (1440, 15), (1441, 60), (10080, 60), (10081, 360)]
+)
 def test_the_width_of_buckets_follows_the_range(broker, minutes, width):
     generate_traffic(broker)
     end = now() + datetime.timedelta(minutes=1)
-    span = {"from": (end - datetime.timedelta(minutes=minutes)).strftime("%Y-%m-%dT%H:%M:%S.%fZ"), "to": end.strftime("%Y-%m-%dT%H:%M:%S.%fZ")}
+    span = {
+        "from": (end - datetime.timedelta(minutes=minutes)).strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
+        "to": end.strftime("%Y-%m-%dT%H:%M:%S.%fZ"),
+    }
     response = broker.get("/api/v1/analytics/queue-ops", **span).json()
     assert response["bucketMinutes"] == width
     lag = broker.get("/api/v1/analytics/queue-lag", **span).json()
@@ -345,7 +422,9 @@ def test_a_filter_counts_its_queues_alone(broker):
     generate_traffic(broker, "acme.orders", 5)
     generate_traffic(broker, "acme.bills", 3)
     generate_traffic(broker, "other.orders", 2)
-    ingested = lambda **filters: sum(p["ingested"] for p in broker.get("/api/v1/status", **filters).json()["throughput"])
+    ingested = lambda **filters: sum(
+        p["ingested"] for p in broker.get("/api/v1/status", **filters).json()["throughput"]
+    )
     assert ingested() == ingested(queue="") == 10
     assert ingested(queue="acme.orders") == 5
     assert ingested(namespace="acme") == 8
@@ -385,26 +464,54 @@ def test_long_polls_that_wait_are_counted(make_broker):
 
     def poll():
         try:
-            broker.session.get(broker.url("/api/v1/pop/queue/orders"), params={"wait": "true", "timeout": "20000", "consumerGroup": "g"}, timeout=30)
+            broker.session.get(
+                broker.url("/api/v1/pop/queue/orders"),
+                params={"wait": "true", "timeout": "20000", "consumerGroup": "g"},
+                timeout=30,
+            )
         except OSError:
             pass
+
     threading.Thread(target=poll, daemon=True).start()
     requested = requests.Session()
-    wait_until(lambda: 'queen_parked_long_polls{queue="orders"} 1\n' in requested.get(broker.url("/metrics/prometheus"), timeout=60).text)
+    wait_until(
+        lambda: (
+            'queen_parked_long_polls{queue="orders"} 1\n'
+            in requested.get(broker.url("/metrics/prometheus"), timeout=60).text
+        )
+    )
     series = requested.get(broker.url("/api/v1/analytics/queue-parked-replicas"), timeout=60).json()
     assert [row["parkedCount"] for row in series["series"] if row["queueName"] == "orders"][-1] == 1
     assert len(series["replicas"]) == 1
     assert requested.get(broker.url("/api/v1/status/buffers"), timeout=60).json() == {
-        "pending": 0, "failed": 0, "worker": 0, "engine": "raft", "spool": False}
+        "pending": 0,
+        "failed": 0,
+        "worker": 0,
+        "engine": "raft",
+        "spool": False,
+    }
 
 
 def test_dead_letter_signatures_group_similar_errors(broker):
     assert broker.get("/api/v1/analytics/dlq-signatures").status_code == 400
     broker.push(items("orders", 3))
     popped = broker.pop("orders", batch=10, consumerGroup="g", subscriptionMode="all")
-    broker.post("/api/v1/ack/batch", {"consumerGroup": "g", "acknowledgments": [
-        {"transactionId": m["transactionId"], "partitionId": m["partitionId"], "leaseId": m["leaseId"], "status": "dlq",
-         "error": f"job {number} died at 2026-01-02T03:04:05Z"} for number, m in enumerate(popped["messages"])]})
+    broker.post(
+        "/api/v1/ack/batch",
+        {
+            "consumerGroup": "g",
+            "acknowledgments": [
+                {
+                    "transactionId": m["transactionId"],
+                    "partitionId": m["partitionId"],
+                    "leaseId": m["leaseId"],
+                    "status": "dlq",
+                    "error": f"job {number} died at 2026-01-02T03:04:05Z",
+                }
+                for number, m in enumerate(popped["messages"])
+            ],
+        },
+    )
     response = broker.get("/api/v1/analytics/dlq-signatures", queue="orders", limit=2).json()
     assert (response["rowsNow"], response["sample"]) == (3, 2)
     assert response["signatures"] == [{"text": "job <n> died at <date>", "n": 2, "share": 1}]
@@ -412,6 +519,7 @@ def test_dead_letter_signatures_group_similar_errors(broker):
 
 
 # ---- Prometheus ----
+
 
 def test_prometheus_text_parses_and_declares_each_family_once(broker):
     generate_traffic(broker)
@@ -425,26 +533,43 @@ def test_prometheus_text_parses_and_declares_each_family_once(broker):
         elif line.startswith("# TYPE "):
             assert line.split()[2] == family and line.split()[3] in ("gauge", "counter")
         else:
-            match = re.fullmatch(r'([a-z_]+)(\{[a-z]+="(?:[^"\\\n]|\\.)*"(?:,[a-z]+="(?:[^"\\\n]|\\.)*")*\})? ([0-9.e+-]+)', line)
+            match = re.fullmatch(
+                r'([a-z_]+)(\{[a-z]+="(?:[^"\\\n]|\\.)*"(?:,[a-z]+="(?:[^"\\\n]|\\.)*")*\})? ([0-9.e+-]+)', line
+            )
             assert match and match[1] == family, line
-    assert {"queen_uptime_seconds", "queen_process_resident_memory_bytes", "queen_raft_index", "queen_raft_inflight",
-            "queen_raft_storage_full", "queen_raft_log_storage", "queen_consume_cold_claims_total"} <= reported
+    assert {
+        "queen_uptime_seconds",
+        "queen_process_resident_memory_bytes",
+        "queen_raft_index",
+        "queen_raft_inflight",
+        "queen_raft_storage_full",
+        "queen_raft_log_storage",
+        "queen_consume_cold_claims_total",
+    } <= reported
 
 
 def test_the_heap_grows_by_the_values_that_are_stored(make_broker):
     broker = make_broker().start()
     before = samples(broker)["queen_process_heap_bytes"]
     for key in range(100):
-        assert broker.post("/api/v1/kv", [{"op": "put", "ns": "n", "key": str(key), "value": "x" * 50_000, "forever": True}]).ok
+        assert broker.post(
+            "/api/v1/kv", [{"op": "put", "ns": "n", "key": str(key), "value": "x" * 50_000, "forever": True}]
+        ).ok
     assert 4e6 < samples(broker)["queen_process_heap_bytes"] - before < 100e6
 
 
 def test_jobs_of_every_raft_group_are_listed(make_broker):
     broker = make_broker(QUEEN_RAFT_GROUPS="2", RETENTION_INTERVAL="50", QUEEN_QLOG_SCRUB_MB_PER_S="0").start()
     jobs = lambda: {(job["group"], job["name"]): job for job in broker.get("/api/v1/status").json()["jobs"]}
-    wait_until(lambda: all(jobs()[group, name]["lastRunAt"] for group in (0, 1) for name in ("retention", "quota-usage")))
+    wait_until(
+        lambda: all(jobs()[group, name]["lastRunAt"] for group in (0, 1) for name in ("retention", "quota-usage"))
+    )
     listed, found = jobs(), samples(broker)
-    assert listed[1, "retention"]["active"] and listed[1, "retention"]["leaderOnly"] and not listed[1, "log-scrub"]["active"]
+    assert (
+        listed[1, "retention"]["active"]
+        and listed[1, "retention"]["leaderOnly"]
+        and not listed[1, "log-scrub"]["active"]
+    )
     assert [job for job in listed.values() if job["lastError"]] == []
     assert found['queen_job_active{group="1",name="log-scrub"}'] == 0
     assert abs(found['queen_job_last_run_timestamp_seconds{group="1",name="retention"}'] - time.time()) < 60

@@ -22,14 +22,24 @@ from tokens import HMAC_SETTINGS, bearer, token
 from waiting import wait_until
 
 FILES = ROOT / "deploy/monitoring"
-ALERTS = {rule["alert"]: rule for group in yaml.safe_load((FILES / "alerts.yml").read_text())["groups"] for rule in group["rules"]}
+ALERTS = {
+    rule["alert"]: rule
+    for group in yaml.safe_load((FILES / "alerts.yml").read_text())["groups"]
+    for rule in group["rules"]
+}
 # Existing dashboards of Queen MQ use these names, or they follow such a name. promtool prefers seconds.
-NOT_IN_BASE_UNITS = {"queen_event_loop_lag_avg_milliseconds", "queen_queue_pop_lag_milliseconds", "queen_clock_lead_milliseconds"}
+NOT_IN_BASE_UNITS = {
+    "queen_event_loop_lag_avg_milliseconds",
+    "queen_queue_pop_lag_milliseconds",
+    "queen_clock_lead_milliseconds",
+}
 
 
 def promtool(*arguments: str, **options) -> subprocess.CompletedProcess:
     require(shutil.which("promtool"), "promtool; install it, or run scripts/setup test as root on Debian")
-    return subprocess.run(["promtool", *arguments], cwd=FILES, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options)
+    return subprocess.run(
+        ["promtool", *arguments], cwd=FILES, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options
+    )
 
 
 def metric_names(text: str) -> set[str]:
@@ -37,7 +47,9 @@ def metric_names(text: str) -> set[str]:
 
 
 def documented_metrics() -> set[str]:
-    return metric_names("".join((ROOT / "docs" / page).read_text() for page in ("operations/monitoring.md", "reference/proxy.md")))
+    return metric_names(
+        "".join((ROOT / "docs" / page).read_text() for page in ("operations/monitoring.md", "reference/proxy.md"))
+    )
 
 
 def test_every_alert_is_tested_firing_and_not_firing():
@@ -45,12 +57,19 @@ def test_every_alert_is_tested_firing_and_not_firing():
     assert result.returncode == 0, result.stdout
     tests = yaml.safe_load((FILES / "alerts_test.yml").read_text())["tests"]
     quiet = {case["alertname"] for test in tests for case in test["alert_rule_test"] if not case["exp_alerts"]}
-    firing = {re.search(r'alertname="(\w+)"', case["expr"])[1] for test in tests for case in test["promql_expr_test"] if case["exp_samples"]}
+    firing = {
+        re.search(r'alertname="(\w+)"', case["expr"])[1]
+        for test in tests
+        for case in test["promql_expr_test"]
+        if case["exp_samples"]
+    }
     assert quiet == firing == set(ALERTS)
 
 
 def test_every_alert_has_its_runbook_entry():
-    entries = dict(re.findall(r"^### (\w+)\n(.*?)(?=^#|\Z)", (ROOT / "docs/operations/runbook.md").read_text(), re.M | re.S))
+    entries = dict(
+        re.findall(r"^### (\w+)\n(.*?)(?=^#|\Z)", (ROOT / "docs/operations/runbook.md").read_text(), re.M | re.S)
+    )
     assert set(entries) == set(ALERTS)
     for name, rule in ALERTS.items():
         assert rule["annotations"]["runbook"] == f"docs/operations/runbook.md#{name.lower()}"
@@ -58,8 +77,18 @@ def test_every_alert_has_its_runbook_entry():
 
 
 def test_the_documentation_lists_exactly_the_metrics_of_the_source():
-    sources = [path for module in ("app", "ops", "sink", "proxy", "kafka", "placement") for path in ROOT.glob(f"src/*/{module}/**/*.cc") if "tests" not in path.parts[-2:]]
-    declared = {name for path in sources if "MetricsPage" in (text := path.read_text()) for name in re.findall(r'"(queen_\w+)",', text)}
+    sources = [
+        path
+        for module in ("app", "ops", "sink", "proxy", "kafka", "placement")
+        for path in ROOT.glob(f"src/*/{module}/**/*.cc")
+        if "tests" not in path.parts[-2:]
+    ]
+    declared = {
+        name
+        for path in sources
+        if "MetricsPage" in (text := path.read_text())
+        for name in re.findall(r'"(queen_\w+)",', text)
+    }
     assert declared == documented_metrics()
     assert metric_names((ROOT / "docs/operations/runbook.md").read_text()) <= declared
 
@@ -78,7 +107,9 @@ class Prometheus:
         shutil.copy(FILES / "alerts.yml", directory)
         self.address, self.session = f"127.0.0.1:{free_port()}", new_session()
         with open(directory / "prometheus.log", "wb") as log:
-            self.process = subprocess.Popen(["prometheus", f"--web.listen-address={self.address}"], cwd=directory, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                ["prometheus", f"--web.listen-address={self.address}"], cwd=directory, stdout=log, stderr=log
+            )
 
     def close(self) -> None:
         self.process.kill()
@@ -105,12 +136,19 @@ def dashboard_queries() -> list[str]:
     for variable in dashboard["templating"]["list"]:
         if match := re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]):
             queries.append(f'{match[1][:-1]}, {match[2]}!=""}}')
-    return [query.replace("$cluster", "production").replace("$instance", ".*").replace("$__rate_interval", "1m") for query in queries]
+    return [
+        query.replace("$cluster", "production").replace("$instance", ".*").replace("$__rate_interval", "1m")
+        for query in queries
+    ]
 
 
 def alert_selectors() -> set[str]:
     """The series that the alerts read. Only a failing bucket has series with the codes of errors."""
-    selectors = {selector for rule in ALERTS.values() for selector in re.findall(r"\b(?:queen_\w+|up)\b(?:\{.*?\})?", rule["expr"])}
+    selectors = {
+        selector
+        for rule in ALERTS.values()
+        for selector in re.findall(r"\b(?:queen_\w+|up)\b(?:\{.*?\})?", rule["expr"])
+    }
     return {re.sub(r"\{code=~.*", '{code!=""}', selector) for selector in selectors}
 
 
@@ -127,16 +165,24 @@ def use_every_feature(node) -> None:
     streams.push(node, 1)
     partition, lease, _ = streams.take(node)
     streams.committed(node, query, partition, state_ops=[streams.upsert("a", 1)], ack=streams.ack(lease, 1))
-    assert wait_until(lambda: node.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 1}]}).ok, interval=0.1)
+    assert wait_until(
+        lambda: node.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 1}]}).ok, interval=0.1
+    )
 
 
 @pytest.mark.full
 def test_every_query_has_data_in_a_real_prometheus(work, bucket):
     # Nothing serves the keys, so that /health has a warning.
-    security = {**HMAC_SETTINGS, "JWT_ALGORITHM": "auto", "JWT_JWKS_URL": f"http://127.0.0.1:{free_port()}/keys",
-                "QUEEN_RAFT_TOKEN": "0123456789abcdef" * 2}
+    security = {
+        **HMAC_SETTINGS,
+        "JWT_ALGORITHM": "auto",
+        "JWT_JWKS_URL": f"http://127.0.0.1:{free_port()}/keys",
+        "QUEEN_RAFT_TOKEN": "0123456789abcdef" * 2,
+    }
     with contextlib.ExitStack() as stack:
-        cluster = Cluster(work / "cluster", METRICS_FLUSH_MS="1000", **security, **bucket.settings("orders,load", **FAST))
+        cluster = Cluster(
+            work / "cluster", METRICS_FLUSH_MS="1000", **security, **bucket.settings("orders,load", **FAST)
+        )
         stack.callback(cluster.close)
         prometheus = Prometheus(work, cluster)
         stack.callback(prometheus.close)
@@ -156,12 +202,19 @@ def test_every_query_has_data_in_a_real_prometheus(work, bucket):
             return missing
 
         wait_until(without_data, lambda queries: not queries, seconds=120, interval=0.5)
-        for total, expected in (("queen_consumer_group_lag_messages", 4), ("queen_dlq_depth_by_queue", 2), ("queen_timers_pending", 1),
-                                ("queen_ephemeral_queue_messages", 1), ('queen_s3_records_written_total{queue="orders"}', 5)):
+        for total, expected in (
+            ("queen_consumer_group_lag_messages", 4),
+            ("queen_dlq_depth_by_queue", 2),
+            ("queen_timers_pending", 1),
+            ("queen_ephemeral_queue_messages", 1),
+            ('queen_s3_records_written_total{queue="orders"}', 5),
+        ):
             wait_until(lambda: prometheus.values(f"sum({total})"), lambda values: values == [expected], interval=0.2)
 
         def rule_health() -> dict[str, str]:
-            return {rule["name"]: rule["health"] for group in prometheus.api("rules")["groups"] for rule in group["rules"]}
+            return {
+                rule["name"]: rule["health"] for group in prometheus.api("rules")["groups"] for rule in group["rules"]
+            }
 
         wait_until(rule_health, lambda health: health == dict.fromkeys(ALERTS, "ok"), interval=0.2)
 
@@ -169,9 +222,14 @@ def test_every_query_has_data_in_a_real_prometheus(work, bucket):
             page = node.get("/metrics/prometheus").text
             assert set(re.findall(r"^# TYPE (\w+)", page, re.M)) <= documented_metrics()
             problems = promtool("check", "metrics", input=page).stdout.splitlines()
-            assert [line for line in problems if line.split()[0] not in NOT_IN_BASE_UNITS or "use base unit" not in line] == []
+            assert [
+                line for line in problems if line.split()[0] not in NOT_IN_BASE_UNITS or "use base unit" not in line
+            ] == []
 
         victim = cluster.followers()[0]
         victim.kill9()
-        for alert in (f'alertname="QueenNodeDown", instance="{victim.http_address}"', f'alertname="QueenMemberUnreachable", node="{victim.id}"'):
+        for alert in (
+            f'alertname="QueenNodeDown", instance="{victim.http_address}"',
+            f'alertname="QueenMemberUnreachable", node="{victim.id}"',
+        ):
             wait_until(lambda: prometheus.values(f"ALERTS{{{alert}}}"), lambda values: values == [1], interval=0.2)

@@ -7,8 +7,15 @@ from harness import Broker
 from waiting import wait_until
 
 SECRET = "hunter2-do-not-show"
-S3 = {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": "orders", "QUEEN_S3_ENDPOINT": "http://127.0.0.1:9", "QUEEN_S3_REGION": "us-east-1",
-      "QUEEN_S3_BUCKET": "lake", "QUEEN_S3_ACCESS_KEY": "AKIA", "QUEEN_S3_SECRET_KEY": SECRET}
+S3 = {
+    "QUEEN_S3_EMBEDDED": "true",
+    "QUEEN_S3_QUEUES": "orders",
+    "QUEEN_S3_ENDPOINT": "http://127.0.0.1:9",
+    "QUEEN_S3_REGION": "us-east-1",
+    "QUEEN_S3_BUCKET": "lake",
+    "QUEEN_S3_ACCESS_KEY": "AKIA",
+    "QUEEN_S3_SECRET_KEY": SECRET,
+}
 
 
 def startup_error(broker: Broker) -> str:
@@ -23,12 +30,29 @@ def startup_error(broker: Broker) -> str:
 
 
 ENGINE = [
-    ("QUEEN_LOG_JSON", "maybe"), ("QUEEN_TENANCY_HEADER", "2"), ("QUEEN_KV_TRUSTED_PROXY", "ja"), ("QUEEN_S3_EMBEDDED", "perhaps"),
-    ("QUEEN_BIND_ADDR", "0.0.0.0:7000"), ("QUEEN_BIND_ADDR", ""), ("QUEEN_BIND_ADDR", "[::1]:7000"), ("QUEEN_BIND_ADDR", "localhost:80"),
-    ("QUEEN_RAFT_PEERS", "1=a:1,2=b:1"), ("QUEEN_RAFT_NODE_ID", "0"), ("QUEEN_RAFT_NODE_ID", "-1"), ("QUEEN_RAFT_NODE_ID", "one"),
-    ("QUEEN_RAFT_REPLICATOR", "paxos"), ("QUEEN_PARTITION_CLEANUP_ENABLED", "disabled"), ("DEFAULT_SUBSCRIPTION_MODE", "latest"),
-    ("QUEEN_MEMORY_LIMIT_MB", "2G"), ("QUEEN_RAFT_PIPELINE", "0"), ("QUEEN_RAFT_DISK_HIGH_PCT", "101"), ("QUEEN_QLOG_SHARDS", "5000"),
-    ("QUEEN_RAFT_SEGMENT_BYTES", "1"), ("QUEEN_QLOG_ENTRY_LAYOUT", "both"), ("QUEEN_RAFT_CLOCK", "atomic"), ("LOG_LEVEL", "loud"),
+    ("QUEEN_LOG_JSON", "maybe"),
+    ("QUEEN_TENANCY_HEADER", "2"),
+    ("QUEEN_KV_TRUSTED_PROXY", "ja"),
+    ("QUEEN_S3_EMBEDDED", "perhaps"),
+    ("QUEEN_BIND_ADDR", "0.0.0.0:7000"),
+    ("QUEEN_BIND_ADDR", ""),
+    ("QUEEN_BIND_ADDR", "[::1]:7000"),
+    ("QUEEN_BIND_ADDR", "localhost:80"),
+    ("QUEEN_RAFT_PEERS", "1=a:1,2=b:1"),
+    ("QUEEN_RAFT_NODE_ID", "0"),
+    ("QUEEN_RAFT_NODE_ID", "-1"),
+    ("QUEEN_RAFT_NODE_ID", "one"),
+    ("QUEEN_RAFT_REPLICATOR", "paxos"),
+    ("QUEEN_PARTITION_CLEANUP_ENABLED", "disabled"),
+    ("DEFAULT_SUBSCRIPTION_MODE", "latest"),
+    ("QUEEN_MEMORY_LIMIT_MB", "2G"),
+    ("QUEEN_RAFT_PIPELINE", "0"),
+    ("QUEEN_RAFT_DISK_HIGH_PCT", "101"),
+    ("QUEEN_QLOG_SHARDS", "5000"),
+    ("QUEEN_RAFT_SEGMENT_BYTES", "1"),
+    ("QUEEN_QLOG_ENTRY_LAYOUT", "both"),
+    ("QUEEN_RAFT_CLOCK", "atomic"),
+    ("LOG_LEVEL", "loud"),
     ("QUEEN_MEMORY_LOW_PCT", "90"),
 ]
 
@@ -45,15 +69,30 @@ def test_a_tenant_header_without_a_trusted_proxy_is_rejected(make_broker):
 
 
 SINK = [
-    ("QUEEN_S3_MAX_WINDOW_MS", "50", "100..=86400000"), ("QUEEN_S3_MAX_WINDOW_MS", "86400001", "100..=86400000"),
-    ("QUEEN_S3_MAX_WINDOW_MS", "soon", "100..=86400000"), ("QUEEN_S3_TARGET_MB", "0", "1..=5120"), ("QUEEN_S3_THREADS", "65", "1..=64"),
-    ("QUEEN_S3_SHUTDOWN_GRACE_MS", "99", "100..=3600000"), ("QUEEN_S3_LEASE_TTL_MS", "999", "1000..=3600000"),
-    ("QUEEN_S3_PARTITIONS", "a", ""), ("QUEEN_S3_FORMAT", "avro", "jsonl"), ("QUEEN_S3_COMPRESSION", "lz4", "zstd"),
-    ("QUEEN_S3_ALIGN", "week", "hour"), ("QUEEN_S3_START", "yesterday", "earliest"), ("QUEEN_S3_PATH_STYLE", "perhaps", "true"),
-    ("QUEEN_S3_ENDPOINT", "127.0.0.1:9000", "http://"), ("QUEEN_S3_ENDPOINT", "http://host/path", "QUEEN_S3_PREFIX"),
-    ("QUEEN_S3_ENDPOINT", "http://host:99999", "65535"), ("QUEEN_S3_BUCKET", "a/b", "QUEEN_S3_PREFIX"), ("QUEEN_S3_PREFIX", "a//b", ""),
-    ("QUEEN_S3_PREFIX", "../a", ""), ("QUEEN_S3_QUEUES", "a,*", ""), ("QUEEN_S3_QUEUES", ",", ""), ("QUEEN_S3_SINK", "a b", ""),
-    ("QUEEN_S3_SSE", "rot13", "AES256"), ("QUEEN_S3_CRASH_AT", "lunch", "after_intent"),
+    ("QUEEN_S3_MAX_WINDOW_MS", "50", "100..=86400000"),
+    ("QUEEN_S3_MAX_WINDOW_MS", "86400001", "100..=86400000"),
+    ("QUEEN_S3_MAX_WINDOW_MS", "soon", "100..=86400000"),
+    ("QUEEN_S3_TARGET_MB", "0", "1..=5120"),
+    ("QUEEN_S3_THREADS", "65", "1..=64"),
+    ("QUEEN_S3_SHUTDOWN_GRACE_MS", "99", "100..=3600000"),
+    ("QUEEN_S3_LEASE_TTL_MS", "999", "1000..=3600000"),
+    ("QUEEN_S3_PARTITIONS", "a", ""),
+    ("QUEEN_S3_FORMAT", "avro", "jsonl"),
+    ("QUEEN_S3_COMPRESSION", "lz4", "zstd"),
+    ("QUEEN_S3_ALIGN", "week", "hour"),
+    ("QUEEN_S3_START", "yesterday", "earliest"),
+    ("QUEEN_S3_PATH_STYLE", "perhaps", "true"),
+    ("QUEEN_S3_ENDPOINT", "127.0.0.1:9000", "http://"),
+    ("QUEEN_S3_ENDPOINT", "http://host/path", "QUEEN_S3_PREFIX"),
+    ("QUEEN_S3_ENDPOINT", "http://host:99999", "65535"),
+    ("QUEEN_S3_BUCKET", "a/b", "QUEEN_S3_PREFIX"),
+    ("QUEEN_S3_PREFIX", "a//b", ""),
+    ("QUEEN_S3_PREFIX", "../a", ""),
+    ("QUEEN_S3_QUEUES", "a,*", ""),
+    ("QUEEN_S3_QUEUES", ",", ""),
+    ("QUEEN_S3_SINK", "a b", ""),
+    ("QUEEN_S3_SSE", "rot13", "AES256"),
+    ("QUEEN_S3_CRASH_AT", "lunch", "after_intent"),
 ]
 
 
@@ -95,8 +134,12 @@ def warnings(broker: Broker) -> list[str]:
     return [line for line in broker.log().splitlines() if " WARN " in line]
 
 
-TYPOS = [("QUEEN_RAFT_SEGMENT_BYTE", "QUEEN_RAFT_SEGMENT_BYTES"), ("QUEEN_S3_QUEUE", "QUEEN_S3_QUEUES"),
-         ("QUEEN_S3_SECRET_KEYS", "QUEEN_S3_SECRET_KEY"), ("QUEEN_MAX_BODY", "QUEEN_MAX_BODY_BYTES")]
+TYPOS = [
+    ("QUEEN_RAFT_SEGMENT_BYTE", "QUEEN_RAFT_SEGMENT_BYTES"),
+    ("QUEEN_S3_QUEUE", "QUEEN_S3_QUEUES"),
+    ("QUEEN_S3_SECRET_KEYS", "QUEEN_S3_SECRET_KEY"),
+    ("QUEEN_MAX_BODY", "QUEEN_MAX_BODY_BYTES"),
+]
 
 
 @pytest.mark.parametrize("name,nearest", TYPOS)
@@ -112,7 +155,12 @@ KEY = "5ec4e7" * 10 + "5ec4"  # 64 hex digits
 
 def test_a_running_sink_logs_no_secrets(make_broker):
     """Uses a wrong key, an unreachable server and verbose logging."""
-    secrets = {"JWT_SECRET": SECRET, "QUEEN_ENCRYPTION_KEY": KEY, "QUEEN_RAFT_TOKEN": SECRET, "QUEEN_PROXY_CP_TOKEN": SECRET}
+    secrets = {
+        "JWT_SECRET": SECRET,
+        "QUEEN_ENCRYPTION_KEY": KEY,
+        "QUEEN_RAFT_TOKEN": SECRET,
+        "QUEEN_PROXY_CP_TOKEN": SECRET,
+    }
     broker = make_broker(**S3, **secrets, JWT_ENABLED="false", QUEEN_S3_PATH_STYLE="true", LOG_LEVEL="trace").start()
     broker.push([{"queue": "orders", "payload": 1}])
     wait_until(lambda: "s3_attempt_failed" in broker.log(), explain=broker.log_tail)
@@ -130,6 +178,10 @@ def test_lanes_with_shards_stop_a_new_node_and_warn_on_an_existing_directory(mak
     (broker.directory / "qlog/SHARDS").write_text("2\n")
     (broker.directory / "qlog/LANES").write_text("4\n")
     broker.start(**both).push([{"queue": "q", "partition": name, "payload": name} for name in "abcd"])
-    assert [line for line in broker.log().splitlines() if "WARN" in line and "has no effect with QUEEN_QLOG_SHARDS=2" in line]
+    assert [
+        line
+        for line in broker.log().splitlines()
+        if "WARN" in line and "has no effect with QUEEN_QLOG_SHARDS=2" in line
+    ]
     assert broker.terminate() == 0
     assert len(broker.start(**both).pop("q", partitions=4)["messages"]) == 4

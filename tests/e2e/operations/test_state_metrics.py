@@ -14,13 +14,20 @@ SAMPLE_EVERY_SECOND = {"METRICS_FLUSH_MS": "1000"}
 
 @pytest.fixture
 def broker(make_broker):
-    return make_broker(**SAMPLE_EVERY_SECOND, QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true",
-                       QUEEN_KV_REQUIRE_GRANT="false", QUEEN_EPHEMERAL_REQUIRE_GRANT="false").start()
+    return make_broker(
+        **SAMPLE_EVERY_SECOND,
+        QUEEN_TENANCY_HEADER="true",
+        QUEEN_KV_TRUSTED_PROXY="true",
+        QUEEN_KV_REQUIRE_GRANT="false",
+        QUEEN_EPHEMERAL_REQUIRE_GRANT="false",
+    ).start()
 
 
 def family(broker, name: str) -> dict[str, float]:
     """The values of one metric by the text between its braces."""
-    return {series[len(name) + 1:-1]: value for series, value in samples(broker).items() if series.split("{")[0] == name}
+    return {
+        series[len(name) + 1 : -1]: value for series, value in samples(broker).items() if series.split("{")[0] == name
+    }
 
 
 def wait_family(broker, name: str, expected: dict[str, float]) -> None:
@@ -82,20 +89,33 @@ def test_series_beyond_the_limit_are_combined(make_broker):
 
 def test_timers_are_pending_then_late_then_fired(broker):
     switch(broker, timersFire=False)
-    timers.call(broker, timers.schedule_op("far"), timers.schedule_op("now", 0), timers.schedule_op("now", 0, queue="other"))
+    timers.call(
+        broker, timers.schedule_op("far"), timers.schedule_op("now", 0), timers.schedule_op("now", 0, queue="other")
+    )
     wait_family(broker, "queen_timers_pending", {'queue="due"': 2, 'queue="other"': 1})
-    wait_until(lambda: samples(broker), lambda now: now["queen_timers_due"] == 2 and now["queen_timers_oldest_late_seconds"] > 0)
+    wait_until(
+        lambda: samples(broker),
+        lambda now: now["queen_timers_due"] == 2 and now["queen_timers_oldest_late_seconds"] > 0,
+    )
     switch(broker, timersFire=True)
     wait_family(broker, "queen_timers_fired_total", {"": 2})
     wait_family(broker, "queen_timers_pending", {'queue="due"': 1})
-    wait_until(lambda: samples(broker), lambda now: now["queen_timers_due"] == now["queen_timers_oldest_late_seconds"] == 0)
+    wait_until(
+        lambda: samples(broker), lambda now: now["queen_timers_due"] == now["queen_timers_oldest_late_seconds"] == 0
+    )
 
 
 def test_streams_report_their_state_and_cycles(broker):
     query = streams.query_of(broker)
     streams.push(broker, 2)
     partition, lease, _ = streams.take(broker)
-    streams.committed(broker, query, partition, state_ops=[streams.upsert("a", "x" * 1000), streams.upsert("b", 1)], ack=streams.ack(lease, 2))
+    streams.committed(
+        broker,
+        query,
+        partition,
+        state_ops=[streams.upsert("a", "x" * 1000), streams.upsert("b", 1)],
+        ack=streams.ack(lease, 2),
+    )
     streams.assert_rejected(broker, query, partition, "bad_lease", ack=streams.ack(lease, 2))
     assert family(broker, "queen_stream_cycles_total") == {'result="committed"': 1, 'result="rejected"': 1}
     wait_family(broker, "queen_stream_state_rows", {'query="sales"': 2})
@@ -103,11 +123,17 @@ def test_streams_report_their_state_and_cycles(broker):
 
 
 def test_ephemeral_queues_report_their_size_and_drops(broker):
-    assert broker.post("/api/v1/ephemeral/configure", {"queue": "e", "options": {"maxLength": 2, "policy": "dropOldest"}}).ok
+    assert broker.post(
+        "/api/v1/ephemeral/configure", {"queue": "e", "options": {"maxLength": 2, "policy": "dropOldest"}}
+    ).ok
     for _ in range(3):
         assert broker.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 12345}]}).ok
     assert family(broker, "queen_ephemeral_queue_bytes") == {'queue="e"': 10}
-    assert family(broker, "queen_ephemeral_dropped_total") == {'cause="bounds"': 1, 'cause="ttl"': 0, 'cause="retry"': 0}
+    assert family(broker, "queen_ephemeral_dropped_total") == {
+        'cause="bounds"': 1,
+        'cause="ttl"': 0,
+        'cause="retry"': 0,
+    }
     assert broker.post("/api/v1/ephemeral/reset", {"queue": "e"}).ok
     assert family(broker, "queen_ephemeral_queue_bytes") == {}
 
@@ -148,7 +174,9 @@ def test_limits_holds_and_a_full_queue_have_series(broker):
     timers.call(broker, timers.schedule_op("now", 0, "q"))
     group = 'queue="q",group="g"'
     wait_family(broker, "queen_timers_waiting", {'queue="q"': 1})
-    wait_family(broker, "queen_consumer_group_limited_messages", {f'{group},limit="hold"': 1, f'{group},limit="concurrency"': 3})
+    wait_family(
+        broker, "queen_consumer_group_limited_messages", {f'{group},limit="hold"': 1, f'{group},limit="concurrency"': 3}
+    )
     now = samples(broker)
     assert now[f"queen_consumer_group_held_partitions{{{group}}}"] == now["queen_queue_full_total"] == 1
     assert now['queen_queue_backlog_messages{queue="q"}'] == now['queen_queue_backlog_limit_messages{queue="q"}'] == 6

@@ -18,13 +18,17 @@ def release():
         yield pathlib.Path(given).absolute()
         return
     with tempfile.TemporaryDirectory(prefix="queen-package-") as directory:
-        subprocess.run([ROOT / "scripts/package", "--image", "--programs", BINARY.parent, "--output", directory], check=True)
+        subprocess.run(
+            [ROOT / "scripts/package", "--image", "--programs", BINARY.parent, "--output", directory], check=True
+        )
         yield pathlib.Path(directory)
 
 
 @pytest.fixture
 def privileged():
-    require(subprocess.call(["unshare", "--mount", "--net", "true"]) == 0, "root, with the privilege to create namespaces")
+    require(
+        subprocess.call(["unshare", "--mount", "--net", "true"]) == 0, "root, with the privilege to create namespaces"
+    )
 
 
 @pytest.fixture

@@ -13,9 +13,16 @@ GUIDE = ROOT / "docs/operations/install.md"
 DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "helm/queen"
 TOKEN = "a-token-of-the-cluster-that-is-long-enough"
-ALL_FEATURES = {"existingSecret": "queen", "tls": {"secretName": "tls", "peerSecretName": "peer-tls"}, "proxy": {"enabled": True},
-                "podMonitor": {"enabled": True, "tokenSecret": "metrics"}, "storage": {"className": "fast"}, "settings": {"QUEEN_LOG_JSON": "true"},
-                "kafka": {"enabled": True}, "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]}}
+ALL_FEATURES = {
+    "existingSecret": "queen",
+    "tls": {"secretName": "tls", "peerSecretName": "peer-tls"},
+    "proxy": {"enabled": True},
+    "podMonitor": {"enabled": True, "tokenSecret": "metrics"},
+    "storage": {"className": "fast"},
+    "settings": {"QUEEN_LOG_JSON": "true"},
+    "kafka": {"enabled": True},
+    "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]},
+}
 
 
 def run(*command, **options) -> subprocess.CompletedProcess:

@@ -46,7 +46,12 @@ def test_the_pages_lead_only_to_what_the_archive_has(unpacked):
     assert "scripts/" not in (unpacked / "README.md").read_text()
     assert "install.md#from-the-archive" in (unpacked / "examples/README.md").read_text()
     pages = set(unpacked.rglob("*.md")) - set(unpacked.glob("licenses/**/*.md"))
-    assert [(page, link) for page in pages for link in re.findall(r"\]\(([\w./-]+)[)#]", page.read_text()) if not (page.parent / link).exists()] == []
+    assert [
+        (page, link)
+        for page in pages
+        for link in re.findall(r"\]\(([\w./-]+)[)#]", page.read_text())
+        if not (page.parent / link).exists()
+    ] == []
 
 
 def test_the_programs_need_only_glibc_from_the_system(unpacked):
@@ -63,12 +68,19 @@ def test_binaries_are_stripped_and_do_not_name_the_build_directory(unpacked):
 
 def test_every_component_is_listed_and_comes_with_a_licence_text(unpacked, release):
     rows = re.findall(r"^\| (\S+) \| (\d\S*) \|", (unpacked / "licenses/README.md").read_text(), re.M)
-    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte", "swagger-ui-dist"} <= {name for name, _ in rows}
+    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte", "swagger-ui-dist"} <= {
+        name for name, _ in rows
+    }
     assert [name for name, version in rows if not any((unpacked / "licenses" / f"{name}-{version}").rglob("*"))] == []
-    in_archive, in_image = ({(entry["name"], entry["version"]) for entry in json.loads(path.read_text())["components"]}
-                            for path in sorted(release.glob("*.cdx.json")))
+    in_archive, in_image = (
+        {(entry["name"], entry["version"]) for entry in json.loads(path.read_text())["components"]}
+        for path in sorted(release.glob("*.cdx.json"))
+    )
     assert in_archive == set(rows)
-    assert {name.replace("aarch64", "64") for name, _ in in_image ^ in_archive} == {"ca-certificates", "sysroot_linux-64"}
+    assert {name.replace("aarch64", "64") for name, _ in in_image ^ in_archive} == {
+        "ca-certificates",
+        "sysroot_linux-64",
+    }
 
 
 @pytest.mark.on_disk
@@ -93,14 +105,25 @@ class ChrootedBroker(Broker):
         return ["unshare", "--mount", "sh", "-c", script, self.root, *words]
 
     def spawn(self) -> "ChrootedBroker":
-        settings = {"PORT": self.port, "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": "/data", "QUEEN_RAFT_DISK_HIGH_PCT": 100, **self.settings}
+        settings = {
+            "PORT": self.port,
+            "QUEEN_BIND_ADDR": "127.0.0.1",
+            "QUEEN_RAFT_DIR": "/data",
+            "QUEEN_RAFT_DISK_HIGH_PCT": 100,
+            **self.settings,
+        }
         with self.log_path.open("ab") as log:
-            self.process = subprocess.Popen(self.command(*(f"{name}={value}" for name, value in settings.items()), "/srv/queen/bin/queen"),
-                                            stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                self.command(*(f"{name}={value}" for name, value in settings.items()), "/srv/queen/bin/queen"),
+                stdout=log,
+                stderr=log,
+            )
         return self
 
     def queenctl(self, *arguments: str, **options) -> str:
-        return subprocess.check_output(self.command("/srv/queen/bin/queenctl", "--server", self.url(""), *arguments), text=True, **options)
+        return subprocess.check_output(
+            self.command("/srv/queen/bin/queenctl", "--server", self.url(""), *arguments), text=True, **options
+        )
 
 
 @pytest.mark.on_disk

@@ -25,8 +25,12 @@ def package(tmp_path_factory):
     """The files of scripts/package, the unpacked `bin/` and `lib/`, and `queen` and `queenctl`, which emulate those in `bin/`."""
     require((BUILD / "queen").exists(), "the programs for arm64 (scripts/build arm64)")
     directory = tmp_path_factory.mktemp("arm64")
-    subprocess.run([ROOT / "scripts/package", "--arch", "arm64", "--image", "--programs", BUILD, "--output", directory], check=True)
-    subprocess.run(["tar", "-xzf", *directory.glob("*-arm64.tar.gz"), "--strip-components=1", "-C", directory], check=True)
+    subprocess.run(
+        [ROOT / "scripts/package", "--arch", "arm64", "--image", "--programs", BUILD, "--output", directory], check=True
+    )
+    subprocess.run(
+        ["tar", "-xzf", *directory.glob("*-arm64.tar.gz"), "--strip-components=1", "-C", directory], check=True
+    )
     for program in directory.glob("bin/*"):
         (directory / program.name).write_text(f'#!/bin/sh\nexec {shlex.join([str(EMULATE), str(program)])} "$@"\n')
         (directory / program.name).chmod(0o755)
@@ -46,7 +50,9 @@ def test_the_program_in_the_image_starts_with_the_glibc_of_the_image(package, wo
         [manifest] = json.load(image.extractfile("manifest.json"))
         assert json.load(image.extractfile(manifest["Config"]))["architecture"] == "arm64"
         subprocess.run(["tar", "-xz", "-C", work], input=image.extractfile(*manifest["Layers"]).read(), check=True)
-    assert subprocess.check_output([EMULATE, "-L", work, work / "opt/queen/bin/queen", "--version"]) == subprocess.check_output([BINARY, "--version"])
+    assert subprocess.check_output(
+        [EMULATE, "-L", work, work / "opt/queen/bin/queen", "--version"]
+    ) == subprocess.check_output([BINARY, "--version"])
 
 
 def test_the_demo_passes(package):
@@ -71,16 +77,23 @@ def test_a_data_directory_and_a_lake_move_to_the_other_architecture_and_back(pac
 
         subprocess.run([reader / "queenctl", "data", "verify", node.directory], check=True)
         node.binary = reader / "queen"
-        [again] = node.start().push([{"queue": "orders", "partition": known[0], "transactionId": known[1], "payload": 0}])
+        [again] = node.start().push(
+            [{"queue": "orders", "partition": known[0], "transactionId": known[1], "payload": 0}]
+        )
         assert again["status"] == "duplicate"
         while popped := node.pop("orders", consumerGroup="billing", subscriptionMode="all", batch=100):
             assert all(result["success"] for result in node.ack_all(popped, "billing"))
             consumed += [(message["partition"], message["offset"]) for message in popped["messages"]]
         assert sorted(consumed) == sorted(pushed.records)
         wait_committed(node, "orders", len(pushed.records))
-        rows = PyIceberg(node.url(""), node.settings).rows("orders", ["partition", "offset", "transaction_id", "payload"])
+        rows = PyIceberg(node.url(""), node.settings).rows(
+            "orders", ["partition", "offset", "transaction_id", "payload"]
+        )
         assert rows == sorted((*place, *record) for place, record in pushed.records.items())
-        subprocess.run([writer / "queenctl", "lake", "verify", "orders", "--lake", work / "lake", "--url", node.url("")], check=True)
+        subprocess.run(
+            [writer / "queenctl", "lake", "verify", "orders", "--lake", work / "lake", "--url", node.url("")],
+            check=True,
+        )
         assert node.terminate() == 0
 
 

@@ -27,10 +27,23 @@ def start_nodes(work):
     def start(hosts: dict[str, dict[str, str]], pair) -> list[Broker]:
         addresses = {f"{host}:{port}": free_port() for host in hosts for port in (6632, 7400)}
         for number, (host, settings) in enumerate(hosts.items()):
-            peers = re.sub(r"[\w.-]+:\d+", lambda address: f"127.0.0.1:{addresses[address[0]]}", settings["QUEEN_RAFT_PEERS"])
-            kept = {name: value for name, value in settings.items() if name not in ("PORT", "QUEEN_BIND_ADDR", "QUEEN_RAFT_DIR")}
-            node = Broker(work / f"node{number}", **{**kept, "QUEEN_RAFT_PEERS": peers, "QUEEN_KAFKA_PORT": str(free_port()),
-                                                     "QUEEN_RAFT_LISTEN": f"127.0.0.1:{addresses[f'{host}:7400']}"})
+            peers = re.sub(
+                r"[\w.-]+:\d+", lambda address: f"127.0.0.1:{addresses[address[0]]}", settings["QUEEN_RAFT_PEERS"]
+            )
+            kept = {
+                name: value
+                for name, value in settings.items()
+                if name not in ("PORT", "QUEEN_BIND_ADDR", "QUEEN_RAFT_DIR")
+            }
+            node = Broker(
+                work / f"node{number}",
+                **{
+                    **kept,
+                    "QUEEN_RAFT_PEERS": peers,
+                    "QUEEN_KAFKA_PORT": str(free_port()),
+                    "QUEEN_RAFT_LISTEN": f"127.0.0.1:{addresses[f'{host}:7400']}",
+                },
+            )
             node.port = addresses[f"{host}:6632"]
             nodes.append(node.with_tls(pair).spawn())
         for node in nodes:
@@ -55,31 +68,49 @@ def test_the_chart_passes_helm_lint():
     assert done.returncode == 0, done.stdout
 
 
-@pytest.mark.parametrize("values, error", [
-    ({}, "set existingSecret"),
-    ({"existingSecret": "queen", "replica": 5}, "replica"),
-    ({"existingSecret": "queen", "replicas": 2}, "use 1, or 3 or more"),
-    ({"existingSecret": "queen", "settings": {"QUEEN_S3_MEMORY_MB": 1000000}}, "QUEEN_S3_MEMORY_MB"),
-    ({"existingSecret": "queen", "placement": {"enabled": True, "replicasPerGroup": 5}}, "at least placement.replicasPerGroup"),
-    ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
-    ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),
-    ({"existingSecret": "queen", "proxy": {"enabled": True}, "podMonitor": {"enabled": True, "tokenSecret": "metrics"}}, "list Prometheus"),
-    ({**ALL_FEATURES, "podMonitor": {"enabled": True}}, "set podMonitor.tokenSecret"),
-    ({"existingSecret": "queen", "proxy": {"enabled": True}, "kafka": {"enabled": True}}, "closes port 9092"),
-])
+@pytest.mark.parametrize(
+    "values, error",
+    [
+        ({}, "set existingSecret"),
+        ({"existingSecret": "queen", "replica": 5}, "replica"),
+        ({"existingSecret": "queen", "replicas": 2}, "use 1, or 3 or more"),
+        ({"existingSecret": "queen", "settings": {"QUEEN_S3_MEMORY_MB": 1000000}}, "QUEEN_S3_MEMORY_MB"),
+        (
+            {"existingSecret": "queen", "placement": {"enabled": True, "replicasPerGroup": 5}},
+            "at least placement.replicasPerGroup",
+        ),
+        ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
+        ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),
+        (
+            {
+                "existingSecret": "queen",
+                "proxy": {"enabled": True},
+                "podMonitor": {"enabled": True, "tokenSecret": "metrics"},
+            },
+            "list Prometheus",
+        ),
+        ({**ALL_FEATURES, "podMonitor": {"enabled": True}}, "set podMonitor.tokenSecret"),
+        ({"existingSecret": "queen", "proxy": {"enabled": True}, "kafka": {"enabled": True}}, "closes port 9092"),
+    ],
+)
 def test_the_chart_rejects_bad_values(values, error):
     done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
     assert done.returncode != 0 and error in done.stderr
 
 
-@pytest.mark.parametrize("values, ports, switches", [
-    ({}, [6632], [None, None]),
-    ({"proxy": {"enabled": True}}, [6711], ["true", "true"]),
-    ({**ALL_FEATURES, "settings": {"QUEEN_PROXY_ENFORCE": "false"}}, [6632, 9092, 6711], ["true", "false"]),
-])
+@pytest.mark.parametrize(
+    "values, ports, switches",
+    [
+        ({}, [6632], [None, None]),
+        ({"proxy": {"enabled": True}}, [6711], ["true", "true"]),
+        ({**ALL_FEATURES, "settings": {"QUEEN_PROXY_ENFORCE": "false"}}, [6632, 9092, 6711], ["true", "false"]),
+    ],
+)
 def test_the_proxy_closes_the_broker_port_and_enforces_plans(values, ports, switches):
     documents = rendered({"existingSecret": "queen", **values})
-    assert [port["port"] for rule in only(documents, "NetworkPolicy")["spec"]["ingress"] for port in rule.get("ports", [])] == ports
+    assert [
+        port["port"] for rule in only(documents, "NetworkPolicy")["spec"]["ingress"] for port in rule.get("ports", [])
+    ] == ports
     [container] = only(documents, "StatefulSet")["spec"]["template"]["spec"]["containers"]
     settings = {variable["name"]: variable.get("value") for variable in container["env"]}
     assert [settings.get(name) for name in ("JWT_ENABLED", "QUEEN_PROXY_ENFORCE")] == switches
@@ -98,9 +129,14 @@ def test_prometheus_scrapes_with_the_token_of_the_secret():
 
 
 def test_a_node_accepts_the_placement_of_the_chart_even_without_a_zone():
-    stateful_set = only(rendered({"existingSecret": "queen", "replicas": 6, "placement": {"enabled": True}}), "StatefulSet")
+    stateful_set = only(
+        rendered({"existingSecret": "queen", "replicas": 6, "placement": {"enabled": True}}), "StatefulSet"
+    )
     kubernetes_validate.validate(stateful_set, "1.33", strict=True)
-    settings = {variable["name"]: variable.get("value", "") for variable in stateful_set["spec"]["template"]["spec"]["containers"][0]["env"]}
+    settings = {
+        variable["name"]: variable.get("value", "")
+        for variable in stateful_set["spec"]["template"]["spec"]["containers"][0]["env"]
+    }
     assert [settings[f"QUEEN_RAFT_{name}"] for name in ("REPLICAS", "GROUPS", "ZONE")] == ["3", "12", ""]
     done = run(BINARY, "--check-config", env={**settings, "HOSTNAME": "queen-5", "QUEEN_RAFT_TOKEN": TOKEN})
     assert done.returncode == 0, done.stderr
@@ -118,8 +154,19 @@ def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
             assert os.path.dirname(value) in mounts, name
             settings[name] = str(files.get(os.path.basename(value), value))
     pods = [f"queen-{ordinal}" for ordinal in range(stateful_set["replicas"])]
-    nodes = start_nodes({f"{pod}.{stateful_set['serviceName']}.default.svc": {
-        **settings, "HOSTNAME": pod, "QUEEN_RAFT_TOKEN": TOKEN, "JWT_SECRET": TOKEN, "QUEEN_PROXY_PORT": "0"} for pod in pods}, pair)
+    nodes = start_nodes(
+        {
+            f"{pod}.{stateful_set['serviceName']}.default.svc": {
+                **settings,
+                "HOSTNAME": pod,
+                "QUEEN_RAFT_TOKEN": TOKEN,
+                "JWT_SECRET": TOKEN,
+                "QUEEN_PROXY_PORT": "0",
+            }
+            for pod in pods
+        },
+        pair,
+    )
 
     assert nodes[0].get("/api/v1/resources/queues").status_code == 401
     for node in nodes:
@@ -127,15 +174,32 @@ def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
     push_orders(nodes[0])
     assert len(nodes[2].fetch_all("orders", "p")) == 3
     assert nodes[1].get("/api/v1/system/raft/membership").json()["membership"]["voters"] == [1, 2, 3]
-    kafka = Kafka(bootstrap_of(*nodes), options={
-        "security.protocol": "SASL_SSL", "ssl.ca.location": str(pair.ca_file), "sasl.mechanism": "PLAIN", "sasl.username": "operator",
-        "sasl.password": nodes[0].session.headers["Authorization"].removeprefix("Bearer ")})
+    kafka = Kafka(
+        bootstrap_of(*nodes),
+        options={
+            "security.protocol": "SASL_SSL",
+            "ssl.ca.location": str(pair.ca_file),
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": "operator",
+            "sasl.password": nodes[0].session.headers["Authorization"].removeprefix("Bearer "),
+        },
+    )
     assert kafka.produce("clicks", [{"value": "1"}]) == [0]
 
 
 @pytest.mark.parametrize("value, warns", [("false", True), ("true", False)])
 def test_the_notes_of_the_chart_warn_unless_authentication_is_on(value, warns):
-    done = run("helm", "install", "queen", CHART, "--dry-run=client", "--set", "existingSecret=queen", "--set-string", f"settings.JWT_ENABLED={value}")
+    done = run(
+        "helm",
+        "install",
+        "queen",
+        CHART,
+        "--dry-run=client",
+        "--set",
+        "existingSecret=queen",
+        "--set-string",
+        f"settings.JWT_ENABLED={value}",
+    )
     assert done.returncode == 0, done.stderr
     assert ("can read and delete all data" in done.stdout) == warns
 
@@ -156,7 +220,15 @@ def test_the_restore_steps_match_the_chart():
 
 
 def test_the_compose_file_has_no_default_secrets():
-    done = run("docker-compose", "--file", DEPLOY / "docker/compose.yaml", "--env-file", os.devnull, "config", env={"PATH": os.environ["PATH"]})
+    done = run(
+        "docker-compose",
+        "--file",
+        DEPLOY / "docker/compose.yaml",
+        "--env-file",
+        os.devnull,
+        "config",
+        env={"PATH": os.environ["PATH"]},
+    )
     assert done.returncode != 0 and "openssl rand" in done.stderr
 
 

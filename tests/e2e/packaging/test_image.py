@@ -12,7 +12,18 @@ import yaml
 
 import lake_query
 from certificates import Authority
-from deployment import ALL_FEATURES, DEPLOY, TOKEN, DeployedNode, count_orders, documented, only, push_orders, rendered, run_script
+from deployment import (
+    ALL_FEATURES,
+    DEPLOY,
+    TOKEN,
+    DeployedNode,
+    count_orders,
+    documented,
+    only,
+    push_orders,
+    rendered,
+    run_script,
+)
 from iceberg_readers import wait_committed
 from kafka_support import Kafka
 from requirements import require
@@ -54,8 +65,13 @@ class Podman:
         self.work = work
         (work / "containers.conf").write_text(CONTAINERS_CONF.format(work=work))
         (work / "storage.conf").write_text(STORAGE_CONF.format(work=work))
-        self.environment = {"PATH": os.environ["PATH"], "HOME": work, "DOCKER_HOST": f"unix://{work}/socket",
-                            "CONTAINERS_CONF": work / "containers.conf", "CONTAINERS_STORAGE_CONF": work / "storage.conf"}
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": work,
+            "DOCKER_HOST": f"unix://{work}/socket",
+            "CONTAINERS_CONF": work / "containers.conf",
+            "CONTAINERS_STORAGE_CONF": work / "storage.conf",
+        }
 
     def shell(self, script: str, directory: str = ".") -> str:
         return run_script(DOCKER + script, cwd=self.work / directory, env=self.environment)
@@ -66,11 +82,15 @@ class Podman:
 
 @pytest.fixture
 def podman(private_network, release, work):
-    require(shutil.which("podman") and shutil.which("runc"), "Podman and runc, which scripts/setup full installs as root")
+    require(
+        shutil.which("podman") and shutil.which("runc"), "Podman and runc, which scripts/setup full installs as root"
+    )
     [image] = release.glob("*.image.tar")
     (work / image.name).symlink_to(image)
     engine = Podman(work)
-    with subprocess.Popen(["podman", "system", "service", "--time=0", engine.environment["DOCKER_HOST"]], env=engine.environment) as service:
+    with subprocess.Popen(
+        ["podman", "system", "service", "--time=0", engine.environment["DOCKER_HOST"]], env=engine.environment
+    ) as service:
         try:
             wait_until((work / "socket").exists)
             yield engine
@@ -86,7 +106,9 @@ def voters_of(node: DeployedNode) -> list[int]:
 
 def test_queenctl_follows_the_port_and_a_volume_of_root_names_the_user(podman):
     podman.shell(documented("docker load").replace("--detach", "--detach --env PORT=7001"))
-    assert "uid 10001" in podman.shell("mkdir of-root; ! docker run --rm -v $PWD/of-root:/var/lib/queen queen:0.2.0 2>&1")
+    assert "uid 10001" in podman.shell(
+        "mkdir of-root; ! docker run --rm -v $PWD/of-root:/var/lib/queen queen:0.2.0 2>&1"
+    )
 
 
 def test_a_container_stops_on_sigterm_and_leaves_its_data_in_the_volume(podman):
@@ -109,7 +131,9 @@ def test_a_container_stops_on_sigterm_and_leaves_its_data_in_the_volume(podman):
 
 
 def test_the_file_is_also_an_archive_in_the_format_of_docker(podman):
-    assert podman.shell("podman pull docker-archive:$(ls *.image.tar)") == podman.shell("podman pull oci-archive:$(ls *.image.tar)")
+    assert podman.shell("podman pull docker-archive:$(ls *.image.tar)") == podman.shell(
+        "podman pull oci-archive:$(ls *.image.tar)"
+    )
 
 
 def import_minio(podman: Podman) -> None:
@@ -164,7 +188,9 @@ def play_pod(podman: Podman, ordinal: int) -> None:
     [container] = spec["containers"]
     container["ports"] = [{"containerPort": 6632, "hostPort": 6632 + ordinal}]
     del container["startupProbe"], container["livenessProbe"]  # Podman would run nc in the container
-    (podman.work / "pod.yaml").write_text(yaml.dump({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}))
+    (podman.work / "pod.yaml").write_text(
+        yaml.dump({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec})
+    )
     podman.shell(f"podman kube play --network pods:alias={name}.{stateful_set['serviceName']}.default.svc pod.yaml")
 
 
@@ -178,8 +204,12 @@ def test_the_pods_of_the_chart_form_a_cluster_that_a_replaced_pod_rejoins(podman
     authority = Authority(work / "ca")
     for name in ALL_FEATURES["tls"].values():
         shutil.copy(authority.ca_file, authority.issue(name).cert.parent)
-    (work / "secret.json").write_text(json.dumps(dict.fromkeys(("QUEEN_RAFT_TOKEN", "JWT_SECRET"), base64.b64encode(TOKEN.encode()).decode())))
-    podman.shell("chmod -R a+rX ca; podman load --input *.image.tar; podman network create pods; podman secret create queen secret.json")
+    (work / "secret.json").write_text(
+        json.dumps(dict.fromkeys(("QUEEN_RAFT_TOKEN", "JWT_SECRET"), base64.b64encode(TOKEN.encode()).decode()))
+    )
+    podman.shell(
+        "chmod -R a+rX ca; podman load --input *.image.tar; podman network create pods; podman secret create queen secret.json"
+    )
     for ordinal in range(3):
         play_pod(podman, ordinal)
     nodes = [ready_node(ordinal) for ordinal in range(3)]

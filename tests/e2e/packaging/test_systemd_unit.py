@@ -19,19 +19,36 @@ def shell(debian_root, private_network, release):
     subprocess.run(["cp", *release.glob("*.tar.gz"), debian_root / "root"], check=True)
     # The root's own systemd-nspawn, because installing it on the host can upgrade the host's systemd.
     [libraries] = debian_root.glob("usr/lib/*-linux-gnu")
-    command = [*libraries.glob("ld-linux-*"), "--library-path", f"{libraries}:{libraries}/systemd", debian_root / "usr/bin/systemd-nspawn",
-               "--boot", "--directory", debian_root, f"--machine=queen-{secrets.token_hex(4)}", "--register=no", "--link-journal=no"]
+    command = [
+        *libraries.glob("ld-linux-*"),
+        "--library-path",
+        f"{libraries}:{libraries}/systemd",
+        debian_root / "usr/bin/systemd-nspawn",
+        "--boot",
+        "--directory",
+        debian_root,
+        f"--machine=queen-{secrets.token_hex(4)}",
+        "--register=no",
+        "--link-journal=no",
+    ]
     if not os.path.exists("/run/systemd/system"):
         command.append("--keep-unit")
     with subprocess.Popen(command, stdin=subprocess.DEVNULL) as nspawn:
+
         def booted() -> list[str]:
             assert nspawn.poll() is None
             children = pathlib.Path(f"/proc/{nspawn.pid}/task/{nspawn.pid}/children").read_text().split()
-            return [pid for pid in children if all(os.path.exists(f"/proc/{pid}/root/run/{name}") for name in ("host", "systemd/private"))]
+            return [
+                pid
+                for pid in children
+                if all(os.path.exists(f"/proc/{pid}/root/run/{name}") for name in ("host", "systemd/private"))
+            ]
 
         try:
             [init] = wait_until(booted, interval=0.2)
-            yield lambda script: run_script(f"cd /root\n{script}", "nsenter", "--all", "--target", init, env={"PATH": "/usr/sbin:/usr/bin"})
+            yield lambda script: run_script(
+                f"cd /root\n{script}", "nsenter", "--all", "--target", init, env={"PATH": "/usr/sbin:/usr/bin"}
+            )
         finally:
             nspawn.terminate()
 

@@ -87,11 +87,14 @@ def test_an_abandoned_partial_request_stores_nothing(broker, reset):
     check_nothing_stored(broker)
 
 
-@pytest.mark.parametrize("head, body, status", [
-    pytest.param(HEAD, PUSH, 201, id="push"),
-    pytest.param(HEAD, PUSH.ljust(300_000), 201, id="large"),
-    pytest.param(b"GET /api/v1/analytics/workload HTTP/1.1\r\nHost: localhost\r\n", b"", 200, id="scan"),
-])
+@pytest.mark.parametrize(
+    "head, body, status",
+    [
+        pytest.param(HEAD, PUSH, 201, id="push"),
+        pytest.param(HEAD, PUSH.ljust(300_000), 201, id="large"),
+        pytest.param(b"GET /api/v1/analytics/workload HTTP/1.1\r\nHost: localhost\r\n", b"", 200, id="scan"),
+    ],
+)
 def test_a_half_closed_connection_gets_its_response(broker, head, body, status):
     for _ in range(20):  # the handler may start before the broker sees the end of the input
         with connect(broker) as client:
@@ -119,12 +122,21 @@ GARBAGE = {
     "length no number": HEAD + b"Content-Length: 1x\r\n\r\n" + PUSH,
     "length above 64 bits": HEAD + b"Content-Length: 99999999999999999999999\r\n\r\n" + PUSH,
     "two lengths": HEAD + b"Content-Length: 5\r\nContent-Length: %d\r\n\r\n" % len(PUSH) + PUSH,
-    "length and chunks": HEAD + b"Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n" % len(PUSH) + PUSH + b"\r\n0\r\n\r\n",
+    "length and chunks": HEAD
+    + b"Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n" % len(PUSH)
+    + PUSH
+    + b"\r\n0\r\n\r\n",
     "other transfer encoding": HEAD + b"Transfer-Encoding: gzip\r\n\r\n" + PUSH,
     "chunk size no number": HEAD + b"Transfer-Encoding: chunked\r\n\r\nzz\r\n" + PUSH,
     "chunk size above 64 bits": HEAD + b"Transfer-Encoding: chunked\r\n\r\nfffffffffffffffff\r\n" + PUSH,
-    "line feed in a chunk extension": HEAD + b'Transfer-Encoding: chunked\r\n\r\n%x;a="\n"\r\n' % len(PUSH) + PUSH + b"\r\n0\r\n\r\n",
-    "connection in a trailer": HEAD + b"Transfer-Encoding: chunked\r\n\r\n%x\r\n" % len(PUSH) + PUSH + b"\r\n0\r\nConnection: close\r\n\r\n",
+    "line feed in a chunk extension": HEAD
+    + b'Transfer-Encoding: chunked\r\n\r\n%x;a="\n"\r\n' % len(PUSH)
+    + PUSH
+    + b"\r\n0\r\n\r\n",
+    "connection in a trailer": HEAD
+    + b"Transfer-Encoding: chunked\r\n\r\n%x\r\n" % len(PUSH)
+    + PUSH
+    + b"\r\n0\r\nConnection: close\r\n\r\n",
     "nul in a header": b"GET /health HTTP/1.1\r\nX: a\0b\r\n\r\n",
     "header without colon": b"GET /health HTTP/1.1\r\nnonsense\r\n\r\n",
     "a head of a megabyte": b"GET /health HTTP/1.1\r\nX: " + b"y" * (1 << 20) + b"\r\n\r\n",
@@ -148,8 +160,12 @@ def test_garbage_after_a_valid_request_is_rejected_and_stores_nothing(broker, na
 def test_pipelined_requests_are_served_in_order(broker):
     client = connect(broker)
     bodies = [b'{"items":[{"queue":"q","transactionId":"%d","payload":%d}]}' % (n, n) for n in range(50)]
-    client.sendall(b"".join(HEAD + b"Content-Length: %d\r\n%s\r\n" % (len(body), b"Connection: close\r\n" * (n == 49)) + body
-                            for n, body in enumerate(bodies)))
+    client.sendall(
+        b"".join(
+            HEAD + b"Content-Length: %d\r\n%s\r\n" % (len(body), b"Connection: close\r\n" * (n == 49)) + body
+            for n, body in enumerate(bodies)
+        )
+    )
     response = read_to_end(client)
     assert statuses(response) == [201] * 50
     assert [int(n) for n in re.findall(rb'"transaction_id":"(\d+)"', response)] == list(range(50))
@@ -175,6 +191,7 @@ def test_strange_paths_are_rejected(broker, path):
 
 
 # ---- resource limits ----
+
 
 def test_a_body_above_the_limit_is_413_by_its_length_and_by_its_chunks(make_broker):
     broker = make_broker(QUEEN_MAX_BODY_BYTES="10000").start()
@@ -258,11 +275,14 @@ def test_a_client_that_never_reads_is_closed_and_its_messages_are_redelivered(ma
 
 # ---- the log holds no payload ----
 
+
 def test_no_payload_and_no_query_of_a_bad_request_is_logged(make_broker):
     broker = make_broker(LOG_LEVEL="trace").start()
     broker.push([{"queue": "q", "payload": "hunter2"}])
     broker.post("/api/v1/push", b'{"items":[{"queue":"q","payload":"hunter2}]}')
-    broker.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "hunter2", "forever": True}]})
+    broker.post(
+        "/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "hunter2", "forever": True}]}
+    )
     assert json.loads(broker.get("/api/v1/pop/queue/q").content)["messages"][0]["data"] == "hunter2"
     broker.terminate()
     assert "hunter2" not in broker.log()

@@ -55,8 +55,10 @@ def test_a_pop_by_namespace_cannot_combine_a_long_group_with_a_long_queue(broker
 @pytest.mark.parametrize("route", ["ack/batch", "transaction"])
 def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route):
     broker.push([{"queue": "q", "payload": n} for n in range(300)])
-    acks = [{"type": "ack", "status": "dlq", **{key: message[key] for key in ("transactionId", "partitionId", "leaseId")}}
-            for message in broker.pop("q", batch=300)["messages"]]
+    acks = [
+        {"type": "ack", "status": "dlq", **{key: message[key] for key in ("transactionId", "partitionId", "leaseId")}}
+        for message in broker.pop("q", batch=300)["messages"]
+    ]
     acks[0]["error"] = "e" * MIB
     response = broker.post(f"/api/v1/{route}", {"operations" if route == "transaction" else "acknowledgments": acks})
     assert "QUEEN_RAFT_ENTRY_MAX_BYTES" in response.text
@@ -64,10 +66,20 @@ def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route)
 
 
 @pytest.mark.sample(3)
-@pytest.mark.parametrize("route,field", [
-    ("/api/v1/push", "items"), ("/api/v1/ack/batch", "acknowledgments"), ("/api/v1/transaction", "operations"),
-    ("/api/v1/transaction", "requiredLeases"), ("/api/v1/transaction", "positions"), ("/api/v1/traces", "traceNames"),
-    ("/api/v1/ephemeral/push", "messages"), ("/streams/v1/cycle", "state_ops"), ("/streams/v1/cycle", "push_items")])
+@pytest.mark.parametrize(
+    "route,field",
+    [
+        ("/api/v1/push", "items"),
+        ("/api/v1/ack/batch", "acknowledgments"),
+        ("/api/v1/transaction", "operations"),
+        ("/api/v1/transaction", "requiredLeases"),
+        ("/api/v1/transaction", "positions"),
+        ("/api/v1/traces", "traceNames"),
+        ("/api/v1/ephemeral/push", "messages"),
+        ("/streams/v1/cycle", "state_ops"),
+        ("/streams/v1/cycle", "push_items"),
+    ],
+)
 def test_every_list_is_bounded(broker, route, field):
     response = broker.post(route, {field: [{"queue": "q", "payload": 1}] * 100_001})
     assert response.status_code == 413 and f"body.{field} has more than 100000" in response.text
@@ -82,7 +94,10 @@ def test_fields_are_bounded_and_payloads_are_exempt(broker):
 
 
 def test_a_position_cannot_be_requested_over_and_over(broker):
-    response = broker.post("/api/v1/consumer-groups/positions", {"consumerGroup": "g", "entries": [{"queue": "q", "partition": "p"}] * 1026})
+    response = broker.post(
+        "/api/v1/consumer-groups/positions",
+        {"consumerGroup": "g", "entries": [{"queue": "q", "partition": "p"}] * 1026},
+    )
     assert response.status_code == 400 and "1024 duplicates" in response.text
 
 
@@ -91,7 +106,12 @@ def test_a_small_body_that_expands_is_not_decoded_on_a_server_thread(broker):
     payload = b"[" + b"0," * (20 * MIB) + b"x]"
     groups = struct.pack("<IH1sH1sII", 1, 1, b"q", 1, b"p", 1, len(payload)) + payload
     for _ in range(3):
-        assert broker.post("/api/v1/push", b"QPB1\1" + struct.pack("<I", len(groups)) + zstandard.compress(groups)).status_code == 400
+        assert (
+            broker.post(
+                "/api/v1/push", b"QPB1\1" + struct.pack("<I", len(groups)) + zstandard.compress(groups)
+            ).status_code
+            == 400
+        )
     threads = [path.read_text().split() for path in pathlib.Path(f"/proc/{broker.process.pid}/task").glob("*/stat")]
     assert sum(int(stat[13]) + int(stat[14]) for stat in threads if "queen-parse" in stat[1]) > cpu_ticks(broker) / 2
 
@@ -147,7 +167,11 @@ def test_transaction_ids_with_similar_hashes_cost_no_more_than_others(broker):
     """These ids fall into one sixteenth of a table that is indexed by the low bits of their stored hash."""
     count, slots = 100_000, 1 << 18
     candidates = (str(n) for n in range(100 * count))
-    similar = (text for text in candidates if int.from_bytes(xxhash.xxh3_128_digest(text.encode())[:8], "little") % slots < slots // 16)
+    similar = (
+        text
+        for text in candidates
+        if int.from_bytes(xxhash.xxh3_128_digest(text.encode())[:8], "little") % slots < slots // 16
+    )
 
     def cost(queue, ids):
         items = [{"queue": queue, "transactionId": text, "payload": 1} for text, _ in zip(ids, range(count))]

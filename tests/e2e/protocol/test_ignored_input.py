@@ -18,10 +18,28 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
     bodies = {"/api/v1/push": {"items": []}, "/api/v1/ack": ACK, "/api/v1/ack/batch": ACK}
     for path, methods in broker.get("/openapi.json").json()["paths"].items():
         for method in methods:
-            response = broker.session.request(method, broker.url(path + "?typo=1"), json={**bodies.get(path, {}), "typo": 1})
-            controls = method == "post" and path.endswith(("/pause", "/resume", "/release", "/skip", "/dead-letter", "/limits", "{queue}/purge", "/redrives", "/erasure"))
+            response = broker.session.request(
+                method, broker.url(path + "?typo=1"), json={**bodies.get(path, {}), "typo": 1}
+            )
+            controls = method == "post" and path.endswith(
+                (
+                    "/pause",
+                    "/resume",
+                    "/release",
+                    "/skip",
+                    "/dead-letter",
+                    "/limits",
+                    "{queue}/purge",
+                    "/redrives",
+                    "/erasure",
+                )
+            )
             controls = controls or (method, path) == ("put", "/api/v1/access/rules/{subject}")
-            if controls or path in ("/api/v1/transaction", "/streams/v1/cycle") or (method == "delete" and not path.startswith(("/api/v1/kv/", "/iceberg/"))):
+            if (
+                controls
+                or path in ("/api/v1/transaction", "/streams/v1/cycle")
+                or (method == "delete" and not path.startswith(("/api/v1/kv/", "/iceberg/")))
+            ):
                 assert response.status_code == 400 and "typo" in response.json()["error"], (method, path)
                 continue
             # configure has `warnings` or rejects. The catalog discards a scan report and rejects a write, whatever fields Iceberg gives them.
@@ -35,17 +53,29 @@ def test_nested_fields_and_unusable_values_are_named_and_payloads_are_not(broker
     for path, body, names in [
         ("push", {"items": [ITEM]}, None),
         ("push", {"items": [{**ITEM, "priority": 1, "delay": 7}] * 2}, "body.items.priority, body.items.delay"),
-        ("ack/batch", {"acknowledgments": [{**ACK, "consumerGroup": "g"}], "error": "late"},
-         "body.error, body.acknowledgments.consumerGroup"),
-        ("transaction", {"operations": [{"type": "push", "items": [{**ITEM, "delay": 1}]}], "kv": [put]}, "body.operations.items.delay"),
+        (
+            "ack/batch",
+            {"acknowledgments": [{**ACK, "consumerGroup": "g"}], "error": "late"},
+            "body.error, body.acknowledgments.consumerGroup",
+        ),
+        (
+            "transaction",
+            {"operations": [{"type": "push", "items": [{**ITEM, "delay": 1}]}], "kv": [put]},
+            "body.operations.items.delay",
+        ),
         ("kv", [{**put, "expected": 3}], "body.expected"),
         ("lease/x/extend", {}, None),
     ]:
         response = broker.post("/api/v1/" + path, body)
         assert response.ok and ignored(response) == names, (path, response.text)
-    for target, names in [("pop/queue/q?batch=1&batch=2", "query.batch"), ("pop?task=t&wait=true", "query.wait"),
-                          ("pop/queue/q?subscriptionMode=new", "query.subscriptionMode"), ("resources/queues?stats=x", "query.stats"),
-                          ("timers/q?limit=x&prefix=a", "query.limit, query.prefix"), ("dlq?a%0D%0Ab=1", "query.a%0D%0Ab")]:
+    for target, names in [
+        ("pop/queue/q?batch=1&batch=2", "query.batch"),
+        ("pop?task=t&wait=true", "query.wait"),
+        ("pop/queue/q?subscriptionMode=new", "query.subscriptionMode"),
+        ("resources/queues?stats=x", "query.stats"),
+        ("timers/q?limit=x&prefix=a", "query.limit, query.prefix"),
+        ("dlq?a%0D%0Ab=1", "query.a%0D%0Ab"),
+    ]:
         response = broker.get("/api/v1/" + target)
         assert response.ok and ignored(response) == names, target
 
@@ -59,7 +89,9 @@ def test_a_warning_is_logged_once(broker):
 def test_headers_without_effect_are_named_or_rejected(broker):
     url = broker.url("/api/v1/push")
     for name in ("x-queen-tenant", "X-Queen-Tennant", "Authorization", "If-Match", "Idempotency-Key"):
-        assert ignored(broker.session.post(url, json={"items": []}, headers={name: "value"})) == "header." + name.lower()
+        assert (
+            ignored(broker.session.post(url, json={"items": []}, headers={name: "value"})) == "header." + name.lower()
+        )
     response = broker.session.post(url, data=gzip.compress(b'{"items":[]}'), headers={"Content-Encoding": "gzip"})
     assert response.status_code == 415 and "Content-Encoding" in response.text
 
@@ -93,7 +125,11 @@ def test_a_failed_cycle_waits_for_retry_delay_and_dlq_is_rejected(broker):
 async def test_fetch_max_bytes_bounds_the_whole_call(client, broker):
     broker.push([{"queue": "q", "partition": name, "payload": "x" * 1000} for name in "abc" * 4])
     body = {"entries": [{"queue": "q", "partition": name, "offset": 0} for name in "abc"], "maxBytes": 1}
-    assert [(len(e["records"]), e["highWatermark"]) for e in broker.post("/api/v1/fetch", body).json()["entries"]] == [(1, 4), (0, 4), (0, 4)]
+    assert [(len(e["records"]), e["highWatermark"]) for e in broker.post("/api/v1/fetch", body).json()["entries"]] == [
+        (1, 4),
+        (0, 4),
+        (0, 4),
+    ]
     assert broker.post("/api/v1/fetch", {**body, "maxBytes": 0}).status_code == 400
     fetched = await client.queue("q").fetch(list("abc"), max_bytes=2500)
     assert [[record["offset"] for record in fetched[name]["records"]] for name in "abc"] == [[0, 1, 2, 3]] * 3
@@ -106,7 +142,10 @@ async def test_dead_letters_are_filtered_by_partition_and_time(client, broker):
         broker.ack_all(broker.pop("q", name), status="dlq")
     (dead_letter,) = (await client.queue("q").partition("a").dlq().get())["messages"]
     assert dead_letter["data"] == "a"
-    assert dead_letter in (await client.queue("q").dlq().from_(dead_letter["failedAt"]).to(dead_letter["failedAt"]).get())["messages"]
+    assert (
+        dead_letter
+        in (await client.queue("q").dlq().from_(dead_letter["failedAt"]).to(dead_letter["failedAt"]).get())["messages"]
+    )
     assert (await client.queue("q").dlq().from_("2200-01-01T00:00:00Z").get())["total"] == 0
     assert (await client.queue("q").dlq().to("2000-01-01T00:00:00Z").get())["total"] == 0
 

@@ -35,6 +35,7 @@ SHARDS = 8
 
 def prepare(tenant) -> dict:
     """Stores large data of each kind. Returns the values that name it, by field."""
+
     def ok(path: str, body):
         response = tenant.post(path, body)
         assert response.ok, response.text
@@ -42,24 +43,90 @@ def prepare(tenant) -> dict:
 
     large = "x" * (MIB - 100)
     # A read of the small message decompresses the large ones too.
-    ok("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large if n else 1} for n in range(8)]})
-    ok("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large} for n in range(8, 15)]})
+    ok(
+        "/api/v1/push",
+        {
+            "items": [
+                {"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large if n else 1}
+                for n in range(8)
+            ]
+        },
+    )
+    ok(
+        "/api/v1/push",
+        {"items": [{"queue": "q", "partition": "p", "transactionId": f"t{n}", "payload": large} for n in range(8, 15)]},
+    )
     ok("/api/v1/push", {"items": [{"queue": "q", "partition": f"{n:0400}", "payload": 1} for n in range(30)]})
     dead = tenant.pop("q", "p", consumerGroup="dead", subscriptionMode="all", batch=3)
     tenant.ack_all(dead, "dead", "dlq")
     leased = tenant.pop("q", "p", consumerGroup="g", subscriptionMode="all", leaseSeconds=600)["messages"][0]
     partition = leased["partitionId"]
-    ok("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k" * n, "value": "x" * 65_000, "forever": True} for n in range(1, 60)]})
-    ok("/api/v1/timers", {"operations": [{"op": "schedule", "queue": "q", "timerKey": "k", "delayMs": 10**8, "txn": "t", "payload": "MTEx" * 250_000}]})
-    ok("/api/v1/transaction", {"positions": [{"queue": "q", "partition": f"{0:0400}", "consumerGroup": "g", "offset": 0, "metadata": "x" * 4096}]})
-    ok("/api/v1/traces", {"transactionId": "t0", "partitionId": partition, "traceNames": ["k"], "data": large[:500_000]})
+    ok(
+        "/api/v1/kv",
+        {
+            "operations": [
+                {"op": "put", "ns": "n", "key": "k" * n, "value": "x" * 65_000, "forever": True} for n in range(1, 60)
+            ]
+        },
+    )
+    ok(
+        "/api/v1/timers",
+        {
+            "operations": [
+                {
+                    "op": "schedule",
+                    "queue": "q",
+                    "timerKey": "k",
+                    "delayMs": 10**8,
+                    "txn": "t",
+                    "payload": "MTEx" * 250_000,
+                }
+            ]
+        },
+    )
+    ok(
+        "/api/v1/transaction",
+        {
+            "positions": [
+                {"queue": "q", "partition": f"{0:0400}", "consumerGroup": "g", "offset": 0, "metadata": "x" * 4096}
+            ]
+        },
+    )
+    ok(
+        "/api/v1/traces",
+        {"transactionId": "t0", "partitionId": partition, "traceNames": ["k"], "data": large[:500_000]},
+    )
     ok("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": large[:500_000]}] * 2})
     query = ok("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "h"})["query_id"]
-    ok("/streams/v1/cycle", {"query_id": query, "partition_id": partition, "state_ops": [{"type": "upsert", "key": "k", "value": large[:500_000]}]})
-    return {"queue": "q", "source_queue": "q", "partition": "p", "group": "g", "consumerGroup": "g", "ns": "n", "namespace": "n", "key": "k",
-            "transactionId": "t0", "leaseId": leased["leaseId"], "partitionId": partition, "partition_id": partition, "partition_ids": [partition],
-            "query_id": query, "payload": "MTEx", "ttlSeconds": 600, "delayMs": 10**8, "offset": 0,
-            "subscriptionTimestamp": "2020-01-01T00:00:00Z"}
+    ok(
+        "/streams/v1/cycle",
+        {
+            "query_id": query,
+            "partition_id": partition,
+            "state_ops": [{"type": "upsert", "key": "k", "value": large[:500_000]}],
+        },
+    )
+    return {
+        "queue": "q",
+        "source_queue": "q",
+        "partition": "p",
+        "group": "g",
+        "consumerGroup": "g",
+        "ns": "n",
+        "namespace": "n",
+        "key": "k",
+        "transactionId": "t0",
+        "leaseId": leased["leaseId"],
+        "partitionId": partition,
+        "partition_id": partition,
+        "partition_ids": [partition],
+        "query_id": query,
+        "payload": "MTEx",
+        "ttlSeconds": 600,
+        "delayMs": 10**8,
+        "offset": 0,
+        "subscriptionTimestamp": "2020-01-01T00:00:00Z",
+    }
 
 
 @dataclasses.dataclass
@@ -82,10 +149,19 @@ class Generator(Schemas):
             if "properties" not in one:
                 yield Place(name, one, build, repeatable)
             if one["type"] == "array":
-                yield from self.places(one.get("items", {}), f"{name}[]", lambda text, count=1: build(distinct_array_of(text, count)), True)
+                yield from self.places(
+                    one.get("items", {}), f"{name}[]", lambda text, count=1: build(distinct_array_of(text, count)), True
+                )
             for field, value in one.get("properties", {}).items():
-                others = json.dumps({**{key: given for key, given in self.plain(one).items() if key != field}, field: None})
-                yield from self.places(value, f"{name}.{field}", lambda text, count=1, head=others[:-5]: build(f"{head}{text}}}", count), repeatable)
+                others = json.dumps(
+                    {**{key: given for key, given in self.plain(one).items() if key != field}, field: None}
+                )
+                yield from self.places(
+                    value,
+                    f"{name}.{field}",
+                    lambda text, count=1, head=others[:-5]: build(f"{head}{text}}}", count),
+                    repeatable,
+                )
 
     def ladders(self, place: Place) -> Iterator[Iterator[str]]:
         """Each ladder has bodies of falling size."""
@@ -95,26 +171,45 @@ class Generator(Schemas):
         if kind in ("string", "any"):
             yield (place.build(f'"{"A" * size}"') for size in STRING_BYTES)
             if place.repeatable:
-                yield (place.build(f'"{"A" * size}"', min(count, room // (size + 500)))
-                       for size, count in ((MIB - 2000, 64), (HEAD_BYTES_MAX, 256), (4000, 1000), (400, 1000), (200, 64))
-                       for room in TOTAL_BYTES if room == TOTAL_BYTES[0] or room < count * (size + 500))
+                yield (
+                    place.build(f'"{"A" * size}"', min(count, room // (size + 500)))
+                    for size, count in ((MIB - 2000, 64), (HEAD_BYTES_MAX, 256), (4000, 1000), (400, 1000), (200, 64))
+                    for room in TOTAL_BYTES
+                    if room == TOTAL_BYTES[0] or room < count * (size + 500)
+                )
         if kind in ("array", "any"):
-            elements = [json.dumps(self.plain(one)) for one in self.alternatives(place.schema.get("items", {"type": "integer"}))]
+            elements = [
+                json.dumps(self.plain(one)) for one in self.alternatives(place.schema.get("items", {"type": "integer"}))
+            ]
             yield (place.build(array_of(elements[0], room // (len(elements[0]) + 1))) for room in TOTAL_BYTES[:3])
             for element, make in itertools.product(elements if kind == "array" else [], (array_of, distinct_array_of)):
                 yield (place.build(make(element, count)) for count in ELEMENT_COUNTS)
         if kind == "object":
-            yield (place.build("{" + ",".join(f'"{n}":"1"' for n in range(count)) + "}") for count in (10**6, 10_000, 256))
+            yield (
+                place.build("{" + ",".join(f'"{n}":"1"' for n in range(count)) + "}") for count in (10**6, 10_000, 256)
+            )
 
     def requests(self, path: str, operation: dict) -> Iterator[tuple[str, Iterator[tuple[str, str]]]]:
         """Yields the name of what is inflated, and a ladder of targets and bodies."""
         parameters = {parameter["name"]: parameter for parameter in operation["parameters"]}
         media = operation.get("requestBody", {}).get("content", {}).get("application/json")
-        bodies = [json.dumps(one) for one in (self.plain(media["schema"]), media.get("example")) if one is not None] if media else [""]
+        bodies = (
+            [json.dumps(one) for one in (self.plain(media["schema"]), media.get("example")) if one is not None]
+            if media
+            else [""]
+        )
 
         def target(**changed) -> str:
-            values = {name: self.plain(one["schema"], name) for name, one in parameters.items() if one["required"] or name in self.known} | changed
-            return path.format(**values) + "?" + urllib.parse.urlencode({name: values[name] for name in values if parameters[name]["in"] == "query"})
+            values = {
+                name: self.plain(one["schema"], name)
+                for name, one in parameters.items()
+                if one["required"] or name in self.known
+            } | changed
+            return (
+                path.format(**values)
+                + "?"
+                + urllib.parse.urlencode({name: values[name] for name in values if parameters[name]["in"] == "query"})
+            )
 
         for name, parameter in parameters.items():
             numeric = self.alternatives(parameter["schema"])[0]["type"] == "integer"
@@ -135,12 +230,18 @@ def array_of(element: str, count: int) -> str:
 
 def distinct_array_of(element: str, count: int) -> str:
     """Numbers the keys and transaction ids, because a repeated one may be rejected or skipped."""
-    return "[" + ",".join([element, *(element.replace('"k"', f'"k{n}"').replace('"t0"', f'"t{n}"') for n in range(1, count))]) + "]"
+    return (
+        "["
+        + ",".join([element, *(element.replace('"k"', f'"k{n}"').replace('"t0"', f'"t{n}"') for n in range(1, count))])
+        + "]"
+    )
 
 
 def call(tenant, method: str, target: str, body: str) -> tuple[int, bytes]:
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", tenant.port, timeout=300)) as connection:
-        connection.request(method, target, body.encode(), {**tenant.session.headers, "Content-Type": "application/json"})
+        connection.request(
+            method, target, body.encode(), {**tenant.session.headers, "Content-Type": "application/json"}
+        )
         response = connection.getresponse()
         return response.status, response.read()
 
@@ -150,7 +251,9 @@ def total_cpu_ms(broker) -> int:
     return 1000 * ticks // os.sysconf("SC_CLK_TCK")
 
 
-def inflate(node, tenant, generator: Generator, method: str, path: str, operation: dict, only: str | None) -> tuple[list[str], bool]:
+def inflate(
+    node, tenant, generator: Generator, method: str, path: str, operation: dict, only: str | None
+) -> tuple[list[str], bool]:
     """Returns what exceeded a limit, and whether any request was accepted."""
     findings, accepted = [], False
     for name, ladder in generator.requests(path, operation):
@@ -159,9 +262,17 @@ def inflate(node, tenant, generator: Generator, method: str, path: str, operatio
             with node.watch("http", "push") as load:
                 status, response = call(tenant, method, target, body)
             growth_mib, cpu_ms = load.peak_mib - load.start_mib, cpu_ms + total_cpu_ms(node.broker)
-            if growth_mib > REQUEST_MIB_MAX or load.longest_step_ms["http"] > STEP_MS_MAX or cpu_ms > CPU_MS_MAX or load.failures or status == 500:
-                findings.append(f"{method} {path}, {name}, {len(target) + len(body)} bytes: {status} with {len(response)} bytes, {growth_mib:.0f} MiB, "
-                                f"{cpu_ms} ms, steps of {load.longest_step_ms} ms, failures {load.failures[:1]}")
+            if (
+                growth_mib > REQUEST_MIB_MAX
+                or load.longest_step_ms["http"] > STEP_MS_MAX
+                or cpu_ms > CPU_MS_MAX
+                or load.failures
+                or status == 500
+            ):
+                findings.append(
+                    f"{method} {path}, {name}, {len(target) + len(body)} bytes: {status} with {len(response)} bytes, {growth_mib:.0f} MiB, "
+                    f"{cpu_ms} ms, steps of {load.longest_step_ms} ms, failures {load.failures[:1]}"
+                )
             if b"route_blocked" in response[:200]:
                 return findings, True
             if status not in (400, 413):
@@ -175,7 +286,9 @@ def sweep(work, select: Callable[[list], list], only: str | None = None) -> None
     findings, never_accepted, operations = [], [], None
     while operations != []:
         with small_node(work / uuid.uuid4().hex, tenants=0) as node:
-            tenant = lift_rate_limits(node.proxy.provision("sweep", plan="pro"))  # which has every feature, and higher limits
+            tenant = lift_rate_limits(
+                node.proxy.provision("sweep", plan="pro")
+            )  # which has every feature, and higher limits
             document = node.broker.get("/openapi.json").json()
             generator = Generator(document, prepare(tenant))
             operations = operations or select(operations_of(document))
@@ -209,18 +322,44 @@ def test_the_largest_push_that_is_accepted_stays_within_the_limit(work, variant)
 
     def body(total: int) -> dict:
         size = total // count // 4 * 4
-        items = [{"queue": "q", "partition": str(n if variant == "partitions" else 0), "transactionId": str(n),
-                  "payloadBase64" if variant == "base64" else "payload": text[n * size:(n + 1) * size]} for n in range(count)]
+        items = [
+            {
+                "queue": "q",
+                "partition": str(n if variant == "partitions" else 0),
+                "transactionId": str(n),
+                "payloadBase64" if variant == "base64" else "payload": text[n * size : (n + 1) * size],
+            }
+            for n in range(count)
+        ]
         return {"operations": [{"type": "push", "items": items}]} if variant == "transaction" else {"items": items}
 
-    with small_node(work / "data", tenants=0, **({"QUEEN_ENCRYPTION_KEY": "7" * 64} if variant == "encrypted" else {})) as node:
+    with small_node(
+        work / "data", tenants=0, **({"QUEEN_ENCRYPTION_KEY": "7" * 64} if variant == "encrypted" else {})
+    ) as node:
         tenant = node.proxy.provision("large", plan="pro")
-        node.proxy.cp_ok("PUT", "/clusters/large/overrides", dict.fromkeys(["max_req_per_sec", "max_msgs_per_sec", "max_partitions_per_queue"]))
-        assert tenant.post("/api/v1/configure", {"queue": "q", "options": {"encryptionEnabled": variant == "encrypted"}}).ok
-        tenant.push([{"queue": "q", "partition": "0", "transactionId": "0" if variant == "duplicate" else "first", "payload": 1}])
+        node.proxy.cp_ok(
+            "PUT",
+            "/clusters/large/overrides",
+            dict.fromkeys(["max_req_per_sec", "max_msgs_per_sec", "max_partitions_per_queue"]),
+        )
+        assert tenant.post(
+            "/api/v1/configure", {"queue": "q", "options": {"encryptionEnabled": variant == "encrypted"}}
+        ).ok
+        tenant.push(
+            [
+                {
+                    "queue": "q",
+                    "partition": "0",
+                    "transactionId": "0" if variant == "duplicate" else "first",
+                    "payload": 1,
+                }
+            ]
+        )
         for total in range(9 * MIB, 0, -MIB // 2):
             with node.watch("push") as load:
-                response = tenant.post("/api/v1/transaction" if variant == "transaction" else "/api/v1/push", body(total))
+                response = tenant.post(
+                    "/api/v1/transaction" if variant == "transaction" else "/api/v1/push", body(total)
+                )
             print(f"{total / MIB} MiB: {response.status_code}, +{load.peak_mib - load.start_mib:.0f} MiB")
             assert load.peak_mib - load.start_mib <= REQUEST_MIB_MAX and not load.failures
             if response.ok:
@@ -233,14 +372,21 @@ def test_the_largest_push_that_is_accepted_stays_within_the_limit(work, variant)
 
 def test_a_node_of_2_gib_accepts_a_push_of_the_largest_body(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="2048").start()
-    assert broker.post("/api/v1/push", repeated("", "items", {"queue": "q", "payload": "x" * 6670}, 10_000)[1].ljust(64 * MIB)).status_code == 201
+    assert (
+        broker.post(
+            "/api/v1/push", repeated("", "items", {"queue": "q", "payload": "x" * 6670}, 10_000)[1].ljust(64 * MIB)
+        ).status_code
+        == 201
+    )
 
 
 def test_the_originals_of_many_duplicates_are_read_once(broker):
     def items(numbers) -> list[dict]:
         return [{"queue": "q", "transactionId": str(number), "payload": "x" * 4000} for number in numbers]
 
-    ids = [result["message_id"] for numbers in (range(2000), range(2000, 2002)) for result in broker.push(items(numbers))]
+    ids = [
+        result["message_id"] for numbers in (range(2000), range(2000, 2002)) for result in broker.push(items(numbers))
+    ]
     before = total_cpu_ms(broker)
     assert [result["message_id"] for result in broker.push(items(reversed(range(2002))))] == ids[::-1]
     assert total_cpu_ms(broker) - before < 1000
@@ -253,9 +399,20 @@ def repeated(path: str, field: str, element: dict, count: int) -> tuple[str, byt
 def test_the_results_of_a_kv_batch_stay_within_the_limit(work):
     """With this size, a response that doubled its buffer would do so just before its end."""
     with small_node(work / "data") as node:
-        assert node.tenants[0].post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "x" * 60_000, "forever": True}]}).ok
+        assert (
+            node.tenants[0]
+            .post(
+                "/api/v1/kv",
+                {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "x" * 60_000, "forever": True}]},
+            )
+            .ok
+        )
         with node.watch("push") as load:
-            assert node.tenants[0].post(*repeated("/api/v1/kv", "operations", {"op": "get", "ns": "n", "key": "k"}, 256)).ok
+            assert (
+                node.tenants[0]
+                .post(*repeated("/api/v1/kv", "operations", {"op": "get", "ns": "n", "key": "k"}, 256))
+                .ok
+            )
         assert load.peak_mib - load.start_mib <= REQUEST_MIB_MAX
 
 
@@ -263,18 +420,28 @@ def test_the_results_of_a_kv_batch_stay_within_the_limit(work):
 @pytest.mark.parametrize("kind", ["bodies", "results"])
 def test_tenants_that_read_no_responses_fail_no_push_of_another(work, kind):
     if kind == "bodies":  # each response repeats its request
-        requests = [repeated("/api/v1/ack/batch", "acknowledgments", {"transactionId": "x" * 16_000, "partitionId": "1"}, 300)] * 4
+        requests = [
+            repeated("/api/v1/ack/batch", "acknowledgments", {"transactionId": "x" * 16_000, "partitionId": "1"}, 300)
+        ] * 4
     else:
-        requests = [repeated("/api/v1/kv", "operations", {"op": "get", "ns": "n", "key": "k"}, count) for count in [256] * 8 + [15] * 12]
+        requests = [
+            repeated("/api/v1/kv", "operations", {"op": "get", "ns": "n", "key": "k"}, count)
+            for count in [256] * 8 + [15] * 12
+        ]
     with small_node(work / "data", tenants=4) as node, contextlib.ExitStack() as stack:
         for tenant in node.tenants:
-            assert tenant.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "x" * 65_000, "forever": True}]}).ok
+            assert tenant.post(
+                "/api/v1/kv",
+                {"operations": [{"op": "put", "ns": "n", "key": "k", "value": "x" * 65_000, "forever": True}]},
+            ).ok
 
         def send(tenant, path: str, body: bytes) -> None:
             client = stack.enter_context(socket.create_connection(("127.0.0.1", tenant.port), timeout=120))
             with contextlib.suppress(ConnectionError):  # the node closes those that it refuses
-                client.sendall(f"POST {path} HTTP/1.1\r\nHost: {tenant.slug}.queen.test\r\nAuthorization: Bearer {tenant.key}\r\n"
-                               f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode())
+                client.sendall(
+                    f"POST {path} HTTP/1.1\r\nHost: {tenant.slug}.queen.test\r\nAuthorization: Bearer {tenant.key}\r\n"
+                    f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n".encode()
+                )
                 client.sendall(body)
                 client.recv(1)
 

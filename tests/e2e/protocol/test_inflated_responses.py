@@ -33,7 +33,12 @@ def small(make_broker):
 
 def push_long_ids(broker, partitions: int = 1) -> list[str]:
     ids = [control_text(number) for number in range(ROWS)]
-    broker.push([{"queue": "q", "partition": f"p{number % partitions}", "transactionId": id, "payload": 1} for number, id in enumerate(ids)])
+    broker.push(
+        [
+            {"queue": "q", "partition": f"p{number % partitions}", "transactionId": id, "payload": 1}
+            for number, id in enumerate(ids)
+        ]
+    )
     return ids
 
 
@@ -98,8 +103,17 @@ def test_pages_of_traces_end_early(small, field):
 
 
 def test_pages_of_timers_end_early(small):
-    timers = [{"op": "schedule", "queue": "q", "timerKey": f"k{number:02}", "delayMs": 10**8, "txn": control_text(number), "payload": "MQ=="}
-              for number in range(ROWS)]
+    timers = [
+        {
+            "op": "schedule",
+            "queue": "q",
+            "timerKey": f"k{number:02}",
+            "delayMs": 10**8,
+            "txn": control_text(number),
+            "payload": "MQ==",
+        }
+        for number in range(ROWS)
+    ]
     assert small.post("/api/v1/timers", {"operations": timers}).status_code == 200
 
     keys, after = [], ""
@@ -154,7 +168,9 @@ def test_shortened_fetches_return_each_message_once(small):
 
     fetched = []
     while len(fetched) < ROWS:
-        body = bounded_json(small.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p0", "offset": len(fetched)}]}))
+        body = bounded_json(
+            small.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p0", "offset": len(fetched)}]})
+        )
         fetched += [record["transactionId"] for record in body["entries"][0]["records"]]
 
     assert fetched == ids
@@ -209,7 +225,9 @@ def test_an_unread_response_to_a_push_counts_against_the_budget(make_broker):
     items = [{"queue": "other", "transactionId": f"{number}" + "x" * 65_000, "payload": 1} for number in range(150)]
 
     def fetched() -> int:
-        return len(broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "offset": 0}]}).json()["entries"][0]["records"])
+        return len(
+            broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "offset": 0}]}).json()["entries"][0]["records"]
+        )
 
     with stalled_clients(broker, ["POST /api/v1/push"], json.dumps({"items": items})) as statuses:
         assert statuses == {201}

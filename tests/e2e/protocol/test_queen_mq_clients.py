@@ -60,7 +60,12 @@ def test_a_filtered_group_is_refused_and_takes_nothing(broker):
     assert broker.post("/api/v1/configure", {"queue": "q", "namespace": "n"}).ok
     broker.push([{"queue": "q", "partition": "p", "payload": 1}])
     group = {"consumerGroup": "g", "subscriptionMode": "all"}
-    for path, more in [("pop/queue/q", group), ("pop/queue/q/partition/p", group), ("pop", {**group, "namespace": "n"}), ("ephemeral/pop", {"queue": "q"})]:
+    for path, more in [
+        ("pop/queue/q", group),
+        ("pop/queue/q/partition/p", group),
+        ("pop", {**group, "namespace": "n"}),
+        ("ephemeral/pop", {"queue": "q"}),
+    ]:
         assert_refused(broker.get(f"/api/v1/{path}", where=WHERE, **more), "filtered consumer groups")
     change = {"subscriptionTimestamp": "2020-01-01T00:00:00Z", "where": WHERE}
     assert_refused(broker.post("/api/v1/consumer-groups/g/subscription", change), "filtered consumer groups")
@@ -68,7 +73,9 @@ def test_a_filtered_group_is_refused_and_takes_nothing(broker):
     assert broker.pop("q", where="", **group)["messages"][0]["deliveryAttempt"] == 1
 
 
-@pytest.mark.parametrize("name,value", [("from", [{"queue": "orders"}]), ("where", WHERE), ("partitionBy", "data.country")])
+@pytest.mark.parametrize(
+    "name,value", [("from", [{"queue": "orders"}]), ("where", WHERE), ("partitionBy", "data.country")]
+)
 def test_a_reading_queue_is_refused(broker, name, value):
     for body in ({"options": {name: value}}, {name: value}, {name: value, "options": {}}):
         assert_refused(broker.post("/api/v1/configure", {"queue": "q", **body}), "routing")
@@ -82,10 +89,15 @@ def test_a_link_is_refused_unless_it_has_the_payload_to_copy(broker):
     link = {"offset": 0, "transactionId": "t"}
     operation = {"type": "link", "queue": "out", "from": {"partitionId": partition, **link}}
     assert_refused(broker.post("/api/v1/transaction", {"operations": [operation]}), "links")
-    query = broker.post("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "1"}).json()["query_id"]
+    query = broker.post("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "1"}).json()[
+        "query_id"
+    ]
 
     def cycle(**item):
-        return broker.post("/streams/v1/cycle", {"query_id": query, "partition_id": partition, "push_items": [{"queue": "out", "link": link, **item}]})
+        return broker.post(
+            "/streams/v1/cycle",
+            {"query_id": query, "partition_id": partition, "push_items": [{"queue": "out", "link": link, **item}]},
+        )
 
     assert_refused(cycle(), "links")
     assert cycle(payload=1).ok

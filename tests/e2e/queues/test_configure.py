@@ -3,12 +3,41 @@
 import pytest
 import requests
 
-INTEGERS = {"leaseTime": 300, "retryLimit": 3, "dedupWindowSeconds": 3600, "delayedProcessing": 0, "windowBuffer": 0, "windowBufferMaxSeconds": 0, "retentionSeconds": 0,
-            "completedRetentionSeconds": 0, "maxWaitTimeSeconds": 0, "retentionSinkHoldMaxSeconds": 604800, "priority": 0, "retryDelay": 1000,
-            "maxDeliveries": 0, "ttl": 3600, "maxSize": 0, "minPopWaitTime": 0, "maxConcurrency": 0, "deadLetterRetentionSeconds": 0, "maxDeadLetters": 0}
+INTEGERS = {
+    "leaseTime": 300,
+    "retryLimit": 3,
+    "dedupWindowSeconds": 3600,
+    "delayedProcessing": 0,
+    "windowBuffer": 0,
+    "windowBufferMaxSeconds": 0,
+    "retentionSeconds": 0,
+    "completedRetentionSeconds": 0,
+    "maxWaitTimeSeconds": 0,
+    "retentionSinkHoldMaxSeconds": 604800,
+    "priority": 0,
+    "retryDelay": 1000,
+    "maxDeliveries": 0,
+    "ttl": 3600,
+    "maxSize": 0,
+    "minPopWaitTime": 0,
+    "maxConcurrency": 0,
+    "deadLetterRetentionSeconds": 0,
+    "maxDeadLetters": 0,
+}
 BOOLEANS = {"deadLetterQueue": True, "dlqAfterMaxRetries": True, "retentionEnabled": False, "encryptionEnabled": False}
-OTHERS = {"maxQueueSize": 0, "retentionSinkHold": "", "retryMultiplier": 1, "retryDelayMax": 0, "retryJitter": 0, "readBeyondRetention": False,
-          "retentionMessages": 0, "retentionBytes": 0, "rateLimit": None, "partitionRateLimit": None, "onExhausted": "advance"}
+OTHERS = {
+    "maxQueueSize": 0,
+    "retentionSinkHold": "",
+    "retryMultiplier": 1,
+    "retryDelayMax": 0,
+    "retryJitter": 0,
+    "readBeyondRetention": False,
+    "retentionMessages": 0,
+    "retentionBytes": 0,
+    "rateLimit": None,
+    "partitionRateLimit": None,
+    "onExhausted": "advance",
+}
 
 
 def item(queue="q", **more):
@@ -46,7 +75,9 @@ def test_every_integer_is_kept_restored_and_checked(broker, name):
     for wrong in (1.5, "7", True, [7], {}, 2**31, -(2**31) - 1):
         beside = {"encryptionEnabled": True}
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {**beside, name: wrong}})
-        assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()["error"], wrong
+        assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()[
+            "error"
+        ], wrong
     assert row(broker)["options"][name] == value and row(broker)["options"]["encryptionEnabled"] is False
     assert configure(broker, options={name: None})["options"][name] == INTEGERS[name]
 
@@ -57,19 +88,30 @@ def test_every_boolean_is_kept_restored_and_checked(broker, name):
     assert configure(broker, options={name: other})["options"][name] is other
     for wrong in (0, 1, "true", []):
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {name: wrong}})
-        assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()["error"]
+        assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()[
+            "error"
+        ]
     assert row(broker)["options"][name] is other
     assert configure(broker, options={name: None})["options"][name] is BOOLEANS[name]
 
 
 def test_string_options(broker):
     """Non-empty top-level labels apply unless `options` overrides them. Null restores the default. Sink names are validated."""
-    first = configure(broker, namespace="top", task="t", options={"namespace": "inside", "retentionSinkHold": "A-z_0.9"})
+    first = configure(
+        broker, namespace="top", task="t", options={"namespace": "inside", "retentionSinkHold": "A-z_0.9"}
+    )
     assert (first["namespace"], first["task"], first["options"]["retentionSinkHold"]) == ("inside", "t", "A-z_0.9")
     assert configure(broker, namespace="", task=None)["namespace"] == "inside"
     again = configure(broker, options={"namespace": None, "retentionSinkHold": None})
     assert (again["namespace"], again["task"], again["options"]["retentionSinkHold"]) == ("", "t", "")
-    for wrong in ({"namespace": 7}, {"options": {"task": 7}}, {"options": {"retentionSinkHold": 7}}, {"options": {"retentionSinkHold": "ä"}}, {"options": 7}, {"options": [1]}):
+    for wrong in (
+        {"namespace": 7},
+        {"options": {"task": 7}},
+        {"options": {"retentionSinkHold": 7}},
+        {"options": {"retentionSinkHold": "ä"}},
+        {"options": 7},
+        {"options": [1]},
+    ):
         response = broker.post("/api/v1/configure", {"queue": "q", **wrong})
         assert (response.status_code, response.json()["code"]) == (400, "bad_request"), wrong
 
@@ -81,10 +123,22 @@ def test_unknown_names_are_ignored(broker):
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("body,status,code", [("{", 400, "bad_body"), ("[1]", 400, "bad_body"), ("7", 400, "bad_body"), ("", 400, "bad_body"), ("{}", 400, "bad_request"),
-                                              ('{"queue":7}', 400, "bad_request"), ('{"queue":""}', 400, "bad_request"), ('{"queue":null}', 400, "bad_request"),
-                                              ('{"queue":"%s"}' % ("q" * 412), 413, "name_too_long"), ('{"queue":"q","mode":"merged"}', 400, "bad_request"),
-                                              ('{"queue":"q","mode":1}', 400, "bad_request")])
+@pytest.mark.parametrize(
+    "body,status,code",
+    [
+        ("{", 400, "bad_body"),
+        ("[1]", 400, "bad_body"),
+        ("7", 400, "bad_body"),
+        ("", 400, "bad_body"),
+        ("{}", 400, "bad_request"),
+        ('{"queue":7}', 400, "bad_request"),
+        ('{"queue":""}', 400, "bad_request"),
+        ('{"queue":null}', 400, "bad_request"),
+        ('{"queue":"%s"}' % ("q" * 412), 413, "name_too_long"),
+        ('{"queue":"q","mode":"merged"}', 400, "bad_request"),
+        ('{"queue":"q","mode":1}', 400, "bad_request"),
+    ],
+)
 def test_invalid_bodies_are_rejected(broker, body, status, code):
     response = broker.post("/api/v1/configure", body)
     assert (response.status_code, response.json()["code"]) == (status, code)
@@ -115,7 +169,9 @@ def test_changes_apply_to_existing_messages_but_not_active_leases(broker, clock)
 
 def test_numbers_below_the_minimum_are_clamped(broker, clock):
     """leaseTime < 1 is 1, retryLimit < 0 is 0, dedupWindowSeconds < 0 is off, minPopWaitTime is clamped."""
-    options = configure(broker, options={"leaseTime": -5, "retryLimit": -1, "dedupWindowSeconds": -1, "minPopWaitTime": -1})["options"]
+    options = configure(
+        broker, options={"leaseTime": -5, "retryLimit": -1, "dedupWindowSeconds": -1, "minPopWaitTime": -1}
+    )["options"]
     assert (options["dedupWindowSeconds"], options["minPopWaitTime"]) == (0, 0)
     assert [broker.push([item(transactionId="t")])[0]["status"] for _ in range(2)] == ["queued", "queued"]
     broker.pop("q", batch=1)
@@ -151,26 +207,36 @@ def test_a_deleted_queue_has_no_options_left(broker):
 
 def test_a_rate_limit_is_kept_replaced_as_a_whole_and_turned_off(broker):
     limit = {"messages": 100, "seconds": 0.5, "burst": 10}
-    options = configure(broker, options={"rateLimit": limit, "partitionRateLimit": {"messages": 1, "seconds": 60}, "onExhausted": "hold"})["options"]
+    options = configure(
+        broker,
+        options={"rateLimit": limit, "partitionRateLimit": {"messages": 1, "seconds": 60}, "onExhausted": "hold"},
+    )["options"]
     assert (options["rateLimit"], options["partitionRateLimit"]) == (limit, {"messages": 1, "seconds": 60, "burst": 1})
     broker.kill9()
     broker.start()
     assert row(broker)["options"] == options and options["onExhausted"] == "hold"
     assert configure(broker, options={"rateLimit": {"messages": 5, "seconds": 1}})["options"]["rateLimit"]["burst"] == 1
-    options = configure(broker, options={"rateLimit": None, "partitionRateLimit": {"messages": 0}, "onExhausted": None})["options"]
+    options = configure(
+        broker, options={"rateLimit": None, "partitionRateLimit": {"messages": 0}, "onExhausted": None}
+    )["options"]
     assert options == {**INTEGERS, **BOOLEANS, **OTHERS}
 
 
 def test_a_limit_out_of_range_is_refused_with_its_field_and_range(broker):
-    for options, error in [({"maxConcurrency": -1}, "maxConcurrency must be between 0 and 2147483647"),
-                           ({"maxSize": -1}, "maxSize must be between 0 and 2147483647"),
-                           ({"priority": 2**40}, "priority must be between -1000000000 and 1000000000"),
-                           ({"onExhausted": "wait"}, "onExhausted must be advance or hold"),
-                           ({"rateLimit": 5}, "rateLimit must be an object"),
-                           ({"rateLimit": {"messages": 2**32 + 1, "seconds": 1}}, "rateLimit.messages must be within 0..1000000"),
-                           ({"rateLimit": {"messages": 1}}, "rateLimit.seconds must be within 0.001..604800"),
-                           ({"rateLimit": {"messages": 1, "seconds": 1e300}}, "rateLimit.seconds must be within 0.001..604800"),
-                           ({"partitionRateLimit": {"messages": 1, "seconds": 1, "burst": 0}}, "partitionRateLimit.burst must be within 1..1000000")]:
+    for options, error in [
+        ({"maxConcurrency": -1}, "maxConcurrency must be between 0 and 2147483647"),
+        ({"maxSize": -1}, "maxSize must be between 0 and 2147483647"),
+        ({"priority": 2**40}, "priority must be between -1000000000 and 1000000000"),
+        ({"onExhausted": "wait"}, "onExhausted must be advance or hold"),
+        ({"rateLimit": 5}, "rateLimit must be an object"),
+        ({"rateLimit": {"messages": 2**32 + 1, "seconds": 1}}, "rateLimit.messages must be within 0..1000000"),
+        ({"rateLimit": {"messages": 1}}, "rateLimit.seconds must be within 0.001..604800"),
+        ({"rateLimit": {"messages": 1, "seconds": 1e300}}, "rateLimit.seconds must be within 0.001..604800"),
+        (
+            {"partitionRateLimit": {"messages": 1, "seconds": 1, "burst": 0}},
+            "partitionRateLimit.burst must be within 1..1000000",
+        ),
+    ]:
         response = broker.post("/api/v1/configure", {"queue": "q", "options": options})
         assert (response.status_code, response.json()["error"]) == (400, error)
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []

@@ -38,13 +38,22 @@ def test_acks_succeed_after_retention_has_passed_the_cursor(make_broker, removed
 def test_a_stream_gets_each_input_once_after_retention_has_passed_its_cursor(make_broker):
     broker = make_broker(**QUICK).start()
     pass_the_cursor(broker, 5)
-    query = broker.post("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "v1"}).json()["query_id"]
+    query = broker.post("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "v1"}).json()[
+        "query_id"
+    ]
 
     processed = []
     while popped := broker.pop("q", **GROUP):
         processed.append(ids(popped)[0])
-        cycle = {"query_id": query, "partition_id": popped["partitionId"], "consumer_group": "g", "release_lease": False}
-        assert broker.post("/streams/v1/cycle", {**cycle, "ack": {"leaseId": popped["leaseId"], "count": 1}}).json()["success"]
+        cycle = {
+            "query_id": query,
+            "partition_id": popped["partitionId"],
+            "consumer_group": "g",
+            "release_lease": False,
+        }
+        assert broker.post("/streams/v1/cycle", {**cycle, "ack": {"leaseId": popped["leaseId"], "count": 1}}).json()[
+            "success"
+        ]
         broker.post("/streams/v1/cycle", {**cycle, "ack": {"leaseId": popped["leaseId"], "status": "retry"}})
 
     assert processed == ["x", "y", "z"]
@@ -72,7 +81,12 @@ def test_a_lease_outlasts_its_messages_and_a_restart(make_broker):
 
     assert broker.ack_all({"messages": [first]}, "g")[0]["success"]
     assert broker.ack_all({"messages": [first]}, "g")[0]["noop"]
-    ack = {"type": "ack", "consumerGroup": "g", "status": "completed", **{name: second[name] for name in ("transactionId", "partitionId", "leaseId")}}
+    ack = {
+        "type": "ack",
+        "consumerGroup": "g",
+        "status": "completed",
+        **{name: second[name] for name in ("transactionId", "partitionId", "leaseId")},
+    }
     assert broker.post("/api/v1/transaction", {"operations": [ack]}).json()["success"]
     assert ids(broker.pop("q", **GROUP)) == ["x", "y", "z"]
 

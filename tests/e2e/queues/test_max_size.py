@@ -9,7 +9,9 @@ from waiting import wait_until
 
 
 def try_push(broker, *ids):
-    return broker.post("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": one, "payload": 1} for one in ids]})
+    return broker.post(
+        "/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": one, "payload": 1} for one in ids]}
+    )
 
 
 def assert_full(response) -> None:
@@ -55,7 +57,11 @@ def test_a_transaction_may_push_as_many_as_it_acknowledges(make_broker):
     message = broker.pop("q", batch=1)["messages"][0]
 
     def commit(*pushed):
-        ack = {"type": "ack", "status": "completed", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+        ack = {
+            "type": "ack",
+            "status": "completed",
+            **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")},
+        }
         items = [{"queue": "q", "partition": "p", "transactionId": one, "payload": 1} for one in pushed]
         return broker.post("/api/v1/transaction", {"operations": [ack, {"type": "push", "items": items}]})
 
@@ -68,13 +74,23 @@ def test_due_timers_wait_in_order_and_do_not_delay_those_of_other_queues(make_br
     broker = make_broker().start()
 
     def schedule(queue: str, keys: list[str]) -> None:
-        operations = [{"op": "schedule", "queue": queue, "timerKey": key, "txn": key, "delayMs": 0, "payload": base64.b64encode(b"1").decode()} for key in keys]
+        operations = [
+            {
+                "op": "schedule",
+                "queue": queue,
+                "timerKey": key,
+                "txn": key,
+                "delayMs": 0,
+                "payload": base64.b64encode(b"1").decode(),
+            }
+            for key in keys
+        ]
         broker.post("/api/v1/timers", {"operations": operations}).raise_for_status()
 
     configure(broker, maxSize=100)
     keys = [f"{number:03}" for number in range(500)]  # more than one step takes
     for first in range(0, len(keys), 50):
-        schedule("q", keys[first:first + 50])
+        schedule("q", keys[first : first + 50])
     schedule("other", ["late"])
     assert ids(wait_until(lambda: broker.pop("other"))) == ["late"]
     received = []

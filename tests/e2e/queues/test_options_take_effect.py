@@ -24,11 +24,17 @@ def ids_of(popped):
 def test_an_unknown_ack_status_is_rejected_on_every_route_and_changes_nothing(broker):
     push(broker, "a")
     popped = broker.pop("q")
-    ack = {"status": "failure", **{key: popped["messages"][0][key] for key in ("transactionId", "partitionId", "leaseId")}}
-    for path, body in {"/api/v1/ack": ack, "/api/v1/ack/batch": {"acknowledgments": [{**ack, "status": "completed"}, ack]},
-                       "/api/v1/transaction": {"operations": [{"type": "ack", **ack}]},
-                       "/api/v1/ephemeral/ack": {"queue": "q", "acks": [{"id": "1", "status": "failure"}]},
-                       "/streams/v1/cycle": {"query_id": ack["leaseId"], "partition_id": ack["partitionId"], "ack": ack}}.items():
+    ack = {
+        "status": "failure",
+        **{key: popped["messages"][0][key] for key in ("transactionId", "partitionId", "leaseId")},
+    }
+    for path, body in {
+        "/api/v1/ack": ack,
+        "/api/v1/ack/batch": {"acknowledgments": [{**ack, "status": "completed"}, ack]},
+        "/api/v1/transaction": {"operations": [{"type": "ack", **ack}]},
+        "/api/v1/ephemeral/ack": {"queue": "q", "acks": [{"id": "1", "status": "failure"}]},
+        "/streams/v1/cycle": {"query_id": ack["leaseId"], "partition_id": ack["partitionId"], "ack": ack},
+    }.items():
         response = broker.post(path, body)
         assert response.status_code == 400 and "status 'failure'" in response.text, path
     broker.ack_all(popped, status="retry")
@@ -76,7 +82,9 @@ def test_max_deliveries_dead_letters_the_message_that_kills_its_worker_and_no_ot
 def test_repeated_expiry_is_logged_and_counted_without_max_deliveries(broker):
     push(broker, "a", "b")
     for _ in range(3):
-        assert ids_of(broker.pop("q", wait="true", timeout=30000, leaseSeconds=1, consumerGroup="g", subscriptionMode="all")) == ["a", "b"]
+        assert ids_of(
+            broker.pop("q", wait="true", timeout=30000, leaseSeconds=1, consumerGroup="g", subscriptionMode="all")
+        ) == ["a", "b"]
     assert 'queen_repeated_lease_expiries_total{queue="q",group="g"} 1' in broker.get("/metrics/prometheus").text
     wait_until(lambda: "lease_expired_repeatedly" in broker.log())
 
@@ -86,7 +94,10 @@ def test_the_default_tenant_has_no_rate_limit_by_default(broker):
     put = [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]
     assert {broker.post("/api/v1/kv", put).status_code for _ in range(1500)} == {200}
     for n in range(3):
-        assert broker.post("/api/v1/ephemeral/push", {"queue": f"e{n}", "messages": [{"payload": 1}] * 10_000}).status_code == 201
+        assert (
+            broker.post("/api/v1/ephemeral/push", {"queue": f"e{n}", "messages": [{"payload": 1}] * 10_000}).status_code
+            == 201
+        )
 
 
 @pytest.mark.parametrize("metadata", ["m", ""])
@@ -94,7 +105,9 @@ def test_a_position_at_offset_zero_reads_back(broker, metadata):
     push(broker, "a")
     position = {"queue": "q", "consumerGroup": "g", "offset": 0, "metadata": metadata}
     assert broker.post("/api/v1/transaction", {"positions": [position]}).json()["success"]
-    [read] = broker.post("/api/v1/consumer-groups/positions", {"consumerGroup": "g", "entries": [{"queue": "q"}]}).json()["entries"]
+    [read] = broker.post(
+        "/api/v1/consumer-groups/positions", {"consumerGroup": "g", "entries": [{"queue": "q"}]}
+    ).json()["entries"]
     assert (read["offset"], read.get("metadata")) == (0, metadata)
 
 
@@ -114,7 +127,9 @@ def test_configure_names_the_fields_that_have_no_effect(broker):
     assert "warnings" not in configure(broker, leaseTime=5, priority=1, maxSize=1)
     ttl, wait = configure(broker, ttl=60, minPopWaitTime=5)["warnings"]
     assert "use retentionSeconds" in ttl and "use windowBuffer" in wait
-    response = broker.post("/api/v1/configure", {"queue": "q", "retryLimit": 1, "options": {"leaseTme": 5, "ttl": 60}}).json()
+    response = broker.post(
+        "/api/v1/configure", {"queue": "q", "retryLimit": 1, "options": {"leaseTme": 5, "ttl": 60}}
+    ).json()
     assert [warning.split("'")[1] for warning in response["warnings"]] == ["retryLimit", "leaseTme", "ttl"]
 
 
@@ -125,7 +140,7 @@ def test_a_boot_error_names_the_damaged_table_and_a_remedy_that_works(broker):
     path = broker.directory / "store/data.mdb"
     data = bytearray(path.read_bytes())
     page = data.rindex(b"needle") // 4096 * 4096
-    data[page:page + 4096] = bytes(4096)
+    data[page : page + 4096] = bytes(4096)
     path.write_bytes(data)
     assert broker.spawn().wait_exit() == 1
     assert "in table kv" in broker.log() and "store/data.mdb, move that file away" in broker.log()

@@ -25,7 +25,10 @@ def test_an_unknown_queue_is_not_an_error(broker):
     """SDKs delete before they create."""
     response = delete(broker, "nope")
     assert response.status_code == 200
-    assert response.text == '{"deleted":false,"existed":false,"queue":"nope","message":"Queue not found, nothing was deleted"}'
+    assert (
+        response.text
+        == '{"deleted":false,"existed":false,"queue":"nope","message":"Queue not found, nothing was deleted"}'
+    )
 
 
 def test_delete_removes_everything_and_frees_the_name(broker):
@@ -37,7 +40,12 @@ def test_delete_removes_everything_and_frees_the_name(broker):
     response = delete(broker, "q")
     assert (response.status_code, response.text) == (200, '{"deleted":true,"existed":true,"queue":"q"}')
     assert "q" not in names(broker)
-    old = {"transactionId": "b", "partitionId": got[1]["partitionId"], "status": "completed", "leaseId": got[1]["leaseId"]}
+    old = {
+        "transactionId": "b",
+        "partitionId": got[1]["partitionId"],
+        "status": "completed",
+        "leaseId": got[1]["leaseId"],
+    }
     rejected = broker.post("/api/v1/ack", old).json()
     assert (rejected if isinstance(rejected, dict) else rejected[0])["success"] is False
     again = push(broker, "q", "a", "b")

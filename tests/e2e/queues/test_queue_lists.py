@@ -19,6 +19,8 @@ def test_a_list_is_searched_and_paged_and_can_omit_partitions(broker, route):
     for bad in ({"limit": 0}, {"offset": -1}, {"limit": "x"}, {"includePartitions": "no"}):
         assert broker.get(route, **bad).status_code == 400
     assert [queue.get("partitions") for queue in broker.get(route).json()["queues"]] == [1] * 4
-    assert [queue.get("partitions") for queue in broker.get(route, includePartitions="false").json()["queues"]] == [None] * 4
+    assert [queue.get("partitions") for queue in broker.get(route, includePartitions="false").json()["queues"]] == [
+        None
+    ] * 4
     whole, brief = (broker.get(route + "/mail", includePartitions=value).json() for value in ("true", "false"))
     assert (len(whole["partitions"]), brief["partitions"], brief["totals"]) == (1, [], whole["totals"])

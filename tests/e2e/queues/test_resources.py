@@ -45,16 +45,49 @@ def test_queue_detail(broker):
     broker.ack_all(broker.pop("q", "unit-9", batch=2, consumerGroup="g", subscriptionMode="all"), group="g")
     broker.pop("q", "unit-9", batch=1, consumerGroup="g")
     body = read(broker, "queues/q")
-    assert list(body) == ["id", "name", "namespace", "task", "createdAt", "options", "partitions", "segments", "totals", "retainedBytes"]
+    assert list(body) == [
+        "id",
+        "name",
+        "namespace",
+        "task",
+        "createdAt",
+        "options",
+        "partitions",
+        "segments",
+        "totals",
+        "retainedBytes",
+    ]
     assert (body["name"], body["namespace"], body["task"], body["options"]["leaseTime"]) == ("q", "acme", "read", 30)
     assert body["id"] == read(broker, "queues")["queues"][0]["id"]
     rows = body["partitions"]
     assert [row["name"] for row in rows] == ["unit-1", "unit-10", "unit-9"]
-    assert list(rows[2]) == ["id", "name", "createdAt", "messages", "stats", "cursor", "lastActivity", "oldestMessage", "newestMessage", "retainedBytes"]
-    assert rows[2]["messages"] == rows[2]["stats"] == {"total": 4, "pending": 2, "processing": 1, "completed": 2, "failed": None, "deadLetter": 0}
+    assert list(rows[2]) == [
+        "id",
+        "name",
+        "createdAt",
+        "messages",
+        "stats",
+        "cursor",
+        "lastActivity",
+        "oldestMessage",
+        "newestMessage",
+        "retainedBytes",
+    ]
+    assert (
+        rows[2]["messages"]
+        == rows[2]["stats"]
+        == {"total": 4, "pending": 2, "processing": 1, "completed": 2, "failed": None, "deadLetter": 0}
+    )
     assert rows[2]["cursor"] == {"totalConsumed": 2, "batchesConsumed": 0} and rows[0]["cursor"]["totalConsumed"] == 0
     assert rows[2]["oldestMessage"] == rows[2]["newestMessage"] == rows[2]["lastActivity"]
-    assert body["totals"] == {"total": 12, "pending": 10, "processing": 1, "completed": 2, "failed": None, "deadLetter": 0}
+    assert body["totals"] == {
+        "total": 12,
+        "pending": 10,
+        "processing": 1,
+        "completed": 2,
+        "failed": None,
+        "deadLetter": 0,
+    }
     assert body["retainedBytes"] == sum(row["retainedBytes"] for row in rows) > 0
 
 
@@ -62,13 +95,27 @@ def test_depth(broker):
     """Checks per-partition and total depth. Without a group, the named group that is furthest behind is used."""
     broker.push([item(partition="a", payload=n) for n in range(3)] + [item(partition="b")])
     body = read(broker, "queues/q/depth")
-    assert list(body) == ["queue", "group", "pending", "processing", "ready", "partitionsPending", "partitionsReady", "conflation",
-                          "effectivePending", "effectiveReady", "partitions"]
+    assert list(body) == [
+        "queue",
+        "group",
+        "pending",
+        "processing",
+        "ready",
+        "partitionsPending",
+        "partitionsReady",
+        "conflation",
+        "effectivePending",
+        "effectiveReady",
+        "partitions",
+    ]
     assert (body["queue"], body["group"], body["pending"], body["partitionsPending"]) == ("q", None, 4, 2)
     broker.ack_all(broker.pop("q", "a", batch=2, consumerGroup="g", subscriptionMode="all"), group="g")
     broker.pop("q", "a", batch=5, consumerGroup="g")
     body = read(broker, "queues/q/depth", group="g")
-    assert body["partitions"] == [{"partition": "a", "pending": 1, "processing": 1, "ready": 0}, {"partition": "b", "pending": 1, "processing": 0, "ready": 1}]
+    assert body["partitions"] == [
+        {"partition": "a", "pending": 1, "processing": 1, "ready": 0},
+        {"partition": "b", "pending": 1, "processing": 0, "ready": 1},
+    ]
     assert (body["group"], body["partitionsPending"], body["partitionsReady"]) == ("g", 2, 1)
     assert (body["conflation"], body["effectivePending"], body["effectiveReady"]) == (False, 2, 1)
     assert depth(broker, group="nobody") == (4, 0, 4)
@@ -95,10 +142,15 @@ def test_sizes_and_their_cap(make_broker):
     assert list(sizes) == ["queue", "partitions"] and list(sizes["partitions"]) == ["z", "a"]
     assert sizes["partitions"]["z"] > 10_000 > sizes["partitions"]["a"] > 0
     broker.push([item(partition="m")])
-    assert list(read(broker, "queues/q/sizes")["partitions"]) == ["z", "a"] and read(broker, "queues/q/sizes")["truncated"] is True
+    assert (
+        list(read(broker, "queues/q/sizes")["partitions"]) == ["z", "a"]
+        and read(broker, "queues/q/sizes")["truncated"] is True
+    )
     detail = read(broker, "queues/q")
     assert [row["name"] for row in detail["partitions"]] == ["a", "z"] and detail["partitionsTruncated"] is True
-    assert detail["totals"]["total"] == 3 and detail["retainedBytes"] > sum(row["retainedBytes"] for row in detail["partitions"])
+    assert detail["totals"]["total"] == 3 and detail["retainedBytes"] > sum(
+        row["retainedBytes"] for row in detail["partitions"]
+    )
     assert read(broker, "partitions", queue="q")["truncated"] is True
 
 
@@ -108,10 +160,17 @@ def test_partitions(broker, clock):
     broker.ack_all(broker.pop("r", "none"))
     clock.advance(1.1)
     rows = read(broker, "partitions")["partitions"]
-    assert [(row["queue"], row["partition"], row["pending"], row["processing"]) for row in rows] == [("r", "most", 2, 0), ("q", "few", 1, 0), ("r", "none", 0, 0)]
+    assert [(row["queue"], row["partition"], row["pending"], row["processing"]) for row in rows] == [
+        ("r", "most", 2, 0),
+        ("q", "few", 1, 0),
+        ("r", "none", 0, 0),
+    ]
     assert rows[0]["lagSeconds"] >= 1 and rows[2]["lagSeconds"] is None
     assert rows[0]["id"] == read(broker, "queues/r")["partitions"][0]["id"]
-    assert len(read(broker, "partitions", limit=1)["partitions"]) == 1 and len(read(broker, "partitions", limit=-4)["partitions"]) == 1
+    assert (
+        len(read(broker, "partitions", limit=1)["partitions"]) == 1
+        and len(read(broker, "partitions", limit=-4)["partitions"]) == 1
+    )
     assert [row["partition"] for row in read(broker, "partitions", queue="q", limit=99999)["partitions"]] == ["few"]
 
 
@@ -120,21 +179,40 @@ def test_namespaces_tasks_and_overview(broker, clock):
     broker.push([item("ns.taskA.q", n) for n in "12"] + [item("ns.taskB", "1")])
     broker.post("/api/v1/configure", {"queue": "bare"})
     broker.ack_all(broker.pop("ns.taskB"))
-    assert read(broker, "namespaces") == {"namespaces": [{"namespace": "ns", "queues": 2, "partitions": 3, "messages": {"total": 3, "pending": 2}}]}
-    assert read(broker, "tasks") == {"tasks": [{"task": "taskA", "queues": 1, "partitions": 2, "messages": {"total": 2, "pending": 2}},
-                                               {"task": "taskB", "queues": 1, "partitions": 1, "messages": {"total": 1, "pending": 0}}]}
+    assert read(broker, "namespaces") == {
+        "namespaces": [{"namespace": "ns", "queues": 2, "partitions": 3, "messages": {"total": 3, "pending": 2}}]
+    }
+    assert read(broker, "tasks") == {
+        "tasks": [
+            {"task": "taskA", "queues": 1, "partitions": 2, "messages": {"total": 2, "pending": 2}},
+            {"task": "taskB", "queues": 1, "partitions": 1, "messages": {"total": 1, "pending": 0}},
+        ]
+    }
     clock.advance(1.1)
     body = read(broker, "overview")
     assert list(body) == ["queues", "partitions", "namespaces", "tasks", "messages", "lag", "timestamp", "statsAge"]
     assert (body["queues"], body["partitions"], body["namespaces"], body["tasks"], body["statsAge"]) == (3, 3, 1, 2, 0)
     assert body["messages"] == {"total": 3, "pending": 2, "processing": 0, "completed": 1, "failed": 0, "deadLetter": 0}
-    assert body["lag"]["offset"] == {"avg": 1, "median": 0, "min": 0, "max": 1} and body["lag"]["time"]["max"] >= body["lag"]["time"]["avg"] >= 1
+    assert (
+        body["lag"]["offset"] == {"avg": 1, "median": 0, "min": 0, "max": 1}
+        and body["lag"]["time"]["max"] >= body["lag"]["time"]["avg"] >= 1
+    )
 
 
 # ---- not found, names, tenants, parameters ----
 
 
-@pytest.mark.parametrize("path", ["queues/none", "queues/none/depth", "queues/none/sizes", "partitions?queue=none", "queues/" + "q" * 600, "queues/%ff"])
+@pytest.mark.parametrize(
+    "path",
+    [
+        "queues/none",
+        "queues/none/depth",
+        "queues/none/sizes",
+        "partitions?queue=none",
+        "queues/" + "q" * 600,
+        "queues/%ff",
+    ],
+)
 def test_an_unknown_queue_is_404(broker, path):
     broker.push([item()])
     response = broker.get(f"/api/v1/resources/{path}")
@@ -171,8 +249,15 @@ def test_tenants_are_isolated(make_broker):
 
     for path in ("queues/acme.read", "queues/acme.read/depth", "queues/acme.read/sizes", "partitions?queue=acme.read"):
         assert get_as_other_tenant(path).status_code == 404
-    assert (get_as_other_tenant("queues").json()["queues"], get_as_other_tenant("partitions").json()["partitions"], get_as_other_tenant("namespaces").json()["namespaces"]) == ([], [], [])
-    assert (get_as_other_tenant("overview").json()["queues"], get_as_other_tenant("overview").json()["messages"]["total"]) == (0, 0)
+    assert (
+        get_as_other_tenant("queues").json()["queues"],
+        get_as_other_tenant("partitions").json()["partitions"],
+        get_as_other_tenant("namespaces").json()["namespaces"],
+    ) == ([], [], [])
+    assert (
+        get_as_other_tenant("overview").json()["queues"],
+        get_as_other_tenant("overview").json()["messages"]["total"],
+    ) == (0, 0)
     assert read(broker, "overview")["queues"] == 1
 
 
@@ -183,9 +268,13 @@ def nothing_left(broker, group):
     rows = read(broker, "partitions")["partitions"]
     counts = read(broker, "queues")["queues"][0]["messages"]
     lag = read(broker, "overview")["lag"]
-    return (depth(broker, group=group) == depth(broker) == (0, 0, 0) and (counts["pending"], counts["processing"]) == (0, 0)
-            and all(row["pending"] == row["processing"] == 0 and row["lagSeconds"] is None for row in rows)
-            and totals(broker)["pending"] == 0 and lag["time"]["max"] == lag["offset"]["max"] == 0)
+    return (
+        depth(broker, group=group) == depth(broker) == (0, 0, 0)
+        and (counts["pending"], counts["processing"]) == (0, 0)
+        and all(row["pending"] == row["processing"] == 0 and row["lagSeconds"] is None for row in rows)
+        and totals(broker)["pending"] == 0
+        and lag["time"]["max"] == lag["offset"]["max"] == 0
+    )
 
 
 def test_all_counts_are_zero_when_everything_is_acked(broker, clock):
@@ -204,10 +293,20 @@ def test_all_counts_are_zero_when_everything_is_acked(broker, clock):
     assert nothing_left(broker, "g") and totals(broker)["deadLetter"] == 1
     broker.kill9()
     broker.start()
-    assert nothing_left(broker, "g") and totals(broker) == {"total": 6, "pending": 0, "processing": 0, "completed": 5, "failed": None, "deadLetter": 1}
+    assert nothing_left(broker, "g") and totals(broker) == {
+        "total": 6,
+        "pending": 0,
+        "processing": 0,
+        "completed": 5,
+        "failed": None,
+        "deadLetter": 1,
+    }
     requests.delete(broker.url("/api/v1/resources/queues/q"), timeout=30)
     body = read(broker, "overview")
-    assert body["messages"] == {"total": 0, "pending": 0, "processing": 0, "completed": 0, "failed": 0, "deadLetter": 0} and body["partitions"] == 0
+    assert (
+        body["messages"] == {"total": 0, "pending": 0, "processing": 0, "completed": 0, "failed": 0, "deadLetter": 0}
+        and body["partitions"] == 0
+    )
 
 
 def test_a_position_beyond_the_end_leaves_nothing(broker, clock):
@@ -215,7 +314,9 @@ def test_a_position_beyond_the_end_leaves_nothing(broker, clock):
     broker.push([item(payload=n) for n in range(2)])
     broker.pop("q", consumerGroup="g", subscriptionMode="all", leaseSeconds=1)
     clock.advance(1.2)
-    response = broker.post("/api/v1/transaction", {"positions": [{"consumerGroup": "g", "queue": "q", "partition": "p", "offset": 100}]})
+    response = broker.post(
+        "/api/v1/transaction", {"positions": [{"consumerGroup": "g", "queue": "q", "partition": "p", "offset": 100}]}
+    )
     assert response.json()["success"] is True, response.text
     assert nothing_left(broker, "g")
     assert [row["status"] for row in broker.get("/api/v1/messages").json()["messages"]] == ["completed", "completed"]

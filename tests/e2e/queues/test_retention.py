@@ -19,11 +19,15 @@ def row(broker, queue="q"):
 
 
 def push(broker, *ids, queue="q"):
-    return broker.push([{"queue": queue, "partition": "p", "transactionId": one, "payload": {"id": one}} for one in ids])
+    return broker.push(
+        [{"queue": queue, "partition": "p", "transactionId": one, "payload": {"id": one}} for one in ids]
+    )
 
 
 def bounds(broker, offset=0, queue="q"):
-    return broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": offset}]}).json()["entries"][0]
+    return broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": offset}]}).json()[
+        "entries"
+    ][0]
 
 
 def test_retention_removes_the_payload_and_dedup_keeps_the_id(make_broker):
@@ -91,7 +95,9 @@ def test_messages_with_evicted_rows_are_delivered_and_acked(make_broker):
     assert [each["transactionId"] for each in got["messages"]] == [str(i) for i in range(20)] + ["0"]
     assert all(item["success"] for item in broker.ack_all(got, group="g"))
     assert broker.pop("q", consumerGroup="g") is None
-    again = broker.post("/api/v1/ack", {"transactionId": "7", "partitionId": got["partitionId"], "consumerGroup": "g"}).json()
+    again = broker.post(
+        "/api/v1/ack", {"transactionId": "7", "partitionId": got["partitionId"], "consumerGroup": "g"}
+    ).json()
     assert again[0]["success"] and again[0]["noop"]
 
 
@@ -146,8 +152,17 @@ def wait_for_retention(broker):
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("pass_by", [empty_pop, empty_pinned_pop, ack_of_a_later_message, replay_of_a_later_message,
-                                     seek_to_the_end, position_beyond_the_end])
+@pytest.mark.parametrize(
+    "pass_by",
+    [
+        empty_pop,
+        empty_pinned_pop,
+        ack_of_a_later_message,
+        replay_of_a_later_message,
+        seek_to_the_end,
+        position_beyond_the_end,
+    ],
+)
 def test_completed_retention_keeps_a_message_until_a_group_has_acknowledged_it(make_broker, pass_by):
     broker = make_broker(**QUICK).start()
     configure(broker, retentionEnabled=True, completedRetentionSeconds=1)

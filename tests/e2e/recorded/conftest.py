@@ -46,5 +46,7 @@ def pytest_runtest_call(item):
         RESPONSES.mkdir(exist_ok=True)
         path.write_text(actual)
     elif actual != path.read_text():
-        diff = difflib.unified_diff(path.read_text().split("\n"), actual.split("\n"), path.name, "actual", n=1, lineterm="")
+        diff = difflib.unified_diff(
+            path.read_text().split("\n"), actual.split("\n"), path.name, "actual", n=1, lineterm=""
+        )
         pytest.fail("\n".join(diff) + "\nIf the change is intended, run this test with QUEEN_RECORD=1.", pytrace=False)

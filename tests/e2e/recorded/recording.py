@@ -20,7 +20,15 @@ import time
 
 import requests
 
-RECORDED_HEADERS = ("Retry-After", "Queen-Ignored", "Allow", "Location", "WWW-Authenticate", "Content-Encoding", "X-Queen-Timers-Hint")
+RECORDED_HEADERS = (
+    "Retry-After",
+    "Queen-Ignored",
+    "Allow",
+    "Location",
+    "WWW-Authenticate",
+    "Content-Encoding",
+    "X-Queen-Timers-Hint",
+)
 REQUEST_CHARS_MAX = 400
 RESPONSE_CHARS_MAX = 8000
 YEAR_SECONDS = 370 * 86400
@@ -44,6 +52,7 @@ def mask_unix_time(match: re.Match) -> str:
 
 def mask_members(text: str, names: str) -> str:
     """Hides the values of the JSON members whose names match the pattern. The type of each value stays visible."""
+
     def masked(match: re.Match) -> str:
         return match["name"] + {'"': '"#"', "t": "#bool", "f": "#bool"}.get(match["value"][0], "#")
 
@@ -94,13 +103,21 @@ class RecordedClient:
     def __init__(self, recording: Recording, broker, mask: str = ""):
         self.recording, self.broker, self.mask = recording, broker, mask
 
-    def call(self, method: str, target: str, body=None, *, headers=None, mask: str = "", edit=lambda text: text) -> requests.Response:
+    def call(
+        self, method: str, target: str, body=None, *, headers=None, mask: str = "", edit=lambda text: text
+    ) -> requests.Response:
         """A `body` of str or bytes is sent as it is. `edit` removes from the response's text what `mask` cannot."""
         data = body if body is None or isinstance(body, (str, bytes)) else json.dumps(body, separators=(",", ":"))
         data = data.encode() if isinstance(data, str) else data
         sent_headers = {} if data is None else {"Content-Type": "application/json"}
-        response = self.broker.session.request(method, self.broker.url(target), data=data, headers=sent_headers | (headers or {}),
-                                               timeout=60, allow_redirects=False)
+        response = self.broker.session.request(
+            method,
+            self.broker.url(target),
+            data=data,
+            headers=sent_headers | (headers or {}),
+            timeout=60,
+            allow_redirects=False,
+        )
 
         shown = [f"[{name}: {value}]" for name, value in (headers or {}).items()]
         self.recording.add(" ".join([method, target, *shown, printable(data or b"")]), REQUEST_CHARS_MAX)

@@ -8,35 +8,59 @@ from login import PASSWORD, SESSION_SECRET, log_in, with_headers
 from proxy import ALL_SCOPES, Proxy, proxy_settings
 from tokens import HMAC_SETTINGS, call, token
 
-NOT_IN_THE_DOCUMENT = [(path, method) for path in ("/", "/health", "/healthz", "/status", "/metrics", "/metrics/prometheus") for method in ("GET", "HEAD")]
-NOT_IN_THE_DOCUMENT += [(path, "GET") for path in ("/openapi.json", "/auth/me", "/auth/access", "/auth/login", "/no-such-route")]
+NOT_IN_THE_DOCUMENT = [
+    (path, method)
+    for path in ("/", "/health", "/healthz", "/status", "/metrics", "/metrics/prometheus")
+    for method in ("GET", "HEAD")
+]
+NOT_IN_THE_DOCUMENT += [
+    (path, "GET") for path in ("/openapi.json", "/auth/me", "/auth/access", "/auth/login", "/no-such-route")
+]
 
 
 def routes_of(document: dict) -> list[tuple[str, str]]:
-    found = {(re.sub(r"\{\w+\}", "x", path), method.upper()) for path, methods in document["paths"].items() for method in methods}
+    found = {
+        (re.sub(r"\{\w+\}", "x", path), method.upper())
+        for path, methods in document["paths"].items()
+        for method in methods
+    }
     return sorted(found | set(NOT_IN_THE_DOCUMENT))
 
 
 def audited_calls(broker) -> collections.Counter:
     """Stops the broker, so that its log is complete."""
     broker.terminate()
-    return collections.Counter((path, method) for method, path in re.findall(r" audit: call .*method=(\w+) path=(\S+)", broker.log()))
+    return collections.Counter(
+        (path, method) for method, path in re.findall(r" audit: call .*method=(\w+) path=(\S+)", broker.log())
+    )
 
 
 def test_tokens(make_api, recording):
     broker = make_api(**HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", JWT_SKIP_PATHS="/unused").broker
-    callers = {role: token(role=role, tenant="*") for role in ("guest", "read-only", "write-only", "read-write", "admin")}
+    callers = {
+        role: token(role=role, tenant="*") for role in ("guest", "read-only", "write-only", "read-write", "admin")
+    }
     callers |= {"bound-admin": token(role="admin", tenant=TENANT), "anonymous": None}
-    admitted = {(path, method): [name for name, credential in callers.items() if "WWW-Authenticate" not in call(broker, credential, method, path).headers]
-                for path, method in routes_of(call(broker, callers["admin"], path="/openapi.json").json())}
+    admitted = {
+        (path, method): [
+            name
+            for name, credential in callers.items()
+            if "WWW-Authenticate" not in call(broker, credential, method, path).headers
+        ]
+        for path, method in routes_of(call(broker, callers["admin"], path="/openapi.json").json())
+    }
     audited = audited_calls(broker)
     for (path, method), names in admitted.items():
         recording.add(f"{method} {path}: {' '.join(names)}; {audited[path, method]} audited")
 
 
 def test_proxy(make_api, recording):
-    broker = make_api(**proxy_settings(), QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_OPERATOR_ENABLED="true",
-                      QUEEN_PROXY_OPERATORS="admin@free.example").broker
+    broker = make_api(
+        **proxy_settings(),
+        QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+        QUEEN_PROXY_OPERATOR_ENABLED="true",
+        QUEEN_PROXY_OPERATORS="admin@free.example",
+    ).broker
     proxy, unlimited = Proxy(broker).wait_ready(), {"max_req_per_sec": None, "max_msgs_per_sec": None}
     tenant = proxy.provision("acme", password=PASSWORD, overrides=unlimited)
     free = proxy.provision("free", password=PASSWORD, overrides=unlimited, plan="free")
@@ -47,8 +71,13 @@ def test_proxy(make_api, recording):
     for role in ("viewer", "consumer", "producer"):
         admin.post("/api/console/members", {"email": f"{role}@acme.example", "role": role, "password": PASSWORD})
         callers[role] = log_in(tenant, f"{role}@acme.example")
-    callers |= {"admin": admin, "operator": log_in(tenant, "admin@free.example"), "free-plan": free, "push-blocked": blocked,
-                "anonymous": with_headers(tenant)}
+    callers |= {
+        "admin": admin,
+        "operator": log_in(tenant, "admin@free.example"),
+        "free-plan": free,
+        "push-blocked": blocked,
+        "anonymous": with_headers(tenant),
+    }
 
     def is_admitted(client, method: str, path: str) -> bool:
         response = client.request(method, path, allow_redirects=False)

@@ -6,8 +6,12 @@ import time
 from waiting import wait_until
 
 ANALYTICS = "/api/v1/analytics"
-WITH_RANGE = ["/api/v1/status"] + [f"{ANALYTICS}/{name}" for name in (
-    "system-metrics worker-metrics queue-ops queue-lag queue-parked-replicas throughput workload retention").split()]
+WITH_RANGE = ["/api/v1/status"] + [
+    f"{ANALYTICS}/{name}"
+    for name in (
+        "system-metrics worker-metrics queue-ops queue-lag queue-parked-replicas throughput workload retention"
+    ).split()
+]
 PAST = "from=2001-01-01T00:00:00.123456Z&to=2001-01-01T00:02:00Z"
 
 
@@ -40,12 +44,25 @@ def test_history(make_api):
         for query in (day, f"{day}&queue=orders", f"{PAST}&queue=", "from=yesterday", "to=17"):
             api.get(f"{route}?{query}", edit=without_timing)
     api.get(f"/api/v1/status?{PAST}&namespace=&task=none", edit=without_timing)
-    for target in (f"system-metrics?{day}&hostname=other", f"system-metrics?{day}&workerId=0", f"worker-metrics?{day}&workerId=1",
-                   f"worker-metrics?{PAST}&workerId=&hostname=", "worker-metrics?workerId=one", f"workload?{PAST}&groupBy=queue&task=ship",
-                   f"workload?{PAST}&groupBy=&namespace=", "workload?groupBy=x", "workload?from=1980-01-01T00:00:00Z",
-                   "workload?from=2001-01-01T00:00:00Z&to=2021-01-01T00:00:00Z&groupBy=queue", f"retention?{day}&groupBy=queue",
-                   f"retention?{PAST}&groupBy=task", f"retention?{PAST}&groupBy=", "retention?groupBy=x", "partition-liveness?limit=",
-                   "partition-liveness?limit=0&task=", "partition-liveness?limit=x"):
+    for target in (
+        f"system-metrics?{day}&hostname=other",
+        f"system-metrics?{day}&workerId=0",
+        f"worker-metrics?{day}&workerId=1",
+        f"worker-metrics?{PAST}&workerId=&hostname=",
+        "worker-metrics?workerId=one",
+        f"workload?{PAST}&groupBy=queue&task=ship",
+        f"workload?{PAST}&groupBy=&namespace=",
+        "workload?groupBy=x",
+        "workload?from=1980-01-01T00:00:00Z",
+        "workload?from=2001-01-01T00:00:00Z&to=2021-01-01T00:00:00Z&groupBy=queue",
+        f"retention?{day}&groupBy=queue",
+        f"retention?{PAST}&groupBy=task",
+        f"retention?{PAST}&groupBy=",
+        "retention?groupBy=x",
+        "partition-liveness?limit=",
+        "partition-liveness?limit=0&task=",
+        "partition-liveness?limit=x",
+    ):
         api.get(f"{ANALYTICS}/{target}")
     api.get("/api/v1/status/analytics")
     api.get("/api/v1/status/buffers", mask="pending")

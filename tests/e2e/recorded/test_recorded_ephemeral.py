@@ -11,13 +11,29 @@ BAD_NAMES = [7, "", "n" * 513, "a\nb"]
 
 def test_validation(api):
     for route, body in (("push", PUSH), ("ack", ACK), ("configure", QUEUE), ("reset", QUEUE)):
-        api.post_each(f"{ROOT}/{route}", "", "{", "[]", *variants(body, queue=[..., None, *BAD_NAMES], other=[1], Queue=["q"]))
-    api.post_each(f"{ROOT}/push", *variants(PUSH, partition=[None, *BAD_NAMES],
-                                            messages=[..., None, 7, [], [7], [{}], [{"payload": None}], [{"payload": 1}] * 10001]))
+        api.post_each(
+            f"{ROOT}/{route}", "", "{", "[]", *variants(body, queue=[..., None, *BAD_NAMES], other=[1], Queue=["q"])
+        )
+    api.post_each(
+        f"{ROOT}/push",
+        *variants(
+            PUSH,
+            partition=[None, *BAD_NAMES],
+            messages=[..., None, 7, [], [7], [{}], [{"payload": None}], [{"payload": 1}] * 10001],
+        ),
+    )
     acks = [7, *variants({"id": "x"}, id=[..., 7], status=[None, 7, "", "x", "dlq"], error=[7])]
-    api.post_each(f"{ROOT}/ack", *variants(ACK, group=[None, *BAD_NAMES], acks=[..., 7, [{"id": "x"}] * 10001, *([ack] for ack in acks)]))
-    options = variants({}, maxBytes=[-1, 1.0, "1", None, 2**50], policy=["x", 7, None], other=[1],
-                       windowBuffer=[7, None, {"ms": -1}, {"count": "1"}, {"other": 1}])
+    api.post_each(
+        f"{ROOT}/ack",
+        *variants(ACK, group=[None, *BAD_NAMES], acks=[..., 7, [{"id": "x"}] * 10001, *([ack] for ack in acks)]),
+    )
+    options = variants(
+        {},
+        maxBytes=[-1, 1.0, "1", None, 2**50],
+        policy=["x", 7, None],
+        other=[1],
+        windowBuffer=[7, None, {"ms": -1}, {"count": "1"}, {"other": 1}],
+    )
     api.post_each(f"{ROOT}/configure", *variants(QUEUE, options=[7, None, {"\ud800": 1}, *options]))
     for query in ("", "queue=", "queue=%ff", "queue=%0a"):
         api.get(f"{ROOT}/pop?{query}")
@@ -35,12 +51,24 @@ def test_validation(api):
 def test_results(api):
     options = {"maxBytes": 1000, "maxLength": 3, "ttlSeconds": 3000, "leaseSeconds": 600, "retryLimit": 4}
     api.post(f"{ROOT}/configure", QUEUE | {"options": options})
-    api.post(f"{ROOT}/configure", {"queue": "window", "options": {"policy": "dropOldest", "windowBuffer": {"ms": 5, "count": 6}}})
-    api.post_each(f"{ROOT}/push", '{"queue":"q","messages":[{"payload":[1,  2.0]},{"payload":2}]}', PUSH | {"partition": "p"}, PUSH,
-                  PUSH | {"queue": "implicit"})
+    api.post(
+        f"{ROOT}/configure",
+        {"queue": "window", "options": {"policy": "dropOldest", "windowBuffer": {"ms": 5, "count": 6}}},
+    )
+    api.post_each(
+        f"{ROOT}/push",
+        '{"queue":"q","messages":[{"payload":[1,  2.0]},{"payload":2}]}',
+        PUSH | {"partition": "p"},
+        PUSH,
+        PUSH | {"queue": "implicit"},
+    )
     ids = [message["id"] for message in api.get(f"{ROOT}/pop?queue=q&group=g&batch=2", mask="id").json()["messages"]]
     api.recording.alias(ids[0].split(":Default")[0], "epoch")
-    api.post(f"{ROOT}/ack", QUEUE | {"group": "g", "acks": [{"id": ids[0]}, {"id": ids[1], "status": "retry"}, {"id": ids[0]}, {"id": "x"}]})
+    api.post(
+        f"{ROOT}/ack",
+        QUEUE
+        | {"group": "g", "acks": [{"id": ids[0]}, {"id": ids[1], "status": "retry"}, {"id": ids[0]}, {"id": "x"}]},
+    )
     api.get(f"{ROOT}/pop?queue=q&group=g&partition=p&autoAck=true", mask="id")
     api.get(f"{ROOT}/pop?queue=window&wait=true&timeout=1")
     for path in ("", "/q/depth", "/q/depth?group=g", "/implicit/depth?group="):

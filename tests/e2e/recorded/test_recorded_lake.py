@@ -46,9 +46,23 @@ def test_with_tables(make_api, bucket, recording):
             wait_committed(api.broker, queue, records)
     call_every_route(api)
     columns = variants(COLUMN, name=[..., "offset"], type=["x", "long"], pointer=["x"], extra=[1], Name=["x"])
-    for body in (*MALFORMED, *variants({"columns": [COLUMN]}, columns=[..., 1, [], [COLUMN] * 65, *([one] for one in columns)],
-                                       version=[-1, "1", 0, None], queue=["b", 1], extra=[1], Version=[1])):
-        api.put(QUEUE + "/columns", body, mask="version", edit=lambda text: re.sub(r"have version \d+", "have version #", text))
+    for body in (
+        *MALFORMED,
+        *variants(
+            {"columns": [COLUMN]},
+            columns=[..., 1, [], [COLUMN] * 65, *([one] for one in columns)],
+            version=[-1, "1", 0, None],
+            queue=["b", 1],
+            extra=[1],
+            Version=[1],
+        ),
+    ):
+        api.put(
+            QUEUE + "/columns",
+            body,
+            mask="version",
+            edit=lambda text: re.sub(r"have version \d+", "have version #", text),
+        )
     api.put("/api/v1/lake/queues/none/columns", {"columns": []})
     for leaf in ("columns", "windows"):
         api.get(f"/api/v1/lake/queues/%FF/{leaf}")

@@ -27,7 +27,11 @@ def test_open_listener(make_api):
 
 def test_tokens(make_api, recording):
     api = make_api(**HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant")
-    credentials = {"reader": token(role="read-only", tenant="*", sub="é"), "bound": token(role="admin", tenant=TENANT), "expired": token(exp=1)}
+    credentials = {
+        "reader": token(role="read-only", tenant="*", sub="é"),
+        "bound": token(role="admin", tenant=TENANT),
+        "expired": token(exp=1),
+    }
     for name, credential in credentials.items():
         recording.alias(credential, name)
     for credential in (None, *credentials.values()):

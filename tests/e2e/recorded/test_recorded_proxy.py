@@ -20,7 +20,11 @@ def without_measurement(text: str) -> str:
 
 @pytest.fixture
 def proxy(make_api):
-    return Proxy(make_api(**proxy_settings(), **NODE_SETTINGS, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_ENFORCE="true").broker).wait_ready()
+    return Proxy(
+        make_api(
+            **proxy_settings(), **NODE_SETTINGS, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_ENFORCE="true"
+        ).broker
+    ).wait_ready()
 
 
 @pytest.fixture
@@ -33,21 +37,64 @@ def test_provisioning(control):
     for path in ("/api/cp/clusters", "/api/cp/nothing", "/health", "/healthz", "/metrics"):
         control.get(path, headers={"x-queen-cp-token": "wrong"})
     control.get("/api/cp/nothing")
-    control.post_each("/api/cp/tenants", "", "null", "[]", b'{"slug":"\xff"}', {"slug": "t", "name": 'é"\b\f\x01\x7f'},
-                      *variants({"slug": "t"}, slug=[..., 1, "T"], name=[None, "", 1, "n" * 257], extra=[1]))
-    control.post_each("/api/cp/clusters", *variants({"tenant_slug": "t", "slug": "c"}, plan=[..., "pro", "x"], tenant_slug=["u"], cell_id=["x", 1], extra=[1]))
-    control.post_each("/api/cp/bootstrap", *variants({"tenant_slug": "b", "admin_email": "A@b"}, plan=[..., None], cluster_slug=["c", "-"],
-                                                     admin_email=[..., "x"], password=["", "short"], extra=[1]))
+    control.post_each(
+        "/api/cp/tenants",
+        "",
+        "null",
+        "[]",
+        b'{"slug":"\xff"}',
+        {"slug": "t", "name": 'é"\b\f\x01\x7f'},
+        *variants({"slug": "t"}, slug=[..., 1, "T"], name=[None, "", 1, "n" * 257], extra=[1]),
+    )
+    control.post_each(
+        "/api/cp/clusters",
+        *variants(
+            {"tenant_slug": "t", "slug": "c"}, plan=[..., "pro", "x"], tenant_slug=["u"], cell_id=["x", 1], extra=[1]
+        ),
+    )
+    control.post_each(
+        "/api/cp/bootstrap",
+        *variants(
+            {"tenant_slug": "b", "admin_email": "A@b"},
+            plan=[..., None],
+            cluster_slug=["c", "-"],
+            admin_email=[..., "x"],
+            password=["", "short"],
+            extra=[1],
+        ),
+    )
     body = provision_body("acme", "key", overrides={"max_queues": 1, "max_req_per_sec": None})
     ids = control.post("/api/cp/provision", body).json()
-    control.post_each("/api/cp/provision", {}, *variants(
-        body, plan=[..., "dev"], user_id=["x", UNKNOWN_ID], email=["a@b"], role=[..., "x"], key_hash=["x"], scopes=[..., [], ["x"], "read"],
-        overrides=[None, 1, {"x": 1}, {"max_queues": -1}, {"req_burst": 0}, {"max_queues": 1.0}], extra=[1]))
+    control.post_each(
+        "/api/cp/provision",
+        {},
+        *variants(
+            body,
+            plan=[..., "dev"],
+            user_id=["x", UNKNOWN_ID],
+            email=["a@b"],
+            role=[..., "x"],
+            key_hash=["x"],
+            scopes=[..., [], ["x"], "read"],
+            overrides=[None, 1, {"x": 1}, {"max_queues": -1}, {"req_burst": 0}, {"max_queues": 1.0}],
+            extra=[1],
+        ),
+    )
     key = {"cluster_id": ids["cluster_id"], "name": "k", "key_hash": "AB" * 32, "scopes": ["admin", "read", "read"]}
     control.post_each("/api/cp/keys", key, key, *variants(key, cluster_id=["x", UNKNOWN_ID], name=[...], extra=[1]))
     for key_id in (ids["key_id"], ids["key_id"], "x"):
         control.delete(f"/api/cp/keys/{key_id}")
-    for path in ("", "?plan=dev", "/acme", "/acme/keys", "/acme/queues", "/acme/usage", "/none", "/%FF/keys", "/none/queues"):
+    for path in (
+        "",
+        "?plan=dev",
+        "/acme",
+        "/acme/keys",
+        "/acme/queues",
+        "/acme/usage",
+        "/none",
+        "/%FF/keys",
+        "/none/queues",
+    ):
         control.get("/api/cp/clusters" + path)
     for email, password in (("A@B", PASSWORD), ("none@b", PASSWORD), ("a@b", "short"), ("a@b", None)):
         control.put(f"/api/cp/users/{email}/password", {"password": password})
@@ -60,14 +107,27 @@ def test_life_of_a_tenant(proxy, control, recording):
     data, push = RecordedClient(recording, tenant), ("/api/v1/push", {"items": [{"queue": "q", "payload": 100}]})
     data.post(*push)
     control.get(f"/api/cp/clusters/{tenant.ids['cluster_id']}/usage")
-    control.post_each("/api/cp/activity", *variants({}, slugs=[["acme", "none"], ..., [1], ["x"] * 257]), edit=without_measurement)
+    control.post_each(
+        "/api/cp/activity", *variants({}, slugs=[["acme", "none"], ..., [1], ["x"] * 257]), edit=without_measurement
+    )
     control.post(cluster + "/configure", {})
     for path in ("/api/v1/system/kv-timers", "/api/v1/status"):
         data.get(path)
     data.post("/api/v1/traces")
-    for headers in ({"Host": "none.queen.test"}, {"Authorization": "Bearer qk_x"}, {"Authorization": "Bearer x"}, {"Authorization": ""}):
+    for headers in (
+        {"Host": "none.queen.test"},
+        {"Authorization": "Bearer qk_x"},
+        {"Authorization": "Bearer x"},
+        {"Authorization": ""},
+    ):
         data.post(*push, headers=headers)
-    for scope, method, path in (("read", "POST", "push"), ("read", "POST", "ack"), ("read", "POST", "configure"), ("read", "POST", "kv"), ("produce", "GET", "dlq")):
+    for scope, method, path in (
+        ("read", "POST", "push"),
+        ("read", "POST", "ack"),
+        ("read", "POST", "configure"),
+        ("read", "POST", "kv"),
+        ("produce", "GET", "dlq"),
+    ):
         RecordedClient(recording, tenant.with_new_key([scope])).call(method, "/api/v1/" + path)
     for limit in ("max_payload_bytes", "max_retained_bytes", "monthly_msgs_quota"):
         control.put(cluster + "/overrides", {limit: 1})
@@ -78,7 +138,15 @@ def test_life_of_a_tenant(proxy, control, recording):
         control.put(cluster + "/status", {"status": status})
         data.post(*push)
 
-    sink = {"endpoint": "https://s3.example", "region": "r", "bucket": "lake", "queues": "q", "accessKey": "a", "secretKey": "s", "enabled": False}
+    sink = {
+        "endpoint": "https://s3.example",
+        "region": "r",
+        "bucket": "lake",
+        "queues": "q",
+        "accessKey": "a",
+        "secretKey": "s",
+        "enabled": False,
+    }
     control.get(cluster + "/s3")
     for body in ("[]", *variants(sink, secretKey=[..., 1, "s", None], enabled=[1], bucket=[...], secret_key=["s"])):
         control.put(cluster + "/s3", body)
@@ -99,8 +167,19 @@ def test_life_of_a_tenant(proxy, control, recording):
 
 def test_console(proxy, recording):
     tenant = proxy.provision("acme", password=PASSWORD)
-    stranger, key, admin = (RecordedClient(recording, client, FIGURES) for client in (with_headers(tenant), tenant, log_in(tenant)))
-    stranger.post_each("/auth/login", "", *variants({"email": "Admin@acme.example", "password": PASSWORD}, email=["x"], password=[PASSWORD, "wrong", ...], extra=[1]))
+    stranger, key, admin = (
+        RecordedClient(recording, client, FIGURES) for client in (with_headers(tenant), tenant, log_in(tenant))
+    )
+    stranger.post_each(
+        "/auth/login",
+        "",
+        *variants(
+            {"email": "Admin@acme.example", "password": PASSWORD},
+            email=["x"],
+            password=[PASSWORD, "wrong", ...],
+            extra=[1],
+        ),
+    )
     for path in ("/auth/login", "/.well-known/jwks.json"):
         stranger.get(path)
     for client in (stranger, key, admin):
@@ -116,10 +195,24 @@ def test_console(proxy, recording):
         admin.delete(f"/api/console/keys/{key_id}")
     admin.get("/api/console/keys")
     admin.get("/api/console/members")
-    admin.post_each("/api/console/members", *variants({"email": "v@acme.example", "role": "viewer"}, password=[..., "short", PASSWORD],
-                                                      role=["x", "consumer"], email=["admin@acme.example"]))
+    admin.post_each(
+        "/api/console/members",
+        *variants(
+            {"email": "v@acme.example", "role": "viewer"},
+            password=[..., "short", PASSWORD],
+            role=["x", "consumer"],
+            email=["admin@acme.example"],
+        ),
+    )
     RecordedClient(recording, log_in(tenant, "v@acme.example")).get("/api/console/keys")
     for email in ("v@acme.example", "v@acme.example", "admin@acme.example", None):
         admin.delete("/api/console/members", {"email": email})
-    admin.post_each("/auth/password", *variants({"current_password": PASSWORD, "new_password": PASSWORD}, current_password=[..., "wrong"], new_password=["short", PASSWORD]))
+    admin.post_each(
+        "/auth/password",
+        *variants(
+            {"current_password": PASSWORD, "new_password": PASSWORD},
+            current_password=[..., "wrong"],
+            new_password=["short", PASSWORD],
+        ),
+    )
     admin.post("/auth/logout")

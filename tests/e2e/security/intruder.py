@@ -27,17 +27,44 @@ GROUP_RESOURCE = 32
 KAFKA_READS = re.compile(r".*Describe|List|Fetch|OffsetF|Metadata|FindCoordinator|ApiVersions")
 # The kind of name in a field of a Kafka request. Other strings name a topic.
 KAFKA_KINDS = {
-    "group_id": "kafkaGroup", "groups": "kafkaGroup", "group_ids": "kafkaGroup", "groups_names": "kafkaGroup", "coordinator_keys": "kafkaGroup",
-    "member_id": "member", "generation_id": "generation", "member_epoch": "generation", "generation_id_or_member_epoch": "generation",
-    "transactional_id": "transactionalId", "transactional_ids": "transactionalId", "producer_id": "producerId", "producer_id_filters": "producerId",
-    "producer_epoch": "producerEpoch", "topic_id": "topicId",
+    "group_id": "kafkaGroup",
+    "groups": "kafkaGroup",
+    "group_ids": "kafkaGroup",
+    "groups_names": "kafkaGroup",
+    "coordinator_keys": "kafkaGroup",
+    "member_id": "member",
+    "generation_id": "generation",
+    "member_epoch": "generation",
+    "generation_id_or_member_epoch": "generation",
+    "transactional_id": "transactionalId",
+    "transactional_ids": "transactionalId",
+    "producer_id": "producerId",
+    "producer_id_filters": "producerId",
+    "producer_epoch": "producerEpoch",
+    "topic_id": "topicId",
 }
 # No request waits, and a share session is opened anew.
-KAFKA_VALUES = State.CONSTANTS | dict(rebalance_timeout_ms=1, share_session_epoch=0, committed_metadata=b"eve", subscribed_topic_regex=None,
-                                      offset=-1, auth_bytes=b"")
+KAFKA_VALUES = State.CONSTANTS | dict(
+    rebalance_timeout_ms=1,
+    share_session_epoch=0,
+    committed_metadata=b"eve",
+    subscribed_topic_regex=None,
+    offset=-1,
+    auth_bytes=b"",
+)
 # What stands for an id that does not exist yet.
-NO_ID = {"topicId": bytes(16), "member": b"", "generation": -1, "producerId": -1, "producerEpoch": -1, "nextBatch": (-1, -1, -1),
-         "nextStagedBatch": (-1, -1, -1), "token": 1, "partitionId": "999999", "ephemeral": "e:0:none:0"}
+NO_ID = {
+    "topicId": bytes(16),
+    "member": b"",
+    "generation": -1,
+    "producerId": -1,
+    "producerEpoch": -1,
+    "nextBatch": (-1, -1, -1),
+    "nextStagedBatch": (-1, -1, -1),
+    "token": 1,
+    "partitionId": "999999",
+    "ephemeral": "e:0:none:0",
+}
 NO_UUID = "00000000-0000-7000-8000-000000000000"
 
 
@@ -79,6 +106,7 @@ def with_forged_headers(tree):
 
 def kafka_request(layout: Layout, fields: list[Field], overrides: dict, parent: str = "") -> dict:
     """Each array has one element, except for replica assignments, with which a request is rejected at once."""
+
     def value(field: Field):
         name = field.name.removeprefix("v3_and_below_")
         if field.members:
@@ -87,18 +115,28 @@ def kafka_request(layout: Layout, fields: list[Field], overrides: dict, parent: 
             return (KAFKA_VALUES | overrides)[name]
         if name in KAFKA_KINDS:
             return Name(KAFKA_KINDS[name])
-        return {"configs": b"retention.ms", "protocols": b"range"}.get(parent, Name("queue")) if field.kind == "string" else None
+        return (
+            {"configs": b"retention.ms", "protocols": b"range"}.get(parent, Name("queue"))
+            if field.kind == "string"
+            else None
+        )
 
-    return {field.name: [value(field)] * ("Assignment" not in field.kind or "Sync" in field.kind) if field.is_array else value(field)
-            for field in layout.present(fields)}
+    return {
+        field.name: [value(field)] * ("Assignment" not in field.kind or "Sync" in field.kind)
+        if field.is_array
+        else value(field)
+        for field in layout.present(fields)
+    }
 
 
 def kafka_requests(layout: Layout) -> list[dict]:
     message = {"key": Name("key"), "queen-partition": Name("partition")}
-    variants = [{"records": message | {"producer": Name("nextStagedBatch"), "transactional": True}},
-                {"records": message | {"producer": Name("nextBatch"), "transactional": False}, "transactional_id": None},
-                {"records": message | {"producer": Name("nextStagedBatch"), "transactional": False}, "transactional_id": None},
-                {"resource_type": GROUP_RESOURCE, "resource_name": Name("kafkaGroup"), "records": None}]
+    variants = [
+        {"records": message | {"producer": Name("nextStagedBatch"), "transactional": True}},
+        {"records": message | {"producer": Name("nextBatch"), "transactional": False}, "transactional_id": None},
+        {"records": message | {"producer": Name("nextStagedBatch"), "transactional": False}, "transactional_id": None},
+        {"resource_type": GROUP_RESOURCE, "resource_name": Name("kafkaGroup"), "records": None},
+    ]
     return distinct(kafka_request(layout, layout.api.request, overrides) for overrides in variants)
 
 
@@ -119,7 +157,10 @@ class Intruder:
 
     def __init__(self, broker, grants: list[dict], own: dict, foreign: dict, seed: int, thorough: bool):
         self.broker, self.credential = broker, token(role="admin", sub="eve", grants=grants)
-        self.caller, self.connection = Caller(broker.port, self.credential), log_in(bootstrap_of(broker), self.credential)
+        self.caller, self.connection = (
+            Caller(broker.port, self.credential),
+            log_in(bootstrap_of(broker), self.credential),
+        )
         self.own, self.foreign, self.random, self.thorough = dict(own), foreign, random.Random(seed), thorough
         self.accepted: list[str] = []  # its writes that have succeeded
 
@@ -139,16 +180,26 @@ class Intruder:
             if not self.thorough:
                 requests = [one for one in requests if not RARE_KINDS & {name.kind for _, name in names_in(one)}]
             requests = distinct(map(with_forged_headers, requests + without_groups(requests)))
-            yield Operation(operation["operationId"], operation["x-queen-access"] != "read-only", requests,
-                            lambda request, method=method, path=path: self.send_http(method, path, request))
+            yield Operation(
+                operation["operationId"],
+                operation["x-queen-access"] != "read-only",
+                requests,
+                lambda request, method=method, path=path: self.send_http(method, path, request),
+            )
 
     def kafka_operations(self) -> Iterator[Operation]:
         names = {api.key: api.name for api in APIS.values()}
         for offered in self.kafka("ApiVersions", 0)["api_keys"]:
             api = APIS[names[offered["api_key"]]]
-            for version in sorted({offered["max_version"], api.versions[0] if self.thorough else offered["max_version"]}):
-                yield Operation(f"{api.name} v{version}", not KAFKA_READS.match(api.name), kafka_requests(Layout(api.name, version)),
-                                lambda request, name=api.name, version=version: self.send_kafka(name, version, request))
+            for version in sorted(
+                {offered["max_version"], api.versions[0] if self.thorough else offered["max_version"]}
+            ):
+                yield Operation(
+                    f"{api.name} v{version}",
+                    not KAFKA_READS.match(api.name),
+                    kafka_requests(Layout(api.name, version)),
+                    lambda request, name=api.name, version=version: self.send_kafka(name, version, request),
+                )
 
     def send_http(self, method: str, path: str, request: dict) -> Outcome:
         reply = self.caller.send(method, *encode(path, request))
@@ -203,33 +254,64 @@ class Intruder:
         return json.loads(reply.text) if reply.succeeded and reply.text else {}
 
     def push(self) -> None:
-        self.try_call("push", {"items": [{"queue": self.own["queue"], "partition": self.own["partition"], "payload": "eve"}]})
+        self.try_call(
+            "push", {"items": [{"queue": self.own["queue"], "partition": self.own["partition"], "payload": "eve"}]}
+        )
 
     def settle_in(self) -> None:
         """Gets data and ids of its own, as far as its grants allow. Its requests may have paused or deleted the last ones."""
         own = self.own
-        for path in ("resources/queues/{queue}", "resources/queues/{queue}/partitions/{partition}", "consumer-groups/{group}/queues/{queue}"):
+        for path in (
+            "resources/queues/{queue}",
+            "resources/queues/{queue}/partitions/{partition}",
+            "consumer-groups/{group}/queues/{queue}",
+        ):
             self.try_call(f"{path}/resume", {})
         self.push()
 
         pop = "pop/queue/{queue}/partition/{partition}?consumerGroup={group}&subscriptionMode=all&batch=1"
         if popped := self.try_call(pop):
             own |= {"partitionId": popped["partitionId"], "dead": popped["messages"][0]["transactionId"]}
-            self.try_call("ack", {"partitionId": own["partitionId"], "transactionId": own["dead"], "consumerGroup": own["group"], "status": "dlq"})
-            for letter in self.try_call("dlq?queue={queue}&partition={partition}&consumerGroup={group}&limit=1").get("messages", []):
+            self.try_call(
+                "ack",
+                {
+                    "partitionId": own["partitionId"],
+                    "transactionId": own["dead"],
+                    "consumerGroup": own["group"],
+                    "status": "dlq",
+                },
+            )
+            for letter in self.try_call("dlq?queue={queue}&partition={partition}&consumerGroup={group}&limit=1").get(
+                "messages", []
+            ):
                 own["letter"] = letter["id"]
             self.push()
         if popped := self.try_call(pop):
             own |= {"lease": popped["leaseId"], "leased": popped["messages"][0]["transactionId"]}
         if self.thorough and (partition := self.try_call("resources/queues/{queue}/partitions/{partition}")):
             own["partitionUuid"] = partition["id"]
-        if query := self.try_call("/streams/v1/queries", {"name": own["query"], "source_queue": own["queue"], "config_hash": "k"}):
+        if query := self.try_call(
+            "/streams/v1/queries", {"name": own["query"], "source_queue": own["queue"], "config_hash": "k"}
+        ):
             own["queryId"] = query["query_id"]
 
-        [own["topicId"]] = [topic["topic_id"] for topic in self.kafka("Metadata", 12, topics=[dict(name=own["queue"].encode())])["topics"]]
+        [own["topicId"]] = [
+            topic["topic_id"]
+            for topic in self.kafka("Metadata", 12, topics=[dict(name=own["queue"].encode())])["topics"]
+        ]
         own["nextBatch"] = self.kafka("InitProducerId", 0)["producer_id"], 0, 0
-        producer = self.kafka("InitProducerId", 0, transactional_id=own["transactionalId"].encode(), transaction_timeout_ms=60_000)
-        own |= {"producerId": producer["producer_id"], "producerEpoch": producer["producer_epoch"],
-                "nextStagedBatch": (producer["producer_id"], producer["producer_epoch"], 0)}
-        self.kafka("AddPartitionsToTxn", 0, v3_and_below_transactional_id=own["transactionalId"].encode(),
-                   v3_and_below_producer_id=own["producerId"], v3_and_below_producer_epoch=own["producerEpoch"])
+        producer = self.kafka(
+            "InitProducerId", 0, transactional_id=own["transactionalId"].encode(), transaction_timeout_ms=60_000
+        )
+        own |= {
+            "producerId": producer["producer_id"],
+            "producerEpoch": producer["producer_epoch"],
+            "nextStagedBatch": (producer["producer_id"], producer["producer_epoch"], 0),
+        }
+        self.kafka(
+            "AddPartitionsToTxn",
+            0,
+            v3_and_below_transactional_id=own["transactionalId"].encode(),
+            v3_and_below_producer_id=own["producerId"],
+            v3_and_below_producer_epoch=own["producerEpoch"],
+        )

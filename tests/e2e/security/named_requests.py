@@ -13,16 +13,48 @@ from test_binary_formats import FORMS
 
 # What a field may name, by its name in lower case without `_` and a plural's `s`. Each kind is tried.
 KINDS = {
-    "queue": "queue", "sourcequeue": "queue", "sinkqueue": "queue", "table": "queue", "search": "queue", "partition": "partition",
-    "partitionid": "partitionId partitionUuid", "group": "group", "consumergroup": "group unused", "leaseid": "lease", "requiredlease": "lease",
-    "transactionid": "leased dead unused", "id": "letter redrive leased ephemeral", "cursor": "cursor", "queryid": "queryId", "n": "ns",
-    "kv": "ns", "timer": "queue", "namespace": "ns catalog", "task": "ns", "key": "key", "timerkey": "key", "prefix": "key",
-    "name": "lock query trace", "tracename": "trace", "token": "token",
+    "queue": "queue",
+    "sourcequeue": "queue",
+    "sinkqueue": "queue",
+    "table": "queue",
+    "search": "queue",
+    "partition": "partition",
+    "partitionid": "partitionId partitionUuid",
+    "group": "group",
+    "consumergroup": "group unused",
+    "leaseid": "lease",
+    "requiredlease": "lease",
+    "transactionid": "leased dead unused",
+    "id": "letter redrive leased ephemeral",
+    "cursor": "cursor",
+    "queryid": "queryId",
+    "n": "ns",
+    "kv": "ns",
+    "timer": "queue",
+    "namespace": "ns catalog",
+    "task": "ns",
+    "key": "key",
+    "timerkey": "key",
+    "prefix": "key",
+    "name": "lock query trace",
+    "tracename": "trace",
+    "token": "token",
 }
 # Valid values, which are sent even where the schema has them as optional.
-NEEDED = {"payload": "MTEx", "ttlSeconds": 3600, "delayMs": 10**8, "toEnd": True, "pointer": "", "subscriptionMode": "all",
-          "subscriptionTimestamp": "2020-01-01T00:00:00Z", "columns": [{"name": name, "pointer": f"/{name}", "type": "long"} for name in "mn"],
-          "retentionSeconds": 86_400, "maxConcurrency": 9, "force": True, "minLagSeconds": 0}
+NEEDED = {
+    "payload": "MTEx",
+    "ttlSeconds": 3600,
+    "delayMs": 10**8,
+    "toEnd": True,
+    "pointer": "",
+    "subscriptionMode": "all",
+    "subscriptionTimestamp": "2020-01-01T00:00:00Z",
+    "columns": [{"name": name, "pointer": f"/{name}", "type": "long"} for name in "mn"],
+    "retentionSeconds": 86_400,
+    "maxConcurrency": 9,
+    "force": True,
+    "minLagSeconds": 0,
+}
 LEFT_OUT = {"wait", "frames", "headers", "headerList"}  # they select no data
 
 
@@ -78,7 +110,10 @@ def hostile_to(requests: list[dict], shared: set[str], thorough: bool) -> list[d
     for own in requests:
         for changed in (all_foreign(own, shared), *single_changes(own, shared)):
             if changed != own:
-                found.setdefault(repr(changed if thorough else replace_names(changed, lambda name: name.foreign and name.kind)), changed)
+                found.setdefault(
+                    repr(changed if thorough else replace_names(changed, lambda name: name.foreign and name.kind)),
+                    changed,
+                )
     return list(found.values())
 
 
@@ -88,11 +123,15 @@ def distinct(trees) -> list:
 
 def encode(path: str, request: dict) -> tuple[str, bytes | None]:
     """Returns the target and the body of a request whose names have been replaced."""
-    values = {name: value if isinstance(value, str) else json.dumps(value) for name, value in request["parameters"].items()}
+    values = {
+        name: value if isinstance(value, str) else json.dumps(value) for name, value in request["parameters"].items()
+    }
     query = urllib.parse.urlencode({name: value for name, value in values.items() if f"{{{name}}}" not in path})
     target = path.format(**values) + (query and f"?{query}")
     if binary := request.get("binary"):
-        return target, FORMS[binary["form"]][1]([PushBatch(one["queue"], one.get("partition", ""), [b"1"]) for one in binary["batches"]])
+        return target, FORMS[binary["form"]][1](
+            [PushBatch(one["queue"], one.get("partition", ""), [b"1"]) for one in binary["batches"]]
+        )
     return target, json.dumps(request["body"]).encode() if "body" in request else None
 
 
@@ -104,8 +143,13 @@ class NamedRequests(Schemas):
         self.thorough = thorough
 
     def of(self, path: str, operation: dict) -> list[dict]:
-        parameters = self.objects({"properties": {one["name"]: one["schema"] for one in operation["parameters"]},
-                                   "required": [one["name"] for one in operation["parameters"] if one["required"]]}, switches=self.thorough)
+        parameters = self.objects(
+            {
+                "properties": {one["name"]: one["schema"] for one in operation["parameters"]},
+                "required": [one["name"] for one in operation["parameters"] if one["required"]],
+            },
+            switches=self.thorough,
+        )
         bodies = []
         for media_type, media in operation.get("requestBody", {}).get("content", {}).items():
             if media_type == "application/json":
@@ -113,8 +157,11 @@ class NamedRequests(Schemas):
                 continue
             forms = [form for form in FORMS if FORMS[form][0] == path]
             assert forms, f"no encoder of {media_type} for {path}"
-            bodies += [{"binary": {"form": form, "batches": [{"queue": Name("queue"), **more}]}}
-                       for form in forms for more in ({}, {"partition": Name("partition")})]
+            bodies += [
+                {"binary": {"form": form, "batches": [{"queue": Name("queue"), **more}]}}
+                for form in forms
+                for more in ({}, {"partition": Name("partition")})
+            ]
         return [{"parameters": one, **body} for one in parameters for body in bodies or [{}]]
 
     def forms(self, schema: dict, field: str = "", switches: bool = False) -> list:
@@ -134,14 +181,27 @@ class NamedRequests(Schemas):
 
     def objects(self, schema: dict, switches: bool) -> list[dict]:
         """Starts from the object without optional names and from the one with all, and varies one field at a time."""
-        forms = {field: self.forms(value, field) for field, value in schema["properties"].items() if field not in LEFT_OUT}
+        forms = {
+            field: self.forms(value, field) for field, value in schema["properties"].items() if field not in LEFT_OUT
+        }
         least = {field: forms[field][0] for field in forms if field in schema.get("required", []) or field in NEEDED}
-        most = least | {field: forms[field][0] for field in forms if {place for place, _ in names_in(forms[field][0])} & {"", ".0"}}
+        most = least | {
+            field: forms[field][0] for field in forms if {place for place, _ in names_in(forms[field][0])} & {"", ".0"}
+        }
         changes = [{field: form} for field in forms for form in forms[field] if any(names_in(form))]
         if not self.thorough:
             return distinct([most, least, *(most | change for change in changes)])
         for field in sorted(forms.keys() - least.keys()) if switches else []:
             one = self.alternatives(schema["properties"][field])[0]
-            changes += [{field: value} for value in one.get("enum", [not one.get("default")] if one["type"] == "boolean" else [])]
-        return distinct([most, least, *(start | change for start in (most, least) for change in changes),
-                         *({field: most[field] for field in most if field != absent} for absent in most if absent not in least)])
+            changes += [
+                {field: value}
+                for value in one.get("enum", [not one.get("default")] if one["type"] == "boolean" else [])
+            ]
+        return distinct(
+            [
+                most,
+                least,
+                *(start | change for start in (most, least) for change in changes),
+                *({field: most[field] for field in most if field != absent} for absent in most if absent not in least),
+            ]
+        )

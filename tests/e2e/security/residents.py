@@ -20,10 +20,13 @@ from twin_calls import Caller
 
 HOUR_MS = 3_600_000
 TRANSACTIONAL = 0x10  # in the attributes of a batch
-GENERATED_KAFKA_FIELDS = re.compile(r"(producer|member|topic)_id|leader|.*(time|timestamp)(_ms)?|port|records|.*_offset")
+GENERATED_KAFKA_FIELDS = re.compile(
+    r"(producer|member|topic)_id|leader|.*(time|timestamp)(_ms)?|port|records|.*_offset"
+)
 # They have grants too, as the intruder's neighbours would.
 ALL_GRANTS = [{kind: "*", "ops": ["all"]} for kind in ("queue", "kafkaGroup", "transactionalId")] + [
-    {kind: "*", "ops": ["read", "write"]} for kind in ("kv", "timers")]
+    {kind: "*", "ops": ["read", "write"]} for kind in ("kv", "timers")
+]
 
 
 @dataclasses.dataclass
@@ -45,13 +48,33 @@ class Residents:
         self.caller, self.connection = Caller(broker.port, credential), log_in(bootstrap_of(broker), credential)
         self.home, self.random, self.numbers, self.seen = home, random.Random(seed), itertools.count(), []
         self.place = {"queue": home.queue, "partition": home.partition}
-        self.names = self.place | {"key": "ada" if home.keyed else "ada/k", "group": "ada", "ns": "billing", "lock": "lock.ada", "query": "ada",
-                                   "trace": "ada", "kafkaGroup": "ada-members", "transactionalId": "ada"}
+        self.names = self.place | {
+            "key": "ada" if home.keyed else "ada/k",
+            "group": "ada",
+            "ns": "billing",
+            "lock": "lock.ada",
+            "query": "ada",
+            "trace": "ada",
+            "kafkaGroup": "ada-members",
+            "transactionalId": "ada",
+        }
 
         config = dict(name=b"queen.partitioning", value=b"key" if home.keyed else b"number")
-        created = self.kafka("CreateTopics", 7, topics=[dict(name=home.queue.encode(), num_partitions=1, replication_factor=-1, configs=[config])])
+        created = self.kafka(
+            "CreateTopics",
+            7,
+            topics=[dict(name=home.queue.encode(), num_partitions=1, replication_factor=-1, configs=[config])],
+        )
         self.names["topicId"] = created["topics"][0]["topic_id"]
-        self.http("configure", {"queue": home.queue, "namespace": "billing", "task": "billing", "options": {"leaseTime": 3600, "retryDelay": 0}})
+        self.http(
+            "configure",
+            {
+                "queue": home.queue,
+                "namespace": "billing",
+                "task": "billing",
+                "options": {"leaseTime": 3600, "retryDelay": 0},
+            },
+        )
 
     def close(self) -> None:
         self.caller.connection.close()
@@ -69,7 +92,9 @@ class Residents:
 
     def kafka(self, api: str, version: int, **request) -> dict:
         response = call(self.connection, api, version, **request)
-        self.seen.append((api, [(name, value) for name, value in leaves(response) if not GENERATED_KAFKA_FIELDS.fullmatch(name)]))
+        self.seen.append(
+            (api, [(name, value) for name, value in leaves(response) if not GENERATED_KAFKA_FIELDS.fullmatch(name)])
+        )
         assert response is not None and not error_codes(response), (api, response)
         return response
 
@@ -77,46 +102,78 @@ class Residents:
         return f"m{next(self.numbers)}"
 
     def push(self) -> None:
-        items = [{**self.place, "transactionId": self.unique(), "key": self.names["key"], "payload": self.unique()}
-                 for _ in range(self.random.randint(1, 2))]
+        items = [
+            {**self.place, "transactionId": self.unique(), "key": self.names["key"], "payload": self.unique()}
+            for _ in range(self.random.randint(1, 2))
+        ]
         self.http("push", {"items": items})
 
     def pop(self, group: str) -> dict:
         """Pushes first, so that there is a message."""
         self.push()
-        popped = self.http("pop/queue/{queue}/partition/{partition}?subscriptionMode=all&batch=100&consumerGroup=".format(**self.place) + group,
-                           shown=lambda found: found and [(one["data"], one.get("key"), one.get("deliveryAttempt")) for one in found["messages"]])
+        popped = self.http(
+            "pop/queue/{queue}/partition/{partition}?subscriptionMode=all&batch=100&consumerGroup=".format(**self.place)
+            + group,
+            shown=lambda found: (
+                found and [(one["data"], one.get("key"), one.get("deliveryAttempt")) for one in found["messages"]]
+            ),
+        )
         assert popped, f"the group {group} gets no message"
         self.names["partitionId"] = popped["partitionId"]
         return popped
 
     def produce(self, producer: tuple[int, int, int], **more) -> None:
-        records = batch(record(self.names["key"].encode(), self.unique().encode()), 1, TRANSACTIONAL if more else 0, producer)
-        self.kafka("Produce", 8, acks=-1, topic_data=[dict(name=self.home.queue.encode(), partition_data=[dict(records=records)])], **more)
+        records = batch(
+            record(self.names["key"].encode(), self.unique().encode()), 1, TRANSACTIONAL if more else 0, producer
+        )
+        self.kafka(
+            "Produce",
+            8,
+            acks=-1,
+            topic_data=[dict(name=self.home.queue.encode(), partition_data=[dict(records=records)])],
+            **more,
+        )
 
 
 # ---- Activities. Each is a generator that yields after a step. ----
 
+
 def consumer(users: Residents):
     names = users.names
-    for status in itertools.chain(["dlq"], iter(lambda: users.random.choice(["completed", "completed", "retry", "dlq"]), None)):
+    for status in itertools.chain(
+        ["dlq"], iter(lambda: users.random.choice(["completed", "completed", "retry", "dlq"]), None)
+    ):
         popped = users.pop("ada")
         names |= {"lease": popped["leaseId"], "leased": popped["messages"][-1]["transactionId"]}
         yield
 
         users.http(f"lease/{popped['leaseId']}/extend", {"seconds": 3600})
-        ack = {"transactionId": names["leased"], "partitionId": popped["partitionId"], "leaseId": popped["leaseId"], "status": status}
+        ack = {
+            "transactionId": names["leased"],
+            "partitionId": popped["partitionId"],
+            "leaseId": popped["leaseId"],
+            "status": status,
+        }
         users.http("ack", ack | {"consumerGroup": "ada"})
         if status == "dlq":
-            letters = users.http("dlq?queue={queue}&partition={partition}&consumerGroup=ada".format(**names), shown=lambda found: len(found["messages"]))
+            letters = users.http(
+                "dlq?queue={queue}&partition={partition}&consumerGroup=ada".format(**names),
+                shown=lambda found: len(found["messages"]),
+            )
             names |= {"letter": letters["messages"][0]["id"], "dead": ack["transactionId"]}
         if "redrive" not in names:
-            names["partitionUuid"] = users.caller.ok("resources/queues/{queue}/partitions/{partition}".format(**names))["id"]
-            names["redrive"] = users.http("redrives", {**users.place, "consumerGroup": "ada", "error": "none"}, shown=lambda found: found["total"])["id"]
+            names["partitionUuid"] = users.caller.ok("resources/queues/{queue}/partitions/{partition}".format(**names))[
+                "id"
+            ]
+            names["redrive"] = users.http(
+                "redrives", {**users.place, "consumerGroup": "ada", "error": "none"}, shown=lambda found: found["total"]
+            )["id"]
 
 
 def stream(users: Residents):
-    query = users.http("/streams/v1/queries", {"name": "ada", "source_queue": users.home.queue, "config_hash": "k"})["query_id"]
+    query = users.http("/streams/v1/queries", {"name": "ada", "source_queue": users.home.queue, "config_hash": "k"})[
+        "query_id"
+    ]
     users.names["queryId"] = query
     while True:
         popped = users.pop("streams.ada")
@@ -124,15 +181,28 @@ def stream(users: Residents):
 
         target = {"query_id": query, "partition_id": popped["partitionId"]}
         users.http("/streams/v1/state/get", target)
-        users.http("/streams/v1/cycle", target | {"state_ops": [{"key": users.names["key"], "value": users.unique()}], "ack": {"leaseId": popped["leaseId"]}})
+        users.http(
+            "/streams/v1/cycle",
+            target
+            | {
+                "state_ops": [{"key": users.names["key"], "value": users.unique()}],
+                "ack": {"leaseId": popped["leaseId"]},
+            },
+        )
 
 
 def worker_by_label(users: Residents):
     while True:
         users.push()
         label, taken = users.random.choice(["namespace", "task"]), []
-        while text := users.caller.call(f"pop?{label}=billing&consumerGroup=worker&subscriptionMode=all&batch=1000&autoAck=true").text:
-            taken += [one["data"] for one in json.loads(text)["messages"] if one["partition"] != users.home.intruders_partition]
+        while text := users.caller.call(
+            f"pop?{label}=billing&consumerGroup=worker&subscriptionMode=all&batch=1000&autoAck=true"
+        ).text:
+            taken += [
+                one["data"]
+                for one in json.loads(text)["messages"]
+                if one["partition"] != users.home.intruders_partition
+            ]
         users.seen.append((f"pop by {label}", taken))
         yield
 
@@ -142,13 +212,18 @@ def ephemeral_device(users: Residents):
     queue = users.home.queue
     users.http("ephemeral/configure", {"queue": queue, "options": {"leaseSeconds": 3600}})
     for partition in (name for number in itertools.count() for name in (users.home.partition, f"ada-{number}")):
-        users.http("ephemeral/push", {"queue": queue, "partition": partition, "messages": [{"payload": users.unique()}]})
+        users.http(
+            "ephemeral/push", {"queue": queue, "partition": partition, "messages": [{"payload": users.unique()}]}
+        )
         [message] = users.http(f"ephemeral/pop?queue={queue}&partition={partition}&group=ada&batch=9")["messages"]
         users.names["ephemeral"] = message["id"]
         yield
 
         users.http("ephemeral/ack", {"queue": queue, "group": "ada", "acks": [{"id": message["id"]}]})
-        users.http(f"ephemeral/queues/{queue}/depth", shown=lambda found: [one for one in found["partitions"] if one["partition"] == partition])
+        users.http(
+            f"ephemeral/queues/{queue}/depth",
+            shown=lambda found: [one for one in found["partitions"] if one["partition"] == partition],
+        )
 
 
 def keeper_of_state(users: Residents):
@@ -156,8 +231,22 @@ def keeper_of_state(users: Residents):
     value, timer = "kv/{ns}/{key}".format(**names), "timers/{queue}/{key}".format(**names)
     while True:
         users.http(value, {"value": users.unique(), "forever": True}, "PUT")
-        users.http("timers", [{"op": "schedule", **users.place, "timerKey": names["key"], "delayMs": 10**9, "txn": users.unique(), "payload": "MTEx"}])
-        names["token"] = users.http("locks", [{"op": "acquire", "name": names["lock"], "ttlSeconds": 3600, "owner": "ada"}])["results"][0]["token"]
+        users.http(
+            "timers",
+            [
+                {
+                    "op": "schedule",
+                    **users.place,
+                    "timerKey": names["key"],
+                    "delayMs": 10**9,
+                    "txn": users.unique(),
+                    "payload": "MTEx",
+                }
+            ],
+        )
+        names["token"] = users.http(
+            "locks", [{"op": "acquire", "name": names["lock"], "ttlSeconds": 3600, "owner": "ada"}]
+        )["results"][0]["token"]
         yield
 
         users.http(value)
@@ -175,11 +264,17 @@ def idempotent_producer(users: Residents):
 
 def transactional_producer(users: Residents):
     producer = users.kafka("InitProducerId", 0, transactional_id=b"ada", transaction_timeout_ms=HOUR_MS)
-    fields = dict(transactional_id=b"ada", producer_id=producer["producer_id"], producer_epoch=producer["producer_epoch"])
+    fields = dict(
+        transactional_id=b"ada", producer_id=producer["producer_id"], producer_epoch=producer["producer_epoch"]
+    )
     users.names |= {"producerId": producer["producer_id"], "producerEpoch": producer["producer_epoch"]}
     for sequence in itertools.count():
-        users.kafka("AddPartitionsToTxn", 0, **{f"v3_and_below_{name}": value for name, value in fields.items()},
-                    v3_and_below_topics=[dict(name=users.home.queue.encode(), partitions=[0])])
+        users.kafka(
+            "AddPartitionsToTxn",
+            0,
+            **{f"v3_and_below_{name}": value for name, value in fields.items()},
+            v3_and_below_topics=[dict(name=users.home.queue.encode(), partitions=[0])],
+        )
         users.produce((producer["producer_id"], producer["producer_epoch"], sequence), transactional_id=b"ada")
         users.names["nextStagedBatch"] = producer["producer_id"], producer["producer_epoch"], sequence + 1
         yield
@@ -189,12 +284,24 @@ def transactional_producer(users: Residents):
 
 def group_member(users: Residents):
     group, topic = users.names["kafkaGroup"].encode(), users.home.queue.encode()
-    joined = users.kafka("JoinGroup", 0, group_id=group, session_timeout_ms=HOUR_MS // 2, protocol_type=b"any", protocols=[dict(name=b"range")])
+    joined = users.kafka(
+        "JoinGroup",
+        0,
+        group_id=group,
+        session_timeout_ms=HOUR_MS // 2,
+        protocol_type=b"any",
+        protocols=[dict(name=b"range")],
+    )
     member = dict(group_id=group, member_id=joined["member_id"], generation_id=1, generation_id_or_member_epoch=1)
     users.kafka("SyncGroup", 0, **member)
     users.names |= {"member": joined["member_id"], "generation": 1}
     while True:
-        users.kafka("OffsetCommit", 2, **member, topics=[dict(name=topic, partitions=[dict(committed_metadata=users.unique().encode())])])
+        users.kafka(
+            "OffsetCommit",
+            2,
+            **member,
+            topics=[dict(name=topic, partitions=[dict(committed_metadata=users.unique().encode())])],
+        )
         yield
 
         users.kafka("Heartbeat", 0, **member)
@@ -208,16 +315,37 @@ def share_consumer(users: Residents):
         taken = []
         while True:
             partition = dict(acknowledgement_batches=acknowledged)
-            response = call(users.connection, "ShareFetch", 1, group_id=b"backend", member_id=b"m", share_session_epoch=next(epochs),
-                            max_records=100, topics=[dict(topic_id=users.names["topicId"], partitions=[partition])])
+            response = call(
+                users.connection,
+                "ShareFetch",
+                1,
+                group_id=b"backend",
+                member_id=b"m",
+                share_session_epoch=next(epochs),
+                max_records=100,
+                topics=[dict(topic_id=users.names["topicId"], partitions=[partition])],
+            )
             assert not error_codes(response), response
             parts = [part for topic in response["responses"] for part in topic["partitions"]]
             acknowledged = [one | {"acknowledge_types": [1]} for part in parts for one in part["acquired_records"]]
             if not acknowledged:
                 break
-            taken += [(one.key, one.value, one.headers) for part in parts for records in MemoryRecords(part["records"]) for one in records]
+            taken += [
+                (one.key, one.value, one.headers)
+                for part in parts
+                for records in MemoryRecords(part["records"])
+                for one in records
+            ]
 
         intruder = {None, (users.home.intruders_partition or "").encode()}
-        users.seen.append(("ShareFetch", [(key, value, headers) for key, value, headers in taken
-                                          if {key, *(value for name, value in headers if name == "queen-partition")} - intruder]))
+        users.seen.append(
+            (
+                "ShareFetch",
+                [
+                    (key, value, headers)
+                    for key, value, headers in taken
+                    if {key, *(value for name, value in headers if name == "queen-partition")} - intruder
+                ],
+            )
+        )
         yield

@@ -62,21 +62,34 @@ def reachable(node, credential: str = WORKER) -> str:
 def test_a_malformed_grant_is_refused_with_its_field_and_rule_and_so_is_its_token(node):
     [good] = on("a")
     malformed = [
-        ({"ops": ["read"]}, ": name exactly one of"), ({**good, "kv": "n"}, ": name exactly one of"),
-        ({**good, "key": "k"}, ": key can only narrow"), ({"kv": "n", "group": "g", "ops": ["read"]}, ": partition and group can only"),
-        ({**good, "queue": "a*b"}, ".queue may have a * only at its end"), ({**good, "queue": ""}, ".queue must have 1 to 255 bytes"),
-        ({**good, "group": "g" * 256}, ".group must have 1 to 255 bytes"), ({**good, "partition": "{sub}*"}, ".partition needs a separator"),
-        ({**good, "partition": "{sub}{sub}"}, ".partition may have braces only"), ({**good, "partition": None}, ".partition must not be null"),
+        ({"ops": ["read"]}, ": name exactly one of"),
+        ({**good, "kv": "n"}, ": name exactly one of"),
+        ({**good, "key": "k"}, ": key can only narrow"),
+        ({"kv": "n", "group": "g", "ops": ["read"]}, ": partition and group can only"),
+        ({**good, "queue": "a*b"}, ".queue may have a * only at its end"),
+        ({**good, "queue": ""}, ".queue must have 1 to 255 bytes"),
+        ({**good, "group": "g" * 256}, ".group must have 1 to 255 bytes"),
+        ({**good, "partition": "{sub}*"}, ".partition needs a separator"),
+        ({**good, "partition": "{sub}{sub}"}, ".partition may have braces only"),
+        ({**good, "partition": None}, ".partition must not be null"),
         ({**good, "partition": 1}, ".partition: partition must be a string"),
-        ({"queue": "a"}, ".ops must list"), ({**good, "ops": ["write"]}, ".ops must list"), ({**good, "ops": ["fly"]}, ".ops: each element of ops must be"),
-        ("a", " must be an object")]
-    for grants, text in [*(([good, grant], "grants[1]" + text) for grant, text in malformed), (good, "grants must be an array")]:
+        ({"queue": "a"}, ".ops must list"),
+        ({**good, "ops": ["write"]}, ".ops must list"),
+        ({**good, "ops": ["fly"]}, ".ops: each element of ops must be"),
+        ("a", " must be an object"),
+    ]
+    for grants, text in [
+        *(([good, grant], "grants[1]" + text) for grant, text in malformed),
+        (good, "grants must be an array"),
+    ]:
         response = put_rules(node, "worker", grants)
         assert response.status_code == 400 and text in response.json()["error"], response.text
         assert text in verdict(node, token(role="admin", grants=grants))
     misspelled = [{**good, "partitions": "p"}]
     assert "'partitions' in body.grants is unknown" in put_rules(node, "worker", misspelled).text
-    assert 'grants[0] has the unknown or repeated field "partitions"' in verdict(node, token(role="admin", grants=misspelled))
+    assert 'grants[0] has the unknown or repeated field "partitions"' in verdict(
+        node, token(role="admin", grants=misspelled)
+    )
     assert "grants must be an array" in verdict(node, token(role="admin", grants=None))
     assert verdict(node, token(role="admin", grants=[good] * 64)) == "ok"
     assert "more than 64 grants" in verdict(node, token(role="admin", grants=[good] * 65))
@@ -85,7 +98,9 @@ def test_a_malformed_grant_is_refused_with_its_field_and_rule_and_so_is_its_toke
 
 
 def test_the_largest_rules_are_stored(node):
-    grants = [{**dict.fromkeys(["queue", "partition", "group"], f"{n:0255}"), "ops": ["consume"]} for n in range(255)] + on("a")
+    grants = [
+        {**dict.fromkeys(["queue", "partition", "group"], f"{n:0255}"), "ops": ["consume"]} for n in range(255)
+    ] + on("a")
     assert set_rules(node, "worker", grants)["grants"] == grants and reachable(node) == "a"
 
 
@@ -101,7 +116,12 @@ def test_removing_the_last_rule_leaves_no_access(node):
 
 def test_with_the_default_nothing_only_grants_rules_and_the_role_admin_give_access(make_broker):
     node = make_broker(**HMAC_SETTINGS, QUEEN_ACCESS_DEFAULT="nothing").start()
-    callers = [WORKER, token(role="read-write"), token(role="read-write", sub="claims", grants=on("b")), token(role="admin", sub="boss")]
+    callers = [
+        WORKER,
+        token(role="read-write"),
+        token(role="read-write", sub="claims", grants=on("b")),
+        token(role="admin", sub="boss"),
+    ]
     assert [reachable(node, caller) for caller in callers] == ["", "", "b", "abc"]
     for subject, queue in [("worker", "a"), ("boss", "b"), ("*", "c")]:
         set_rules(node, subject, on(queue))
@@ -123,18 +143,29 @@ def test_a_request_needs_the_role_and_the_claim_and_the_rules(node):
     assert reachable(node, both) == "b"
     assert push(node, token(role="read-only", sub="worker", grants=on("b")), "b").status_code == 403
     assert call(node, both, path="/api/v1/access/self").json() == {
-        "subject": "worker", "restricted": True, "grants": {"credential": on("b", "c"), "rules": on("a", "b")}, "readNodes": False, "editRules": False}
+        "subject": "worker",
+        "restricted": True,
+        "grants": {"credential": on("b", "c"), "rules": on("a", "b")},
+        "readNodes": False,
+        "editRules": False,
+    }
     checks = [{"op": "produce", "queue": queue} for queue in "abc"]
-    assert call(node, both, "POST", "/api/v1/access/self", json={"checks": checks}).json() == {"allowed": [False, True, False]}
+    assert call(node, both, "POST", "/api/v1/access/self", json={"checks": checks}).json() == {
+        "allowed": [False, True, False]
+    }
 
 
 def test_a_check_names_the_deciding_grant_of_each_list(node):
     def check(**question) -> tuple:
-        decision = call(node, ROOT, "POST", "/api/v1/access/check", json={"subject": "worker", "op": "produce", **question}).json()
+        decision = call(
+            node, ROOT, "POST", "/api/v1/access/check", json={"subject": "worker", "op": "produce", **question}
+        ).json()
         return decision["allowed"], {one["source"]: one["grant"] for one in decision["by"]}
 
     assert check(queue="a") == (True, {})
-    whole, own = set_rules(node, "worker", [*on("a"), {"queue": "b*", "partition": "{sub}", "ops": ["produce"]}])["grants"]
+    whole, own = set_rules(node, "worker", [*on("a"), {"queue": "b*", "partition": "{sub}", "ops": ["produce"]}])[
+        "grants"
+    ]
     assert check(queue="a") == (True, {"rules": whole})
     assert check(queue="b1", partition="worker") == check(queue="b", partition="x", sub="x") == (True, {"rules": own})
     assert check(queue="b") == check(queue="a", op="manage") == (False, {"rules": None})
@@ -146,7 +177,11 @@ def test_rules_are_listed_in_pages_and_a_stale_version_changes_nothing(node):
     stored = [set_rules(node, subject, on("a"), version=0) for subject in "xyz"]
     assert outcome(put_rules(node, "x", [], version=0)) == (409, "conflict")
     assert call(node, ROOT, path=f"{RULES}?limit=2").json() == {"default": "role", "subjects": stored[:2], "next": "y"}
-    assert call(node, ROOT, path=f"{RULES}?limit=1&after=y").json() == {"default": "role", "subjects": stored[2:], "next": None}
+    assert call(node, ROOT, path=f"{RULES}?limit=1&after=y").json() == {
+        "default": "role",
+        "subjects": stored[2:],
+        "next": None,
+    }
 
     def replace(queue: str) -> int:
         client = copy.copy(node)
@@ -174,8 +209,11 @@ def test_rules_are_refused_without_authentication(broker):
 def test_the_routes_of_the_node_need_a_grant_on_the_cluster(make_broker):
     node = make_broker(**HMAC_SETTINGS, JWT_SKIP_PATHS="/health").start()
     paths = ["/status", "/metrics", "/metrics/prometheus", "/api/v1/system/settings"]
-    for grant, statuses in [({"queue": "*", "ops": ["all"]}, [403] * 4), ({"cluster": "*", "ops": ["read"]}, [200, 200, 200, 403]),
-                            ({"cluster": "*", "ops": ["read", "manage"]}, [200] * 4)]:
+    for grant, statuses in [
+        ({"queue": "*", "ops": ["all"]}, [403] * 4),
+        ({"cluster": "*", "ops": ["read"]}, [200, 200, 200, 403]),
+        ({"cluster": "*", "ops": ["read", "manage"]}, [200] * 4),
+    ]:
         set_rules(node, "boss", [grant])
         for credential in (token(role="admin", sub="boss"), token(role="admin", grants=[grant])):
             assert [call(node, credential, path=path).status_code for path in paths] == statuses
@@ -185,23 +223,35 @@ def test_changes_and_refusals_are_audited(node):
     set_rules(node, "worker", on("a", "b"))
     assert reachable(node) == "ab"
     node.terminate()
-    [change], [refusal] = (re.findall(f" audit: {event} (.*)", urllib.parse.unquote(node.log()).replace('"', "")) for event in ("rules_changed", "scope_denied"))
+    [change], [refusal] = (
+        re.findall(f" audit: {event} (.*)", urllib.parse.unquote(node.log()).replace('"', ""))
+        for event in ("rules_changed", "scope_denied")
+    )
     assert re.search(f"tenant={TENANT} actor=token:root subject=worker grants=.*queue:a.*queue:b.* result=ok", change)
-    assert re.search(f"tenant={TENANT} actor=token:worker address=127.0.0.1 call=/api/v1/push reason=.*produce on queue c", refusal)
+    assert re.search(
+        f"tenant={TENANT} actor=token:worker address=127.0.0.1 call=/api/v1/push reason=.*produce on queue c", refusal
+    )
     assert WORKER not in node.log()
 
 
 def kv_statuses(node, credential: str, ns: str) -> set[int]:
     """Tries every way to read and write the key `worker`."""
     operations = [kv_ops.put("worker", [], ns=ns), kv_ops.get("worker", ns=ns), kv_ops.op("delete", "worker", ns)]
-    calls = [*(("POST", path, [one]) for path in ("kv", "system/kv") for one in operations), *(("POST", "transaction", {"kv": [one]}) for one in operations),
-             ("POST", "resources/kv/list", {"namespace": ns}), ("GET", f"kv/{ns}/worker", None), ("DELETE", f"kv/{ns}/worker", None),
-             ("PUT", f"kv/{ns}/worker", {"value": [], "forever": True})]
+    calls = [
+        *(("POST", path, [one]) for path in ("kv", "system/kv") for one in operations),
+        *(("POST", "transaction", {"kv": [one]}) for one in operations),
+        ("POST", "resources/kv/list", {"namespace": ns}),
+        ("GET", f"kv/{ns}/worker", None),
+        ("DELETE", f"kv/{ns}/worker", None),
+        ("PUT", f"kv/{ns}/worker", {"value": [], "forever": True}),
+    ]
     return {call(node, credential, method, f"/api/v1/{path}", json=body).status_code for method, path, body in calls}
 
 
 def namespaces(node, credential: str) -> list[str]:
-    return [row["namespace"] for row in call(node, credential, path="/api/v1/resources/kv/namespaces").json()["namespaces"]]
+    return [
+        row["namespace"] for row in call(node, credential, path="/api/v1/resources/kv/namespaces").json()["namespaces"]
+    ]
 
 
 def test_no_grant_covers_the_namespaces_of_the_broker(node):
@@ -219,10 +269,15 @@ def test_nobody_reaches_rules_as_keys(node):
     assert call(node, ROOT, path=f"{RULES}/worker").json()["grants"] == on("a")
 
 
-@pytest.mark.parametrize("method, path, body", [
-    ("GET", "/api/v1/pop/queue/a/partition/empty?wait=true&timeout=60000", None),
-    ("GET", "/api/v1/ephemeral/pop?queue=a&wait=true&timeout=60000", None),
-    ("POST", "/api/v1/fetch", {"maxWaitMs": 30_000, "entries": [{"queue": "a", "offset": 1}]})], ids=["pop", "ephemeral", "fetch"])
+@pytest.mark.parametrize(
+    "method, path, body",
+    [
+        ("GET", "/api/v1/pop/queue/a/partition/empty?wait=true&timeout=60000", None),
+        ("GET", "/api/v1/ephemeral/pop?queue=a&wait=true&timeout=60000", None),
+        ("POST", "/api/v1/fetch", {"maxWaitMs": 30_000, "entries": [{"queue": "a", "offset": 1}]}),
+    ],
+    ids=["pop", "ephemeral", "fetch"],
+)
 def test_a_change_of_rules_ends_a_long_poll(node, method, path, body):
     assert push(node, WORKER, "a").ok
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port, timeout=25)) as poll:
@@ -250,9 +305,22 @@ def test_rules_belong_to_one_tenant_and_are_purged_with_it(make_broker):
     tenants = {queue: f"01b7c0de-0001-7aaa-8bbb-00000000000{queue}" for queue in "ab"}
     for queue, tenant in tenants.items():
         set_rules(node, "worker", on(queue), by=token(role="admin", tenant=tenant))
-    assert [reachable(node, token(role="read-write", sub="worker", tenant=tenant)) for tenant in tenants.values()] == ["a", "b"]
-    wait_until(lambda: call(node, token(role="admin", tenant="*"), "DELETE", f"/api/v1/resources/tenant?tenant={tenants['a']}").json().get("found") is False)
-    assert [len(call(node, token(role="admin", tenant=tenant), path=RULES).json()["subjects"]) for tenant in tenants.values()] == [0, 1]
+    assert [reachable(node, token(role="read-write", sub="worker", tenant=tenant)) for tenant in tenants.values()] == [
+        "a",
+        "b",
+    ]
+    wait_until(
+        lambda: (
+            call(node, token(role="admin", tenant="*"), "DELETE", f"/api/v1/resources/tenant?tenant={tenants['a']}")
+            .json()
+            .get("found")
+            is False
+        )
+    )
+    assert [
+        len(call(node, token(role="admin", tenant=tenant), path=RULES).json()["subjects"])
+        for tenant in tenants.values()
+    ] == [0, 1]
 
 
 def test_a_device_cannot_decide_where_a_group_starts_for_the_others(node):
@@ -260,8 +328,10 @@ def test_a_device_cannot_decide_where_a_group_starts_for_the_others(node):
     position = {"positions": [{"queue": "a", "partition": "d1", "consumerGroup": "g", "offset": 0}]}
 
     def statuses() -> list[int]:
-        return [call(node, device, path="/api/v1/pop/queue/a/partition/d1?consumerGroup=g&conflation=true").status_code,
-                call(node, device, "POST", "/api/v1/transaction", json=position).status_code]
+        return [
+            call(node, device, path="/api/v1/pop/queue/a/partition/d1?consumerGroup=g&conflation=true").status_code,
+            call(node, device, "POST", "/api/v1/transaction", json=position).status_code,
+        ]
 
     assert push(node, ROOT, "a").ok and statuses() == [403, 403]
     assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=g").ok and statuses() == [200, 200]
@@ -271,14 +341,24 @@ def test_refusals_tell_a_writer_neither_a_group_nor_a_value(node):
     writer = token(role="read-write", grants=[{"queue": "a", "ops": ["produce"]}, {"kv": "n", "ops": ["write"]}])
     assert call(node, ROOT, "POST", "/api/v1/configure", json={"queue": "a", "options": {"maxSize": 1}}).ok
     assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=payroll").ok and push(node, writer, "a").ok
-    assert [(full.status_code, "payroll" in full.text) for full in (push(node, ROOT, "a"), push(node, writer, "a"))] == [(429, True), (429, False)]
+    assert [
+        (full.status_code, "payroll" in full.text) for full in (push(node, ROOT, "a"), push(node, writer, "a"))
+    ] == [(429, True), (429, False)]
     increment = {"op": "incr", "ns": "n", "key": "k", "delta": 1, "forever": True}
-    assert [call(node, writer, "POST", "/api/v1/kv", json=[op]).status_code for op in (increment, {**increment, "max": 5})] == [200, 403]
+    assert [
+        call(node, writer, "POST", "/api/v1/kv", json=[op]).status_code for op in (increment, {**increment, "max": 5})
+    ] == [200, 403]
 
 
 def test_access_can_be_taken_away_on_a_full_disk():
-    with (mounted("-t", "tmpfs", "-o", "size=24m", "tmpfs") as volume,
-          contextlib.closing(Broker(volume / "data", **HMAC_SETTINGS, QUEEN_RAFT_DISK_HIGH_PCT="50", QUEEN_RAFT_DISK_LOW_PCT="40").start()) as node):
+    with (
+        mounted("-t", "tmpfs", "-o", "size=24m", "tmpfs") as volume,
+        contextlib.closing(
+            Broker(
+                volume / "data", **HMAC_SETTINGS, QUEEN_RAFT_DISK_HIGH_PCT="50", QUEEN_RAFT_DISK_LOW_PCT="40"
+            ).start()
+        ) as node,
+    ):
         set_rules(node, "worker", on("a"))
         (volume / "ballast").write_bytes(bytes(13 << 20))
         wait_until(lambda: push(node, WORKER, "a").status_code == 507, interval=0.1)
@@ -300,8 +380,19 @@ def test_rules_hold_on_three_nodes_and_after_a_leader_change(work):
             [message] = call(first, WORKER, path=f"/api/v1/pop/queue/{queue}").json()["messages"]
             second.resume()
             if queue.endswith(("0", "5")):
-                assert call(second, WORKER, "POST", f"/api/v1/lease/{message['leaseId']}/extend", json={}).json()["renewed"] == 1
-            acked = call(second, WORKER, "POST", "/api/v1/ack", json={name: message[name] for name in ("transactionId", "partitionId", "leaseId")})
+                assert (
+                    call(second, WORKER, "POST", f"/api/v1/lease/{message['leaseId']}/extend", json={}).json()[
+                        "renewed"
+                    ]
+                    == 1
+                )
+            acked = call(
+                second,
+                WORKER,
+                "POST",
+                "/api/v1/ack",
+                json={name: message[name] for name in ("transactionId", "partitionId", "leaseId")},
+            )
             assert acked.ok and acked.json()[0]["success"], acked.text
 
         leader.kill9()

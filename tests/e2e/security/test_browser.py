@@ -6,7 +6,9 @@ import pytest
 
 from harness import Broker
 
-CHROME = {"User-Agent": "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/130.0.0.0 Safari/537.36"}
+CHROME = {
+    "User-Agent": "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/130.0.0.0 Safari/537.36"
+}
 NODE = {"User-Agent": "node", "Sec-Fetch-Mode": "cors", "Accept-Language": "*"}
 APP = "https://app.example"
 
@@ -36,7 +38,9 @@ def test_another_site_cannot_configure_a_queue(server, origin):
     assert refusal(response) == (403, "cross_site_request")
     assert "QUEEN_ALLOWED_ORIGINS" in response.json()["error"]
     assert "Access-Control-Allow-Origin" not in response.headers
-    assert server.post("/api/v1/configure", {"queue": "orders", "options": {}}).json()["options"]["retentionSeconds"] == 0
+    assert (
+        server.post("/api/v1/configure", {"queue": "orders", "options": {}}).json()["options"]["retentionSeconds"] == 0
+    )
 
 
 def test_an_image_cannot_pop(server):
@@ -75,10 +79,16 @@ def test_beyond_loopback_a_rebound_name_is_refused_for_browsers_only(make_broker
     for client in ({}, NODE):
         response = call(server, "GET", "/api/v1/resources/queues", {**client, **host})
         assert response.status_code == 200
-        assert (response.headers["Cache-Control"], response.headers["X-Content-Type-Options"]) == ("no-store", "nosniff")
+        assert (response.headers["Cache-Control"], response.headers["X-Content-Type-Options"]) == (
+            "no-store",
+            "nosniff",
+        )
 
 
 def test_allowed_hosts_apply_to_every_client(make_broker):
     broker = make_broker(QUEEN_ALLOWED_HOSTS="queen.example").start()
     assert call(broker, "GET", "/api/v1/resources/queues", {**CHROME, "Host": "queen.example"}).status_code == 200
-    assert refusal(call(broker, "GET", "/api/v1/resources/queues", {"Host": "rebound.example"})) == (403, "host_not_allowed")
+    assert refusal(call(broker, "GET", "/api/v1/resources/queues", {"Host": "rebound.example"})) == (
+        403,
+        "host_not_allowed",
+    )

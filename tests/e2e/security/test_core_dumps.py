@@ -30,8 +30,13 @@ def test_the_session_key_is_in_no_form_in_a_core_dump(make_broker, cores):  # no
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("number", [signal.SIGABRT, signal.SIGXCPU, signal.SIGXFSZ])
 def test_long_and_unused_secret_settings_are_in_no_core_dump(make_broker, cores, number):  # noqa: F811
-    settings = {"JWT_SECRET": secrets.token_hex(300), "QUEEN_S3_SECRET_KEY": secrets.token_hex(20),
-                "QUEEN_S3_SESSION_TOKEN": secrets.token_hex(500)}
+    settings = {
+        "JWT_SECRET": secrets.token_hex(300),
+        "QUEEN_S3_SECRET_KEY": secrets.token_hex(20),
+        "QUEEN_S3_SESSION_TOKEN": secrets.token_hex(500),
+    }
     core = core_of(make_broker(**settings, JWT_ENABLED="false").start(), cores, number)
     assert b"JWT_SECRET=" in core
-    assert [name for name, value in settings.items() if value[:20].encode() in core or value[-20:].encode() in core] == []
+    assert [
+        name for name, value in settings.items() if value[:20].encode() in core or value[-20:].encode() in core
+    ] == []

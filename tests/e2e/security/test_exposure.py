@@ -12,7 +12,11 @@ from ports import free_port
 from tokens import HMAC_SETTINGS, SECRET, bearer, token
 from waiting import wait_until
 
-CLUSTER = {"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_PEERS": "1=10.0.0.1:7400/10.0.0.1:6632", "QUEEN_BIND_ADDR": "10.0.0.1"}
+CLUSTER = {
+    "QUEEN_RAFT_REPLICATOR": "raft",
+    "QUEEN_RAFT_PEERS": "1=10.0.0.1:7400/10.0.0.1:6632",
+    "QUEEN_BIND_ADDR": "10.0.0.1",
+}
 PROXY_BESIDE_THE_BROKER = {"QUEEN_PROXY_EMBEDDED": "true", "QUEEN_PROXY_PORT": "6711", "QUEEN_BIND_ADDR": "0.0.0.0"}
 
 
@@ -57,13 +61,17 @@ def test_the_log_the_advice_and_doctor_warn_of_an_open_port(make_broker):
     assert results["authentication"] == "warning"
 
 
-@pytest.mark.parametrize("settings, remedy", [
-    ({**HMAC_SETTINGS, **CLUSTER}, "set it, or QUEEN_RAFT_TLS_CERT"),
-    ({"JWT_SECRET": SECRET}, "set JWT_ENABLED=true"),
-    ({"QUEEN_ACCESS_DEFAULT": "nothing"}, "set JWT_ENABLED=true"),
-    ({"JWT_ENABLED": "true", "JWT_SECRET": "x"}, "use at least 32"),
-    (PROXY_BESIDE_THE_BROKER, "anyone bypasses the proxy"),
-], ids=["peer port", "secret", "access default", "short secret", "proxy"])
+@pytest.mark.parametrize(
+    "settings, remedy",
+    [
+        ({**HMAC_SETTINGS, **CLUSTER}, "set it, or QUEEN_RAFT_TLS_CERT"),
+        ({"JWT_SECRET": SECRET}, "set JWT_ENABLED=true"),
+        ({"QUEEN_ACCESS_DEFAULT": "nothing"}, "set JWT_ENABLED=true"),
+        ({"JWT_ENABLED": "true", "JWT_SECRET": "x"}, "use at least 32"),
+        (PROXY_BESIDE_THE_BROKER, "anyone bypasses the proxy"),
+    ],
+    ids=["peer port", "secret", "access default", "short secret", "proxy"],
+)
 def test_a_way_around_protection_stops_the_start_unless_it_is_allowed(settings, remedy):
     refused = check_config(**settings)
     assert refused.returncode == 1
@@ -103,7 +111,11 @@ def test_a_setting_makes_the_metrics_public(make_broker):
     assert 'queue="salaries"' in broker.get("/metrics/prometheus").text
 
 
-SIGNED_JWKS = {"JWT_ENABLED": "true", "JWT_ALGORITHM": "RS256", "JWT_JWKS_URL": "http://keys.invalid/keys?signature=private"}
+SIGNED_JWKS = {
+    "JWT_ENABLED": "true",
+    "JWT_ALGORITHM": "RS256",
+    "JWT_JWKS_URL": "http://keys.invalid/keys?signature=private",
+}
 
 
 def test_the_query_of_a_url_is_not_logged(make_broker):
@@ -112,7 +124,9 @@ def test_the_query_of_a_url_is_not_logged(make_broker):
     assert "private" not in broker.log()
 
 
-@pytest.mark.parametrize("settings", [SIGNED_JWKS, {"QUEEN_ALLOWED_ORIGINS": "https://me:private@app.example"}], ids=["valid", "invalid"])
+@pytest.mark.parametrize(
+    "settings", [SIGNED_JWKS, {"QUEEN_ALLOWED_ORIGINS": "https://me:private@app.example"}], ids=["valid", "invalid"]
+)
 def test_check_config_prints_no_credential_of_a_url(settings):
     done = check_config(**settings)
     assert "<masked>" in done.stdout + done.stderr

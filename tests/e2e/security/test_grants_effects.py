@@ -10,8 +10,11 @@ from tokens import HMAC_SETTINGS, token
 from twin_calls import Caller
 
 ADMIN = token(role="admin", sub="root")
-DEVICE = [{"queue": "t", "partition": "{sub}", "ops": ["produce", "consume", "read", "manage"]}, {"timers": "t", "key": "{sub}", "ops": ["write"]},
-          {"queue": "own", "ops": ["all"]}]
+DEVICE = [
+    {"queue": "t", "partition": "{sub}", "ops": ["produce", "consume", "read", "manage"]},
+    {"timers": "t", "key": "{sub}", "ops": ["write"]},
+    {"queue": "own", "ops": ["all"]},
+]
 
 
 @pytest.fixture
@@ -42,16 +45,30 @@ def test_the_group_of_one_device_does_not_fill_an_ephemeral_queue_for_another(no
 
 # ---- A lease names its group ----
 
+
 def register_query(caller: Caller, source: str) -> str:
     return caller.ok("/streams/v1/queries", {"name": "eve", "source_queue": source, "config_hash": "k"})["query_id"]
 
 
 def ack_without_group(route: str, caller: Caller, popped: dict):
-    ack = {"transactionId": popped["messages"][0]["transactionId"], "partitionId": popped["partitionId"], "leaseId": popped["leaseId"]}
+    ack = {
+        "transactionId": popped["messages"][0]["transactionId"],
+        "partitionId": popped["partitionId"],
+        "leaseId": popped["leaseId"],
+    }
     if route == "cycle":
-        cycle = {"query_id": register_query(caller, "t"), "partition_id": ack["partitionId"], "ack": {"leaseId": ack["leaseId"]}}
+        cycle = {
+            "query_id": register_query(caller, "t"),
+            "partition_id": ack["partitionId"],
+            "ack": {"leaseId": ack["leaseId"]},
+        }
         return caller.call("/streams/v1/cycle", cycle)
-    return caller.call(route, {"ack": ack, "ack/batch": {"acknowledgments": [ack]}, "transaction": {"operations": [{"type": "ack", **ack}]}}[route])
+    return caller.call(
+        route,
+        {"ack": ack, "ack/batch": {"acknowledgments": [ack]}, "transaction": {"operations": [{"type": "ack", **ack}]}}[
+            route
+        ],
+    )
 
 
 def lease_for(admin: Caller, group: str) -> dict:
@@ -120,7 +137,9 @@ def test_a_higher_priority_needs_the_task_in_the_name(node, admin):
 
 
 def test_a_higher_priority_needs_the_task_on_the_kafka_port_too(node):
-    topic = dict(name=b"a.billing", num_partitions=1, replication_factor=-1, configs=[dict(name=b"queen.priority", value=b"9")])
+    topic = dict(
+        name=b"a.billing", num_partitions=1, replication_factor=-1, configs=[dict(name=b"queen.priority", value=b"9")]
+    )
 
     def errors_with(grants: list[dict]) -> set[int]:
         with log_in(bootstrap_of(node), token(role="admin", sub="eve", grants=grants)) as connection:
@@ -131,6 +150,7 @@ def test_a_higher_priority_needs_the_task_on_the_kafka_port_too(node):
 
 
 # ---- Keys and reserved headers ----
+
 
 @pytest.fixture
 def keyed_topic(node):
@@ -159,7 +179,10 @@ def write(route: str, caller: Caller, key: str):
     caller.ok("ack", {"partitionId": partition_id, "transactionId": key, "status": "dlq"})
     if route == "replay":
         return caller.call(f"messages/{partition_id}/{key}/retry", place)
-    return caller.call("/streams/v1/cycle", {"query_id": register_query(caller, "own"), "partition_id": partition_id, "push_items": [item]})
+    return caller.call(
+        "/streams/v1/cycle",
+        {"query_id": register_query(caller, "own"), "partition_id": partition_id, "push_items": [item]},
+    )
 
 
 @pytest.mark.parametrize("route", ["push", "transaction", "timer", "timer in a transaction", "cycle", "replay"])
@@ -189,10 +212,14 @@ def test_a_key_is_free_in_a_numbered_topic(node):
 
 def test_a_share_consumer_gets_only_the_brokers_own_reserved_headers(node, keyed_topic):
     [topic] = call(keyed_topic, "Metadata", 12, topics=[dict(name=b"t")])["topics"]
-    fetch = dict(group_id=b"g", member_id=b"m", max_records=1, topics=[dict(topic_id=topic["topic_id"], partitions=[{}])])
+    fetch = dict(
+        group_id=b"g", member_id=b"m", max_records=1, topics=[dict(topic_id=topic["topic_id"], partitions=[{}])]
+    )
     assert not error_codes(call(keyed_topic, "ShareFetch", 1, **fetch))
     headers = {"queen-partition": "ada", "other": "kept", "queen-offset": "7"}
-    caller_with(node, DEVICE).ok("push", {"items": [{"queue": "t", "partition": "eve", "payload": 1, "headers": headers}]})
+    caller_with(node, DEVICE).ok(
+        "push", {"items": [{"queue": "t", "partition": "eve", "payload": 1, "headers": headers}]}
+    )
 
     [fetched] = call(keyed_topic, "ShareFetch", 1, **fetch, share_session_epoch=1, max_wait_ms=30_000)["responses"]
     [[record]] = MemoryRecords(fetched["partitions"][0]["records"])

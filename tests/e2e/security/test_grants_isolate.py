@@ -48,15 +48,27 @@ class Layout:
 
 
 QUEUES = Layout(
-    [{"queue": f"queue.{OWN}", "ops": ON_QUEUES}, {"timers": f"queue.{OWN}", "ops": ON_KEYS}, {"kv": f"ns.{OWN}", "ops": ON_KEYS},
-     {"kv": "queen-locks", "key": f"lock.{OWN}", "ops": ON_KEYS}],
-    shared={"catalog", "trace"}, guarded={"queue", "partitionId", "partitionUuid", "queryId"},
-    usable="(?!(popDiscovery|deleteGroup|setSubscription)$).*")
+    [
+        {"queue": f"queue.{OWN}", "ops": ON_QUEUES},
+        {"timers": f"queue.{OWN}", "ops": ON_KEYS},
+        {"kv": f"ns.{OWN}", "ops": ON_KEYS},
+        {"kv": "queen-locks", "key": f"lock.{OWN}", "ops": ON_KEYS},
+    ],
+    shared={"catalog", "trace"},
+    guarded={"queue", "partitionId", "partitionUuid", "queryId"},
+    usable="(?!(popDiscovery|deleteGroup|setSubscription)$).*",
+)
 DEVICES = Layout(
-    [{"queue": "queue", "partition": "{sub}", "ops": ON_QUEUES}, {"timers": "queue", "key": "{sub}/*", "ops": ON_KEYS},
-     {"kv": "ns", "key": "{sub}/*", "ops": ON_KEYS}, {"kv": "queen-locks", "key": "lock.{sub}", "ops": ON_KEYS}],
-    shared={"catalog", "trace", "queue", "group", "ns", "query", "queryId"}, guarded={"partition", "partitionId", "partitionUuid"},
-    usable="push|transaction|ack(Batch)?|extendLease|fetch.*|.*Partition|kv.*|locks|.*[tT]imers?|ephemeral(Push|Pop|Ack)|.*Messages?")
+    [
+        {"queue": "queue", "partition": "{sub}", "ops": ON_QUEUES},
+        {"timers": "queue", "key": "{sub}/*", "ops": ON_KEYS},
+        {"kv": "ns", "key": "{sub}/*", "ops": ON_KEYS},
+        {"kv": "queen-locks", "key": "lock.{sub}", "ops": ON_KEYS},
+    ],
+    shared={"catalog", "trace", "queue", "group", "ns", "query", "queryId"},
+    guarded={"partition", "partitionId", "partitionUuid"},
+    usable="push|transaction|ack(Batch)?|extendLease|fetch.*|.*Partition|kv.*|locks|.*[tT]imers?|ephemeral(Push|Pop|Ack)|.*Messages?",
+)
 
 
 def start(broker, bucket, source: str, grants: list[dict]) -> tuple[Caller, Caller, dict]:
@@ -72,7 +84,9 @@ def start(broker, bucket, source: str, grants: list[dict]) -> tuple[Caller, Call
         return admin, Caller(broker.port, credential), admin.ok("/openapi.json")
     proxy = start_proxy(broker, **NODE_SETTINGS, QUEEN_PROXY_SHARED_HOSTS="127.0.0.1")
     tenant = proxy.provision("acme", overrides={"max_req_per_sec": None, "max_msgs_per_sec": None})
-    sink = sink_body(bucket, queues=queues, prefix=prefix, format="parquet", table="iceberg", maxWindowMs=200, maintenance=True)
+    sink = sink_body(
+        bucket, queues=queues, prefix=prefix, format="parquet", table="iceberg", maxWindowMs=200, maintenance=True
+    )
     proxy.cp_ok("PUT", "/clusters/acme/s3", sink)
     if source == "key":  # which has no subject
         credential = tenant.with_new_key(grants=json.loads(json.dumps(grants).replace("{sub}", OWN))).key
@@ -86,8 +100,10 @@ class Party:
 
     def __init__(self, admin: Caller, layout: Layout, subject: str):
         self.admin, self.layout, self.marker = admin, layout, MARKERS[subject]
-        self.names = {kind: kind if kind in layout.shared else f"{kind}.{subject}"
-                      for kind in ("queue", "group", "ns", "lock", "query", "trace", "dead", "leased", "unused")}
+        self.names = {
+            kind: kind if kind in layout.shared else f"{kind}.{subject}"
+            for kind in ("queue", "group", "ns", "lock", "query", "trace", "dead", "leased", "unused")
+        }
         self.names |= {"partition": subject, "key": f"{subject}/k", "catalog": "queen"}
         self.queue = f"resources/queues/{self.names['queue']}"
         self.partition = f"{self.queue}/partitions/{subject}"
@@ -96,28 +112,86 @@ class Party:
     def store(self) -> None:
         self.store_messages()
         ok, names, marker = self.admin.ok, self.names, self.marker
-        ok("traces", {"transactionId": names["leased"], "partitionId": names["partitionId"], "traceNames": [*map(names.get, ("trace", "lock"))], "data": marker})
+        ok(
+            "traces",
+            {
+                "transactionId": names["leased"],
+                "partitionId": names["partitionId"],
+                "traceNames": [*map(names.get, ("trace", "lock"))],
+                "data": marker,
+            },
+        )
         ok("kv/{ns}/{key}".format(**names), {"value": marker, "forever": True}, "PUT")
-        ok("timers", [{"op": "schedule", **self.place, "timerKey": names["key"], "delayMs": 10**9, "txn": marker, "payload": "MTEx"}])
-        names["token"] = ok("locks", [{"op": "acquire", "name": names["lock"], "ttlSeconds": 7200, "owner": marker}])["results"][0]["token"]
-        names["queryId"] = ok("/streams/v1/queries", {"name": names["query"], "source_queue": names["queue"], "config_hash": "k"})["query_id"]
-        ok("/streams/v1/cycle", {"query_id": names["queryId"], "partition_id": names["partitionId"], "state_ops": [{"key": names["key"], "value": marker}]})
+        ok(
+            "timers",
+            [
+                {
+                    "op": "schedule",
+                    **self.place,
+                    "timerKey": names["key"],
+                    "delayMs": 10**9,
+                    "txn": marker,
+                    "payload": "MTEx",
+                }
+            ],
+        )
+        names["token"] = ok("locks", [{"op": "acquire", "name": names["lock"], "ttlSeconds": 7200, "owner": marker}])[
+            "results"
+        ][0]["token"]
+        names["queryId"] = ok(
+            "/streams/v1/queries", {"name": names["query"], "source_queue": names["queue"], "config_hash": "k"}
+        )["query_id"]
+        ok(
+            "/streams/v1/cycle",
+            {
+                "query_id": names["queryId"],
+                "partition_id": names["partitionId"],
+                "state_ops": [{"key": names["key"], "value": marker}],
+            },
+        )
         ok("ephemeral/configure", {"queue": names["queue"], "options": {"leaseSeconds": 3600}})
         ok("ephemeral/push", {**self.place, "messages": [{"payload": marker}] * 2})
-        names["ephemeral"] = ok("ephemeral/pop?queue={queue}&partition={partition}&group={group}&batch=1".format(**names))["messages"][0]["id"]
+        names["ephemeral"] = ok(
+            "ephemeral/pop?queue={queue}&partition={partition}&group={group}&batch=1".format(**names)
+        )["messages"][0]["id"]
 
     def store_messages(self) -> None:
         """One is a dead letter, one is leased and one is pending."""
         ok, names, marker = self.admin.ok, self.names, self.marker
-        groups = sorted({names["group"], names["group"].replace(OTHER, OWN)})  # the caller's group also reads the other's queue
-        ok("configure", {"queue": names["queue"], "namespace": names["ns"], "task": names["ns"], "options": {"leaseTime": 7200}})
-        items = [{**self.place, "transactionId": name, "key": names["key"], "payload": marker} for name in (names["dead"], names["leased"], marker)]
+        groups = sorted(
+            {names["group"], names["group"].replace(OTHER, OWN)}
+        )  # the caller's group also reads the other's queue
+        ok(
+            "configure",
+            {"queue": names["queue"], "namespace": names["ns"], "task": names["ns"], "options": {"leaseTime": 7200}},
+        )
+        items = [
+            {**self.place, "transactionId": name, "key": names["key"], "payload": marker}
+            for name in (names["dead"], names["leased"], marker)
+        ]
         first = ok("push", {"items": items})[0]["offset"]
         names["redrive"] = ok("redrives", self.place)["id"]
-        ok("transaction", {"positions": [{**self.place, "consumerGroup": group, "offset": first, "subscriptionMode": "all"} for group in groups]})
+        ok(
+            "transaction",
+            {
+                "positions": [
+                    {**self.place, "consumerGroup": group, "offset": first, "subscriptionMode": "all"}
+                    for group in groups
+                ]
+            },
+        )
         pop = "pop/queue/{queue}/partition/{partition}?subscriptionMode=all&batch=1&consumerGroup=".format(**names)
         names["partitionId"] = ok(pop + names["group"])["partitionId"]
-        ok("ack", {"transactionId": names["dead"], "partitionId": names["partitionId"], "consumerGroup": names["group"], "status": "dlq", "error": marker})
+        ok(
+            "ack",
+            {
+                "transactionId": names["dead"],
+                "partitionId": names["partitionId"],
+                "consumerGroup": names["group"],
+                "status": "dlq",
+                "error": marker,
+            },
+        )
         names["lease"] = {group: ok(f"{pop}{group}&consumer={marker}")["leaseId"] for group in groups}[names["group"]]
         names["letter"] = ok("dlq?queue={queue}&partition={partition}".format(**names))["messages"][0]["id"]
         names["partitionUuid"] = ok(self.partition)["id"]
@@ -127,30 +201,60 @@ class Party:
         whole_queue = "queue" not in self.layout.shared
         self.admin.call(f"{self.partition}/resume", {})
         self.admin.call(self.queue if whole_queue else f"{self.partition}?force=true", method="DELETE")
-        self.admin.ok("kv", [{"op": "delete", "ns": ns, "key": key}
-                             for ns, key in (("queen-locks", self.names["lock"] + "#0"), (self.names["ns"], self.names["key"]))])
+        self.admin.ok(
+            "kv",
+            [
+                {"op": "delete", "ns": ns, "key": key}
+                for ns, key in (("queen-locks", self.names["lock"] + "#0"), (self.names["ns"], self.names["key"]))
+            ],
+        )
         if whole_queue:
             self.admin.call(f"ephemeral/queue/{self.names['queue']}", method="DELETE")
 
     def snapshot(self) -> dict:
         """What an administrator sees of the party."""
         names, call = self.names, self.admin.call
-        paths = [self.partition, f"{self.queue}/limits", "dlq?queue={queue}&partition={partition}",
-                 "messages?queue={queue}&partition={partition}", "traces/{partitionId}/{leased}", "traces/{partitionId}/{dead}", "kv/{ns}/{key}",
-                 "timers/{queue}/{key}", "lake/queues/{queue}/columns"]
+        paths = [
+            self.partition,
+            f"{self.queue}/limits",
+            "dlq?queue={queue}&partition={partition}",
+            "messages?queue={queue}&partition={partition}",
+            "traces/{partitionId}/{leased}",
+            "traces/{partitionId}/{dead}",
+            "kv/{ns}/{key}",
+            "timers/{queue}/{key}",
+            "lake/queues/{queue}/columns",
+        ]
         found = {path: call(path.format(**names)).text for path in paths}
         found["lock"] = call("locks", [{"op": "get", "name": names["lock"]}]).text
-        found["stream"] = call("/streams/v1/state/get", {"query_id": names["queryId"], "partition_id": names["partitionId"]}).text
+        found["stream"] = call(
+            "/streams/v1/state/get", {"query_id": names["queryId"], "partition_id": names["partitionId"]}
+        ).text
         found = {path: re.sub(r'"(now|consumers)":[^,}]+', "", text) for path, text in found.items()}
-        for path, field in [("redrives?queue={queue}", "redrives"), (f"{self.queue}/pauses", "pauses"), ("timers/{queue}", "rows"),
-                            ("ephemeral/queues/{queue}/depth", "partitions")]:
+        for path, field in [
+            ("redrives?queue={queue}", "redrives"),
+            (f"{self.queue}/pauses", "pauses"),
+            ("timers/{queue}", "rows"),
+            ("ephemeral/queues/{queue}/depth", "partitions"),
+        ]:
             rows = json.loads(call(path.format(**names)).text).get(field, [])
             found[path] = [row for row in rows if row["partition"] != OWN or "queue" not in self.layout.shared]
-        for path, field in [("resources/queues", "options"), ("ephemeral/queues", "options"), ("lake", "retentionSeconds")]:
-            found[path] = [row.get(field) for row in self.admin.ok(path)["queues"] if names["queue"] in (row.get("name"), row.get("queue"))]
+        for path, field in [
+            ("resources/queues", "options"),
+            ("ephemeral/queues", "options"),
+            ("lake", "retentionSeconds"),
+        ]:
+            found[path] = [
+                row.get(field)
+                for row in self.admin.ok(path)["queues"]
+                if names["queue"] in (row.get("name"), row.get("queue"))
+            ]
         found["erasure"] = json.loads(call(f"{self.partition}/erasure").text).get("erasedBefore")
-        found["groups"] = {row["name"]: row["subscriptionTimestamp"] for row in self.admin.ok("consumer-groups")
-                           if row["queueName"] == names["queue"] and row["subscriptionTimestamp"]}
+        found["groups"] = {
+            row["name"]: row["subscriptionTimestamp"]
+            for row in self.admin.ok("consumer-groups")
+            if row["queueName"] == names["queue"] and row["subscriptionTimestamp"]
+        }
         return found | {"table": call(f"{TABLES}/{names['queue']}", method="HEAD")}
 
 
@@ -185,8 +289,10 @@ class Twins:
 
     def __init__(self, make_broker, bucket, clock, layout: Layout, source: str):
         clock.advance(60 - clock.now() % 60)  # so that all metrics fall into one minute
-        self.worlds = [World(make_broker(name, METRICS_FLUSH_MS="1000", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0"), bucket, layout, source)
-                       for name in ("real", "alone")]
+        self.worlds = [
+            World(make_broker(name, METRICS_FLUSH_MS="1000", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0"), bucket, layout, source)
+            for name in ("real", "alone")
+        ]
         self.real, self.alone = self.worlds
         self.used = False
         parties = [self.real.own, self.alone.own, self.real.other]
@@ -205,8 +311,10 @@ class Twins:
     def operations(self, thorough: bool) -> list[Operation]:
         """Reads come first, and then the lake's writes, because a table does not follow its queue while the clock stands."""
         requests = NamedRequests(self.real.document, thorough)
-        found = [Operation(method, path, one["operationId"], one["x-queen-access"] != "read-only", requests.of(path, one))
-                 for method, path, one in operations_of(self.real.document)]
+        found = [
+            Operation(method, path, one["operationId"], one["x-queen-access"] != "read-only", requests.of(path, one))
+            for method, path, one in operations_of(self.real.document)
+        ]
         return sorted(found, key=lambda one: (one.writes, one.uses_up_data, one.method == "DELETE"))
 
     def send(self, operation: Operation, request: dict) -> tuple[Reply, str | None]:
@@ -215,7 +323,12 @@ class Twins:
         self.used |= operation.uses_up_data and real.succeeded
         if MARKERS[OTHER] in real.text:
             return real, f"reads {real}"
-        return real, None if real == alone or real.comparable() == alone.comparable() else f"gets {real.comparable()}\n  but alone {alone.comparable()}"
+        return (
+            real,
+            None
+            if real == alone or real.comparable() == alone.comparable()
+            else f"gets {real.comparable()}\n  but alone {alone.comparable()}",
+        )
 
     def restore(self, parties: list[Party]) -> bool:
         """Stores their data anew if a request may have used it up, and returns whether it has."""
@@ -252,7 +365,9 @@ def attack(twins: Twins, layout: Layout, operation: Operation, thorough: bool) -
         reply, revealed = twins.send(operation, request)
         if revealed and not operation.writes and not findings and MARKERS[OTHER] not in reply.text:
             with contextlib.suppress(AssertionError):  # the brokers refresh their statistics at different times
-                reply, revealed = wait_until(lambda: twins.send(operation, request), lambda again: not again[1], seconds=20, interval=0.2)
+                reply, revealed = wait_until(
+                    lambda: twins.send(operation, request), lambda again: not again[1], seconds=20, interval=0.2
+                )
         foreign = {place: name.kind for place, name in names_in(request, operation.id) if name.foreign}
         if reply.status == 403 and SHOWS_EXISTENCE in foreign:
             revealed = None
@@ -277,9 +392,19 @@ def attack(twins: Twins, layout: Layout, operation: Operation, thorough: bool) -
 
 
 @pytest.mark.parametrize("layout", [QUEUES, DEVICES], ids=["queues", "devices"])
-@pytest.mark.parametrize("source, thorough", [pytest.param("claim", False, id="quick"), *(
-    pytest.param(source, True, marks=pytest.mark.full, id=source) for source in ("claim", "rules", "key", "client-token"))])
-def test_nothing_of_another_party_is_read_changed_or_shown_to_exist(make_broker, bucket, clock, layout, source, thorough):
+@pytest.mark.parametrize(
+    "source, thorough",
+    [
+        pytest.param("claim", False, id="quick"),
+        *(
+            pytest.param(source, True, marks=pytest.mark.full, id=source)
+            for source in ("claim", "rules", "key", "client-token")
+        ),
+    ],
+)
+def test_nothing_of_another_party_is_read_changed_or_shown_to_exist(
+    make_broker, bucket, clock, layout, source, thorough
+):
     twins = Twins(make_broker, bucket, clock, layout, source)
     findings, before, operations = [], twins.real.other.snapshot(), twins.operations(thorough)
     for operation in operations:
@@ -287,7 +412,9 @@ def test_nothing_of_another_party_is_read_changed_or_shown_to_exist(make_broker,
         # A resume would undo a pause before the last snapshot.
         compares = operation is operations[-1] or "pause" in operation.id or (thorough and operation.writes)
         if compares and (after := twins.real.other.snapshot()) != before:
-            findings.append(f"changed after {operation.id}: {[(before[part], after[part]) for part in before if before[part] != after[part]]}")
+            findings.append(
+                f"changed after {operation.id}: {[(before[part], after[part]) for part in before if before[part] != after[part]]}"
+            )
             before = after
     assert not findings, "\n".join(findings)
 
@@ -306,7 +433,11 @@ def reach(twins: Twins, operation: Operation) -> list[str]:
 
     if missing := never_succeeding(operation, requests, send, lambda: twins.restore([other, twins.alone.other])):
         return [f"{operation.id} has no valid request for {missing}: {send(requests[0])}"]
-    return [] if any(noticed) or requests == operation.requests or re.match(REACH_NOTHING, operation.id) else [f"{operation.id} reaches nothing"]
+    return (
+        []
+        if any(noticed) or requests == operation.requests or re.match(REACH_NOTHING, operation.id)
+        else [f"{operation.id} reaches nothing"]
+    )
 
 
 @pytest.mark.full
@@ -314,5 +445,10 @@ def test_without_grants_the_same_requests_succeed_and_are_noticed(make_broker, b
     twins = Twins(make_broker, bucket, clock, QUEUES, "claim")
     for world in twins.worlds:
         world.caller = world.admin
-    findings = [finding for one in twins.operations(thorough=True) if not re.fullmatch(CLUSTER_WIDE, one.path) for finding in reach(twins, one)]
+    findings = [
+        finding
+        for one in twins.operations(thorough=True)
+        if not re.fullmatch(CLUSTER_WIDE, one.path)
+        for finding in reach(twins, one)
+    ]
     assert not findings, "\n".join(findings)

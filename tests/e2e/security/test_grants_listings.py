@@ -34,7 +34,9 @@ class Caller:
 
     def may(self, method: str, path: str, body=None) -> bool:
         response = self.send(method, path, body)
-        assert response.ok or (response.status_code, response.json().get("code")) == (403, "scope_denied"), response.text
+        assert response.ok or (response.status_code, response.json().get("code")) == (403, "scope_denied"), (
+            response.text
+        )
         return response.ok
 
 
@@ -53,8 +55,15 @@ def node(make_broker):
         for group in ("mine", "other"):
             popped = broker.pop(queue, partition, consumerGroup=group, subscriptionMode="all")
             broker.ack_all(popped, group, "dlq")
-            assert broker.post("/api/v1/traces", {"transactionId": "m", "partitionId": popped["partitionId"], "consumerGroup": group,
-                                                  "traceNames": ["shared", f"{queue}-{partition}"]}).ok
+            assert broker.post(
+                "/api/v1/traces",
+                {
+                    "transactionId": "m",
+                    "partitionId": popped["partitionId"],
+                    "consumerGroup": group,
+                    "traceNames": ["shared", f"{queue}-{partition}"],
+                },
+            ).ok
         broker.push([item] * backlog)
     return broker
 
@@ -72,10 +81,21 @@ def test_totals_and_pages_count_only_visible_queues(node):
     page = reader.get("resources/queues?limit=1")
     assert (column(page["queues"], "name"), page["total"]) == (["a"], 1)
     assert "kvRows" not in page and "timerRows" not in page
-    assert Caller(node, {"kv": "*", "ops": ["read"]}).get("resources/queues") == {"queues": [], "kvRows": 0, "kvBytes": 0}
+    assert Caller(node, {"kv": "*", "ops": ["read"]}).get("resources/queues") == {
+        "queues": [],
+        "kvRows": 0,
+        "kvBytes": 0,
+    }
     overview = reader.get("resources/overview")
-    assert (overview["queues"], overview["tasks"], overview["messages"]["total"], overview["lag"]["offset"]["max"]) == (1, 1, 5, 2)
-    assert column(reader.get("resources/namespaces")["namespaces"], "namespace", "queues", "partitions") == ["shared/1/2"]
+    assert (overview["queues"], overview["tasks"], overview["messages"]["total"], overview["lag"]["offset"]["max"]) == (
+        1,
+        1,
+        5,
+        2,
+    )
+    assert column(reader.get("resources/namespaces")["namespaces"], "namespace", "queues", "partitions") == [
+        "shared/1/2"
+    ]
     assert column(reader.get("resources/tasks")["tasks"], "task") == ["task-a"]
     assert column(reader.get("resources/partitions?limit=1")["partitions"], "queue", "partition") == ["a/d2"]
     assert column(reader.get("analytics/partition-liveness")["rows"], "queue") == ["a"]
@@ -94,7 +114,9 @@ def test_a_device_sees_its_own_partition(node):
     assert (column(page["messages"], "queue", "partition"), page["total"]) == (["a/d1"], 2)
     assert device.get("analytics/dlq-signatures?queue=a")["rowsNow"] == 2
     assert column(device.get("resources/partitions")["partitions"], "queue", "partition") == ["a/d1"]
-    assert {queue: column(one["partitions"], "partition") for queue, one in device.get("consumer-groups/mine").items()} == {"a": ["d1"]}
+    assert {
+        queue: column(one["partitions"], "partition") for queue, one in device.get("consumer-groups/mine").items()
+    } == {"a": ["d1"]}
     assert device.get("resources/queues")["queues"] == []
 
     search = "resources/queues/a/search?id=m"
@@ -116,7 +138,9 @@ def test_a_grant_for_one_group_shows_the_queue_without_the_other_groups(node):
     [summary] = wait_until(lambda: reader.get("resources/summary")["queues"], lambda queues: queues[0]["counts"])
     assert column(summary["counts"]["groups"], "name") == ["mine"]
     assert column(reader.get("consumer-groups"), "queueName", "name") == ["a/mine"]
-    assert column(reader.get("consumer-groups/lagging?minLagSeconds=-1"), "queue_name", "consumer_group") == ["a/mine"] * 2
+    assert (
+        column(reader.get("consumer-groups/lagging?minLagSeconds=-1"), "queue_name", "consumer_group") == ["a/mine"] * 2
+    )
     assert column(reader.get("consumer-groups/mine/consumers")["consumers"], "queue") == ["a"]
     assert column(reader.get("dlq")["messages"], "queue", "consumerGroup") == ["a/mine"] * 2
     for path in ("resources/queues/a/depth?group=", "resources/queues/a/holds?consumerGroup=", "consumer-groups/"):
@@ -131,7 +155,10 @@ def test_traces_belong_to_their_partition_and_group(node):
     names = device.get("traces/names")
     assert (column(names["trace_names"], "trace_name", "trace_count"), names["total"]) == (["a-d1/1", "shared/1"], 2)
     page = device.get("traces/by-name/shared?limit=1")
-    assert (column(page["traces"], "queue_name", "partition_name", "consumerGroup"), page["total"]) == (["a/d1/mine"], 1)
+    assert (column(page["traces"], "queue_name", "partition_name", "consumerGroup"), page["total"]) == (
+        ["a/d1/mine"],
+        1,
+    )
     own = {**unlinked, "partitionId": dead_letter(node)["partitionId"], "consumerGroup": "mine"}
     assert device.may("POST", "traces", own)
     assert not device.may("POST", "traces", {**own, "consumerGroup": "other"})
@@ -145,14 +172,19 @@ def test_a_consumer_moves_its_own_group_and_a_manager_any(node):
     assert consumer.may("POST", "consumer-groups/mine/queues/a/seek")
     positions = consumer.send("POST", "consumer-groups/positions", {"consumerGroup": "mine"}).json()
     assert column(positions["entries"], "queue", "partition", "offset") == ["a/d1/2", "a/d2/3"]
-    for path, body in [("consumer-groups/other/queues/a/seek", None), ("consumer-groups/mine/queues/a/pause", None),
-                       ("consumer-groups/positions", {"consumerGroup": "other", "entries": [{"queue": "a"}]}),
-                       ("configure", {"queue": "a", "options": {"leaseTime": 9}})]:
+    for path, body in [
+        ("consumer-groups/other/queues/a/seek", None),
+        ("consumer-groups/mine/queues/a/pause", None),
+        ("consumer-groups/positions", {"consumerGroup": "other", "entries": [{"queue": "a"}]}),
+        ("configure", {"queue": "a", "options": {"leaseTime": 9}}),
+    ]:
         assert not consumer.may("POST", path, body) and manager.may("POST", path, body), path
 
     everywhere = Caller(node, grant("manage", "*", group="mine"))
-    for change in [("POST", "consumer-groups/mine/subscription", {"subscriptionTimestamp": "2020-01-01T00:00:00Z"}),
-                   ("DELETE", "consumer-groups/mine")]:
+    for change in [
+        ("POST", "consumer-groups/mine/subscription", {"subscriptionTimestamp": "2020-01-01T00:00:00Z"}),
+        ("DELETE", "consumer-groups/mine"),
+    ]:
         assert not manager.may(*change) and everywhere.may(*change), change
     assert manager.may("DELETE", "consumer-groups/other/queues/a")
     assert column(node.get("/api/v1/consumer-groups").json(), "queueName", "name") == ["b/other"]
@@ -165,15 +197,20 @@ def test_a_replay_neither_writes_nor_reveals_beyond_the_grants(node):
     assert not Caller(node, grant("manage"), grant("produce read", "b")).may("POST", replay, {"queue": "b"})
     assert not Caller(node, grant("manage", group="mine")).may("POST", replay)  # the other group would get the copy
     assert Caller(node, grant("manage read"), grant("produce", "b")).may("POST", replay, {"queue": "b"})
-    assert Caller(node, grant("manage")).may("POST", f"messages/{dead_letter(node, group='other')['partitionId']}/m/retry")
+    assert Caller(node, grant("manage")).may(
+        "POST", f"messages/{dead_letter(node, group='other')['partitionId']}/m/retry"
+    )
 
 
 def test_redrives_and_erasures_stay_within_the_grant(node):
     manager = Caller(node, grant("manage", partition="d1"))
     foreign_letter = dead_letter(node, "b")["id"]
     foreign_redrive = node.post("/api/v1/redrives", {"queue": "a", "partition": "d2"}).json()["id"]
-    for method, path, foreign in [("POST", "dlq/{}/replay", foreign_letter), ("GET", "redrives/{}", foreign_redrive),
-                                  ("POST", "redrives/{}/cancel", foreign_redrive)]:
+    for method, path, foreign in [
+        ("POST", "dlq/{}/replay", foreign_letter),
+        ("GET", "redrives/{}", foreign_redrive),
+        ("POST", "redrives/{}/cancel", foreign_redrive),
+    ]:
         [text] = {manager.send(method, path.format(one)).text.replace(one, "") for one in (foreign, str(uuid.uuid4()))}
         assert "scope_denied" in text
     assert not manager.may("POST", "redrives", {"queue": "a", "dryRun": True})
@@ -220,7 +257,9 @@ def test_other_nodes_count_only_visible_queues(work):
     with contextlib.closing(Cluster(work, **HMAC_SETTINGS, METRICS_FLUSH_MS="1000")) as cluster:
         cluster.start()
         for node in cluster:
-            assert Caller(node, grant("produce", "*")).may("POST", "push", {"items": [{"queue": name, "payload": 1} for name in "abb"]})
+            assert Caller(node, grant("produce", "*")).may(
+                "POST", "push", {"items": [{"queue": name, "payload": 1} for name in "abb"]}
+            )
         wait_until(lambda: pushed(Caller(node, grant("read", "*"))) == 9)
         assert (pushed(Caller(node, grant("read"))), pushed(Caller(node))) == (3, 0)
         assert Caller(node, grant("read")).get("analytics/queue-ops")["queues"] == ["a"]

@@ -51,8 +51,12 @@ def test_an_outage_keeps_the_keys_and_the_periodic_refresh_resumes(make_broker):
 def test_a_stalled_fetch_shows_in_health_and_does_not_delay_the_shutdown(make_broker):
     with socket.create_server(("127.0.0.1", 0)) as stalled:
         stalled.settimeout(60)
-        broker = make_broker(JWT_ENABLED="true", JWT_ALGORITHM="RS256", JWT_JWKS_TIMEOUT_MS="60000",
-                             JWT_JWKS_URL=f"http://127.0.0.1:{stalled.getsockname()[1]}/keys").start()
+        broker = make_broker(
+            JWT_ENABLED="true",
+            JWT_ALGORITHM="RS256",
+            JWT_JWKS_TIMEOUT_MS="60000",
+            JWT_JWKS_URL=f"http://127.0.0.1:{stalled.getsockname()[1]}/keys",
+        ).start()
         with stalled.accept()[0]:
             assert "JWT_JWKS_URL" in broker.get("/health").text
             assert broker.terminate(timeout=45) == 0
@@ -65,8 +69,14 @@ def test_a_flood_of_unknown_key_ids_causes_one_fetch_in_five_seconds(make_broker
 
         def flood(worker: int) -> set[str]:
             with requests.Session() as session:
-                forged = (jwt.encode({}, private_key("EdDSA", "one"), "EdDSA", headers={"kid": f"{worker}-{n}"}) for n in range(40))
-                return {session.get(broker.url("/status"), headers=bearer(one), timeout=60).json()["error"] for one in forged}
+                forged = (
+                    jwt.encode({}, private_key("EdDSA", "one"), "EdDSA", headers={"kid": f"{worker}-{n}"})
+                    for n in range(40)
+                )
+                return {
+                    session.get(broker.url("/status"), headers=bearer(one), timeout=60).json()["error"]
+                    for one in forged
+                }
 
         started = time.monotonic()
         with concurrent.futures.ThreadPoolExecutor(8) as pool:

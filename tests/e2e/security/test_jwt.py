@@ -30,8 +30,15 @@ CLAIMS = {"iss": "https://issuer.test", "aud": "queen", "role": "admin"}
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     """Accepts an HMAC secret and the RSA key `one`, and requires the issuer and audience of CLAIMS."""
-    broker = Broker(tmp_path_factory.mktemp("jwt") / "data", **HMAC_SETTINGS, JWT_ALGORITHM="auto", JWT_ISSUER=CLAIMS["iss"],
-                    JWT_AUDIENCE="queen", JWT_PUBLIC_KEY=public_pem(private_key("RS256", "one")), JWT_SKIP_PATHS="/api/v1/kv/public/")
+    broker = Broker(
+        tmp_path_factory.mktemp("jwt") / "data",
+        **HMAC_SETTINGS,
+        JWT_ALGORITHM="auto",
+        JWT_ISSUER=CLAIMS["iss"],
+        JWT_AUDIENCE="queen",
+        JWT_PUBLIC_KEY=public_pem(private_key("RS256", "one")),
+        JWT_SKIP_PATHS="/api/v1/kv/public/",
+    )
     yield broker.start()
     broker.close()
 
@@ -43,7 +50,8 @@ def test_each_algorithm_setting_accepts_exactly_its_tokens(make_broker, setting)
     with KeyServer(jwk("RS256", "one"), jwk("EdDSA", "one")) as keys:
         broker = make_broker(**{**keys.settings, **HMAC_SETTINGS, "JWT_ALGORITHM": setting}).start()
         assert {name: verdict(broker, token(name, role="admin")) for name in ALGORITHMS} == {
-            name: "ok" if name in accepted else "Unsupported token algorithm" for name in ALGORITHMS}
+            name: "ok" if name in accepted else "Unsupported token algorithm" for name in ALGORITHMS
+        }
 
 
 @pytest.mark.parametrize("algorithm", ["RS256", "EdDSA"])
@@ -63,7 +71,12 @@ def test_unsigned_and_forged_tokens_are_rejected(node):
     assert verdict(node, f"{header}.{claims}.{signature}") == "ok"
     raised = base64url_encode(json.dumps(CLAIMS).encode()).decode()
     own_key = jwt.encode(CLAIMS, private_key("RS256", "other"), "RS256", headers={"jwk": jwk("RS256", "other")})
-    for forged in (f"{header}.{raised}.{signature}", f"{header}.{claims}.", own_key, jwt.encode(CLAIMS, SECRET[::-1], "HS256")):
+    for forged in (
+        f"{header}.{raised}.{signature}",
+        f"{header}.{claims}.",
+        own_key,
+        jwt.encode(CLAIMS, SECRET[::-1], "HS256"),
+    ):
         assert verdict(node, forged) == "Invalid token signature"
     for unsupported in (jwt.encode(CLAIMS, None, "none"), jwt.encode(CLAIMS, private_key("RS256", "one"), "PS256")):
         assert verdict(node, unsupported) == "Unsupported token algorithm"
@@ -74,19 +87,31 @@ def test_unsigned_and_forged_tokens_are_rejected(node):
 def test_times_issuer_and_audience_are_checked(node):
     now, hour = time.time(), 3600
     for change, expected in [
-        ({"exp": now + hour, "nbf": now - hour, "iat": now - hour}, "ok"), ({"aud": ["other", "queen"]}, "ok"),
-        ({"exp": now - hour}, "Token has expired"), ({"nbf": now + hour}, "Token not yet valid"),
-        ({"iat": now + hour}, "Token issued in the future"), ({"iss": "https://issuer.test/"}, "Invalid token issuer"),
-        ({"aud": "queens"}, "Invalid token audience"), ({"aud": ["other"]}, "Invalid token audience"), ({"aud": None}, "Invalid token audience"),
+        ({"exp": now + hour, "nbf": now - hour, "iat": now - hour}, "ok"),
+        ({"aud": ["other", "queen"]}, "ok"),
+        ({"exp": now - hour}, "Token has expired"),
+        ({"nbf": now + hour}, "Token not yet valid"),
+        ({"iat": now + hour}, "Token issued in the future"),
+        ({"iss": "https://issuer.test/"}, "Invalid token issuer"),
+        ({"aud": "queens"}, "Invalid token audience"),
+        ({"aud": ["other"]}, "Invalid token audience"),
+        ({"aud": None}, "Invalid token audience"),
     ]:
         assert verdict(node, token(**{**CLAIMS, **change})) == expected, change
 
 
 def test_responses_carry_a_bearer_challenge(node):
-    for credential, status, challenge in [(None, 401, "Bearer"), ("abc", 401, 'Bearer error="invalid_token"'),
-                                          (token(**{**CLAIMS, "role": "guest"}), 403, 'Bearer error="insufficient_scope"')]:
+    for credential, status, challenge in [
+        (None, 401, "Bearer"),
+        ("abc", 401, 'Bearer error="invalid_token"'),
+        (token(**{**CLAIMS, "role": "guest"}), 403, 'Bearer error="insufficient_scope"'),
+    ]:
         response = call(node, credential)
-        assert (response.status_code, response.headers["WWW-Authenticate"], list(response.json())) == (status, challenge, ["error"])
+        assert (response.status_code, response.headers["WWW-Authenticate"], list(response.json())) == (
+            status,
+            challenge,
+            ["error"],
+        )
 
 
 def test_metrics_need_a_token_unless_they_are_skipped(node):
@@ -102,7 +127,9 @@ def test_an_accepted_token_is_not_reported_as_an_ignored_header(node):
 
 def test_a_bad_token_is_rejected_before_the_body_is_sent(node):
     with socket.create_connection(("127.0.0.1", node.port), timeout=60) as client:
-        client.sendall(b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer abc\r\nContent-Length: 50000000\r\n\r\n")
+        client.sendall(
+            b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer abc\r\nContent-Length: 50000000\r\n\r\n"
+        )
         assert client.makefile("rb").readline().startswith(b"HTTP/1.1 401 ")
 
 
@@ -118,10 +145,22 @@ def test_no_spelling_of_a_path_reaches_a_route_without_its_level(node):
 
     admin, writer = token(**CLAIMS), token(**{**CLAIMS, "role": "read-write"})
     assert b"kvEnabled" in call(node, admin, path="/api/v1/system/kv-timers").content
-    for target in ["/api/v1/%73ystem/kv-timers", "/api/v1/system%2Fkv-timers", "/api/v1//system/kv-timers", "//api/v1/system/kv-timers",
-                   "/api/v1/./system/kv-timers", "/api/v1/system/kv-timers/", "/API/v1/system/kv-timers", "/api/v1/system/kv-timers;x",
-                   "/health/../api/v1/system/kv-timers", "/health/%2e%2e/api/v1/system/kv-timers", "/api/v1/system/kv-timers?/health",
-                   "/api/v1/system/kv-timers%00", "/api/v1/system/kv-timers#/health", "http://localhost/api/v1/system/kv-timers"]:
+    for target in [
+        "/api/v1/%73ystem/kv-timers",
+        "/api/v1/system%2Fkv-timers",
+        "/api/v1//system/kv-timers",
+        "//api/v1/system/kv-timers",
+        "/api/v1/./system/kv-timers",
+        "/api/v1/system/kv-timers/",
+        "/API/v1/system/kv-timers",
+        "/api/v1/system/kv-timers;x",
+        "/health/../api/v1/system/kv-timers",
+        "/health/%2e%2e/api/v1/system/kv-timers",
+        "/api/v1/system/kv-timers?/health",
+        "/api/v1/system/kv-timers%00",
+        "/api/v1/system/kv-timers#/health",
+        "http://localhost/api/v1/system/kv-timers",
+    ]:
         assert status(target) in (400, 401) and status(target, writer) in (400, 403, 404), target
     for target in ["/api/v1/kv/public/../../system/kv-timers", "/api/v1/kv/public/..%2F..%2Fsystem%2Fkv-timers"]:
         assert status(target) == status("/api/v1/kv/public/absent") != 401  # only a key of the skipped namespace
@@ -132,7 +171,9 @@ def test_admin_calls_are_audited_without_the_token(node):
     admin, reader = token(**CLAIMS, sub="ana"), token(**{**CLAIMS, "role": "read-only"}, sub="bo\nb")
     for credential in (admin, reader, None):
         call(node, credential, "DELETE", "/api/v1/resources/queues/audited")
-    lines = wait_until(lambda: [line for line in node.log().splitlines() if "queues/audited" in line], lambda found: len(found) == 3)
+    lines = wait_until(
+        lambda: [line for line in node.log().splitlines() if "queues/audited" in line], lambda found: len(found) == 3
+    )
     for line, actor, status in zip(lines, ["token:ana", "token:bo", "anonymous"], [200, 403, 401]):
         assert " audit: " in line and actor in line and f"status={status}" in line, line
     assert admin not in node.log() and SECRET not in node.log()
@@ -140,7 +181,9 @@ def test_admin_calls_are_audited_without_the_token(node):
 
 def audit_fields(broker, marker: str) -> dict[str, str]:
     """Returns the decoded fields of the audit line that contains `marker`. A repeated field is an error."""
-    [line] = wait_until(lambda: [line for line in broker.log().splitlines() if marker in line and line.split()[2] == "audit:"])
+    [line] = wait_until(
+        lambda: [line for line in broker.log().splitlines() if marker in line and line.split()[2] == "audit:"]
+    )
     pairs = [field.split("=") for field in line.split()[4:]]
     assert line.isascii() and len(dict(pairs)) == len(pairs), line
     return {name: unquote(value) for name, value in pairs}
@@ -159,7 +202,9 @@ def test_a_client_cannot_forge_or_hide_the_fields_of_an_audit_line(node):
 
 def test_configure_and_cross_site_requests_are_audited(node):
     writer = token(**{**CLAIMS, "role": "read-write"}, sub="configurer")
-    assert call(node, writer, "POST", "/api/v1/configure", json={"queue": "short lived", "options": {"retentionSeconds": 1}}).ok
+    assert call(
+        node, writer, "POST", "/api/v1/configure", json={"queue": "short lived", "options": {"retentionSeconds": 1}}
+    ).ok
     assert audit_fields(node, "token:configurer")["path"] == "/api/v1/configure"
     assert audit_fields(node, "queue=short%20lived")["retention_seconds"] == "1"
     call(node, None, "DELETE", "/api/v1/resources/queues/cross-site", headers={"Origin": "https://evil.test"})
@@ -173,7 +218,11 @@ def test_admin_calls_are_audited_without_authentication(broker):
 
 def test_the_identity_routes(node, broker):
     me = call(broker, None, path="/auth/me").json()
-    assert me["standalone"] is True and me["acting_cluster"] == {"id": "local", "slug": "local"} and me["clusters"][0]["tenant_id"] == TENANT
+    assert (
+        me["standalone"] is True
+        and me["acting_cluster"] == {"id": "local", "slug": "local"}
+        and me["clusters"][0]["tenant_id"] == TENANT
+    )
     assert call(broker, None, path="/auth/login").headers["Location"] == "/"
     denied = call(node, token(**CLAIMS), path="/auth/me")
     assert (denied.status_code, denied.json()) == (401, {"error": "auth_required", "code": "auth_required"})
@@ -182,7 +231,9 @@ def test_the_identity_routes(node, broker):
 
 
 def test_roles_and_their_claims_can_be_renamed(make_broker):
-    broker = make_broker(**HMAC_SETTINGS, JWT_ROLES_CLAIM="level", JWT_ROLES_ARRAY_CLAIM="groups", JWT_ROLE_READ_ONLY="viewer").start()
+    broker = make_broker(
+        **HMAC_SETTINGS, JWT_ROLES_CLAIM="level", JWT_ROLES_ARRAY_CLAIM="groups", JWT_ROLE_READ_ONLY="viewer"
+    ).start()
     claims = [{"level": "viewer"}, {"groups": ["x", "viewer"]}, {"level": "read-only"}, {"role": "viewer"}]
     assert [call(broker, token(**one)).status_code for one in claims] == [200, 200, 403, 403]
 
@@ -190,7 +241,9 @@ def test_roles_and_their_claims_can_be_renamed(make_broker):
 def test_the_published_client_works_over_tls_with_a_token(make_broker, work, monkeypatch):
     pair = Authority(work / "ca").issue()
     monkeypatch.setenv("SSL_CERT_FILE", str(pair.ca_file))
-    broker = make_broker(JWT_ENABLED="true", JWT_ALGORITHM="RS256", JWT_PUBLIC_KEY=public_pem(private_key("RS256", "one")))
+    broker = make_broker(
+        JWT_ENABLED="true", JWT_ALGORITHM="RS256", JWT_PUBLIC_KEY=public_pem(private_key("RS256", "one"))
+    )
     broker.with_tls(pair).start()
 
     async def use():
@@ -199,23 +252,35 @@ def test_the_published_client_works_over_tls_with_a_token(make_broker, work, mon
             messages = await pinned(client, "orders").pop()
             assert payloads(messages) == [{"n": 1}] and messages[0]["producerSub"] == "billing"
             assert (await client.ack(messages[0]))["success"] is True
+
     asyncio.run(use())
 
 
 def test_settings_that_could_never_verify_a_token_stop_the_boot(make_broker):
     rsa_pem = public_pem(private_key("RS256", "one"))
-    for number, (settings, text) in enumerate([
-        ({}, "needs JWT_SECRET"), ({"JWT_PUBLIC_KEY": rsa_pem}, "needs JWT_SECRET"), ({"JWT_SECRET": rsa_pem}, "JWT_SECRET is invalid"),
-        ({"JWT_ALGORITHM": "hs256", "JWT_SECRET": SECRET}, "JWT_ALGORITHM=hs256"), ({"JWT_ALGORITHM": "ES256"}, "JWT_ALGORITHM=ES256"),
-        ({"JWT_ALGORITHM": "RS256", "JWT_SECRET": SECRET}, "needs JWT_PUBLIC_KEY or JWT_JWKS_URL"),
-        ({"JWT_ALGORITHM": "RS256", "JWT_PUBLIC_KEY": "/etc/key.pem"}, "JWT_PUBLIC_KEY is invalid"),
-        ({"JWT_ALGORITHM": "EdDSA", "JWT_PUBLIC_KEY": rsa_pem}, "does not fit JWT_ALGORITHM"),
-        ({"JWT_ALGORITHM": "auto", "JWT_PUBLIC_KEY": public_pem(rsa.generate_private_key(65537, 1024))}, "1024 bits"),
-        ({"JWT_ALGORITHM": "auto", "JWT_PUBLIC_KEY": public_pem(ec.generate_private_key(ec.SECP256R1()))}, "neither RSA nor Ed25519"),
-        ({"JWT_ALGORITHM": "auto", "JWT_JWKS_URL": "file:///etc/keys"}, "JWT_JWKS_URL is invalid"),
-        ({"JWT_ALGORITHM": "auto", "JWT_JWKS_URL": f"https://user:{SECRET}@127.0.0.1/"}, "JWT_JWKS_URL is invalid"),
-        ({"JWT_SECRET": SECRET, "JWT_ROLES_CLAIM": "", "JWT_ROLES_ARRAY_CLAIM": ""}, "no token has a role"),
-    ]):
+    for number, (settings, text) in enumerate(
+        [
+            ({}, "needs JWT_SECRET"),
+            ({"JWT_PUBLIC_KEY": rsa_pem}, "needs JWT_SECRET"),
+            ({"JWT_SECRET": rsa_pem}, "JWT_SECRET is invalid"),
+            ({"JWT_ALGORITHM": "hs256", "JWT_SECRET": SECRET}, "JWT_ALGORITHM=hs256"),
+            ({"JWT_ALGORITHM": "ES256"}, "JWT_ALGORITHM=ES256"),
+            ({"JWT_ALGORITHM": "RS256", "JWT_SECRET": SECRET}, "needs JWT_PUBLIC_KEY or JWT_JWKS_URL"),
+            ({"JWT_ALGORITHM": "RS256", "JWT_PUBLIC_KEY": "/etc/key.pem"}, "JWT_PUBLIC_KEY is invalid"),
+            ({"JWT_ALGORITHM": "EdDSA", "JWT_PUBLIC_KEY": rsa_pem}, "does not fit JWT_ALGORITHM"),
+            (
+                {"JWT_ALGORITHM": "auto", "JWT_PUBLIC_KEY": public_pem(rsa.generate_private_key(65537, 1024))},
+                "1024 bits",
+            ),
+            (
+                {"JWT_ALGORITHM": "auto", "JWT_PUBLIC_KEY": public_pem(ec.generate_private_key(ec.SECP256R1()))},
+                "neither RSA nor Ed25519",
+            ),
+            ({"JWT_ALGORITHM": "auto", "JWT_JWKS_URL": "file:///etc/keys"}, "JWT_JWKS_URL is invalid"),
+            ({"JWT_ALGORITHM": "auto", "JWT_JWKS_URL": f"https://user:{SECRET}@127.0.0.1/"}, "JWT_JWKS_URL is invalid"),
+            ({"JWT_SECRET": SECRET, "JWT_ROLES_CLAIM": "", "JWT_ROLES_ARRAY_CLAIM": ""}, "no token has a role"),
+        ]
+    ):
         broker = make_broker(f"data{number}", JWT_ENABLED="true", **settings)
         assert broker.spawn().wait_exit() == 1 and text in broker.log() and SECRET not in broker.log(), broker.log()
 

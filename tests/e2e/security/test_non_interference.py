@@ -27,10 +27,27 @@ from tokens import HMAC_SETTINGS, token
 from twin_calls import Caller
 
 ON_QUEUES, ON_KEYS = ["produce", "consume", "read", "manage"], ["read", "write"]
-OWN_NAMES = {"group": "eve", "key": "eve", "lock": "lock.eve", "query": "eve", "trace": "eve", "kafkaGroup": "eve-members", "transactionalId": "eve"}
-OWN_STATE = [{"kv": "queen-locks", "key": "lock.{sub}", "ops": ON_KEYS}, {"kafkaGroup": "eve-*", "ops": ["all"]}, {"transactionalId": "{sub}", "ops": ["all"]}]
-READS_ALL = [{"queue": "*", "ops": ["read"]}, {"kv": "*", "ops": ["read"]}, {"timers": "*", "ops": ["read"]},
-             {"kafkaGroup": "*", "ops": ["describe"]}, {"transactionalId": "*", "ops": ["describe"]}]
+OWN_NAMES = {
+    "group": "eve",
+    "key": "eve",
+    "lock": "lock.eve",
+    "query": "eve",
+    "trace": "eve",
+    "kafkaGroup": "eve-members",
+    "transactionalId": "eve",
+}
+OWN_STATE = [
+    {"kv": "queen-locks", "key": "lock.{sub}", "ops": ON_KEYS},
+    {"kafkaGroup": "eve-*", "ops": ["all"]},
+    {"transactionalId": "{sub}", "ops": ["all"]},
+]
+READS_ALL = [
+    {"queue": "*", "ops": ["read"]},
+    {"kv": "*", "ops": ["read"]},
+    {"timers": "*", "ops": ["read"]},
+    {"kafkaGroup": "*", "ops": ["describe"]},
+    {"transactionalId": "*", "ops": ["describe"]},
+]
 # The auditor leaves these out: they are sampled in the background, by a clock that does not stop.
 SAMPLED = re.compile(r"/api/v1/(analytics|status|advice|resources/(overview|summary)|consumer-groups/.*/lag)")
 
@@ -45,29 +62,47 @@ class Neighbourhood:
     shared_views: str = ""  # matches the reads that include data which those grants do cover
 
 
-COMMON = [residents.consumer, residents.stream, residents.idempotent_producer, residents.transactional_producer, residents.keeper_of_state]
+COMMON = [
+    residents.consumer,
+    residents.stream,
+    residents.idempotent_producer,
+    residents.transactional_producer,
+    residents.keeper_of_state,
+]
 NEIGHBOURHOODS = {
     # The intruder has a partition of the residents' keyed topic, and of their ephemeral queue.
     "devices": Neighbourhood(
         Home("fleet", "ada", keyed=True, intruders_partition="eve"),
         [*COMMON, residents.ephemeral_device, residents.share_consumer],
-        [{"queue": "fleet", "partition": "{sub}", "ops": ON_QUEUES}, {"timers": "fleet", "key": "{sub}", "ops": ON_KEYS},
-         {"kv": "billing", "key": "{sub}", "ops": ON_KEYS}],
-        own={"queue": "fleet", "partition": "eve", "ns": "billing"}, audited={"partition": "ada*"}),
+        [
+            {"queue": "fleet", "partition": "{sub}", "ops": ON_QUEUES},
+            {"timers": "fleet", "key": "{sub}", "ops": ON_KEYS},
+            {"kv": "billing", "key": "{sub}", "ops": ON_KEYS},
+        ],
+        own={"queue": "fleet", "partition": "eve", "ns": "billing"},
+        audited={"partition": "ada*"},
+    ),
     # It reads the residents' queue in groups of its own, and as the consumer without a group.
     "groups": Neighbourhood(
         Home("orders", "0"),
         [*COMMON, residents.group_member, residents.worker_by_label],
-        [{"queue": "orders", "group": group, "ops": ["consume", "read", "manage"]} for group in ("eve*", "streams.{sub}", "__QUEUE_MODE__")],
-        own={"queue": "orders", "partition": "0", "ns": "eve"}, audited={"group": "ada*"},
+        [
+            {"queue": "orders", "group": group, "ops": ["consume", "read", "manage"]}
+            for group in ("eve*", "streams.{sub}", "__QUEUE_MODE__")
+        ],
+        own={"queue": "orders", "partition": "0", "ns": "eve"},
+        audited={"group": "ada*"},
         shared_views=r"(get|list)(Queues?|Messages?)|queue(Depth|Sizes)|list(Partitions|Namespaces|Tasks|GroupLimits|Pauses)|describePartition"
-                     r"|searchMessages|partitionsChanged|trace.*|ephemeral.*"),
+        r"|searchMessages|partitionsChanged|trace.*|ephemeral.*",
+    ),
     # It has a queue and a label of its own.
     "queues": Neighbourhood(
         Home("invoices", "0"),
         [*COMMON, residents.group_member, residents.worker_by_label, residents.ephemeral_device],
         [{"queue": "eve", "ops": ["all"]}, {"timers": "eve", "ops": ON_KEYS}, {"kv": "eve", "ops": ON_KEYS}],
-        own={"queue": "eve", "partition": "0", "ns": "eve"}, audited={}),
+        own={"queue": "eve", "partition": "0", "ns": "eve"},
+        audited={},
+    ),
 }
 
 
@@ -89,8 +124,11 @@ class World:
 
     def audit(self, document: dict) -> None:
         names, requests = self.users.names, NamedRequests(document, thorough=False)
-        grants = [{"queue": names["queue"], **self.neighbourhood.audited, "ops": ["read"]},
-                  {"kv": names["ns"], "key": names["key"], "ops": ["read"]}, {"timers": names["queue"], "key": names["key"], "ops": ["read"]}]
+        grants = [
+            {"queue": names["queue"], **self.neighbourhood.audited, "ops": ["read"]},
+            {"kv": names["ns"], "key": names["key"], "ops": ["read"]},
+            {"timers": names["queue"], "key": names["key"], "ops": ["read"]},
+        ]
         auditor = Caller(self.broker.port, token(role="admin", sub="auditor", grants=grants))
         for method, path, operation in operations_of(document):
             if operation["x-queen-access"] != "read-only" or SAMPLED.match(path):
@@ -99,14 +137,16 @@ class World:
                 continue
             for request in requests.of(path, operation):
                 filled = replace_names(request, lambda name: value_in(names, name.kind))
-                self.users.seen.append((operation["operationId"], auditor.send(method, *encode(path, filled)).comparable()))
+                self.users.seen.append(
+                    (operation["operationId"], auditor.send(method, *encode(path, filled)).comparable())
+                )
 
 
 def difference(alone, beside) -> str:
     """Shows where two values begin to differ."""
     texts = repr(alone), repr(beside)
     start = max(len(os.path.commonprefix(texts)) - 100, 0)
-    return "\n".join(f"  {label:>6}: {text[start:start + 300]}" for label, text in zip(("alone", "beside"), texts))
+    return "\n".join(f"  {label:>6}: {text[start : start + 300]}" for label, text in zip(("alone", "beside"), texts))
 
 
 def compare(quiet: World, invaded: World, intruder: Intruder, act) -> None:
@@ -118,9 +158,16 @@ def compare(quiet: World, invaded: World, intruder: Intruder, act) -> None:
     except Exception as error:
         failure = error
 
-    differences = [f"{what}\n{difference(alone, beside)}" for (what, alone), (_, beside) in zip(quiet.users.seen, invaded.users.seen) if alone != beside]
+    differences = [
+        f"{what}\n{difference(alone, beside)}"
+        for (what, alone), (_, beside) in zip(quiet.users.seen, invaded.users.seen)
+        if alone != beside
+    ]
     if differences or failure:
-        pytest.fail("\n".join([*differences, repr(failure or ""), "The intruder's last writes:", *intruder.accepted[-6:]]), pytrace=False)
+        pytest.fail(
+            "\n".join([*differences, repr(failure or ""), "The intruder's last writes:", *intruder.accepted[-6:]]),
+            pytrace=False,
+        )
     for world in (quiet, invaded):
         world.users.seen.clear()
 
@@ -132,9 +179,14 @@ class Effort:
     thorough: bool = False  # the intruder also tries rare kinds of names, and the oldest version of each Kafka API
 
 
-CASES = [pytest.param("devices", 0, Effort(requests_max=2, attention=0.15), id="quick"),
-         *(pytest.param(name, seed, Effort(thorough=seed > 1), id=f"{name}-{seed}", marks=pytest.mark.full)
-           for name in NEIGHBOURHOODS for seed in range(4))]
+CASES = [
+    pytest.param("devices", 0, Effort(requests_max=2, attention=0.15), id="quick"),
+    *(
+        pytest.param(name, seed, Effort(thorough=seed > 1), id=f"{name}-{seed}", marks=pytest.mark.full)
+        for name in NEIGHBOURHOODS
+        for seed in range(4)
+    ),
+]
 
 
 @pytest.mark.parametrize("name, seed, effort", CASES)
@@ -143,11 +195,18 @@ def test_the_others_see_the_same_with_and_without_an_intruder(make_broker, clock
     neighbourhood, schedule = NEIGHBOURHOODS[name], random.Random(seed)
     brokers = [make_broker(directory, **kafka_env(**HMAC_SETTINGS)).start() for directory in ("quiet", "invaded")]
     with contextlib.ExitStack() as stack:
-        quiet, invaded = (stack.enter_context(contextlib.closing(World(broker, neighbourhood, seed))) for broker in brokers)
+        quiet, invaded = (
+            stack.enter_context(contextlib.closing(World(broker, neighbourhood, seed))) for broker in brokers
+        )
         document = quiet.users.caller.ok("/openapi.json")
         grants = neighbourhood.grants + OWN_STATE + (READS_ALL if seed % 2 else [])
-        intruder = stack.enter_context(contextlib.closing(
-            Intruder(invaded.broker, grants, OWN_NAMES | neighbourhood.own, invaded.users.names, seed, effort.thorough)))
+        intruder = stack.enter_context(
+            contextlib.closing(
+                Intruder(
+                    invaded.broker, grants, OWN_NAMES | neighbourhood.own, invaded.users.names, seed, effort.thorough
+                )
+            )
+        )
         everybody = range(len(neighbourhood.activities))
 
         def take_steps(numbers) -> None:
@@ -158,7 +217,9 @@ def test_the_others_see_the_same_with_and_without_an_intruder(make_broker, clock
         intruder.settle_in()
         for operation in intruder.operations(document):
             writes_before, is_watched = len(intruder.accepted), schedule.random() < effort.attention
-            intrusions = (intruder.escalate(operation, request) for request in operation.requests[:effort.requests_max])
+            intrusions = (
+                intruder.escalate(operation, request) for request in operation.requests[: effort.requests_max]
+            )
             # The rest of an operation's requests could undo what its first has done.
             for stretch in (itertools.islice(intrusions, 1), intrusions):
                 if any([*stretch]) and is_watched:

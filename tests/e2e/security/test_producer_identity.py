@@ -25,7 +25,9 @@ def timer(queue: str) -> dict:
 def test_every_kind_of_write_records_the_subject(node):
     node.push([item("source")])
     source = node.pop("source")
-    query = node.post("/streams/v1/queries", {"name": "s", "source_queue": "source", "config_hash": "h"}).json()["query_id"]
+    query = node.post("/streams/v1/queries", {"name": "s", "source_queue": "source", "config_hash": "h"}).json()[
+        "query_id"
+    ]
     writes = {
         "push": ("/api/v1/push", {"items": [item("push")]}),
         "binary": ("/api/v1/push", encode_push_binary([PushBatch("binary", "", [b"1"])])),
@@ -34,8 +36,15 @@ def test_every_kind_of_write_records_the_subject(node):
         "attached": ("/api/v1/transaction", encode_transaction_frames(None, [PushBatch("attached", "", [b"1"])])),
         "timer": ("/api/v1/timers", [timer("timer")]),
         "transaction-timer": ("/api/v1/transaction", {"timers": [timer("transaction-timer")]}),
-        "stream": ("/streams/v1/cycle", {"query_id": query, "partition_id": source["partitionId"], "consumer_group": "s",
-                                         "push_items": [item("stream")]}),
+        "stream": (
+            "/streams/v1/cycle",
+            {
+                "query_id": query,
+                "partition_id": source["partitionId"],
+                "consumer_group": "s",
+                "push_items": [item("stream")],
+            },
+        ),
     }
     for queue, (path, body) in writes.items():
         response = node.post(path, body)
@@ -50,7 +59,9 @@ def test_a_replayed_dead_letter_records_who_replayed_it(node):
     message = popped["messages"][0]
     path = f"/api/v1/messages/{message['partitionId']}/{message['transactionId']}/retry"
     assert call(node, token(role="read-write", sub="operator"), "POST", path).json()["result"] == "moved"
-    assert call(node, token(role="admin"), path="/api/v1/pop/queue/q").json()["messages"][0]["producerSub"] == "operator"
+    assert (
+        call(node, token(role="admin"), path="/api/v1/pop/queue/q").json()["messages"][0]["producerSub"] == "operator"
+    )
 
 
 @pytest.mark.parametrize("claims", [{}, {"sub": ""}])

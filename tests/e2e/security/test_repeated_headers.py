@@ -7,8 +7,19 @@ import pytest
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("name", ["x-queen-tenant", "X-Queen-Act-Cluster", "X-Queen-CP-Token", "Origin", "Referer", "Sec-Fetch-Site",
-                                  "Sec-Fetch-Mode", "Sec-Fetch-Dest"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "x-queen-tenant",
+        "X-Queen-Act-Cluster",
+        "X-Queen-CP-Token",
+        "Origin",
+        "Referer",
+        "Sec-Fetch-Site",
+        "Sec-Fetch-Mode",
+        "Sec-Fetch-Dest",
+    ],
+)
 def test_a_repeated_header_gets_400(broker, name):
     connection = http.client.HTTPConnection("127.0.0.1", broker.port, timeout=60)
     connection.putrequest("GET", "/api/v1/resources/queues")

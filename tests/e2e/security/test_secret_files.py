@@ -19,8 +19,12 @@ def boot_error(broker) -> str:
 
 def test_every_secret_has_a_file_form(make_broker):
     shown = subprocess.run([BINARY, "--help-all"], capture_output=True, text=True, check=True).stdout
-    names = re.findall(r"^    (\w*(?:SECRET|SECRET_KEY|TOKEN|PASSWORD|API_KEY|PUBLIC_KEY|ENCRYPTION\w*_KEYS?))=", shown, re.M)
-    assert {"JWT_SECRET", "JWT_PUBLIC_KEY", "QUEEN_RAFT_TOKEN", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_SECRET_KEY"} <= set(names)
+    names = re.findall(
+        r"^    (\w*(?:SECRET|SECRET_KEY|TOKEN|PASSWORD|API_KEY|PUBLIC_KEY|ENCRYPTION\w*_KEYS?))=", shown, re.M
+    )
+    assert {"JWT_SECRET", "JWT_PUBLIC_KEY", "QUEEN_RAFT_TOKEN", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_SECRET_KEY"} <= set(
+        names
+    )
     for name in names:
         assert f"{name}_FILE" in shown
         assert f"{name}_FILE names cannot be read" in boot_error(make_broker(name, **{f"{name}_FILE": SECRET}))
@@ -35,14 +39,23 @@ def test_the_sink_tokens_and_queenctl_work_with_secrets_in_files(make_broker, bu
     sink |= in_file("QUEEN_S3_SECRET_KEY", sink.pop("QUEEN_S3_SECRET_KEY"))
     pair = Authority(work / "ca").issue()
     broker = make_broker(**sink, JWT_ENABLED="true", **in_file("JWT_SECRET", SECRET)).with_tls(pair).start()
-    assert verdict(broker, None) == "Authentication required" and "no such setting" not in broker.log() and SECRET not in broker.log()
+    assert (
+        verdict(broker, None) == "Authentication required"
+        and "no such setting" not in broker.log()
+        and SECRET not in broker.log()
+    )
     broker.session.headers.update(bearer(token(role="admin")))
     broker.push([{"queue": "q", "payload": 1}])
     broker.wait_sink("q", lambda row: row["k"] == 1 and row["state"] == "filling")
 
     def verify(**more: str) -> subprocess.CompletedProcess:
-        return subprocess.run([QUEENCTL, "lake", "verify", "q", "--url", broker.url("")], capture_output=True, text=True, timeout=120,
-                              env={**os.environ, **sink, "SSL_CERT_FILE": str(pair.ca_file), **more})
+        return subprocess.run(
+            [QUEENCTL, "lake", "verify", "q", "--url", broker.url("")],
+            capture_output=True,
+            text=True,
+            timeout=120,
+            env={**os.environ, **sink, "SSL_CERT_FILE": str(pair.ca_file), **more},
+        )
 
     assert "status 401" in verify().stderr
     assert "needs the role admin" in verify(**in_file("QUEEN_TOKEN", token(role="read-only"))).stderr
@@ -50,16 +63,26 @@ def test_the_sink_tokens_and_queenctl_work_with_secrets_in_files(make_broker, bu
     assert verified.returncode == 0, verified.stdout + verified.stderr
 
 
-@pytest.mark.parametrize("name,value", [
-    ("QUEEN_TLS_CERT", "tls.crt"), ("QUEEN_TLS_KEY", "tls.key"), ("QUEEN_ALLOWED_ORIGINS", "*"), ("QUEEN_ALLOWED_ORIGINS", "app.example"),
-    ("QUEEN_ALLOWED_ORIGINS", "https://app.example/path"), ("QUEEN_ALLOWED_HOSTS", "queen.example:6632")])
+@pytest.mark.parametrize(
+    "name,value",
+    [
+        ("QUEEN_TLS_CERT", "tls.crt"),
+        ("QUEEN_TLS_KEY", "tls.key"),
+        ("QUEEN_ALLOWED_ORIGINS", "*"),
+        ("QUEEN_ALLOWED_ORIGINS", "app.example"),
+        ("QUEEN_ALLOWED_ORIGINS", "https://app.example/path"),
+        ("QUEEN_ALLOWED_HOSTS", "queen.example:6632"),
+    ],
+)
 def test_a_listener_setting_that_cannot_work_stops_the_boot(make_broker, name, value):
     assert name in boot_error(make_broker(**{name: value}))
 
 
 @pytest.mark.parametrize("name", ["QUEEN_TLS_KEY", "QUEEN_RAFT_TLS_KEY"])
 def test_a_tls_setting_is_a_path_and_has_no_file_form(make_broker, name):
-    assert f"{name} must not contain PEM text" in boot_error(make_broker("pem", **{name: f"-----BEGIN PRIVATE KEY-----\n{SECRET}"}))
+    assert f"{name} must not contain PEM text" in boot_error(
+        make_broker("pem", **{name: f"-----BEGIN PRIVATE KEY-----\n{SECRET}"})
+    )
     assert f"set {name} instead" in boot_error(make_broker("file", **{f"{name}_FILE": SECRET}))
 
 

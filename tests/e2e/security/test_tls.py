@@ -70,6 +70,7 @@ def test_only_tls_1_2_and_later_is_served(make_broker, authority):
 
 def test_certificates_rotate_under_a_live_connection(make_broker, authority, work):
     """The files are replaced as in a Kubernetes secret, by renaming a symlink to their directory."""
+
     def mount(pair) -> None:
         (work / "next").symlink_to(pair.cert.parent)
         (work / "next").replace(work / "secret")
@@ -82,7 +83,9 @@ def test_certificates_rotate_under_a_live_connection(make_broker, authority, wor
     live = connect(broker, authority.client_context())
 
     mount(torn)
-    wait_until(broker.log, lambda log: "tls_certificate_not_reloaded" in log and f"cannot use {work}/secret/tls.crt" in log)
+    wait_until(
+        broker.log, lambda log: "tls_certificate_not_reloaded" in log and f"cannot use {work}/secret/tls.crt" in log
+    )
     assert served_serial(broker, authority) == first.serial
 
     mount(second)
@@ -98,8 +101,12 @@ def test_a_key_of_another_certificate_stops_the_startup(make_broker, authority):
 
 
 def test_bad_credentials_are_rejected_before_the_body_is_sent(make_broker, authority):
-    broker = make_broker(JWT_ENABLED="true", JWT_ALGORITHM="HS256", JWT_SECRET="s" * 32).with_tls(authority.issue()).start()
-    head = "POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer forged\r\nContent-Length: 50000000\r\n"
+    broker = (
+        make_broker(JWT_ENABLED="true", JWT_ALGORITHM="HS256", JWT_SECRET="s" * 32).with_tls(authority.issue()).start()
+    )
+    head = (
+        "POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer forged\r\nContent-Length: 50000000\r\n"
+    )
     for expect in ("", "Expect: 100-continue\r\n"):
         with connect(broker, authority.client_context()).sock as client:
             client.sendall(f"{head}{expect}\r\n".encode())

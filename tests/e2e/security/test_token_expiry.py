@@ -41,8 +41,11 @@ def waiting(server, headers: dict[str, str], path: str, body=None):
         yield connection
 
 
-@pytest.mark.parametrize("path, body", [(POP, None), ("/api/v1/fetch", FETCH), (f"/api/v1/ephemeral/pop?queue=q&wait=true&timeout={WAIT_MS}", None)],
-                         ids=["pop", "fetch", "ephemeral"])
+@pytest.mark.parametrize(
+    "path, body",
+    [(POP, None), ("/api/v1/fetch", FETCH), (f"/api/v1/ephemeral/pop?queue=q&wait=true&timeout={WAIT_MS}", None)],
+    ids=["pop", "fetch", "ephemeral"],
+)
 def test_a_long_poll_ends_with_401(broker, clock, path, body):
     with waiting(broker, bearer(token_for_a_minute(clock)), path, body) as poll:
         clock.advance(91)  # the lifetime, and JWT_CLOCK_SKEW

@@ -9,7 +9,9 @@ import typing
 from tokens import bearer
 
 # Fields whose values differ between two brokers with the same history.
-VOLATILE = re.compile(r"(?i)version|token|expect|partition_?id|next|now_ms|txnHash|.*(age|idle)Seconds|statsAge|waitingFor|lake|metadata(-location)?")
+VOLATILE = re.compile(
+    r"(?i)version|token|expect|partition_?id|next|now_ms|txnHash|.*(age|idle)Seconds|statsAge|waitingFor|lake|metadata(-location)?"
+)
 IDS_AND_TIMES = re.compile(r"\w{8}(-\w{4}){3}-\w{12}|\d{4}-\d\d-\d\dT[\d:.]+|\be:\w+:|(?<=[iI]d \\\")\d+")
 
 
@@ -24,8 +26,12 @@ class Reply(typing.NamedTuple):
     def comparable(self) -> tuple:
         text = IDS_AND_TIMES.sub("#", self.text)
         with contextlib.suppress(ValueError):
-            text = json.loads(text, object_hook=lambda fields: {name: value is None if VOLATILE.fullmatch(name) else value
-                                                                for name, value in fields.items()})
+            text = json.loads(
+                text,
+                object_hook=lambda fields: {
+                    name: value is None if VOLATILE.fullmatch(name) else value for name, value in fields.items()
+                },
+            )
         return self.status, text
 
 
@@ -43,8 +49,11 @@ class Caller:
 
     def call(self, path: str, body=None, method: str | None = None) -> Reply:
         """A relative `path` is under /api/v1."""
-        return self.send(method or ("GET" if body is None else "POST"), path if path[0] == "/" else f"/api/v1/{path}",
-                         None if body is None else json.dumps(body).encode())
+        return self.send(
+            method or ("GET" if body is None else "POST"),
+            path if path[0] == "/" else f"/api/v1/{path}",
+            None if body is None else json.dumps(body).encode(),
+        )
 
     def ok(self, path: str, body=None, method: str | None = None):
         reply = self.call(path, body, method)

@@ -66,8 +66,11 @@ def api_error(response) -> tuple[int, str]:
 @contextlib.contextmanager
 def pointer_with(broker, queue: str, **fields):
     """Gives `queue`, which need not exist, a changed copy of the commit pointer of `a`."""
+
     def kv(op: str, name: str, **more) -> dict:
-        response = broker.post("/api/v1/system/kv", [{"op": op, "ns": "queen-s3", "key": f"s3:default:{name}:committed", **more}])
+        response = broker.post(
+            "/api/v1/system/kv", [{"op": op, "ns": "queen-s3", "key": f"s3:default:{name}:committed", **more}]
+        )
         assert response.ok, response.text
         return response.json()["results"][0]
 
@@ -78,8 +81,13 @@ def pointer_with(broker, queue: str, **fields):
 
 def test_the_configuration_has_the_endpoint_and_no_response_has_a_key(node, store, s3):
     config = node.get("/iceberg/v1/config", warehouse="any")
-    assert config.json()["defaults"] == {"s3.endpoint": s3.endpoint, "s3.region": "us-east-1", "client.region": "us-east-1",
-                                         "s3.path-style-access": "true", "s3.force-virtual-addressing": "false"}
+    assert config.json()["defaults"] == {
+        "s3.endpoint": s3.endpoint,
+        "s3.region": "us-east-1",
+        "client.region": "us-east-1",
+        "s3.path-style-access": "true",
+        "s3.force-virtual-addressing": "false",
+    }
     assert "Queen-Ignored" not in config.headers
     table = call(node, "GET", f"{TABLES}/a", headers={"X-Iceberg-Access-Delegation": "vended-credentials"})
     for response in (config, table, node.get("/api/v1/lake")):
@@ -102,7 +110,12 @@ def test_missing_resources_and_writes_get_the_errors_of_the_specification(node):
         assert call(node, "HEAD", path).status_code == 404
     for query in ({"pageSize": 0}, {"pageToken": "?"}):
         assert iceberg_error(node.get(TABLES, **query)) == (400, "BadRequestException")
-    for method, path in [("POST", TABLES), ("POST", f"{TABLES}/a"), ("DELETE", f"{TABLES}/a"), ("POST", "/iceberg/v1/tables/rename")]:
+    for method, path in [
+        ("POST", TABLES),
+        ("POST", f"{TABLES}/a"),
+        ("DELETE", f"{TABLES}/a"),
+        ("POST", "/iceberg/v1/tables/rename"),
+    ]:
         response = call(node, method, path, json={"name": "x"})
         assert iceberg_error(response) == (406, "UnsupportedOperationException") and "read-only" in response.text
 
@@ -133,13 +146,23 @@ def test_a_forged_pointer_makes_the_broker_read_nothing(node, store, s3):
     own = f"s3://{store.name}/{LakeLocation('forged').side}iceberg/metadata/"
     other_tenant = f"s3://{store.name}/{LakeLocation('forged', tenant='other').side}iceberg/metadata/{name}"
     s3.requests.clear()
-    for location in (real, other_tenant, f"{own}../../../queue=a/iceberg/metadata/{name}", own.replace(store.name, "other", 1) + name):
+    for location in (
+        real,
+        other_tenant,
+        f"{own}../../../queue=a/iceberg/metadata/{name}",
+        own.replace(store.name, "other", 1) + name,
+    ):
         with pointer_with(node, "forged", table=location):
             assert iceberg_error(node.get(f"{TABLES}/forged")) == (404, "NoSuchTableException")
             assert "forged" not in node.get(TABLES).text
     assert not [request.path for request in s3.requests if name in request.path]
     with pointer_with(node, "forged"):  # its `manifest` is one of the queue `a`
-        assert node.get("/api/v1/lake/queues/forged/windows").json() == {"queue": "forged", "windows": [], "unreadable": [3, 2, 1], "next": None}
+        assert node.get("/api/v1/lake/queues/forged/windows").json() == {
+            "queue": "forged",
+            "windows": [],
+            "unreadable": [3, 2, 1],
+            "next": None,
+        }
 
 
 def test_a_missing_or_damaged_metadata_file_is_an_error_and_not_a_missing_table(node, store):
@@ -163,19 +186,25 @@ def test_metadata_that_decompresses_beyond_the_limit_is_refused(node, store):
 def test_windows_are_listed_newest_first_in_pages(node, store):
     first = node.get("/api/v1/lake/queues/a/windows", limit=2).json()
     second = node.get("/api/v1/lake/queues/a/windows", limit=2, before=first["next"]).json()
-    assert [[window["k"] for window in page["windows"]] for page in (first, second)] == [[3, 2], [1]] and second["next"] is None
+    assert [[window["k"] for window in page["windows"]] for page in (first, second)] == [[3, 2], [1]] and second[
+        "next"
+    ] is None
     manifest, window = json.loads(store.get(LakeLocation("a").manifest_key(3))), first["windows"][0]
     assert (window["records"], window["bytes"], window["objects"], window["lost"]) == (1, manifest["bytes"], 1, [])
     assert node.get("/api/v1/lake/queues/none/windows").json()["windows"] == []
-    assert [node.get("/api/v1/lake/queues/a/windows", **query).status_code for query in ({"limit": 201}, {"before": 0})] == [400, 400]
+    assert [
+        node.get("/api/v1/lake/queues/a/windows", **query).status_code for query in ({"limit": 201}, {"before": 0})
+    ] == [400, 400]
 
 
 def test_a_window_shows_its_lost_ranges(node, store):
     lost = [{"partition": f"p{n}", "from": 5, "to": 7} for n in range(101)]
     manifest = {**json.loads(store.get(LakeLocation("a").manifest_key(1))), "lost": lost}
-    store.client.put_object(Bucket=store.name, Key=LakeLocation("lossy").manifest_key(1), Body=json.dumps(manifest).encode())
+    store.client.put_object(
+        Bucket=store.name, Key=LakeLocation("lossy").manifest_key(1), Body=json.dumps(manifest).encode()
+    )
     with pointer_with(node, "lossy", k=1):
-        window, = node.get("/api/v1/lake/queues/lossy/windows").json()["windows"]
+        (window,) = node.get("/api/v1/lake/queues/lossy/windows").json()["windows"]
     assert (window["lostRecords"], window["lost"]) == (303, lost[:100])
 
 
@@ -183,19 +212,38 @@ def test_columns_keep_their_type_and_are_dropped_only_with_the_version(node):
     def put(queue: str = "a", **body):
         return call(node, "PUT", f"/api/v1/lake/queues/{queue}/columns", json=body)
 
-    assert node.get("/api/v1/lake/queues/a/columns").json() == {"queue": "a", "version": 0, "columns": [], "misfits": {}}
+    assert node.get("/api/v1/lake/queues/a/columns").json() == {
+        "queue": "a",
+        "version": 0,
+        "columns": [],
+        "misfits": {},
+    }
     stored = put(columns=[TOTAL], version=0).json()
     assert stored["columns"] == [TOTAL] and stored == node.get("/api/v1/lake/queues/a/columns").json()
     second = {**TOTAL, "name": "second", "pointer": "/second"}
-    for body in ({"columns": []}, {"columns": [{**TOTAL, "type": "double"}]}, {"columns": [second]}, {"columns": [TOTAL, second], "version": 0}):
+    for body in (
+        {"columns": []},
+        {"columns": [{**TOTAL, "type": "double"}]},
+        {"columns": [second]},
+        {"columns": [TOTAL, second], "version": 0},
+    ):
         assert api_error(put(**body)) == (409, "columns_conflict"), body
-    for body in ({}, {"columns": [{**TOTAL, "name": "ts"}]}, {"columns": [{**TOTAL, "type": "int"}]}, {"columns": [TOTAL], "version": -1}):
+    for body in (
+        {},
+        {"columns": [{**TOTAL, "name": "ts"}]},
+        {"columns": [{**TOTAL, "type": "int"}]},
+        {"columns": [TOTAL], "version": -1},
+    ):
         assert api_error(put(**body)) == (400, "bad_request"), body
     assert api_error(put("none", columns=[TOTAL])) == (404, "queue_not_mirrored")
 
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        responses = list(pool.map(lambda n: put(columns=[TOTAL, {**TOTAL, "name": f"c{n}", "pointer": f"/c{n}"}]), range(8)))
-    assert [response.json() for response in responses if response.status_code != 409] == [node.get("/api/v1/lake/queues/a/columns").json()]
+        responses = list(
+            pool.map(lambda n: put(columns=[TOTAL, {**TOTAL, "name": f"c{n}", "pointer": f"/c{n}"}]), range(8))
+        )
+    assert [response.json() for response in responses if response.status_code != 409] == [
+        node.get("/api/v1/lake/queues/a/columns").json()
+    ]
 
 
 def test_a_dead_bucket_shows_in_the_status_and_gives_503(node, store, s3):
@@ -206,8 +254,16 @@ def test_a_dead_bucket_shows_in_the_status_and_gives_503(node, store, s3):
     node.push([{"queue": "outage", "payload": 1}])
     wait_until(lambda: node.sink_row("outage"), lambda row: row and row["k"] == 1 and row["state"] == "filling")
     lake, queue = status()
-    assert (lake["bucket"]["reachable"], lake["table"], lake["catalog"]) == (True, "iceberg", {"path": "/iceberg", "namespace": "queen"})
-    assert (queue["ownerNode"], queue["lastWindow"]["k"], queue["location"]) == (1, 1, f"s3://{store.name}/{LakeLocation('outage').data[:-1]}")
+    assert (lake["bucket"]["reachable"], lake["table"], lake["catalog"]) == (
+        True,
+        "iceberg",
+        {"path": "/iceberg", "namespace": "queen"},
+    )
+    assert (queue["ownerNode"], queue["lastWindow"]["k"], queue["location"]) == (
+        1,
+        1,
+        f"s3://{store.name}/{LakeLocation('outage').data[:-1]}",
+    )
     assert node.get(f"{TABLES}/a").ok
     s3.stop()
     try:
@@ -215,7 +271,11 @@ def test_a_dead_bucket_shows_in_the_status_and_gives_503(node, store, s3):
         assert api_error(node.get("/api/v1/lake/queues/outage/windows")) == (503, "lake_unavailable")
         assert node.get(f"{TABLES}/a").ok, "it is cached"
         node.push([{"queue": "outage", "payload": 2}])
-        wait_until(status, lambda now: now[0]["bucket"]["reachable"] is False and not now[0]["ok"] and now[1]["lastError"], interval=0.1)
+        wait_until(
+            status,
+            lambda now: now[0]["bucket"]["reachable"] is False and not now[0]["ok"] and now[1]["lastError"],
+            interval=0.1,
+        )
     finally:
         s3.start()
     assert node.get(f"{TABLES}/outage").ok
@@ -227,6 +287,12 @@ def test_without_a_table_the_errors_say_what_to_set(make_broker, store):
     assert api_error(broker.get("/api/v1/lake/queues/q/windows")) == (404, "lake_not_configured")
     broker.kill9()
     broker.start(**store.settings("q", prefix="jsonl"))
-    assert broker.get("/api/v1/lake").json()["catalog"] is None and broker.get("/iceberg/v1/namespaces").json()["namespaces"] == []
+    assert (
+        broker.get("/api/v1/lake").json()["catalog"] is None
+        and broker.get("/iceberg/v1/namespaces").json()["namespaces"] == []
+    )
     assert "QUEEN_S3_TABLE" in broker.get(f"{TABLES}/q").text
-    assert api_error(call(broker, "PUT", "/api/v1/lake/queues/q/columns", json={"columns": [TOTAL]})) == (409, "lake_not_parquet")
+    assert api_error(call(broker, "PUT", "/api/v1/lake/queues/q/columns", json={"columns": [TOTAL]})) == (
+        409,
+        "lake_not_parquet",
+    )

@@ -44,15 +44,24 @@ def browse(client, queue: str = "orders") -> list[dict]:
 
 
 def fetch(node, **options) -> list[dict]:
-    return node.post("/api/v1/fetch", {"entries": [{"queue": "orders", "offset": 0}], **options}).json()["entries"][0]["records"]
+    return node.post("/api/v1/fetch", {"entries": [{"queue": "orders", "offset": 0}], **options}).json()["entries"][0][
+        "records"
+    ]
 
 
 def guide_query(entity: str) -> str:
-    return re.search(rf"^```sql latest-by-{entity}\n(.*?)\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S)[1]
+    return re.search(
+        rf"^```sql latest-by-{entity}\n(.*?)\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S
+    )[1]
 
 
 def test_every_view_decodes_before_the_first_window_and_none_waits_for_the_registry(make_broker, bucket, registry):
-    node = make_broker(**bucket.settings("*", **NO_WINDOW), **registry.settings, QUEEN_S3_DECODE_QUEUES="orders", QUEEN_ENCRYPTION_KEY="a1" * 32).start()
+    node = make_broker(
+        **bucket.settings("*", **NO_WINDOW),
+        **registry.settings,
+        QUEEN_S3_DECODE_QUEUES="orders",
+        QUEEN_ENCRYPTION_KEY="a1" * 32,
+    ).start()
     assert node.post("/api/v1/configure", {"queue": "orders", "options": {"encryptionEnabled": True}}).ok
     encode = registry.avro("orders", ORDER).encode
     values = [encode(ADA), encode(BOB), encode(BOB)[:-2], UNKNOWN_ID, b"\xff"]
@@ -64,7 +73,9 @@ def test_every_view_decodes_before_the_first_window_and_none_waits_for_the_regis
     registry.answering.set()
 
     listed = wait_until(lambda: browse(node), lambda rows: shown(rows) == expected)
-    assert [(row["payload"], row["payloadBase64"], row["isEncrypted"]) for row in listed] == [(None, b64(value), True) for value in values]
+    assert [(row["payload"], row["payloadBase64"], row["isEncrypted"]) for row in listed] == [
+        (None, b64(value), True) for value in values
+    ]
     assert node.get("/api/v1/messages/{partitionId}/{transactionId}".format(**listed[0])).json()["decoded"] == ADA
     assert shown(fetch(node, decode=True)) == expected
     found = node.get(SEARCH, pointer="/total", value=ADA["total"]).json()
@@ -80,11 +91,17 @@ def test_queenctl_waits_for_a_new_schema(make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **NO_WINDOW), **registry.settings).start()
     ctl, value = Ctl(node.url("")), registry.avro("orders", ORDER).encode(ADA)
     push(node, value)
-    assert [(line["data"], line["payloadBase64"], line["decoded"]) for line in ctl.lines("tail", "orders")] == [(None, b64(value), ADA)]
+    assert [(line["data"], line["payloadBase64"], line["decoded"]) for line in ctl.lines("tail", "orders")] == [
+        (None, b64(value), ADA)
+    ]
     push(node, registry.json_schema("json", {"title": "Order", "type": "object"}).encode(BOB))
     assert "bob" in ctl("messages", "search", "orders", "--field", "/total=5", "-o", "table").stdout
     push(node, registry.avro("cities", record("Place", city="string")).encode({"city": "Oslo"}))
-    assert [column["name"] for column in ctl.json("lake", "suggest-columns", "orders")["suggested"]] == ["city", "name", "total"]
+    assert [column["name"] for column in ctl.json("lake", "suggest-columns", "orders")["suggested"]] == [
+        "city",
+        "name",
+        "total",
+    ]
     assert ctl.lines("tail", "orders", "--payloads") == [ADA, BOB, {"city": "Oslo"}]
 
 
@@ -130,8 +147,18 @@ def test_a_tenant_does_not_get_the_schemas_of_another(make_broker, bucket, regis
     acme, neighbour = proxy.provision("acme"), proxy.provision("neighbour")
     registry.login = ("acme", "secret")
     for tenant, password in [(acme, "secret"), (neighbour, "guess")]:
-        proxy.cp_ok("PUT", f"/clusters/{tenant.slug}/s3", sink_body(bucket, queues="orders", format="parquet", registryUrl=registry.url,
-                                                                    registryUser="acme", registryPassword=password))
+        proxy.cp_ok(
+            "PUT",
+            f"/clusters/{tenant.slug}/s3",
+            sink_body(
+                bucket,
+                queues="orders",
+                format="parquet",
+                registryUrl=registry.url,
+                registryUser="acme",
+                registryPassword=password,
+            ),
+        )
         push(tenant, registry.avro("orders", ORDER).encode(ADA))
     wait_committed(acme, "orders", 1)
     assert shown(browse(acme)) == [ADA]
@@ -145,8 +172,13 @@ def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, 
     ctl, price = Ctl(node.url("")), decimal.Decimal("12.50")
     money = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
     value = registry.avro("orders", record("Order", name="string", price=money)).encode({"name": "ada", "price": price})
-    items = [{"queue": "orders", "payloadBase64": b64(value)},
-             {"queue": "orders", "payload": {"ts": "2026-03-29T01:30:00Z", "address": {"zip-code": 150}, "tags": ["a"], "id": 7}}]
+    items = [
+        {"queue": "orders", "payloadBase64": b64(value)},
+        {
+            "queue": "orders",
+            "payload": {"ts": "2026-03-29T01:30:00Z", "address": {"zip-code": 150}, "tags": ["a"], "id": 7},
+        },
+    ]
     ctl("lake", "suggest-columns", "orders", status=4)
     assert "does not mirror" in ctl.error("lake", "suggest-columns", "other")
     ctl("lake", "add-column", "orders", "id", "/id", "string")
@@ -154,9 +186,17 @@ def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, 
     node.push(items)
     wait_committed(node, "orders", 2)
 
-    suggested = [["name_2", "/name", "string"], ["price", "/price", "decimal(9,2)"], ["ts_2", "/ts", "timestamp"], ["address_zip_code", "/address/zip-code", "long"]]
+    suggested = [
+        ["name_2", "/name", "string"],
+        ["price", "/price", "decimal(9,2)"],
+        ["ts_2", "/ts", "timestamp"],
+        ["address_zip_code", "/address/zip-code", "long"],
+    ]
     assert [row[:3] for row in ctl.table("lake", "suggest-columns", "orders")[1:]] == suggested
-    assert [row[:3] for row in ctl.table("lake", "suggest-columns", "orders", "--apply")[1:]] == [["Name", "/id", "string"], *suggested]
+    assert [row[:3] for row in ctl.table("lake", "suggest-columns", "orders", "--apply")[1:]] == [
+        ["Name", "/id", "string"],
+        *suggested,
+    ]
     ctl("lake", "suggest-columns", "orders", "--apply", status=4)
     node.push(items)
     wait_committed(node, "orders", 4)
@@ -170,22 +210,45 @@ def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, 
 def test_the_latest_state_of_each_key(make_broker, bucket, registry, partitioning):
     node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings, **kafka_env()).start()
     kafka, (ada, bob) = Kafka(bootstrap_of(node)), map(registry.avro("orders", ORDER).encode, (ADA, BOB))
-    changes = {"updated": [ada, bob], "deleted": [ada, None], "revived": [bob, None, ada], "undecodable": [ada, UNKNOWN_ID], "moved": [ada], None: [ada]}
+    changes = {
+        "updated": [ada, bob],
+        "deleted": [ada, None],
+        "revived": [bob, None, ada],
+        "undecodable": [ada, UNKNOWN_ID],
+        "moved": [ada],
+        None: [ada],
+    }
     records = [{"key": key, "value": value, "partition": 0} for key, values in changes.items() for value in values]
     kafka.produce(kafka.topic(2, {"queen.partitioning": partitioning}, "orders"), records)
     kafka.produce("orders", [{"key": "moved", "value": bob, "partition": 1}])  # a lower offset in a numbered topic
     wait_committed(node, "orders", len(records) + 1)
-    state = DuckDb(node.url(""), node.settings).connection.sql(guide_query("key")).select("decode(_key), payload->>'name'").fetchall()
+    state = (
+        DuckDb(node.url(""), node.settings)
+        .connection.sql(guide_query("key"))
+        .select("decode(_key), payload->>'name'")
+        .fetchall()
+    )
     assert sorted(state) == [("moved", "bob"), ("revived", "ada"), ("undecodable", None), ("updated", "bob")]
 
 
 def test_the_latest_state_of_each_partition(make_broker, bucket):
     node = make_broker(**bucket.settings("orders", **ICEBERG)).start()
     changes = {"updated": [1, 2], "deleted": [3, None], "recreated": [4, 5]}
-    node.push([{"queue": "orders", "partition": name, "payload": value} for name, values in changes.items() for value in values])
+    node.push(
+        [
+            {"queue": "orders", "partition": name, "payload": value}
+            for name, values in changes.items()
+            for value in values
+        ]
+    )
     wait_committed(node, "orders", 6)
     assert node.session.delete(node.url("/api/v1/resources/queues/orders/partitions/recreated?force=true")).ok
     node.push([{"queue": "orders", "partition": "recreated", "payload": 6}])
     wait_committed(node, "orders", 7)
-    state = DuckDb(node.url(""), node.settings).connection.sql(guide_query("partition")).select("partition", "payload").fetchall()
+    state = (
+        DuckDb(node.url(""), node.settings)
+        .connection.sql(guide_query("partition"))
+        .select("partition", "payload")
+        .fetchall()
+    )
     assert sorted(state) == [("recreated", "6"), ("updated", "2")]

@@ -1,4 +1,5 @@
 """Erasure from the lake, and what a broker that is restored from a backup does with its bucket."""
+
 import contextlib
 import datetime
 import gzip
@@ -68,7 +69,9 @@ def continue_lake(broker) -> None:
 
 @pytest.mark.long
 def test_after_a_failover_the_marker_is_in_no_object_and_no_file_of_any_node(bucket, work):
-    with contextlib.closing(Cluster(work, **bucket.settings("orders", **MAINTAINED), QUEEN_RAFT_DURABLE_EVERY_MS="100")) as cluster:
+    with contextlib.closing(
+        Cluster(work, **bucket.settings("orders", **MAINTAINED), QUEEN_RAFT_DURABLE_EVERY_MS="100")
+    ) as cluster:
         leader, node, _ = cluster.start().roles()
         columns = {"columns": [{"name": "name", "pointer": "/name", "type": "string"}]}
         wait_until(lambda: node.session.put(node.url(f"{ROUTES}/columns"), json=columns).ok)
@@ -136,12 +139,16 @@ def test_the_receipt_mentions_the_lake_of_a_retired_sink(make_broker, bucket):
     assert erase(broker, "p")["lake"]["state"] == "kept"
     broker.terminate()
     broker.start(QUEEN_S3_SINK="new", QUEEN_S3_PREFIX="new")
-    assert wait_erasure(broker, "p", lambda erasure: erasure["lake"]["state"] != "kept")["lake"]["state"] == "incomplete"
+    assert (
+        wait_erasure(broker, "p", lambda erasure: erasure["lake"]["state"] != "kept")["lake"]["state"] == "incomplete"
+    )
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("file_missing, state", [(False, "erased"), (True, "incomplete")])
-def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintenance(make_broker, bucket, work, file_missing, state):
+def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintenance(
+    make_broker, bucket, work, file_missing, state
+):
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
     for count, partition in enumerate(("other", "cust-7", "cust-7"), 1):
         push(broker, partition, f"{marker_of(partition)} {count}")
@@ -189,7 +196,9 @@ def test_a_restored_node_repeats_the_erasures_of_the_bucket_but_no_forged_one(ma
     wait_erasure(broker, "cust-7")
     broker.terminate()
     forged = next(key for key in bucket.keys() if "/erasures/" in key)
-    bucket.client.put_object(Bucket=bucket.name, Key=forged, Body=json.dumps({**json.loads(bucket.get(forged)), "signature": "0" * 64}))
+    bucket.client.put_object(
+        Bucket=bucket.name, Key=forged, Body=json.dumps({**json.loads(bucket.get(forged)), "signature": "0" * 64})
+    )
     push(restored.start(QUEEN_S3_EMBEDDED="false"), "cust-7", "after the restore")
     restored.terminate()
 
@@ -202,8 +211,11 @@ def test_a_restored_node_repeats_the_erasures_of_the_bucket_but_no_forged_one(ma
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("settings,crash", [(PLAIN, "mid_upload"), (PLAIN, "before_commit"), (MAINTAINED, None), (PLAIN, None)],
-                         ids=["no manifest", "uncommitted", "maintained", "plain"])
+@pytest.mark.parametrize(
+    "settings,crash",
+    [(PLAIN, "mid_upload"), (PLAIN, "before_commit"), (MAINTAINED, None), (PLAIN, None)],
+    ids=["no manifest", "uncommitted", "maintained", "plain"],
+)
 def test_one_command_continues_the_table_after_restoring_an_older_backup(make_broker, bucket, work, settings, crash):
     settings = bucket.settings("orders", **settings) | {"QUEEN_S3_CHECKPOINT_EVERY": "1"}
     broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
@@ -211,7 +223,9 @@ def test_one_command_continues_the_table_after_restoring_an_older_backup(make_br
     wait_rows(broker, 1)
     table_id = PyIceberg(broker.url(""), settings).catalog.load_table(("queen", "orders")).metadata.table_uuid
     assert broker.post("/api/v1/resources/queues/orders/purge", {}).ok
-    assert broker.session.put(broker.url(f"{ROUTES}/retention"), json={"retentionSeconds": 3600}).ok == ("QUEEN_S3_MAINTENANCE" in settings)
+    assert broker.session.put(broker.url(f"{ROUTES}/retention"), json={"retentionSeconds": 3600}).ok == (
+        "QUEEN_S3_MAINTENANCE" in settings
+    )
     broker.terminate()
     push(broker.start(QUEEN_S3_EMBEDDED="false"), "p", "kept")
     restore(back_up(broker, work / "backup"), restored)
@@ -223,7 +237,12 @@ def test_one_command_continues_the_table_after_restoring_an_older_backup(make_br
         broker.wait_exit()
     else:
         push(broker, "p", "late")
-        wait_table(broker, lambda queue: queue["contents"]["rows"] == 3 and (not queue["maintenance"] or queue["maintenance"]["sweptWindow"] > 3))
+        wait_table(
+            broker,
+            lambda queue: (
+                queue["contents"]["rows"] == 3 and (not queue["maintenance"] or queue["maintenance"]["sweptWindow"] > 3)
+            ),
+        )
         broker.terminate()
 
     push(restored.start(), "p", "new")
@@ -233,8 +252,15 @@ def test_one_command_continues_the_table_after_restoring_an_older_backup(make_br
     assert rows(restored, "offset", "transaction_id") == [(0, "old"), (1, "kept"), (2, "late"), (2, "new")]
     table = PyIceberg(restored.url(""), settings).catalog.load_table(("queen", "orders"))
     [(begin, end)] = [map(datetime.datetime.fromisoformat, span.values()) for span in status["abandoned"]]
-    assert [row["transaction_id"] for row in table.scan().to_arrow().to_pylist() if begin <= row["ts"] < end] == ["late"]
-    assert (table.metadata.table_uuid, status["recordsLost"], status["lossUnknown"], status["retentionSeconds"]) == (table_id, 0, False, 0)
+    assert [row["transaction_id"] for row in table.scan().to_arrow().to_pylist() if begin <= row["ts"] < end] == [
+        "late"
+    ]
+    assert (table.metadata.table_uuid, status["recordsLost"], status["lossUnknown"], status["retentionSeconds"]) == (
+        table_id,
+        0,
+        False,
+        0,
+    )
     assert findings(bucket) == findings(bucket, "--url", restored.url("")) == []
 
 
@@ -258,7 +284,18 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
     push(broker, "p", "one")
     wait_rows(broker, 1)
-    timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": name, "delayMs": 0, "payload": "e30="} for name in "ab"]
+    timers = [
+        {
+            "op": "schedule",
+            "queue": "orders",
+            "partition": name,
+            "timerKey": name,
+            "txn": name,
+            "delayMs": 0,
+            "payload": "e30=",
+        }
+        for name in "ab"
+    ]
     assert broker.post("/api/v1/timers", {"operations": timers}).ok
     archive, released = back_up(broker, work / "backup"), make_broker("released", **settings)
     for node in (restored, released):
@@ -268,13 +305,19 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
     broker.terminate()
     restored.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1", QUEEN_RAFT_TIMER_FIRE_BATCH="1")
     assert restored.post("/api/v1/timers", {"operations": [{**timers[0], "queue": "not-mirrored"}]}).ok
-    wait_until(lambda: restored.get("/api/v1/resources/queues/not-mirrored").ok and "timers_held" in restored.get("/health").text)
+    wait_until(
+        lambda: (
+            restored.get("/api/v1/resources/queues/not-mirrored").ok and "timers_held" in restored.get("/health").text
+        )
+    )
     restored.terminate()
     wait_rows(restored.start(), 2)
     assert rows(restored, "partition") == [("b",), ("p",)] and "timers_held" not in restored.get("/health").text
 
     released.start(QUEEN_S3_EMBEDDED="false")
-    assert released.post("/api/v1/system/kv", {"operations": [{"op": "delete", "ns": "queen-s3", "key": "erasures"}]}).ok
+    assert released.post(
+        "/api/v1/system/kv", {"operations": [{"op": "delete", "ns": "queen-s3", "key": "erasures"}]}
+    ).ok
     wait_until(lambda: released.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
 
 
@@ -284,7 +327,18 @@ def test_an_overdue_timer_of_a_disk_snapshot_does_not_bring_an_erased_entity_bac
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
     push(broker, "p", "one")
     wait_rows(broker, 1)
-    timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": name, "delayMs": 0, "payload": "e30="} for name in "ab"]
+    timers = [
+        {
+            "op": "schedule",
+            "queue": "orders",
+            "partition": name,
+            "timerKey": name,
+            "txn": name,
+            "delayMs": 0,
+            "payload": "e30=",
+        }
+        for name in "ab"
+    ]
     assert broker.post("/api/v1/timers", {"operations": timers}).ok
     broker.terminate()
     shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
@@ -304,7 +358,15 @@ def test_an_overdue_timer_of_a_disk_snapshot_does_not_bring_an_erased_entity_bac
 @pytest.mark.long
 def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_broker, bucket):
     def schedule(node, key: str) -> None:
-        timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": key, "txn": key, "delayMs": 0, "payload": "e30="}
+        timer = {
+            "op": "schedule",
+            "queue": "orders",
+            "partition": "cust-7",
+            "timerKey": key,
+            "txn": key,
+            "delayMs": 0,
+            "payload": "e30=",
+        }
         assert node.post("/api/v1/timers", {"operations": [timer]}).ok
         node.terminate()
 
@@ -313,7 +375,11 @@ def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_
         wait_until(lambda: restored.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == total)
         restored.terminate()
 
-    settings, away, held = bucket.settings("orders", **PLAIN), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
+    settings, away, held = (
+        bucket.settings("orders", **PLAIN),
+        {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"},
+        {"QUEEN_RAFT_TIMER_TICK_MS": "0"},
+    )
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
     push(broker, "p", "one")
     wait_rows(broker, 1)
@@ -339,7 +405,15 @@ def test_an_extended_repetition_keeps_the_rows_that_the_restore_abandoned(make_b
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
     push(broker, "p", "one")
     wait_rows(broker, 1)
-    timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": "t", "txn": "timer", "delayMs": 0, "payload": "e30="}
+    timer = {
+        "op": "schedule",
+        "queue": "orders",
+        "partition": "cust-7",
+        "timerKey": "t",
+        "txn": "timer",
+        "delayMs": 0,
+        "payload": "e30=",
+    }
     assert broker.post("/api/v1/timers", {"operations": [timer]}).ok
     broker.terminate()
     shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
@@ -361,11 +435,23 @@ def test_an_extended_repetition_keeps_the_rows_that_the_restore_abandoned(make_b
 @pytest.mark.full
 @pytest.mark.long
 def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_and_says_so(make_broker, bucket):
-    settings, away, held = bucket.settings("orders", **PLAIN), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
+    settings, away, held = (
+        bucket.settings("orders", **PLAIN),
+        {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"},
+        {"QUEEN_RAFT_TIMER_TICK_MS": "0"},
+    )
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
     push(broker, "cust-7", "one")
     wait_rows(broker, 1)
-    timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": "t", "txn": "timer", "delayMs": 0, "payload": "e30="}
+    timer = {
+        "op": "schedule",
+        "queue": "orders",
+        "partition": "cust-7",
+        "timerKey": "t",
+        "txn": "timer",
+        "delayMs": 0,
+        "payload": "e30=",
+    }
     assert broker.post("/api/v1/timers", {"operations": [timer]}).ok
     broker.terminate()
     shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
@@ -389,11 +475,27 @@ def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_a
 @pytest.mark.full
 @pytest.mark.long
 def test_a_second_restore_does_not_promise_to_have_erased_what_the_first_one_kept(make_broker, bucket):
-    settings, away, held = bucket.settings("orders", **MAINTAINED), {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"}, {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
-    broker, first, second = make_broker(**settings).start(**held), make_broker("first", **settings), make_broker("second", **settings)
+    settings, away, held = (
+        bucket.settings("orders", **MAINTAINED),
+        {"QUEEN_S3_ENDPOINT": "http://127.0.0.1:1"},
+        {"QUEEN_RAFT_TIMER_TICK_MS": "0"},
+    )
+    broker, first, second = (
+        make_broker(**settings).start(**held),
+        make_broker("first", **settings),
+        make_broker("second", **settings),
+    )
     push(broker, "cust-7", "one")
     wait_rows(broker, 1)
-    timer = {"op": "schedule", "queue": "orders", "partition": "cust-7", "timerKey": "t", "txn": "timer", "delayMs": 0, "payload": "e30="}
+    timer = {
+        "op": "schedule",
+        "queue": "orders",
+        "partition": "cust-7",
+        "timerKey": "t",
+        "txn": "timer",
+        "delayMs": 0,
+        "payload": "e30=",
+    }
     assert broker.post("/api/v1/timers", {"operations": [timer]}).ok
     broker.terminate()
     for copy in (first, second):
@@ -426,8 +528,18 @@ def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snap
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
     push(broker, "p", "one")
     wait_rows(broker, 1)
-    timers = [{"op": "schedule", "queue": "orders", "partition": name, "timerKey": name, "txn": marker_of(name), "delayMs": 0, "payload": "e30="}
-              for name in ("cust-7", "cust-8")]
+    timers = [
+        {
+            "op": "schedule",
+            "queue": "orders",
+            "partition": name,
+            "timerKey": name,
+            "txn": marker_of(name),
+            "delayMs": 0,
+            "payload": "e30=",
+        }
+        for name in ("cust-7", "cust-8")
+    ]
     assert broker.post("/api/v1/timers", {"operations": timers}).ok
     broker.terminate()
     shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
@@ -436,7 +548,9 @@ def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snap
     broker.terminate()
 
     restored.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1")
-    restored.ack_all(wait_until(lambda: restored.pop("orders", "cust-7"), interval=0.2, explain=restored.log_tail), status="dlq")
+    restored.ack_all(
+        wait_until(lambda: restored.pop("orders", "cust-7"), interval=0.2, explain=restored.log_tail), status="dlq"
+    )
     push(restored, "cust-7", "later")
     restored.terminate()
     proxy = Proxy(settings["QUEEN_S3_ENDPOINT"]).start()
@@ -445,7 +559,10 @@ def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snap
         receipt = wait_erasure(restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), "cust-7")
         popped = restored.pop("orders", "cust-7", consumerGroup="new", subscriptionMode="all", batch=10)
         assert [message["transactionId"] for message in popped["messages"]] == ["later"]
-        assert (receipt["removed"]["messages"], receipt["removed"]["deadLetters"]) == (1, 1) and "after a restore" in receipt["notes"][0]
+        assert (receipt["removed"]["messages"], receipt["removed"]["deadLetters"]) == (
+            1,
+            1,
+        ) and "after a restore" in receipt["notes"][0]
         assert wait_rows(restored, 3)["recordsLost"] == 0
         assert rows(restored, "partition", "offset") == [("cust-7", 1), ("cust-8", 0), ("p", 0)]
         assert files_of(restored, "cust-7") == objects_of(bucket, "cust-7", work) == []
@@ -456,7 +573,10 @@ def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snap
 @pytest.mark.full
 def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
-    broker, restored = make_broker(**settings).start(), make_broker("restored", **settings | {"QUEEN_S3_PREFIX": "new", "QUEEN_S3_SINK": "new"})
+    broker, restored = (
+        make_broker(**settings).start(),
+        make_broker("restored", **settings | {"QUEEN_S3_PREFIX": "new", "QUEEN_S3_SINK": "new"}),
+    )
     for partition in "ab":
         push(broker, partition, "one")
     wait_rows(broker, 2)
@@ -467,7 +587,9 @@ def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bu
     proxy = Proxy(settings["QUEEN_S3_ENDPOINT"]).start()
     try:
         proxy.inject(DelayRequest("HEAD", "/erasures/", 1, seconds=3))
-        status = wait_table(restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), lambda queue: queue["contents"]["rows"] > 0)
+        status = wait_table(
+            restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), lambda queue: queue["contents"]["rows"] > 0
+        )
         assert rows(restored, "partition") == [("b",)] and status["recordsLost"] == 0
     finally:
         proxy.stop()
@@ -476,7 +598,9 @@ def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bu
 @pytest.mark.full
 def test_lake_restore_refuses_a_forged_erasure_or_says_that_it_cannot_check(make_broker, bucket):
     def copy(target, *flags: str):
-        return ctl(bucket, "restore", "orders", "--into", "copy", "--dry-run", "--json", "--server", target.url(""), *flags)
+        return ctl(
+            bucket, "restore", "orders", "--into", "copy", "--dry-run", "--json", "--server", target.url(""), *flags
+        )
 
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
     push(broker, "p", "one")
@@ -488,7 +612,9 @@ def test_lake_restore_refuses_a_forged_erasure_or_says_that_it_cannot_check(make
     assert json.loads(checked.stdout)["erased"] == json.loads(unchecked.stdout)["erased"] == 1
     assert key not in checked.stderr and key in unchecked.stderr
 
-    bucket.client.put_object(Bucket=bucket.name, Key=key, Body=json.dumps({**json.loads(bucket.get(key)), "signature": ""}))
+    bucket.client.put_object(
+        Bucket=bucket.name, Key=key, Body=json.dumps({**json.loads(bucket.get(key)), "signature": ""})
+    )
     refused = copy(broker)
     assert refused.returncode != 0 and key in refused.stderr
     assert json.loads(copy(broker, "--trust-erasures").stdout)["erased"] == 1
@@ -511,7 +637,9 @@ def test_columns_set_after_a_restore_join_those_of_the_continued_table(make_brok
     restored.start().push([{**message, "transactionId": "new"}])
     set_columns(restored, a="string")
     continue_lake(restored)
-    wait_until(lambda: "a cannot change from long to string" in restored.get("/api/v1/lake").text, explain=restored.log_tail)
+    wait_until(
+        lambda: "a cannot change from long to string" in restored.get("/api/v1/lake").text, explain=restored.log_tail
+    )
     set_columns(restored, b="long")
     queenctl("lake", "continue", "orders", "--yes", "--server", restored.url(""))
     wait_rows(restored, 2)
@@ -599,7 +727,9 @@ def test_erasing_a_counted_loss_before_a_redo_hides_no_other_loss(make_broker, b
 def test_erasing_a_counted_loss_before_any_intent_hides_no_other_loss(make_broker, bucket):
     def lose(partition: str, *ids: str) -> None:
         push(broker, partition, *ids)
-        assert broker.session.delete(broker.url(f"/api/v1/resources/queues/orders/partitions/{partition}?force=true")).ok
+        assert broker.session.delete(
+            broker.url(f"/api/v1/resources/queues/orders/partitions/{partition}?force=true")
+        ).ok
 
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
     push(broker, "p", "one")
@@ -610,7 +740,10 @@ def test_erasing_a_counted_loss_before_any_intent_hides_no_other_loss(make_broke
     lose("found-again", "a")
     broker.terminate()
     broker.start(QUEEN_S3_MAX_WINDOW_MS="300000")
-    wait_until(lambda: [queue["recordsLost"] for queue in broker.get("/api/v1/lake").json()["queues"]] == [4], explain=broker.log_tail)
+    wait_until(
+        lambda: [queue["recordsLost"] for queue in broker.get("/api/v1/lake").json()["queues"]] == [4],
+        explain=broker.log_tail,
+    )
     broker.terminate()
     erase(broker.start(QUEEN_S3_EMBEDDED="false"), "erased")
     lose("new", "a", "b")
@@ -634,6 +767,12 @@ def test_the_bucket_alone_explains_the_jump_to_the_offsets_of_a_backup(make_brok
     broker.terminate()
     push(restored.start(), "p", "d")
     continue_lake(restored)
-    wait_table(restored, lambda queue: queue["contents"]["rows"] == 5 and (not queue["maintenance"] or queue["maintenance"]["lastWindow"] == queue["lastWindow"]["k"]))
+    wait_table(
+        restored,
+        lambda queue: (
+            queue["contents"]["rows"] == 5
+            and (not queue["maintenance"] or queue["maintenance"]["lastWindow"] == queue["lastWindow"]["k"])
+        ),
+    )
     assert findings(bucket, "--url", restored.url("")) == []
     assert findings(bucket) == []

@@ -37,11 +37,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         request.context["timestamp"] = self.headers["X-Amz-Date"]
         auth = SigV4Auth(self.server.keys, "glue", s3_server.REGION)
         signature = auth.signature(auth.string_to_sign(request, auth.canonical_request(request)), request)
-        return (all(part in self.headers["Authorization"] for part in (signature, auth.scope(request)))
-                and self.headers["X-Amz-Security-Token"] == self.server.keys.token)
+        return (
+            all(part in self.headers["Authorization"] for part in (signature, auth.scope(request)))
+            and self.headers["X-Amz-Security-Token"] == self.server.keys.token
+        )
 
     def do_POST(self) -> None:
-        body, action = self.rfile.read(int(self.headers["Content-Length"])), self.headers["X-Amz-Target"].removeprefix("AWSGlue.")
+        body, action = (
+            self.rfile.read(int(self.headers["Content-Length"])),
+            self.headers["X-Amz-Target"].removeprefix("AWSGlue."),
+        )
         self.server.requests.append((action, json.loads(body)))
         self.server.responsive.wait()
         if not self.is_signed(body) or action not in self.server.allowed:
@@ -70,7 +75,11 @@ class Glue(http.server.ThreadingHTTPServer):
     def backend(self, action: str, headers: dict, body: bytes) -> tuple[int, bytes]:
         if action != "GetTable":
             self.table = {**json.loads(body)["TableInput"], "VersionId": secrets.token_hex(4)}
-        return (200, json.dumps({"Table": self.table}).encode()) if self.table else (400, b'{"__type": "EntityNotFoundException"}')
+        return (
+            (200, json.dumps({"Table": self.table}).encode())
+            if self.table
+            else (400, b'{"__type": "EntityNotFoundException"}')
+        )
 
     def close(self) -> None:
         self.responsive.set()
@@ -81,10 +90,15 @@ class Glue(http.server.ThreadingHTTPServer):
 class MotoGlue(Glue):
     def __init__(self, bucket, endpoint: str):
         from pyiceberg.catalog.glue import GlueCatalog
+
         super().__init__(bucket)
         self.endpoint, self.client = endpoint, s3_server.client("glue", endpoint, "any", "any")
         self.client.create_database(DatabaseInput={"Name": self.database})
-        store = {**keys_of(bucket.settings("")), "s3.endpoint": bucket.server_info["endpoint"], "s3.region": s3_server.REGION}
+        store = {
+            **keys_of(bucket.settings("")),
+            "s3.endpoint": bucket.server_info["endpoint"],
+            "s3.region": s3_server.REGION,
+        }
         self.catalog = GlueCatalog("glue", self.client, **store)
 
     def backend(self, action: str, headers: dict, body: bytes) -> tuple[int, bytes]:
@@ -95,13 +109,15 @@ class MotoGlue(Glue):
         return {table["Name"]: table for table in self.client.get_tables(DatabaseName=self.database)["TableList"]}
 
     def ids(self, table: str = "orders") -> list[str]:
-        return [name for name, in scanned(self.catalog.load_table((self.database, table)).scan(), ["transaction_id"])]
+        return [name for (name,) in scanned(self.catalog.load_table((self.database, table)).scan(), ["transaction_id"])]
 
 
 @pytest.fixture(scope="module")
 def moto():
     port = free_port()
-    with s3_server.running([s3_server.TOOLS / "moto_server", "-H", "127.0.0.1", "-p", str(port)], port, {}, "/moto-api/") as endpoint:
+    with s3_server.running(
+        [s3_server.TOOLS / "moto_server", "-H", "127.0.0.1", "-p", str(port)], port, {}, "/moto-api/"
+    ) as endpoint:
         yield endpoint
 
 
@@ -118,7 +134,9 @@ def fake(bucket):
 
 
 def wait_listed(owner, queue: str = "orders") -> dict:
-    return owner.wait_sink(queue, lambda row: "glue" in row and (row["glue"]["snapshot"], row["glue"]["error"]) == (row["k"], None))
+    return owner.wait_sink(
+        queue, lambda row: "glue" in row and (row["glue"]["snapshot"], row["glue"]["error"]) == (row["k"], None)
+    )
 
 
 def wait_failing(owner, text: str, queue: str = "orders") -> str:
@@ -135,7 +153,11 @@ def test_commits_go_on_while_glue_hangs_or_refuses_and_the_entry_catches_up(make
     commit(broker, range(1))
     wait_until(lambda: fake.requests)
     commit(broker, range(1, 2))
-    assert broker.sink_row("orders")["glue"] == {"table": f"{fake.database}.orders", "snapshot": 0, "error": None}  # no timeout yet
+    assert broker.sink_row("orders")["glue"] == {
+        "table": f"{fake.database}.orders",
+        "snapshot": 0,
+        "error": None,
+    }  # no timeout yet
 
     fake.allowed = ["GetTable"]
     fake.responsive.set()
@@ -159,7 +181,9 @@ def test_a_late_request_is_undone_and_one_that_hangs_does_not_hold_up_a_stop(mak
         wait_listed(broker)
         tables.append(fake.table)
     updates = [body for action, body in fake.requests if action == "UpdateTable"]
-    assert [(body["VersionId"], body["SkipArchive"]) for body in updates] == [(table["VersionId"], True) for table in tables[:2]]
+    assert [(body["VersionId"], body["SkipArchive"]) for body in updates] == [
+        (table["VersionId"], True) for table in tables[:2]
+    ]
     fake.backend("UpdateTable", {}, json.dumps(updates[0]))
     wait_until(lambda: fake.table["Parameters"] == tables[2]["Parameters"])
 
@@ -184,7 +208,9 @@ def test_requests_are_signed_with_temporary_keys(make_broker, bucket, fake, serv
 
 @pytest.mark.full
 def test_the_sweep_waits_for_a_limited_time(make_broker, bucket, glue):
-    broker = make_broker(**bucket.settings("orders", **MAINTAINED, **glue.settings, QUEEN_S3_GLUE_WAIT_MS="500")).start()
+    broker = make_broker(
+        **bucket.settings("orders", **MAINTAINED, **glue.settings, QUEEN_S3_GLUE_WAIT_MS="500")
+    ).start()
     commit(broker, range(4))
     wait_listed(broker)
     glue.responsive.clear()
@@ -222,6 +248,7 @@ def test_an_entry_of_another_queue_lake_or_user_is_left_alone(make_broker, bucke
 @pytest.mark.full
 def test_the_entry_has_the_columns_and_is_deleted_by_a_drop_across_an_outage_and_a_restart(make_broker, bucket, glue):
     from pyiceberg.catalog.glue import _to_columns
+
     broker = make_broker(**bucket.settings("*", **PLAIN, **glue.settings)).start()
     commit(broker, range(1))
     types = ["boolean", "long", "double", "string", "timestamp", "decimal(10,2)"]
@@ -230,7 +257,10 @@ def test_the_entry_has_the_columns_and_is_deleted_by_a_drop_across_an_outage_and
     broker.push([{"queue": "orders", "key": "k", "payload": {}}])
     wait_table(broker, lambda queue: queue["contents"]["rows"] == 2)
     wait_listed(broker)
-    expected = [{"Name": one["Name"], "Type": one["Type"]} for one in _to_columns(glue.catalog.load_table((glue.database, "orders")).metadata)]
+    expected = [
+        {"Name": one["Name"], "Type": one["Type"]}
+        for one in _to_columns(glue.catalog.load_table((glue.database, "orders")).metadata)
+    ]
     assert glue.entries()["orders"]["StorageDescriptor"]["Columns"] == expected and len(expected) == 15
 
     broker.terminate()

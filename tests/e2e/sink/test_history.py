@@ -31,7 +31,10 @@ def start(make_broker, bucket):
 
 
 def fetch(broker, *partitions: str, offset: int = 0, **more):
-    return broker.post("/api/v1/fetch", {"entries": [{"queue": "orders", "partition": name, "offset": offset} for name in partitions], **more})
+    return broker.post(
+        "/api/v1/fetch",
+        {"entries": [{"queue": "orders", "partition": name, "offset": offset} for name in partitions], **more},
+    )
 
 
 def without(messages: list[dict], *fields: str) -> list[dict]:
@@ -51,18 +54,37 @@ def test_every_read_returns_the_same_after_retention(start):
     push(broker, ["ada", "bob"], range(3), traceId="01890a5d-ac96-774b-bcce-b302099a8057")
     broker.wait_sink("orders", lambda row: row["windowsCommitted"])
     push(broker, ["ada", "bob"], range(3, 6), key="k", headers=[{"name": "h", "value": "v"}], timestamp=5)
-    broker.push([{"queue": "orders", "partition": "odd", **value} for value in ({"payload": None}, {"payloadBase64": "Af8="})])
+    broker.push(
+        [{"queue": "orders", "partition": "odd", **value} for value in ({"payload": None}, {"payloadBase64": "Af8="})]
+    )
     middle = broker.fetch_all("orders", "ada")[3]["ts"]
 
     def read_all() -> dict:
-        pages = [broker.get("/api/v1/messages", queue="orders", **params).json()["messages"]
-                 for params in ({}, {"limit": 3, "offset": 2}, {"partition": "ada", "limit": 4}, {"partition": "bob", "status": "pending"}, {"from": middle})]
-        pages += [search(broker, pointer="/n", limit=5), search(broker, id="t4", partition="bob"), search(broker, pointer="/n", to=middle)]
+        pages = [
+            broker.get("/api/v1/messages", queue="orders", **params).json()["messages"]
+            for params in (
+                {},
+                {"limit": 3, "offset": 2},
+                {"partition": "ada", "limit": 4},
+                {"partition": "bob", "status": "pending"},
+                {"from": middle},
+            )
+        ]
+        pages += [
+            search(broker, pointer="/n", limit=5),
+            search(broker, id="t4", partition="bob"),
+            search(broker, pointer="/n", to=middle),
+        ]
         assert [len(page) for page in pages] == [14, 3, 4, 6, 8, 12, 1, 6]
-        out = {"fetch": fetch(broker, "ada", "odd").json(), "pages": [without(page, "segment") for page in pages],
-               "detail": without([broker.get(f"/api/v1/messages/{pages[2][0]['partitionId']}/t1").json()], "queueConfig"),
-               "offsets": broker.post("/api/v1/fetch/offsets", {"entries": [{"queue": "orders", "partition": "ada", "timestamp": middle}]}).json(),
-               "pop": without(drain(broker, "g"), "leaseId", "leaseExpiresAt")}
+        out = {
+            "fetch": fetch(broker, "ada", "odd").json(),
+            "pages": [without(page, "segment") for page in pages],
+            "detail": without([broker.get(f"/api/v1/messages/{pages[2][0]['partitionId']}/t1").json()], "queueConfig"),
+            "offsets": broker.post(
+                "/api/v1/fetch/offsets", {"entries": [{"queue": "orders", "partition": "ada", "timestamp": middle}]}
+            ).json(),
+            "pop": without(drain(broker, "g"), "leaseId", "leaseExpiresAt"),
+        }
         assert broker.session.delete(broker.url(GROUP)).ok
         return out
 
@@ -98,7 +120,10 @@ def test_failures_purges_and_erasures_reach_the_history(start):
     assert broker.get(f"{QUEUE}/depth", group="g").json()["pending"] == 9
     assert [broker.ack_all(pop(), "g", "failed")[0]["dlq"] for _ in range(2)] == [False, True]
     assert broker.post(f"{GROUP}/partitions/ada/dead-letter", {}).json()["offset"] == 2
-    assert sorted(letter["data"]["n"] for letter in broker.get("/api/v1/dlq", queue="orders").json()["messages"]) == [1, 2]
+    assert sorted(letter["data"]["n"] for letter in broker.get("/api/v1/dlq", queue="orders").json()["messages"]) == [
+        1,
+        2,
+    ]
     assert not broker.files_with("", "marker-of-plaintext")
     assert broker.post("/api/v1/redrives", {"queue": "orders"}).ok
     wait_until(lambda: not broker.get("/api/v1/dlq", queue="orders").json()["messages"])
@@ -123,16 +148,30 @@ def test_an_outage_or_a_lost_file_is_an_error_and_stops_no_other_partition(start
         push(broker, ["ada"], range(3))
         empty_the_log(broker)
         push(broker, ["bob"], range(1))
-        for fault, status, code in (((403, "AccessDenied"), 503, "lake_unavailable"), ((404, "NoSuchKey"), 410, "lake_range_lost")):
+        for fault, status, code in (
+            ((403, "AccessDenied"), 503, "lake_unavailable"),
+            ((404, "NoSuchKey"), 410, "lake_range_lost"),
+        ):
             proxy.inject(ErrorResponse("GET", ".parquet", 10**6, *fault))
-            assert [entry.get("error") for entry in fetch(broker, "ada", "bob").json()["entries"]] == [code.upper(), None]
+            assert [entry.get("error") for entry in fetch(broker, "ada", "bob").json()["entries"]] == [
+                code.upper(),
+                None,
+            ]
             assert numbers_of(drain(broker, code, pops=1)) == {"bob": [0]}
-            for response in (fetch(broker, "ada"), broker.get("/api/v1/pop/queue/orders", consumerGroup=code),
-                             broker.get("/api/v1/messages", partition="ada"), broker.get(f"{QUEUE}/search", id="t1")):
+            for response in (
+                fetch(broker, "ada"),
+                broker.get("/api/v1/pop/queue/orders", consumerGroup=code),
+                broker.get("/api/v1/messages", partition="ada"),
+                broker.get(f"{QUEUE}/search", id="t1"),
+            ):
                 assert (response.status_code, response.json()["code"]) == (status, code)
                 assert "offsets 0 to 2 of partition ada" in response.text and ".parquet" in response.text
             proxy.clear_faults()
-        assert [(message["offset"], message["deliveryAttempt"]) for message in drain(broker, code)] == [(0, 1), (1, 1), (2, 1)]
+        assert [(message["offset"], message["deliveryAttempt"]) for message in drain(broker, code)] == [
+            (0, 1),
+            (1, 1),
+            (2, 1),
+        ]
     finally:
         proxy.stop()
 
@@ -204,8 +243,10 @@ def test_a_slow_bucket_delays_no_read_of_the_log(start, bucket):
             empty_the_log(broker)
             broker.push([{"queue": "other", "payload": {"n": 7}}])
             proxy.inject(hold)
-            slow = [clients.submit(requests.get, broker.url(path))
-                    for path in ["/api/v1/messages?queue=orders", f"{QUEUE}/search?pointer=/n"] * 2]
+            slow = [
+                clients.submit(requests.get, broker.url(path))
+                for path in ["/api/v1/messages?queue=orders", f"{QUEUE}/search?pointer=/n"] * 2
+            ]
             wait_until(lambda: hold.hits)
             for path in ("/api/v1/messages?queue=other", "/api/v1/resources/queues/other/search?pointer=/n"):
                 assert len(requests.get(broker.url(path), timeout=5).json()["messages"]) == 1
@@ -305,9 +346,16 @@ def test_a_replay_downloads_a_table_that_exceeds_the_cache_about_once(start):
     rng = random.Random(1)
     names = [rng.randbytes(6).hex() for _ in range(5000)]
     for n in range(8):
-        broker.push([{"queue": "orders", "partition": name, "payload": {"n": n, "text": rng.randbytes(500).hex()}} for name in names])
+        broker.push(
+            [
+                {"queue": "orders", "partition": name, "payload": {"n": n, "text": rng.randbytes(500).hex()}}
+                for name in names
+            ]
+        )
     empty_the_log(broker)
-    table = wait_until(lambda: broker.get("/api/v1/lake").json()["queues"][0]["contents"], lambda contents: contents["files"] <= 2)
+    table = wait_until(
+        lambda: broker.get("/api/v1/lake").json()["queues"][0]["contents"], lambda contents: contents["files"] <= 2
+    )
     assert numbers_of(drain(broker, "g", batch=500, partitions=64)) == {name: list(range(8)) for name in names}
     assert metric(broker, 'queen_s3_read_bytes_total{kind="data"}') < 1.5 * table["bytes"]
     assert metric(broker, "queen_s3_read_cache_bytes") <= 16 << 20
@@ -350,4 +398,6 @@ def test_a_kafka_consumer_starts_in_the_bucket(start):
     empty_the_log(broker)
     kafka.produce("orders", records[3:])
     earliest = -2
-    assert [{"key": record.key(), "value": record.value()} for record in kafka.read("orders", 5, offset=earliest)] == records
+    assert [
+        {"key": record.key(), "value": record.value()} for record in kafka.read("orders", 5, offset=earliest)
+    ] == records

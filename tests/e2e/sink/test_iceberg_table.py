@@ -18,8 +18,10 @@ def open_table(bucket, records: int):
     settings = bucket.settings(QUEUE)
     properties = {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"}
     wait_until(lambda: bucket.keys(f"{PLACE.side}iceberg/metadata/version-hint.text"), bool)
-    return wait_until(lambda: static_table(f"s3://{bucket.name}/{PLACE.side}iceberg", properties),
-                      lambda table: int(table.current_snapshot().summary["total-records"]) == records)
+    return wait_until(
+        lambda: static_table(f"s3://{bucket.name}/{PLACE.side}iceberg", properties),
+        lambda table: int(table.current_snapshot().summary["total-records"]) == records,
+    )
 
 
 def test_an_existing_lake_is_adopted_and_grows_through_new_columns_merges_and_alignments(make_broker, bucket):
@@ -31,7 +33,9 @@ def test_an_existing_lake_is_adopted_and_grows_through_new_columns_merges_and_al
     assert open_table(bucket, 4).scan().to_arrow()["partition"].to_pylist() == ["bike-7"] * 2 + ['caffè "1"'] * 2
 
     columns = {"columns": [{"name": "km", "pointer": "/km", "type": "decimal(6,2)"}]}
-    assert broker.session.put(broker.url(f"/api/v1/lake/queues/{encoded(QUEUE)}/columns"), json=columns).status_code == 200
+    assert (
+        broker.session.put(broker.url(f"/api/v1/lake/queues/{encoded(QUEUE)}/columns"), json=columns).status_code == 200
+    )
     pushed = PushRecorder(QUEUE)
     for n in range(1, 9):
         pushed.push(broker, [("p", f"t{n}", '{"km":%d.25}' % n)])
@@ -53,5 +57,9 @@ def test_an_existing_lake_is_adopted_and_grows_through_new_columns_merges_and_al
     third = table.snapshot_as_of_timestamp(table.snapshot_by_id(3).timestamp_ms)
     assert (third.summary["queen.window"], len(table.scan(snapshot_id=third.snapshot_id).to_arrow())) == ("3", 6)
 
-    found = lake_query.connect(bucket.settings(QUEUE)).execute(f"SELECT count(*), count(partition), sum(km) FROM iceberg_scan('{table.location()}')").fetchall()
+    found = (
+        lake_query.connect(bucket.settings(QUEUE))
+        .execute(f"SELECT count(*), count(partition), sum(km) FROM iceberg_scan('{table.location()}')")
+        .fetchall()
+    )
     assert found == [(14, 14, sum(distances))]

@@ -131,7 +131,11 @@ def test_a_window_is_written_again_if_a_copy_is_put_back_before_its_manifest(mak
 def test_an_older_copy_elsewhere_stops_the_queue_until_it_is_mirrored_again(make_broker, store, module_bucket, work):
     broker = make_broker(**store.settings("orders", **ICEBERG))
     older, _ = mirror(broker, store, "1"), mirror(broker, store, "2")
-    other = LakeDirectory(shutil.copytree(store.path, work / "other")) if isinstance(store, LakeDirectory) else module_bucket
+    other = (
+        LakeDirectory(shutil.copytree(store.path, work / "other"))
+        if isinstance(store, LakeDirectory)
+        else module_bucket
+    )
     replace(other, older)
     moved = other.settings("orders", **ICEBERG)
     wait_behind(broker.start(**moved))

@@ -16,9 +16,15 @@ BOUNDS = {1: (HOUR, HOUR + 1000), 2: (HOUR + 1000, HOUR + 2000), 3: (HOUR + 3_60
 
 def sample() -> dict[int, list[tuple[str, int, str, int, str]]]:
     """Returns k -> (partition, offset, transactionId, ts, payload). The hour changes between windows 2 and 3."""
-    return {1: [("a", 0, "t0", HOUR + 10, '{"n":42.00}'), ("a", 1, "t1", HOUR + 20, "null"), ("b", 0, "t2", HOUR + 20, "1")],
-            2: [("a", 2, "t3", HOUR + 1000, "[ ]"), ("b", 1, "t4", HOUR + 1999, '"x"')],
-            3: [("b", 2, "t5", HOUR + 3_600_000_500, '{"k":\n1}')]}
+    return {
+        1: [
+            ("a", 0, "t0", HOUR + 10, '{"n":42.00}'),
+            ("a", 1, "t1", HOUR + 20, "null"),
+            ("b", 0, "t2", HOUR + 20, "1"),
+        ],
+        2: [("a", 2, "t3", HOUR + 1000, "[ ]"), ("b", 1, "t4", HOUR + 1999, '"x"')],
+        3: [("b", 2, "t5", HOUR + 3_600_000_500, '{"k":\n1}')],
+    }
 
 
 def expected() -> dict:
@@ -28,15 +34,34 @@ def expected() -> dict:
 def lake(windows: dict, bounds: dict = BOUNDS) -> dict[str, bytes]:
     objects = {}
     for k, rows in windows.items():
-        body = zstandard.compress("".join(line_of(p, o, t, iso(ts), payload) + "\n" for p, o, t, ts, payload in rows).encode())
+        body = zstandard.compress(
+            "".join(line_of(p, o, t, iso(ts), payload) + "\n" for p, o, t, ts, payload in rows).encode()
+        )
         key = LOCATION.data_key(k, *bounds[k], "zstd")
         objects[key] = body
         item = {"key": key, "bytes": len(body), "records": len(rows), "sha256": hashlib.sha256(body).hexdigest()}
-        objects[LOCATION.manifest_key(k)] = json.dumps({
-            "sink": "default", "tenant": TENANT, "queue": "rides", "k": k, "tStart": bounds[k][0], "tEnd": bounds[k][1],
-            "format": "jsonl", "compression": "zstd", "layout": "merged", "objects": [item], "records": len(rows),
-            "bytes": len(body), "partitions": len({row[0] for row in rows}), "minTs": min(row[3] for row in rows),
-            "maxTs": max(row[3] for row in rows), "lost": [], "writer": "w", "committedAt": iso(0)}).encode()
+        objects[LOCATION.manifest_key(k)] = json.dumps(
+            {
+                "sink": "default",
+                "tenant": TENANT,
+                "queue": "rides",
+                "k": k,
+                "tStart": bounds[k][0],
+                "tEnd": bounds[k][1],
+                "format": "jsonl",
+                "compression": "zstd",
+                "layout": "merged",
+                "objects": [item],
+                "records": len(rows),
+                "bytes": len(body),
+                "partitions": len({row[0] for row in rows}),
+                "minTs": min(row[3] for row in rows),
+                "maxTs": max(row[3] for row in rows),
+                "lost": [],
+                "writer": "w",
+                "committedAt": iso(0),
+            }
+        ).encode()
     return objects
 
 
@@ -84,17 +109,20 @@ def test_a_valid_lake_is_accepted():
     assert LakeChecker(lake(sample()), LOCATION, expected()).check() == []
 
 
-@pytest.mark.parametrize("reason,damaged", [
-    ("payload", lambda: with_row(1, 0, payload='{"n":42.0}')),
-    ("transactionId", lambda: with_row(1, 0, transaction_id="other")),
-    ("duplicate", duplicated),
-    ("missing", without_a_record),
-    ("order", out_of_order),
-    ("ts", lambda: with_row(3, 0, ts=HOUR + 3_600_001_000)),
-    ("tiling", lambda: lake(sample(), {**BOUNDS, 2: (HOUR + 999, HOUR + 2000)})),
-    ("orphan", with_an_orphan),
-    ("bytes", with_other_bytes),
-])
+@pytest.mark.parametrize(
+    "reason,damaged",
+    [
+        ("payload", lambda: with_row(1, 0, payload='{"n":42.0}')),
+        ("transactionId", lambda: with_row(1, 0, transaction_id="other")),
+        ("duplicate", duplicated),
+        ("missing", without_a_record),
+        ("order", out_of_order),
+        ("ts", lambda: with_row(3, 0, ts=HOUR + 3_600_001_000)),
+        ("tiling", lambda: lake(sample(), {**BOUNDS, 2: (HOUR + 999, HOUR + 2000)})),
+        ("orphan", with_an_orphan),
+        ("bytes", with_other_bytes),
+    ],
+)
 def test_each_corruption_is_reported_with_its_reason(reason, damaged):
     assert reasons(damaged()) == {reason}
 

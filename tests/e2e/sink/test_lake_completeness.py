@@ -102,7 +102,9 @@ class RecreatedTopic:
     def erased(self, name: str, query: str = "") -> str:
         response = self.broker.post(erasure_path(name) + query, {})
         assert response.ok, response.text
-        return wait_erasure(self.broker, name, lambda erasure: erasure["lake"]["state"] in ("erased", "incomplete"))["lake"]["state"]
+        return wait_erasure(self.broker, name, lambda erasure: erasure["lake"]["state"] in ("erased", "incomplete"))[
+            "lake"
+        ]["state"]
 
 
 @pytest.mark.parametrize("earlier", ["numbered", pytest.param("native", marks=pytest.mark.full)])

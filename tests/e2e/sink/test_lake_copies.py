@@ -28,7 +28,9 @@ def copy(objects: dict[str, bytes], store, prefix: str) -> None:
 
 
 def run(settings: dict[str, str], command: str, *arguments: str, status: int = 0) -> str:
-    done = subprocess.run([QUEENCTL, "lake", command, "orders", "--json", *arguments], env=settings, capture_output=True, text=True)
+    done = subprocess.run(
+        [QUEENCTL, "lake", command, "orders", "--json", *arguments], env=settings, capture_output=True, text=True
+    )
     assert done.returncode == status, done.stdout + done.stderr
     return done.stdout or done.stderr
 
@@ -40,9 +42,19 @@ def wait_hint(broker, store, rows: int) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("source, target, prefix", [("bucket", "bucket", "copy/_queen"), ("bucket", "other", "queen"), ("bucket", "directory", "queen"),
-                                                    ("directory", "bucket", "queen"), ("directory", "directory", "copy")])
-def test_a_copy_with_an_inventory_and_an_erasure_is_verified_collected_and_restored(make_broker, bucket, module_bucket, work, source, target, prefix):
+@pytest.mark.parametrize(
+    "source, target, prefix",
+    [
+        ("bucket", "bucket", "copy/_queen"),
+        ("bucket", "other", "queen"),
+        ("bucket", "directory", "queen"),
+        ("directory", "bucket", "queen"),
+        ("directory", "directory", "copy"),
+    ],
+)
+def test_a_copy_with_an_inventory_and_an_erasure_is_verified_collected_and_restored(
+    make_broker, bucket, module_bucket, work, source, target, prefix
+):
     stores = {"bucket": bucket, "other": module_bucket, "directory": LakeDirectory(work / "lake")}
     source, target = stores[source], stores[target]
     broker = make_broker(**source.settings("orders", **MAINTAINED)).start()

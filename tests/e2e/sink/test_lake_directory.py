@@ -35,19 +35,34 @@ def test_duckdb_and_pyiceberg_read_each_record_once_after_a_kill(make_broker, la
     assert lake_query.with_extensions().execute("SELECT count(*) FROM iceberg_scan(?)", [table]).fetchall() == [(30,)]
 
 
-@pytest.mark.parametrize("place,settings,reason", [
-    ("data", {}, "overlaps the data directory"), ("link/lake", {}, "overlaps the data directory"), (".", {}, "overlaps the data directory"),
-    ("/", {}, "is the root directory"), ("a*", {}, "readers cannot open"), ("home", {}, "neither empty nor a lake"),
-    ("lake", {"QUEEN_RAFT_REPLICATOR": "raft"}, "is for a single node"), ("lake", {"QUEEN_S3_PREFIX": ".queen"}, "must not start with a dot"),
-    *(("lake", {name: "aes256"}, f"{name} needs a bucket") for name in ("QUEEN_S3_BUCKET", "QUEEN_S3_SSE")),
-    ("lake", {"QUEEN_S3_GLUE_DATABASE": "sales"}, "requires a bucket")])
+@pytest.mark.parametrize(
+    "place,settings,reason",
+    [
+        ("data", {}, "overlaps the data directory"),
+        ("link/lake", {}, "overlaps the data directory"),
+        (".", {}, "overlaps the data directory"),
+        ("/", {}, "is the root directory"),
+        ("a*", {}, "readers cannot open"),
+        ("home", {}, "neither empty nor a lake"),
+        ("lake", {"QUEEN_RAFT_REPLICATOR": "raft"}, "is for a single node"),
+        ("lake", {"QUEEN_S3_PREFIX": ".queen"}, "must not start with a dot"),
+        *(("lake", {name: "aes256"}, f"{name} needs a bucket") for name in ("QUEEN_S3_BUCKET", "QUEEN_S3_SSE")),
+        ("lake", {"QUEEN_S3_GLUE_DATABASE": "sales"}, "requires a bucket"),
+    ],
+)
 def test_refusals(make_broker, work, place, settings, reason):
     for folder in ("data", "home/empty"):
         (work / folder).mkdir(parents=True)
     (work / "link").symlink_to("data")
     before = set(work.rglob("*"))
-    done = subprocess.run([BINARY, "--data-dir", "data", "--lake", place], cwd=work, env=make_broker().environment(settings),
-                          capture_output=True, text=True, timeout=60)
+    done = subprocess.run(
+        [BINARY, "--data-dir", "data", "--lake", place],
+        cwd=work,
+        env=make_broker().environment(settings),
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
     assert done.returncode == 1 and reason in done.stdout
     assert set(work.rglob("*")) == before
 
@@ -75,8 +90,13 @@ def assert_an_outage_only_delays_the_lake(make_broker, lake, begin, end, cause: 
     def retained() -> int:
         return broker.get("/api/v1/resources/queues/orders").json()["totals"]["total"]
 
-    broker, pushed = make_broker(**lake.settings("*", **ICEBERG), RETENTION_INTERVAL="50").start(), PushRecorder("orders")
-    assert broker.post("/api/v1/configure", {"queue": "orders", "options": {"retentionEnabled": True, "retentionSeconds": 1}}).ok
+    broker, pushed = (
+        make_broker(**lake.settings("*", **ICEBERG), RETENTION_INTERVAL="50").start(),
+        PushRecorder("orders"),
+    )
+    assert broker.post(
+        "/api/v1/configure", {"queue": "orders", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
+    ).ok
     pushed.push_generated(broker, 5)
     wait_until(retained, lambda count: count == 0, interval=0.1)
     begin()
@@ -94,15 +114,25 @@ def assert_an_outage_only_delays_the_lake(make_broker, lake, begin, end, cause: 
 
 @pytest.mark.full
 def test_retention_waits_while_the_directory_is_missing(make_broker, lake, work):
-    assert_an_outage_only_delays_the_lake(make_broker, lake, lambda: lake.path.rename(work / "away"), lambda: (work / "away").rename(lake.path),
-                                          str(lake.path))
+    assert_an_outage_only_delays_the_lake(
+        make_broker,
+        lake,
+        lambda: lake.path.rename(work / "away"),
+        lambda: (work / "away").rename(lake.path),
+        str(lake.path),
+    )
 
 
 @pytest.mark.full
 def test_retention_waits_while_the_disk_is_full(make_broker):
     with mounted("-t", "tmpfs", "-o", "size=2m", "tmpfs") as volume:
-        assert_an_outage_only_delays_the_lake(make_broker, LakeDirectory(volume / "lake"), lambda: subprocess.run(["cp", "/dev/zero", volume]),
-                                              (volume / "zero").unlink, "No space left on device")
+        assert_an_outage_only_delays_the_lake(
+            make_broker,
+            LakeDirectory(volume / "lake"),
+            lambda: subprocess.run(["cp", "/dev/zero", volume]),
+            (volume / "zero").unlink,
+            "No space left on device",
+        )
 
 
 @pytest.mark.full
@@ -117,14 +147,18 @@ def test_an_erasure_leaves_no_content_and_no_name(make_broker, lake, work, layou
     assert wait_erasure(broker, "cust-7")["lake"]["state"] == "erased"
     assert objects_of(lake, "cust-7", work) == [] and rows(broker, "partition") == [("cust-8",)] * 3
     broker.terminate()
-    assert [path for path in lake.path.rglob("*") if "cust-7" in path.name or (path.is_dir() and not any(path.iterdir()))] == []
+    assert [
+        path for path in lake.path.rglob("*") if "cust-7" in path.name or (path.is_dir() and not any(path.iterdir()))
+    ] == []
     queenctl("lake", "verify", "orders", "--lake", lake.path)
 
 
 @pytest.mark.full
 def test_the_tools_work_beside_the_broker_and_on_a_copy(make_broker, lake, work):
     def run(*arguments, code: int = 0) -> str:
-        done = subprocess.run([QUEENCTL, *arguments], env={"QUEEN_SERVER": broker.url("")}, capture_output=True, text=True)
+        done = subprocess.run(
+            [QUEENCTL, *arguments], env={"QUEEN_SERVER": broker.url("")}, capture_output=True, text=True
+        )
         assert done.returncode == code, done
         return done.stdout + done.stderr
 
@@ -160,7 +194,9 @@ def test_a_sink_continues_only_its_own_lake(make_broker, lake, work):
 
     def assert_refused(path, earlier, **more: str) -> None:
         assert broker.spawn(QUEEN_LAKE_DIR=str(path), **more).wait_exit() == 1
-        assert f"{path} is not the lake that this data directory last wrote at {earlier}: it lacks the id" in broker.log()
+        assert (
+            f"{path} is not the lake that this data directory last wrote at {earlier}: it lacks the id" in broker.log()
+        )
 
     broker = make_broker(**lake.settings("*", **ICEBERG))
     broker.start().kill9()
@@ -202,5 +238,9 @@ def test_verify_reports_the_table_of_a_sink_on_a_renamed_prefix(make_broker, lak
     broker.start(QUEEN_S3_PREFIX="other").wait_sink("orders", lambda row: "the lake is behind" in str(row["lastError"]))
     queenctl("lake", "continue", "orders", "--yes", "--server", broker.url(""))
     command = [QUEENCTL, "lake", "verify", "orders", "--lake", lake.path, "--prefix", "other"]
-    done = wait_until(lambda: subprocess.run(command, capture_output=True, text=True), lambda done: "1 windows omitted" in done.stdout, interval=0.2)
+    done = wait_until(
+        lambda: subprocess.run(command, capture_output=True, text=True),
+        lambda done: "1 windows omitted" in done.stdout,
+        interval=0.2,
+    )
     assert done.returncode == 1 and "cannot continue a copy" in done.stdout

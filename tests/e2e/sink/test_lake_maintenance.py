@@ -19,15 +19,25 @@ pytestmark = pytest.mark.xdist_group("readers")
 GUIDE = (ROOT / "docs/guides/lake-maintenance.md").read_text()
 PLACE = LakeLocation("orders")
 ROUTES = "/api/v1/lake/queues/orders"
-PLAIN = {**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "100", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "30", "QUEEN_S3_LEASE_TTL_MS": "1000",
-         "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "100"}
+PLAIN = {
+    **ICEBERG,
+    "QUEEN_S3_MAX_WINDOW_MS": "100",
+    "QUEEN_S3_DISCOVERY_INTERVAL_MS": "30",
+    "QUEEN_S3_LEASE_TTL_MS": "1000",
+    "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "100",
+}
 
 
 def blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.M | re.S)
 
 
-MAINTAINED = {**PLAIN, **dict(line.split("=") for line in blocks("ini")[0].split()), "QUEEN_S3_SNAPSHOT_DAYS": "0", "QUEEN_S3_DELETE_GRACE_MS": "300"}
+MAINTAINED = {
+    **PLAIN,
+    **dict(line.split("=") for line in blocks("ini")[0].split()),
+    "QUEEN_S3_SNAPSHOT_DAYS": "0",
+    "QUEEN_S3_DELETE_GRACE_MS": "300",
+}
 
 
 def run_ctl_example(broker, *words: str) -> None:
@@ -37,8 +47,11 @@ def run_ctl_example(broker, *words: str) -> None:
 
 
 def wait_table(broker, reached) -> dict:
-    return wait_until(lambda: broker.get("/api/v1/lake").json()["queues"], lambda found: found and found[0]["contents"] and reached(found[0]),
-                      explain=broker.log_tail)[0]
+    return wait_until(
+        lambda: broker.get("/api/v1/lake").json()["queues"],
+        lambda found: found and found[0]["contents"] and reached(found[0]),
+        explain=broker.log_tail,
+    )[0]
 
 
 def commit(broker, numbers: range) -> None:
@@ -48,8 +61,14 @@ def commit(broker, numbers: range) -> None:
 
 
 def wait_idle(broker, bucket) -> None:
-    wait_table(broker, lambda queue: queue["contents"]["files"] <= 2 and queue["maintenance"]["sweptWindow"] == queue["maintenance"]["lastWindow"] - 1
-               and len(data_files(bucket)) == queue["contents"]["files"])
+    wait_table(
+        broker,
+        lambda queue: (
+            queue["contents"]["files"] <= 2
+            and queue["maintenance"]["sweptWindow"] == queue["maintenance"]["lastWindow"] - 1
+            and len(data_files(bucket)) == queue["contents"]["files"]
+        ),
+    )
 
 
 def data_files(bucket) -> list[str]:
@@ -57,7 +76,10 @@ def data_files(bucket) -> list[str]:
 
 
 def findings(bucket, *arguments: str) -> list[str]:
-    return [finding["reason"] for finding in json.loads(ctl(bucket, "verify", "orders", "--json", *arguments).stdout)["findings"]]
+    return [
+        finding["reason"]
+        for finding in json.loads(ctl(bucket, "verify", "orders", "--json", *arguments).stdout)["findings"]
+    ]
 
 
 def test_a_table_is_compacted_cleaned_up_restored_and_expired(make_broker, bucket):
@@ -97,7 +119,12 @@ def test_a_missing_file_is_reported_skipped_by_verify_and_repaired(make_broker, 
     wait_table(broker, lambda queue: queue["contents"]["missingFiles"] == [oldest])
     assert not broker.get("/api/v1/lake").json()["ok"]
     assert findings(bucket) == ["object"]
-    assert findings(bucket, "--url", broker.url(""), "--from", broker.get(f"{ROUTES}/windows").json()["windows"][0]["start"]) == []
+    assert (
+        findings(
+            bucket, "--url", broker.url(""), "--from", broker.get(f"{ROUTES}/windows").json()["windows"][0]["start"]
+        )
+        == []
+    )
     assert broker.post(f"{ROUTES}/repair", {}).json()["code"] == "lake_not_maintained"
 
     broker.terminate()
@@ -128,7 +155,14 @@ def test_gc_deletes_what_the_broker_may_not_and_a_copy_of_the_lake_continues(mak
         proxy.inject(ErrorResponse("DELETE", "", 10**6, status=403, code="AccessDenied"))
         broker = make_broker(**bucket.settings("orders", **MAINTAINED)).start(QUEEN_S3_ENDPOINT=proxy.endpoint)
         commit(broker, range(4))
-        wait_table(broker, lambda queue: queue["contents"]["files"] <= 2 and queue["contents"]["snapshots"] == 2 and queue["maintenance"]["lastWindow"] > 5)
+        wait_table(
+            broker,
+            lambda queue: (
+                queue["contents"]["files"] <= 2
+                and queue["contents"]["snapshots"] == 2
+                and queue["maintenance"]["lastWindow"] > 5
+            ),
+        )
         commit(broker, range(4, 6))  # gc keeps what the metadata before the newest refers to
         assert wait_table(broker, lambda queue: "s3:DeleteObject" in (queue["maintenance"]["error"] or ""))["healthy"]
         broker.terminate()
@@ -159,11 +193,21 @@ def test_the_streams_of_the_guide_get_every_row_of_an_older_table_once(make_brok
         assert table.snapshot_by_id(1) is None
         first, after = names["new_rows"](table)
         assert len(names["new_rows"](table, after)[0]) == 0
-        query = names["stream"].writeStream.format("memory").queryName("streamed").option("checkpointLocation", str(work / "stream")).start()
+        query = (
+            names["stream"]
+            .writeStream.format("memory")
+            .queryName("streamed")
+            .option("checkpointLocation", str(work / "stream"))
+            .start()
+        )
         commit(broker, range(4, 7))
         wait_table(broker, lambda queue: queue["maintenance"]["filesRemoved"] > 0)
         commit(broker, range(7, 8))
-        assert sorted(first["offset"].to_pylist() + names["new_rows"](table, after)[0]["offset"].to_pylist()) == list(range(8))
+        assert sorted(first["offset"].to_pylist() + names["new_rows"](table, after)[0]["offset"].to_pylist()) == list(
+            range(8)
+        )
         query.processAllAvailable()
         query.stop()
-        assert sorted(row.offset for row in names["backfill"].union(spark.session.table("streamed")).collect()) == list(range(8))
+        assert sorted(row.offset for row in names["backfill"].union(spark.session.table("streamed")).collect()) == list(
+            range(8)
+        )

@@ -26,7 +26,14 @@ Record = tuple[str, str, str]  # partition, transaction id, payload
 
 
 def arguments(server, *more: object) -> list[str]:
-    return ["restore", QUEUE, "--json", "--server", server if isinstance(server, str) else server.url(""), *map(str, more)]
+    return [
+        "restore",
+        QUEUE,
+        "--json",
+        "--server",
+        server if isinstance(server, str) else server.url(""),
+        *map(str, more),
+    ]
 
 
 def restore(bucket, broker, *more: object, **change: str) -> dict:
@@ -42,8 +49,13 @@ def refusal(bucket, broker, *more: object, status: int = 1, **change: str) -> st
 
 
 def spawn(bucket, server) -> subprocess.Popen:
-    return subprocess.Popen([QUEENCTL, "lake", "restore", *arguments(server)[1:]], env=environment(bucket), text=True,
-                            stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    return subprocess.Popen(
+        [QUEENCTL, "lake", "restore", *arguments(server)[1:]],
+        env=environment(bucket),
+        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+    )
 
 
 def configure(broker, queue: str = QUEUE, **options) -> None:
@@ -53,8 +65,12 @@ def configure(broker, queue: str = QUEUE, **options) -> None:
 def stored(broker, queue: str = QUEUE) -> list[Record]:
     """The queue's records by partition and offset, with the payloads as they are spelled."""
     records = []
-    for partition in sorted(one["name"] for one in broker.get(f"/api/v1/resources/queues/{encoded(queue)}").json()["partitions"]):
-        response = broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": 0, "maxBytes": 8 << 20}]})
+    for partition in sorted(
+        one["name"] for one in broker.get(f"/api/v1/resources/queues/{encoded(queue)}").json()["partitions"]
+    ):
+        response = broker.post(
+            "/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": 0, "maxBytes": 8 << 20}]}
+        )
         entry, text, end = response.json()["entries"][0], response.content.decode(), 0
         assert len(entry["records"]) == entry["highWatermark"]
         for record in entry["records"]:
@@ -71,16 +87,33 @@ def by_partition(records: list[Record]) -> list[Record]:
 def put_window(bucket, k: int, body: bytes, records: int, extension: str = "jsonl", **fields) -> str:
     """Writes window `k`, which covers the k-th second from START, and returns the key of its object."""
     key, sizes = f"{PLACE.data}w-{k:010}-x.{extension}", {"records": records, "bytes": len(body)}
-    manifest = {"sink": "default", "tenant": PLACE.tenant, "queue": QUEUE, "k": k, "tStart": START + k * 10**6, "tEnd": START + (k + 1) * 10**6,
-                "format": "jsonl", "compression": "none", "layout": "merged", **sizes, "partitions": 1, "writer": "test", "committedAt": iso(START),
-                "objects": [{"key": key, **sizes, "sha256": hashlib.sha256(body).hexdigest()}], **fields}
+    manifest = {
+        "sink": "default",
+        "tenant": PLACE.tenant,
+        "queue": QUEUE,
+        "k": k,
+        "tStart": START + k * 10**6,
+        "tEnd": START + (k + 1) * 10**6,
+        "format": "jsonl",
+        "compression": "none",
+        "layout": "merged",
+        **sizes,
+        "partitions": 1,
+        "writer": "test",
+        "committedAt": iso(START),
+        "objects": [{"key": key, **sizes, "sha256": hashlib.sha256(body).hexdigest()}],
+        **fields,
+    }
     bucket.client.put_object(Bucket=bucket.name, Key=key, Body=body)
     bucket.client.put_object(Bucket=bucket.name, Key=PLACE.manifest_key(k), Body=json.dumps(manifest))
     return key
 
 
 def put_records(bucket, k: int, records: list[Record], **fields) -> str:
-    lines = [line_of(partition, n, name, iso(START + k * 10**6 + n), payload) + "\n" for n, (partition, name, payload) in enumerate(records)]
+    lines = [
+        line_of(partition, n, name, iso(START + k * 10**6 + n), payload) + "\n"
+        for n, (partition, name, payload) in enumerate(records)
+    ]
     return put_window(bucket, k, "".join(lines).encode(), len(records), **fields)
 
 
@@ -90,10 +123,12 @@ def numbered(first: int, count: int) -> list[Record]:
 
 def test_push_mirror_destroy_the_data_directory_restore(make_broker, bucket, work):
     """The lake has every format and layout, three changes of prefix, and a queue that was deleted and created again."""
-    stages = [{"QUEEN_S3_COMPRESSION": "zstd"},
-              {"QUEEN_S3_COMPRESSION": "gzip", "QUEEN_S3_LAYOUT": "per-partition", "QUEEN_S3_PREFIX": "other"},
-              {**ICEBERG, "QUEEN_S3_LAYOUT": "per-partition", "QUEEN_S3_PREFIX": "third"},
-              ICEBERG]
+    stages = [
+        {"QUEEN_S3_COMPRESSION": "zstd"},
+        {"QUEEN_S3_COMPRESSION": "gzip", "QUEEN_S3_LAYOUT": "per-partition", "QUEEN_S3_PREFIX": "other"},
+        {**ICEBERG, "QUEEN_S3_LAYOUT": "per-partition", "QUEEN_S3_PREFIX": "third"},
+        ICEBERG,
+    ]
     source = make_broker(**bucket.settings("*", **{**FAST, "QUEEN_S3_MAX_WINDOW_MS": "200"}))
     pushed: list[Record] = []
     for number, stage in enumerate(stages):
@@ -162,7 +197,11 @@ def test_a_restore_into_a_deleted_queue_whose_lake_continues_is_refused(make_bro
 
 
 def test_objects_of_every_kind_are_restored(broker, bucket):
-    golden = sorted(file for file in (ROOT / "tests/golden/lake").glob("*.hex") if not {"typed", "message"} & set(file.stem.split("-")))
+    golden = sorted(
+        file
+        for file in (ROOT / "tests/golden/lake").glob("*.hex")
+        if not {"typed", "message"} & set(file.stem.split("-"))
+    )
     extensions = {"jsonl-gzip": "jsonl.gz", "jsonl-none": "jsonl", "jsonl-zstd": "jsonl.zst"}
     for k, file in enumerate(golden, 1):
         put_window(bucket, k, bytes.fromhex(file.read_text()), 4, extensions.get(file.stem[:-3], "parquet"))
@@ -175,10 +214,16 @@ def test_ranges_losses_and_changed_lakes(broker, bucket):
     windows = [numbered(10 * k, 10) for k in range(3)]
     for k, records in enumerate(windows, 1):
         put_records(bucket, k, records, lost=[{"partition": "gone", "from": k, "to": k + 4}])
-    bucket.client.put_object(Bucket=bucket.name, Key=f"{PLACE.data}w-0000000004-x.jsonl", Body=b"an upload without a manifest")
+    bucket.client.put_object(
+        Bucket=bucket.name, Key=f"{PLACE.data}w-0000000004-x.jsonl", Body=b"an upload without a manifest"
+    )
     span = ("--into", "part", "--from", iso(START + 2 * 10**6 + 3), "--to", iso(START + 2 * 10**6 + 8))
     report = restore(bucket, broker, *span)
-    assert (report["windows"], report["recordsLost"], report["lost"]) == (1, 5, [{"partition": "gone", "from": 2, "to": 6}])
+    assert (report["windows"], report["recordsLost"], report["lost"]) == (
+        1,
+        5,
+        [{"partition": "gone", "from": 2, "to": 6}],
+    )
     assert stored(broker, "part") == windows[1][3:8]
     assert restore(bucket, broker, *span)["restored"] == 0
     assert restore(bucket, broker, *span, "--restart", "--skip-duplicates")["skipped"] == 5
@@ -212,7 +257,7 @@ def test_the_windows_around_a_damaged_manifest_can_be_restored(broker, bucket, k
         assert (f"{option} {iso(START + second * 10**6)}" in error) == possible
         if possible:
             restore(bucket, broker, option, iso(START + second * 10**6))
-    assert stored(broker) == by_partition(sum(windows[:k - 1] + windows[k:], []))
+    assert stored(broker) == by_partition(sum(windows[: k - 1] + windows[k:], []))
 
 
 def test_the_deepest_payload_is_restored_and_a_rejected_record_is_named(broker, bucket):
@@ -237,14 +282,20 @@ def test_a_manifest_with_a_wrong_object_list_stops_the_restore_before_it_begins(
     put_records(bucket, 1, numbered(0, 2))
     put_records(bucket, 2, numbered(2, 2))
     manifest = json.loads(bucket.get(PLACE.manifest_key(2)))
-    for change in ({"objects": []}, {"objects": manifest["objects"] * 2}, {"objects": manifest["objects"] * 2, "records": 4}):
+    for change in (
+        {"objects": []},
+        {"objects": manifest["objects"] * 2},
+        {"objects": manifest["objects"] * 2, "records": 4},
+    ):
         bucket.client.put_object(Bucket=bucket.name, Key=PLACE.manifest_key(2), Body=json.dumps({**manifest, **change}))
         assert "window 2 is damaged" in refusal(bucket, broker, "--into", "unlisted")
     assert broker.get("/api/v1/resources/queues/unlisted").status_code == 404
 
 
 def test_into_tenant_selects_the_target(make_broker, bucket):
-    broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false").start()
+    broker = make_broker(
+        QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false"
+    ).start()
     tenant = "00000000-0000-0000-0000-0000000000aa"
     put_records(bucket, 1, numbered(0, 3))
     restore(bucket, broker, "--into-tenant", tenant)
@@ -355,8 +406,13 @@ def test_a_second_run_takes_over_and_stops_the_first(broker, bucket, relay, wind
     assert stored(broker) == numbered(0, 2500)
 
 
-FOREIGN = [LakeLocation(QUEUE, prefix="other").data, LakeLocation("secrets").data, LakeLocation(QUEUE, tenant="another").data, PLACE.side,
-           PLACE.data + "../queue=secrets/"]
+FOREIGN = [
+    LakeLocation(QUEUE, prefix="other").data,
+    LakeLocation("secrets").data,
+    LakeLocation(QUEUE, tenant="another").data,
+    PLACE.side,
+    PLACE.data + "../queue=secrets/",
+]
 
 
 @pytest.mark.sample(1)
@@ -371,8 +427,14 @@ def test_no_reader_follows_a_manifest_to_an_object_outside_its_folder(broker, bu
     is_copy = folder.startswith("other/")  # whose object is sought beside its manifest, after the queue is created
     for command in (["cat", QUEUE], ["verify", QUEUE], arguments(broker)):
         done = ctl(bucket, *command)
-        assert done.returncode == 1 and ("not found" if is_copy else "which is outside") in done.stdout + done.stderr and "confidential" not in done.stdout, done
-    assert stored(broker) == [] if is_copy else broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
+        assert (
+            done.returncode == 1
+            and ("not found" if is_copy else "which is outside") in done.stdout + done.stderr
+            and "confidential" not in done.stdout
+        ), done
+    assert (
+        stored(broker) == [] if is_copy else broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
+    )
 
 
 def test_previous_does_not_lead_to_the_lake_of_another_tenant(broker, bucket):
@@ -380,7 +442,11 @@ def test_previous_does_not_lead_to_the_lake_of_another_tenant(broker, bucket):
     put_records(bucket, 1, numbered(0, 2))
     for key, body in bucket.objects().items():
         bucket.client.delete_object(Bucket=bucket.name, Key=key)
-        bucket.client.put_object(Bucket=bucket.name, Key=key.replace(PLACE.tenant, "another"), Body=body.replace(PLACE.tenant.encode(), b"another"))
+        bucket.client.put_object(
+            Bucket=bucket.name,
+            Key=key.replace(PLACE.tenant, "another"),
+            Body=body.replace(PLACE.tenant.encode(), b"another"),
+        )
     put_records(bucket, 2, numbered(2, 2), previous=foreign.manifest_key(1))
     assert "window 1 is missing" in refusal(bucket, broker)
     assert "as previous" in ctl(bucket, "verify", QUEUE).stdout

@@ -29,7 +29,9 @@ def commit(broker, bucket, windows: range) -> None:
 
 
 def gc(bucket, *arguments: str) -> dict:
-    done = subprocess.run([QUEENCTL, "lake", "gc", QUEUE, "--json", *arguments], capture_output=True, text=True, env=environment(bucket))
+    done = subprocess.run(
+        [QUEENCTL, "lake", "gc", QUEUE, "--json", *arguments], capture_output=True, text=True, env=environment(bucket)
+    )
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
 
@@ -43,8 +45,10 @@ def put(bucket, key: str, body: bytes | str | None) -> None:
 
 def table_at(bucket, key: str):
     settings = bucket.settings("")
-    return static_table(f"s3://{bucket.name}/{key}",
-                                     {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
+    return static_table(
+        f"s3://{bucket.name}/{key}",
+        {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"},
+    )
 
 
 def file_of(bucket, k: int, extension: str) -> str:
@@ -87,12 +91,16 @@ def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
     assert "table: the table has other column bounds" in bounds and "statistics: " in bounds
     moved = findings(window(lambda item: item.update(key=item["key"] + ".parquet")))
     assert "the table lacks 1 windows" in moved and "none of its windows does" in moved
-    assert "lacks typed columns" in findings(window(lambda item: None, columns=[{"name": "m", "pointer": "/n", "type": "long"}]))
+    assert "lacks typed columns" in findings(
+        window(lambda item: None, columns=[{"name": "m", "pointer": "/n", "type": "long"}])
+    )
     assert "table: the manifest of window 3 is missing" in findings({LOCATION.manifest_key(3): None})
 
     data_key = json.loads(bucket.get(LOCATION.manifest_key(2)))["objects"][0]["key"]
     other_pointer = bucket.get(data_key).replace(b'"/n"', b'"/m"')
-    assert findings({data_key: other_pointer, **window(lambda item: item.update(sha256=hashlib.sha256(other_pointer).hexdigest()))}).startswith("typed: ")
+    assert findings(
+        {data_key: other_pointer, **window(lambda item: item.update(sha256=hashlib.sha256(other_pointer).hexdigest()))}
+    ).startswith("typed: ")
 
     assert findings({HINT: file_of(bucket, 2, ".json").removeprefix(FOLDER).removesuffix(".metadata.json")}, *url) == ""
     assert findings({HINT: "0000000004-" + "0" * 32}, *url) == "hint: names metadata that the broker has not committed"
@@ -102,7 +110,9 @@ def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
 
 def test_verify_accepts_omitted_windows_and_checks_partition_values(make_broker, bucket):
     hourly = {"QUEEN_S3_ALIGN": "hour"}
-    broker = make_broker(**bucket.settings("*", **{**TABLE, **hourly})).start(QUEEN_S3_FORMAT="jsonl", QUEEN_S3_TABLE="none")
+    broker = make_broker(**bucket.settings("*", **{**TABLE, **hourly})).start(
+        QUEEN_S3_FORMAT="jsonl", QUEEN_S3_TABLE="none"
+    )
     PushRecorder(QUEUE).push(broker, [("p", "first", "1")])
     broker.wait_sink(QUEUE, lambda row: row["k"] == 1)
     broker.terminate()
@@ -111,7 +121,9 @@ def test_verify_accepts_omitted_windows_and_checks_partition_values(make_broker,
     assert report["right"] and (report["table"]["files"], report["table"]["windowsOmitted"]) == (1, 1)
     manifest = json.loads(bucket.get(LOCATION.manifest_key(2)))
     put(bucket, LOCATION.manifest_key(2), json.dumps({**manifest, "minTs": manifest["minTs"] - 3_600_000_000}))
-    assert "the table has another partition value" in [finding["what"] for finding in verify(bucket, **hourly)["findings"]]
+    assert "the table has another partition value" in [
+        finding["what"] for finding in verify(bucket, **hourly)["findings"]
+    ]
 
 
 class OldUpToSnapshot3(Fault):
@@ -119,11 +131,15 @@ class OldUpToSnapshot3(Fault):
 
     def apply(self, handler, body_length: int) -> None:
         status, headers, body = handler.forward(b"")
-        handler.respond(status, headers, re.sub(rb"(000000000[123]-[^<]*</Key><LastModified>)\d{4}", rb"\g<1>2000", body))
+        handler.respond(
+            status, headers, re.sub(rb"(000000000[123]-[^<]*</Key><LastModified>)\d{4}", rb"\g<1>2000", body)
+        )
 
 
 @pytest.mark.full
-def test_a_restored_backup_under_a_new_prefix_needs_no_metadata_that_gc_of_the_old_one_can_delete(make_broker, bucket, work):
+def test_a_restored_backup_under_a_new_prefix_needs_no_metadata_that_gc_of_the_old_one_can_delete(
+    make_broker, bucket, work
+):
     broker = make_broker(**bucket.settings("*", **TABLE)).start()
     commit(broker, bucket, range(1, 3))
     broker.terminate()
@@ -152,7 +168,11 @@ def test_gc_counts_from_when_a_file_was_superseded_and_deletes_only_metadata(mak
     before = bucket.objects()
     assert gc(bucket, "--delete")["files"] == 0
     garbage = {abandoned, file_of(bucket, 1, ".json"), file_of(bucket, 2, ".json")}
-    assert gc(bucket, "--grace", "0s") == {"dryRun": True, "files": 3, "bytes": sum(len(before[key]) for key in garbage)}
+    assert gc(bucket, "--grace", "0s") == {
+        "dryRun": True,
+        "files": 3,
+        "bytes": sum(len(before[key]) for key in garbage),
+    }
 
     current_list = file_of(bucket, 4, ".list.avro")
     put(bucket, current_list, None)
@@ -197,5 +217,7 @@ def test_gc_during_commits_keeps_every_snapshot_readable(make_broker, bucket, wi
     for snapshot in table.snapshots():
         scan = table.scan(snapshot_id=snapshot.snapshot_id, selected_fields=("offset",))
         assert len(scan.plan_files()) == snapshot.snapshot_id
-        if snapshot.snapshot_id <= 10 or snapshot.snapshot_id == windows:  # planning has read all the metadata of the others
+        if (
+            snapshot.snapshot_id <= 10 or snapshot.snapshot_id == windows
+        ):  # planning has read all the metadata of the others
             assert sorted(scan.to_arrow()["offset"].to_pylist()) == list(range(snapshot.snapshot_id))

@@ -70,8 +70,11 @@ class Copy:
 
     def __init__(self, objects: dict[str, bytes]):
         self.objects = {key: body for key, body in objects.items() if key.startswith((LOCATION.data, LOCATION.side))}
-        self.manifests = {json.loads(body)["k"]: json.loads(body) for key, body in objects.items()
-                          if key.startswith(LOCATION.side + "windows/")}
+        self.manifests = {
+            json.loads(body)["k"]: json.loads(body)
+            for key, body in objects.items()
+            if key.startswith(LOCATION.side + "windows/")
+        }
         self.rows = {k: self.rows_of(manifest) for k, manifest in self.manifests.items()}
 
     def rows_of(self, manifest: dict) -> list[Row]:
@@ -79,18 +82,34 @@ class Copy:
         out = []
         for line in text.split("\n")[:-1]:
             record = json.loads(line)
-            out.append((record["partition"], record["offset"], record["transactionId"], record["ts"], line.split(',"payload":', 1)[1][:-1]))
+            out.append(
+                (
+                    record["partition"],
+                    record["offset"],
+                    record["transactionId"],
+                    record["ts"],
+                    line.split(',"payload":', 1)[1][:-1],
+                )
+            )
         return out
 
     def write(self, k: int) -> None:
         manifest, rows = self.manifests[k], self.rows[k]
         self.objects.pop(manifest["objects"][0]["key"])
-        body = zstandard.compress("".join(line_of(p, o, t, ts, payload) + "\n" for p, o, t, ts, payload in rows).encode())
+        body = zstandard.compress(
+            "".join(line_of(p, o, t, ts, payload) + "\n" for p, o, t, ts, payload in rows).encode()
+        )
         key = LOCATION.data_key(k, manifest["tStart"], manifest["tEnd"], "zstd")
         item = {"key": key, "bytes": len(body), "records": len(rows), "sha256": hashlib.sha256(body).hexdigest()}
         timestamps = [micros(row[3]) for row in rows]
-        manifest |= {"objects": [item], "records": len(rows), "bytes": len(body), "partitions": len({row[0] for row in rows}),
-                     "minTs": min(timestamps), "maxTs": max(timestamps)}
+        manifest |= {
+            "objects": [item],
+            "records": len(rows),
+            "bytes": len(body),
+            "partitions": len({row[0] for row in rows}),
+            "minTs": min(timestamps),
+            "maxTs": max(timestamps),
+        }
         self.objects[key] = body
         self.objects[LOCATION.manifest_key(k)] = json.dumps(manifest).encode()
 
@@ -162,9 +181,16 @@ def with_unexpected_record(copy: Copy) -> None:
 
 
 DAMAGES = [
-    ("payload", other_payload, False), ("transactionId", other_transaction_id, False), ("duplicate", doubled, True),
-    ("missing", without_a_record, True), ("order", out_of_order, True), ("ts", outside_its_window, True), ("tiling", overlapping, True),
-    ("orphan", an_orphan, True), ("bytes", other_bytes, True)]
+    ("payload", other_payload, False),
+    ("transactionId", other_transaction_id, False),
+    ("duplicate", doubled, True),
+    ("missing", without_a_record, True),
+    ("order", out_of_order, True),
+    ("ts", outside_its_window, True),
+    ("tiling", overlapping, True),
+    ("orphan", an_orphan, True),
+    ("bytes", other_bytes, True),
+]
 
 
 @pytest.fixture(scope="module")
@@ -202,6 +228,7 @@ def damaged(shipped):
 
 # ---- verify ----
 
+
 @pytest.mark.sample(1)
 @on_both
 @pytest.mark.parametrize("align", ["none", "hour"])
@@ -211,7 +238,12 @@ def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
     report = verify(bucket, "--url", broker.url("/"), QUEEN_S3_ALIGN=align)
     assert report["findings"] == []
     assert (report["windows"], report["records"], report["recordsLost"]) == (3, len(pushed.records), 0)
-    assert report["broker"] == {"committedWindows": 3, "recordsCompared": len(pushed.records), "recordsLost": 0, "recordsSkipped": 0}
+    assert report["broker"] == {
+        "committedWindows": 3,
+        "recordsCompared": len(pushed.records),
+        "recordsLost": 0,
+        "recordsSkipped": 0,
+    }
     alone = verify(bucket, QUEEN_S3_ALIGN="")
     assert alone["broker"] is None and {**alone, "broker": 0} == {**report, "broker": 0}
     result = ctl(bucket, "verify", QUEUE, "--url", broker.url(""), QUEEN_S3_ALIGN=align)
@@ -221,13 +253,17 @@ def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
 @pytest.mark.sample(1)
 @alternate_servers("format,layout", [("parquet", "merged"), ("parquet", "per-partition"), ("jsonl", "per-partition")])
 def test_other_formats_and_layouts_are_verified_and_printed_alike(make_broker, bucket, format, layout):
-    broker = make_broker(**{**bucket.settings("*"), **FAST, "QUEEN_S3_FORMAT": format, "QUEEN_S3_LAYOUT": layout}).start()
+    broker = make_broker(
+        **{**bucket.settings("*"), **FAST, "QUEEN_S3_FORMAT": format, "QUEEN_S3_LAYOUT": layout}
+    ).start()
     pushed = ship(broker)
     report = verify(bucket, "--url", broker.url(""))
     assert report["findings"] == [] and report["broker"]["recordsCompared"] == len(pushed.records)
     assert report["objects"] == (3 if layout == "merged" else 6)
     lines = ctl(bucket, "cat", QUEUE).stdout.split("\n")[:-1]
-    expected = sorted(line_of(*place, record[0], ts_of(broker, *place), record[1]) for place, record in pushed.records.items())
+    expected = sorted(
+        line_of(*place, record[0], ts_of(broker, *place), record[1]) for place, record in pushed.records.items()
+    )
     assert sorted(lines) == expected
     only = ctl(bucket, "cat", QUEUE, "--partition", "p 1").stdout.split("\n")[:-1]
     assert only == [line for line in lines if json.loads(line)["partition"] == "p 1"] and only
@@ -258,20 +294,25 @@ def test_each_corruption_is_reported_with_its_reason(shipped, damaged, reason, d
     assert result.returncode == 1 and lines[-1] == "WRONG" and lines[0].split()[0] in (reason, "pointer")
 
 
-@pytest.mark.parametrize("reason,damage", [row[:2] for row in DAMAGES if row[2]], ids=[row[0] for row in DAMAGES if row[2]])
+@pytest.mark.parametrize(
+    "reason,damage", [row[:2] for row in DAMAGES if row[2]], ids=[row[0] for row in DAMAGES if row[2]]
+)
 def test_internal_corruption_is_detected_without_a_broker(shipped, damaged, reason, damage):
     arguments = damaged(damage)[:2]
     assert reasons(verify(shipped[2], *arguments)) == {reason}
 
 
-@pytest.mark.parametrize("reason,damage", [("object", without_an_object), ("numbering", without_a_manifest), ("foreign", with_unexpected_record)])
+@pytest.mark.parametrize(
+    "reason,damage",
+    [("object", without_an_object), ("numbering", without_a_manifest), ("foreign", with_unexpected_record)],
+)
 def test_missing_and_unexpected_data_is_detected(shipped, damaged, reason, damage):
     assert reason in reasons(verify(shipped[2], *damaged(damage)))
 
 
 def test_findings_name_window_partition_and_offset(shipped, damaged):
     _, pushed, bucket, objects = shipped
-    finding, = verify(bucket, *damaged(without_a_record)[:2])["findings"]
+    (finding,) = verify(bucket, *damaged(without_a_record)[:2])["findings"]
     name, offset = Copy(objects).rows[2][1][:2]
     assert (finding["k"], finding["partition"], finding["offset"]) == (2, name, offset)
     assert finding["what"] == f"offsets {offset} to {offset} are missing from the lake"
@@ -300,28 +341,42 @@ def test_a_recreated_queue_is_not_reported(make_broker, bucket):
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("change,part", [
-    ({"QUEEN_S3_SECRET_KEY": "wrong"}, "SignatureDoesNotMatch"), ({"QUEEN_S3_SECRET_KEY": ""}, "QUEEN_S3_SECRET_KEY is not set"),
-    ({"QUEEN_S3_BUCKET": "no-such-lake"}, "NoSuchBucket"), ({"QUEEN_S3_ENDPOINT": "localhost"}, "QUEEN_S3_ENDPOINT=localhost has no scheme"),
-    ({"QUEEN_S3_PREFIX": "elsewhere"}, "no windows found"), ({"QUEEN_S3_ALIGN": "week"}, "QUEEN_S3_ALIGN=week is not an alignment")])
+@pytest.mark.parametrize(
+    "change,part",
+    [
+        ({"QUEEN_S3_SECRET_KEY": "wrong"}, "SignatureDoesNotMatch"),
+        ({"QUEEN_S3_SECRET_KEY": ""}, "QUEEN_S3_SECRET_KEY is not set"),
+        ({"QUEEN_S3_BUCKET": "no-such-lake"}, "NoSuchBucket"),
+        ({"QUEEN_S3_ENDPOINT": "localhost"}, "QUEEN_S3_ENDPOINT=localhost has no scheme"),
+        ({"QUEEN_S3_PREFIX": "elsewhere"}, "no windows found"),
+        ({"QUEEN_S3_ALIGN": "week"}, "QUEEN_S3_ALIGN=week is not an alignment"),
+    ],
+)
 def test_an_inaccessible_lake_exits_with_status_2(shipped, change, part):
     for command in ("verify", "ls", "cat"):
         result = ctl(shipped[2], command, QUEUE, **change)
         assert (result.returncode, result.stdout) == (2, ""), command
-        assert part in result.stderr and result.stderr.startswith("queenctl: ") and result.stderr.count("\n") == 1, result.stderr
+        assert part in result.stderr and result.stderr.startswith("queenctl: ") and result.stderr.count("\n") == 1, (
+            result.stderr
+        )
 
 
 def test_an_unreachable_broker_exits_with_status_2(shipped):
     broker, _, bucket, _ = shipped
-    for url, part in ((f"http://127.0.0.1:{free_port()}", "connect"), ("localhost:6632", "http(s)://host[:port]"),
-                      (bucket.server_info["endpoint"], "POST /api/v1/resources/kv/list failed with status")):
+    for url, part in (
+        (f"http://127.0.0.1:{free_port()}", "connect"),
+        ("localhost:6632", "http(s)://host[:port]"),
+        (bucket.server_info["endpoint"], "POST /api/v1/resources/kv/list failed with status"),
+    ):
         result = ctl(bucket, "verify", QUEUE, "--url", url)
         assert result.returncode == 2 and part in result.stderr, result.stderr
     result = ctl(bucket, "verify", "no such queue", "--url", broker.url(""))
     assert result.returncode == 2 and "UNKNOWN_TOPIC_OR_PARTITION" in result.stderr
 
 
-@pytest.mark.parametrize("arguments", [["lake"], ["lake", "look", "q"], ["lake", "verify"], ["lake", "ls", "q", "--secret-key", "x"]])
+@pytest.mark.parametrize(
+    "arguments", [["lake"], ["lake", "look", "q"], ["lake", "verify"], ["lake", "ls", "q", "--secret-key", "x"]]
+)
 def test_a_usage_error_exits_with_status_2(arguments):
     assert subprocess.run([str(QUEENCTL), *arguments], capture_output=True).returncode == 2
 
@@ -336,12 +391,15 @@ def test_the_help_names_options_variables_and_statuses():
 
 # ---- ls and cat ----
 
+
 def test_windows_are_listed_with_bounds_objects_records_and_bytes(shipped):
     _, _, bucket, objects = shipped
     listed = [json.loads(line) for line in ctl(bucket, "ls", QUEUE, "--json").stdout.splitlines()]
     manifests = Copy(objects).manifests
-    assert [(row["k"], micros(row["tStart"]), micros(row["tEnd"]), row["records"], row["bytes"], len(row["objects"])) for row in listed] == [
-        (k, m["tStart"], m["tEnd"], m["records"], m["bytes"], 1) for k, m in sorted(manifests.items())]
+    assert [
+        (row["k"], micros(row["tStart"]), micros(row["tEnd"]), row["records"], row["bytes"], len(row["objects"]))
+        for row in listed
+    ] == [(k, m["tStart"], m["tEnd"], m["records"], m["bytes"], 1) for k, m in sorted(manifests.items())]
     middle = ctl(bucket, "ls", QUEUE, "--from", listed[1]["tStart"], "--to", listed[1]["tEnd"]).stdout.splitlines()
     assert len(middle) == 1 and middle[0].split()[:3] == ["2", listed[1]["tStart"], listed[1]["tEnd"]]
 
@@ -352,7 +410,9 @@ def test_records_are_printed_as_the_lines_of_the_lake(shipped):
     lines = [line_of(p, o, t, ts, payload) for k in sorted(copy.rows) for p, o, t, ts, payload in copy.rows[k]]
     assert ctl(bucket, "cat", QUEUE).stdout.split("\n") == [*lines, ""]
     first, last = copy.rows[2][0][3], copy.rows[3][0][3]
-    inside = [line for line in lines if first <= json.loads(line)["ts"] < last and json.loads(line)["partition"] == "p 1"]
+    inside = [
+        line for line in lines if first <= json.loads(line)["ts"] < last and json.loads(line)["partition"] == "p 1"
+    ]
     assert inside
     result = ctl(bucket, "cat", QUEUE, "--from", first, "--to", last, "--partition", "p 1")
     assert result.stdout.split("\n") == [*inside, ""]
@@ -365,8 +425,13 @@ def test_cat_exits_with_status_1_before_printing_a_corrupt_object(shipped, damag
     assert "/w-0000000002-" in result.stderr and "sha256" in result.stderr
 
 
-@pytest.mark.parametrize("arguments,part", [(["--from", "yesterday"], "--from yesterday is not a timestamp"),
-                                            (["--from", "2026-01-02T00:00:00Z", "--to", "2026-01-01T00:00:00Z"], "--from is not before --to")])
+@pytest.mark.parametrize(
+    "arguments,part",
+    [
+        (["--from", "yesterday"], "--from yesterday is not a timestamp"),
+        (["--from", "2026-01-02T00:00:00Z", "--to", "2026-01-01T00:00:00Z"], "--from is not before --to"),
+    ],
+)
 def test_an_invalid_time_is_reported(shipped, arguments, part):
     result = ctl(shipped[2], "cat", QUEUE, *arguments)
     assert result.returncode == 2 and part in result.stderr

@@ -22,20 +22,40 @@ def b64(data: bytes) -> str:
 
 
 # Three windows. Only the second has more than JSON values.
-WINDOWS = [[{"payload": {"n": 1}}],
-           [{"payload": None, "payloadBase64": b64(VALUE), "keyBase64": b64(KEY), "timestamp": 1_767_225_600_123,
-             "headers": [{"name": "h", "valueBase64": b64(HEADER)}, {"name": "é", "value": None}, {"name": "h", "value": ""}]},
-            {"payload": None, "payloadBase64": "", "key": ""},
-            {"payload": {"n": 2}, "key": "order-1", "headers": [{"name": "traceparent", "value": "00-abc"}]}],
-           [{"payload": {"n": 3}}]]
+WINDOWS = [
+    [{"payload": {"n": 1}}],
+    [
+        {
+            "payload": None,
+            "payloadBase64": b64(VALUE),
+            "keyBase64": b64(KEY),
+            "timestamp": 1_767_225_600_123,
+            "headers": [
+                {"name": "h", "valueBase64": b64(HEADER)},
+                {"name": "é", "value": None},
+                {"name": "h", "value": ""},
+            ],
+        },
+        {"payload": None, "payloadBase64": "", "key": ""},
+        {"payload": {"n": 2}, "key": "order-1", "headers": [{"name": "traceparent", "value": "00-abc"}]},
+    ],
+    [{"payload": {"n": 3}}],
+]
 PUSHED = [item for window in WINDOWS for item in window]
-POPPED = [PUSHED[0], {**PUSHED[1], "headers": {"h": ""}, "headerList": PUSHED[1]["headers"]}, PUSHED[2],
-          {**PUSHED[3], "headers": {"traceparent": "00-abc"}}, PUSHED[4]]
+POPPED = [
+    PUSHED[0],
+    {**PUSHED[1], "headers": {"h": ""}, "headerList": PUSHED[1]["headers"]},
+    PUSHED[2],
+    {**PUSHED[3], "headers": {"traceparent": "00-abc"}},
+    PUSHED[4],
+]
 
 
 def contents(records, value: str = "payload") -> list[dict]:
     names = ("payloadBase64", "key", "keyBase64", "headers", "headerList", "timestamp")
-    return [{"payload": record[value], **{name: record[name] for name in names if name in record}} for record in records]
+    return [
+        {"payload": record[value], **{name: record[name] for name in names if name in record}} for record in records
+    ]
 
 
 def mirror(broker) -> list[int]:
@@ -68,8 +88,12 @@ def check_table(reader) -> None:
     """PyIceberg returns a NULL list of structs as an empty one."""
     rows = reader.rows("orders", ["offset", "n", "_value", "_key", "_headers"])
     assert [(*row[1:4], [(header["name"], header["value"]) for header in row[4] or []]) for row in rows] == [
-        (None, None, None, []), (None, VALUE, KEY, [("h", HEADER), ("é", None), ("h", b"")]), (None, b"", b"", []),
-        (None, None, b"order-1", [("traceparent", b"00-abc")]), (3, None, None, [])]
+        (None, None, None, []),
+        (None, VALUE, KEY, [("h", HEADER), ("é", None), ("h", b"")]),
+        (None, b"", b"", []),
+        (None, None, b"order-1", [("traceparent", b"00-abc")]),
+        (3, None, None, []),
+    ]
 
 
 def test_parquet_and_its_table_keep_every_byte(make_broker, bucket):
@@ -80,15 +104,25 @@ def test_parquet_and_its_table_keep_every_byte(make_broker, bucket):
     check_table(duckdb)
     check_table(PyIceberg(broker.url(""), broker.settings))
     sql = duckdb.connection.sql
-    assert sql(f"FROM lake.queen.orders AT (VERSION => {first})").columns == ["partition", "offset", "transaction_id", "ts", "payload"]
-    assert sql("SELECT epoch_ms(_timestamp), payload FROM lake.queen.orders WHERE _timestamp IS NOT NULL").fetchall() == [(1_767_225_600_123, None)]
+    assert sql(f"FROM lake.queen.orders AT (VERSION => {first})").columns == [
+        "partition",
+        "offset",
+        "transaction_id",
+        "ts",
+        "payload",
+    ]
+    assert sql(
+        "SELECT epoch_ms(_timestamp), payload FROM lake.queen.orders WHERE _timestamp IS NOT NULL"
+    ).fetchall() == [(1_767_225_600_123, None)]
     assert sql("SELECT count(_headers) FROM lake.queen.orders").fetchall() == [(2,)]
     example = re.search(r"^```sql headers\n(.*?)^```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S)[1]
     assert sql(example).fetchall() == [(3, "00-abc")]
 
 
 def test_jsonl_keeps_every_byte(make_broker, bucket):
-    broker = make_broker(**{**bucket.settings("orders"), **ICEBERG, "QUEEN_S3_FORMAT": "jsonl", "QUEEN_S3_TABLE": "none"}).start()
+    broker = make_broker(
+        **{**bucket.settings("orders"), **ICEBERG, "QUEEN_S3_FORMAT": "jsonl", "QUEEN_S3_TABLE": "none"}
+    ).start()
     mirror(broker)
     check_pop_and_tools(broker, bucket)
     assert lake_query.connect(broker.settings).sql(f"""

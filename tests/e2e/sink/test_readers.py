@@ -80,7 +80,9 @@ def test_a_reader_reads_the_lake_exactly(lakes, reader, name, kind):
     rows = [(plain(row[0]), *row[1:]) for row in reader(name).rows(lake)]
     wanted = expected(queues)
     assert len(rows) == 2 * ROWS_OF_HOUR * len(queues)
-    assert collections.Counter((row[0], row[2]) for row in rows) == collections.Counter((row[0], row[2]) for row in wanted)
+    assert collections.Counter((row[0], row[2]) for row in rows) == collections.Counter(
+        (row[0], row[2]) for row in wanted
+    )
     assert sum(row[6] is None for row in rows) == 7 * len(queues)
     assert digest(rows) == digest(wanted), "wrong row order or timestamp"
     # Parquet preserves the payload text. For JSONL, only the parsed values are compared.
@@ -104,7 +106,8 @@ def test_the_history_of_one_entity_in_sql(lakes, reader):
     source = duckdb.source(Lake(lakes, "parquet-zstd"))
     rows = duckdb.connection.execute(
         f"SELECT strftime(ts AT TIME ZONE 'UTC', '%H:%M:%S.%f'), (payload::JSON->>'n')::INT FROM {source} "
-        "WHERE queue = 'rides' AND partition = 'caffè' AND dt = '2026-11-07' ORDER BY ts, \"offset\" LIMIT 3").fetchall()
+        "WHERE queue = 'rides' AND partition = 'caffè' AND dt = '2026-11-07' ORDER BY ts, \"offset\" LIMIT 3"
+    ).fetchall()
     assert rows == [("08:00:02.000006", 2), ("08:00:05.000015", None), ("08:00:08.000024", 8)]
 
 
@@ -114,16 +117,24 @@ def test_an_independent_reader_parses_the_footer(lakes, reader):
     file = lake.files("rides")[0]
     columns = duckdb.execute(
         "SELECT path_in_schema, encodings, stats_min_value, stats_max_value, stats_null_count, dictionary_page_offset IS NOT NULL "
-        f"FROM parquet_metadata('{file}') WHERE row_group_id = 0").fetchall()
+        f"FROM parquet_metadata('{file}') WHERE row_group_id = 0"
+    ).fetchall()
     assert [column[0] for column in columns] == ["partition", "offset", "transaction_id", "ts", "payload"]
     assert [column[5] for column in columns] == [True, False, False, False, False]
     assert columns[0][2:5] == ("a/b", "bike 7", 0)
     assert columns[1][1] == "RLE, DELTA_BINARY_PACKED"
     [(created_by, groups, version)] = duckdb.execute(
-        f"SELECT created_by, num_row_groups, format_version FROM parquet_file_metadata('{file}')").fetchall()
+        f"SELECT created_by, num_row_groups, format_version FROM parquet_file_metadata('{file}')"
+    ).fetchall()
     assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 4)", 3, 2)
-    pairs = duckdb.execute(f"SELECT decode(key), decode(value) FROM parquet_kv_metadata('{file}') ORDER BY 1").fetchall()
-    assert pairs == [("queen.envelope", "1"), ("queen.queue", "rides"), ("queen.tenant", "00000000-0000-0000-0000-000000000001")]
+    pairs = duckdb.execute(
+        f"SELECT decode(key), decode(value) FROM parquet_kv_metadata('{file}') ORDER BY 1"
+    ).fetchall()
+    assert pairs == [
+        ("queen.envelope", "1"),
+        ("queen.queue", "rides"),
+        ("queen.tenant", "00000000-0000-0000-0000-000000000001"),
+    ]
 
 
 TYPED_COLUMNS = ["even", "n", "half", "City", "seen", "small", "medium", "large"]
@@ -131,18 +142,29 @@ TYPED_COLUMNS = ["even", "n", "half", "City", "seen", "small", "medium", "large"
 
 def expected_typed() -> list[tuple]:
     """Every seventh row has values that do not fit, and another seventh has none."""
+
     def row(i):
         fare = decimal.Decimal(f"{i - 1000}.25")
         return (i % 2 == 0, i * i - 1000, i + 0.5, f"è{i % 300}", FIRST_HOUR_US + i, fare, fare, fare)
+
     return [(None,) * len(TYPED_COLUMNS) if i % 7 in (3, 5) else row(i) for i in range(25_000)]
 
 
 def test_pyarrow_reads_typed_columns_with_their_field_ids(lakes):
     import pyarrow.parquet
+
     table = pyarrow.parquet.read_table(lakes / "typed.parquet")
     assert [int(field.metadata[b"PARQUET:field_id"]) for field in table.schema] == list(range(1, 14))
     assert [str(table.schema.field(name).type) for name in TYPED_COLUMNS] == [
-        "bool", "int64", "double", "string", "timestamp[us, tz=UTC]", "decimal128(9, 2)", "decimal128(18, 3)", "decimal128(30, 20)"]
+        "bool",
+        "int64",
+        "double",
+        "string",
+        "timestamp[us, tz=UTC]",
+        "decimal128(9, 2)",
+        "decimal128(18, 3)",
+        "decimal128(30, 20)",
+    ]
     rows = zip(*(table[name].to_pylist() for name in TYPED_COLUMNS))
     assert [(*row[:4], row[4] and micros(row[4]), *row[5:]) for row in rows] == expected_typed()
 
@@ -151,17 +173,31 @@ def test_duckdb_reads_and_filters_typed_columns(lakes, reader):
     duckdb, source = reader("duckdb").connection, f"'{lakes}/typed.parquet'"
     types = {name: kind for name, kind, *_ in duckdb.execute(f"DESCRIBE FROM {source}").fetchall()}
     assert [types[name] for name in TYPED_COLUMNS] == [
-        "BOOLEAN", "BIGINT", "DOUBLE", "VARCHAR", "TIMESTAMP WITH TIME ZONE", "DECIMAL(9,2)", "DECIMAL(18,3)", "DECIMAL(30,20)"]
-    rows = duckdb.execute(f'SELECT even, n, half, city, epoch_us(seen), small, medium, large FROM {source} ORDER BY "offset"').fetchall()
+        "BOOLEAN",
+        "BIGINT",
+        "DOUBLE",
+        "VARCHAR",
+        "TIMESTAMP WITH TIME ZONE",
+        "DECIMAL(9,2)",
+        "DECIMAL(18,3)",
+        "DECIMAL(30,20)",
+    ]
+    rows = duckdb.execute(
+        f'SELECT even, n, half, city, epoch_us(seen), small, medium, large FROM {source} ORDER BY "offset"'
+    ).fetchall()
     assert rows == expected_typed()
     # These are the smallest values, so statistics that are too narrow would skip the row group.
-    assert duckdb.execute(f'SELECT "offset" FROM {source} WHERE small = -1000.25 AND large = -1000.25 AND city = \'è0\'').fetchall() == [(0,)]
+    assert duckdb.execute(
+        f"SELECT \"offset\" FROM {source} WHERE small = -1000.25 AND large = -1000.25 AND city = 'è0'"
+    ).fetchall() == [(0,)]
 
 
 @pytest.mark.parametrize("arrow_level, simdjson_level", [("NONE", "fallback"), ("SSE4_2", None), ("AVX2", None)])
 def test_the_bytes_do_not_depend_on_the_run_or_the_instruction_set(lakes, tmp_path, arrow_level, simdjson_level):
     def digests(root):
-        return {file.relative_to(root): hashlib.sha256(file.read_bytes()).hexdigest() for file in root.rglob("*.parquet")}
+        return {
+            file.relative_to(root): hashlib.sha256(file.read_bytes()).hexdigest() for file in root.rglob("*.parquet")
+        }
 
     # MALLOC_PERTURB_ fills fresh memory, which would show in padding that is not initialised.
     environment = {**os.environ, "ARROW_USER_SIMD_LEVEL": arrow_level, "MALLOC_PERTURB_": "90"}

@@ -82,7 +82,10 @@ def test_a_redrive_delivers_dead_letters_that_are_the_only_copy(make_broker, buc
     push(broker, ["ada", "bob"], range(7000, 7003), key="k")
     empty_the_log(broker)
     # An erasure rewrites every file of the log, without the records whose ids have been forgotten.
-    wait_until(lambda: broker.post(f"{QUEUE}/partitions/bob/erasure", {}).ok and not broker.files_with("qlog", "t7002"), interval=1)
+    wait_until(
+        lambda: broker.post(f"{QUEUE}/partitions/bob/erasure", {}).ok and not broker.files_with("qlog", "t7002"),
+        interval=1,
+    )
 
     def fail_all() -> list[dict]:
         popped = wait_until(lambda: broker.pop("orders", "ada", consumerGroup="g", subscriptionMode="all", batch=3))

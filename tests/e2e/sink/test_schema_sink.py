@@ -44,7 +44,12 @@ def proto_order(registry, name: str) -> bytes:
 
 
 def push(node, *values: bytes, partition: str = "p", queue: str = "orders") -> None:
-    node.push([{"queue": queue, "partition": partition, "payloadBase64": base64.b64encode(value).decode()} for value in values])
+    node.push(
+        [
+            {"queue": queue, "partition": partition, "payloadBase64": base64.b64encode(value).decode()}
+            for value in values
+        ]
+    )
 
 
 def names(node, reader=None, queue: str = "orders") -> list[str | None]:
@@ -54,11 +59,22 @@ def names(node, reader=None, queue: str = "orders") -> list[str | None]:
 
 
 def add_name_column(node) -> None:
-    wait_until(lambda: node.session.put(node.url(f"{ROUTES}/columns"), json={"columns": [{"name": "name", "pointer": "/name", "type": "string"}]}).ok)
+    wait_until(
+        lambda: (
+            node.session.put(
+                node.url(f"{ROUTES}/columns"),
+                json={"columns": [{"name": "name", "pointer": "/name", "type": "string"}]},
+            ).ok
+        )
+    )
 
 
 def wait_healthy(node, healthy: bool) -> None:
-    wait_until(lambda: node.get("/status").json()["s3"]["sinks"][0]["health"]["ok"] == healthy, interval=0.1, explain=node.log_tail)
+    wait_until(
+        lambda: node.get("/status").json()["s3"]["sinks"][0]["health"]["ok"] == healthy,
+        interval=0.1,
+        explain=node.log_tail,
+    )
 
 
 def wait_cause(node, cause: str) -> dict:
@@ -68,7 +84,9 @@ def wait_cause(node, cause: str) -> dict:
 @pytest.fixture
 def start(make_broker, bucket, registry):
     """Starts a broker that decodes the queue `orders`."""
-    return lambda **more: make_broker(**kafka_env(), **{**bucket.settings("orders", **PLAIN), **registry.settings, **more}).start()
+    return lambda **more: make_broker(
+        **kafka_env(), **{**bucket.settings("orders", **PLAIN), **registry.settings, **more}
+    ).start()
 
 
 @pytest.mark.sample(1)
@@ -128,13 +146,34 @@ def test_another_node_redoes_a_window_and_decodes_with_the_replicated_schemas(wo
 @pytest.mark.full
 def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
     broker, rng = start(), random.Random(70)
-    good = [order(registry, "ada"), proto_order(registry, "bob"), registry.json_schema("json", {"title": "Order"}).encode({"name": "eve"})]
-    nulls = registry.avro("nulls", {"type": "array", "items": "null"}).encode([])[:5] + b"\x80\x80\x80\x80\x80\x40\0"  # 2^40 of them
-    deep = registry.avro("deep", record("Link", next=["null", "Link"])).encode({"next": None})[:5] + b"\2" * 100_000 + b"\0"
-    unusable = registry.client.register_schema("unusable", registry.schema("PROTOBUF", "message {", {})).to_bytes(5) + b"\0"
-    bad = [b"", b"\0", nulls, deep, unusable, good[1][:5] + b"\2\x7e", *(value[:-1] for value in good), *(value + b"\xff" for value in good),
-           *(value.replace(name, b"\xff\xfe\xfd") for value, name in zip(good, (b"ada", b"bob", b"eve"))),
-           *(prefix + rng.randbytes(20) for prefix in (b"", b"\0") for _ in range(1000))]
+    good = [
+        order(registry, "ada"),
+        proto_order(registry, "bob"),
+        registry.json_schema("json", {"title": "Order"}).encode({"name": "eve"}),
+    ]
+    nulls = (
+        registry.avro("nulls", {"type": "array", "items": "null"}).encode([])[:5] + b"\x80\x80\x80\x80\x80\x40\0"
+    )  # 2^40 of them
+    deep = (
+        registry.avro("deep", record("Link", next=["null", "Link"])).encode({"next": None})[:5]
+        + b"\2" * 100_000
+        + b"\0"
+    )
+    unusable = (
+        registry.client.register_schema("unusable", registry.schema("PROTOBUF", "message {", {})).to_bytes(5) + b"\0"
+    )
+    bad = [
+        b"",
+        b"\0",
+        nulls,
+        deep,
+        unusable,
+        good[1][:5] + b"\2\x7e",
+        *(value[:-1] for value in good),
+        *(value + b"\xff" for value in good),
+        *(value.replace(name, b"\xff\xfe\xfd") for value, name in zip(good, (b"ada", b"bob", b"eve"))),
+        *(prefix + rng.randbytes(20) for prefix in (b"", b"\0") for _ in range(1000)),
+    ]
     values, kafka = [*bad, None, b'{"name":"plain"}', *good], Kafka(bootstrap_of(broker))
     kafka.produce(kafka.topic(name="orders"), [{"key": "k", "value": value} for value in values], {"linger.ms": 1000})
     windows = wait_committed(broker, "orders", len(values))
@@ -142,7 +181,11 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
     assert names(broker) == [None] * (len(bad) + 1) + ["plain", "ada", "bob", "eve"]
     assert [value for _, value in rows(broker, "offset", "_value")] == [*bad, None, None, *good]
     broker.wait_sink("orders", lambda row: row["undecoded"] == len(bad))
-    [counter] = [line for line in broker.get("/metrics/prometheus").text.splitlines() if line.startswith("queen_s3_undecoded_values_total")]
+    [counter] = [
+        line
+        for line in broker.get("/metrics/prometheus").text.splitlines()
+        if line.startswith("queen_s3_undecoded_values_total")
+    ]
     assert counter.endswith(f" {len(bad)}") and len(registry.requests) <= 48 * windows + 5
     wait_healthy(broker, True)
 
@@ -181,8 +224,14 @@ def test_an_unavailable_registry_holds_the_window_and_no_producer(start, registr
 def test_only_the_chosen_queues_are_decoded_with_a_password_and_a_ca_from_files(start, work):
     with SchemaRegistry(free_port(), LOGIN, Authority(work / "ca").issue()) as registry:
         (work / "password").write_text(LOGIN[1] + "\n")
-        broker = start(**registry.settings, QUEEN_S3_QUEUES="*", QUEEN_S3_DECODE_QUEUES="orders", QUEEN_S3_REGISTRY_USER=LOGIN[0],
-                       QUEEN_S3_REGISTRY_PASSWORD_FILE=str(work / "password"), QUEEN_S3_REGISTRY_CA_FILE=str(registry.tls.ca_file))
+        broker = start(
+            **registry.settings,
+            QUEEN_S3_QUEUES="*",
+            QUEEN_S3_DECODE_QUEUES="orders",
+            QUEEN_S3_REGISTRY_USER=LOGIN[0],
+            QUEEN_S3_REGISTRY_PASSWORD_FILE=str(work / "password"),
+            QUEEN_S3_REGISTRY_CA_FILE=str(registry.tls.ca_file),
+        )
         for queue, name in (("orders", "ada"), ("images", None)):
             push(broker, order(registry, "ada"), queue=queue)
             wait_committed(broker, queue, 1)
@@ -194,13 +243,23 @@ def test_only_the_chosen_queues_are_decoded_with_a_password_and_a_ca_from_files(
 @pytest.mark.long
 def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker, bucket, registry, work):
     def put(slug: str, **fields):
-        return proxy.cp("PUT", f"/clusters/{slug}/s3", sink_body(bucket, queues="orders", format="parquet", table="iceberg", prefix=slug, **fields))
+        return proxy.cp(
+            "PUT",
+            f"/clusters/{slug}/s3",
+            sink_body(bucket, queues="orders", format="parquet", table="iceberg", prefix=slug, **fields),
+        )
 
     node = make_broker(**NODE_SETTINGS)
     proxy = start_proxy(node, QUEEN_PROXY_SHARED_HOSTS="127.0.0.1")
     acme, other = proxy.provision("acme"), proxy.provision("other")
-    for url in ("http://169.254.169.254", "http://2852039166/x", "http://[::ffff:169.254.169.254]", "http://[fe80::1]", "file:///etc/passwd",
-                "http://user:hidden@registry.example"):
+    for url in (
+        "http://169.254.169.254",
+        "http://2852039166/x",
+        "http://[::ffff:169.254.169.254]",
+        "http://[fe80::1]",
+        "file:///etc/passwd",
+        "http://user:hidden@registry.example",
+    ):
         refused = put("acme", registryUrl=url)
         assert refused.status_code == 400 and "registryUrl" in refused.text and "hidden" not in refused.text, url
 
@@ -227,14 +286,27 @@ def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker
         for tenant, expected in ((acme, ["ada", "eve"]), (other, ["bob"])):
             wait_committed(tenant, "orders", len(expected))
             assert names(tenant, PyIceberg(tenant.url(""), bucket.settings(""), tenant.key)) == expected
-    shown = [stored.text, proxy.cp("GET", "/clusters/acme/s3").text, acme.get("/api/v1/lake").text, node.get("/status").text, node.log()]
-    assert LOGIN[1] not in "".join(shown) and node.files_with(".", "registry_password_sealed") and not node.files_with(".", LOGIN[1])
+    shown = [
+        stored.text,
+        proxy.cp("GET", "/clusters/acme/s3").text,
+        acme.get("/api/v1/lake").text,
+        node.get("/status").text,
+        node.log(),
+    ]
+    assert (
+        LOGIN[1] not in "".join(shown)
+        and node.files_with(".", "registry_password_sealed")
+        and not node.files_with(".", LOGIN[1])
+    )
 
 
 @pytest.mark.full
 def test_a_fetch_beyond_retention_and_a_restore_return_the_original_bytes(start, make_broker, bucket, registry):
     broker = start(**history.HISTORY)
-    kafka, values = Kafka(bootstrap_of(broker)), [order(registry, "ada"), proto_order(registry, "bob"), b"\0\0\0\0\x63", None, b'{"name": "plain"}']
+    kafka, values = (
+        Kafka(bootstrap_of(broker)),
+        [order(registry, "ada"), proto_order(registry, "bob"), b"\0\0\0\0\x63", None, b'{"name": "plain"}'],
+    )
     kafka.topic(name="orders")
     history.configure(broker)
     for count, value in enumerate(values, 1):
@@ -247,7 +319,10 @@ def test_a_fetch_beyond_retention_and_a_restore_return_the_original_bytes(start,
     wait_table(broker, lambda queue: queue["contents"]["files"] <= 2)
     registry.stop()
     broker.terminate()  # forgets the files that it has read
-    assert broker.start().fetch_all("orders", "0") == fetched and [one.value() for one in kafka.read("orders", 5)] == values
+    assert (
+        broker.start().fetch_all("orders", "0") == fetched
+        and [one.value() for one in kafka.read("orders", 5)] == values
+    )
     assert names(broker) == ["ada", "bob", None, None, "plain"]
 
     target = make_broker("target").start()
@@ -289,7 +364,16 @@ def test_an_erasure_removes_the_decoded_copy_while_the_registry_is_down(start, b
     assert broker.post("/api/v1/configure", {"queue": "orders", "options": {"encryptionEnabled": encrypted}}).ok
     add_name_column(broker)
     avro, entities = registry.avro("orders", record("Order", name="string")), ("cust-7", "cust-8")
-    broker.push([{"queue": "orders", "partition": one, "payloadBase64": base64.b64encode(avro.encode({"name": marker_of(one)})).decode()} for one in entities])
+    broker.push(
+        [
+            {
+                "queue": "orders",
+                "partition": one,
+                "payloadBase64": base64.b64encode(avro.encode({"name": marker_of(one)})).decode(),
+            }
+            for one in entities
+        ]
+    )
     wait_rows(broker, 2)
     assert names(broker) == list(map(marker_of, entities)) and bool(files_of(broker, "cust-7")) != encrypted
     assert {key.rsplit(".")[-1] for key in objects_of(bucket, "cust-7", work)} >= {"parquet", "avro"}
@@ -305,7 +389,11 @@ def test_an_erasure_removes_the_decoded_copy_while_the_registry_is_down(start, b
 @pytest.mark.full
 def test_windows_that_wait_for_the_registry_leave_the_memory_to_other_queues(start, registry):
     def reads() -> list[str]:
-        return [line for line in broker.get("/metrics/prometheus").text.splitlines() if line.startswith("queen_s3_fetch_calls_total") and "avro" in line]
+        return [
+            line
+            for line in broker.get("/metrics/prometheus").text.splitlines()
+            if line.startswith("queen_s3_fetch_calls_total") and "avro" in line
+        ]
 
     broker = start(QUEEN_S3_QUEUES="*", QUEEN_S3_MEMORY_MB="16", QUEEN_S3_EMBEDDED="false")
     value, queues = order(registry, "a" * 100_000), [f"avro{n}" for n in range(6)]

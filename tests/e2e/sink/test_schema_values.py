@@ -15,13 +15,24 @@ from kafka_support import Kafka, bootstrap_of, kafka_env
 
 pytestmark = pytest.mark.xdist_group("readers")
 
-INTS, LONGS = [0, -1, 64, 2**31 - 1, -2**31], [0, -1, 2**53 + 1, 2**63 - 1, -2**63]
+INTS, LONGS = [0, -1, 64, 2**31 - 1, -(2**31)], [0, -1, 2**53 + 1, 2**63 - 1, -(2**63)]
 FLOATS = [0.1, -0.0, 3.4028234e38, 1e-45, 16777216.0, math.nan, math.inf, -math.inf]
 DOUBLES = [*FLOATS, 1 / 3, 5e-324, 1.7976931348623157e308, 1e21]
-STRINGS, BYTES = ["", "ada", '"\\/\n\t\0\x1f\x7f', "é\u2028世界🐝", "x" * 1000], [b"", b"\0", b"\xff\xfe", bytes(range(256)) * 80]
-MOMENTS = [datetime(2031, 4, 5, 6, 7, 8, 123456), datetime(1970, 1, 1), datetime(1969, 12, 31, 23, 59, 59, 999000), datetime(1, 1, 2),
-           datetime(9999, 12, 30, 23, 59, 59, 999000), datetime(2000, 2, 29, 0, 0, 0, 1)]
-DECIMALS = [Decimal(text) for text in ("12.50", "0.00", "-0.01", "1.28", "-1.28", "9" * 36 + ".99", "-" + "9" * 36 + ".99")]
+STRINGS, BYTES = (
+    ["", "ada", '"\\/\n\t\0\x1f\x7f', "é\u2028世界🐝", "x" * 1000],
+    [b"", b"\0", b"\xff\xfe", bytes(range(256)) * 80],
+)
+MOMENTS = [
+    datetime(2031, 4, 5, 6, 7, 8, 123456),
+    datetime(1970, 1, 1),
+    datetime(1969, 12, 31, 23, 59, 59, 999000),
+    datetime(1, 1, 2),
+    datetime(9999, 12, 30, 23, 59, 59, 999000),
+    datetime(2000, 2, 29, 0, 0, 0, 1),
+]
+DECIMALS = [
+    Decimal(text) for text in ("12.50", "0.00", "-0.01", "1.28", "-1.28", "9" * 36 + ".99", "-" + "9" * 36 + ".99")
+]
 
 
 def rotations(fields: dict[str, tuple]) -> list[dict]:
@@ -47,7 +58,10 @@ def read_like(judged, found, name: str = ""):
         case date() | time():
             found = type(judged).fromisoformat(found)
         case timedelta():
-            found, judged = struct.unpack("<3I", base64.b64decode(found)), (0, judged.days, judged % timedelta(days=1) // timedelta(milliseconds=1))
+            found, judged = (
+                struct.unpack("<3I", base64.b64decode(found)),
+                (0, judged.days, judged % timedelta(days=1) // timedelta(milliseconds=1)),
+            )
         case Decimal():
             judged = f"{judged:f}"
         case uuid.UUID():
@@ -68,7 +82,9 @@ def check(make_broker, bucket, registry):
 
     def run(versions: list[list[tuple]], typed: dict[str, tuple]) -> None:
         kafka.topic(name="orders")
-        columns = [{"name": f"c{n}", "pointer": pointer, "type": kind} for n, (pointer, (kind, _)) in enumerate(typed.items())]
+        columns = [
+            {"name": f"c{n}", "pointer": pointer, "type": kind} for n, (pointer, (kind, _)) in enumerate(typed.items())
+        ]
         assert broker.session.put(broker.url("/api/v1/lake/queues/orders/columns"), json={"columns": columns}).ok
         sent = []
         for batch in (versions[0], sum(versions, [])):  # the second has a stored schema and new ones
@@ -76,10 +92,17 @@ def check(make_broker, bucket, registry):
             sent += batch
             wait_committed(broker, "orders", len(sent))
         for engine in (DuckDb, PyIceberg):
-            rows = engine(broker.url(""), broker.settings).rows("orders", ["offset", "_value", "payload", *(one["name"] for one in columns)])
+            rows = engine(broker.url(""), broker.settings).rows(
+                "orders", ["offset", "_value", "payload", *(one["name"] for one in columns)]
+            )
             for (value, judged), (_, kept, payload, *cells) in zip(sent, rows, strict=True):
                 assert kept == value and payload, broker.sink_row("orders")
-                read_like(judged, json.loads(payload, parse_constant=pytest.fail, parse_int=lambda text: -0.0 if text == "-0" else int(text)))
+                read_like(
+                    judged,
+                    json.loads(
+                        payload, parse_constant=pytest.fail, parse_int=lambda text: -0.0 if text == "-0" else int(text)
+                    ),
+                )
                 assert cells == [cell(judged, pointer, convert) for pointer, (_, convert) in typed.items()]
         assert len(set(ids := [path for path in registry.requests if "/ids/" in path])) == len(ids) >= 3
 
@@ -99,14 +122,27 @@ def chain(length: int) -> dict | None:
 
 
 CUSTOMERS = [{"name": name, "address": {"city": "Oslo"}} for name in STRINGS]
-AVRO_REFERENCES = {"geo.Address": record("geo.Address", city="string"), "crm.Customer": record("crm.Customer", name="string", address="geo.Address")}
+AVRO_REFERENCES = {
+    "geo.Address": record("geo.Address", city="string"),
+    "crm.Customer": record("crm.Customer", name="string", address="geo.Address"),
+}
 AVRO_FIELDS = {
-    "null": ("null", [None]), "boolean": ("boolean", [True, False]), "int": ("int", INTS), "long": ("long", LONGS), "float": ("float", FLOATS),
-    "double": ("double", DOUBLES), "string": ("string", STRINGS), "bytes": ("bytes", BYTES), "customer": ("crm.Customer", CUSTOMERS),
+    "null": ("null", [None]),
+    "boolean": ("boolean", [True, False]),
+    "int": ("int", INTS),
+    "long": ("long", LONGS),
+    "float": ("float", FLOATS),
+    "double": ("double", DOUBLES),
+    "string": ("string", STRINGS),
+    "bytes": ("bytes", BYTES),
+    "customer": ("crm.Customer", CUSTOMERS),
     "enum": ({"type": "enum", "name": "State", "symbols": ["NEW", "PAID"]}, ["PAID", "NEW"]),
     "fixed": ({"type": "fixed", "name": "Pair", "size": 2}, [b"\0\xff"]),
     "array": ({"type": "array", "items": {"type": "array", "items": ["null", "long"]}}, [[], [[]], [LONGS, [None]]]),
-    "map": ({"type": "map", "values": {"type": "map", "values": "State"}}, [{}, {key: {"b": "NEW", "a": "PAID"} for key in STRINGS}]),
+    "map": (
+        {"type": "map", "values": {"type": "map", "values": "State"}},
+        [{}, {key: {"b": "NEW", "a": "PAID"} for key in STRINGS}],
+    ),
     "union": (["null", "boolean", "long", "string", "geo.Address"], [None, True, 7, "7", {"city": "Rome"}]),
     "recursive": (record("Link", next=["null", "Link"]), [chain(1), chain(40)]),
     "decimal": (logical("bytes", "decimal", precision=38, scale=2), DECIMALS),
@@ -117,7 +153,10 @@ AVRO_FIELDS = {
     "date": (logical("int", "date"), [one.date() for one in MOMENTS]),
     "time_millis": (logical("int", "time-millis"), [one.time() for one in MOMENTS]),
     "time_micros": (logical("long", "time-micros"), [one.time() for one in MOMENTS]),
-    **{unit: (logical("long", f"timestamp-{unit}"), [one.replace(tzinfo=UTC) for one in MOMENTS]) for unit in ("millis", "micros")},
+    **{
+        unit: (logical("long", f"timestamp-{unit}"), [one.replace(tzinfo=UTC) for one in MOMENTS])
+        for unit in ("millis", "micros")
+    },
     **{f"local_{unit}": (logical("long", f"local-timestamp-{unit}"), MOMENTS) for unit in ("millis", "micros")},
     "duration": ({**logical("fixed", "duration", size=12), "name": "Span"}, [timedelta(days=2, milliseconds=3)]),
     "unknown_logical": (logical("string", "postcode"), ["0150"]),
@@ -130,13 +169,29 @@ def test_avro(registry, check):
     third = {name: field for name, field in {"note": second["note"], **second}.items() if name != "long"}
     versions = []
     for fields in (AVRO_FIELDS, second, third):
-        avro = registry.avro("orders", record("shop.Order", **{name: kind for name, (kind, _) in fields.items()}), AVRO_REFERENCES)
+        avro = registry.avro(
+            "orders", record("shop.Order", **{name: kind for name, (kind, _) in fields.items()}), AVRO_REFERENCES
+        )
         versions.append([(value, avro.decode(value)) for value in map(avro.encode, rotations(fields))])
-    for kind, values in (({"type": "string"}, STRINGS), (["null", "long"], LONGS), ({"type": "array", "items": "int"}, [INTS])):
+    for kind, values in (
+        ({"type": "string"}, STRINGS),
+        (["null", "long"], LONGS),
+        ({"type": "array", "items": "int"}, [INTS]),
+    ):
         avro = registry.avro("other", kind)
         versions.append([(value, avro.decode(value)) for value in map(avro.encode, values)])
-    check(versions, {"/int": ("long", int), "/long": ("long", int), "/boolean": ("boolean", bool), "/note": ("string", str),
-                     "/decimal": ("decimal(38,2)", Decimal), "/micros": ("timestamp", lambda moment: moment), "/customer/name": ("string", str)})
+    check(
+        versions,
+        {
+            "/int": ("long", int),
+            "/long": ("long", int),
+            "/boolean": ("boolean", bool),
+            "/note": ("string", str),
+            "/decimal": ("decimal(38,2)", Decimal),
+            "/micros": ("timestamp", lambda moment: moment),
+            "/customer/name": ("string", str),
+        },
+    )
 
 
 def finite_or_named(numbers: list[float]) -> list:
@@ -145,35 +200,71 @@ def finite_or_named(numbers: list[float]) -> list:
 
 PROTO_REFERENCES = {
     "geo/address.proto": 'syntax = "proto2"; package geo; message Address { required string city = 1; optional int32 floor = 2 [default = 3]; '
-                         "repeated int32 unpacked = 3; optional group Door = 4 { optional string code = 1; } }",
-    "crm/customer.proto": 'syntax = "proto3"; package crm; import "geo/address.proto"; message Customer { string name = 1; geo.Address address = 2; }'}
-PROTO_IMPORTS = ["crm/customer", "confluent/type/decimal", "google/type/money", "google/type/date",
-                 *(f"google/protobuf/{name}" for name in ("timestamp", "duration", "wrappers", "struct", "empty", "any", "field_mask"))]
+    "repeated int32 unpacked = 3; optional group Door = 4 { optional string code = 1; } }",
+    "crm/customer.proto": 'syntax = "proto3"; package crm; import "geo/address.proto"; message Customer { string name = 1; geo.Address address = 2; }',
+}
+PROTO_IMPORTS = [
+    "crm/customer",
+    "confluent/type/decimal",
+    "google/type/money",
+    "google/type/date",
+    *(
+        f"google/protobuf/{name}"
+        for name in ("timestamp", "duration", "wrappers", "struct", "empty", "any", "field_mask")
+    ),
+]
 PROTO_FIELDS = {
-    **{f"{kind}_{bits}": (f"{kind}{bits}", values) for kind in ("int", "sint", "sfixed") for bits, values in ((32, INTS), (64, LONGS))},
+    **{
+        f"{kind}_{bits}": (f"{kind}{bits}", values)
+        for kind in ("int", "sint", "sfixed")
+        for bits, values in ((32, INTS), (64, LONGS))
+    },
     **{f"{kind}_{bits}": (f"{kind}{bits}", [0, 2**bits - 1]) for kind in ("uint", "fixed") for bits in (32, 64)},
-    "float_1": ("float", finite_or_named(FLOATS)), "double_1": ("double", finite_or_named(DOUBLES)), "flag": ("bool", [True, False]),
-    "camelCase": ("string", STRINGS), "blob": ("bytes", [base64.b64encode(one).decode() for one in BYTES]), "state": ("State", ["PAID", "NEW", 9, -1]),
-    "present": ("optional int32", [None, 0]), "packed": ("repeated sint64", [[], LONGS]), "texts": ("repeated string", [STRINGS, []]),
-    "lines": ("repeated Line", [[], [{}, {"sku": "a"}]]), "by_name": ("map<string, Line>", [{}, {key: {"sku": key} for key in STRINGS}]),
-    "by_number": ("map<int64, State>", [{str(key): "NEW" for key in LONGS}]), "by_flag": ("map<bool, double>", [{"true": 0, "false": 1.5}]),
-    "customer": ("crm.Customer", [None, *CUSTOMERS, {"address": {"city": "", "floor": 3, "unpacked": INTS, "door": {"code": "7"}}}]),
-    "choice": ("Choice", [{}, {"text": ""}, {"number": 0}]), "recursive": ("Link", [chain(40), None]),
+    "float_1": ("float", finite_or_named(FLOATS)),
+    "double_1": ("double", finite_or_named(DOUBLES)),
+    "flag": ("bool", [True, False]),
+    "camelCase": ("string", STRINGS),
+    "blob": ("bytes", [base64.b64encode(one).decode() for one in BYTES]),
+    "state": ("State", ["PAID", "NEW", 9, -1]),
+    "present": ("optional int32", [None, 0]),
+    "packed": ("repeated sint64", [[], LONGS]),
+    "texts": ("repeated string", [STRINGS, []]),
+    "lines": ("repeated Line", [[], [{}, {"sku": "a"}]]),
+    "by_name": ("map<string, Line>", [{}, {key: {"sku": key} for key in STRINGS}]),
+    "by_number": ("map<int64, State>", [{str(key): "NEW" for key in LONGS}]),
+    "by_flag": ("map<bool, double>", [{"true": 0, "false": 1.5}]),
+    "customer": (
+        "crm.Customer",
+        [None, *CUSTOMERS, {"address": {"city": "", "floor": 3, "unpacked": INTS, "door": {"code": "7"}}}],
+    ),
+    "choice": ("Choice", [{}, {"text": ""}, {"number": 0}]),
+    "recursive": ("Link", [chain(40), None]),
     "at": ("google.protobuf.Timestamp", [None, *(f"{one.isoformat()}Z" for one in MOMENTS)]),
     "precise": ("google.protobuf.Timestamp", ["2031-04-05T06:07:08.000000009Z"]),
     "span": ("google.protobuf.Duration", ["0s", "1.5s", "-0.000000001s", "315575999999s"]),
-    "wrapped": ("google.protobuf.Int64Value", [None, *LONGS]), "wrapped_text": ("google.protobuf.StringValue", STRINGS),
-    "free": ("google.protobuf.Struct", [{}, {"b": [1.5, None, {"c": []}], "a": True, "": "x"}]), "nothing": ("google.protobuf.Empty", [{}]),
-    "money": ("google.type.Money", [{"currency_code": "EUR", "units": -3, "nanos": -5}]), "day": ("google.type.Date", [{"year": 2031, "month": 4}]),
+    "wrapped": ("google.protobuf.Int64Value", [None, *LONGS]),
+    "wrapped_text": ("google.protobuf.StringValue", STRINGS),
+    "free": ("google.protobuf.Struct", [{}, {"b": [1.5, None, {"c": []}], "a": True, "": "x"}]),
+    "nothing": ("google.protobuf.Empty", [{}]),
+    "money": ("google.type.Money", [{"currency_code": "EUR", "units": -3, "nanos": -5}]),
+    "day": ("google.type.Date", [{"year": 2031, "month": 4}]),
     "mask": ("google.protobuf.FieldMask", [None, "a.b,cD"]),
-    "anything": ("google.protobuf.Any", [None, {"@type": "type.googleapis.com/google.protobuf.Duration", "value": "1s"}]),
-    "decimal": ("confluent.type.Decimal", [{"value": base64.b64encode(n.to_bytes(9, signed=True)).decode(), "scale": 2} for n in LONGS]),
+    "anything": (
+        "google.protobuf.Any",
+        [None, {"@type": "type.googleapis.com/google.protobuf.Duration", "value": "1s"}],
+    ),
+    "decimal": (
+        "confluent.type.Decimal",
+        [{"value": base64.b64encode(n.to_bytes(9, signed=True)).decode(), "scale": 2} for n in LONGS],
+    ),
 }
 
 
 def proto_files(fields: dict[str, tuple]) -> dict[str, str]:
     numbers = {name: 100 * n + 1 for n, name in enumerate([*PROTO_FIELDS, "note"])}
-    return {**PROTO_REFERENCES, "order.proto": f"""
+    return {
+        **PROTO_REFERENCES,
+        "order.proto": f"""
         syntax = "proto3";
         package shop;
         {" ".join(f'import "{name}.proto";' for name in PROTO_IMPORTS)}
@@ -188,15 +279,20 @@ def proto_files(fields: dict[str, tuple]) -> dict[str, str]:
           message First {{ bool unused = 1; }}
           message Second {{ message Inner {{ string note = 1; }} sint32 int_32 = 1; }}
           oneof kind {{ string text = 1; int32 number = 2; }}
-        }}"""}
+        }}""",
+    }
 
 
 def proto_json(message) -> dict:
     """ProtoJSON, with the exceptions of docs/reference/schemas.md."""
     from confluent_kafka.schema_registry.common.protobuf import protobuf_to_decimal
     from google.protobuf.json_format import MessageToDict
-    exceptions = {"decimal": protobuf_to_decimal, "mask": lambda mask: {"paths": list(mask.paths)},
-                  "anything": lambda packed: {"type_url": packed.type_url, "value": packed.value}}
+
+    exceptions = {
+        "decimal": protobuf_to_decimal,
+        "mask": lambda mask: {"paths": list(mask.paths)},
+        "anything": lambda packed: {"type_url": packed.type_url, "value": packed.value},
+    }
     out = MessageToDict(message, preserving_proto_field_name=True, always_print_fields_with_no_presence=True)
     return out | {name: convert(getattr(message, name)) for name, convert in exceptions.items() if name in out}
 
@@ -205,10 +301,15 @@ def proto_json(message) -> dict:
 @pytest.mark.parametrize("form", ["source", "descriptor"])
 def test_protobuf(registry, check, form):
     from google.protobuf.json_format import ParseDict
+
     second = {**PROTO_FIELDS, "int_32": ("int64", LONGS), "note": ("string", ["", "gift"])}
     third = {name: field for name, field in reversed(second.items()) if name != "int_64"}
     cases = [(fields, "Order", rotations(fields)) for fields in (PROTO_FIELDS, second, third)]
-    cases += [(third, "Line", [{"sku": "a"}, {}]), (third, "Choice.Second", [{"int_32": -5}]), (third, "Choice.Second.Inner", [{"note": "inner"}])]
+    cases += [
+        (third, "Line", [{"sku": "a"}, {}]),
+        (third, "Choice.Second", [{"int_32": -5}]),
+        (third, "Choice.Second.Inner", [{"note": "inner"}]),
+    ]
     versions = []
     for fields, name, documents in cases:
         protobuf = registry.protobuf("orders", proto_files(fields), f"shop.{name}")
@@ -219,20 +320,51 @@ def test_protobuf(registry, check, form):
     assert versions[-1][0][0][5:9] == bytes(2 * n for n in (3, 3, 1, 0)), "three message indexes"
     if form == "descriptor":
         registry.sources.clear()
-    check(versions, {"/int_32": ("long", int), "/int_64": ("long", int), "/uint_64": ("decimal(20,0)", Decimal), "/note": ("string", str),
-                     "/decimal": ("decimal(38,9)", Decimal), "/at": ("timestamp", datetime.fromisoformat), "/customer/name": ("string", str)})
+    check(
+        versions,
+        {
+            "/int_32": ("long", int),
+            "/int_64": ("long", int),
+            "/uint_64": ("decimal(20,0)", Decimal),
+            "/note": ("string", str),
+            "/decimal": ("decimal(38,9)", Decimal),
+            "/at": ("timestamp", datetime.fromisoformat),
+            "/customer/name": ("string", str),
+        },
+    )
 
 
 @pytest.mark.full
 def test_json_schema(registry, check):
-    references = {"address.json": {"type": "object", "properties": {"city": {"type": "string"}}},
-                  "customer.json": {"type": "object", "properties": {"name": {"type": "string"}, "address": {"$ref": "address.json"}}}}
-    first = {"id": ({"type": "integer"}, LONGS), "ratio": ({"type": "number"}, list(filter(math.isfinite, DOUBLES))),
-             "customer": ({"$ref": "customer.json"}, CUSTOMERS), "free": ({}, [None, True, [], [chain(40)]])}
+    references = {
+        "address.json": {"type": "object", "properties": {"city": {"type": "string"}}},
+        "customer.json": {
+            "type": "object",
+            "properties": {"name": {"type": "string"}, "address": {"$ref": "address.json"}},
+        },
+    }
+    first = {
+        "id": ({"type": "integer"}, LONGS),
+        "ratio": ({"type": "number"}, list(filter(math.isfinite, DOUBLES))),
+        "customer": ({"$ref": "customer.json"}, CUSTOMERS),
+        "free": ({}, [None, True, [], [chain(40)]]),
+    }
     second = {**first, "note": ({"type": ["string", "null"]}, [None, "gift"])}
     versions = []
     for fields in (first, second, {name: field for name, field in second.items() if name != "id"}):
-        document = {"title": "Order", "type": "object", "properties": {name: kind for name, (kind, _) in fields.items()}}
+        document = {
+            "title": "Order",
+            "type": "object",
+            "properties": {name: kind for name, (kind, _) in fields.items()},
+        }
         codec = registry.json_schema("orders", document, references)
         versions.append([(value, codec.decode(value)) for value in map(codec.encode, rotations(fields))])
-    check(versions, {"/id": ("long", int), "/ratio": ("double", float), "/note": ("string", str), "/customer/name": ("string", str)})
+    check(
+        versions,
+        {
+            "/id": ("long", int),
+            "/ratio": ("double", float),
+            "/note": ("string", str),
+            "/customer/name": ("string", str),
+        },
+    )

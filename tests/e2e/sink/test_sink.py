@@ -12,18 +12,83 @@ from s3_servers import alternate_servers, on_both
 from sink_settings import FAST
 from waiting import wait_until
 
-ORDERS = [("cust-1", "o-1", '{"total":42.00,"items":["tea"]}'), ("cust-2", "o-2", '{"total":7.50}'),
-          ("cust-1", "o-3", '{"total":123456789012345678901234567890}')]
+ORDERS = [
+    ("cust-1", "o-1", '{"total":42.00,"items":["tea"]}'),
+    ("cust-2", "o-2", '{"total":7.50}'),
+    ("cust-1", "o-3", '{"total":123456789012345678901234567890}'),
+]
 
-UNIT_FIELDS = ["tenant", "source", "cluster", "phase", "error", "restarts", "lastExit", "uptimeMs", "backoffMs", "ok", "sink",
-               "instance", "version", "running", "bucket", "format", "compression", "layout", "align", "table", "health", "placement",
-               "memory", "queues"]
+UNIT_FIELDS = [
+    "tenant",
+    "source",
+    "cluster",
+    "phase",
+    "error",
+    "restarts",
+    "lastExit",
+    "uptimeMs",
+    "backoffMs",
+    "ok",
+    "sink",
+    "instance",
+    "version",
+    "running",
+    "bucket",
+    "format",
+    "compression",
+    "layout",
+    "align",
+    "table",
+    "health",
+    "placement",
+    "memory",
+    "queues",
+]
 BUCKET_FIELDS = ["reachable", "error", "checkedAt", "name", "endpoint", "region", "prefix"]
-ROW_FIELDS = ["name", "ownedHere", "heldBy", "state", "k", "tEnd", "completeThrough", "safeTime", "lagSeconds", "redo",
-              "bufferedBytes", "partitions", "windowsCommitted", "records", "bytes", "recordsLost", "recordsSkipped", "table",
-              "misfits", "columnsWarning", "undecoded", "lastError"]
-MANIFEST_FIELDS = ["sink", "tenant", "queue", "k", "tStart", "tEnd", "format", "compression", "layout", "objects", "records",
-                   "bytes", "partitions", "minTs", "maxTs", "lost", "writer", "committedAt"]
+ROW_FIELDS = [
+    "name",
+    "ownedHere",
+    "heldBy",
+    "state",
+    "k",
+    "tEnd",
+    "completeThrough",
+    "safeTime",
+    "lagSeconds",
+    "redo",
+    "bufferedBytes",
+    "partitions",
+    "windowsCommitted",
+    "records",
+    "bytes",
+    "recordsLost",
+    "recordsSkipped",
+    "table",
+    "misfits",
+    "columnsWarning",
+    "undecoded",
+    "lastError",
+]
+MANIFEST_FIELDS = [
+    "sink",
+    "tenant",
+    "queue",
+    "k",
+    "tStart",
+    "tEnd",
+    "format",
+    "compression",
+    "layout",
+    "objects",
+    "records",
+    "bytes",
+    "partitions",
+    "minTs",
+    "maxTs",
+    "lost",
+    "writer",
+    "committedAt",
+]
 ISO = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z")
 
 
@@ -43,7 +108,9 @@ def ordered(text) -> list[tuple]:
 @on_both
 def test_the_demonstration_field_by_field(make_broker, bucket):
     """Checks the status, object and manifest in one test, because the documented window takes ten seconds."""
-    broker = make_broker(**bucket.settings("orders", QUEEN_S3_MAX_WINDOW_MS="10000", QUEEN_S3_LEASE_TTL_MS="3000")).start()
+    broker = make_broker(
+        **bucket.settings("orders", QUEEN_S3_MAX_WINDOW_MS="10000", QUEEN_S3_LEASE_TTL_MS="3000")
+    ).start()
     missing = broker.wait_sink("orders", lambda row: row["state"] == "missing")
     assert (missing["k"], missing["ownedHere"], missing["tEnd"], missing["lagSeconds"]) == (0, False, None, None)
 
@@ -68,37 +135,63 @@ def test_the_demonstration_field_by_field(make_broker, bucket):
 def check_demo_object(bucket, manifest) -> None:
     start, end = manifest["tStart"], manifest["tEnd"]
     key = manifest["objects"][0]["key"]
-    match = re.fullmatch(rf"queen/tenant={TENANT}/queue=orders/dt=(\d{{4}}-\d\d-\d\d)/hour=(\d\d)/w-0000000001-(\d{{16}})-(\d{{16}})"
-                         r"\.jsonl\.zst", key)
+    match = re.fullmatch(
+        rf"queen/tenant={TENANT}/queue=orders/dt=(\d{{4}}-\d\d-\d\d)/hour=(\d\d)/w-0000000001-(\d{{16}})-(\d{{16}})"
+        r"\.jsonl\.zst",
+        key,
+    )
     assert match and (int(match[3]), int(match[4])) == (start, end)
     body = bucket.get(key)
     text = inflated(body, "zstd").decode()
     lines = text.split("\n")
     assert len(lines) == 4 and lines[3] == ""
     records = [ordered(line) for line in lines[:3]]
-    assert [[name for name, _ in record] for record in records] == [["partition", "offset", "transactionId", "ts", "payload"]] * 3
+    assert [[name for name, _ in record] for record in records] == [
+        ["partition", "offset", "transactionId", "ts", "payload"]
+    ] * 3
     assert [(dict(r)["partition"], dict(r)["offset"], dict(r)["transactionId"]) for r in records] == [
-        ("cust-1", 0, "o-1"), ("cust-1", 1, "o-3"), ("cust-2", 0, "o-2")]
+        ("cust-1", 0, "o-1"),
+        ("cust-1", 1, "o-3"),
+        ("cust-2", 0, "o-2"),
+    ]
     timestamps = {dict(record)["ts"] for record in records}
     assert len(timestamps) == 1
     ts = timestamps.pop()
     assert ISO.fullmatch(ts) and start <= micros(ts) < end
-    assert start == micros(ts) // 3_600_000_000 * 3_600_000_000, "the first window starts with the hour of its first record"
+    assert start == micros(ts) // 3_600_000_000 * 3_600_000_000, (
+        "the first window starts with the hour of its first record"
+    )
     assert (match[1], match[2]) == (ts[:10], ts[11:13])
     assert lines[0].endswith(',"payload":{"total":42.00,"items":["tea"]}}')
     assert lines[1].endswith(',"payload":{"total":123456789012345678901234567890}}')
     head = bucket.client.head_object(Bucket=bucket.name, Key=key)
-    assert head["ContentType"] == "application/x-ndjson" and "ContentEncoding" not in head and head["ContentLength"] == len(body)
+    assert (
+        head["ContentType"] == "application/x-ndjson"
+        and "ContentEncoding" not in head
+        and head["ContentLength"] == len(body)
+    )
 
 
 def check_demo_manifest(raw: bytes, manifest) -> None:
     assert [name for name, _ in ordered(raw)] == MANIFEST_FIELDS
     assert raw == json.dumps(manifest, separators=(",", ":")).encode(), "compact JSON"
     assert list(manifest["objects"][0]) == ["key", "bytes", "records", "sha256"]
-    fixed = {name: manifest[name] for name in ("sink", "tenant", "queue", "k", "format", "compression", "layout", "records",
-                                               "partitions", "lost")}
-    assert fixed == {"sink": "default", "tenant": TENANT, "queue": "orders", "k": 1, "format": "jsonl", "compression": "zstd",
-                     "layout": "merged", "records": 3, "partitions": 2, "lost": []}
+    fixed = {
+        name: manifest[name]
+        for name in ("sink", "tenant", "queue", "k", "format", "compression", "layout", "records", "partitions", "lost")
+    }
+    assert fixed == {
+        "sink": "default",
+        "tenant": TENANT,
+        "queue": "orders",
+        "k": 1,
+        "format": "jsonl",
+        "compression": "zstd",
+        "layout": "merged",
+        "records": 3,
+        "partitions": 2,
+        "lost": [],
+    }
     assert manifest["writer"].startswith("queen-s3/0.2.0 jsonl+zstd/4 (")
     assert manifest["minTs"] == manifest["maxTs"]
     assert ISO.fullmatch(manifest["committedAt"]) and manifest["committedAt"].endswith("000Z"), "whole milliseconds"
@@ -106,7 +199,9 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
 
 def status_once_placed(broker) -> dict:
     """Placement is recomputed every third of the lease time, so it can be that stale."""
-    return wait_until(lambda: broker.get("/status").json()["s3"], lambda block: block["sinks"][0]["placement"]["held"] == 1)
+    return wait_until(
+        lambda: broker.get("/status").json()["s3"], lambda block: block["sinks"][0]["placement"]["held"] == 1
+    )
 
 
 def check_demo_status(broker, bucket, manifest) -> None:
@@ -115,14 +210,53 @@ def check_demo_status(broker, bucket, manifest) -> None:
     assert (block["mode"], block["phase"], block["controlPlane"]) == ("in-process", "running", {"error": None})
     sink = block["sinks"][0]
     assert list(sink) == UNIT_FIELDS
-    fixed = ("tenant", "source", "cluster", "phase", "error", "restarts", "lastExit", "backoffMs", "ok", "sink", "version", "running",
-             "format", "compression", "layout", "align")
-    assert [sink[name] for name in fixed] == [TENANT, "env", None, "running", None, 0, None, 0, True, "default", "0.2.0", True,
-                                              "jsonl", "zstd", "merged", "hour"]
+    fixed = (
+        "tenant",
+        "source",
+        "cluster",
+        "phase",
+        "error",
+        "restarts",
+        "lastExit",
+        "backoffMs",
+        "ok",
+        "sink",
+        "version",
+        "running",
+        "format",
+        "compression",
+        "layout",
+        "align",
+    )
+    assert [sink[name] for name in fixed] == [
+        TENANT,
+        "env",
+        None,
+        "running",
+        None,
+        0,
+        None,
+        0,
+        True,
+        "default",
+        "0.2.0",
+        True,
+        "jsonl",
+        "zstd",
+        "merged",
+        "hour",
+    ]
     assert sink["instance"].startswith("node-1@") and sink["uptimeMs"] > 0
     assert list(sink["bucket"]) == BUCKET_FIELDS
-    assert {**sink["bucket"], "checkedAt": 0} == {"reachable": True, "error": None, "checkedAt": 0, "name": bucket.name,
-                                                  "endpoint": bucket.server_info["endpoint"], "region": "us-east-1", "prefix": "queen"}
+    assert {**sink["bucket"], "checkedAt": 0} == {
+        "reachable": True,
+        "error": None,
+        "checkedAt": 0,
+        "name": bucket.name,
+        "endpoint": bucket.server_info["endpoint"],
+        "region": "us-east-1",
+        "prefix": "queen",
+    }
     assert ISO.fullmatch(sink["bucket"]["checkedAt"])
     assert sink["health"] == {"ok": True, "queues": 1}
     assert sink["placement"] == {"nodes": 1, "queues": 1, "share": 1, "held": 1, "givingBack": None}
@@ -132,9 +266,36 @@ def check_demo_status(broker, bucket, manifest) -> None:
 
 def check_demo_row(row, manifest) -> None:
     assert list(row) == ROW_FIELDS
-    fixed = ("name", "ownedHere", "heldBy", "state", "k", "redo", "bufferedBytes", "partitions", "windowsCommitted", "records", "bytes",
-             "recordsLost", "lastError")
-    assert [row[name] for name in fixed] == ["orders", True, None, "filling", 1, False, 0, 2, 1, 3, manifest["bytes"], 0, None]
+    fixed = (
+        "name",
+        "ownedHere",
+        "heldBy",
+        "state",
+        "k",
+        "redo",
+        "bufferedBytes",
+        "partitions",
+        "windowsCommitted",
+        "records",
+        "bytes",
+        "recordsLost",
+        "lastError",
+    )
+    assert [row[name] for name in fixed] == [
+        "orders",
+        True,
+        None,
+        "filling",
+        1,
+        False,
+        0,
+        2,
+        1,
+        3,
+        manifest["bytes"],
+        0,
+        None,
+    ]
     assert micros(row["tEnd"]) == manifest["tEnd"]
     assert row["tEnd"] <= row["completeThrough"] <= row["safeTime"]
     assert row["lagSeconds"] == pytest.approx((micros(row["safeTime"]) - micros(row["completeThrough"])) / 1e6)
@@ -172,7 +333,7 @@ def test_a_queue_created_after_boot_ships_within_seven_seconds(make_broker, buck
     assert_lake_valid(bucket.objects(), LakeLocation("later", align="none"), pushed.records)
 
 
-NAMES = ["a b/c", "q\"uote\\back", "🚲 e.ord/eu été:1%", "..", "dt=x~1"]
+NAMES = ["a b/c", 'q"uote\\back', "🚲 e.ord/eu été:1%", "..", "dt=x~1"]
 
 
 @pytest.mark.sample(1)
@@ -183,15 +344,26 @@ def test_star_ships_every_queue_whatever_its_name(make_broker, bucket):
     queues = [PushRecorder(name) for name in NAMES]
     for at, pushed in enumerate(queues):
         for round_no in range(2):
-            pushed.push(broker, [(f"{part}/{n}\t", None if n % 5 == 0 else f"t\"{round_no}.{n}", json.dumps({"n": n}))
-                                 for n in range(20) for part in [NAMES[(at + n) % 5]]])
+            pushed.push(
+                broker,
+                [
+                    (f"{part}/{n}\t", None if n % 5 == 0 else f't"{round_no}.{n}', json.dumps({"n": n}))
+                    for n in range(20)
+                    for part in [NAMES[(at + n) % 5]]
+                ],
+            )
     for pushed in queues:
         broker.wait_sink(pushed.queue, lambda row: row["records"] == 40)
     objects = bucket.objects()
     for pushed in queues:
         assert_lake_valid(objects, LakeLocation(pushed.queue, align="none"), pushed.records)
     assert {key.split("/queue=")[1].split("/")[0] for key in objects} == {
-        "a%20b%2Fc", "q%22uote%5Cback", "%F0%9F%9A%B2%20e.ord%2Feu%20%C3%A9t%C3%A9%3A1%25", "..", "dt%3Dx%7E1"}
+        "a%20b%2Fc",
+        "q%22uote%5Cback",
+        "%F0%9F%9A%B2%20e.ord%2Feu%20%C3%A9t%C3%A9%3A1%25",
+        "..",
+        "dt%3Dx%7E1",
+    }
 
 
 @pytest.mark.sample(1)
@@ -222,8 +394,17 @@ def kv(broker, key: str):
 def test_every_payload_stays_as_it_was_pushed(make_broker, bucket, compression):
     broker = make_broker(**{**bucket.settings("e.ord/eu été:1%"), **FAST, "QUEEN_S3_COMPRESSION": compression}).start()
     pushed = PushRecorder("e.ord/eu été:1%")
-    texts = ['{\n "a" :\r\n [1 ,\r2.50] }', "null", '"\\u0000\\n\u007f\u2028é\\ud800"', "1e2", "-0", '{"a":1,"a":2}', "[]",
-             '{"big":"%s"}' % ("y" * 1_500_000), '{"after":true}']
+    texts = [
+        '{\n "a" :\r\n [1 ,\r2.50] }',
+        "null",
+        '"\\u0000\\n\u007f\u2028é\\ud800"',
+        "1e2",
+        "-0",
+        '{"a":1,"a":2}',
+        "[]",
+        '{"big":"%s"}' % ("y" * 1_500_000),
+        '{"after":true}',
+    ]
     for at, text in enumerate(texts):
         pushed.push(broker, [("pàrt 1", f"t{at}", text), ("two", None, text if len(text) < 1000 else "0")])
     broker.wait_sink(pushed.queue, lambda row: row["records"] == 2 * len(texts))

@@ -57,7 +57,9 @@ class RetryingPusher:
 
     def push(self, broker, items: int = 9, size: int = 10) -> None:
         if self.pending is None:
-            self.pending = [(f"p {n % 3}", f"r{self.count}.{n}", '{"n":%d,"text":"%s"}' % (n, "x" * size)) for n in range(items)]
+            self.pending = [
+                (f"p {n % 3}", f"r{self.count}.{n}", '{"n":%d,"text":"%s"}' % (n, "x" * size)) for n in range(items)
+            ]
             self.count += 1
         self.pushed.push(broker, self.pending)
         self.pending = None
@@ -96,11 +98,23 @@ def assert_unchanged(before: dict[str, bytes], after: dict[str, bytes]) -> None:
 
 
 @pytest.mark.sample(2)
-@alternate_servers("point,align", [
-    ("after_intent", "none"), ("mid_upload", "none"), ("after_upload", "none"), ("before_commit", "none"), ("after_commit", "none"),
-    ("mid_upload", "hour"), ("before_commit", "hour")], also_directory=True)
+@alternate_servers(
+    "point,align",
+    [
+        ("after_intent", "none"),
+        ("mid_upload", "none"),
+        ("after_upload", "none"),
+        ("before_commit", "none"),
+        ("after_commit", "none"),
+        ("mid_upload", "hour"),
+        ("before_commit", "hour"),
+    ],
+    also_directory=True,
+)
 def test_each_crash_point_recovers_without_further_pushes(make_broker, bucket, point, align):
-    broker = make_broker(**{**bucket.settings("crash"), **FAST, "QUEEN_S3_ALIGN": align, "QUEEN_S3_MAX_WINDOW_MS": "300"}).start()
+    broker = make_broker(
+        **{**bucket.settings("crash"), **FAST, "QUEEN_S3_ALIGN": align, "QUEEN_S3_MAX_WINDOW_MS": "300"}
+    ).start()
     place, pushed = LakeLocation("crash", align=align), PushRecorder("crash")
     retried = RetryingPusher(pushed)
     committed_windows(broker, pushed, 3)
@@ -164,7 +178,12 @@ def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, b
 @pytest.mark.full
 @on_both
 def test_a_crash_between_two_parts_strands_one_part_and_the_redo_writes_both(make_broker, bucket):
-    settings = {**bucket.settings("crash"), **FAST, "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
+    settings = {
+        **bucket.settings("crash"),
+        **FAST,
+        "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5",
+        "QUEEN_S3_COMPRESSION": "none",
+    }
     broker = make_broker(**{**settings, "QUEEN_S3_MAX_WINDOW_MS": "500"}).start()
     place, pushed = LakeLocation("crash", align="none"), PushRecorder("crash")
     committed_windows(broker, pushed, 2)
@@ -202,7 +221,9 @@ def stranded_parts(bucket, key: str) -> tuple[list[dict], str]:
 
 
 def same_first_part(bucket, body: bytes, tag: str) -> None:
-    assert hashlib.md5(body[:16 * MIB]).hexdigest() == tag.strip('"'), "the first part of the redo is that of the first attempt"
+    assert hashlib.md5(body[: 16 * MIB]).hexdigest() == tag.strip('"'), (
+        "the first part of the redo is that of the first attempt"
+    )
 
 
 # ---- SIGTERM ----
@@ -307,6 +328,7 @@ def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothi
 
 
 # ---- kill -9 ----
+
 
 @pytest.mark.full
 @pytest.mark.on_disk

@@ -55,7 +55,9 @@ def last_signer(proxy) -> str:
 
 def assert_lake_verifies(settings: dict[str, str], queue: str) -> None:
     plain = {name: value for name, value in os.environ.items() if not name.startswith("QUEEN_")}
-    done = subprocess.run([QUEENCTL, "lake", "verify", queue], env={**plain, **settings}, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(
+        [QUEENCTL, "lake", "verify", queue], env={**plain, **settings}, capture_output=True, text=True, timeout=120
+    )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -68,7 +70,12 @@ def assert_stops_without_logging(broker, keys: dict[str, str]) -> None:
 
 def test_temporary_keys_work_with_their_session_token(make_broker, bucket, services):
     keys = assume_role(bucket)
-    settings = {**bucket.settings("token"), **FAST, "QUEEN_S3_ACCESS_KEY": keys["AccessKeyId"], "QUEEN_S3_SECRET_KEY": keys["SecretAccessKey"]}
+    settings = {
+        **bucket.settings("token"),
+        **FAST,
+        "QUEEN_S3_ACCESS_KEY": keys["AccessKeyId"],
+        "QUEEN_S3_SECRET_KEY": keys["SecretAccessKey"],
+    }
     without = make_broker("without", **settings).start()
     wait_until(lambda: sink_of(without)["bucket"]["error"] or "", lambda error: "QUEEN_S3_SESSION_TOKEN" in error)
     without.kill9()
@@ -80,25 +87,49 @@ def test_temporary_keys_work_with_their_session_token(make_broker, bucket, servi
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("provider, refreshes", [
-    ("environment", False), ("profile", False), ("web_identity", True), ("container", True), ("instance", False),
-    pytest.param("instance", True, marks=pytest.mark.full)])  # the SDK reads an instance role again every five minutes
+@pytest.mark.parametrize(
+    "provider, refreshes",
+    [
+        ("environment", False),
+        ("profile", False),
+        ("web_identity", True),
+        ("container", True),
+        ("instance", False),
+        pytest.param("instance", True, marks=pytest.mark.full),
+    ],
+)  # the SDK reads an instance role again every five minutes
 def test_the_chain_uses_and_refreshes_each_provider(make_broker, bucket, proxy, services, provider, refreshes):
     services.keys = assume_role(bucket)
-    settings = {**bucket.settings("chain"), **FAST, **CHAIN, **services.environment(provider), "QUEEN_S3_ENDPOINT": proxy.endpoint}
+    settings = {
+        **bucket.settings("chain"),
+        **FAST,
+        **CHAIN,
+        **services.environment(provider),
+        "QUEEN_S3_ENDPOINT": proxy.endpoint,
+    }
     broker, pushed = make_broker(**settings, LOG_LEVEL="debug").start(), PushRecorder("chain")
     ship(broker, bucket, pushed)
     assert last_signer(proxy) == services.keys["AccessKeyId"]
     if refreshes:
         services.keys = assume_role(bucket)  # the old keys stay valid, so no error prompts the refresh
-        wait_until(lambda: ship(broker, bucket, pushed) or last_signer(proxy), lambda key: key == services.keys["AccessKeyId"],
-                   seconds=420, interval=5)
+        wait_until(
+            lambda: ship(broker, bucket, pushed) or last_signer(proxy),
+            lambda key: key == services.keys["AccessKeyId"],
+            seconds=420,
+            interval=5,
+        )
     assert_lake_verifies(settings, "chain")
     assert_stops_without_logging(broker, services.keys)
 
 
 def test_an_empty_chain_is_reported_and_nothing_is_sent_until_a_role_appears(make_broker, bucket, proxy, services):
-    settings = {**bucket.settings("late"), **FAST, **CHAIN, **services.environment("instance"), "QUEEN_S3_ENDPOINT": proxy.endpoint}
+    settings = {
+        **bucket.settings("late"),
+        **FAST,
+        **CHAIN,
+        **services.environment("instance"),
+        "QUEEN_S3_ENDPOINT": proxy.endpoint,
+    }
     broker = make_broker(**settings).start()
     error = wait_until(lambda: sink_of(broker)["bucket"]["error"])
     assert "no credentials; QUEEN_S3_CREDENTIALS=chain found none" in error
@@ -117,11 +148,21 @@ def test_static_keys_ignore_the_aws_environment_and_metadata_service(make_broker
         if configured:
             for provider in ("environment", "profile", "container"):
                 environment = {**services.environment(provider), **environment}
-            environment |= {"AWS_CONFIG_FILE": services.file("config", f"[profile lake]\nregion=mars-1\nendpoint_url={services.url}\n"),
-                            "AWS_ENDPOINT_URL_S3": services.url, "AWS_USE_FIPS_ENDPOINT": "true", "AWS_DEFAULTS_MODE": "auto",
-                            "AWS_REQUEST_CHECKSUM_CALCULATION": "when_supported", "AWS_AUTH_SCHEME_PREFERENCE": "sigv4a",
-                            "AWS_CSM_ENABLED": "true", "AWS_CSM_PORT": str(monitor.getsockname()[1])}
-        broker = make_broker(**{**bucket.settings("static"), **FAST, **environment, "QUEEN_S3_ENDPOINT": proxy.endpoint}).start()
+            environment |= {
+                "AWS_CONFIG_FILE": services.file(
+                    "config", f"[profile lake]\nregion=mars-1\nendpoint_url={services.url}\n"
+                ),
+                "AWS_ENDPOINT_URL_S3": services.url,
+                "AWS_USE_FIPS_ENDPOINT": "true",
+                "AWS_DEFAULTS_MODE": "auto",
+                "AWS_REQUEST_CHECKSUM_CALCULATION": "when_supported",
+                "AWS_AUTH_SCHEME_PREFERENCE": "sigv4a",
+                "AWS_CSM_ENABLED": "true",
+                "AWS_CSM_PORT": str(monitor.getsockname()[1]),
+            }
+        broker = make_broker(
+            **{**bucket.settings("static"), **FAST, **environment, "QUEEN_S3_ENDPOINT": proxy.endpoint}
+        ).start()
         ship(broker, bucket, PushRecorder("static"))
         with pytest.raises(BlockingIOError):
             monitor.recv(1)
@@ -137,10 +178,18 @@ def test_a_source_that_never_responds_is_reported_and_does_not_delay_the_exit(ma
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
         waits = services.file("wait.py", f"import socket; socket.create_connection(('127.0.0.1', {port})).recv(1)")
-        source = {"instance": {"AWS_EC2_METADATA_SERVICE_ENDPOINT": f"http://127.0.0.1:{port}"},
-                  "container": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"http://127.0.0.1:{port}/"},
-                  "process": {"AWS_CONFIG_FILE": services.file("config", f"[default]\ncredential_process = {sys.executable} {waits}\n")}}
-        broker = make_broker(**{**bucket.settings("q"), **FAST, **CHAIN, **services.environment("instance"), **source[provider]}).start()
+        source = {
+            "instance": {"AWS_EC2_METADATA_SERVICE_ENDPOINT": f"http://127.0.0.1:{port}"},
+            "container": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"http://127.0.0.1:{port}/"},
+            "process": {
+                "AWS_CONFIG_FILE": services.file(
+                    "config", f"[default]\ncredential_process = {sys.executable} {waits}\n"
+                )
+            },
+        }
+        broker = make_broker(
+            **{**bucket.settings("q"), **FAST, **CHAIN, **services.environment("instance"), **source[provider]}
+        ).start()
         status = wait_until(lambda: broker.get("/api/v1/lake").json(), lambda now: not now["ok"])
         assert "no credentials" in status["bucket"]["error"]
         assert broker.terminate() == 0 and "not stopped inside the grace" not in broker.log()

@@ -37,7 +37,9 @@ def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
 
 
 def assert_all_shipped(broker, bucket, pushed: PushRecorder, timeout: float = 60) -> None:
-    broker.wait_sink(pushed.queue, lambda row: row["records"] == len(pushed.records) and row["state"] == "filling", timeout)
+    broker.wait_sink(
+        pushed.queue, lambda row: row["records"] == len(pushed.records) and row["state"] == "filling", timeout
+    )
     assert_lake_valid(bucket.objects(), LakeLocation(pushed.queue, align="none"), pushed.records)
 
 
@@ -55,7 +57,15 @@ def test_an_unreachable_then_slow_then_failing_bucket_loses_nothing(make_broker,
     pushed.push_generated(broker, 20)
     down = wait_bucket(broker, False)
     assert down["ok"] is False and not any(row["ownedHere"] for row in down["queues"])
-    for part in (bucket.name, proxy.endpoint, "s3:PutObject", "s3:GetObject", "s3:ListBucket", "queen/*", "QUEEN_S3_PATH_STYLE=true"):
+    for part in (
+        bucket.name,
+        proxy.endpoint,
+        "s3:PutObject",
+        "s3:GetObject",
+        "s3:ListBucket",
+        "queen/*",
+        "QUEEN_S3_PATH_STYLE=true",
+    ):
         assert part in down["bucket"]["error"]
     assert kv_rows(broker) == [], "no lease and no presence before the bucket responds"
 
@@ -111,13 +121,17 @@ def test_a_stop_during_bucket_errors_meets_the_grace_period_and_keeps_the_window
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("fault", [
-    lambda: CloseInBody("PUT", DATA, 2),
-    lambda: DropResponse("PUT", DATA, 1),
-    lambda: DropResponse("PUT", MANIFEST, 1),
-    lambda: ErrorResponse("PUT", DATA, 1, 400, "RequestTimeout"),
-    lambda: ErrorResponse("PUT", DATA, 1, 403, "RequestTimeTooSkewed"),
-], ids=["closed-in-the-body", "data-response-lost", "manifest-response-lost", "request-timeout", "clock-skewed"])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        lambda: CloseInBody("PUT", DATA, 2),
+        lambda: DropResponse("PUT", DATA, 1),
+        lambda: DropResponse("PUT", MANIFEST, 1),
+        lambda: ErrorResponse("PUT", DATA, 1, 400, "RequestTimeout"),
+        lambda: ErrorResponse("PUT", DATA, 1, 403, "RequestTimeTooSkewed"),
+    ],
+    ids=["closed-in-the-body", "data-response-lost", "manifest-response-lost", "request-timeout", "clock-skewed"],
+)
 def test_a_failed_put_is_retried(make_broker, bucket, proxy, fault):
     fault = fault()
     proxy.inject(fault)
@@ -171,7 +185,15 @@ def test_requests_carry_exactly_the_agreed_headers(make_broker, bucket, proxy):
     pushed.push_generated(broker, 5)
     assert_all_shipped(broker, bucket, pushed)
     always = {"host", "authorization", "x-amz-date", "x-amz-content-sha256"}
-    optional = {"accept", "user-agent", "content-length", "content-type", "amz-sdk-invocation-id", "amz-sdk-request", "x-amz-api-version"}
+    optional = {
+        "accept",
+        "user-agent",
+        "content-length",
+        "content-type",
+        "amz-sdk-invocation-id",
+        "amz-sdk-request",
+        "x-amz-api-version",
+    }
     for request in proxy.requests:
         names = {name.lower() for name in request.headers}
         wanted = always | ({"content-type", "content-md5", "content-length"} if request.method == "PUT" else set())
@@ -240,11 +262,18 @@ def test_a_commit_pointer_that_cannot_be_read_stops_the_queue(make_broker, bucke
 SECRET = "not+the/secret-9f31c07a"
 
 
-@pytest.mark.parametrize("change,parts", [
-    ({"QUEEN_S3_SECRET_KEY": SECRET}, ["SignatureDoesNotMatch", "403", "QUEEN_S3_SECRET_KEY does not belong to QUEEN_S3_ACCESS_KEY"]),
-    ({"QUEEN_S3_BUCKET": "no-such-lake"}, ["NoSuchBucket", "404", "QUEEN_S3_BUCKET=no-such-lake"]),
-    ({"QUEEN_S3_ACCESS_KEY": "AKIANOBODY"}, ["403", "QUEEN_S3_ACCESS_KEY"]),
-], ids=["secret", "bucket", "access-key"])
+@pytest.mark.parametrize(
+    "change,parts",
+    [
+        (
+            {"QUEEN_S3_SECRET_KEY": SECRET},
+            ["SignatureDoesNotMatch", "403", "QUEEN_S3_SECRET_KEY does not belong to QUEEN_S3_ACCESS_KEY"],
+        ),
+        ({"QUEEN_S3_BUCKET": "no-such-lake"}, ["NoSuchBucket", "404", "QUEEN_S3_BUCKET=no-such-lake"]),
+        ({"QUEEN_S3_ACCESS_KEY": "AKIANOBODY"}, ["403", "QUEEN_S3_ACCESS_KEY"]),
+    ],
+    ids=["secret", "bucket", "access-key"],
+)
 def test_a_wrong_setting_is_named_in_the_error(make_broker, bucket, change, parts):
     broker = make_broker(**{**bucket.settings("wrong"), **FAST, "LOG_LEVEL": "debug", **change}).start()
     PushRecorder("wrong").push_generated(broker, 3)

@@ -27,14 +27,23 @@ def push_all(broker, pushed: PushRecorder) -> None:
 def rows_of(body: bytes, directory) -> list[tuple]:
     path = directory / "object.parquet"
     path.write_bytes(body)
-    return duckdb.sql(f"SELECT partition, \"offset\", transaction_id, epoch_us(ts), payload FROM read_parquet('{path}')").fetchall()
+    return duckdb.sql(
+        f"SELECT partition, \"offset\", transaction_id, epoch_us(ts), payload FROM read_parquet('{path}')"
+    ).fetchall()
 
 
 @pytest.mark.parametrize("codec", ["zstd", "snappy"])
 @pytest.mark.parametrize("layout", ["merged", "per-partition"])
 def test_parquet_objects_hold_what_was_pushed(make_broker, bucket, tmp_path, codec, layout):
-    broker = make_broker(**{**bucket.settings("orders/é"), **FAST, "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_PARQUET_CODEC": codec,
-                            "QUEEN_S3_LAYOUT": layout}).start()
+    broker = make_broker(
+        **{
+            **bucket.settings("orders/é"),
+            **FAST,
+            "QUEEN_S3_FORMAT": "parquet",
+            "QUEEN_S3_PARQUET_CODEC": codec,
+            "QUEEN_S3_LAYOUT": layout,
+        }
+    ).start()
     pushed = PushRecorder("orders/é")
     push_all(broker, pushed)
     broker.wait_sink(pushed.queue, lambda row: row["records"] == 2 * len(PAYLOADS))
@@ -56,8 +65,9 @@ def test_parquet_objects_hold_what_was_pushed(make_broker, bucket, tmp_path, cod
 
 @pytest.mark.parametrize("compression", ["none", "gzip"])
 def test_per_partition_objects_name_their_offset_range(make_broker, bucket, compression):
-    broker = make_broker(**{**bucket.settings("orders"), **FAST, "QUEEN_S3_LAYOUT": "per_partition",
-                            "QUEEN_S3_COMPRESSION": compression}).start()
+    broker = make_broker(
+        **{**bucket.settings("orders"), **FAST, "QUEEN_S3_LAYOUT": "per_partition", "QUEEN_S3_COMPRESSION": compression}
+    ).start()
     pushed = PushRecorder("orders")
     push_all(broker, pushed)
     row = broker.wait_sink("orders", lambda row: row["records"] == 2 * len(PAYLOADS))
@@ -69,7 +79,8 @@ def test_per_partition_objects_name_their_offset_range(make_broker, bucket, comp
             merged = place.data_key(manifest["k"], manifest["tStart"], manifest["tEnd"], compression)
             extension = ".jsonl" + {"none": "", "gzip": ".gz"}[compression]
             assert item["key"] == merged.removesuffix(extension) + (
-                f"-p-{encoded(item['partition'])}-{item['firstOffset']:012}-{item['lastOffset']:012}{extension}")
+                f"-p-{encoded(item['partition'])}-{item['firstOffset']:012}-{item['lastOffset']:012}{extension}"
+            )
             lines = inflated(objects[item["key"]], compression).decode().splitlines()
             offsets = range(item["firstOffset"], item["lastOffset"] + 1)
             for offset, line in zip(offsets, lines, strict=True):
@@ -81,7 +92,9 @@ def test_per_partition_objects_name_their_offset_range(make_broker, bucket, comp
 
 
 def samples_of(text: str) -> dict[str, float]:
-    return {line.rsplit(" ", 1)[0]: float(line.rsplit(" ", 1)[1]) for line in text.splitlines() if not line.startswith("#")}
+    return {
+        line.rsplit(" ", 1)[0]: float(line.rsplit(" ", 1)[1]) for line in text.splitlines() if not line.startswith("#")
+    }
 
 
 def test_sink_metrics_are_exported_to_prometheus(make_broker, bucket):
@@ -112,7 +125,9 @@ def test_threads_of_the_sink_are_named_after_it(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("orders"), **FAST, "QUEEN_S3_THREADS": "2"}).start()
     broker.wait_sink("orders", lambda row: row["state"] == "missing")
     of_sink = {name for name in broker.threads().values() if "s3" in name}
-    assert of_sink - {"queen-s3-http"} == {"queen-s3", "queen-s3-b0", "queen-s3-b1"}, "a request thread exists only during a request"
+    assert of_sink - {"queen-s3-http"} == {"queen-s3", "queen-s3-b0", "queen-s3-b1"}, (
+        "a request thread exists only during a request"
+    )
 
 
 def test_the_tenant_of_the_lake_is_the_default_one(make_broker, bucket):

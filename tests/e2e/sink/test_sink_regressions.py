@@ -82,7 +82,11 @@ def assert_verifies(bucket, queue: str, *arguments: str, **settings: str) -> Non
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("queue,sink", [("名" * 50, "default"), ("q" * 410, "s" * 64), ("q" * 249, "default")], ids=["cjk", "longest", "unshortened"])
+@pytest.mark.parametrize(
+    "queue,sink",
+    [("名" * 50, "default"), ("q" * 410, "s" * 64), ("q" * 249, "default")],
+    ids=["cjk", "longest", "unshortened"],
+)
 def test_a_queue_with_a_long_name_is_mirrored(make_sink, bucket, queue, sink):
     broker = make_sink("*", QUEEN_S3_SINK=sink).start()
     for k in (1, 2):
@@ -376,12 +380,16 @@ def test_an_object_without_a_manifest_shows_that_the_bucket_is_ahead(make_sink, 
     before = bucket.objects()
     shutil.rmtree(broker.directory)
     shutil.move(work / "backup", broker.directory)
-    assert "the bucket is ahead" in wait_row(broker.start(QUEEN_S3_ALIGN="hour"), state="failed")["lastError"]["message"]
+    assert (
+        "the bucket is ahead" in wait_row(broker.start(QUEEN_S3_ALIGN="hour"), state="failed")["lastError"]["message"]
+    )
     assert bucket.objects() == before
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("layout,crash_at", [("per-partition", "mid_upload"), ("merged", "mid_upload"), ("merged", "after_upload")])
+@pytest.mark.parametrize(
+    "layout,crash_at", [("per-partition", "mid_upload"), ("merged", "mid_upload"), ("merged", "after_upload")]
+)
 def test_a_backup_from_before_a_shortened_redo_writes_nothing(make_sink, bucket, work, layout, crash_at):
     broker = make_sink(QUEEN_S3_LAYOUT=layout, RETENTION_INTERVAL="50")
     push_without_sink(broker, 1)
@@ -414,7 +422,10 @@ def test_a_large_baseline_tells_skipped_from_lost_records(make_sink):
 
 
 def put_sink_rows(broker, keys) -> None:
-    assert broker.post("/api/v1/system/kv", {"operations": [{"op": "put", "ns": "queen-s3", "key": key, "value": 1, "forever": True} for key in keys]}).ok
+    assert broker.post(
+        "/api/v1/system/kv",
+        {"operations": [{"op": "put", "ns": "queen-s3", "key": key, "value": 1, "forever": True} for key in keys]},
+    ).ok
 
 
 def delete_sink_row(broker, key: str) -> None:
@@ -429,13 +440,29 @@ def test_a_client_can_neither_hide_nor_forge_a_loss(make_sink, bucket):
     [tombstone] = sink_rows(broker, "deleted:")
     before = sink_rows(broker, "mirror:"), [tombstone]
     forged = {"value": tombstone["value"], "forever": True}
-    for key in ("mirror:*:default", tombstone["key"], tombstone["key"] + "0", "s3:default:q:baseline", "s3:default:q:committed"):
+    for key in (
+        "mirror:*:default",
+        tombstone["key"],
+        tombstone["key"] + "0",
+        "s3:default:q:baseline",
+        "s3:default:q:committed",
+    ):
         path = broker.url(f"/api/v1/kv/queen-s3/{key}")
         responses = [broker.session.delete(path), broker.session.put(path, json=forged)]
-        for op in ({"op": "delete"}, {"op": "put", **forged}, {"op": "putIfAbsent", **forged}, {"op": "incr", "delta": 1, "forever": True}):
+        for op in (
+            {"op": "delete"},
+            {"op": "put", **forged},
+            {"op": "putIfAbsent", **forged},
+            {"op": "incr", "delta": 1, "forever": True},
+        ):
             operations = [{"ns": "queen-s3", "key": key, **op}]
-            responses += [broker.post("/api/v1/kv", {"operations": operations}), broker.post("/api/v1/transaction", {"kv": operations})]
-        assert {(response.status_code, response.json()["reason"]) for response in responses} == {(403, "kv_reserved_namespace")}
+            responses += [
+                broker.post("/api/v1/kv", {"operations": operations}),
+                broker.post("/api/v1/transaction", {"kv": operations}),
+            ]
+        assert {(response.status_code, response.json()["reason"]) for response in responses} == {
+            (403, "kv_reserved_namespace")
+        }
     assert (sink_rows(broker, "mirror:"), sink_rows(broker, "deleted:")) == before
     assert broker.terminate() == 0
     wait_row(broker.start(), state="missing", recordsLost=2)
@@ -475,7 +502,12 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
     assert broker.terminate() == 0
     wait_row(broker.start(), k=2, state="filling")
     assert_reported()
-    assert Ctl(broker.url("")).json("lake", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "recordsSkipped": 0, "lossUnknown": True}
+    assert Ctl(broker.url("")).json("lake", "ack-loss", "q") == {
+        "queue": "q",
+        "recordsLost": 0,
+        "recordsSkipped": 0,
+        "lossUnknown": True,
+    }
     wait_until(lambda: sink_status(broker)["ok"])
 
 
@@ -496,7 +528,9 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
         assert sum(row["recordsLost"] for row in queenctl.json("lake", "status")["queues"]) == lost
         findings = json.dumps(queenctl.json("doctor", status=1 if lost else 0))
         assert (f"lacks {lost} record" in findings) == (lost > 0)
-        gauges = re.findall(r'^queen_s3_unacknowledged_lost_records{queue="q"} (\d+)$', broker.get("/metrics/prometheus").text, re.M)
+        gauges = re.findall(
+            r'^queen_s3_unacknowledged_lost_records{queue="q"} (\d+)$', broker.get("/metrics/prometheus").text, re.M
+        )
         assert sum(map(int, gauges)) == lost
 
     lose(7)
@@ -504,7 +538,12 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
     broker.kill9()
     wait_row(broker.start(), k=2)
     assert_reported(7)
-    assert queenctl.json("lake", "ack-loss", "q") == {"queue": "q", "recordsLost": 7, "recordsSkipped": 0, "lossUnknown": False}
+    assert queenctl.json("lake", "ack-loss", "q") == {
+        "queue": "q",
+        "recordsLost": 7,
+        "recordsSkipped": 0,
+        "lossUnknown": False,
+    }
     assert_reported(0)
     assert queenctl.json("lake", "ack-loss", "q")["recordsLost"] == 0
 

@@ -54,7 +54,11 @@ def assert_allowed_requests(requests) -> None:
 
 @pytest.mark.full
 def test_lists_only_at_a_start_and_deletes_nothing(make_broker, bucket, proxy):
-    settings = {**settings_through(bucket, proxy, "checked"), "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
+    settings = {
+        **settings_through(bucket, proxy, "checked"),
+        "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5",
+        "QUEEN_S3_COMPRESSION": "none",
+    }
     broker = make_broker(**settings).start()
     place, pushed = LakeLocation("checked", align="none"), PushRecorder("checked")
     for _ in range(3):
@@ -121,9 +125,21 @@ def test_invalid_bucket_responses_neither_delay_clients_nor_crash_the_broker(mak
     for lies in (
         [FakeResponse("PUT", DATA, 9, 200, etag)],
         [FakeResponse("PUT", r"/windows/", 9, 200, etag)],
-        [FakeResponse("GET", r"/windows/", 3, 200, [], b"\xff{not a manifest"), FakeResponse("GET", r"list-type=2.*checkpoint/", 9, 200, [], b"<html>"),
-         FakeResponse("PUT", DATA, 2, 500, [], b"<Error><Code>InternalError</Code>")],
-        [FakeResponse("GET", r"list-type=2.*checkpoint/", 9, 200, [], b"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>")],
+        [
+            FakeResponse("GET", r"/windows/", 3, 200, [], b"\xff{not a manifest"),
+            FakeResponse("GET", r"list-type=2.*checkpoint/", 9, 200, [], b"<html>"),
+            FakeResponse("PUT", DATA, 2, 500, [], b"<Error><Code>InternalError</Code>"),
+        ],
+        [
+            FakeResponse(
+                "GET",
+                r"list-type=2.*checkpoint/",
+                9,
+                200,
+                [],
+                b"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>",
+            )
+        ],
     ):
         proxy.inject(*lies)
         lying = p99_of_push_and_pop(broker, pushed, 150)
@@ -165,11 +181,15 @@ def test_a_lost_fence_reaches_the_sink_and_nothing_is_written(make_broker, bucke
 
 # ---- the secret ----
 
+
 @pytest.fixture
 def cores(work, monkeypatch):
     """Enables core dumps in a temporary directory. Provides a function that collects the newest one."""
     pattern = pathlib.Path("/proc/sys/kernel/core_pattern").read_text().strip()
-    require(not pattern.startswith("|") and "/" not in pattern, f"core files in the working directory; its pattern is {pattern}")
+    require(
+        not pattern.startswith("|") and "/" not in pattern,
+        f"core files in the working directory; its pattern is {pattern}",
+    )
     soft, hard = resource.getrlimit(resource.RLIMIT_CORE)
     resource.setrlimit(resource.RLIMIT_CORE, (hard, hard))
     monkeypatch.chdir(work)
@@ -245,11 +265,31 @@ def test_the_secret_is_in_no_log_status_metric_object_or_core_file(make_broker, 
 
 # ---- TLS and proxies ----
 
+
 def make_certificate(work: pathlib.Path) -> tuple[pathlib.Path, pathlib.Path]:
     key, certificate = work / "key.pem", work / "certificate.pem"
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "2", "-subj", "/CN=lake.test",
-                    "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-keyout", str(key), "-out", str(certificate)],
-                   check=True, capture_output=True)
+    subprocess.run(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "rsa:2048",
+            "-nodes",
+            "-days",
+            "2",
+            "-subj",
+            "/CN=lake.test",
+            "-addext",
+            "subjectAltName=DNS:localhost,IP:127.0.0.1",
+            "-keyout",
+            str(key),
+            "-out",
+            str(certificate),
+        ],
+        check=True,
+        capture_output=True,
+    )
     return key, certificate
 
 
@@ -322,7 +362,12 @@ def tls(work, bucket):
 @pytest.mark.long
 def test_tls_trusts_only_the_configured_authorities(make_broker, bucket, tls):
     tunnel, certificate = tls
-    settings = {**bucket.settings("tls"), **FAST, "QUEEN_S3_ENDPOINT": f"https://localhost:{tunnel.port}", "NO_PROXY": "*"}
+    settings = {
+        **bucket.settings("tls"),
+        **FAST,
+        "QUEEN_S3_ENDPOINT": f"https://localhost:{tunnel.port}",
+        "NO_PROXY": "*",
+    }
     broker = make_broker(**settings).start()
     pushed = PushRecorder("tls")
     pushed.push_generated(broker, 3)
@@ -340,8 +385,16 @@ def test_proxy_environment_variables_are_respected(make_broker, bucket, tls):
     relay = Tunnel(0, connect=True)
     try:
         endpoint = f"https://localhost:{tunnel.port}"
-        settings = {**bucket.settings("via"), **FAST, "QUEEN_S3_ENDPOINT": endpoint, "SSL_CERT_FILE": str(certificate),
-                    "HTTPS_PROXY": f"http://127.0.0.1:{relay.port}", "NO_PROXY": "", "no_proxy": "", "https_proxy": ""}
+        settings = {
+            **bucket.settings("via"),
+            **FAST,
+            "QUEEN_S3_ENDPOINT": endpoint,
+            "SSL_CERT_FILE": str(certificate),
+            "HTTPS_PROXY": f"http://127.0.0.1:{relay.port}",
+            "NO_PROXY": "",
+            "no_proxy": "",
+            "https_proxy": "",
+        }
         broker = make_broker(**settings).start()
         pushed = PushRecorder("via")
         pushed.push_generated(broker, 3)

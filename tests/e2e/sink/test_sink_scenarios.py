@@ -12,7 +12,7 @@ from s3_servers import alternate_servers, on_both, on_moto
 from sink_settings import FAST
 from waiting import wait_until
 
-SCALE = {"plain": 1100, "with blank/slash": 200, "q\"uote\\back 🚲": 50}
+SCALE = {"plain": 1100, "with blank/slash": 200, 'q"uote\\back 🚲': 50}
 
 
 def kv(broker, key: str):
@@ -51,13 +51,21 @@ def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_onc
     queues = {name: PushRecorder(name) for name in SCALE}
     for number in range(20):
         for name, pushed in queues.items():
-            items = [(f"p/{at} \"é\\🚲\t", None if at % 5 == 4 else f"{number}.{at}\"", '{"round":%d,"n":%d.50}' % (number, at))
-                     for at in range(SCALE[name])]
+            items = [
+                (
+                    f'p/{at} "é\\🚲\t',
+                    None if at % 5 == 4 else f'{number}.{at}"',
+                    '{"round":%d,"n":%d.50}' % (number, at),
+                )
+                for at in range(SCALE[name])
+            ]
             for first in range(0, len(items), 550):
-                pushed.push(broker, items[first:first + 550])
+                pushed.push(broker, items[first : first + 550])
     rows = {}
     for name, partitions in SCALE.items():
-        rows[name] = broker.wait_sink(name, lambda row, want=20 * partitions: row["records"] == want and row["state"] == "filling", 120)
+        rows[name] = broker.wait_sink(
+            name, lambda row, want=20 * partitions: row["records"] == want and row["state"] == "filling", 120
+        )
         assert rows[name]["partitions"] == partitions
     objects = bucket.objects()
     for name, pushed in queues.items():
@@ -66,12 +74,29 @@ def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_onc
         last = json.loads(objects[place.manifest_key(rows[name]["k"])])
         pointer = kv(broker, f"s3:default:{place.data.split('/queue=')[1].strip('/')}:committed")
         assert (pointer["k"], pointer["tEnd"], pointer["records"], pointer["bytes"]) == (
-            rows[name]["k"], rows[name]["tEnd"], last["records"], last["bytes"])
+            rows[name]["k"],
+            rows[name]["tEnd"],
+            last["records"],
+            last["bytes"],
+        )
         assert rows[name]["windowsCommitted"] == rows[name]["k"] and rows[name]["recordsLost"] == 0
-        counted = {family: metric(broker, f"queen_s3_{family}", queue=name) for family in (
-            "windows_committed_total", "records_written_total", "bytes_written_total", "records_lost_total", "discovery_partitions")}
-        assert counted == {"windows_committed_total": rows[name]["k"], "records_written_total": 20 * SCALE[name],
-                           "bytes_written_total": rows[name]["bytes"], "records_lost_total": 0, "discovery_partitions": SCALE[name]}
+        counted = {
+            family: metric(broker, f"queen_s3_{family}", queue=name)
+            for family in (
+                "windows_committed_total",
+                "records_written_total",
+                "bytes_written_total",
+                "records_lost_total",
+                "discovery_partitions",
+            )
+        }
+        assert counted == {
+            "windows_committed_total": rows[name]["k"],
+            "records_written_total": 20 * SCALE[name],
+            "bytes_written_total": rows[name]["bytes"],
+            "records_lost_total": 0,
+            "discovery_partitions": SCALE[name],
+        }
 
 
 @pytest.mark.full
@@ -89,21 +114,40 @@ def test_six_consecutive_stops_release_every_lease(make_broker, bucket):
     # Lease refreshes move the log's clock for windows that close by age; these leases are hardly refreshed.
     broker.start(QUEEN_S3_INSTANCE="last", QUEEN_S3_LEASE_TTL_MS="3000")
     place = LakeLocation("stops", align="none")
-    wait_until(lambda: sum(json.loads(bucket.get(key))["records"] for key in bucket.keys(place.side) if "/windows/" in key) == 60,
-               interval=0.2)
+    wait_until(
+        lambda: (
+            sum(json.loads(bucket.get(key))["records"] for key in bucket.keys(place.side) if "/windows/" in key) == 60
+        ),
+        interval=0.2,
+    )
     broker.wait_sink("stops", lambda row: row["state"] == "filling" and row["bufferedBytes"] == 0)
     assert_lake_valid(bucket.objects(), place, pushed.records)
 
 
 @on_moto
-@pytest.mark.parametrize("settings,expected", [
-    ({"QUEEN_S3_SSE": "AES256"}, {"ServerSideEncryption": "AES256"}),
-    ({"QUEEN_S3_SSE": "kms", "QUEEN_S3_SSE_KMS_KEY_ID": "alias/lake"}, {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "alias/lake"}),
-], ids=["aes256", "kms"])
+@pytest.mark.parametrize(
+    "settings,expected",
+    [
+        ({"QUEEN_S3_SSE": "AES256"}, {"ServerSideEncryption": "AES256"}),
+        (
+            {"QUEEN_S3_SSE": "kms", "QUEEN_S3_SSE_KMS_KEY_ID": "alias/lake"},
+            {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "alias/lake"},
+        ),
+    ],
+    ids=["aes256", "kms"],
+)
 def test_every_object_is_encrypted_as_configured(make_broker, bucket, settings, expected):
     """Covers single and multipart uploads, manifests and checkpoints."""
-    broker = make_broker(**{**bucket.settings("sealed"), **FAST, "QUEEN_S3_CHECKPOINT_EVERY": "1", "QUEEN_S3_COMPRESSION": "none",
-                            "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", **settings}).start()
+    broker = make_broker(
+        **{
+            **bucket.settings("sealed"),
+            **FAST,
+            "QUEEN_S3_CHECKPOINT_EVERY": "1",
+            "QUEEN_S3_COMPRESSION": "none",
+            "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5",
+            **settings,
+        }
+    ).start()
     pushed = PushRecorder("sealed")
     pushed.push_generated(broker, 6)
     broker.wait_sink("sealed", lambda row: row["records"] == 6 and row["state"] == "filling")
@@ -112,7 +156,9 @@ def test_every_object_is_encrypted_as_configured(make_broker, bucket, settings, 
     wait_until(bucket.keys, lambda keys: len(keys) >= 6)  # the checkpoint is written after the commit
     assert_lake_valid(bucket.objects(), LakeLocation("sealed", align="none"), pushed.records)
     heads = {key: bucket.client.head_object(Bucket=bucket.name, Key=key) for key in bucket.keys()}
-    assert len(heads) == 6 and any(head["ETag"].strip('"').endswith("-1") for head in heads.values()), "one object used a multipart upload"
+    assert len(heads) == 6 and any(head["ETag"].strip('"').endswith("-1") for head in heads.values()), (
+        "one object used a multipart upload"
+    )
     for key, head in heads.items():
         assert {name: head.get(name) for name in expected} == expected, key
 
@@ -135,15 +181,21 @@ def test_a_deleted_queue_is_reported_missing_and_resumes_when_recreated(make_bro
     manifests = [json.loads(after[place.manifest_key(k)]) for k in (1, 2)]
     assert [(m["records"], m["lost"]) for m in manifests] == [(5, []), (3, [])]
     texts = [inflated(after[manifest["objects"][0]["key"]], "zstd").decode() for manifest in manifests]
-    ids = [[(record["offset"], record["transactionId"]) for record in map(json.loads, text.splitlines())] for text in texts]
-    assert ids == [[(n, f"a{n}") for n in range(5)], [(n, f"b{n}") for n in range(3)]], "each incarnation of the partition starts at offset 0"
+    ids = [
+        [(record["offset"], record["transactionId"]) for record in map(json.loads, text.splitlines())] for text in texts
+    ]
+    assert ids == [[(n, f"a{n}") for n in range(5)], [(n, f"b{n}") for n in range(3)]], (
+        "each incarnation of the partition starts at offset 0"
+    )
     assert len(data_keys(after)) == 2
 
 
 @alternate_servers("partitions", [1, 4])
 def test_retention_that_overtakes_the_sink_is_recorded_as_a_loss(make_broker, bucket, partitions):
     """Records deleted before they were read are reported as lost in the manifest and the status."""
-    broker = make_broker(**{**bucket.settings("late"), **FAST, "QUEEN_S3_CHECKPOINT_EVERY": "1", "RETENTION_INTERVAL": "50"}).start()
+    broker = make_broker(
+        **{**bucket.settings("late"), **FAST, "QUEEN_S3_CHECKPOINT_EVERY": "1", "RETENTION_INTERVAL": "50"}
+    ).start()
     shipped, place = PushRecorder("late"), LakeLocation("late", align="none")
     shipped.push_generated(broker, 3 * partitions, partitions)
     broker.wait_sink("late", lambda row: row["records"] == 3 * partitions and row["state"] == "filling")
@@ -163,13 +215,17 @@ def test_retention_that_overtakes_the_sink_is_recorded_as_a_loss(make_broker, bu
     assert row["recordsLost"] == 2 * partitions
     objects = bucket.objects()
     lost = json.loads(objects[place.manifest_key(2)])["lost"]
-    assert sorted((each["partition"], each["from"], each["to"]) for each in lost) == [(f"p {at}", 3, 4) for at in range(partitions)]
+    assert sorted((each["partition"], each["from"], each["to"]) for each in lost) == [
+        (f"p {at}", 3, 4) for at in range(partitions)
+    ]
     assert_lake_valid(objects, place, shipped.records)
 
 
 def test_the_hold_keeps_what_the_sink_has_not_committed(make_broker, bucket):
     """Of two queues that expire alike, the held one waits for the sink and loses nothing."""
-    broker = make_broker(**{**bucket.settings("held,free"), **FAST, "RETENTION_INTERVAL": "50"}).start(QUEEN_S3_EMBEDDED="false")
+    broker = make_broker(**{**bucket.settings("held,free"), **FAST, "RETENTION_INTERVAL": "50"}).start(
+        QUEEN_S3_EMBEDDED="false"
+    )
     held, free = PushRecorder("held"), PushRecorder("free")
     configure(broker, "held", retentionEnabled=True, retentionSeconds=1, retentionSinkHold="default")
     configure(broker, "free", retentionEnabled=True, retentionSeconds=1)
@@ -206,10 +262,23 @@ def test_a_limit_of_count_waits_for_the_sink_without_a_hold(make_broker, bucket)
 @alternate_servers("layout,codec", [("merged", "zstd"), ("per-partition", "snappy")])
 def test_parquet_holds_every_record_once(make_broker, bucket, layout, codec):
     """Uses payloads that JSONL would have to alter."""
-    broker = make_broker(**{**bucket.settings("tables"), **FAST, "QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_PARQUET_CODEC": codec,
-                            "QUEEN_S3_LAYOUT": layout}).start()
+    broker = make_broker(
+        **{
+            **bucket.settings("tables"),
+            **FAST,
+            "QUEEN_S3_FORMAT": "parquet",
+            "QUEEN_S3_PARQUET_CODEC": codec,
+            "QUEEN_S3_LAYOUT": layout,
+        }
+    ).start()
     pushed = PushRecorder("tables")
-    texts = ["null", '{\n "a":\r\n 42.00}', '"\\u0000é🚲"', "123456789012345678901234567890", '{"big":"%s"}' % ("x" * 1_500_000)]
+    texts = [
+        "null",
+        '{\n "a":\r\n 42.00}',
+        '"\\u0000é🚲"',
+        "123456789012345678901234567890",
+        '{"big":"%s"}' % ("x" * 1_500_000),
+    ]
     for window in range(1, 3):
         pushed.push(broker, [(f"p/{n % 2} é", f"{window}.{n}", text) for n, text in enumerate(texts)])
         broker.wait_sink("tables", lambda row: row["records"] == 5 * window and row["state"] == "filling")
@@ -218,15 +287,21 @@ def test_parquet_holds_every_record_once(make_broker, bucket, layout, codec):
     assert_lake_valid(objects, place, pushed.records)
     manifest = json.loads(objects[place.manifest_key(1)])
     assert (manifest["format"], manifest["compression"], manifest["layout"], len(manifest["objects"])) == (
-        "parquet", codec, layout, 1 if layout == "merged" else 2)
+        "parquet",
+        codec,
+        layout,
+        1 if layout == "merged" else 2,
+    )
     assert metric(broker, "queen_s3_bytes_written_total", queue="tables", format="parquet") == sum(
-        len(objects[key]) for key in data_keys(objects))
+        len(objects[key]) for key in data_keys(objects)
+    )
 
 
 @alternate_servers("compression", ["zstd", "gzip"])
 def test_per_partition_writes_an_object_for_each_partition_and_one_manifest(make_broker, bucket, compression):
-    broker = make_broker(**{**bucket.settings("split"), **FAST, "QUEEN_S3_LAYOUT": "per-partition",
-                            "QUEEN_S3_COMPRESSION": compression}).start()
+    broker = make_broker(
+        **{**bucket.settings("split"), **FAST, "QUEEN_S3_LAYOUT": "per-partition", "QUEEN_S3_COMPRESSION": compression}
+    ).start()
     pushed = PushRecorder("split")
     for window in range(1, 3):
         pushed.push_generated(broker, 12, 4)
@@ -240,7 +315,9 @@ def test_per_partition_writes_an_object_for_each_partition_and_one_manifest(make
 @on_both
 def test_a_backlog_of_many_budgets_arrives_exactly_once_in_windows_that_fit_the_budget(make_broker, bucket):
     """One append per partition already totals six memory budgets, and name order differs from time order."""
-    broker = make_broker(**{**bucket.settings("backlog"), **FAST, "QUEEN_S3_MEMORY_MB": "1"}).start(QUEEN_S3_EMBEDDED="false")
+    broker = make_broker(**{**bucket.settings("backlog"), **FAST, "QUEEN_S3_MEMORY_MB": "1"}).start(
+        QUEEN_S3_EMBEDDED="false"
+    )
     pushed, payload = PushRecorder("backlog"), json.dumps("x" * 2000)
     for number in range(600):
         pushed.push(broker, [(f"p{number * 7 % 300}", f"{number}.{n}", payload) for n in range(10)])
@@ -250,7 +327,10 @@ def test_a_backlog_of_many_budgets_arrives_exactly_once_in_windows_that_fit_the_
     objects, place = bucket.objects(), LakeLocation("backlog", align="none")
     assert_lake_valid(objects, place, pushed.records)
     assert row["k"] <= 30
-    assert max(json.loads(objects[place.manifest_key(k)])["records"] for k in range(1, row["k"] + 1)) * len(payload) < 2 << 20
+    assert (
+        max(json.loads(objects[place.manifest_key(k)])["records"] for k in range(1, row["k"] + 1)) * len(payload)
+        < 2 << 20
+    )
 
 
 def is_idle(threads: dict[int, str]) -> bool:
@@ -263,6 +343,9 @@ def test_only_the_sinks_heavy_threads_have_a_lower_priority(make_broker, bucket)
     PushRecorder("polite").push_generated(broker, 3)
     broker.wait_sink("polite", lambda row: row["records"] == 3)
     # Request threads come and go, so s3_tests checks theirs.
-    background = {name.rstrip("-0123456789") for thread, name in wait_until(broker.threads, is_idle).items()
-                  if os.sched_getscheduler(thread) == os.SCHED_BATCH}
+    background = {
+        name.rstrip("-0123456789")
+        for thread, name in wait_until(broker.threads, is_idle).items()
+        if os.sched_getscheduler(thread) == os.SCHED_BATCH
+    }
     assert background == {"queen-feed", "queen-s3-b"}

@@ -17,7 +17,11 @@ def skipped(broker) -> list:
 @pytest.fixture
 def late_sink(make_broker, bucket):
     """A sink that finds a queue with 800 messages."""
-    broker = make_broker(**bucket.settings("*", QUEEN_S3_START="latest", QUEEN_S3_MAX_WINDOW_MS="100", QUEEN_S3_DISCOVERY_INTERVAL_MS="30"))
+    broker = make_broker(
+        **bucket.settings(
+            "*", QUEEN_S3_START="latest", QUEEN_S3_MAX_WINDOW_MS="100", QUEEN_S3_DISCOVERY_INTERVAL_MS="30"
+        )
+    )
     push(broker.start(QUEEN_S3_EMBEDDED="false"), 800)
     broker.terminate()
     broker.start().wait_sink("orders", lambda row: row["recordsSkipped"] == 800)

@@ -23,7 +23,14 @@ def kv(broker, *ops):
 
 
 def put(key="k", value=1, **more):
-    return {"op": "put", "ns": "n", "key": key, "value": value, **({} if "ttlSeconds" in more else {"forever": True}), **more}
+    return {
+        "op": "put",
+        "ns": "n",
+        "key": key,
+        "value": value,
+        **({} if "ttlSeconds" in more else {"forever": True}),
+        **more,
+    }
 
 
 def get(key="k"):
@@ -38,16 +45,31 @@ def delete(key="k", **more):
 
 
 def test_elements_have_their_fields_in_order(broker):
-    rows = kv(broker, put("a", {"x": 1.50}), put("b", 1, expect=7), get("a"), get("none"), {"op": "getMany", "ns": "n", "keys": ["a", "z"]},
-              {"op": "getPrefix", "ns": "n", "prefix": "a"}, delete("c"))
-    names = [["index", "op", "applied", "key", "value", "version"], ["index", "op", "applied", "reason", "key", "value", "version"],
-             ["index", "op", "found", "key", "value", "version", "expiresAt", "updatedAt"], ["index", "op", "found", "key"],
-             ["index", "op", "rows", "missing", "truncated"], ["index", "op", "rows", "truncated", "nextAfter"],
-             ["index", "op", "applied", "reason", "key", "value", "version"]]
+    rows = kv(
+        broker,
+        put("a", {"x": 1.50}),
+        put("b", 1, expect=7),
+        get("a"),
+        get("none"),
+        {"op": "getMany", "ns": "n", "keys": ["a", "z"]},
+        {"op": "getPrefix", "ns": "n", "prefix": "a"},
+        delete("c"),
+    )
+    names = [
+        ["index", "op", "applied", "key", "value", "version"],
+        ["index", "op", "applied", "reason", "key", "value", "version"],
+        ["index", "op", "found", "key", "value", "version", "expiresAt", "updatedAt"],
+        ["index", "op", "found", "key"],
+        ["index", "op", "rows", "missing", "truncated"],
+        ["index", "op", "rows", "truncated", "nextAfter"],
+        ["index", "op", "applied", "reason", "key", "value", "version"],
+    ]
     assert [list(r) for r in rows] == names and [r["index"] for r in rows] == list(range(7))
     assert (rows[1]["reason"], rows[1]["value"], rows[1]["version"], rows[6]["reason"]) == ("absent", None, 0, "absent")
     assert rows[2]["expiresAt"] is None and KV_TIMESTAMP.match(rows[2]["updatedAt"])
-    assert list(rows[4]["rows"][0]) == ["key", "value", "version", "expiresAt", "updatedAt"] and rows[4]["missing"] == ["z"]
+    assert list(rows[4]["rows"][0]) == ["key", "value", "version", "expiresAt", "updatedAt"] and rows[4]["missing"] == [
+        "z"
+    ]
     assert rows[5]["nextAfter"] is None and rows[5]["truncated"] is False
 
 
@@ -64,24 +86,42 @@ def test_a_value_keeps_its_text(broker):
 
 
 INVALID_REQUESTS = [
-    ("{", "kv_bad_body"), ("7", "kv_bad_body"), ('{"operations":7}', "kv_bad_body"), ("{}", "kv_bad_body"), (b'["\xff"]', "kv_bad_body"),
-    ([7], "kv_bad_request"), ([{"op": "nope"}], "kv_unknown_op"), ([{"ns": "n"}], "kv_unknown_op"),
-    ([{**get(), "tenant": "x"}], "kv_tenant_not_an_input"), ([{**get(), "tenantId": None}], "kv_tenant_not_an_input"),
+    ("{", "kv_bad_body"),
+    ("7", "kv_bad_body"),
+    ('{"operations":7}', "kv_bad_body"),
+    ("{}", "kv_bad_body"),
+    (b'["\xff"]', "kv_bad_body"),
+    ([7], "kv_bad_request"),
+    ([{"op": "nope"}], "kv_unknown_op"),
+    ([{"ns": "n"}], "kv_unknown_op"),
+    ([{**get(), "tenant": "x"}], "kv_tenant_not_an_input"),
+    ([{**get(), "tenantId": None}], "kv_tenant_not_an_input"),
     ([{**get(), "_tenant": 1}], "kv_tenant_not_an_input"),
-    ([{**get(), "ns": "Upper"}], "kv_bad_namespace"), ([{**get(), "ns": ".x"}], "kv_bad_namespace"), ([{**get(), "ns": "n" * 65}], "kv_bad_namespace"),
-    ([{"op": "get", "key": "k"}], "kv_bad_namespace"), ([{**get(), "ns": ["n"]}], "kv_bad_request"),
-    ([get("")], "kv_bad_key"), ([{"op": "get", "ns": "n"}], "kv_bad_key"), ([get("a\0b")], "kv_bad_key"), ([get({})], "kv_bad_request"),
-    ([{"op": "getPrefix", "ns": "n"}], "kv_prefix_required"), ([{"op": "getPrefix", "ns": "n", "prefix": ""}], "kv_prefix_required"),
+    ([{**get(), "ns": "Upper"}], "kv_bad_namespace"),
+    ([{**get(), "ns": ".x"}], "kv_bad_namespace"),
+    ([{**get(), "ns": "n" * 65}], "kv_bad_namespace"),
+    ([{"op": "get", "key": "k"}], "kv_bad_namespace"),
+    ([{**get(), "ns": ["n"]}], "kv_bad_request"),
+    ([get("")], "kv_bad_key"),
+    ([{"op": "get", "ns": "n"}], "kv_bad_key"),
+    ([get("a\0b")], "kv_bad_key"),
+    ([get({})], "kv_bad_request"),
+    ([{"op": "getPrefix", "ns": "n"}], "kv_prefix_required"),
+    ([{"op": "getPrefix", "ns": "n", "prefix": ""}], "kv_prefix_required"),
     ([{"op": "getMany", "ns": "n", "keys": "k"}], "kv_bad_request"),
-    ([{"op": "put", "ns": "n", "key": "k", "value": 1}], "kv_expiry_not_specified"), ([put(ttlSeconds=5, forever=True)], "kv_expiry_not_specified"),
+    ([{"op": "put", "ns": "n", "key": "k", "value": 1}], "kv_expiry_not_specified"),
+    ([put(ttlSeconds=5, forever=True)], "kv_expiry_not_specified"),
     ([{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": False}], "kv_expiry_not_specified"),
     *[([put(ttlSeconds=t)], "kv_bad_ttl") for t in (1.5, "30", None, 0, -1)],
     ([{"op": "put", "ns": "n", "key": "k", "forever": True}], "kv_bad_request"),
     *[([put(expect=e)], "kv_bad_expect") for e in (-1, 1.5, None, "1")],
-    ([{**put(), "op": "putIfAbsent", "expect": 1}], "kv_bad_expect"), ([put(required="yes")], "kv_bad_request"), ([put(required=None)], "kv_bad_request"),
+    ([{**put(), "op": "putIfAbsent", "expect": 1}], "kv_bad_expect"),
+    ([put(required="yes")], "kv_bad_request"),
+    ([put(required=None)], "kv_bad_request"),
     ([{"op": "getPrefix", "ns": "n", "prefix": "a", "limit": "x"}], "kv_bad_request"),
     ([{"op": "getPrefix", "ns": "n", "prefix": "a", "keysOnly": 1}], "kv_bad_request"),
-    ([get()] * 257, "kv_too_many_ops"), ([{"op": "getMany", "ns": "n", "keys": ["k"] * 1025}], "kv_too_many_keys"),
+    ([get()] * 257, "kv_too_many_ops"),
+    ([{"op": "getMany", "ns": "n", "keys": ["k"] * 1025}], "kv_too_many_keys"),
     ([put(), delete()], "kv_duplicate_key_in_call"),
 ]
 
@@ -99,10 +139,21 @@ def test_errors_name_their_reason(broker):
     assert kv(broker, get("canary"))[0]["found"] is False
 
 
-@pytest.mark.parametrize("op,reason", [(put(value="x" * 65535), "kv_value_too_large"), (get("k" * 513), "kv_key_too_large"), (get("k" * 500), "kv_key_too_large")])
+@pytest.mark.parametrize(
+    "op,reason",
+    [
+        (put(value="x" * 65535), "kv_value_too_large"),
+        (get("k" * 513), "kv_key_too_large"),
+        (get("k" * 500), "kv_key_too_large"),
+    ],
+)
 def test_oversized_input_is_413(broker, op, reason):
     response = broker.post("/api/v1/kv", [op])
-    assert (response.status_code, response.json()["error"], response.json()["reason"]) == (413, "payload_too_large", reason)
+    assert (response.status_code, response.json()["error"], response.json()["reason"]) == (
+        413,
+        "payload_too_large",
+        reason,
+    )
     assert kv(broker, put(value="x" * 65534))[0]["applied"] is True
 
 
@@ -128,7 +179,10 @@ def test_compare_and_set_chain(broker):
     v2 = kv(broker, put(value="two", expect=v1))[0]["version"]
     lost = kv(broker, put(value="three", expect=v1))[0]
     assert v2 > v1 and (lost["reason"], lost["value"], lost["version"]) == ("version", "two", v2)
-    assert kv(broker, delete(expect=0))[0]["reason"] == "exists" and kv(broker, delete(expect=v1))[0]["reason"] == "version"
+    assert (
+        kv(broker, delete(expect=0))[0]["reason"] == "exists"
+        and kv(broker, delete(expect=v1))[0]["reason"] == "version"
+    )
     gone = kv(broker, delete(expect=v2))[0]
     assert (gone["applied"], gone["value"], gone["version"]) == (True, "two", v2)
     assert kv(broker, delete())[0]["reason"] == "absent"
@@ -167,22 +221,38 @@ def test_a_failed_required_operation_writes_nothing(broker):
     kv(broker, put("z", "short"))
     short = broker.post("/api/v1/kv", [put("b"), put("z", 1, expect=0, required=True), put("c")]).json()
     assert list(short) == ["ok", "reason", "failedIndex", "kvReason", "version", "value"]
-    assert (short["failedIndex"], short["kvReason"], short["value"]) == (1, "exists", "short") and short["version"] > version
+    assert (short["failedIndex"], short["kvReason"], short["value"]) == (1, "exists", "short") and short[
+        "version"
+    ] > version
     assert [r["found"] for r in kv(broker, get("b"), get("c"))] == [False, False]
 
 
 def test_order_of_evaluation(broker):
     """A get sees only the writes that precede it in the call. A page sees all of the call's writes."""
     kv(broker, put("k", "old"))
-    rows = kv(broker, {"op": "getPrefix", "ns": "n", "prefix": "k"}, get(), put("k", "new"), get(), {"op": "getMany", "ns": "n", "keys": ["k"]})
-    assert (rows[0]["rows"][0]["value"], rows[1]["value"], rows[3]["value"], rows[4]["rows"][0]["value"]) == ("new", "old", "new", "new")
+    rows = kv(
+        broker,
+        {"op": "getPrefix", "ns": "n", "prefix": "k"},
+        get(),
+        put("k", "new"),
+        get(),
+        {"op": "getMany", "ns": "n", "keys": ["k"]},
+    )
+    assert (rows[0]["rows"][0]["value"], rows[1]["value"], rows[3]["value"], rows[4]["rows"][0]["value"]) == (
+        "new",
+        "old",
+        "new",
+        "new",
+    )
 
 
 def test_pages_walk_every_key_once(broker):
     kv(broker, *[put(k) for k in ("scan/a", "scan/b", "scan/%", "scan/_", "scan/é", "scanX/1")])
     seen, after = [], None
     while True:
-        page = kv(broker, {"op": "getPrefix", "ns": "n", "prefix": "scan/", "limit": 2, "after": after, "keysOnly": True})[0]
+        page = kv(
+            broker, {"op": "getPrefix", "ns": "n", "prefix": "scan/", "limit": 2, "after": after, "keysOnly": True}
+        )[0]
         assert all("value" not in r for r in page["rows"])
         seen += [r["key"] for r in page["rows"]]
         if not page["truncated"]:
@@ -207,32 +277,55 @@ def test_the_read_budget_truncates(broker):
 def test_fetch_shape_and_defaults(broker):
     """Covers numeric partition names, `Default` and the field order."""
     broker.push([item(partition="7", transactionId="t", payload={"a": 1}), {"queue": "q", "payload": 2}])
-    body = broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": 7, "offset": 0}, {"queue": "q", "partition": None, "offset": 0}]}).json()
+    body = broker.post(
+        "/api/v1/fetch",
+        {"entries": [{"queue": "q", "partition": 7, "offset": 0}, {"queue": "q", "partition": None, "offset": 0}]},
+    ).json()
     first, second = body["entries"]
-    assert list(first) == ["queue", "partition", "records", "highWatermark", "logStartOffset"] and first["partition"] == "7"
-    assert list(first["records"][0]) == ["offset", "transactionId", "payload", "ts"] and TIMESTAMP.match(first["records"][0]["ts"])
+    assert (
+        list(first) == ["queue", "partition", "records", "highWatermark", "logStartOffset"]
+        and first["partition"] == "7"
+    )
+    assert list(first["records"][0]) == ["offset", "transactionId", "payload", "ts"] and TIMESTAMP.match(
+        first["records"][0]["ts"]
+    )
     assert second["partition"] == "Default" and second["records"][0]["payload"] == 2
     for empty in ({}, {"entries": []}, {"entries": None}):
         assert broker.post("/api/v1/fetch", empty).json() == {"entries": []}
 
 
 def test_fetch_errors(broker):
-    for path, body in [("fetch", {"entries": [{"queue": "q", "offset": -1}]}), ("fetch", {"entries": [{"queue": "q"}]}),
-                       ("fetch", {"entries": [{"offset": 0}]}), ("partitions/changed", {"entries": [{"queue": "q"}] * 1025}),
-                       ("partitions/changed", {"entries": [{"queue": "q", "since": 5}]}), ("partitions/changed", {"entries": [{"queue": "q", "since": "x"}]})]:
+    for path, body in [
+        ("fetch", {"entries": [{"queue": "q", "offset": -1}]}),
+        ("fetch", {"entries": [{"queue": "q"}]}),
+        ("fetch", {"entries": [{"offset": 0}]}),
+        ("partitions/changed", {"entries": [{"queue": "q"}] * 1025}),
+        ("partitions/changed", {"entries": [{"queue": "q", "since": 5}]}),
+        ("partitions/changed", {"entries": [{"queue": "q", "since": "x"}]}),
+    ]:
         response = broker.post("/api/v1/" + path, body)
         assert response.status_code == 400 and response.json()["error"], (path, body)
 
 
 def test_fetch_bounds_a_partition_never_written(broker):
     broker.push([item()])
-    entry = broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "no", "offset": 0}]}).json()["entries"][0]
+    entry = broker.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "no", "offset": 0}]}).json()[
+        "entries"
+    ][0]
     assert entry == {"queue": "q", "partition": "no", "records": [], "highWatermark": 0, "logStartOffset": 0}
 
 
 @pytest.mark.serial
-@pytest.mark.parametrize("more,least,most", [({"maxWaitMs": 400}, 0.35, 0.6), ({"maxWaitMs": 5000, "minBytes": 0}, 0, 0.2),
-                                             ({"maxWaitMs": 5000, "bad": True}, 0, 0.2), ({}, 0, 0.2), ({"maxWaitMs": 400, "minBytes": -5}, 0, 0.2)])
+@pytest.mark.parametrize(
+    "more,least,most",
+    [
+        ({"maxWaitMs": 400}, 0.35, 0.6),
+        ({"maxWaitMs": 5000, "minBytes": 0}, 0, 0.2),
+        ({"maxWaitMs": 5000, "bad": True}, 0, 0.2),
+        ({}, 0, 0.2),
+        ({"maxWaitMs": 400, "minBytes": -5}, 0, 0.2),
+    ],
+)
 def test_fetch_respects_its_wait_time(broker, more, least, most):
     """An entry's error ends the wait; 0 never waits."""
     broker.push([item()])
@@ -251,7 +344,13 @@ def test_changed_cursors_and_since(broker):
         return broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "q", **entry}]}).json()["entries"][0]
 
     rows = page(after="")["partitions"]
-    assert [r["name"] for r in rows] == ["a", "b", "c"] and list(rows[0]) == ["name", "id", "lastOffset", "logStart", "lastWriteAt"]
+    assert [r["name"] for r in rows] == ["a", "b", "c"] and list(rows[0]) == [
+        "name",
+        "id",
+        "lastOffset",
+        "logStart",
+        "lastWriteAt",
+    ]
     assert [r["name"] for r in page(since=rows[2]["lastWriteAt"])["partitions"]] == ["c"]
     full = page(limit=3)
     assert full["next"] and page(limit=3, after=full["next"]) == {"queue": "q", "partitions": [], "next": None}
@@ -265,14 +364,19 @@ def test_changed_cursors_and_since(broker):
 
 
 def test_configure_shape(broker):
-    response = broker.post("/api/v1/configure", {"queue": "meters", "namespace": "acme", "task": "read", "options": {"leaseTime": 30, "retryLimit": 5}})
-    expected = json.loads('{"priority":0,"leaseTime":30,"retryLimit":5,"retryDelay":1000,"maxDeliveries":0,'
-                       '"maxSize":0,"maxQueueSize":0,"ttl":3600,"deadLetterQueue":true,'
-                       '"dlqAfterMaxRetries":true,"delayedProcessing":0,"windowBuffer":0,"windowBufferMaxSeconds":0,"retentionSeconds":0,"completedRetentionSeconds":0,'
-                       '"retentionEnabled":false,"encryptionEnabled":false,"maxWaitTimeSeconds":0,"minPopWaitTime":0,"dedupWindowSeconds":3600,'
-                       '"retentionSinkHold":"","retentionSinkHoldMaxSeconds":604800,"retryMultiplier":1,"retryDelayMax":0,"retryJitter":0,"readBeyondRetention":false,'
-                       '"retentionMessages":0,"retentionBytes":0,"maxConcurrency":0,"rateLimit":null,"partitionRateLimit":null,"onExhausted":"advance",'
-                       '"deadLetterRetentionSeconds":0,"maxDeadLetters":0}')
+    response = broker.post(
+        "/api/v1/configure",
+        {"queue": "meters", "namespace": "acme", "task": "read", "options": {"leaseTime": 30, "retryLimit": 5}},
+    )
+    expected = json.loads(
+        '{"priority":0,"leaseTime":30,"retryLimit":5,"retryDelay":1000,"maxDeliveries":0,'
+        '"maxSize":0,"maxQueueSize":0,"ttl":3600,"deadLetterQueue":true,'
+        '"dlqAfterMaxRetries":true,"delayedProcessing":0,"windowBuffer":0,"windowBufferMaxSeconds":0,"retentionSeconds":0,"completedRetentionSeconds":0,'
+        '"retentionEnabled":false,"encryptionEnabled":false,"maxWaitTimeSeconds":0,"minPopWaitTime":0,"dedupWindowSeconds":3600,'
+        '"retentionSinkHold":"","retentionSinkHoldMaxSeconds":604800,"retryMultiplier":1,"retryDelayMax":0,"retryJitter":0,"readBeyondRetention":false,'
+        '"retentionMessages":0,"retentionBytes":0,"maxConcurrency":0,"rateLimit":null,"partitionRateLimit":null,"onExhausted":"advance",'
+        '"deadLetterRetentionSeconds":0,"maxDeadLetters":0}'
+    )
     body = response.json()
     assert list(body) == ["configured", "queueId", "partitionId", "queue", "namespace", "task", "storage", "options"]
     assert (body["namespace"], body["task"], body["partitionId"], body["storage"]) == ("acme", "read", None, "segments")
@@ -282,6 +386,7 @@ def test_configure_shape(broker):
 
 def test_configure_modes_and_nulls(broker):
     """Merge keeps, replace resets, null restores; top-level options; labels by default are empty."""
+
     def set_to(**body):
         response = broker.post("/api/v1/configure", {"queue": "q", **body})
         assert response.status_code == 200, response.text
@@ -297,9 +402,19 @@ def test_configure_modes_and_nulls(broker):
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("body", [{"mode": "x"}, {"options": {"leaseTime": 1.5}}, {"options": {"leaseTime": 2**31}}, {"options": {"retentionEnabled": 1}},
-                                  {"options": {"retentionSinkHold": "a b"}}, {"options": {"retentionSinkHold": "a" * 65}},
-                                  {"options": {"retentionSinkHoldMaxSeconds": 59}}, {"options": {"retentionSinkHoldMaxSeconds": 31536001}}])
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"mode": "x"},
+        {"options": {"leaseTime": 1.5}},
+        {"options": {"leaseTime": 2**31}},
+        {"options": {"retentionEnabled": 1}},
+        {"options": {"retentionSinkHold": "a b"}},
+        {"options": {"retentionSinkHold": "a" * 65}},
+        {"options": {"retentionSinkHoldMaxSeconds": 59}},
+        {"options": {"retentionSinkHoldMaxSeconds": 31536001}},
+    ],
+)
 def test_configure_errors(broker, body):
     response = broker.post("/api/v1/configure", {"queue": "q", **body})
     assert (response.status_code, response.json()["code"]) == (400, "bad_request")
@@ -312,12 +427,35 @@ def test_list_of_queues(broker):
     broker.push([item("new")])
     kv(broker, put(value="12345"))
     body = broker.get("/api/v1/resources/queues").json()
-    assert list(body) == ["queues", "kvRows", "kvBytes", "timerRows", "timerBytes"] and body["kvRows"] == 1 and body["kvBytes"] > 0
+    assert (
+        list(body) == ["queues", "kvRows", "kvBytes", "timerRows", "timerBytes"]
+        and body["kvRows"] == 1
+        and body["kvBytes"] > 0
+    )
     assert [q["name"] for q in body["queues"]] == ["new", "old"]
-    assert list(body["queues"][0]) == ["id", "name", "queue", "namespace", "task", "storage", "partitions", "segments", "messages", "retainedBytes", "options", "createdAt"]
+    assert list(body["queues"][0]) == [
+        "id",
+        "name",
+        "queue",
+        "namespace",
+        "task",
+        "storage",
+        "partitions",
+        "segments",
+        "messages",
+        "retainedBytes",
+        "options",
+        "createdAt",
+    ]
     assert list(body["queues"][0]["messages"]) == ["total", "pending", "processing", "completed", "deadLetter"]
     lanes = broker.get("/api/v1/resources/queues", stats="lanes").json()
-    assert list(lanes) == ["queues", "stats"] and list(lanes["queues"][0]) == ["id", "name", "queue", "partitions", "createdAt"]
+    assert list(lanes) == ["queues", "stats"] and list(lanes["queues"][0]) == [
+        "id",
+        "name",
+        "queue",
+        "partitions",
+        "createdAt",
+    ]
 
 
 def counts(broker):
@@ -355,8 +493,24 @@ def test_counts_are_zero_after_expiry_and_nack(broker):
 @pytest.mark.single_node("a cluster node has another role and more fields")
 def test_health_shape(broker):
     body = broker.get("/health").json()
-    assert list(body["raft"]) == ["role", "leader", "term", "applied", "commit", "lag", "storageReady", "clusterVersion", "kinds", "apply"]
-    assert (body["raft"]["role"], body["raft"]["leader"], body["raft"]["lag"], body["raft"]["storageReady"]) == ("leader", True, 0, True)
+    assert list(body["raft"]) == [
+        "role",
+        "leader",
+        "term",
+        "applied",
+        "commit",
+        "lag",
+        "storageReady",
+        "clusterVersion",
+        "kinds",
+        "apply",
+    ]
+    assert (body["raft"]["role"], body["raft"]["leader"], body["raft"]["lag"], body["raft"]["storageReady"]) == (
+        "leader",
+        True,
+        0,
+        True,
+    )
 
 
 @pytest.mark.full
@@ -378,8 +532,18 @@ def test_the_port_responds_during_log_replay(make_broker):
     assert starting[0].headers["Retry-After"] == "1" and 0 <= starting[-1].json()["progress"] <= 1
 
 
-@pytest.mark.parametrize("name,value", [("JWT_ENABLED", "maybe"), ("JWT_ENABLED", "true"), ("QUEEN_BIND_ADDR", "0.0.0.0:7000"), ("QUEEN_BIND_ADDR", ""),
-                                        ("QUEEN_TENANCY_HEADER", "1"), ("QUEEN_LOG_JSON", "x"), ("QUEEN_RAFT_PEERS", "1=a:1")])
+@pytest.mark.parametrize(
+    "name,value",
+    [
+        ("JWT_ENABLED", "maybe"),
+        ("JWT_ENABLED", "true"),
+        ("QUEEN_BIND_ADDR", "0.0.0.0:7000"),
+        ("QUEEN_BIND_ADDR", ""),
+        ("QUEEN_TENANCY_HEADER", "1"),
+        ("QUEEN_LOG_JSON", "x"),
+        ("QUEEN_RAFT_PEERS", "1=a:1"),
+    ],
+)
 @pytest.mark.single_node("replaces the settings of the cluster")
 def test_settings_that_stop_the_boot(make_broker, name, value):
     """The broker must not start with an unprotected port when protection was requested."""
@@ -408,7 +572,10 @@ def test_the_disk_watermark_rejects_writes_that_add_data(make_broker):
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     for path, body in (("/api/v1/push", {"items": [item()]}), ("/api/v1/kv", [put()])):
         response = broker.post(path, body)
-        assert (response.status_code, response.json()["code"]) == (507, "storage_full") and "Retry-After" not in response.headers
+        assert (response.status_code, response.json()["code"]) == (
+            507,
+            "storage_full",
+        ) and "Retry-After" not in response.headers
     assert broker.post("/api/v1/push", {"items": []}).status_code == 201
     assert broker.ack_all(broker.pop("q"))[0]["success"] is True and kv(broker, delete())[0]["applied"] is True
 
@@ -417,7 +584,11 @@ def test_a_body_above_the_limit_is_413_before_it_is_read(make_broker):
     """Covers Content-Length, chunked encoding and Expect."""
     broker = make_broker(QUEEN_MAX_BODY_BYTES="1000").start()
     head = b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\n"
-    for rest in (b"Content-Length: 5000\r\n\r\n", b"Content-Length: 5000\r\nExpect: 100-continue\r\n\r\n", b"Transfer-Encoding: chunked\r\n\r\n1388\r\n" + b"x" * 5000):
+    for rest in (
+        b"Content-Length: 5000\r\n\r\n",
+        b"Content-Length: 5000\r\nExpect: 100-continue\r\n\r\n",
+        b"Transfer-Encoding: chunked\r\n\r\n1388\r\n" + b"x" * 5000,
+    ):
         with socket.create_connection(("127.0.0.1", broker.port), timeout=20) as line:
             line.sendall(head + rest)
             assert line.recv(4096).startswith(b"HTTP/1.1 413"), rest[:40]
@@ -433,7 +604,9 @@ def test_slow_readers_do_not_delay_other_clients(make_broker):
     lines = []
     for _ in range(40):
         line = socket.create_connection(("127.0.0.1", broker.port))
-        line.sendall(b"POST /api/v1/fetch HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+        line.sendall(
+            b"POST /api/v1/fetch HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
+        )
         lines.append(line)
     took = []
     for _ in range(100):

@@ -22,7 +22,12 @@ def test_an_expired_row_is_visible_only_in_the_console(make_broker, clock):
     clock.advance(1.1)
     many = one(broker, {"op": "getMany", "ns": "n", "keys": ["a", "b"]})
     page = one(broker, {"op": "getPrefix", "ns": "n", "prefix": "a"})
-    assert one(broker, get("a"))["found"] is False and many["rows"] == [] and many["missing"] == ["a", "b"] and page["rows"] == []
+    assert (
+        one(broker, get("a"))["found"] is False
+        and many["rows"] == []
+        and many["missing"] == ["a", "b"]
+        and page["rows"] == []
+    )
     assert one(broker, put("c", expect=7))["reason"] == "absent" and one(broker, check("c", 0))["applied"] is True
     assert one(broker, op("putIfAbsent", "a", value="new"))["applied"] is True
     listed = broker.post("/api/v1/resources/kv/list", {"namespace": "n", "includeExpired": True}).json()
@@ -94,15 +99,28 @@ def test_increments_stay_within_their_bounds(broker):
     assert (over["applied"], over["reason"], over["value"]) == (False, "limit", 2)
     assert one(broker, incr(delta=-2, min=0))["value"] == 0 and one(broker, incr(delta=-1, min=0))["reason"] == "limit"
     nothing = one(broker, incr("none", 10, max=5))
-    assert (nothing["reason"], nothing["value"], nothing["version"]) == ("limit", 0, 0) and one(broker, get("none"))["found"] is False
+    assert (nothing["reason"], nothing["value"], nothing["version"]) == ("limit", 0, 0) and one(broker, get("none"))[
+        "found"
+    ] is False
     lost = call(broker, incr("none", 10, max=5, required=True))
     assert (lost["ok"], lost["kvReason"], lost["value"], lost["version"]) == (False, "limit", 0, 0)
 
 
-@pytest.mark.parametrize("start,delta,expected", [
-    ("0.1", "0.2", "0.3"), ("2.50", "0", "2.5"), ("1e3", "0", "1000"), ("-0", "0", "0"), ("5", "-5.0", "0"),
-    ("9007199254740993", "1", "9007199254740994"), ("99999999999999999999.999999999999999999", "0.000000000000000001", "100000000000000000000"),
-    ("170141183460469231731687303715884105726", "1", "170141183460469231731687303715884105727"), ("1e300", "1", "1e+300"), ("1e-400", "1", "1")])
+@pytest.mark.parametrize(
+    "start,delta,expected",
+    [
+        ("0.1", "0.2", "0.3"),
+        ("2.50", "0", "2.5"),
+        ("1e3", "0", "1000"),
+        ("-0", "0", "0"),
+        ("5", "-5.0", "0"),
+        ("9007199254740993", "1", "9007199254740994"),
+        ("99999999999999999999.999999999999999999", "0.000000000000000001", "100000000000000000000"),
+        ("170141183460469231731687303715884105726", "1", "170141183460469231731687303715884105727"),
+        ("1e300", "1", "1e+300"),
+        ("1e-400", "1", "1"),
+    ],
+)
 def test_increments_are_exact_decimals(broker, start, delta, expected):
     broker.post("/api/v1/kv", f'[{{"op":"put","ns":"n","key":"k","value":{start},"forever":true}}]')
     text = broker.post("/api/v1/kv", f'[{{"op":"incr","ns":"n","key":"k","delta":{delta},"forever":true}}]').text
@@ -124,6 +142,7 @@ def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker, clock)
     def write(row):
         assert row["applied"] is True
         seen.append(row["version"])
+
     for iteration in range(3):
         write(one(broker, put()))
         write(one(broker, incr()))
@@ -144,9 +163,19 @@ def test_a_failed_precondition_does_not_block_other_operations(broker):
     assert [r["found"] for r in kv(broker, get("a"), get("b"), get("c"))] == [True, False, True]
 
 
-@pytest.mark.parametrize("lost,reason", [(op("putIfAbsent", "there"), "exists"), (put("none", expect=9), "absent"), (put("there", expect=1), "version"),
-                                         (incr("there", 10, max=5), "limit"), (incr("text"), "type"), (check("there", 0), "exists"), (check("none", 3), "absent"),
-                                         (op("delete", "none"), "absent")])
+@pytest.mark.parametrize(
+    "lost,reason",
+    [
+        (op("putIfAbsent", "there"), "exists"),
+        (put("none", expect=9), "absent"),
+        (put("there", expect=1), "version"),
+        (incr("there", 10, max=5), "limit"),
+        (incr("text"), "type"),
+        (check("there", 0), "exists"),
+        (check("none", 3), "absent"),
+        (op("delete", "none"), "absent"),
+    ],
+)
 def test_a_failed_required_operation_aborts_the_call(broker, lost, reason):
     """Returns 200 with the index of the failed operation, and writes nothing."""
     kv(broker, put("there", 5), put("text", "x"))
@@ -156,7 +185,9 @@ def test_a_failed_required_operation_aborts_the_call(broker, lost, reason):
     assert (body["ok"], body["reason"], body["failedIndex"], body["kvReason"]) == (False, "kv_precondition", 2, reason)
     there = one(broker, get(lost["key"]))
     assert (body["version"], body["value"]) == (there.get("version", 0), there.get("value"))
-    assert [r["found"] for r in kv(broker, get("canary"), get("canary2"))] == [False, False] and applied_index(broker) == before
+    assert [r["found"] for r in kv(broker, get("canary"), get("canary2"))] == [False, False] and applied_index(
+        broker
+    ) == before
 
 
 def test_an_oversized_failure_result_is_shortened(broker):
@@ -176,16 +207,32 @@ def test_a_call_that_writes_is_one_entry_at_one_instant(broker):
 def test_the_order_of_evaluation(broker):
     """A get sees only the writes that precede it in the call, and a page sees all of them. Results are in input order."""
     one(broker, put("a", "old"))
-    rows = kv(broker, {"op": "getMany", "ns": "n", "keys": ["z", "a", "b"]}, {"op": "getPrefix", "ns": "n", "prefix": "a"}, get("b"), get("a"), put("b", 1), put("a", "new"),
-              get("a"), get("b"))
+    rows = kv(
+        broker,
+        {"op": "getMany", "ns": "n", "keys": ["z", "a", "b"]},
+        {"op": "getPrefix", "ns": "n", "prefix": "a"},
+        get("b"),
+        get("a"),
+        put("b", 1),
+        put("a", "new"),
+        get("a"),
+        get("b"),
+    )
     assert [r["index"] for r in rows] == list(range(8))
-    assert rows[0]["missing"] == ["z"] and [r["value"] for r in rows[0]["rows"]] == ["new", 1] and rows[1]["rows"][0]["value"] == "new"
-    assert rows[2]["found"] is False and rows[3]["value"] == "old" and rows[6]["value"] == "new" and rows[7]["value"] == 1
+    assert (
+        rows[0]["missing"] == ["z"]
+        and [r["value"] for r in rows[0]["rows"]] == ["new", 1]
+        and rows[1]["rows"][0]["value"] == "new"
+    )
+    assert (
+        rows[2]["found"] is False and rows[3]["value"] == "old" and rows[6]["value"] == "new" and rows[7]["value"] == 1
+    )
 
 
 def test_two_calls_never_read_each_others_writes(broker):
     def both(writes, reads):
         return kv(broker, put(writes), {"op": "getMany", "ns": "n", "keys": [reads]})[1]["missing"] == []
+
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         for i in range(150):
             left = pool.submit(both, f"l{i}", f"r{i}")
@@ -201,9 +248,12 @@ def test_reads_see_every_acknowledged_write_and_no_partial_call(broker):
     def reader():
         session = requests.Session()
         while not stop:
-            rows = session.post(broker.url("/api/v1/kv"), json=[{"op": "getMany", "ns": "n", "keys": ["a", "b"]}], timeout=30).json()["results"][0]["rows"]
+            rows = session.post(
+                broker.url("/api/v1/kv"), json=[{"op": "getMany", "ns": "n", "keys": ["a", "b"]}], timeout=30
+            ).json()["results"][0]["rows"]
             if len({r["value"] for r in rows}) > 1:
                 wrong.append(rows)
+
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         readers = [pool.submit(reader) for _ in range(3)]
         for i in range(300):
@@ -232,10 +282,24 @@ def test_a_repeated_call_is_applied_again(broker):
 
 def test_checks_are_served_from_the_start(broker):
     stored = one(broker, put(value=7))
-    assert one(broker, check("k", stored["version"])) == {"index": 0, "op": "check", "applied": True, "key": "k", "version": stored["version"]}
+    assert one(broker, check("k", stored["version"])) == {
+        "index": 0,
+        "op": "check",
+        "applied": True,
+        "key": "k",
+        "version": stored["version"],
+    }
     assert one(broker, check("none", 0)) == {"index": 0, "op": "check", "applied": True, "key": "none", "version": 0}
     lost = one(broker, check("k", stored["version"] + 1))
-    assert lost == {"index": 0, "op": "check", "applied": False, "reason": "version", "key": "k", "value": 7, "version": stored["version"]}
+    assert lost == {
+        "index": 0,
+        "op": "check",
+        "applied": False,
+        "reason": "version",
+        "key": "k",
+        "value": 7,
+        "version": stored["version"],
+    }
     assert one(broker, get())["version"] == stored["version"]
 
 
@@ -244,6 +308,7 @@ def test_counters_are_exact_under_contention(broker):
         session = requests.Session()
         for _ in range(50):
             session.post(broker.url("/api/v1/kv"), json=[incr(delta=0.1)], timeout=30).raise_for_status()
+
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(count, range(8)))
     assert '"value":40,' in broker.post("/api/v1/kv", [get()]).text
@@ -256,7 +321,14 @@ def test_acknowledged_writes_survive_kills(make_broker):
         for _ in range(40):
             key = f"k{draw.randrange(10)}"
             kind = draw.choice(["put", "incr", "delete"])
-            row = one(broker, {"put": put(key, draw.randrange(100)), "incr": incr(key, draw.randrange(9)), "delete": op("delete", key)}[kind])
+            row = one(
+                broker,
+                {
+                    "put": put(key, draw.randrange(100)),
+                    "incr": incr(key, draw.randrange(9)),
+                    "delete": op("delete", key),
+                }[kind],
+            )
             if row["applied"] and kind == "delete":
                 del expected[key]
             elif row["applied"]:
@@ -280,6 +352,7 @@ def test_acknowledged_increments_survive_a_kill_under_load(make_broker):
                 acknowledged[worker] = response.json()["results"][0]["value"]
         except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
             return
+
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         workers = [pool.submit(count, w) for w in range(4)]
         try:
@@ -289,24 +362,43 @@ def test_acknowledged_increments_survive_a_kill_under_load(make_broker):
         [w.result() for w in workers]
     broker.start()
     for worker in range(4):
-        assert one(broker, get(f"w{worker}"))["value"] in (acknowledged[worker], acknowledged[worker] + 1) and acknowledged[worker] > 0
+        assert (
+            one(broker, get(f"w{worker}"))["value"] in (acknowledged[worker], acknowledged[worker] + 1)
+            and acknowledged[worker] > 0
+        )
 
 
 # ---- validation ----
 
 
 INVALID_REQUESTS = [
-    ([incr(expect=0)], "kv_bad_request"), ([op("incr")], "kv_bad_request"), ([incr(delta="1")], "kv_bad_request"), ([incr(delta=None)], "kv_bad_request"),
-    ([incr(min="0")], "kv_bad_request"), ([incr(max=None)], "kv_bad_request"), ('[{"op":"incr","ns":"n","key":"k","delta":1e999,"forever":true}]', "kv_bad_request"),
-    ([{"op": "incr", "ns": "n", "key": "k", "delta": 1}], "kv_expiry_not_specified"), ([incr(ttlSeconds=0)], "kv_bad_ttl"),
-    ([{"op": "check", "ns": "n", "key": "k"}], "kv_bad_expect"), ([check(expect=None)], "kv_bad_expect"), ([check(expect=-1)], "kv_bad_expect"),
-    ([check(required=1)], "kv_bad_request"), ([check(), put()], "kv_duplicate_key_in_call"), ([incr(), incr()], "kv_duplicate_key_in_call"),
-    ([put(), check()], "kv_duplicate_key_in_call"), ([{"op": "putIfVersion", "ns": "n", "key": "k"}], "kv_unknown_op"), ([{"op": "increment", "ns": "n", "key": "k"}], "kv_unknown_op"),
+    ([incr(expect=0)], "kv_bad_request"),
+    ([op("incr")], "kv_bad_request"),
+    ([incr(delta="1")], "kv_bad_request"),
+    ([incr(delta=None)], "kv_bad_request"),
+    ([incr(min="0")], "kv_bad_request"),
+    ([incr(max=None)], "kv_bad_request"),
+    ('[{"op":"incr","ns":"n","key":"k","delta":1e999,"forever":true}]', "kv_bad_request"),
+    ([{"op": "incr", "ns": "n", "key": "k", "delta": 1}], "kv_expiry_not_specified"),
+    ([incr(ttlSeconds=0)], "kv_bad_ttl"),
+    ([{"op": "check", "ns": "n", "key": "k"}], "kv_bad_expect"),
+    ([check(expect=None)], "kv_bad_expect"),
+    ([check(expect=-1)], "kv_bad_expect"),
+    ([check(required=1)], "kv_bad_request"),
+    ([check(), put()], "kv_duplicate_key_in_call"),
+    ([incr(), incr()], "kv_duplicate_key_in_call"),
+    ([put(), check()], "kv_duplicate_key_in_call"),
+    ([{"op": "putIfVersion", "ns": "n", "key": "k"}], "kv_unknown_op"),
+    ([{"op": "increment", "ns": "n", "key": "k"}], "kv_unknown_op"),
 ]
 
 
 def test_errors_of_increments_and_checks(broker):
-    wrong = [(str(body)[:70], reason, got) for body, reason in INVALID_REQUESTS if (got := error_of(broker.post("/api/v1/kv", body))) != (400, "kv_bad_request", reason)]
+    wrong = [
+        (str(body)[:70], reason, got)
+        for body, reason in INVALID_REQUESTS
+        if (got := error_of(broker.post("/api/v1/kv", body))) != (400, "kv_bad_request", reason)
+    ]
     assert wrong == [] and one(broker, get())["found"] is False
 
 
@@ -314,18 +406,25 @@ def test_validation_order(broker):
     """The broker checks the operation count, the key count, the value sizes, and then each operation."""
     large, broken = put("x", "v" * 70000), {"op": "nope"}
     assert error_of(broker.post("/api/v1/kv", [broken] * 257))[2] == "kv_too_many_ops"
-    assert error_of(broker.post("/api/v1/kv", [broken, {"op": "getMany", "ns": "n", "keys": ["k"] * 1100}, large]))[2] == "kv_too_many_keys"
+    assert (
+        error_of(broker.post("/api/v1/kv", [broken, {"op": "getMany", "ns": "n", "keys": ["k"] * 1100}, large]))[2]
+        == "kv_too_many_keys"
+    )
     assert error_of(broker.post("/api/v1/kv", [broken, large])) == (413, "payload_too_large", "kv_value_too_large")
     assert error_of(broker.post("/api/v1/kv", [broken, put("x", ttlSeconds=0)]))[2] == "kv_unknown_op"
 
 
 def test_limits_are_configurable(make_broker):
-    broker = make_broker(QUEEN_KV_MAX_VALUE_BYTES="10", QUEEN_KV_MAX_OPS_PER_CALL="2", QUEEN_KV_MAX_KEYS_PER_CALL="3").start()
+    broker = make_broker(
+        QUEEN_KV_MAX_VALUE_BYTES="10", QUEEN_KV_MAX_OPS_PER_CALL="2", QUEEN_KV_MAX_KEYS_PER_CALL="3"
+    ).start()
     assert one(broker, put(value="12345678"))["applied"] is True
     assert error_of(broker.post("/api/v1/kv", [put(value="123456789")]))[2] == "kv_value_too_large"
     assert error_of(send(broker, "PUT", path(), {"value": "123456789", "forever": True}))[2] == "kv_value_too_large"
     assert error_of(broker.post("/api/v1/kv", [get()] * 3))[2] == "kv_too_many_ops"
-    assert error_of(broker.post("/api/v1/kv", [{"op": "getMany", "ns": "n", "keys": ["a"] * 4}]))[2] == "kv_too_many_keys"
+    assert (
+        error_of(broker.post("/api/v1/kv", [{"op": "getMany", "ns": "n", "keys": ["a"] * 4}]))[2] == "kv_too_many_keys"
+    )
 
 
 def test_a_call_larger_than_an_entry_is_rejected(make_broker):
@@ -341,7 +440,11 @@ def test_a_key_by_its_path(broker):
     """Returns the result without an array, and an ETag only if the key exists."""
     stored = send(broker, "PUT", path("a/b%20c%2Fd+e"), {"value": {"x": 1.50}, "ttlSeconds": 60, "other": 1})
     assert stored.status_code == 200 and list(stored.json()) == ["index", "op", "applied", "key", "value", "version"]
-    assert (stored.json()["index"], stored.json()["op"], stored.json()["key"]) == (0, "put", "a/b c/d+e") and '"value":{"x": 1.5}' in stored.text
+    assert (stored.json()["index"], stored.json()["op"], stored.json()["key"]) == (
+        0,
+        "put",
+        "a/b c/d+e",
+    ) and '"value":{"x": 1.5}' in stored.text
     got = send(broker, "GET", path("a/b%20c%2fd%2Be"))
     assert list(got.json()) == ["index", "op", "found", "key", "value", "version", "expiresAt", "updatedAt"]
     assert got.headers["ETag"] == f'"{stored.json()["version"]}"' and got.json()["version"] == stored.json()["version"]
@@ -356,27 +459,56 @@ def test_preconditions_by_path(broker):
     first = send(broker, "PUT", path(), {"value": 1, "forever": True, "expect": 0}).json()
     assert send(broker, "PUT", path(), {"value": 2, "forever": True, "expect": 0}).json()["reason"] == "exists"
     lost = send(broker, "PUT", path(), {"value": 2, "forever": True, "expect": first["version"] + 5, "required": True})
-    assert lost.status_code == 200 and lost.json() == {"ok": False, "reason": "kv_precondition", "failedIndex": 0, "kvReason": "version", "version": first["version"], "value": 1}
+    assert lost.status_code == 200 and lost.json() == {
+        "ok": False,
+        "reason": "kv_precondition",
+        "failedIndex": 0,
+        "kvReason": "version",
+        "version": first["version"],
+        "value": 1,
+    }
     assert send(broker, "DELETE", path(), {"expect": first["version"] + 5}).json()["reason"] == "version"
     assert send(broker, "DELETE", path(), {"expect": first["version"]}).json()["applied"] is True
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("method,where,body,status,reason", [
-    ("GET", path() + "?x=1", None, 400, "kv_no_query_string"), ("PUT", path() + "?x=1", {"value": 1, "forever": True}, 400, "kv_no_query_string"),
-    ("DELETE", path() + "?x", None, 400, "kv_no_query_string"), ("GET", "/api/v1/resources/kv/namespaces?limit=1", None, 400, "kv_no_query_string"),
-    ("POST", "/api/v1/resources/kv/list?prefix=a", {"namespace": "n"}, 400, "kv_no_query_string"),
-    ("GET", path(ns="N"), None, 400, "kv_bad_namespace"), ("GET", "/api/v1/kv/n/", None, 400, "kv_bad_key"), ("GET", path("a%00b"), None, 400, "kv_bad_key"),
-    ("GET", path("%ff"), None, 400, "kv_bad_key"), ("GET", path("k" * 513), None, 413, "kv_key_too_large"),
-    ("PUT", path(), "", 400, "kv_bad_body"), ("PUT", path(), "[1]", 400, "kv_bad_body"), ("PUT", path(), "null", 400, "kv_bad_body"), ("DELETE", path(), "7", 400, "kv_bad_body"),
-    *[("PUT", path(), {"value": 1, "forever": True, name: "x"}, 400, "kv_field_in_path") for name in ("op", "ns", "namespace", "key")],
-    ("DELETE", path(), {"key": "k"}, 400, "kv_field_in_path"), ("PUT", path(), {"value": 1, "forever": True, "tenant": "t"}, 400, "kv_tenant_not_an_input"),
-    ("PUT", path(), {"value": 1}, 400, "kv_expiry_not_specified"), ("PUT", path(), {"forever": True}, 400, "kv_bad_request"),
-    ("PUT", path(), {"value": 1, "ttlSeconds": 1.5}, 400, "kv_bad_ttl"), ("DELETE", path(), {"expect": -1}, 400, "kv_bad_expect"),
-    ("PUT", path(), {"value": "v" * 70000, "forever": True}, 413, "kv_value_too_large")])
+@pytest.mark.parametrize(
+    "method,where,body,status,reason",
+    [
+        ("GET", path() + "?x=1", None, 400, "kv_no_query_string"),
+        ("PUT", path() + "?x=1", {"value": 1, "forever": True}, 400, "kv_no_query_string"),
+        ("DELETE", path() + "?x", None, 400, "kv_no_query_string"),
+        ("GET", "/api/v1/resources/kv/namespaces?limit=1", None, 400, "kv_no_query_string"),
+        ("POST", "/api/v1/resources/kv/list?prefix=a", {"namespace": "n"}, 400, "kv_no_query_string"),
+        ("GET", path(ns="N"), None, 400, "kv_bad_namespace"),
+        ("GET", "/api/v1/kv/n/", None, 400, "kv_bad_key"),
+        ("GET", path("a%00b"), None, 400, "kv_bad_key"),
+        ("GET", path("%ff"), None, 400, "kv_bad_key"),
+        ("GET", path("k" * 513), None, 413, "kv_key_too_large"),
+        ("PUT", path(), "", 400, "kv_bad_body"),
+        ("PUT", path(), "[1]", 400, "kv_bad_body"),
+        ("PUT", path(), "null", 400, "kv_bad_body"),
+        ("DELETE", path(), "7", 400, "kv_bad_body"),
+        *[
+            ("PUT", path(), {"value": 1, "forever": True, name: "x"}, 400, "kv_field_in_path")
+            for name in ("op", "ns", "namespace", "key")
+        ],
+        ("DELETE", path(), {"key": "k"}, 400, "kv_field_in_path"),
+        ("PUT", path(), {"value": 1, "forever": True, "tenant": "t"}, 400, "kv_tenant_not_an_input"),
+        ("PUT", path(), {"value": 1}, 400, "kv_expiry_not_specified"),
+        ("PUT", path(), {"forever": True}, 400, "kv_bad_request"),
+        ("PUT", path(), {"value": 1, "ttlSeconds": 1.5}, 400, "kv_bad_ttl"),
+        ("DELETE", path(), {"expect": -1}, 400, "kv_bad_expect"),
+        ("PUT", path(), {"value": "v" * 70000, "forever": True}, 413, "kv_value_too_large"),
+    ],
+)
 def test_errors_by_path(broker, method, where, body, status, reason):
     response = send(broker, method, where, body)
-    assert (response.status_code, response.json()["error"], response.json()["reason"]) == (status, "payload_too_large" if status == 413 else "kv_bad_request", reason)
+    assert (response.status_code, response.json()["error"], response.json()["reason"]) == (
+        status,
+        "payload_too_large" if status == 413 else "kv_bad_request",
+        reason,
+    )
     assert one(broker, get())["found"] is False
 
 
@@ -384,38 +516,75 @@ def test_errors_by_path(broker, method, where, body, status, reason):
 
 
 def test_the_console_lists_namespaces_and_rows(broker):
-    kv(broker, *[put(f"a/{i}", i, ns="carts") for i in range(3)], put("b", "x", ns="carts", ttlSeconds=60), put("k", ns="a.z"))
-    assert broker.get("/api/v1/resources/kv/namespaces").json() == {"namespaces": [{"namespace": "a.z", "keys": 1}, {"namespace": "carts", "keys": 4}]}
+    kv(
+        broker,
+        *[put(f"a/{i}", i, ns="carts") for i in range(3)],
+        put("b", "x", ns="carts", ttlSeconds=60),
+        put("k", ns="a.z"),
+    )
+    assert broker.get("/api/v1/resources/kv/namespaces").json() == {
+        "namespaces": [{"namespace": "a.z", "keys": 1}, {"namespace": "carts", "keys": 4}]
+    }
 
     def listed(**body):
         response = broker.post("/api/v1/resources/kv/list", body)
         assert response.status_code == 200, response.text
         return response.json()
+
     whole = listed(namespace="carts")
-    assert list(whole) == ["rows", "truncated", "nextAfter", "bytes"] and (whole["truncated"], whole["nextAfter"], whole["bytes"]) == (False, None, 3 * 3 + 3 + 1 + 3)
+    assert list(whole) == ["rows", "truncated", "nextAfter", "bytes"] and (
+        whole["truncated"],
+        whole["nextAfter"],
+        whole["bytes"],
+    ) == (False, None, 3 * 3 + 3 + 1 + 3)
     assert [list(r) for r in whole["rows"]] == [["key", "value", "version", "expiresAt", "updatedAt"]] * 4
-    assert whole["rows"][0]["expiresAt"] is None and len(whole["rows"][3]["expiresAt"]) == 27 and whole["rows"][3]["expiresAt"].endswith("Z")
+    assert (
+        whole["rows"][0]["expiresAt"] is None
+        and len(whole["rows"][3]["expiresAt"]) == 27
+        and whole["rows"][3]["expiresAt"].endswith("Z")
+    )
     page = listed(namespace="carts", prefix="a/", limit=2, keysOnly=True, includeExpired=True)
-    assert (page["truncated"], page["nextAfter"]) == (True, "a/1") and list(page["rows"][0]) == ["key", "version", "expiresAt", "updatedAt", "expired"]
+    assert (page["truncated"], page["nextAfter"]) == (True, "a/1") and list(page["rows"][0]) == [
+        "key",
+        "version",
+        "expiresAt",
+        "updatedAt",
+        "expired",
+    ]
     assert [r["key"] for r in listed(namespace="carts", prefix="a/", after="a/1", limit=0)["rows"]] == ["a/2"]
     assert listed(namespace="none") == {"rows": [], "truncated": False, "nextAfter": None, "bytes": 0}
 
 
 @pytest.mark.shares_broker
-@pytest.mark.parametrize("body,reason", [("", "kv_bad_body"), ("[1]", "kv_bad_body"), ("{}", "kv_bad_namespace"), ('{"namespace":"N"}', "kv_bad_namespace"),
-                                         ('{"namespace":"n","limit":"x"}', "kv_bad_request"), ('{"namespace":"n","keysOnly":1}', "kv_bad_request"),
-                                         ('{"namespace":"n","includeExpired":"yes"}', "kv_bad_request"), ('{"namespace":"n","prefix":[]}', "kv_bad_request"),
-                                         ('{"namespace":"n","after":{}}', "kv_bad_request"), ('{"namespace":"n","tenantId":"t"}', "kv_tenant_not_an_input")])
+@pytest.mark.parametrize(
+    "body,reason",
+    [
+        ("", "kv_bad_body"),
+        ("[1]", "kv_bad_body"),
+        ("{}", "kv_bad_namespace"),
+        ('{"namespace":"N"}', "kv_bad_namespace"),
+        ('{"namespace":"n","limit":"x"}', "kv_bad_request"),
+        ('{"namespace":"n","keysOnly":1}', "kv_bad_request"),
+        ('{"namespace":"n","includeExpired":"yes"}', "kv_bad_request"),
+        ('{"namespace":"n","prefix":[]}', "kv_bad_request"),
+        ('{"namespace":"n","after":{}}', "kv_bad_request"),
+        ('{"namespace":"n","tenantId":"t"}', "kv_tenant_not_an_input"),
+    ],
+)
 def test_errors_of_the_console(broker, body, reason):
     assert error_of(broker.post("/api/v1/resources/kv/list", body)) == (400, "kv_bad_request", reason)
 
 
 def test_tenants_do_not_see_each_other(make_broker):
-    broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false").start()
+    broker = make_broker(
+        QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false"
+    ).start()
     other = {"x-queen-tenant": "018f2b3c-0000-7000-8000-0000000000aa"}
     one(broker, put(value="mine"))
     assert requests.get(broker.url(path()), headers=other, timeout=60).json()["found"] is False
-    assert requests.get(broker.url("/api/v1/resources/kv/namespaces"), headers=other, timeout=60).json() == {"namespaces": []}
+    assert requests.get(broker.url("/api/v1/resources/kv/namespaces"), headers=other, timeout=60).json() == {
+        "namespaces": []
+    }
     assert requests.get(broker.url(path()), headers={"x-queen-tenant": TENANT}, timeout=60).json()["value"] == "mine"
 
 
@@ -424,4 +593,6 @@ def test_expired_rows_are_swept_as_fast_as_they_expire(make_broker):
     broker = make_broker(QUEEN_RAFT_KV_SWEEP_LIMIT="50").start()
     for start in range(0, 2000, 250):
         kv(broker, *[put(f"k{i}", ttlSeconds=1) for i in range(start, start + 250)])
-    wait_until(lambda: broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"], lambda left: not left, seconds=20)
+    wait_until(
+        lambda: broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"], lambda left: not left, seconds=20
+    )

@@ -22,7 +22,12 @@ async def test_a_stored_null(client):
 async def test_two_put_if_absent(client):
     first = await client.kv.put_if_absent("n", "k", "one", forever=True)
     second = await client.kv.put_if_absent("n", "k", "two", forever=True)
-    assert first["applied"] is True and (second["applied"], second["reason"], second["value"], second["version"]) == (False, "exists", "one", first["version"])
+    assert first["applied"] is True and (second["applied"], second["reason"], second["value"], second["version"]) == (
+        False,
+        "exists",
+        "one",
+        first["version"],
+    )
 
 
 @with_client()
@@ -78,21 +83,31 @@ async def test_ttl_expiry(client, clock):
     await client.kv.put("n", "k", 1, ttl_seconds=1)
     assert (await client.kv.get("n", "k"))["found"] is True
     clock.advance(1.5)
-    assert (await client.kv.get("n", "k"))["found"] is False and (await client.kv.put_if_absent("n", "k", 2, forever=True))["applied"] is True
+    assert (await client.kv.get("n", "k"))["found"] is False and (
+        await client.kv.put_if_absent("n", "k", 2, forever=True)
+    )["applied"] is True
 
 
 @with_client()
 async def test_once(client):
-    assert (await client.kv.once("n", "k", ttl_seconds=60), await client.kv.once("n", "k", ttl_seconds=60)) == (True, False)
+    assert (await client.kv.once("n", "k", ttl_seconds=60), await client.kv.once("n", "k", ttl_seconds=60)) == (
+        True,
+        False,
+    )
 
 
 @with_client()
 async def test_a_push_that_happens_once(client, broker):
     def step():
         return client.transaction().once("n", "step", ttl_seconds=60).queue("q").push([{"data": 1}]).commit()
+
     assert (await step())["success"] is True
     again = await step()
-    assert (again["success"], again["reason"], again["kvReason"]) == (False, "kv_precondition", "exists") and isinstance(again["failedIndex"], int)
+    assert (again["success"], again["reason"], again["kvReason"]) == (
+        False,
+        "kv_precondition",
+        "exists",
+    ) and isinstance(again["failedIndex"], int)
     assert len(broker.pop("q", batch=10)["messages"]) == 1
 
 
@@ -103,17 +118,37 @@ async def test_checks(client):
     assert held["applied"] is True and held["version"] == stored["version"] and "value" not in held
     lost = await client.kv.check("n", "k", expect=stored["version"] + 1)
     assert (lost["applied"], lost["reason"], lost["value"]) == (False, "version", "v")
-    assert (await client.kv.check("n", "none", expect=0))["applied"] is True and (await client.kv.get("n", "k"))["version"] == stored["version"]
-    outcome = await client._http_client.post("/api/v1/kv", [client.kv.op.check("n", "k", expect=stored["version"] + 1, required=True)])
+    assert (await client.kv.check("n", "none", expect=0))["applied"] is True and (await client.kv.get("n", "k"))[
+        "version"
+    ] == stored["version"]
+    outcome = await client._http_client.post(
+        "/api/v1/kv", [client.kv.op.check("n", "k", expect=stored["version"] + 1, required=True)]
+    )
     assert outcome["reason"] == "kv_precondition" and outcome["kvReason"] == "version"
 
 
 @with_client()
 async def test_checks_and_increments_of_a_transaction(client):
     stored = await client.kv.put("n", "lock", 1, forever=True)
-    done = await client.transaction().kv.check("n", "lock", expect=stored["version"], required=True).kv.incr("n", "c", delta=2, ttl_seconds=60).commit()
+    done = (
+        await client.transaction()
+        .kv.check("n", "lock", expect=stored["version"], required=True)
+        .kv.incr("n", "c", delta=2, ttl_seconds=60)
+        .commit()
+    )
     assert done["success"] is True and "value" not in done["results"][0] and done["results"][1]["value"] == 2
     await client.kv.put("n", "lock", 2, forever=True)
-    lost = await client.transaction().kv.check("n", "lock", expect=stored["version"], required=True).kv.incr("n", "c", delta=2, ttl_seconds=60).commit()
-    assert (lost["success"], lost["reason"], lost["kvReason"], lost["failedIndex"], lost["value"]) == (False, "kv_precondition", "version", 0, 2)
+    lost = (
+        await client.transaction()
+        .kv.check("n", "lock", expect=stored["version"], required=True)
+        .kv.incr("n", "c", delta=2, ttl_seconds=60)
+        .commit()
+    )
+    assert (lost["success"], lost["reason"], lost["kvReason"], lost["failedIndex"], lost["value"]) == (
+        False,
+        "kv_precondition",
+        "version",
+        0,
+        2,
+    )
     assert (await client.kv.get("n", "c"))["value"] == 2

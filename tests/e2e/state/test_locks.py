@@ -37,7 +37,10 @@ def row(broker, key):
 
 def guarded(broker, guard, key="work"):
     """A transaction that pushes one message under the guard."""
-    return broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": [{"queue": key, "payload": 1}]}], "kv": [guard]}).json()
+    return broker.post(
+        "/api/v1/transaction",
+        {"operations": [{"type": "push", "items": [{"queue": key, "payload": 1}]}], "kv": [guard]},
+    ).json()
 
 
 def applied_index(broker):
@@ -53,7 +56,11 @@ def test_a_permit_is_a_row(broker):
     assert list(got) == ["index", "op", "name", "acquired", "slot", "token", "owner", "guard"]
     assert got["guard"] == {"op": "check", "ns": "queen-locks", "key": "n#0", "expect": got["token"], "required": True}
     stored = row(broker, "n#0")
-    assert stored["value"] == {"owner": "host-3:991:k2"} and stored["version"] == got["token"] and stored["expiresAt"] is not None
+    assert (
+        stored["value"] == {"owner": "host-3:991:k2"}
+        and stored["version"] == got["token"]
+        and stored["expiresAt"] is not None
+    )
     nobody = one(broker, "acquire", "other")
     assert nobody["owner"] is None and row(broker, "other#0")["value"] == {"owner": None}
     assert list(one(broker, "acquire")) == ["index", "op", "name", "acquired", "reason", "holders"]
@@ -75,10 +82,14 @@ def test_racing_acquires_get_distinct_slots(broker):
         session = requests.Session()
         body = [{"op": "acquire", "name": "race", "ttlSeconds": 60, "limit": 8, "owner": f"o{i}"}]
         return session.post(broker.url("/api/v1/locks"), json=body, timeout=30).json()["results"][0]
+
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         results = list(pool.map(take, range(16)))
     won = [r for r in results if r["acquired"]]
-    assert len({r["slot"] for r in won}) == len(won) <= 8 and {r["reason"] for r in results if not r["acquired"]} <= {"held", "contended"}
+    assert len({r["slot"] for r in won}) == len(won) <= 8 and {r["reason"] for r in results if not r["acquired"]} <= {
+        "held",
+        "contended",
+    }
     for r in (r for r in results if r.get("reason") == "contended"):  # a retry gets a remaining slot
         assert take(results.index(r))["acquired"] is True or len(won) == 8
 
@@ -88,19 +99,27 @@ def test_reacquiring_returns_the_held_permit(broker):
     first = one(broker, "acquire", owner="me", ttlSeconds=60)
     until = row(broker, "n#0")["expiresAt"]
     again = one(broker, "acquire", owner="me", ttlSeconds=6000)
-    assert (again["acquired"], again["already"], again["token"]) == (True, True, first["token"]) and list(again)[-1] == "already"
+    assert (again["acquired"], again["already"], again["token"]) == (True, True, first["token"]) and list(again)[
+        -1
+    ] == "already"
     assert row(broker, "n#0")["expiresAt"] == until
     permit = one(broker, "acquire", "s", owner="me", limit=4)
     more = one(broker, "acquire", "s", owner="me", limit=4)
     assert (more["already"], more["slot"], more["token"]) == (True, permit["slot"], permit["token"])
-    assert one(broker, "acquire", "anonymous")["acquired"] is True and one(broker, "acquire", "anonymous")["acquired"] is False
+    assert (
+        one(broker, "acquire", "anonymous")["acquired"] is True
+        and one(broker, "acquire", "anonymous")["acquired"] is False
+    )
 
 
 def test_a_renew_keeps_the_owner_and_acquisition_time(broker):
     got = one(broker, "acquire", owner="me", ttlSeconds=50)
     acquired_at = row(broker, "n#0")["updatedAt"]
     first = one(broker, "renew", token=got["token"], ttlSeconds=500)
-    assert list(first) == ["index", "op", "name", "renewed", "slot", "token", "guard"] and first["guard"]["expect"] == first["token"] > got["token"]
+    assert (
+        list(first) == ["index", "op", "name", "renewed", "slot", "token", "guard"]
+        and first["guard"]["expect"] == first["token"] > got["token"]
+    )
     assert row(broker, "n#0")["value"] == {"owner": "me", "since": acquired_at}
     second = one(broker, "renew", token=first["token"])
     assert row(broker, "n#0")["value"] == {"owner": "me", "since": acquired_at} and second["token"] > first["token"]
@@ -109,8 +128,21 @@ def test_a_renew_keeps_the_owner_and_acquisition_time(broker):
     for stranger in ({"owner": "you"}, {}):
         lost = one(broker, "renew", token=got["token"], **stranger)
         assert list(lost) == ["index", "op", "name", "renewed", "reason", "slot", "holders"]
-        assert (lost["renewed"], lost["reason"], lost["slot"], lost["holders"]) == (False, "lost", 0, [{"slot": 0, "owner": "me"}])
-    assert one(broker, "renew", "none", token=5) == {"index": 0, "op": "renew", "name": "none", "renewed": False, "reason": "lost", "slot": 0, "holders": []}
+        assert (lost["renewed"], lost["reason"], lost["slot"], lost["holders"]) == (
+            False,
+            "lost",
+            0,
+            [{"slot": 0, "owner": "me"}],
+        )
+    assert one(broker, "renew", "none", token=5) == {
+        "index": 0,
+        "op": "renew",
+        "name": "none",
+        "renewed": False,
+        "reason": "lost",
+        "slot": 0,
+        "holders": [],
+    }
 
 
 def test_a_renew_invalidates_the_old_token(broker):
@@ -118,15 +150,31 @@ def test_a_renew_invalidates_the_old_token(broker):
     got = one(broker, "acquire")
     renewed = one(broker, "renew", token=got["token"])
     assert guarded(broker, got["guard"])["success"] is False and guarded(broker, renewed["guard"])["success"] is True
-    assert one(broker, "renew", token=got["token"])["reason"] == "lost" and one(broker, "release", token=got["token"])["reason"] == "lost"
+    assert (
+        one(broker, "renew", token=got["token"])["reason"] == "lost"
+        and one(broker, "release", token=got["token"])["reason"] == "lost"
+    )
     assert one(broker, "release", token=renewed["token"])["released"] is True
 
 
 def test_a_permit_is_released_only_once(broker):
     got = one(broker, "acquire", owner="me", limit=3)
-    assert one(broker, "release", token=got["token"], slot=got["slot"]) == {"index": 0, "op": "release", "name": "n", "released": True, "slot": got["slot"]}
-    assert one(broker, "release", token=got["token"], slot=got["slot"]) == {"index": 0, "op": "release", "name": "n", "released": False, "reason": "lost", "slot": got["slot"],
-                                                                           "holders": []}
+    assert one(broker, "release", token=got["token"], slot=got["slot"]) == {
+        "index": 0,
+        "op": "release",
+        "name": "n",
+        "released": True,
+        "slot": got["slot"],
+    }
+    assert one(broker, "release", token=got["token"], slot=got["slot"]) == {
+        "index": 0,
+        "op": "release",
+        "name": "n",
+        "released": False,
+        "reason": "lost",
+        "slot": got["slot"],
+        "holders": [],
+    }
     assert one(broker, "get")["held"] is False
 
 
@@ -141,7 +189,12 @@ def test_holders_are_listed(broker):
     assert [h["slot"] for h in body["holders"]] == list(range(12))
     assert all(list(h) == ["slot", "owner", "token", "since", "expiresAt", "renewedAt"] for h in body["holders"])
     third, fourth = body["holders"][3], body["holders"][4]
-    assert third["token"] == renewed["token"] and third["since"] < third["renewedAt"] and fourth["since"] == fourth["renewedAt"] and fourth["token"] == tokens[4]
+    assert (
+        third["token"] == renewed["token"]
+        and third["since"] < third["renewedAt"]
+        and fourth["since"] == fourth["renewedAt"]
+        and fourth["token"] == tokens[4]
+    )
     assert all(TIMESTAMP.match(h[field]) for h in body["holders"] for field in ("since", "expiresAt", "renewedAt"))
 
 
@@ -149,7 +202,7 @@ def test_holders_are_listed_across_pages(broker):
     """There are more rows than the page size of 1000."""
     ops = [{"op": "put", "ns": "queen-locks", "key": f"n#{i:06}x", "value": 1, "forever": True} for i in range(1100)]
     for start in range(0, 1100, 220):
-        kv(broker, *ops[start:start + 220])
+        kv(broker, *ops[start : start + 220])
     one(broker, "acquire", owner="me")
     kv(broker, {"op": "put", "ns": "queen-locks", "key": "n#9", "value": {"owner": "nine"}, "forever": True})
     assert [(h["slot"], h["owner"]) for h in one(broker, "get")["holders"]] == [(0, "me"), (9, "nine")]
@@ -159,11 +212,24 @@ def test_operations_of_a_call_are_independent_and_one_write(broker):
     one(broker, "acquire", "held")
     mine, seen = one(broker, "acquire", "mine", owner="me"), one(broker, "acquire", "seen")
     before = applied_index(broker)
-    rows = call(broker, {"op": "acquire", "name": "held", "ttlSeconds": 60}, {"op": "acquire", "name": "a", "ttlSeconds": 60, "limit": 3},
-                {"op": "renew", "name": "mine", "token": mine["token"], "ttlSeconds": 60}, {"op": "release", "name": "none", "token": 5}, {"op": "get", "name": "seen"},
-                {"op": "acquire", "name": "b", "ttlSeconds": 60})
+    rows = call(
+        broker,
+        {"op": "acquire", "name": "held", "ttlSeconds": 60},
+        {"op": "acquire", "name": "a", "ttlSeconds": 60, "limit": 3},
+        {"op": "renew", "name": "mine", "token": mine["token"], "ttlSeconds": 60},
+        {"op": "release", "name": "none", "token": 5},
+        {"op": "get", "name": "seen"},
+        {"op": "acquire", "name": "b", "ttlSeconds": 60},
+    )
     assert [r["index"] for r in rows] == list(range(6))
-    assert [rows[0]["acquired"], rows[1]["acquired"], rows[2]["renewed"], rows[3]["released"], rows[4]["held"], rows[5]["acquired"]] == [False, True, True, False, True, True]
+    assert [
+        rows[0]["acquired"],
+        rows[1]["acquired"],
+        rows[2]["renewed"],
+        rows[3]["released"],
+        rows[4]["held"],
+        rows[5]["acquired"],
+    ] == [False, True, True, False, True, True]
     assert applied_index(broker) == before + 1 and rows[4]["holders"][0]["token"] == seen["token"]
     assert broker.post("/api/v1/locks", []).json() == {"results": []}
 
@@ -190,39 +256,76 @@ def test_a_held_lock_survives_a_kill(make_broker):
     broker.kill9()
     broker.start()
     assert one(broker, "acquire", owner="you")["holders"] == [{"slot": 0, "owner": "me"}]
-    assert guarded(broker, got["guard"])["success"] is True and one(broker, "acquire", owner="me")["token"] == got["token"]
+    assert (
+        guarded(broker, got["guard"])["success"] is True and one(broker, "acquire", owner="me")["token"] == got["token"]
+    )
 
 
 def test_the_caller_supplies_the_limit(broker):
-    kv(broker, *[{"op": "put", "ns": "queen-locks", "key": f"n#{slot}", "value": {"owner": f"o{slot}"}, "forever": True} for slot in (0, 1, 4)])
+    kv(
+        broker,
+        *[
+            {"op": "put", "ns": "queen-locks", "key": f"n#{slot}", "value": {"owner": f"o{slot}"}, "forever": True}
+            for slot in (0, 1, 4)
+        ],
+    )
     assert one(broker, "acquire", limit=2)["reason"] == "held" and one(broker, "acquire", limit=3)["slot"] == 2
-    assert one(broker, "acquire", limit=3, owner="o4")["reason"] == "held", "the permit of slot 4 is not within this limit"
+    assert one(broker, "acquire", limit=3, owner="o4")["reason"] == "held", (
+        "the permit of slot 4 is not within this limit"
+    )
     assert one(broker, "acquire", limit=5, owner="o4")["slot"] == 4
 
 
 def test_a_manually_written_row_holds_its_slot(broker):
-    for name, value in (("a", 7), ("b", None), ("c", {"owner": 7}), ("d", []), ("e", {"owner": "x", "since": "yesterday"})):
+    for name, value in (
+        ("a", 7),
+        ("b", None),
+        ("c", {"owner": 7}),
+        ("d", []),
+        ("e", {"owner": "x", "since": "yesterday"}),
+    ):
         stored = kv(broker, {"op": "put", "ns": "queen-locks", "key": f"{name}#0", "value": value, "ttlSeconds": 60})[0]
         owner = "x" if name == "e" else None
         assert one(broker, "acquire", name, owner="me")["holders"] == [{"slot": 0, "owner": owner}]
         holder = one(broker, "get", name)["holders"][0]
-        assert (holder["token"], holder["owner"]) == (stored["version"], owner) and holder["since"] == holder["renewedAt"]
+        assert (holder["token"], holder["owner"]) == (stored["version"], owner) and holder["since"] == holder[
+            "renewedAt"
+        ]
         assert one(broker, "renew", name, token=stored["version"])["renewed"] is True
     assert row(broker, "a#0")["value"] == 7
 
 
 INVALID_REQUESTS = [
-    ("{", "locks_bad_body"), ("{}", "locks_bad_body"), ("7", "locks_bad_body"), ([7], "locks_bad_request"), ([{"name": "n"}], "locks_unknown_op"), ([{"op": "lock", "name": "n"}], "locks_unknown_op"),
-    ([{"op": "get", "name": "n", "tenant": "t"}], "locks_tenant_not_an_input"), ([{"op": "get", "name": "n", "_tenant": None}], "locks_tenant_not_an_input"),
-    *[([{"op": "get", "name": name}], "locks_bad_name") for name in ("", "a#b", "a\nb", "a\x85b", "x" * 257, 7, None)], ([{"op": "get"}], "locks_bad_name"),
-    *[([{"op": op, "name": "n", "token": 1, **more}], "locks_ttl_required") for op in ("acquire", "renew") for more in ({}, {"ttlSeconds": 5, "forever": True}, {"ttlSeconds": 5, "forever": False})],
+    ("{", "locks_bad_body"),
+    ("{}", "locks_bad_body"),
+    ("7", "locks_bad_body"),
+    ([7], "locks_bad_request"),
+    ([{"name": "n"}], "locks_unknown_op"),
+    ([{"op": "lock", "name": "n"}], "locks_unknown_op"),
+    ([{"op": "get", "name": "n", "tenant": "t"}], "locks_tenant_not_an_input"),
+    ([{"op": "get", "name": "n", "_tenant": None}], "locks_tenant_not_an_input"),
+    *[([{"op": "get", "name": name}], "locks_bad_name") for name in ("", "a#b", "a\nb", "a\x85b", "x" * 257, 7, None)],
+    ([{"op": "get"}], "locks_bad_name"),
+    *[
+        ([{"op": op, "name": "n", "token": 1, **more}], "locks_ttl_required")
+        for op in ("acquire", "renew")
+        for more in ({}, {"ttlSeconds": 5, "forever": True}, {"ttlSeconds": 5, "forever": False})
+    ],
     *[([{"op": "acquire", "name": "n", "ttlSeconds": ttl}], "locks_bad_ttl") for ttl in (0, -1, 1.5, "5", None)],
-    *[([{"op": "acquire", "name": "n", "ttlSeconds": 5, "owner": owner}], "locks_bad_owner") for owner in ("", "a\tb", 7, "x" * 257)],
-    ([{"op": "release", "name": "n"}], "locks_token_required"), ([{"op": "renew", "name": "n", "ttlSeconds": 5}], "locks_token_required"),
+    *[
+        ([{"op": "acquire", "name": "n", "ttlSeconds": 5, "owner": owner}], "locks_bad_owner")
+        for owner in ("", "a\tb", 7, "x" * 257)
+    ],
+    ([{"op": "release", "name": "n"}], "locks_token_required"),
+    ([{"op": "renew", "name": "n", "ttlSeconds": 5}], "locks_token_required"),
     *[([{"op": "release", "name": "n", "token": token}], "locks_bad_token") for token in (0, -1, 1.5, "1")],
     *[([{"op": "release", "name": "n", "token": 1, "slot": slot}], "locks_bad_slot") for slot in (-1, 1024, 0.5, "0")],
-    *[([{"op": "acquire", "name": "n", "ttlSeconds": 5, "limit": limit}], "locks_bad_limit") for limit in (0, 1025, 1.5, "2")],
-    ([{"op": "get", "name": f"n{i}"} for i in range(65)], "locks_too_many_ops"), ([{"op": "get", "name": "n"}, {"op": "get", "name": "n"}], "locks_duplicate_in_call"),
+    *[
+        ([{"op": "acquire", "name": "n", "ttlSeconds": 5, "limit": limit}], "locks_bad_limit")
+        for limit in (0, 1025, 1.5, "2")
+    ],
+    ([{"op": "get", "name": f"n{i}"} for i in range(65)], "locks_too_many_ops"),
+    ([{"op": "get", "name": "n"}, {"op": "get", "name": "n"}], "locks_duplicate_in_call"),
     ([{"op": "get", "name": f"n{i}"} for i in range(5)], "locks_too_many_keys"),
 ]
 
@@ -231,7 +334,11 @@ def test_errors_name_their_reason(broker):
     """A lock must have a lifetime. A rejected call acquires nothing."""
     wrong = []
     for body, reason in INVALID_REQUESTS:
-        ops = [{"op": "acquire", "name": "canary", "ttlSeconds": 60}] + body if isinstance(body, list) and len(body) < 5 else body
+        ops = (
+            [{"op": "acquire", "name": "canary", "ttlSeconds": 60}] + body
+            if isinstance(body, list) and len(body) < 5
+            else body
+        )
         response = broker.post("/api/v1/locks", ops)
         got = (response.status_code, response.json().get("error"), response.json().get("reason"))
         if got != (400, "locks_bad_request", reason):
@@ -263,7 +370,10 @@ def test_the_disk_watermark_rejects_acquires_and_allows_releases(make_broker):
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     response = broker.post("/api/v1/locks", [{"op": "acquire", "name": "n", "ttlSeconds": 5}])
     assert (response.status_code, response.json()["code"]) == (507, "storage_full")
-    assert one(broker, "get", "held")["held"] is True and one(broker, "release", "held", token=got["token"])["released"] is True
+    assert (
+        one(broker, "get", "held")["held"] is True
+        and one(broker, "release", "held", token=got["token"])["released"] is True
+    )
 
 
 # ---- the published client ----
@@ -274,7 +384,9 @@ async def test_only_one_of_two_handles_acquires_the_lock(client, broker):
     first, second = client.lock("n", ttl_seconds=30), client.lock("n", ttl_seconds=30)
     assert await first.acquire() is True and await second.acquire() is False and first.slot == 0
     held = await client.locks.get("n")
-    assert [(h["owner"], h["token"], h["expiresAt"] is not None) for h in held["holders"]] == [(first.owner, first.token, True)]
+    assert [(h["owner"], h["token"], h["expiresAt"] is not None) for h in held["holders"]] == [
+        (first.owner, first.token, True)
+    ]
     stored = row(broker, "n#0")
     assert stored["version"] == first.token and stored["value"]["owner"] == first.owner
 
@@ -294,7 +406,9 @@ async def test_one_owner_is_one_holder(client):
     again = await client.locks.acquire("n", ttl_seconds=30, owner="me")
     assert again["already"] is True and again["token"] == first["token"]
     renewed = [await client.locks.renew("n", token=first["token"], ttl_seconds=30, owner="me") for _ in range(2)]
-    assert [r["renewed"] for r in renewed] == [True, True] and renewed[1]["token"] > renewed[0]["token"] > first["token"]
+    assert [r["renewed"] for r in renewed] == [True, True] and renewed[1]["token"] > renewed[0]["token"] > first[
+        "token"
+    ]
     stranger = await client.locks.renew("n", token=first["token"], ttl_seconds=30, owner="you")
     assert stranger["reason"] == "lost" and stranger["holders"] == [{"slot": 0, "owner": "me"}] and not stranger
 
@@ -320,7 +434,11 @@ async def test_steps_under_a_lock_that_is_renewed(client, broker):
         assert (await client.transaction().guard(lock).queue("q").push([{"data": steps}]).commit())["success"] is True
         steps += 1
     assert await lock.release() is True
-    got = [m["data"] for _ in range(steps // 100 + 1) for m in (broker.pop("q", batch=100, autoAck="true") or {"messages": []})["messages"]]
+    got = [
+        m["data"]
+        for _ in range(steps // 100 + 1)
+        for m in (broker.pop("q", batch=100, autoAck="true") or {"messages": []})["messages"]
+    ]
     assert got == list(range(steps)) and steps > 3
 
 
@@ -335,8 +453,13 @@ async def test_runs_never_overlap(client):
         await asyncio.sleep(0.1)
         inside -= 1
         return "done"
+
     results = await asyncio.gather(*[client.lock("n", ttl_seconds=10).run(work, wait=10) for _ in range(2)])
-    assert results == [{"acquired": True, "value": "done"}] * 2 and most == 1 and (await client.locks.get("n"))["held"] is False
+    assert (
+        results == [{"acquired": True, "value": "done"}] * 2
+        and most == 1
+        and (await client.locks.get("n"))["held"] is False
+    )
 
 
 @with_client()

@@ -40,8 +40,13 @@ def kv(broker, *ops, tenant=None):
 def test_switches_pause_kv_and_survive_a_restart(make):
     broker = make()
     assert broker.get("/api/v1/system/kv-timers").json() == {
-        "kvEnabled": True, "timersScheduleEnabled": True, "timersFireEnabled": True, "quotaTenants": 0, "quotaAgeMs": 0,
-        "quotaHot": False}
+        "kvEnabled": True,
+        "timersScheduleEnabled": True,
+        "timersFireEnabled": True,
+        "quotaTenants": 0,
+        "quotaAgeMs": 0,
+        "quotaHot": False,
+    }
     assert broker.post("/api/v1/system/kv-timers", {"kv": False, "timersFire": False}).json()["kvEnabled"] is False
     paused = kv(broker, put("k"))
     assert (paused.status_code, paused.json()["error"], paused.headers["Retry-After"]) == (503, "kv_disabled", "1")
@@ -54,14 +59,26 @@ def test_switches_pause_kv_and_survive_a_restart(make):
     assert broker.post("/api/v1/system/kv-timers", {"kv": True}).json()["kvEnabled"] is True
     assert kv(broker, put("k")).json()["results"][0]["applied"] is True
     assert broker.post("/api/v1/system/kv-timers", {}).status_code == 400
-    assert broker.post("/api/v1/system/ephemeral", {"enabled": False}).json() == {"ephemeralEnabled": False, "mirrored": True}
+    assert broker.post("/api/v1/system/ephemeral", {"enabled": False}).json() == {
+        "ephemeralEnabled": False,
+        "mirrored": True,
+    }
     assert broker.get("/api/v1/system/ephemeral").json() == {"ephemeralEnabled": False}
 
 
 @pytest.mark.serial
-@pytest.mark.parametrize("tenant,rate,settings", [
-    (TENANT, 100, {"QUEEN_TENANCY_HEADER": "true", "QUEEN_KV_TRUSTED_PROXY": "true", "QUEEN_KV_REQUIRE_GRANT": "false"}),
-    (None, 1, {"QUEEN_KV_WRITE_RATE": "1"})], ids=["named", "default"])
+@pytest.mark.parametrize(
+    "tenant,rate,settings",
+    [
+        (
+            TENANT,
+            100,
+            {"QUEEN_TENANCY_HEADER": "true", "QUEEN_KV_TRUSTED_PROXY": "true", "QUEEN_KV_REQUIRE_GRANT": "false"},
+        ),
+        (None, 1, {"QUEEN_KV_WRITE_RATE": "1"}),
+    ],
+    ids=["named", "default"],
+)
 def test_rates_limit_a_named_tenant_always_and_the_default_tenant_when_set(make, tenant, rate, settings):
     broker = make(**settings)
     began = time.monotonic()
@@ -70,7 +87,11 @@ def test_rates_limit_a_named_tenant_always_and_the_default_tenant_when_set(make,
     assert 200 <= passed <= 200 + rate * (time.monotonic() - began) + 2
     rejected = [response for response in responses if response.status_code != 200]
     for response in rejected:
-        assert (response.status_code, response.json()["error"], response.headers["Retry-After"]) == (429, "rate_limited", "1")
+        assert (response.status_code, response.json()["error"], response.headers["Retry-After"]) == (
+            429,
+            "rate_limited",
+            "1",
+        )
     if not rejected:
         pytest.skip("this machine is slower than the rate")
 
@@ -108,8 +129,12 @@ def test_tenants_need_a_grant_when_the_tenant_header_is_enabled(make):
 
 
 def test_the_number_of_tracked_tenants_is_bounded(make):
-    broker = make(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false",
-                  QUEEN_KV_MAX_TENANTS="1")
+    broker = make(
+        QUEEN_TENANCY_HEADER="true",
+        QUEEN_KV_TRUSTED_PROXY="true",
+        QUEEN_KV_REQUIRE_GRANT="false",
+        QUEEN_KV_MAX_TENANTS="1",
+    )
     assert kv(broker, put("k"), tenant=TENANT).status_code == 200
     full = kv(broker, put("k"))
     assert (full.status_code, full.json()["error"], full.headers["Retry-After"]) == (503, "kv_unavailable", "1")

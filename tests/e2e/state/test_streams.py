@@ -56,7 +56,12 @@ def upsert(key, value):
 
 
 def push(broker, count, first=0, queue="in", partition="p"):
-    broker.push([{"queue": queue, "partition": partition, "transactionId": f"m{first + i}", "payload": first + i} for i in range(count)])
+    broker.push(
+        [
+            {"queue": queue, "partition": partition, "transactionId": f"m{first + i}", "payload": first + i}
+            for i in range(count)
+        ]
+    )
 
 
 def take(broker, group="streams.sales", **params):
@@ -73,15 +78,29 @@ def ack(lease, count=0, status="completed"):
 
 # ---- the registry ----
 
+
 def test_registering_finds_a_query_by_its_name(broker):
     first = register(broker)
     query = first.json()["query_id"]
-    assert first.json() == {"success": True, "query_id": query, "name": "sales", "config_hash": "h1", "fresh": True, "reset": False}
-    assert list(first.json()) == ["success", "query_id", "name", "config_hash", "fresh", "reset"] and uuid.UUID(query).version == 7
+    assert first.json() == {
+        "success": True,
+        "query_id": query,
+        "name": "sales",
+        "config_hash": "h1",
+        "fresh": True,
+        "reset": False,
+    }
+    assert (
+        list(first.json()) == ["success", "query_id", "name", "config_hash", "fresh", "reset"]
+        and uuid.UUID(query).version == 7
+    )
     again = register(broker, reset=True, sink_queue="out", source_queue="in2").json()
     assert (again["query_id"], again["fresh"], again["reset"]) == (query, False, False)
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
-    assert broker.get("/api/v1/consumer-groups").json() in ([], {"consumerGroups": []}) or "streams" not in broker.get("/api/v1/consumer-groups").text
+    assert (
+        broker.get("/api/v1/consumer-groups").json() in ([], {"consumerGroups": []})
+        or "streams" not in broker.get("/api/v1/consumer-groups").text
+    )
 
 
 def test_a_changed_hash_needs_a_reset_that_drops_state_and_keeps_the_cursor(broker):
@@ -92,7 +111,12 @@ def test_a_changed_hash_needs_a_reset_that_drops_state_and_keeps_the_cursor(brok
     committed(broker, other, partition, state_ops=[upsert("k", 2)])
     response = register(broker, config_hash="h2")
     assert response.status_code == 409
-    assert response.json() == {"success": False, "query_id": query, "name": "sales", "error": "config_hash mismatch; retry with reset:true"}
+    assert response.json() == {
+        "success": False,
+        "query_id": query,
+        "name": "sales",
+        "error": "config_hash mismatch; retry with reset:true",
+    }
     assert state(broker, query, partition) == {"k": 1}
     done = register(broker, config_hash="h2", reset=True).json()
     assert (done["query_id"], done["fresh"], done["reset"]) == (query, False, True)
@@ -106,7 +130,10 @@ def test_missing_fields_are_named(broker):
     for field in whole:
         for body in ({k: v for k, v in whole.items() if k != field}, {**whole, field: ""}, {**whole, field: None}):
             response = broker.post("/streams/v1/queries", body)
-            assert (response.status_code, response.json()) == (400, {"error": f"{field} is required", "code": "bad_request"})
+            assert (response.status_code, response.json()) == (
+                400,
+                {"error": f"{field} is required", "code": "bad_request"},
+            )
     for body in ("", "[1]", "{", '{"name":1'):
         assert broker.post("/streams/v1/queries", body).json()["code"] == "bad_body"
     assert register(broker, "n").json()["fresh"] is True
@@ -116,14 +143,22 @@ def test_a_tenant_without_a_grant_is_denied(make_broker):
     """Another tenant's queries and partitions are invisible."""
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
     response = register(broker, tenant=OTHER)
-    assert response.status_code == 403 and response.json()["success"] is False and response.json()["denied"] is True and response.json()["error"]
+    assert (
+        response.status_code == 403
+        and response.json()["success"] is False
+        and response.json()["denied"] is True
+        and response.json()["error"]
+    )
     query = query_of(broker)
     push(broker, 1)
     partition, _, _ = take(broker)
     response = cycle(broker, query, partition, tenant=OTHER, state_ops=[upsert("k", 1)])
     assert (response.status_code, response.json()) == (404, {"success": False, "error": "query or partition not found"})
-    response = broker.session.post(broker.url("/streams/v1/state/get"), json={"query_id": query, "partition_id": partition},
-                                 headers={"x-queen-tenant": OTHER})
+    response = broker.session.post(
+        broker.url("/streams/v1/state/get"),
+        json={"query_id": query, "partition_id": partition},
+        headers={"x-queen-tenant": OTHER},
+    )
     assert (response.status_code, response.json()) == (404, {"error": "not found"})
 
 
@@ -134,13 +169,22 @@ def test_other_routes_of_the_prefix_do_not_exist(broker):
 
 # ---- state ----
 
+
 def test_state_is_filtered_and_sorted_by_bytes(broker):
     """Values come back as they were sent."""
     query = query_of(broker)
     push(broker, 1)
     partition, _, _ = take(broker)
-    ops = [upsert("b", {"windowEnd": 20}), upsert("a", {"windowEnd": 10}), upsert("ab", {"windowEnd": "10"}), upsert("é", [1]),
-           {"key": "none"}, upsert("gone", 1), {"type": "delete", "key": "gone"}, {"type": "delete", "key": "never"}]
+    ops = [
+        upsert("b", {"windowEnd": 20}),
+        upsert("a", {"windowEnd": 10}),
+        upsert("ab", {"windowEnd": "10"}),
+        upsert("é", [1]),
+        {"key": "none"},
+        upsert("gone", 1),
+        {"type": "delete", "key": "gone"},
+        {"type": "delete", "key": "never"},
+    ]
     assert committed(broker, query, partition, state_ops=ops)["state_ops_applied"] == 8
     rows = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition}).json()["rows"]
     assert [row["key"] for row in rows] == ["a", "ab", "b", "none", "é"]
@@ -154,7 +198,10 @@ def test_state_is_filtered_and_sorted_by_bytes(broker):
     text = '{"b" : 1.50, "a":"é", "n":123456789012345678901234567890}'
     raw = '{"query_id":"%s","partition_id":"%s","state_ops":[{"key":"raw","value":%s}]}' % (query, partition, text)
     assert broker.post("/streams/v1/cycle", raw).json()["success"] is True
-    assert '"value":' + text in broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, "keys": ["raw"]}).text
+    assert (
+        '"value":' + text
+        in broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, "keys": ["raw"]}).text
+    )
 
 
 def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
@@ -167,7 +214,10 @@ def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
         committed(broker, query, partition, state_ops=[upsert(key, "x" * 900_000)])
     for selection in ({}, {"keys": keys}):
         response = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, **selection})
-        assert (response.status_code, response.json()["code"]) == (503, "memory_pressure") and "key_prefix" in response.json()["error"]
+        assert (response.status_code, response.json()["code"]) == (
+            503,
+            "memory_pressure",
+        ) and "key_prefix" in response.json()["error"]
     assert len(state(broker, query, partition, key_prefix="a")) == 20
 
 
@@ -197,10 +247,25 @@ def test_committed_state_is_immediately_visible(broker):
 
 # ---- the cycle ----
 
-BROKEN = [{"state_ops": {}}, {"state_ops": [7]}, {"state_ops": [{"type": "put", "key": "k"}]}, {"push_items": "x"}, {"push_items": [7]},
-          {"push_items": [{"queue": "q", "messageId": "x"}]}, {"push_items": [{"queue": "q", "partition": 7}]}, {"ack": [1]},
-          {"ack": {"leaseId": 7}}, {"ack": {"count": "3"}}, {"ack": {"status": 1}}, {"release_lease": "no"}, {"consumer_group": 7},
-          {"query_id": "x"}, {"query_id": None}, {"partition_id": 42}, {"partition_id": None}]
+BROKEN = [
+    {"state_ops": {}},
+    {"state_ops": [7]},
+    {"state_ops": [{"type": "put", "key": "k"}]},
+    {"push_items": "x"},
+    {"push_items": [7]},
+    {"push_items": [{"queue": "q", "messageId": "x"}]},
+    {"push_items": [{"queue": "q", "partition": 7}]},
+    {"ack": [1]},
+    {"ack": {"leaseId": 7}},
+    {"ack": {"count": "3"}},
+    {"ack": {"status": 1}},
+    {"release_lease": "no"},
+    {"consumer_group": 7},
+    {"query_id": "x"},
+    {"query_id": None},
+    {"partition_id": 42},
+    {"partition_id": None},
+]
 
 
 @pytest.mark.parametrize("broken", BROKEN, ids=json.dumps)
@@ -208,8 +273,14 @@ def test_a_malformed_body_is_400_and_changes_nothing(broker, broken):
     query = query_of(broker)
     push(broker, 1)
     partition, lease, _ = take(broker)
-    whole = {"query_id": query, "partition_id": partition, "consumer_group": "streams.sales", "state_ops": [upsert("k", 1)],
-             "push_items": [{"queue": "out", "payload": 1}], "ack": ack(lease)}
+    whole = {
+        "query_id": query,
+        "partition_id": partition,
+        "consumer_group": "streams.sales",
+        "state_ops": [upsert("k", 1)],
+        "push_items": [{"queue": "out", "payload": 1}],
+        "ack": ack(lease),
+    }
     response = broker.post("/streams/v1/cycle", {**whole, **broken})
     assert (response.status_code, response.json()["code"]) == (400, "bad_request"), response.text
     assert state(broker, query, partition) == {} and broker.pop("out") is None and take(broker) is None
@@ -221,19 +292,37 @@ def test_state_pushes_and_ack_commit_together(broker):
     popped = broker.pop("in", "p", batch=100)
     partition, lease = popped["partitionId"], popped["leaseId"]
     item = str(uuid.uuid4())
-    response = cycle(broker, query, partition, consumer_group="", state_ops=[upsert("a", 1), upsert("b", 2)],
-                   push_items=[{"queue": "out", "partition": "c", "payload": {"sum": 31}},
-                               {"queue": "out", "data": [1]}, {"queue": "out", "messageId": item}],
-                   ack=ack(lease, 3))
+    response = cycle(
+        broker,
+        query,
+        partition,
+        consumer_group="",
+        state_ops=[upsert("a", 1), upsert("b", 2)],
+        push_items=[
+            {"queue": "out", "partition": "c", "payload": {"sum": 31}},
+            {"queue": "out", "data": [1]},
+            {"queue": "out", "messageId": item},
+        ],
+        ack=ack(lease, 3),
+    )
     body = response.json()
     pushed = body.pop("push_results")
-    assert body == {"success": True, "query_id": query, "partition_id": partition, "queueName": "in", "state_ops_applied": 2,
-                    "ack_result": {"success": True, "count": 17, "lease_released": True, "dlq": False}}
+    assert body == {
+        "success": True,
+        "query_id": query,
+        "partition_id": partition,
+        "queueName": "in",
+        "state_ops_applied": 2,
+        "ack_result": {"success": True, "count": 17, "lease_released": True, "dlq": False},
+    }
     assert [list(p) for p in pushed] == [["queueName", "messageId", "transactionId", "status"]] * 3
     assert [(p["queueName"], p["status"]) for p in pushed] == [("out", "created")] * 3
     assert all(p["transactionId"] == p["messageId"] for p in pushed) and pushed[2]["messageId"] == item
     assert [m["data"] for m in broker.pop("out", "c", batch=9)["messages"]] == [{"sum": 31}]
-    assert [(m["data"], m["id"] == item) for m in broker.pop("out", "Default", batch=9)["messages"]] == [([1], False), ({}, True)]
+    assert [(m["data"], m["id"] == item) for m in broker.pop("out", "Default", batch=9)["messages"]] == [
+        ([1], False),
+        ({}, True),
+    ]
     assert broker.pop("in", "p") is None
 
 
@@ -309,12 +398,24 @@ def test_a_stored_transaction_id_rolls_the_cycle_back(broker):
     push(broker, 1)
     push(broker, 1, queue="out", partition="Default")
     partition, lease, _ = take(broker)
-    assert_rejected(broker, query, partition, "duplicate", ack=ack(lease), state_ops=[upsert("k", 1)],
-            push_items=[{"queue": "out", "transactionId": "new", "payload": 1}, {"queue": "out", "transactionId": "m0", "payload": 1}])
+    assert_rejected(
+        broker,
+        query,
+        partition,
+        "duplicate",
+        ack=ack(lease),
+        state_ops=[upsert("k", 1)],
+        push_items=[
+            {"queue": "out", "transactionId": "new", "payload": 1},
+            {"queue": "out", "transactionId": "m0", "payload": 1},
+        ],
+    )
     assert state(broker, query, partition) == {} and len(broker.pop("out", batch=9)["messages"]) == 1
     twice = [{"queue": "twice", "transactionId": "t", "payload": n} for n in range(2)]
     results = committed(broker, query, partition, ack=ack(lease), push_items=twice)["push_results"]
-    assert [r["status"] for r in results] == ["created", "duplicate"] and results[0]["messageId"] == results[1]["messageId"]
+    assert [r["status"] for r in results] == ["created", "duplicate"] and results[0]["messageId"] == results[1][
+        "messageId"
+    ]
     assert [m["data"] for m in broker.pop("twice", batch=9)["messages"]] == [0]
 
 
@@ -350,6 +451,7 @@ def test_state_is_deleted_with_its_queue(broker):
 
 # ---- exactly-once processing across crashes ----
 
+
 @pytest.mark.on_disk
 def test_state_matches_the_committed_input_across_kills(make_broker):
     """Workers count and forward messages, retrying unknown outcomes, while the node is killed repeatedly.
@@ -372,10 +474,16 @@ def test_state_matches_the_committed_input_across_kills(make_broker):
                 partition, lease, data = got
                 before = state(broker, query, partition).get("sum", {"n": 0, "sum": 0})
                 kept = chance.random() < 0.3
-                used = data[:chance.randint(1, len(data))] if kept else data
-                cycle(broker, query, partition, ack=ack(lease, len(used)), release_lease=not kept,
-                      state_ops=[upsert("sum", {"n": before["n"] + len(used), "sum": before["sum"] + sum(used)})],
-                      push_items=[{"queue": "out", "partition": "p", "payload": n} for n in used])
+                used = data[: chance.randint(1, len(data))] if kept else data
+                cycle(
+                    broker,
+                    query,
+                    partition,
+                    ack=ack(lease, len(used)),
+                    release_lease=not kept,
+                    state_ops=[upsert("sum", {"n": before["n"] + len(used), "sum": before["sum"] + sum(used)})],
+                    push_items=[{"queue": "out", "partition": "p", "payload": n} for n in used],
+                )
             except Exception:  # the node is down or the response was lost; retry
                 time.sleep(0.05)
 

@@ -39,7 +39,9 @@ def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker, 
     assert claim(broker, query, partition)[0] == "busy" and take(broker) is None
     for status in ("completed", "dlq"):
         undelivered = {"transactionId": "m1", "partitionId": partition, "leaseId": body["lease_id"], "status": status}
-        assert broker.post("/api/v1/ack", {**undelivered, "consumerGroup": "streams.sales"}).json()[0]["success"] is False
+        assert (
+            broker.post("/api/v1/ack", {**undelivered, "consumerGroup": "streams.sales"}).json()[0]["success"] is False
+        )
     with concurrent.futures.ThreadPoolExecutor() as pool:
         waiting = pool.submit(broker.pop, "in", consumerGroup="streams.sales", wait="true", timeout=20000)
         broker.wait_parked("in")
@@ -68,7 +70,12 @@ def test_claims_stay_within_the_tenant_the_source_and_the_limits(make_broker):
     for path in ("/streams/v1/claim", "/streams/v1/state/partitions"):
         assert broker.post(path, {**good, "query_id": UNKNOWN}).status_code == 404
         assert broker.session.post(broker.url(path), json=good, headers={"x-queen-tenant": OTHER}).status_code == 404
-    for field, value in [("lease_seconds", 601), ("lease_seconds", 0), ("partition_ids", ["x"]), ("partition_ids", ["1"] * 1001)]:
+    for field, value in [
+        ("lease_seconds", 601),
+        ("lease_seconds", 0),
+        ("partition_ids", ["x"]),
+        ("partition_ids", ["1"] * 1001),
+    ]:
         response = broker.post("/streams/v1/claim", {**good, field: value})
         assert response.status_code == 400 and field in response.json()["error"]
 
@@ -94,7 +101,12 @@ def test_partitions_with_state_are_listed_in_pages_and_by_age(broker):
 @with_client()
 async def test_a_session_outlives_its_runners_and_is_emitted_once(client, broker):
     """Python runners build the session. That client does not claim, so `close` makes the calls of the Rust runner."""
-    stream = Stream.from_(client.queue("in")).window_session(gap=600).aggregate({"count": lambda m: 1}).to(client.queue("out"))
+    stream = (
+        Stream.from_(client.queue("in"))
+        .window_session(gap=600)
+        .aggregate({"count": lambda m: 1})
+        .to(client.queue("out"))
+    )
     for _ in range(2):
         broker.push([{"queue": "in", "partition": "p", "payload": {"v": 1}}])
         runner = await stream.run(query_id="sales", url=broker.url(""), subscription_mode="all", max_wait_millis=200)
@@ -113,8 +125,11 @@ async def test_a_session_outlives_its_runners_and_is_emitted_once(client, broker
         status, lease = claim(broker, query, partition)
         sessions = state(broker, query, partition)
         together.wait()
-        flush = {"ack": ack(lease), "state_ops": [{"type": "delete", "key": key} for key in sessions],
-                 "push_items": [{"queue": "out", "payload": session["acc"]} for session in sessions.values()]}
+        flush = {
+            "ack": ack(lease),
+            "state_ops": [{"type": "delete", "key": key} for key in sessions],
+            "push_items": [{"queue": "out", "payload": session["acc"]} for session in sessions.values()],
+        }
         if status == "claimed":
             committed(broker, query, partition, **flush)
         assert_rejected(broker, query, partition, "bad_lease", **flush)

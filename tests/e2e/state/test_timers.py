@@ -21,7 +21,15 @@ def b64(raw) -> str:
 
 
 def schedule_op(key, delay=FAR, queue="due", txn=None, payload='{"n":1}', **more) -> dict:
-    return {"op": "schedule", "queue": queue, "timerKey": key, "delayMs": delay, "txn": txn or f"txn-{key}", "payload": b64(payload), **more}
+    return {
+        "op": "schedule",
+        "queue": queue,
+        "timerKey": key,
+        "delayMs": delay,
+        "txn": txn or f"txn-{key}",
+        "payload": b64(payload),
+        **more,
+    }
 
 
 def cancel_op(key, queue="due", **more) -> dict:
@@ -87,20 +95,32 @@ def micros(text: str) -> int:
 
 # ---- scheduling and cancelling ----
 
+
 def test_a_timer_becomes_one_message_with_the_returned_ids(broker):
     """Checks the id, transactionId, payload and partition. The message has no traceId and does not appear early."""
     began = time.time()
     made = call(broker, schedule_op("a", 500, txn="t-1", payload='{"inv" : 7.50}', partition="acct-5"))[0]
     assert list(made) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
-    assert (made["ok"], made["status"], made["queue"], made["timerKey"], made["txn"]) == (True, "scheduled", "due", "a", "t-1")
+    assert (made["ok"], made["status"], made["queue"], made["timerKey"], made["txn"]) == (
+        True,
+        "scheduled",
+        "due",
+        "a",
+        "t-1",
+    )
     assert began - 0.01 < micros(made["deliverAt"]) / 1e6 - 0.5 < time.time() + 0.01
     popped = broker.pop("due", "acct-5", wait="true", timeout=FIRE_SECONDS * 1000, subscriptionMode="all")
     assert len(popped["messages"]) == 1
     message = popped["messages"][0]
     assert (message["transactionId"], message["id"], message["traceId"]) == ("t-1", made["messageId"], None)
-    assert '"inv" : 7.50' in broker.post("/api/v1/fetch", {"entries": [{"queue": "due", "partition": "acct-5", "offset": 0}]}).text
-    assert micros(message["createdAt"].replace("Z", "000Z") if len(message["createdAt"]) == 24 else message["createdAt"]) >= \
-        micros(made["deliverAt"]) - 1000
+    assert (
+        '"inv" : 7.50'
+        in broker.post("/api/v1/fetch", {"entries": [{"queue": "due", "partition": "acct-5", "offset": 0}]}).text
+    )
+    assert (
+        micros(message["createdAt"].replace("Z", "000Z") if len(message["createdAt"]) == 24 else message["createdAt"])
+        >= micros(made["deliverAt"]) - 1000
+    )
     assert peek(broker, "a") == {"found": False, "queue": "due", "timerKey": "a"}
     time.sleep(0.3)
     assert ids(broker, partition="acct-5") == ["t-1"]
@@ -109,12 +129,43 @@ def test_a_timer_becomes_one_message_with_the_returned_ids(broker):
 def test_a_pending_timer_is_found_and_cancelled(broker):
     made = call(broker, schedule_op("inv/77 é", payload="[1]", partition="p"))[0]
     found = peek(broker, "inv/77 é")
-    assert list(found) == ["found", "queue", "timerKey", "partition", "deliverAt", "txn", "messageId", "payload", "payloadZstd", "encrypted",
-                           "producerSub", "attempts", "lastError", "claimed", "createdAt", "updatedAt"]
-    assert found["createdAt"] == found["updatedAt"] and micros(found["deliverAt"]) - micros(found["createdAt"]) == FAR * 1000
-    for field, value in {"found": True, "timerKey": "inv/77 é", "partition": "p", "deliverAt": made["deliverAt"], "txn": made["txn"],
-                         "messageId": made["messageId"], "payload": b64("[1]"), "payloadZstd": False, "encrypted": False,
-                         "producerSub": None, "attempts": 0, "lastError": None, "claimed": False}.items():
+    assert list(found) == [
+        "found",
+        "queue",
+        "timerKey",
+        "partition",
+        "deliverAt",
+        "txn",
+        "messageId",
+        "payload",
+        "payloadZstd",
+        "encrypted",
+        "producerSub",
+        "attempts",
+        "lastError",
+        "claimed",
+        "createdAt",
+        "updatedAt",
+    ]
+    assert (
+        found["createdAt"] == found["updatedAt"]
+        and micros(found["deliverAt"]) - micros(found["createdAt"]) == FAR * 1000
+    )
+    for field, value in {
+        "found": True,
+        "timerKey": "inv/77 é",
+        "partition": "p",
+        "deliverAt": made["deliverAt"],
+        "txn": made["txn"],
+        "messageId": made["messageId"],
+        "payload": b64("[1]"),
+        "payloadZstd": False,
+        "encrypted": False,
+        "producerSub": None,
+        "attempts": 0,
+        "lastError": None,
+        "claimed": False,
+    }.items():
         assert found[field] == value, field
     done = cancel(broker, "inv/77 é", txn="other")
     assert done == {"ok": True, "status": "cancelled", "queue": "due", "timerKey": "inv/77 é", "txn": made["txn"]}
@@ -126,7 +177,10 @@ def test_cancelling_an_unknown_timer_reports_absent(broker):
     """Both routes echo `txn`."""
     expected = {"ok": False, "status": "absent", "queue": "due", "timerKey": "k", "txn": "X"}
     assert cancel(broker, "k", txn="X") == expected
-    assert call(broker, cancel_op("k", txn="X"), cancel_op("l")) == [expected, {**expected, "timerKey": "l", "txn": None}]
+    assert call(broker, cancel_op("k", txn="X"), cancel_op("l")) == [
+        expected,
+        {**expected, "timerKey": "l", "txn": None},
+    ]
 
 
 def test_a_second_schedule_replaces_the_first(broker):
@@ -136,7 +190,12 @@ def test_a_second_schedule_replaces_the_first(broker):
     second = call(broker, schedule_op("k", 2 * FAR, txn="two", payload="2", partition="other"))[0]
     assert (second["status"], second["txn"]) == ("rescheduled", "two") and second["messageId"] != first["messageId"]
     found = peek(broker, "k")
-    assert (found["txn"], found["payload"], found["partition"], found["createdAt"]) == ("two", b64("2"), "other", created)
+    assert (found["txn"], found["payload"], found["partition"], found["createdAt"]) == (
+        "two",
+        b64("2"),
+        "other",
+        created,
+    )
     assert found["deliverAt"] == second["deliverAt"] and found["updatedAt"] > created
     assert call(broker, {**schedule_op("new"), "op": "reschedule"})[0]["status"] == "scheduled"
 
@@ -148,13 +207,23 @@ def test_lists_are_pages_in_key_order(broker):
     assert [row["timerKey"] for row in page["rows"]] == ["a/1", "a/2"] and "payload" not in page["rows"][0]
     assert (page["truncated"], page["nextAfter"]) == (True, "a/2")
     page = broker.get("/api/v1/timers/due", limit="lots", after=page["nextAfter"]).json()
-    assert [row["timerKey"] for row in page["rows"]] == ["b"] and (page["truncated"], page["nextAfter"]) == (False, None)
-    assert broker.get("/api/v1/timers/due", mode="count", prefix="a/").json() == {"queue": "due", "prefix": "a/", "count": 2}
-    for params, reason in [({"mode": "count"}, "timers_count_prefix_required"),
-                           ({"mode": "count", "prefix": "a", "limit": 1}, "timers_count_page_parameters"),
-                           ({"mode": "count", "prefix": "a", "after": "a"}, "timers_count_page_parameters"),
-                           ({"mode": "count", "prefix": "a\0"}, "timers_count_prefix_invalid"),
-                           ({"mode": "count", "prefix": "a" * 129}, "timers_count_prefix_too_long"), ({"mode": "x"}, "timers_read_mode_unknown")]:
+    assert [row["timerKey"] for row in page["rows"]] == ["b"] and (page["truncated"], page["nextAfter"]) == (
+        False,
+        None,
+    )
+    assert broker.get("/api/v1/timers/due", mode="count", prefix="a/").json() == {
+        "queue": "due",
+        "prefix": "a/",
+        "count": 2,
+    }
+    for params, reason in [
+        ({"mode": "count"}, "timers_count_prefix_required"),
+        ({"mode": "count", "prefix": "a", "limit": 1}, "timers_count_page_parameters"),
+        ({"mode": "count", "prefix": "a", "after": "a"}, "timers_count_page_parameters"),
+        ({"mode": "count", "prefix": "a\0"}, "timers_count_prefix_invalid"),
+        ({"mode": "count", "prefix": "a" * 129}, "timers_count_prefix_too_long"),
+        ({"mode": "x"}, "timers_read_mode_unknown"),
+    ]:
         assert_rejected(broker.get("/api/v1/timers/due", **params), reason)
 
 
@@ -190,16 +259,31 @@ def test_pending_timers_survive_a_restart_and_fire_once(make_broker, ends, clock
 # ---- validation and payloads ----
 
 SHAPES = [
-    ("", "timers_bad_body"), ("7", "timers_bad_body"), ("{}", "timers_bad_body"), ('{"operations":null}', "timers_bad_body"),
-    ([7], "timers_bad_op"), ([{"op": "create"}], "timers_bad_op"), ([{**schedule_op("k"), "op": None}], "timers_bad_op"),
-    ([{**schedule_op("k"), "queue": ""}], "timers_queue_required"), ([{**schedule_op("k"), "delayMs": None}], "timers_delay_required"),
-    ([{**schedule_op("k"), "payload": None}], "timers_payload_required"), ([{**schedule_op("k"), "payload": "a"}], "timers_payload_not_base64"),
-    ([{**schedule_op("k"), "payload": "YQ"}], "timers_payload_not_base64"), ([{**schedule_op("k"), "payload": "-_8="}], "timers_payload_not_base64"),
-    ([schedule_op("k", partition="")], None), ([{**schedule_op("k"), "txn": None}], None), ([{**schedule_op("k"), "timerKey": ""}], None),
-    ([schedule_op("k"), schedule_op("k")], None), ([schedule_op("k"), cancel_op("k")], None), ([schedule_op("k", payloadZstd=True)], None),
-    ([schedule_op("k", "soon")], None), ([cancel_op(str(n)) for n in range(257)], "timers_too_many_ops"),
-    *(([{**cancel_op("k"), field: None}], "timers_server_owned_field") for field in ("_a", "producerSub", "messageId", "tenant", "deliverAt",
-                                                                                     "attempts", "claimedUntil")),
+    ("", "timers_bad_body"),
+    ("7", "timers_bad_body"),
+    ("{}", "timers_bad_body"),
+    ('{"operations":null}', "timers_bad_body"),
+    ([7], "timers_bad_op"),
+    ([{"op": "create"}], "timers_bad_op"),
+    ([{**schedule_op("k"), "op": None}], "timers_bad_op"),
+    ([{**schedule_op("k"), "queue": ""}], "timers_queue_required"),
+    ([{**schedule_op("k"), "delayMs": None}], "timers_delay_required"),
+    ([{**schedule_op("k"), "payload": None}], "timers_payload_required"),
+    ([{**schedule_op("k"), "payload": "a"}], "timers_payload_not_base64"),
+    ([{**schedule_op("k"), "payload": "YQ"}], "timers_payload_not_base64"),
+    ([{**schedule_op("k"), "payload": "-_8="}], "timers_payload_not_base64"),
+    ([schedule_op("k", partition="")], None),
+    ([{**schedule_op("k"), "txn": None}], None),
+    ([{**schedule_op("k"), "timerKey": ""}], None),
+    ([schedule_op("k"), schedule_op("k")], None),
+    ([schedule_op("k"), cancel_op("k")], None),
+    ([schedule_op("k", payloadZstd=True)], None),
+    ([schedule_op("k", "soon")], None),
+    ([cancel_op(str(n)) for n in range(257)], "timers_too_many_ops"),
+    *(
+        ([{**cancel_op("k"), field: None}], "timers_server_owned_field")
+        for field in ("_a", "producerSub", "messageId", "tenant", "deliverAt", "attempts", "claimedUntil")
+    ),
 ]
 
 
@@ -214,11 +298,15 @@ def test_one_bad_operation_rejects_the_whole_call(broker, body, reason):
 
 def test_limits_are_enforced(make_broker):
     """Covers the horizon, payload size, operation count and name length."""
-    broker = make_broker(QUEEN_TIMERS_MAX_HORIZON_S="60", QUEEN_TIMERS_MAX_PAYLOAD_BYTES="10", QUEEN_TIMERS_MAX_OPS_PER_CALL="2").start()
+    broker = make_broker(
+        QUEEN_TIMERS_MAX_HORIZON_S="60", QUEEN_TIMERS_MAX_PAYLOAD_BYTES="10", QUEEN_TIMERS_MAX_OPS_PER_CALL="2"
+    ).start()
     post = lambda *ops: broker.post("/api/v1/timers", list(ops))
     assert post(schedule_op("k", 60_000, payload="1234567890")).status_code == 200
     assert_rejected(post(schedule_op("k", 60_000.001)), "timers_horizon", error="timer_horizon_exceeded")
-    assert_rejected(post(schedule_op("k", payload="12345678901", delay=1)), "timers_payload_too_large", 413, "payload_too_large")
+    assert_rejected(
+        post(schedule_op("k", payload="12345678901", delay=1)), "timers_payload_too_large", 413, "payload_too_large"
+    )
     assert_rejected(post(cancel_op("a"), cancel_op("b"), cancel_op("c")), "timers_too_many_ops")
     for op in (cancel_op("k" * 500), schedule_op("k", 1, payload="1", partition="p" * 500), cancel_op("k", "q" * 500)):
         response = post(op)
@@ -259,6 +347,7 @@ def test_compressed_payloads_are_stored_plain(broker):
 
 # ---- firing ----
 
+
 def test_a_fired_timer_is_deduplicated_by_the_partition_window(broker):
     broker.push([{"queue": "due", "partition": "Default", "transactionId": "known", "payload": 0}])
     call(broker, schedule_op("a", 0, txn="known"), schedule_op("b", 0, txn="new"))
@@ -282,8 +371,11 @@ def dead_letters(broker, queue="due") -> list[dict]:
 
 def dead_letter_a_timer(broker, clock) -> dict:
     """Returns the dead letter of a failing timer, after cancelling another one during its backoff."""
-    made = call(broker, schedule_op("big", 3000, payload="[" + "1," * 5000 + "1]", partition="p"),
-                schedule_op("rest", 3000, payload="[" + "1," * 5000 + "1]"))
+    made = call(
+        broker,
+        schedule_op("big", 3000, payload="[" + "1," * 5000 + "1]", partition="p"),
+        schedule_op("rest", 3000, payload="[" + "1," * 5000 + "1]"),
+    )
     broker.terminate()
     broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
     clock.advance(3.1)
@@ -296,8 +388,15 @@ def dead_letter_a_timer(broker, clock) -> dict:
     wait_until(lambda: dead_letters(broker))
     assert peek(broker, "big")["found"] is False
     [dead_letter] = dead_letters(broker)
-    expected = {"partition": "p", "consumerGroup": "__timer__", "offset": -1, "messageId": made[0]["messageId"], "transactionId": "txn-big",
-             "data": [1] * 5001, "retryCount": 3}
+    expected = {
+        "partition": "p",
+        "consumerGroup": "__timer__",
+        "offset": -1,
+        "messageId": made[0]["messageId"],
+        "transactionId": "txn-big",
+        "data": [1] * 5001,
+        "retryCount": 3,
+    }
     assert {field: dead_letter[field] for field in expected} == expected
     return dead_letter
 
@@ -315,7 +414,11 @@ def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker, clock
     broker = make_broker(**FAILING).start()
     dead_letter = dead_letter_a_timer(broker, clock)
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")
-    assert (response.status_code, response.json()["reason"], response.json()["dlqRowRemoved"]) == (409, "timer_dead_letter", False), response.text
+    assert (response.status_code, response.json()["reason"], response.json()["dlqRowRemoved"]) == (
+        409,
+        "timer_dead_letter",
+        False,
+    ), response.text
     assert len(dead_letters(broker)) == 1
     [row] = [q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == "due"]
     assert row["messages"]["deadLetter"] == 1
@@ -325,7 +428,10 @@ def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker, clock
 
 def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_ones(broker, clock):
     call(broker, schedule_op("before", 1500))
-    assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}}).status_code in (200, 201)
+    assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}}).status_code in (
+        200,
+        201,
+    )
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("k", encrypted=True)]), "timers_encrypted_conflict")
     response = broker.post("/api/v1/timers", [schedule_op("k")])
     assert (response.status_code, response.json()["code"]) == (400, "encryption_required")
@@ -345,7 +451,10 @@ def test_a_full_disk_rejects_schedules_and_allows_cancels(make_broker):
     call(broker, schedule_op("a"), schedule_op("due", 1500))
     broker.terminate()
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
-    response = wait_until(lambda: broker.post("/api/v1/timers", [schedule_op("b"), cancel_op("a")]), lambda response: response.status_code == 507)
+    response = wait_until(
+        lambda: broker.post("/api/v1/timers", [schedule_op("b"), cancel_op("a")]),
+        lambda response: response.status_code == 507,
+    )
     assert "DELETE /api/v1/timers/" in response.headers["x-queen-timers-hint"]
     assert "x-queen-timers-hint" not in broker.post("/api/v1/timers", [schedule_op("b")]).headers
     assert cancel(broker, "a")["status"] == "cancelled"
@@ -365,7 +474,9 @@ def test_nothing_fires_when_the_tick_is_disabled(make_broker):
 
 def test_timers_are_scoped_to_the_tenant(make_broker):
     """Keys, lists, cancellations and firing batches are scoped to one tenant."""
-    broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false").start()
+    broker = make_broker(
+        QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false"
+    ).start()
     made = {}
     for tenant in ("018f2b3c-0000-7000-8000-0000000000aa", "018f2b3c-0000-7000-8000-0000000000bb"):
         broker.session.headers["x-queen-tenant"] = tenant
@@ -401,12 +512,15 @@ def test_timers_fire_at_most_once_and_never_after_a_cancel_across_kills(make_bro
 
     def work(worker):
         import requests
+
         session, number = requests.Session(), 0
         while not stop.is_set():
             number += 1
             key = f"{worker}-{number}"
             try:
-                response = session.post(broker.url("/api/v1/timers"), json=[schedule_op(key, 150 if number % 2 else 400)], timeout=20)
+                response = session.post(
+                    broker.url("/api/v1/timers"), json=[schedule_op(key, 150 if number % 2 else 400)], timeout=20
+                )
                 if response.status_code != 200:
                     continue
                 with lock:
@@ -469,4 +583,8 @@ def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_
     clock.advance(3.1)
     wait_ids(broker, 3)
     popped = broker.pop("due", batch=3, subscriptionMode="all")
-    assert [message["data"] for message in popped["messages"]] == [{"secret": 1}, {"_raw_b64": b64(b"\xff")}, {"secret": 2}]
+    assert [message["data"] for message in popped["messages"]] == [
+        {"secret": 1},
+        {"_raw_b64": b64(b"\xff")},
+        {"secret": 2},
+    ]

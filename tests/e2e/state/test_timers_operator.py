@@ -27,7 +27,11 @@ def test_an_operator_pauses_schedules_and_nothing_else(broker):
     assert_rejected(response, status=503, error="timers_disabled")
     assert "DELETE /api/v1/timers/" in response.headers["x-queen-timers-hint"]
     response = broker.post("/api/v1/transaction", {"timers": [schedule_op("b")]})
-    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (403, False, "timers_disabled")
+    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (
+        403,
+        False,
+        "timers_disabled",
+    )
     assert peek(broker, "a")["found"] and call(broker, cancel_op("a"))[0]["status"] == "cancelled"
     assert wait_ids(broker, 1) == ["txn-due"]
     switch(broker, timersSchedule=True)
@@ -51,11 +55,16 @@ def test_a_tenant_has_a_timer_quota_and_a_horizon(broker):
     response = broker.post("/api/v1/transaction", {"timers": [schedule_op("a", 3_600_001)]})
     assert (response.status_code, response.json()["success"], response.json()["reason"]) == (200, False, "bad_request")
     call(broker, schedule_op("a", 1_000_000), schedule_op("b", 1_000_000))
-    assert_rejected(broker.post("/api/v1/timers", [schedule_op("c", 1_000_000), schedule_op("d", 1_000_000)]), status=403, error="timers_quota_exceeded")
+    assert_rejected(
+        broker.post("/api/v1/timers", [schedule_op("c", 1_000_000), schedule_op("d", 1_000_000)]),
+        status=403,
+        error="timers_quota_exceeded",
+    )
     assert cancel(broker, "a")["status"] == "cancelled"
 
 
 # ---- the published client ----
+
 
 @with_client()
 async def test_client_schedules_peeks_lists_and_cancels(client):
@@ -86,5 +95,7 @@ async def test_client_gets_what_its_builder_scheduled(client):
     assert (await builder.schedule())["status"] == "scheduled"
     assert (await builder.reschedule())["status"] == "rescheduled"
     assert (await builder.cancel())["status"] == "cancelled"
-    messages = await async_wait_until(lambda: client.queue(queue).partition("p").autopilot(False).subscription_mode("all").wait(False).pop())
+    messages = await async_wait_until(
+        lambda: client.queue(queue).partition("p").autopilot(False).subscription_mode("all").wait(False).pop()
+    )
     assert [(m["transactionId"], m["data"], m["id"]) for m in messages] == [("t", {"n": 1}, made["messageId"])]

@@ -27,9 +27,13 @@ def test_all_operation_kinds_apply_and_share_one_result_index_space(broker):
     """Results are ordered: operations, KV, timers, positions."""
     [message] = leased(broker)
     call(broker, schedule_op("nag", txn="nag-1"))
-    results = commit(broker, operations=[ack_of(message), PUSH], kv=[put("a"), marker("m")],
-                     timers=[cancel_op("nag"), cancel_op("none", txn="sent"), schedule_op("new", 1000, txn="t-new")],
-                     positions=[{"queue": "in", "consumerGroup": "g", "partition": "p", "offset": 0}])
+    results = commit(
+        broker,
+        operations=[ack_of(message), PUSH],
+        kv=[put("a"), marker("m")],
+        timers=[cancel_op("nag"), cancel_op("none", txn="sent"), schedule_op("new", 1000, txn="t-new")],
+        positions=[{"queue": "in", "consumerGroup": "g", "partition": "p", "offset": 0}],
+    )
     assert [result["index"] for result in results] == list(range(8))
     assert [result["type"] for result in results] == ["ack", "push", "kv", "kv", "timer", "timer", "timer", "position"]
     assert [result.get("opIndex") for result in results] == [None, None, 0, 1, 0, 1, 2, 0]
@@ -37,7 +41,10 @@ def test_all_operation_kinds_apply_and_share_one_result_index_space(broker):
     timers = [{k: v for k, v in result.items() if k not in ("index", "type", "opIndex")} for result in results[4:7]]
     assert timers[0] == {"ok": True, "status": "cancelled", "queue": "due", "timerKey": "nag", "txn": "nag-1"}
     assert timers[1] == {"ok": False, "status": "absent", "queue": "due", "timerKey": "none", "txn": "sent"}
-    assert list(timers[2]) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"] and timers[2]["status"] == "scheduled"
+    assert (
+        list(timers[2]) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
+        and timers[2]["status"] == "scheduled"
+    )
     assert ids(broker, "out") == ["p-1"] and value_of(broker, "a") == 1
     assert wait_ids(broker, 1) == ["t-new"]
     popped = broker.pop("due", subscriptionMode="all")
@@ -62,9 +69,18 @@ def test_a_rolled_back_transaction_leaves_timers_as_they_were(broker):
     """A failed marker precondition rolls back both the cancel and the schedule."""
     call(broker, schedule_op("pending", txn="was"))
     commit(broker, kv=[marker("m")])
-    body = rolled_back(send(broker, operations=[PUSH], kv=[put("a"), marker("m")],
-                            timers=[cancel_op("pending"), schedule_op("new"), schedule_op("pending2")]), "kv_precondition")
-    assert (body["ok"], body["failedIndex"], body["kvReason"], body["value"]) == (False, 2, "exists", True) and body["version"] > 0
+    body = rolled_back(
+        send(
+            broker,
+            operations=[PUSH],
+            kv=[put("a"), marker("m")],
+            timers=[cancel_op("pending"), schedule_op("new"), schedule_op("pending2")],
+        ),
+        "kv_precondition",
+    )
+    assert (body["ok"], body["failedIndex"], body["kvReason"], body["value"]) == (False, 2, "exists", True) and body[
+        "version"
+    ] > 0
     assert peek(broker, "pending")["txn"] == "was" and not peek(broker, "new")["found"]
     assert value_of(broker, "a") is None and ids(broker, "out") == []
 
@@ -83,10 +99,16 @@ def test_a_failed_ack_or_push_rolls_back_the_timers(broker):
     assert peek(broker, "pending")["found"] and not peek(broker, "new")["found"]
 
 
-BAD = [([{"op": "create", "queue": "q", "timerKey": "k"}], "bad_request"), ([7], "bad_request"), ([schedule_op("k", payload=b"", txn=7)], "bad_request"),
-       ([schedule_op("k"), schedule_op("k")], "bad_request"), ([{**schedule_op("k"), "payload": "?"}], "bad_request"),
-       ([schedule_op("k", payloadZstd=True)], "bad_request"), ([schedule_op("k", producerSub="me")], "timers_server_owned_field"),
-       ([schedule_op("k", _x=1)], "timers_server_owned_field")]
+BAD = [
+    ([{"op": "create", "queue": "q", "timerKey": "k"}], "bad_request"),
+    ([7], "bad_request"),
+    ([schedule_op("k", payload=b"", txn=7)], "bad_request"),
+    ([schedule_op("k"), schedule_op("k")], "bad_request"),
+    ([{**schedule_op("k"), "payload": "?"}], "bad_request"),
+    ([schedule_op("k", payloadZstd=True)], "bad_request"),
+    ([schedule_op("k", producerSub="me")], "timers_server_owned_field"),
+    ([schedule_op("k", _x=1)], "timers_server_owned_field"),
+]
 
 
 @pytest.mark.shares_broker
@@ -114,10 +136,12 @@ def test_an_encrypted_queue_rejects_plaintext(broker):
     assert ids(broker, "out") == []
 
 
-KV_SHAPES = [({"op": "getPrefix", "ns": "n", "prefix": "a"}, "kv_get_prefix_not_allowed_in_transaction", 400),
-             ({"op": "put", "ns": "N", "key": "k", "value": 1, "forever": True}, "kv_bad_namespace", 400),
-             ({"op": "put", "ns": "n", "key": "k", "value": "x" * 70_000, "forever": True}, "kv_value_too_large", 413),
-             ({"op": "get", "ns": "n", "key": "k" * 513}, "kv_key_too_large", 413)]
+KV_SHAPES = [
+    ({"op": "getPrefix", "ns": "n", "prefix": "a"}, "kv_get_prefix_not_allowed_in_transaction", 400),
+    ({"op": "put", "ns": "N", "key": "k", "value": 1, "forever": True}, "kv_bad_namespace", 400),
+    ({"op": "put", "ns": "n", "key": "k", "value": "x" * 70_000, "forever": True}, "kv_value_too_large", 413),
+    ({"op": "get", "ns": "n", "key": "k" * 513}, "kv_key_too_large", 413),
+]
 
 
 @pytest.mark.shares_broker
@@ -131,13 +155,23 @@ def test_the_bounds_of_kv_inside_are_64_operations_and_256_keys(broker):
     commit(broker, kv=[put(f"k{n}") for n in range(64)])
     rolled_back(send(broker, kv=[put(f"k{n}") for n in range(65)]), "kv_too_many_ops", 400)
     commit(broker, kv=[{"op": "getMany", "ns": "n", "keys": [f"k{n}" for n in range(256)]}])
-    rolled_back(send(broker, kv=[{"op": "getMany", "ns": "n", "keys": [f"k{n}" for n in range(257)]}]), "kv_too_many_keys", 400)
+    rolled_back(
+        send(broker, kv=[{"op": "getMany", "ns": "n", "keys": [f"k{n}" for n in range(257)]}]), "kv_too_many_keys", 400
+    )
 
 
 def test_reads_see_the_transactions_own_writes_and_cause_no_rollback(broker):
     """A read is evaluated at its position. Neither a miss nor a failed put without `required` causes a rollback."""
-    results = commit(broker, operations=[PUSH], kv=[{"op": "get", "ns": "n", "key": "none"}, put("a", 7),
-                                                    {"op": "getMany", "ns": "n", "keys": ["a", "b"]}, put("c", expect=9)])
+    results = commit(
+        broker,
+        operations=[PUSH],
+        kv=[
+            {"op": "get", "ns": "n", "key": "none"},
+            put("a", 7),
+            {"op": "getMany", "ns": "n", "keys": ["a", "b"]},
+            put("c", expect=9),
+        ],
+    )
     assert results[1]["found"] is False
     assert [row["value"] for row in results[3]["rows"]] == [7] and results[3]["missing"] == ["b"]
     assert (results[4]["applied"], results[4]["reason"]) == (False, "absent")
@@ -147,7 +181,11 @@ def test_reads_see_the_transactions_own_writes_and_cause_no_rollback(broker):
 def test_counters_checks_and_timers_are_atomic(broker):
     """A failed required check rolls back the timer too."""
     incr = {"op": "incr", "ns": "n", "key": "count", "delta": 1, "forever": True}
-    first = commit(broker, kv=[incr, {"op": "check", "ns": "n", "key": "none", "expect": 0, "required": True}], timers=[schedule_op("a")])
+    first = commit(
+        broker,
+        kv=[incr, {"op": "check", "ns": "n", "key": "none", "expect": 0, "required": True}],
+        timers=[schedule_op("a")],
+    )
     assert first[0]["value"] == 1 and first[1]["applied"] is True and first[2]["status"] == "scheduled"
     check = {"op": "check", "ns": "n", "key": "none", "expect": 7, "required": True}
     body = rolled_back(send(broker, kv=[incr, check], timers=[cancel_op("a")]), "kv_precondition")
@@ -191,7 +229,9 @@ async def test_client_schedules_and_cancels_inside(client, broker):
     await client.timers.schedule(queue, "nag", {"n": 1}, delay_ms=FAR)
     transaction = client.transaction().queue("out").push([{"data": {"o": 4}}])
     transaction = transaction.timer(queue).key("nag").cancel()
-    transaction = transaction.timer(queue).key("next").payload({"n": 2}).after_ms(FAR).partition("p").txn("t").schedule()
+    transaction = (
+        transaction.timer(queue).key("next").payload({"n": 2}).after_ms(FAR).partition("p").txn("t").schedule()
+    )
     transaction = transaction.timer(queue).key("moved").payload(1).after(timedelta(minutes=30)).reschedule()
     result = await transaction.commit()
     assert result["success"] and [r["status"] for r in result["results"][1:]] == ["cancelled", "scheduled", "scheduled"]

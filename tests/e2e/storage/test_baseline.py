@@ -10,7 +10,19 @@ import pytest
 from confluent_kafka import TopicPartition
 
 from backups import restore
-from baseline_fixture import ARCHIVES, BUCKET, ERASED, ERASURE, FILLERS, LAKES, MAINTAINED, MIRRORED, NODE, START_S, item
+from baseline_fixture import (
+    ARCHIVES,
+    BUCKET,
+    ERASED,
+    ERASURE,
+    FILLERS,
+    LAKES,
+    MAINTAINED,
+    MIRRORED,
+    NODE,
+    START_S,
+    item,
+)
 from ctl_runner import Ctl
 from harness import Broker, data_keys
 from iceberg_readers import PyIceberg, wait_committed
@@ -56,7 +68,11 @@ def dumped_rows(node, keyspace: str) -> list[dict]:
 
 def commit_transaction(node, transactional_id: str, producer_id: int, epoch: int) -> int:
     """Sends EndTxn, because a client cannot adopt the transaction of another. Returns the error code."""
-    request = struct.pack(">hhihh", 26, 0, 1, -1, len(transactional_id)) + transactional_id.encode() + struct.pack(">qh?", producer_id, epoch, True)
+    request = (
+        struct.pack(">hhihh", 26, 0, 1, -1, len(transactional_id))
+        + transactional_id.encode()
+        + struct.pack(">qh?", producer_id, epoch, True)
+    )
     with socket.create_connection(tuple(bootstrap_of(node).split(":")), timeout=60) as connection:
         connection.sendall(len(request).to_bytes(4) + request)
         return struct.unpack(">iiih", connection.recv(14, socket.MSG_WAITALL))[-1]
@@ -68,20 +84,31 @@ def test_the_checkpoint_has_a_journal(node):
 
 
 def test_the_data_directory_is_served_and_continued(node, origin):
-    counter, orders = (42, MIRRORED) if origin == "killed" else (41, MIRRORED - 10)  # the rest was written after the backup
-    assert len(list(node.directory.rglob("*.qlog"))) > len(list(node.directory.glob("qlog/q*"))), "some files are sealed"
+    counter, orders = (
+        (42, MIRRORED) if origin == "killed" else (41, MIRRORED - 10)
+    )  # the rest was written after the backup
+    assert len(list(node.directory.rglob("*.qlog"))) > len(list(node.directory.glob("qlog/q*"))), (
+        "some files are sealed"
+    )
     ctl("data", "verify", node.directory)
     node.start()
     for queue, count in (("jobs", 60), ("vault", 4), ("orders", orders)):
         for partition in (0, 1):
             records = node.fetch_all(queue, f"p{partition}")
-            assert [record["payload"] for record in records] == [item(queue, n)["payload"] for n in range(partition, count, 2)]
+            assert [record["payload"] for record in records] == [
+                item(queue, n)["payload"] for n in range(partition, count, 2)
+            ]
     assert node.files_with("", "of vault") == []
-    assert [(result["status"], result["offset"]) for result in node.push([item("jobs", 6), item("jobs", 60)])] == [("duplicate", 3), ("queued", 30)]
+    assert [(result["status"], result["offset"]) for result in node.push([item("jobs", 6), item("jobs", 60)])] == [
+        ("duplicate", 3),
+        ("queued", 30),
+    ]
 
     assert payloads(node.pop("jobs", "p0", consumerGroup="workers", batch=1)["messages"]) == [12]
     assert node.pop("jobs", "p1", consumerGroup="workers") is None, "the lease holds"
-    assert [result["success"] for result in node.ack_all({"messages": kv(node, "get", "lease")["value"]}, "workers")] == [True, True]
+    assert [
+        result["success"] for result in node.ack_all({"messages": kv(node, "get", "lease")["value"]}, "workers")
+    ] == [True, True]
     assert payloads(node.pop("jobs", "p1", consumerGroup="workers", batch=1)["messages"]) == [5]
 
     for queue, n in (("jobs", 10), ("vault", 0)):
@@ -98,7 +125,9 @@ def test_the_data_directory_is_served_and_continued(node, origin):
     assert kv(node, "get", "expires")["found"] is False
     assert [message["data"] for message in wait_until(lambda: node.pop("reminders"))["messages"]] == ["due"]
 
-    query = node.post("/streams/v1/queries", {"name": "sums", "source_queue": "jobs", "config_hash": "h"}).json()["query_id"]
+    query = node.post("/streams/v1/queries", {"name": "sums", "source_queue": "jobs", "config_hash": "h"}).json()[
+        "query_id"
+    ]
     popped = node.pop("jobs", "p0", consumerGroup="streams.sums", batch=1)
     assert payloads(popped["messages"]) == [6]
     rows = node.post("/streams/v1/state/get", {"query_id": query, "partition_id": popped["partitionId"]}).json()["rows"]
@@ -121,7 +150,10 @@ def test_kafka_topics_are_continued_and_the_open_transaction_commits(node, origi
     assert [(one.key(), one.value(), one.headers()) for one in kafka.read("numbered", 3)] == records
     assert [len(node.fetch_all("keyed", key)) for key in ("k0", "k1")] == [2, 1]
     assert kafka.produce("numbered", [{"value": "new", "partition": 1, "timestamp": START_S * 1000}]) == [0]
-    assert commit_transaction(node, "open", transactor["row"]["producer"]["id"], transactor["row"]["producer"]["epoch"]) == 0
+    assert (
+        commit_transaction(node, "open", transactor["row"]["producer"]["id"], transactor["row"]["producer"]["epoch"])
+        == 0
+    )
     assert [one.value() for one in kafka.read("numbered", 2, partition=1)] == [b"new", b"staged"]
     with kafka.consumer({"group.id": "readers"}) as consumer:
         assert consumer.committed([TopicPartition("numbered", 0)], 60)[0].offset == 2
@@ -134,7 +166,9 @@ def test_the_lakes_verify_and_are_continued(node, work, bucket):
     bucket.name = BUCKET  # the fixture empties this one afterwards
     with contextlib.suppress(bucket.client.exceptions.BucketAlreadyOwnedByYou):
         bucket.client.create_bucket(Bucket=BUCKET)
-    old = {str(path.relative_to(work / "lake")): path.read_bytes() for path in (work / "lake").rglob("*") if path.is_file()}
+    old = {
+        str(path.relative_to(work / "lake")): path.read_bytes() for path in (work / "lake").rglob("*") if path.is_file()
+    }
     for key, body in old.items():
         bucket.client.put_object(Bucket=BUCKET, Key=key, Body=body)
 
@@ -149,7 +183,10 @@ def test_the_lakes_verify_and_are_continued(node, work, bucket):
         node.start(**settings).push(items[MIRRORED:])
         wait_committed(node, queue, len(items))
         assert verified_records(queue, "--url", node.url("")) == len(items)
-        expected = {(one["partition"], n // 2): (one["transactionId"], json.dumps(one["payload"])) for n, one in enumerate(items)}
+        expected = {
+            (one["partition"], n // 2): (one["transactionId"], json.dumps(one["payload"]))
+            for n, one in enumerate(items)
+        }
         assert_lake_valid(bucket.objects(), LakeLocation(queue, align="none"), expected)
         if sink.get("QUEEN_S3_TABLE") == "iceberg":
             assert PyIceberg(node.url(""), settings).rows(queue, ["n"]) == [(n,) for n in range(len(items))]
@@ -159,6 +196,17 @@ def test_the_lakes_verify_and_are_continued(node, work, bucket):
     settings = bucket.settings("customers", **MAINTAINED)
     assert verified_records("customers") == 2
     node.start(**settings).push([item("customers", 2)])
-    wait_until(lambda: [(one["contents"] or {}).get("rows") for one in node.get("/api/v1/lake").json()["queues"] if one["name"] == "customers"] == [3])
-    assert PyIceberg(node.url(""), settings).rows("customers", ["transaction_id"]) == [(f"customers-{n}",) for n in range(3)]
+    wait_until(
+        lambda: (
+            [
+                (one["contents"] or {}).get("rows")
+                for one in node.get("/api/v1/lake").json()["queues"]
+                if one["name"] == "customers"
+            ]
+            == [3]
+        )
+    )
+    assert PyIceberg(node.url(""), settings).rows("customers", ["transaction_id"]) == [
+        (f"customers-{n}",) for n in range(3)
+    ]
     assert node.get(ERASURE).json()["lake"]["state"] == "erased"

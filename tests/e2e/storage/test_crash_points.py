@@ -10,11 +10,28 @@ from crash_load import HttpClient, Load
 
 pytestmark = pytest.mark.on_disk
 
-POINTS = ["batcher.drained", "planner.planned", "propose.sent", "qlog.record_written", "log.appended", "qlog.record_fsynced",
-          "log.flushed", "commit.before_apply", "apply.mid_entry", "apply.store_committed", "durable.files_synced",
-          "durable.store_committed", "seg.rolled", "seg.qidx_written"]
-SMALL = {"QUEEN_RAFT_SEGMENT_BYTES": "8192", "QUEEN_RAFT_DURABLE_EVERY_MS": "150", "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
-         "RETENTION_INTERVAL": "3600000"}
+POINTS = [
+    "batcher.drained",
+    "planner.planned",
+    "propose.sent",
+    "qlog.record_written",
+    "log.appended",
+    "qlog.record_fsynced",
+    "log.flushed",
+    "commit.before_apply",
+    "apply.mid_entry",
+    "apply.store_committed",
+    "durable.files_synced",
+    "durable.store_committed",
+    "seg.rolled",
+    "seg.qidx_written",
+]
+SMALL = {
+    "QUEEN_RAFT_SEGMENT_BYTES": "8192",
+    "QUEEN_RAFT_DURABLE_EVERY_MS": "150",
+    "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
+    "RETENTION_INTERVAL": "3600000",
+}
 HELD_LEASE_SECONDS = 60
 
 
@@ -30,7 +47,9 @@ class MatrixLoad(Load):
         self.held: dict[str, int] = {}
         self.spread_acknowledged: set[str] = set()
         self.keys_acknowledged = 0
-        self.threads += [threading.Thread(target=self.guard, args=(work, 0)) for work in (self.hold, self.spread, self.set_keys)]
+        self.threads += [
+            threading.Thread(target=self.guard, args=(work, 0)) for work in (self.hold, self.spread, self.set_keys)
+        ]
 
     def consume(self, number: int) -> None:
         caller = HttpClient(self.port)
@@ -62,7 +81,9 @@ class MatrixLoad(Load):
         while not self.stopping.is_set():
             made += 1
             name = f"s{made}"
-            items = [{"queue": queue, "partition": "p", "transactionId": name, "payload": made} for queue in self.SPREAD]
+            items = [
+                {"queue": queue, "partition": "p", "transactionId": name, "payload": made} for queue in self.SPREAD
+            ]
             response = caller.call("POST", "/api/v1/push", json.dumps({"items": items}))
             if response is not None and response[0] == 201:
                 self.spread_acknowledged.add(name)
@@ -118,7 +139,9 @@ def begin(broker, seed: int, **settings: str) -> MatrixLoad:
     load = MatrixLoad(broker.port, seed)
     for queue in load.queues:
         lease = HELD_LEASE_SECONDS if queue == "held" else 1
-        response = broker.post("/api/v1/configure", {"queue": queue, "options": {"leaseTime": lease, "retryLimit": 1000}})
+        response = broker.post(
+            "/api/v1/configure", {"queue": queue, "options": {"leaseTime": lease, "retryLimit": 1000}}
+        )
         assert response.status_code in (200, 201), response.text
     load.push_to_idle_queue()
     return load.start()
@@ -194,7 +217,10 @@ def test_state_is_recovered_from_the_logs_alone(make_broker):
             check_invariants(load)
         load.stop()
         check_invariants(load)
-        confirmed, most = load.ledger.increments_applied, load.ledger.increments_applied + load.ledger.increments_unknown
+        confirmed, most = (
+            load.ledger.increments_applied,
+            load.ledger.increments_applied + load.ledger.increments_unknown,
+        )
         assert confirmed <= load.read_counter(HttpClient(broker.port))[0] <= most
         assert errors_of(broker) == []
     finally:

@@ -26,7 +26,9 @@ def payload(number):
 
 
 def push(broker, queue, *numbers, partition="p"):
-    broker.push([{"queue": queue, "partition": partition, "transactionId": f"t{n}", "payload": payload(n)} for n in numbers])
+    broker.push(
+        [{"queue": queue, "partition": partition, "transactionId": f"t{n}", "payload": payload(n)} for n in numbers]
+    )
 
 
 def fetched(broker, queue, partition="p"):
@@ -38,8 +40,16 @@ def dead_letters(broker, **params):
 
 
 def timer(queue, text, delay_ms=0, **more):
-    return {"op": "schedule", "queue": queue, "partition": "p", "timerKey": "k", "txn": "timer", "delayMs": delay_ms,
-            "payload": base64.b64encode(text.encode()).decode(), **more}
+    return {
+        "op": "schedule",
+        "queue": queue,
+        "partition": "p",
+        "timerKey": "k",
+        "txn": "timer",
+        "delayMs": delay_ms,
+        "payload": base64.b64encode(text.encode()).decode(),
+        **more,
+    }
 
 
 def assert_nowhere(broker, *needles):
@@ -62,13 +72,20 @@ def test_payloads_are_stored_encrypted_and_read_decrypted(make_broker):
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
     text = '{"b" : 1.50,"a":"plain-as-day ü","z":[null]}'
-    response = broker.post("/api/v1/push", '{"items":[{"queue":"vault","partition":"p","transactionId":"t0","payload":' + text +
-                         '},{"queue":"vault","partition":"p","transactionId":"t1","payload":null}]}')
+    response = broker.post(
+        "/api/v1/push",
+        '{"items":[{"queue":"vault","partition":"p","transactionId":"t0","payload":'
+        + text
+        + '},{"queue":"vault","partition":"p","transactionId":"t1","payload":null}]}',
+    )
     assert response.status_code == 201 and [i["status"] for i in response.json()] == ["queued", "queued"]
 
     popped = broker.get("/api/v1/pop/queue/vault/partition/p", batch=10)
     assert '"data":' + text in popped.text and popped.json()["messages"][1]["data"] is None
-    assert '"payload":' + text in broker.post("/api/v1/fetch", {"entries": [{"queue": "vault", "partition": "p", "offset": 0}]}).text
+    assert (
+        '"payload":' + text
+        in broker.post("/api/v1/fetch", {"entries": [{"queue": "vault", "partition": "p", "offset": 0}]}).text
+    )
     browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
     assert [(m["isEncrypted"], m["data"]) for m in browsed] == [(True, None), (True, json.loads(text))]
     detail = broker.get(f"/api/v1/messages/{popped.json()['messages'][0]['partitionId']}/t0").json()
@@ -103,10 +120,14 @@ def test_copied_ciphertext_is_never_decrypted(make_broker):
     for queue in ("open", "encrypted"):
         item = f'{{"queue":"{queue}","partition":"p","encrypted":true,"isEncrypted":true,"payload":{text}}}'
         assert broker.post("/api/v1/push", f'{{"items":[{item}]}}').ok
-        assert broker.post("/api/v1/transaction", f'{{"operations":[{{"type":"push","items":[{item}]}}]}}').json()["success"]
+        assert broker.post("/api/v1/transaction", f'{{"operations":[{{"type":"push","items":[{item}]}}]}}').json()[
+            "success"
+        ]
         flag = {"encrypted": True} if queue == "open" else {}
         assert broker.post("/api/v1/timers", [timer(queue, text, **flag)]).ok
-        assert broker.post("/api/v1/transaction", {"timers": [timer(queue, text, timerKey="l", txn="other", **flag)]}).json()["success"]
+        assert broker.post(
+            "/api/v1/transaction", {"timers": [timer(queue, text, timerKey="l", txn="other", **flag)]}
+        ).json()["success"]
         wait_until(lambda: len(fetched(broker, queue)) == 4)
         popped = broker.pop(queue, "p", batch=9)
         broker.ack_all(popped, status="dlq")
@@ -126,7 +147,11 @@ def test_without_a_key_nothing_is_stored_in_an_encrypted_queue(make_broker):
     response = broker.post("/api/v1/push", {"items": both})
     assert (response.status_code, response.json()["code"]) == (400, "encryption_required"), response.text
     response = broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": both}]})
-    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (200, False, "encryption_required")
+    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (
+        200,
+        False,
+        "encryption_required",
+    )
     assert [q["name"] for q in broker.get("/api/v1/resources/queues").json()["queues"]] == ["vault"]
     assert broker.pop("vault") is None
     assert "encryption service initialized" not in broker.log()
@@ -136,12 +161,20 @@ def test_dead_letters_and_their_copies_stay_encrypted(make_broker):
     """Covers explicit dead letters, exhausted retries and maxDeliveries, and replays into a queue without encryption."""
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault", retryLimit=0, maxDeliveries=1)
-    items = [{"queue": "vault", "partition": f"p{n}", "transactionId": f"t{n}", "payload": payload(n)} for n in range(4)]
-    assert broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]}).json()["success"] is True
+    items = [
+        {"queue": "vault", "partition": f"p{n}", "transactionId": f"t{n}", "payload": payload(n)} for n in range(4)
+    ]
+    assert (
+        broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]}).json()["success"] is True
+    )
     assert broker.ack_all(broker.pop("vault", "p0"), status="dlq")[0]["dlq"] is True
     assert broker.ack_all(broker.pop("vault", "p1"), status="failed")[0]["dlq"] is True
     [message] = broker.pop("vault", "p2")["messages"]
-    ack = {"type": "ack", "status": "dlq", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+    ack = {
+        "type": "ack",
+        "status": "dlq",
+        **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")},
+    }
     assert broker.post("/api/v1/transaction", {"operations": [ack]}).json()["success"] is True
     broker.pop("vault", "p3", leaseSeconds=1)
     wait_until(lambda: broker.pop("vault", "p3") is None and len(dead_letters(broker)) == 4)
@@ -216,6 +249,7 @@ def test_enabling_encryption_during_concurrent_pushes(make_broker):
 
     It is never rejected, and never stored as plaintext after the configure call returns."""
     import threading
+
     broker = keyed(make_broker).start()
     set_encryption(broker, "turns", False)
     ends = threading.Event()
@@ -223,9 +257,13 @@ def test_enabling_encryption_during_concurrent_pushes(make_broker):
 
     def produce(worker):
         import requests
+
         session = requests.Session()
         while not ends.is_set():
-            response = session.post(broker.url("/api/v1/push"), json={"items": [{"queue": "turns", "partition": f"w{worker}", "payload": payload(worker)}]})
+            response = session.post(
+                broker.url("/api/v1/push"),
+                json={"items": [{"queue": "turns", "partition": f"w{worker}", "payload": payload(worker)}]},
+            )
             if response.status_code != 201:
                 failures.append(response.text)
 

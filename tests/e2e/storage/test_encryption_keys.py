@@ -32,12 +32,18 @@ def assert_key_missing(response, identifier):
     assert identifier in response.json()["error"] and "QUEEN_ENCRYPTION_OLD_KEYS" in response.json()["error"]
 
 
-@pytest.mark.parametrize("settings,named", [
-    ({"QUEEN_ENCRYPTION_KEY": KEY[:-1]}, "QUEEN_ENCRYPTION_KEY is invalid"),
-    ({"QUEEN_ENCRYPTION_KEY": "z" + KEY[1:]}, "QUEEN_ENCRYPTION_KEY is invalid"),
-    ({"QUEEN_ENCRYPTION_KEY": OTHER, "QUEEN_ENCRYPTION_OLD_KEYS": f"{KEY}, {KEY}0"}, "QUEEN_ENCRYPTION_OLD_KEYS is invalid: key 2"),
-    ({"QUEEN_ENCRYPTION_OLD_KEYS": KEY}, "QUEEN_ENCRYPTION_OLD_KEYS requires QUEEN_ENCRYPTION_KEY"),
-])
+@pytest.mark.parametrize(
+    "settings,named",
+    [
+        ({"QUEEN_ENCRYPTION_KEY": KEY[:-1]}, "QUEEN_ENCRYPTION_KEY is invalid"),
+        ({"QUEEN_ENCRYPTION_KEY": "z" + KEY[1:]}, "QUEEN_ENCRYPTION_KEY is invalid"),
+        (
+            {"QUEEN_ENCRYPTION_KEY": OTHER, "QUEEN_ENCRYPTION_OLD_KEYS": f"{KEY}, {KEY}0"},
+            "QUEEN_ENCRYPTION_OLD_KEYS is invalid: key 2",
+        ),
+        ({"QUEEN_ENCRYPTION_OLD_KEYS": KEY}, "QUEEN_ENCRYPTION_OLD_KEYS requires QUEEN_ENCRYPTION_KEY"),
+    ],
+)
 def test_a_malformed_key_stops_the_boot_and_is_not_quoted(make_broker, settings, named):
     broker = make_broker(**settings).spawn()
     assert broker.wait_exit() == 1
@@ -65,9 +71,13 @@ def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broke
     [dead_letter] = dead_letters(broker)
     for key in (OTHER, ""):
         restart(broker, key)
-        for response in (broker.get("/api/v1/pop/queue/vault"), broker.get("/api/v1/pop/queue/vault", autoAck="true"),
-                         broker.post("/api/v1/fetch", FETCH), broker.get("/api/v1/dlq", queue="vault"),
-                         broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")):
+        for response in (
+            broker.get("/api/v1/pop/queue/vault"),
+            broker.get("/api/v1/pop/queue/vault", autoAck="true"),
+            broker.post("/api/v1/fetch", FETCH),
+            broker.get("/api/v1/dlq", queue="vault"),
+            broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", ""),
+        ):
             assert_key_missing(response, key_id(KEY))
         browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
         assert [(m["isEncrypted"], m["payloadAvailable"], m["data"]) for m in browsed] == [(True, False, None)] * 3
@@ -82,14 +92,23 @@ def test_a_missing_key_fails_no_read_of_other_queues(make_broker):
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
     for queue in ("vault", "open"):
-        broker.post("/api/v1/configure", {"queue": queue, "namespace": "both", "options": {"priority": int(queue == "vault")}})
+        broker.post(
+            "/api/v1/configure", {"queue": queue, "namespace": "both", "options": {"priority": int(queue == "vault")}}
+        )
         push(broker, queue, 1, 2, 3, 4)
         broker.ack_all(broker.pop(queue, "p", batch=1), status="dlq")
     restart(broker, OTHER)
-    entries = broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": 0} for queue in ("vault", "open")]})
+    entries = broker.post(
+        "/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": 0} for queue in ("vault", "open")]}
+    )
     assert entries.status_code == 200, entries.text
-    assert [(one.get("error"), len(one["records"])) for one in entries.json()["entries"]] == [("ENCRYPTION_KEY_MISSING", 0), (None, 4)]
-    listed = {one["queue"]: (one.get("payloadAvailable"), one["data"]) for one in broker.get("/api/v1/dlq").json()["messages"]}
+    assert [(one.get("error"), len(one["records"])) for one in entries.json()["entries"]] == [
+        ("ENCRYPTION_KEY_MISSING", 0),
+        (None, 4),
+    ]
+    listed = {
+        one["queue"]: (one.get("payloadAvailable"), one["data"]) for one in broker.get("/api/v1/dlq").json()["messages"]
+    }
     assert listed == {"vault": (False, None), "open": (None, payload(1))}
     for number in (2, 3, 4):
         popped = broker.get("/api/v1/pop", namespace="both", batch=1, autoAck="true")
@@ -115,8 +134,16 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
     lost, readable = (m["data"] for m in broker.pop("vault", "p", batch=9)["messages"])
     assert (json.loads(decrypt(lost, KEY)), readable) == (payload(2), payload(3))
     assert fetched(broker, "vault") == [payload(1), lost, payload(3)]
-    assert fetched(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], "the key was found again"
-    for body in ({"keyId": key_id(OTHER), "state": "lost"}, {"keyId": KEY, "state": "lost"}, {"keyId": "legacy", "state": "lost"}, {"keyId": key_id(KEY), "state": "inUse"}, []):
+    assert fetched(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], (
+        "the key was found again"
+    )
+    for body in (
+        {"keyId": key_id(OTHER), "state": "lost"},
+        {"keyId": KEY, "state": "lost"},
+        {"keyId": "legacy", "state": "lost"},
+        {"keyId": key_id(KEY), "state": "inUse"},
+        [],
+    ):
         assert broker.post(KEYS, body).status_code == 400
 
 
@@ -148,7 +175,9 @@ def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_
     set_state(broker, key_id(KEY), "lost")
     push(broker, "vault", 2)
     restart(broker, OTHER, **sink).wait_sink("vault", lambda row: row["records"] == 2)
-    lost, readable = (json.loads(line)["payload"] for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key)))
+    lost, readable = (
+        json.loads(line)["payload"] for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key))
+    )
     assert (json.loads(decrypt(lost, KEY)), readable) == (payload(1), payload(2))
     assert MARK not in broker.log()
 
@@ -165,4 +194,6 @@ def test_no_key_is_in_a_core_dump(make_broker, cores):  # noqa: F811
     assert key_id(current).encode() in core
     for key in (current, old):
         masked = bytes(byte ^ 0xA7 for byte in bytes.fromhex(key))  # as in the table of base/core_scrub.cc
-        assert not any(form in core for form in (key.encode(), bytes.fromhex(key), derive(key, b"queen envelope key"), masked))
+        assert not any(
+            form in core for form in (key.encode(), bytes.fromhex(key), derive(key, b"queen envelope key"), masked)
+        )

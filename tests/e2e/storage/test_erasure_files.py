@@ -1,4 +1,5 @@
 """After an erasure, no file of a node has the entity's data."""
+
 import json
 import re
 
@@ -26,8 +27,12 @@ def test_the_commands_of_the_guide_leave_no_byte_of_the_entity(make_broker, shar
     assert broker.post(erasure_path("cust-7").replace("orders", "odrers"), {}).status_code == 404
     assert broker.get(erasure_path("cust-7")).status_code == 404
 
-    shown = {verb: [*rest.split(), "--server", broker.url("")]
-             for verb, rest in re.findall(r"^queenctl partition (\w+) (.*)$", (ROOT / "docs/guides/erasure.md").read_text(), re.M)}
+    shown = {
+        verb: [*rest.split(), "--server", broker.url("")]
+        for verb, rest in re.findall(
+            r"^queenctl partition (\w+) (.*)$", (ROOT / "docs/guides/erasure.md").read_text(), re.M
+        )
+    }
     started = json.loads(queenctl("partition", "erase", *shown["erase"])[0])
     receipt = json.loads(queenctl("partition", "erasure", *shown["erasure"])[0])
     listed = json.loads(queenctl("partition", "erasures", *shown["erasures"])[0])
@@ -36,7 +41,9 @@ def test_the_commands_of_the_guide_leave_no_byte_of_the_entity(make_broker, shar
     assert (started["state"], started["waitingFor"]) == ("running", ["The node has to rewrite its files."])
     assert (receipt["state"], receipt["removed"], receipt["lake"]["state"]) == ("completed", ONE_OF_EACH, "none")
     assert listed == {"erasures": [receipt], "total": 1}
-    assert [broker.get("/api/v1/erasures", queue="orders", partition=name).json()["total"] for name in ("cust-7", "cust-8")] == [1, 0]
+    assert [
+        broker.get("/api/v1/erasures", queue="orders", partition=name).json()["total"] for name in ("cust-7", "cust-8")
+    ] == [1, 0]
     assert b"Remains: Backups" in queenctl("partition", "erasure", *shown["erasure"], "-o", "table")[0]
     broker.kill9()
     queenctl("data", "verify", broker.directory)
@@ -52,7 +59,11 @@ def test_an_open_backup_delays_the_receipt_and_its_restore_purges_again(make_bro
     held = broker.post(BACKUPS, {}).json()["id"]
     erase(broker, "cust-7")
     archive = back_up(broker, work / "backup")
-    wait_until(lambda: not broker.files_with("store", marker_of("cust-7")) and not broker.files_with("qlog", marker_of("cust-7")))
+    wait_until(
+        lambda: (
+            not broker.files_with("store", marker_of("cust-7")) and not broker.files_with("qlog", marker_of("cust-7"))
+        )
+    )
     copy = make_broker("copy", **FAST)
     restore(archive, copy)
     wait_erasure(copy.start(), "cust-7")
@@ -89,7 +100,11 @@ def test_a_damaged_file_is_named_and_the_erasure_ends_once_its_queue_is_deleted(
         file.seek(path.read_bytes().index(b"payload of other"))
         file.write(b"X")
     erase(broker, "Default")
-    wait_erasure(broker, "Default", lambda erasure: "damaged" in str(erasure["waitingFor"]) and "file_purge_blocked" in broker.log())
+    wait_erasure(
+        broker,
+        "Default",
+        lambda erasure: "damaged" in str(erasure["waitingFor"]) and "file_purge_blocked" in broker.log(),
+    )
     assert broker.session.delete(broker.url("/api/v1/resources/queues/other")).ok
     wait_until(lambda: not path.exists(), seconds=120)  # a failed rewrite is retried after a minute
     wait_erasure(broker, "Default")

@@ -75,8 +75,19 @@ class Pusher:
 
     def push(self, size: int = 50_000):
         transaction = f"t{len(self.stored) + len(self.rejected)}"
-        response = self.broker.post("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": transaction,
-                                                              "payload": self.rng.randbytes(size // 2).hex()}]})
+        response = self.broker.post(
+            "/api/v1/push",
+            {
+                "items": [
+                    {
+                        "queue": "q",
+                        "partition": "p",
+                        "transactionId": transaction,
+                        "payload": self.rng.randbytes(size // 2).hex(),
+                    }
+                ]
+            },
+        )
         if response.status_code == 201:
             assert response.json()[0]["offset"] == len(self.stored)
             self.stored.append(transaction)
@@ -121,8 +132,12 @@ def test_above_the_high_mark_pushes_are_507_and_consumers_continue(on_volume):
 @pytest.mark.full
 @pytest.mark.parametrize("remedy", ["delete", "delete and restart", "retention", "purge"])
 def test_removing_messages_frees_a_full_volume_before_the_seal_age(on_volume, remedy):
-    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="60", QUEEN_RAFT_DISK_LOW_PCT="50", RETENTION_INTERVAL="200",
-                       QUEEN_RAFT_TXN_WINDOW_MIN_S="1").start()
+    broker = on_volume(
+        QUEEN_RAFT_DISK_HIGH_PCT="60",
+        QUEEN_RAFT_DISK_LOW_PCT="50",
+        RETENTION_INTERVAL="200",
+        QUEEN_RAFT_TXN_WINDOW_MIN_S="1",
+    ).start()
     assert Pusher(broker).fill().status_code == 507
     if remedy == "purge":
         assert broker.post("/api/v1/resources/queues/q/purge", {}).ok
@@ -139,7 +154,9 @@ def test_removing_messages_frees_a_full_volume_before_the_seal_age(on_volume, re
 
 def test_a_full_volume_blocks_pushes_before_the_next_watermark_check(on_volume):
     """Pushes can fill the volume between two usage checks, even though later small pushes would still fit."""
-    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80", QUEEN_RAFT_DISK_CHECK_MS="60000").start()
+    broker = on_volume(
+        QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80", QUEEN_RAFT_DISK_CHECK_MS="60000"
+    ).start()
     pusher = Pusher(broker)
     assert pusher.fill().status_code == 507
     assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
@@ -246,19 +263,26 @@ def drain_a_little(broker: Broker, pusher: Pusher, done: list[str], times: int) 
         done += consume(broker, 1)
         response = broker.post("/api/v1/kv", {"operations": [{"op": "delete", "ns": "n", "key": f"k{len(done)}"}]})
         assert response.status_code == 200, response.text
-    assert done == pusher.stored[:len(done)]
+    assert done == pusher.stored[: len(done)]
 
 
 @pytest.mark.sample(1)
 def test_a_full_volume_drains_using_the_reserve_and_recovers(large_volume, work):
     """The broker is killed in each phase."""
     ballast, reserve = large_volume / "ballast", large_volume / "data/reserve.bin"
+
     def whole() -> bool:
         return reserve.exists() and reserve.stat().st_size == RESERVE and reserve.stat().st_blocks * 512 >= RESERVE
 
-    broker = Broker(large_volume / "data", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_SEGMENT_BYTES="262144",
-                    QUEEN_RAFT_DURABLE_EVERY_MS="100", QUEEN_RAFT_DISK_HIGH_PCT="100", QUEEN_RAFT_DISK_LOW_PCT="90",
-                    QUEEN_RAFT_DISK_CHECK_MS="10")
+    broker = Broker(
+        large_volume / "data",
+        QUEEN_RAFT_QLOG_ZSTD_LEVEL="0",
+        QUEEN_RAFT_SEGMENT_BYTES="262144",
+        QUEEN_RAFT_DURABLE_EVERY_MS="100",
+        QUEEN_RAFT_DISK_HIGH_PCT="100",
+        QUEEN_RAFT_DISK_LOW_PCT="90",
+        QUEEN_RAFT_DISK_CHECK_MS="10",
+    )
     broker.log_path = work / "broker.log"
     try:
         broker.start()
@@ -338,14 +362,27 @@ HELD = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1
 @pytest.mark.sample(1)
 @pytest.mark.long
 @pytest.mark.parametrize("restart", [False, True], ids=["running", "restarted"])
-@pytest.mark.parametrize("size_mb", [pytest.param(SIZE_MB, id="small"), pytest.param(160, id="with_reserve", marks=pytest.mark.full)])
+@pytest.mark.parametrize(
+    "size_mb", [pytest.param(SIZE_MB, id="small"), pytest.param(160, id="with_reserve", marks=pytest.mark.full)]
+)
 def test_a_sink_whose_bucket_returns_frees_the_volume_that_its_hold_has_filled(work, bucket, clock, size_mb, restart):
     proxy = Proxy(bucket.server_info["endpoint"])  # not started, so the bucket is away
-    settings = {**bucket.settings("q"), **FAST, **clock.settings, "QUEEN_S3_ENDPOINT": proxy.endpoint, "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
-                "RETENTION_INTERVAL": "200", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
-                "QUEEN_RAFT_DISK_HIGH_PCT": "60", "QUEEN_RAFT_DISK_LOW_PCT": "50"}
-    with (mounted("-t", "tmpfs", "-o", f"size={size_mb}m", "tmpfs") as volume,
-          contextlib.closing(Broker(volume / "data", **settings)) as broker, contextlib.ExitStack() as cleanup):
+    settings = {
+        **bucket.settings("q"),
+        **FAST,
+        **clock.settings,
+        "QUEEN_S3_ENDPOINT": proxy.endpoint,
+        "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
+        "RETENTION_INTERVAL": "200",
+        "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+        "QUEEN_RAFT_DISK_HIGH_PCT": "60",
+        "QUEEN_RAFT_DISK_LOW_PCT": "50",
+    }
+    with (
+        mounted("-t", "tmpfs", "-o", f"size={size_mb}m", "tmpfs") as volume,
+        contextlib.closing(Broker(volume / "data", **settings)) as broker,
+        contextlib.ExitStack() as cleanup,
+    ):
         broker.log_path = work / "broker.log"
         cleanup.callback(proxy.stop)
         assert broker.start().post("/api/v1/configure", {"queue": "q", "options": HELD}).ok

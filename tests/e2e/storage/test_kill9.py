@@ -19,9 +19,15 @@ pytestmark = pytest.mark.on_disk
 
 LEASE_SECONDS = 1
 SOAK_SECONDS = float(os.environ.get("QUEEN_KILL9_SECONDS", "15"))
-SOAK_SETTINGS = {"QUEEN_RAFT_SEGMENT_BYTES": "8192", "QUEEN_RAFT_DURABLE_EVERY_MS": "50", "RETENTION_INTERVAL": "50",
-                 "QUEEN_QLOG_SEAL_AGE_S": "2", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1", "QUEEN_STORE_SCRUB_EVERY_S": "1",
-                 "QUEEN_STORE_SCRUB_ROWS_PER_S": "100000"}
+SOAK_SETTINGS = {
+    "QUEEN_RAFT_SEGMENT_BYTES": "8192",
+    "QUEEN_RAFT_DURABLE_EVERY_MS": "50",
+    "RETENTION_INTERVAL": "50",
+    "QUEEN_QLOG_SEAL_AGE_S": "2",
+    "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+    "QUEEN_STORE_SCRUB_EVERY_S": "1",
+    "QUEEN_STORE_SCRUB_ROWS_PER_S": "100000",
+}
 KILLS_PER_VERIFY = 7
 
 
@@ -49,7 +55,9 @@ def finish(broker, load: Load) -> dict[tuple[str, str], list[str]]:
     log = load.check_log()
     total = sum(len(records) for records in log.values())
     print(f"{total} messages, {ledger.repeats} pushes repeated, {len(ledger.acked)} acked, applied {ledger.applied}")
-    assert total == sum(len(offsets) for offsets in ledger.acknowledged.values()), "a record without an acknowledged push"
+    assert total == sum(len(offsets) for offsets in ledger.acknowledged.values()), (
+        "a record without an acknowledged push"
+    )
     load.drain(total, LEASE_SECONDS)
     stored = {(queue, transaction) for (queue, _), records in log.items() for transaction in records}
     assert ledger.acked.keys() <= stored and stored <= ledger.acked.keys() | ledger.maybe_acked
@@ -58,7 +66,11 @@ def finish(broker, load: Load) -> dict[tuple[str, str], list[str]]:
     broker.start()
     time.sleep(LEASE_SECONDS + 0.2)
     load.drain(total, LEASE_SECONDS)
-    assert ledger.increments_applied <= load.read_counter(HttpClient(broker.port))[0] <= ledger.increments_applied + ledger.increments_unknown
+    assert (
+        ledger.increments_applied
+        <= load.read_counter(HttpClient(broker.port))[0]
+        <= ledger.increments_applied + ledger.increments_unknown
+    )
     assert ledger.errors == []
     return log
 
@@ -73,7 +85,9 @@ def start_load(broker, queues: list[str], seed: int) -> Load:
     broker.start()
     load = Load(broker.port, seed, queues)
     for queue in load.queues:
-        response = broker.post("/api/v1/configure", {"queue": queue, "options": {"leaseTime": LEASE_SECONDS, "retryLimit": 1000}})
+        response = broker.post(
+            "/api/v1/configure", {"queue": queue, "options": {"leaseTime": LEASE_SECONDS, "retryLimit": 1000}}
+        )
         assert response.status_code in (200, 201), response.text
     load.push_to_idle_queue()
     load.start()
@@ -96,15 +110,26 @@ def run(broker, queues: list[str], kills: int) -> dict[tuple[str, str], list[str
 
 def wait_lake(bucket, total: int) -> None:
     """Waits until the manifests count every committed record."""
-    wait_until(lambda: sum(json.loads(bucket.get(key))["records"] for key in window_keys(bucket.keys())),
-               lambda counted: counted >= total, seconds=90, interval=0.3)
+    wait_until(
+        lambda: sum(json.loads(bucket.get(key))["records"] for key in window_keys(bucket.keys())),
+        lambda counted: counted >= total,
+        seconds=90,
+        interval=0.3,
+    )
 
 
 @pytest.mark.full
 def test_acknowledged_writes_survive_50_kills_and_each_record_is_in_one_object(make_broker, bucket):
     queues = ["orders", "rides", "meters"]
-    broker = make_broker(**bucket.settings(",".join([*queues, IDLE_QUEUE]), QUEEN_S3_MAX_WINDOW_MS="1000", QUEEN_S3_SAFE_GUARD_MS="200",
-                                           QUEEN_S3_LEASE_TTL_MS="1000", QUEEN_S3_CHECKPOINT_EVERY="5"))
+    broker = make_broker(
+        **bucket.settings(
+            ",".join([*queues, IDLE_QUEUE]),
+            QUEEN_S3_MAX_WINDOW_MS="1000",
+            QUEEN_S3_SAFE_GUARD_MS="200",
+            QUEEN_S3_LEASE_TTL_MS="1000",
+            QUEEN_S3_CHECKPOINT_EVERY="5",
+        )
+    )
     log = run(broker, queues, 50)
     wait_lake(bucket, sum(len(records) for records in log.values()))
     check_lake(bucket, log)
@@ -135,7 +160,9 @@ def check_copy(broker, copy: pathlib.Path) -> int:
     """Verifies a copy of the crashed directory with queenctl. Returns the number of files."""
     shutil.copytree(broker.directory, copy)
     report = verify(copy)
-    assert report["healthy"] and report["wouldBoot"], [each for each in report["findings"] if each["severity"] != "note"]
+    assert report["healthy"] and report["wouldBoot"], [
+        each for each in report["findings"] if each["severity"] != "note"
+    ]
     files = sum(path.is_file() for path in copy.rglob("*"))
     shutil.rmtree(copy)
     return files
@@ -162,8 +189,10 @@ def kill_for(broker, soak: Soak, rng: random.Random, seconds: float) -> None:
             copies += 1
     deleted = sum(getattr(owner, "deleted", 0) for owner in soak.owners)
     aged = sum(soak.aging.starts.values())
-    print(f"{kills} kills in {seconds:.0f} s, {checks} restarts checked, {copies} copies verified ({files} files), {deleted} queues deleted, "
-          f"{aged} messages aged away, {[owner.steps for owner in soak.owners]} steps of owners")
+    print(
+        f"{kills} kills in {seconds:.0f} s, {checks} restarts checked, {copies} copies verified ({files} files), {deleted} queues deleted, "
+        f"{aged} messages aged away, {[owner.steps for owner in soak.owners]} steps of owners"
+    )
 
 
 @pytest.mark.full

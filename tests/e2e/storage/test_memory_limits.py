@@ -38,8 +38,14 @@ def test_evicted_ids_are_duplicates_after_a_crash_and_without_their_index(make_b
     assert all(result["success"] for result in broker.ack_all(popped))
 
 
-@pytest.mark.parametrize(("settings", "arenas"), [({"QUEEN_MEMORY_LIMIT_MB": "256"}, 2), ({"QUEEN_MEMORY_LIMIT_MB": "2048"}, 4),
-                                                  ({"QUEEN_MEMORY_LIMIT_MB": "256", "MALLOC_ARENA_MAX": "5"}, 5)])
+@pytest.mark.parametrize(
+    ("settings", "arenas"),
+    [
+        ({"QUEEN_MEMORY_LIMIT_MB": "256"}, 2),
+        ({"QUEEN_MEMORY_LIMIT_MB": "2048"}, 4),
+        ({"QUEEN_MEMORY_LIMIT_MB": "256", "MALLOC_ARENA_MAX": "5"}, 5),
+    ],
+)
 def test_the_limit_bounds_the_arenas_of_the_allocator(make_broker, settings, arenas):
     broker = make_broker(**settings).start()
     broker.push([item(0)])
@@ -64,8 +70,13 @@ def test_memory_pressure_rejects_new_data_while_consumers_go_on(make_broker):
 
 
 def test_writes_resume_once_the_data_is_deleted(make_broker):
-    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_MEMORY_HIGH_PCT="60", QUEEN_MEMORY_LOW_PCT="45",
-                         QUEEN_KV_WRITE_RATE="1000000", QUEEN_KV_WRITE_BURST="1000000").start()
+    broker = make_broker(
+        QUEEN_MEMORY_LIMIT_MB="100",
+        QUEEN_MEMORY_HIGH_PCT="60",
+        QUEEN_MEMORY_LOW_PCT="45",
+        QUEEN_KV_WRITE_RATE="1000000",
+        QUEEN_KV_WRITE_BURST="1000000",
+    ).start()
     batches = itertools.count()
 
     def change(batch, **fields):
@@ -103,7 +114,14 @@ def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broke
 
 def test_timers_fire_under_memory_pressure(make_broker, clock):
     broker = make_broker().start()
-    timer = {"op": "schedule", "queue": "q", "timerKey": "t", "txn": "t", "delayMs": 2000, "payload": base64.b64encode(b"7").decode()}
+    timer = {
+        "op": "schedule",
+        "queue": "q",
+        "timerKey": "t",
+        "txn": "t",
+        "delayMs": 2000,
+        "payload": base64.b64encode(b"7").decode(),
+    }
     assert broker.post("/api/v1/timers", {"operations": [timer]}).status_code == 200
     broker.kill9()
     broker.start(QUEEN_MEMORY_LIMIT_MB="1")
@@ -159,7 +177,10 @@ def test_a_lock_can_be_renewed_but_not_acquired_under_memory_pressure(make_broke
 
 def test_dead_letters_can_be_replayed_but_not_created_under_memory_pressure(make_broker):
     broker = make_broker().start()
-    for queue, options in (("q", {"retryLimit": 1}), ("drops", {"retryLimit": 0, "deadLetterQueue": False, "dlqAfterMaxRetries": False})):
+    for queue, options in (
+        ("q", {"retryLimit": 1}),
+        ("drops", {"retryLimit": 0, "deadLetterQueue": False, "dlqAfterMaxRetries": False}),
+    ):
         assert broker.post("/api/v1/configure", {"queue": queue, "options": options}).status_code == 200
     broker.push([item(0), item(1), item(0, "drops")])
     broker.ack_all(broker.pop("q", "p0"), status="dlq")
@@ -186,16 +207,24 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
     restart_under_pressure(broker)
 
     needed = 4 * 12_000 * 24  # for the ready set
-    for path, query in (("pop/queue/q", {}), ("pop", {"namespace": "shop"}), ("pop/queue/q/partition/1", {"conflation": "true"})):
+    for path, query in (
+        ("pop/queue/q", {}),
+        ("pop", {"namespace": "shop"}),
+        ("pop/queue/q/partition/1", {"conflation": "true"}),
+    ):
         response = broker.get(f"/api/v1/{path}", consumerGroup="new", subscriptionMode="all", **query)
         assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
         assert f"the request needs {needed} bytes of memory" in response.json()["error"]
     seek = broker.post("/api/v1/consumer-groups/new/queues/q/seek", {"toEnd": True})
     assert (seek.status_code, seek.json()["code"]) == (503, "memory_pressure")
-    assert f"the request needs {12_000 * 96} bytes of memory" in seek.json()["error"]  # for the cursors of all its steps
+    assert (
+        f"the request needs {12_000 * 96} bytes of memory" in seek.json()["error"]
+    )  # for the cursors of all its steps
     assert broker.pop("q", consumerGroup="old")
     assert broker.pop("q", "1", consumerGroup="new", subscriptionMode="all")
-    assert broker.pop("q", "1", consumerGroup="new", conflation="true")["success"]  # has a cursor, so it registers nothing
+    assert broker.pop("q", "1", consumerGroup="new", conflation="true")[
+        "success"
+    ]  # has a cursor, so it registers nothing
 
 
 @pytest.mark.full
@@ -250,7 +279,10 @@ def test_shortened_fetches_do_not_starve_a_partition(make_broker):
     broker.push([{"queue": "q", "partition": "quiet", "payload": 1}])
 
     def quiet_records(busy_offset):
-        entries = [{"queue": "q", "partition": "busy", "offset": busy_offset}, {"queue": "q", "partition": "quiet", "offset": 0}]
+        entries = [
+            {"queue": "q", "partition": "busy", "offset": busy_offset},
+            {"queue": "q", "partition": "quiet", "offset": 0},
+        ]
         return broker.post("/api/v1/fetch", {"entries": entries}).json()["entries"][1]["records"]
 
     assert any(quiet_records(offset) for offset in range(10))
@@ -267,7 +299,9 @@ def test_a_shortened_binary_pop_reports_the_last_offset_that_it_delivers(make_br
 def test_a_read_does_not_hold_the_whole_push_of_each_message(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
     for partition in range(40):
-        broker.push([{"queue": "q", "partition": str(partition), "payload": payload} for payload in (1, "x" * 5_000_000)])
+        broker.push(
+            [{"queue": "q", "partition": str(partition), "payload": payload} for payload in (1, "x" * 5_000_000)]
+        )
     assert broker.terminate() == 0
     broker.start()
     entries = [{"queue": "q", "partition": str(partition), "offset": 0, "maxBytes": 1} for partition in range(40)]
@@ -283,12 +317,20 @@ def test_large_messages_are_withheld_while_earlier_responses_are_unread(make_bro
     broker.push([{"queue": "q", "payload": "x" * 16_000_000}])
     broker.push([{"queue": "small", "payload": 1}])
     pops = [f"GET /api/v1/pop/queue/q?subscriptionMode=all&consumerGroup=g{n}" for n in range(24)]
-    requests = (pops,) if read == "pop" else (["POST /api/v1/fetch"] * 24, json.dumps({"entries": [{"queue": "q", "offset": 0}]}))
+    requests = (
+        (pops,)
+        if read == "pop"
+        else (["POST /api/v1/fetch"] * 24, json.dumps({"entries": [{"queue": "q", "offset": 0}]}))
+    )
     with stalled_clients(broker, *requests) as statuses:
         assert statuses == {200, 503} and anonymous_mib(broker) < 256
         assert len(broker.pop("small")["messages"]) == 1
     for group in range(24):
-        wait_until(lambda: broker.get("/api/v1/pop/queue/q", subscriptionMode="all", consumerGroup=f"g{group}").status_code == 200)
+        wait_until(
+            lambda: (
+                broker.get("/api/v1/pop/queue/q", subscriptionMode="all", consumerGroup=f"g{group}").status_code == 200
+            )
+        )
 
 
 def lease_large_messages(broker, count: int, size: int) -> list[dict]:
@@ -302,13 +344,24 @@ def lease_large_messages(broker, count: int, size: int) -> list[dict]:
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("path, rows", [("/api/v1/dlq?queue=q", "messages"), ("/api/v1/messages?queue=q", "messages"),
-                                        ("/api/v1/traces/by-name/large?limit=100", "traces")])
+@pytest.mark.parametrize(
+    "path, rows",
+    [
+        ("/api/v1/dlq?queue=q", "messages"),
+        ("/api/v1/messages?queue=q", "messages"),
+        ("/api/v1/traces/by-name/large?limit=100", "traces"),
+    ],
+)
 def test_unread_pages_stay_within_the_memory_limit(make_broker, path, rows):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     for ack in lease_large_messages(broker, 40, 500_000):
         assert broker.post("/api/v1/ack/batch", {"acknowledgments": [ack]}).json()[0]["dlq"]
-        trace = {"transactionId": ack["transactionId"], "partitionId": ack["partitionId"], "traceNames": ["large"], "data": "x" * 500_000}
+        trace = {
+            "transactionId": ack["transactionId"],
+            "partitionId": ack["partitionId"],
+            "traceNames": ["large"],
+            "data": "x" * 500_000,
+        }
         assert broker.post("/api/v1/traces", trace).status_code == 201
     page = broker.get(path)
     assert page.json()[rows] and len(page.content) < 12 << 20
@@ -319,7 +372,9 @@ def test_unread_pages_stay_within_the_memory_limit(make_broker, path, rows):
 @pytest.mark.full
 def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
-    assert broker.post("/api/v1/ack/batch", {"acknowledgments": lease_large_messages(broker, 1, 8_000_000)}).json()[0]["dlq"]
+    assert broker.post("/api/v1/ack/batch", {"acknowledgments": lease_large_messages(broker, 1, 8_000_000)}).json()[0][
+        "dlq"
+    ]
     with stalled_clients(broker, ["GET /api/v1/dlq"] * 24) as statuses:
         assert statuses == {200, 503} and anonymous_mib(broker) < 256
     wait_until(lambda: broker.get("/api/v1/dlq").status_code == 200)
@@ -346,7 +401,12 @@ def test_unread_kv_results_are_limited_and_rejected_calls_write_nothing(make_bro
 @pytest.mark.full
 def test_unread_ephemeral_pops_are_limited_and_lose_nothing(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
-    assert broker.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
+    assert (
+        broker.post(
+            "/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}
+        ).status_code
+        == 201
+    )
     late, *pops = [f"/api/v1/ephemeral/pop?queue=q&batch=100&group=g{n}" for n in range(50)]
     with stalled_clients(broker, [f"GET {pop}" for pop in pops]) as statuses:
         assert statuses == {200, 503} and anonymous_mib(broker) < 256
@@ -362,13 +422,27 @@ def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_
 
     def pop(group: int) -> int:
         with new_session() as session:
-            parameters = {"queue": "q", "group": group, "batch": 100, "autoAck": "true", "wait": "true", "timeout": 60_000}
-            return session.get(broker.url("/api/v1/ephemeral/pop"), params=parameters, timeout=90).content.count(b'"attempts"')
+            parameters = {
+                "queue": "q",
+                "group": group,
+                "batch": 100,
+                "autoAck": "true",
+                "wait": "true",
+                "timeout": 60_000,
+            }
+            return session.get(broker.url("/api/v1/ephemeral/pop"), params=parameters, timeout=90).content.count(
+                b'"attempts"'
+            )
 
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
         counts = pool.map(pop, range(50))
         wait_until(lambda: len(broker.get("/api/v1/ephemeral/queues/q/depth").json().get("groups", [])) == 50)
-        assert broker.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
+        assert (
+            broker.post(
+                "/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}
+            ).status_code
+            == 201
+        )
         assert list(counts) == [8] * 50
     assert peak_resident_mib(broker) - mapped_files_mib < 256
 
@@ -377,14 +451,21 @@ def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_
 def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_in_the_queue(make_broker):
     # On a busy machine the pushes take longer than a client may leave its response unread by default.
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_HTTP_WRITE_TIMEOUT_MS="300000").start()
-    pops = {f"q{n}": f"/api/v1/ephemeral/pop?queue=q{n}&autoAck=true&wait=true&timeout=60000&batch=8" for n in range(50)}
+    pops = {
+        f"q{n}": f"/api/v1/ephemeral/pop?queue=q{n}&autoAck=true&wait=true&timeout=60000&batch=8" for n in range(50)
+    }
     with contextlib.ExitStack() as stack:
-        clients = {queue: stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for queue in pops}
+        clients = {
+            queue: stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60))
+            for queue in pops
+        }
         for queue, client in clients.items():
             client.sendall(f"GET {pops[queue]} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n".encode())
         wait_until(lambda: broker.get("/api/v1/ephemeral/queues").json()["count"] == len(pops))
         messages = [{"payload": "x" * 1_000_000}] * 8
-        pushed = [queue for queue in pops if broker.post("/api/v1/ephemeral/push", {"queue": queue, "messages": messages}).ok]
+        pushed = [
+            queue for queue in pops if broker.post("/api/v1/ephemeral/push", {"queue": queue, "messages": messages}).ok
+        ]
         assert 5 < len(pushed) < len(pops) and anonymous_mib(broker) < 256
         with concurrent.futures.ThreadPoolExecutor(len(pushed)) as pool:
             responses = pool.map(lambda queue: clients[queue].makefile("rb").read(), pushed)
@@ -401,7 +482,9 @@ def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker)
 
     def send(ack):
         with new_session() as session:
-            return session.post(broker.url("/api/v1/ack/batch"), json={"acknowledgments": [ack]}, timeout=60).status_code
+            return session.post(
+                broker.url("/api/v1/ack/batch"), json={"acknowledgments": [ack]}, timeout=60
+            ).status_code
 
     with concurrent.futures.ThreadPoolExecutor(len(acks)) as pool:
         statuses = list(pool.map(send, acks))
@@ -421,12 +504,20 @@ def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_bro
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("partitions, messages, payload_bytes", [(1, 1000, 10_000), (1, 40_000, 1), (20, 1, 500_000)])
 @pytest.mark.parametrize("read", ["pop", "fetch"])
-def test_clients_that_do_not_read_their_responses_stay_within_the_limit(make_broker, read, partitions, messages, payload_bytes):
+def test_clients_that_do_not_read_their_responses_stay_within_the_limit(
+    make_broker, read, partitions, messages, payload_bytes
+):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
     for partition, _ in itertools.product(range(partitions), range(min(messages, 10))):
-        broker.push([{"queue": "q", "partition": str(partition), "payload": "x" * payload_bytes}] * max(messages // 10, 1))
-    pops = [f"GET /api/v1/pop/queue/q?batch=100000&partitions=64&subscriptionMode=all&consumerGroup=g{n}" for n in range(32)]
-    entries = [{"queue": "q", "partition": str(partition), "offset": 0, "maxBytes": 8 << 20} for partition in range(partitions)]
+        broker.push(
+            [{"queue": "q", "partition": str(partition), "payload": "x" * payload_bytes}] * max(messages // 10, 1)
+        )
+    pops = [
+        f"GET /api/v1/pop/queue/q?batch=100000&partitions=64&subscriptionMode=all&consumerGroup=g{n}" for n in range(32)
+    ]
+    entries = [
+        {"queue": "q", "partition": str(partition), "offset": 0, "maxBytes": 8 << 20} for partition in range(partitions)
+    ]
     requests = (pops,) if read == "pop" else (["POST /api/v1/fetch"] * 32, json.dumps({"entries": entries}))
     with stalled_clients(broker, *requests) as statuses:
         assert statuses == {200} and anonymous_mib(broker) < 128

@@ -47,7 +47,9 @@ def failing_syncs(work):
     """Returns the environment that makes log syncs fail while a marker file exists, and the marker's path."""
     source, library, mark = work / "shim.c", work / "shim.so", work / "syncs-fail"
     source.write_text(SHIM)
-    built = subprocess.run(["cc", "-shared", "-fPIC", "-O1", "-o", str(library), str(source), "-ldl"], capture_output=True, text=True)
+    built = subprocess.run(
+        ["cc", "-shared", "-fPIC", "-O1", "-o", str(library), str(source), "-ldl"], capture_output=True, text=True
+    )
     assert built.returncode == 0, built.stderr
     return {"LD_PRELOAD": str(library), "SHIM_FAILS_WHILE": str(mark)}, mark
 
@@ -153,7 +155,9 @@ def overlay(work):
     """A directory on an overlay file system. Needs root."""
     for name in ("lower", "upper", "work"):
         (work / name).mkdir()
-    with mounted("-t", "overlay", "overlay", "-o", f"lowerdir={work}/lower,upperdir={work}/upper,workdir={work}/work") as path:
+    with mounted(
+        "-t", "overlay", "overlay", "-o", f"lowerdir={work}/lower,upperdir={work}/upper,workdir={work}/work"
+    ) as path:
         yield path
 
 

@@ -54,9 +54,16 @@ def populate_store(broker: Broker) -> None:
             break
         broker.ack_all(popped, status="dlq")
     put = {"op": "put", "ns": "n", "value": {"a": 1}}
-    result = broker.post("/api/v1/kv", {"operations": [{**put, "key": "k", "forever": True}, {**put, "key": "e", "ttlSeconds": 3600}]})
+    result = broker.post(
+        "/api/v1/kv", {"operations": [{**put, "key": "k", "forever": True}, {**put, "key": "e", "ttlSeconds": 3600}]}
+    )
     assert result.status_code == 200, result.text
-    broker.push([{"queue": "compressed", "partition": "p", "transactionId": f"c{n}", "payload": "text " * 300} for n in range(4)])
+    broker.push(
+        [
+            {"queue": "compressed", "partition": "p", "transactionId": f"c{n}", "payload": "text " * 300}
+            for n in range(4)
+        ]
+    )
 
 
 def prepare(root: pathlib.Path, name: str, clean: bool, **settings: str) -> pathlib.Path:
@@ -74,11 +81,13 @@ def prepared_dirs():
     """Prepared directories: `clean` is fully checkpointed, `killed` partly and `raw` not at all. `shards` and `lanes` use other
     layouts."""
     root = pathlib.Path(tempfile.mkdtemp(prefix="queenctl-"))
-    yield {"clean": prepare(root, "clean", True),
-           "raw": prepare(root, "raw", False, QUEEN_RAFT_DURABLE_EVERY_MS="3600000"),
-           "killed": prepare(root, "killed", False, QUEEN_RAFT_DURABLE_EVERY_MS="50"),
-           "shards": prepare(root, "shards", True, QUEEN_QLOG_SHARDS="2"),
-           "lanes": prepare(root, "lanes", False, QUEEN_QLOG_LANES="3")}
+    yield {
+        "clean": prepare(root, "clean", True),
+        "raw": prepare(root, "raw", False, QUEEN_RAFT_DURABLE_EVERY_MS="3600000"),
+        "killed": prepare(root, "killed", False, QUEEN_RAFT_DURABLE_EVERY_MS="50"),
+        "shards": prepare(root, "shards", True, QUEEN_QLOG_SHARDS="2"),
+        "lanes": prepare(root, "lanes", False, QUEEN_QLOG_LANES="3"),
+    }
     shutil.rmtree(root, ignore_errors=True)
 
 
@@ -87,10 +96,12 @@ def copy(prepared_dirs, work):
     def copy_of(base: str) -> pathlib.Path:
         shutil.copytree(prepared_dirs[base], work / "data")
         return work / "data"
+
     return copy_of
 
 
 # ---- healthy ----
+
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("base", ["clean", "raw", "killed", "shards", "lanes"])
@@ -129,20 +140,40 @@ def test_a_directory_in_use_is_not_inspected(make_broker, work):
     assert ctl("data", "verify", work / "data").returncode == 0
 
 
-@pytest.mark.parametrize("arguments", [["data", "verify"], ["data", "verify", "/nowhere"], ["data", "verify", "/tmp"], ["data", "look", "/tmp"],
-                                       ["data", "verify", "/tmp", "--fast"], ["data", "dump", "/nowhere"]])
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["data", "verify"],
+        ["data", "verify", "/nowhere"],
+        ["data", "verify", "/tmp"],
+        ["data", "look", "/tmp"],
+        ["data", "verify", "/tmp", "--fast"],
+        ["data", "dump", "/nowhere"],
+    ],
+)
 def test_a_usage_error_or_invalid_directory_exits_with_status_2(arguments):
     assert ctl(*arguments).returncode == 2
 
 
 # ---- damage ----
 
+
 def message_of(path: pathlib.Path):
     return next(record for record in records(path) if record.kind == MESSAGE)
 
 
-FIELDS = {"length": 0, "check": 4, "seq": 12, "pid": 20, "base offset": 28, "count": 36, "created_at": 40, "kind": 48, "hash": 50,
-          "payload": 90}
+FIELDS = {
+    "length": 0,
+    "check": 4,
+    "seq": 12,
+    "pid": 20,
+    "base offset": 28,
+    "count": 36,
+    "created_at": 40,
+    "kind": 48,
+    "hash": 50,
+    "payload": 90,
+}
 
 
 @pytest.mark.sample(3)
@@ -157,21 +188,36 @@ def test_a_flipped_bit_of_a_sealed_record_is_named_by_file_and_byte(copy, field,
         path.with_suffix(".qidx").unlink()
     flip(path, record.position + FIELDS[field], 1)
     report = verify(directory)
-    found = [finding for finding in damages(report) if finding["path"] == str(path) and finding["position"] == record.position]
+    found = [
+        finding
+        for finding in damages(report)
+        if finding["path"] == str(path) and finding["position"] == record.position
+    ]
     assert [finding["kind"] for finding in found] == ["damaged_record" if indexed else "unreadable_record"], report
     assert report["wouldBoot"] is indexed
     # The report also names the affected messages.
-    assert any(finding["kind"] == "message_coverage" and "offsets" in finding["what"] for finding in damages(report)), report
+    assert any(finding["kind"] == "message_coverage" and "offsets" in finding["what"] for finding in damages(report)), (
+        report
+    )
 
 
 @pytest.mark.parametrize("kind", [ENTRY, STUB])
 def test_a_flipped_bit_of_an_entry_part_is_found(copy, kind):
     directory = copy("raw")
-    path, part = next((path, part) for _, parts in sorted(Logs(directory).parts().items()) for path, part in parts
-                      if part.kind == kind and path == Logs(directory).files(path.parent)[0] and len(Logs(directory).files(path.parent)) > 1)
+    path, part = next(
+        (path, part)
+        for _, parts in sorted(Logs(directory).parts().items())
+        for path, part in parts
+        if part.kind == kind
+        and path == Logs(directory).files(path.parent)[0]
+        and len(Logs(directory).files(path.parent)) > 1
+    )
     flip(path, part.position + part.length - 3, 2)
     found = damages(verify(directory))
-    assert any(finding["kind"] == "unreadable_record" and finding["path"] == str(path) and finding["position"] == part.position for finding in found), found
+    assert any(
+        finding["kind"] == "unreadable_record" and finding["path"] == str(path) and finding["position"] == part.position
+        for finding in found
+    ), found
 
 
 def test_multiple_corruptions_are_all_reported(copy):
@@ -190,11 +236,17 @@ def test_multiple_corruptions_are_all_reported(copy):
 
 def test_an_undecodable_entry_with_a_valid_checksum_is_found(copy):
     directory = copy("raw")
-    path, part = next((path, part) for _, parts in sorted(Logs(directory).parts().items()) for path, part in parts
-                      if part.kind == ENTRY and len(parts) == 1)
+    path, part = next(
+        (path, part)
+        for _, parts in sorted(Logs(directory).parts().items())
+        for path, part in parts
+        if part.kind == ENTRY and len(parts) == 1
+    )
     put_record(path, replace(part, body=bytes(len(part.body))))
     found = damages(verify(directory))
-    assert [(finding["kind"], finding["path"], finding["position"]) for finding in found] == [("invalid_entry", str(path), part.position)], found
+    assert [(finding["kind"], finding["path"], finding["position"]) for finding in found] == [
+        ("invalid_entry", str(path), part.position)
+    ], found
 
 
 def change_hash(body: bytes) -> bytes:
@@ -212,17 +264,34 @@ def break_zstd(body: bytes) -> bytes:
 @pytest.mark.parametrize("change,name", [(change_hash, "hash"), (change_frame_length, "frame"), (break_zstd, "zstd")])
 def test_inconsistent_contents_with_a_valid_checksum_are_found(copy, change, name):
     directory = copy("clean")
-    path, record = next((path, record) for log in Logs(directory).directories() for path in Logs(directory).files(log)
-                        for record in records(path) if record.kind & 0x7F == MESSAGE and (record.kind & 0x80 != 0) == (name == "zstd"))
+    path, record = next(
+        (path, record)
+        for log in Logs(directory).directories()
+        for path in Logs(directory).files(log)
+        for record in records(path)
+        if record.kind & 0x7F == MESSAGE and (record.kind & 0x80 != 0) == (name == "zstd")
+    )
     put_record(path, replace(record, body=change(record.body)))
     found = damages(verify(directory))
-    assert any(finding["kind"] == "damaged_messages" and finding["path"] == str(path) and finding["position"] == record.position
-               and name in finding["what"].lower() for finding in found), found
+    assert any(
+        finding["kind"] == "damaged_messages"
+        and finding["path"] == str(path)
+        and finding["position"] == record.position
+        and name in finding["what"].lower()
+        for finding in found
+    ), found
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("at,data,field", [(3, b"X", "magic"), (8, struct.pack("<Q", 77), "file id"), (16, bytes(8), "first seq"),
-                                           (12, bytes(4), "first seq")])
+@pytest.mark.parametrize(
+    "at,data,field",
+    [
+        (3, b"X", "magic"),
+        (8, struct.pack("<Q", 77), "file id"),
+        (16, bytes(8), "first seq"),
+        (12, bytes(4), "first seq"),
+    ],
+)
 @pytest.mark.parametrize("which", ["sealed", "active"])
 def test_a_damaged_file_header_is_found(copy, which, at, data, field):
     directory = copy("clean")
@@ -230,7 +299,10 @@ def test_a_damaged_file_header_is_found(copy, which, at, data, field):
     write_over(path, at, data)
     report = verify(directory)
     found = damages(report)
-    assert any(finding["kind"] == "file_header" and finding["path"] == str(path) and field in finding["what"] for finding in found), found
+    assert any(
+        finding["kind"] == "file_header" and finding["path"] == str(path) and field in finding["what"]
+        for finding in found
+    ), found
     assert report["wouldBoot"] is False
 
 
@@ -240,7 +312,9 @@ def test_a_missing_file_is_found(copy, which):
     path = getattr(Logs(directory), which)()
     path.unlink()
     report = verify(directory)
-    assert any(finding["kind"] == "missing_file" and finding["path"] == str(path) for finding in damages(report)), damages(report)
+    assert any(finding["kind"] == "missing_file" and finding["path"] == str(path) for finding in damages(report)), (
+        damages(report)
+    )
     assert any(finding["kind"] == "message_coverage" for finding in damages(report))
     assert report["wouldBoot"] is False
 
@@ -269,7 +343,7 @@ def test_a_file_of_another_log_is_found(copy):
     number = int(logs.files(to_log)[-1].stem[1:]) + 1
     data = logs.files(from_log)[0].read_bytes()
     path = to_log / f"r{number:08}.qlog"
-    path.write_bytes(header(number, HEADER.unpack_from(data)[2]) + data[HEADER.size:])
+    path.write_bytes(header(number, HEADER.unpack_from(data)[2]) + data[HEADER.size :])
     found = damages(verify(directory))
     assert any(finding["path"] == str(path) for finding in found), found
 
@@ -286,6 +360,7 @@ def test_a_damaged_layout_file_is_found(copy, name, content):
 def test_an_index_that_does_not_match_its_file_is_corruption(copy):
     """Its checksums are valid, so a node would use it."""
     import xxhash
+
     directory = copy("clean")
     path = Logs(directory).sealed().with_suffix(".qidx")
     data = bytearray(path.read_bytes())
@@ -294,7 +369,9 @@ def test_an_index_that_does_not_match_its_file_is_corruption(copy):
     data[40:48] = struct.pack("<Q", xxhash.xxh3_64_intdigest(bytes(data[:40])))
     path.write_bytes(data)
     found = damages(verify(directory))
-    assert [(finding["kind"], finding["path"], finding["position"]) for finding in found] == [("wrong_index", str(path), 48)], found
+    assert [(finding["kind"], finding["path"], finding["position"]) for finding in found] == [
+        ("wrong_index", str(path), 48)
+    ], found
 
 
 @pytest.mark.sample(2)
@@ -318,6 +395,7 @@ DIRECTORY_ROW = struct.Struct("<QQQqI")
 def checked_directory(data: bytes) -> bytes:
     """Returns the file with recomputed checksums."""
     import xxhash
+
     out = bytearray(data)
     out[40:48] = struct.pack("<Q", xxhash.xxh3_64_intdigest(bytes(out[56:])))
     out[48:56] = struct.pack("<Q", xxhash.xxh3_64_intdigest(bytes(out[:48])))
@@ -331,7 +409,12 @@ def with_directory():
     broker = Broker(root / "data", **SETTINGS).start()
     try:
         for n in range(60):
-            broker.push([{"queue": "q", "partition": f"p{n % 5}", "transactionId": f"d{n}-{i}", "payload": "x" * 1500} for i in range(3)])
+            broker.push(
+                [
+                    {"queue": "q", "partition": f"p{n % 5}", "transactionId": f"d{n}-{i}", "payload": "x" * 1500}
+                    for i in range(3)
+                ]
+            )
         wait_until(lambda: list((root / "data/qlog").glob("q*/dirx-*.qdx")))
         assert broker.terminate() == 0
     finally:
@@ -355,16 +438,32 @@ def test_a_healthy_directory_file_verifies(with_directory):
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("where", ["magic", "log id", "rows", "files", "row size", "reserved", "content check", "header check", "list", "row", "end"])
+@pytest.mark.parametrize(
+    "where",
+    ["magic", "log id", "rows", "files", "row size", "reserved", "content check", "header check", "list", "row", "end"],
+)
 def test_a_flipped_bit_of_a_directory_file_is_found_and_does_not_block_startup(directory_file, work, where):
     """Readers ignore the file, but a crash cannot cause this corruption."""
     size = directory_file.stat().st_size
-    at = {"magic": 1, "log id": 9, "rows": 17, "files": 25, "row size": 29, "reserved": 33, "content check": 41, "header check": 50,
-          "list": 57, "row": size - 20, "end": size - 1}[where]
+    at = {
+        "magic": 1,
+        "log id": 9,
+        "rows": 17,
+        "files": 25,
+        "row size": 29,
+        "reserved": 33,
+        "content check": 41,
+        "header check": 50,
+        "list": 57,
+        "row": size - 20,
+        "end": size - 1,
+    }[where]
     flip(directory_file, at)
     report = verify(work / "data")
     found = damages(report)
-    assert [(finding["kind"], finding["path"]) for finding in found] == [("unusable_directory_file", str(directory_file))], report
+    assert [(finding["kind"], finding["path"]) for finding in found] == [
+        ("unusable_directory_file", str(directory_file))
+    ], report
     assert report["wouldBoot"] is True
 
 
@@ -377,7 +476,9 @@ def test_an_inconsistent_directory_row_with_valid_checksums_is_found(directory_f
     row[field] += change
     directory_file.write_bytes(checked_directory(data[:at] + DIRECTORY_ROW.pack(*row.values())))
     report = verify(work / "data")
-    assert {(finding["kind"], finding["path"]) for finding in damages(report)} == {("directory_file_coverage", str(directory_file))}, report
+    assert {(finding["kind"], finding["path"]) for finding in damages(report)} == {
+        ("directory_file_coverage", str(directory_file))
+    }, report
     assert report["wouldBoot"] is True
 
 
@@ -388,11 +489,17 @@ def test_a_missing_or_truncated_directory_file_is_not_corruption(directory_file,
     if left == "nothing":
         directory_file.unlink()
     else:
-        directory_file.write_bytes({"empty": b"", "half": data[:len(data) // 2], "zeros": bytes(len(data))}[left])
+        directory_file.write_bytes({"empty": b"", "half": data[: len(data) // 2], "zeros": bytes(len(data))}[left])
     report = verify(work / "data")
     assert damages(report) == [], report
-    kinds = {finding["kind"] for finding in notes(report) if finding["kind"] in ("directory_file_coverage", "unusable_directory_file")}
-    assert kinds == ({"directory_file_coverage"} if left == "nothing" else {"directory_file_coverage", "unusable_directory_file"}), report
+    kinds = {
+        finding["kind"]
+        for finding in notes(report)
+        if finding["kind"] in ("directory_file_coverage", "unusable_directory_file")
+    }
+    assert kinds == (
+        {"directory_file_coverage"} if left == "nothing" else {"directory_file_coverage", "unusable_directory_file"}
+    ), report
 
 
 def test_parts_that_contradict_each_other_are_found_below_the_checkpoint_too(copy):
@@ -436,6 +543,7 @@ def test_a_damaged_raft_state_is_damage(copy):
 
 # ---- the store ----
 
+
 @pytest.mark.full
 def test_flipped_bits_of_the_store_are_found_whenever_a_boot_rejects_them(copy, work, make_broker):
     """Flips bits at 60 positions. The report must predict correctly whether the broker starts."""
@@ -459,7 +567,11 @@ def test_flipped_bits_of_the_store_are_found_whenever_a_boot_rejects_them(copy, 
                     rejected += 1
                     fatal_line(broker.spawn())
                     found = damages(report)
-                    assert all(finding["path"] == str(path) for finding in found if finding["kind"] in ("damaged_row", "damaged_checkpoint"))
+                    assert all(
+                        finding["path"] == str(path)
+                        for finding in found
+                        if finding["kind"] in ("damaged_row", "damaged_checkpoint")
+                    )
             finally:
                 broker.close()
                 shutil.rmtree(trial)
@@ -485,7 +597,9 @@ def test_a_truncated_store_is_found(copy, size):
     directory = copy("clean")
     os.truncate(directory / "store/data.mdb", size)
     report = verify(directory)
-    assert any(finding["kind"] == "damaged_checkpoint" for finding in damages(report)) and report["wouldBoot"] is False, report
+    assert (
+        any(finding["kind"] == "damaged_checkpoint" for finding in damages(report)) and report["wouldBoot"] is False
+    ), report
 
 
 @pytest.mark.parametrize("base,damaged", [("raw", False), ("clean", False)])
@@ -504,10 +618,13 @@ def test_a_store_that_is_gone_after_a_log_was_removed_would_not_boot(copy):
     assert verify(directory)["wouldBoot"] is True
     (directory / "store/data.mdb").unlink()
     report = verify(directory)
-    assert [finding["kind"] for finding in damages(report)] == ["no_checkpoint"] and report["wouldBoot"] is False, report
+    assert [finding["kind"] for finding in damages(report)] == ["no_checkpoint"] and report["wouldBoot"] is False, (
+        report
+    )
 
 
 # ---- dump ----
+
 
 def dump(directory: pathlib.Path, *arguments: object) -> list[dict]:
     result = ctl("data", "dump", directory, "--json", *arguments)
@@ -517,15 +634,23 @@ def dump(directory: pathlib.Path, *arguments: object) -> list[dict]:
 
 def test_a_dump_lists_every_record_and_row(prepared_dirs):
     lines = dump(prepared_dirs["clean"])
-    of = {kind: [line for line in lines if line["line"] == kind] for kind in ("file", "message", "entry", "stub", "row")}
+    of = {
+        kind: [line for line in lines if line["line"] == kind] for kind in ("file", "message", "entry", "stub", "row")
+    }
     logs = Logs(prepared_dirs["clean"])
     expected = [record for log in logs.directories() for path in logs.files(log) for record in records(path)]
     assert len(of["message"]) == sum(record.kind & 0x7F == MESSAGE for record in expected)
     assert len(of["entry"]) == sum(record.kind == ENTRY for record in expected)
     assert len(of["stub"]) == sum(record.kind == STUB for record in expected)
-    assert {row["row"]["queue"] for row in of["row"] if row["keyspace"] == "partitions"} == {"orders", "rides", "meters", "compressed"}
-    assert not any("messages" in line for line in of["message"]) and "value" not in json.dumps([row for row in of["row"] if row["keyspace"] == "kv"])\
-        .replace("valueBytes", "")
+    assert {row["row"]["queue"] for row in of["row"] if row["keyspace"] == "partitions"} == {
+        "orders",
+        "rides",
+        "meters",
+        "compressed",
+    }
+    assert not any("messages" in line for line in of["message"]) and "value" not in json.dumps(
+        [row for row in of["row"] if row["keyspace"] == "kv"]
+    ).replace("valueBytes", "")
 
 
 def test_a_dump_can_be_filtered_and_can_include_payloads(prepared_dirs):
@@ -550,5 +675,7 @@ def test_a_dump_skips_corrupt_records(copy):
     flip(path, record.position + 30)
     lines = dump(directory)
     damaged = [line for line in lines if line["line"] == "damage"]
-    assert [(line["path"], line["position"], line["bytes"]) for line in damaged] == [(str(path), record.position, record.length)]
+    assert [(line["path"], line["position"], line["bytes"]) for line in damaged] == [
+        (str(path), record.position, record.length)
+    ]
     assert len(lines) == before

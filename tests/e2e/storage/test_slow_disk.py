@@ -10,8 +10,13 @@ from crash_load import HttpClient
 from harness import Broker
 from waiting import wait_until
 
-SLOW = {"QUEEN_TEST_FSYNC_DELAY_MS": "150", "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0", "QUEEN_RAFT_PIPELINE": "2",
-        "QUEEN_RAFT_BATCH_MAX_BYTES": str(1 << 20), "RETENTION_INTERVAL": "3600000"}
+SLOW = {
+    "QUEEN_TEST_FSYNC_DELAY_MS": "150",
+    "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
+    "QUEEN_RAFT_PIPELINE": "2",
+    "QUEEN_RAFT_BATCH_MAX_BYTES": str(1 << 20),
+    "RETENTION_INTERVAL": "3600000",
+}
 CLIENTS = 24
 BODY = 400_000
 
@@ -42,7 +47,9 @@ class ConcurrentPushers:
         while not self.stopping.is_set():
             made += 1
             name = f"c{number}-{made}"
-            body = json.dumps({"items": [{"queue": "q", "partition": f"p{number}", "transactionId": name, "payload": "x" * BODY}]})
+            body = json.dumps(
+                {"items": [{"queue": "q", "partition": f"p{number}", "transactionId": name, "payload": "x" * BODY}]}
+            )
             response = caller.call("POST", "/api/v1/push", body)
             status = response[0] if response else 0
             with self.lock:
@@ -79,7 +86,9 @@ def test_a_slow_disk_increases_latency_but_not_memory(make_broker):
 
 def test_a_push_is_429_after_the_admission_timeout_and_changes_nothing(make_broker):
     """Acks and pops do not wait for the admission budget."""
-    broker = make_broker(**SLOW, QUEEN_RAFT_ADMIT_MAX_MB="1", QUEEN_RAFT_ADMIT_HOLD_MS="200").start(QUEEN_TEST_FSYNC_DELAY_MS="700")
+    broker = make_broker(**SLOW, QUEEN_RAFT_ADMIT_MAX_MB="1", QUEEN_RAFT_ADMIT_HOLD_MS="200").start(
+        QUEEN_TEST_FSYNC_DELAY_MS="700"
+    )
     broker.push([{"queue": "q", "partition": "p0", "transactionId": "first", "payload": 1}])
     crowd = ConcurrentPushers(broker.port)
     wait_until(lambda: 429 in crowd.statuses)
@@ -88,12 +97,16 @@ def test_a_push_is_429_after_the_admission_timeout_and_changes_nothing(make_brok
     assert broker.ack_all(popped, "g")[0]["success"]
     rejected = None
     for _ in range(50):
-        response = broker.post("/api/v1/push", {"items": [{"queue": "q", "partition": "p0", "payload": "y" * BODY, "transactionId": "z"}]})
+        response = broker.post(
+            "/api/v1/push", {"items": [{"queue": "q", "partition": "p0", "payload": "y" * BODY, "transactionId": "z"}]}
+        )
         if response.status_code == 429:
             rejected = response
             break
         crowd.stored.add("z")
     crowd.stop()
     assert set(crowd.statuses) <= {201, 429}, crowd.statuses
-    assert rejected is not None and rejected.json()["code"] == "overloaded" and int(rejected.headers["Retry-After"]) >= 1
+    assert (
+        rejected is not None and rejected.json()["code"] == "overloaded" and int(rejected.headers["Retry-After"]) >= 1
+    )
     assert stored_in(broker) == crowd.stored | {"first"}

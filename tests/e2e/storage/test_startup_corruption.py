@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 from harness import Broker
-from qlog_file import (HEADER, UNUSED, Logs, append_record, end_of, flip, header, put_record, records, write_over)
+from qlog_file import HEADER, UNUSED, Logs, append_record, end_of, flip, header, put_record, records, write_over
 from waiting import wait_until
 
 # One group, so that the data directories are made once.
@@ -42,8 +42,17 @@ def fill(broker: Broker, seed: int = 7) -> dict[tuple[str, str], list[str]]:
     stored: dict[tuple[str, str], list[str]] = {}
     for number in range(60):
         places = [(queue, f"p{number % 2}") for queue in (QUEUES if number % 5 == 0 else [QUEUES[number % 3]])]
-        broker.push([{"queue": queue, "partition": partition, "transactionId": f"t{number}", "payload": rng.randbytes(150).hex()}
-                     for queue, partition in places])
+        broker.push(
+            [
+                {
+                    "queue": queue,
+                    "partition": partition,
+                    "transactionId": f"t{number}",
+                    "payload": rng.randbytes(150).hex(),
+                }
+                for queue, partition in places
+            ]
+        )
         for place in places:
             stored.setdefault(place, []).append(f"t{number}")
     return stored
@@ -95,6 +104,7 @@ def check_all_present(broker: Broker, stored: dict[tuple[str, str], list[str]]) 
 
 # ---- corruptions: each changes one file in `directory` and returns text expected in the fatal message ----
 
+
 def name_of(path: pathlib.Path) -> list[str]:
     return [path.parent.name, path.name]
 
@@ -139,14 +149,25 @@ def seqs_run_backwards(directory: pathlib.Path) -> list[str]:
     early = records(path)[0]
     last = records(path)[-1]
     at = append_record(path, early)
-    return [*name_of(path), f"byte {at}", f"byte {last.position}", f"seq {early.seq}", f"seq {last.seq}", "acknowledged"]
+    return [
+        *name_of(path),
+        f"byte {at}",
+        f"byte {last.position}",
+        f"seq {early.seq}",
+        f"seq {last.seq}",
+        "acknowledged",
+    ]
 
 
 def tear_that_reaches_sealed_file(directory: pathlib.Path) -> list[str]:
     logs = Logs(directory)
-    path, part = next((path, part) for _, parts in sorted(logs.parts().items()) for path, part in parts
-                      if path == logs.files(path.parent)[-1] and any(
-                          records(sealed)[-1].seq > part.seq for log in logs.rolled() for sealed in logs.files(log)[:-1]))
+    path, part = next(
+        (path, part)
+        for _, parts in sorted(logs.parts().items())
+        for path, part in parts
+        if path == logs.files(path.parent)[-1]
+        and any(records(sealed)[-1].seq > part.seq for log in logs.rolled() for sealed in logs.files(log)[:-1])
+    )
     os.truncate(path, part.position + 20)
     return [str(part.seq), "sealed", "acknowledged"]
 
@@ -166,6 +187,7 @@ def other_stub(field: str, **values) -> Damage:
         changed = {name: value(getattr(stub, name)) for name, value in values.items()}
         put_record(path, replace(stub, **changed))
         return [f"entry {stub.seq}", whole[0].parent.name, path.parent.name, field]
+
     damage.__name__ = "other_" + field.split()[0]
     return damage
 
@@ -174,8 +196,8 @@ def stub_for_the_whole_entry(directory: pathlib.Path) -> list[str]:
     """All parts are present and consistent, but all of them are stubs."""
     (path, whole), stubs = Logs(directory).shared_entry()
     data = path.read_bytes()
-    rest = data[whole.position + whole.length:]
-    path.write_bytes(data[:whole.position] + whole.stub_of().encode() + rest)
+    rest = data[whole.position + whole.length :]
+    path.write_bytes(data[: whole.position] + whole.stub_of().encode() + rest)
     write_over(path, 24, bytes(8))  # the sealed length, which would reveal the change first
     return [f"entry {whole.seq}", path.parent.name, stubs[0][0].parent.name, str(len(stubs) + 1)]
 
@@ -197,6 +219,7 @@ def header_field(which: str, field: str, data: bytes, at: int) -> Damage:
         path = getattr(Logs(directory), which)()
         write_over(path, at, data)
         return [*name_of(path), field]
+
     damage.__name__ = f"{field.replace(' ', '_')}_of_{which}"
     return damage
 
@@ -206,6 +229,7 @@ def layout_file(name: str, content: bytes | None, expected_text: str) -> Damage:
         path = directory / "qlog" / name
         path.unlink() if content is None else path.write_bytes(content)
         return [f"qlog/{name}", expected_text, "64" if name == "LANES" else "4096"]
+
     damage.__name__ = f"{name}_is_{expected_text or 'empty'}"
     return damage
 
@@ -215,6 +239,7 @@ def store_file(kind: str, change) -> Damage:
         path = directory / "store/data.mdb"
         change(path)
         return ["store/data.mdb"]
+
     damage.__name__ = f"store_{kind}"
     return damage
 
@@ -226,27 +251,39 @@ def missing_file(directory: pathlib.Path) -> list[str]:
 
 
 FATAL_DAMAGE = [
-    ("raw", flip_record_of_sealed_file), ("raw", flip_length_of_sealed_file), ("raw", zeros_in_sealed_file),
-    ("raw", truncate_sealed_file), ("clean", truncate_sealed_file),
-    ("clean", flip_record_before_durable_one), ("clean", seqs_run_backwards), ("raw", seqs_run_backwards),
+    ("raw", flip_record_of_sealed_file),
+    ("raw", flip_length_of_sealed_file),
+    ("raw", zeros_in_sealed_file),
+    ("raw", truncate_sealed_file),
+    ("clean", truncate_sealed_file),
+    ("clean", flip_record_before_durable_one),
+    ("clean", seqs_run_backwards),
+    ("raw", seqs_run_backwards),
     ("raw", tear_that_reaches_sealed_file),
     ("clean", drop_last_entry),
-    ("raw", other_stub("copies", pid=lambda v: v + 1)), ("raw", other_stub("term", base_offset=lambda v: v + 1)),
+    ("raw", other_stub("copies", pid=lambda v: v + 1)),
+    ("raw", other_stub("term", base_offset=lambda v: v + 1)),
     ("raw", other_stub("now_us", created_at=lambda v: v + 1)),
     ("raw", other_stub("xxh3", body=lambda v: bytes([v[0] ^ 1]) + v[1:])),
     ("raw", other_stub("length", body=lambda v: v[:8] + struct.pack("<I", struct.unpack("<I", v[8:])[0] + 1))),
-    ("raw", stub_for_the_whole_entry), ("raw", extra_entry_part),
+    ("raw", stub_for_the_whole_entry),
+    ("raw", extra_entry_part),
     ("clean", store_file("truncated_to_a_half", lambda path: os.truncate(path, path.stat().st_size // 2))),
     ("clean", store_file("truncated_to_a_page", lambda path: os.truncate(path, 4096))),
     ("clean", store_file("truncated_to_100_bytes", lambda path: os.truncate(path, 100))),
     ("clean", store_file("noise", lambda path: path.write_bytes(random.Random(3).randbytes(path.stat().st_size)))),
     ("clean", store_file("zeros", lambda path: path.write_bytes(bytes(path.stat().st_size)))),
-    ("clean", layout_file("LANES", None, "missing")), ("clean", layout_file("SHARDS", None, "missing")),
-    ("clean", layout_file("LANES", b"two\n", "two")), ("clean", layout_file("SHARDS", b"-1\n", "-1")),
-    ("clean", layout_file("LANES", b"65\n", "65")), ("clean", layout_file("LANES", b"0\n", '"0"')),
-    ("clean", layout_file("SHARDS", b"4097\n", "4097")), ("clean", layout_file("SHARDS", b"", "")),
+    ("clean", layout_file("LANES", None, "missing")),
+    ("clean", layout_file("SHARDS", None, "missing")),
+    ("clean", layout_file("LANES", b"two\n", "two")),
+    ("clean", layout_file("SHARDS", b"-1\n", "-1")),
+    ("clean", layout_file("LANES", b"65\n", "65")),
+    ("clean", layout_file("LANES", b"0\n", '"0"')),
+    ("clean", layout_file("SHARDS", b"4097\n", "4097")),
+    ("clean", layout_file("SHARDS", b"", "")),
     ("clean", missing_file),
-    ("clean", header_field("sealed", "magic", b"QNQLOG3\0", 0)), ("clean", header_field("active", "magic", b"X", 3)),
+    ("clean", header_field("sealed", "magic", b"QNQLOG3\0", 0)),
+    ("clean", header_field("active", "magic", b"X", 3)),
     ("clean", header_field("sealed", "file id", struct.pack("<Q", 77), 8)),
     ("clean", header_field("active", "file id", struct.pack("<Q", 0), 8)),
     ("clean", header_field("sealed", "first seq", bytes(4), 12)),
@@ -265,7 +302,9 @@ def test_corruption_fails_startup_with_one_message_and_changes_nothing(prepared_
     assert snapshot(directory) == before
 
 
-def test_a_sealed_file_without_its_index_is_verified_also_when_all_of_it_is_checkpointed(prepared_dirs, make_broker, work):
+def test_a_sealed_file_without_its_index_is_verified_also_when_all_of_it_is_checkpointed(
+    prepared_dirs, make_broker, work
+):
     directory = prepared_dirs["clean"].copy(work / "data")
     path = Logs(directory).sealed()
     path.with_suffix(".qidx").unlink()
@@ -290,6 +329,7 @@ def test_a_locked_directory_is_rejected_and_its_owner_keeps_running(prepared_dir
 
 # ---- the store ----
 
+
 def row_positions(data: bytes) -> list[int]:
     """Returns the positions of the test's queue names in the file, in both live and freed pages."""
     return sorted({at for queue in QUEUES for at in range(len(data)) if data.startswith(queue.encode(), at)})
@@ -297,7 +337,11 @@ def row_positions(data: bytes) -> list[int]:
 
 def is_ready(broker: Broker) -> bool:
     """Waits until the broker is ready, or has ended."""
-    wait_until(lambda: broker.process.poll() is not None or " boot: ready " in broker.log(), interval=0.005, explain=broker.log_tail)
+    wait_until(
+        lambda: broker.process.poll() is not None or " boot: ready " in broker.log(),
+        interval=0.005,
+        explain=broker.log_tail,
+    )
     return broker.process.poll() is None
 
 
@@ -368,6 +412,7 @@ def test_a_missing_store_with_incomplete_logs_fails_startup(prepared_dirs, make_
 
 # ---- damage that must not stop a boot ----
 
+
 def torn_tail(directory: pathlib.Path) -> None:
     path = Logs(directory).active()
     last = records(path)[-1]
@@ -401,7 +446,12 @@ def every_index_flipped(directory: pathlib.Path) -> None:
 
 def leftovers(directory: pathlib.Path) -> None:
     log = Logs(directory).directories()[0]
-    for path in (directory / "qlog/LANES.tmp", log / "r00000001.qidx.tmp", log / "r00000001.compact", log / "r00000001.qlog.tmp"):
+    for path in (
+        directory / "qlog/LANES.tmp",
+        log / "r00000001.qidx.tmp",
+        log / "r00000001.compact",
+        log / "r00000001.qlog.tmp",
+    ):
         path.write_bytes(b"half")
     dead = directory / "qlog/q12345.dead"
     dead.mkdir()
@@ -428,8 +478,18 @@ def file_of_zeros(directory: pathlib.Path) -> None:
     next_path(directory)[0].write_bytes(bytes(HEADER.size))
 
 
-RECOVERABLE_DAMAGE = [torn_tail, noise_at_the_end, zeros_at_the_end, every_index_missing, every_index_garbage, every_index_flipped, leftovers,
-         unused_file, file_without_a_whole_header, file_of_zeros]
+RECOVERABLE_DAMAGE = [
+    torn_tail,
+    noise_at_the_end,
+    zeros_at_the_end,
+    every_index_missing,
+    every_index_garbage,
+    every_index_flipped,
+    leftovers,
+    unused_file,
+    file_without_a_whole_header,
+    file_of_zeros,
+]
 
 
 @pytest.mark.sample(5)

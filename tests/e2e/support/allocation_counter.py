@@ -11,7 +11,10 @@ class AllocationCounter:
 
     def __init__(self, directory: pathlib.Path):
         library, path = directory / "allocation_counter.so", directory / "allocations"
-        subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-Wall", "-o", library, pathlib.Path(__file__).with_suffix(".c")], check=True)
+        subprocess.run(
+            ["cc", "-shared", "-fPIC", "-O2", "-Wall", "-o", library, pathlib.Path(__file__).with_suffix(".c")],
+            check=True,
+        )
         path.write_bytes(bytes(ctypes.c_uint64()))
         with path.open("r+b") as file:
             self.shared = ctypes.c_uint64.from_buffer(mmap.mmap(file.fileno(), 0))

@@ -12,9 +12,11 @@ from certificates import Authority
 
 ROLES = "/latest/meta-data/iam/security-credentials"
 IMDS_TOKEN, CONTAINER_TOKEN, WEB_IDENTITY_TOKEN = "imds-token", "container-token", "web-identity-token"
-STS_RESPONSE = ("<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><AssumedRoleUser>"
-                "<Arn>arn:aws:sts::123456789012:assumed-role/lake/queen</Arn></AssumedRoleUser><Credentials>{}</Credentials>"
-                "</AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>")
+STS_RESPONSE = (
+    "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><AssumedRoleUser>"
+    "<Arn>arn:aws:sts::123456789012:assumed-role/lake/queen</Arn></AssumedRoleUser><Credentials>{}</Credentials>"
+    "</AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"
+)
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -85,16 +87,34 @@ class CredentialServer(http.server.ThreadingHTTPServer):
         keys = {name: self.keys.get(name, "") for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")}
         profile = "[lake]\naws_access_key_id={AccessKeyId}\naws_secret_access_key={SecretAccessKey}\naws_session_token={SessionToken}\n"
         providers = {
-            "environment": {"AWS_ACCESS_KEY_ID": keys["AccessKeyId"], "AWS_SECRET_ACCESS_KEY": keys["SecretAccessKey"],
-                            "AWS_SESSION_TOKEN": keys["SessionToken"]},
-            "profile": {"AWS_PROFILE": "lake", "AWS_SHARED_CREDENTIALS_FILE": self.file("credentials", profile.format(**keys))},
-            "web_identity": {"AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/lake", "AWS_ENDPOINT_URL_STS": "localhost",
-                             "AWS_WEB_IDENTITY_TOKEN_FILE": self.file("web-identity", WEB_IDENTITY_TOKEN),
-                             "HTTPS_PROXY": self.url, "https_proxy": self.url, "NO_PROXY": "127.0.0.1", "no_proxy": "127.0.0.1",
-                             "SSL_CERT_FILE": str(self.pair.ca_file)},
-            "container": {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{self.url}/container",
-                          "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": self.file("container", CONTAINER_TOKEN)},
+            "environment": {
+                "AWS_ACCESS_KEY_ID": keys["AccessKeyId"],
+                "AWS_SECRET_ACCESS_KEY": keys["SecretAccessKey"],
+                "AWS_SESSION_TOKEN": keys["SessionToken"],
+            },
+            "profile": {
+                "AWS_PROFILE": "lake",
+                "AWS_SHARED_CREDENTIALS_FILE": self.file("credentials", profile.format(**keys)),
+            },
+            "web_identity": {
+                "AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/lake",
+                "AWS_ENDPOINT_URL_STS": "localhost",
+                "AWS_WEB_IDENTITY_TOKEN_FILE": self.file("web-identity", WEB_IDENTITY_TOKEN),
+                "HTTPS_PROXY": self.url,
+                "https_proxy": self.url,
+                "NO_PROXY": "127.0.0.1",
+                "no_proxy": "127.0.0.1",
+                "SSL_CERT_FILE": str(self.pair.ca_file),
+            },
+            "container": {
+                "AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{self.url}/container",
+                "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": self.file("container", CONTAINER_TOKEN),
+            },
             "instance": {},
         }
-        return {"HOME": str(self.directory), "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url,
-                "AWS_EC2_METADATA_DISABLED": str(provider != "instance").lower(), **providers[provider]}
+        return {
+            "HOME": str(self.directory),
+            "AWS_EC2_METADATA_SERVICE_ENDPOINT": self.url,
+            "AWS_EC2_METADATA_DISABLED": str(provider != "instance").lower(),
+            **providers[provider],
+        }

@@ -18,14 +18,23 @@ from waiting import wait_until
 
 BACKUPS = "/api/v1/system/backups"
 # All queues share one log with small files, so that compaction rewrites files that a backup needs.
-COMPACTING = {"QUEEN_QLOG_SHARDS": "1", "QUEEN_RAFT_SEGMENT_BYTES": "32768", "QUEEN_QLOG_COMPACT_MIN_DEAD_PCT": "1",
-              "RETENTION_INTERVAL": "100", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1", "QUEEN_RAFT_DURABLE_EVERY_MS": "100"}
+COMPACTING = {
+    "QUEEN_QLOG_SHARDS": "1",
+    "QUEEN_RAFT_SEGMENT_BYTES": "32768",
+    "QUEEN_QLOG_COMPACT_MIN_DEAD_PCT": "1",
+    "RETENTION_INTERVAL": "100",
+    "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+    "QUEEN_RAFT_DURABLE_EVERY_MS": "100",
+}
 
 
 def spawn_queenctl(*arguments, **options) -> subprocess.Popen:
     """With binary pipes, for archives."""
-    return subprocess.Popen([QUEENCTL, *map(str, arguments)], env=Ctl().env,
-                            **{"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options})
+    return subprocess.Popen(
+        [QUEENCTL, *map(str, arguments)],
+        env=Ctl().env,
+        **{"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **options},
+    )
 
 
 def queenctl(*arguments, stdin: bytes = b"", status: int = 0) -> tuple[bytes, str]:
@@ -65,8 +74,11 @@ class Acknowledged:
 
     def check(self, node: Broker) -> None:
         stored = [record["payload"] for record in node.fetch_all("kept", "p")]
-        assert stored[:len(self.payloads)] == self.payloads
-        position = node.post("/api/v1/consumer-groups/positions", {"consumerGroup": "g", "entries": [{"queue": "kept", "partition": "p"}]})
+        assert stored[: len(self.payloads)] == self.payloads
+        position = node.post(
+            "/api/v1/consumer-groups/positions",
+            {"consumerGroup": "g", "entries": [{"queue": "kept", "partition": "p"}]},
+        )
         assert position.json()["entries"][0]["offset"] >= self.consumed
         assert kv_ops.one(node, kv_ops.get("counter"))["value"] >= self.counter
         [pushed] = node.push([{"queue": "aging", "partition": "p", "payload": 1}])
@@ -83,7 +95,10 @@ class Load:
         assert node.post("/api/v1/configure", {"queue": "aging", "options": options}).ok
 
     def __enter__(self) -> "Load":
-        self.loops = [self.pool.submit(self.repeat, step) for step in (self.produce, self.consume, self.count, self.recreate_queue)]
+        self.loops = [
+            self.pool.submit(self.repeat, step)
+            for step in (self.produce, self.consume, self.count, self.recreate_queue)
+        ]
         wait_until(lambda: self.so_far().consumed and self.so_far().counter and self.so_far().aging)
         return self
 
@@ -108,8 +123,12 @@ class Load:
 
     def produce(self, client: Broker, number: int) -> None:
         payload = f"{number} {incompressible(200)}"
-        client.push([{"queue": "kept", "partition": "p", "payload": payload},
-                     {"queue": "aging", "partition": "p", "payload": incompressible(4000)}])
+        client.push(
+            [
+                {"queue": "kept", "partition": "p", "payload": payload},
+                {"queue": "aging", "partition": "p", "payload": incompressible(4000)},
+            ]
+        )
         self.acknowledged.payloads.append(payload)
         self.acknowledged.aging += 1
 

@@ -37,10 +37,17 @@ class Dashboard:
         self.context = browser.new_context(**{"viewport": {"width": 1360, "height": 900}, **options})
         self.context.set_default_timeout(DEADLINE_SECONDS * 1000)
         self.page = self.context.new_page()
-        self.page.on("console", lambda message: message.type == "error" and self.faults.append(f"{message.text} {message.location['url']}"))
+        self.page.on(
+            "console",
+            lambda message: message.type == "error" and self.faults.append(f"{message.text} {message.location['url']}"),
+        )
         self.page.on("pageerror", lambda error: self.faults.append(f"exception: {error}"))
-        self.page.on("dialog", lambda dialog: (self.faults.append(f"native dialog: {dialog.message}"), dialog.dismiss()))
-        self.page.on("request", lambda request: request.url.startswith(url) or self.faults.append(f"request to {request.url}"))
+        self.page.on(
+            "dialog", lambda dialog: (self.faults.append(f"native dialog: {dialog.message}"), dialog.dismiss())
+        )
+        self.page.on(
+            "request", lambda request: request.url.startswith(url) or self.faults.append(f"request to {request.url}")
+        )
         self.main = self.page.get_by_role("main")
 
     def close(self) -> None:
@@ -54,8 +61,11 @@ class Dashboard:
         fragment = f"#/{name}?{urllib.parse.urlencode(params)}"
         if self.page.url.startswith(self.url):
             # Resolves after the page's own listener has run.
-            self.page.evaluate("""hash => location.hash === hash || new Promise(resolve => {
-                addEventListener('hashchange', () => setTimeout(resolve), {once: true}); location.hash = hash; })""", fragment)
+            self.page.evaluate(
+                """hash => location.hash === hash || new Promise(resolve => {
+                addEventListener('hashchange', () => setTimeout(resolve), {once: true}); location.hash = hash; })""",
+                fragment,
+            )
         else:
             self.page.goto(self.url + fragment)
         expect(self.main).to_be_visible()
@@ -112,8 +122,16 @@ class Dashboard:
         findings = []
         for scheme, options in (("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})):
             self.page.emulate_media(color_scheme=scheme)
-            self.page.evaluate("() => new Promise(requestAnimationFrame)")  # scripts hear of the change in the next frame
-            violations = self.page.evaluate("async options => (await axe.run({...options, resultTypes: ['violations']})).violations", options)
-            findings += [f"{scheme}: {rule['id']}: {node['html']}" for rule in violations for node in rule["nodes"]
-                         if node["impact"] in ("serious", "critical")]
+            self.page.evaluate(
+                "() => new Promise(requestAnimationFrame)"
+            )  # scripts hear of the change in the next frame
+            violations = self.page.evaluate(
+                "async options => (await axe.run({...options, resultTypes: ['violations']})).violations", options
+            )
+            findings += [
+                f"{scheme}: {rule['id']}: {node['html']}"
+                for rule in violations
+                for node in rule["nodes"]
+                if node["impact"] in ("serious", "critical")
+            ]
         return findings

@@ -36,8 +36,17 @@ class Authority:
         self.directory = pathlib.Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.key = ec.generate_private_key(ec.SECP256R1())
-        usage = x509.KeyUsage(digital_signature=True, content_commitment=False, key_encipherment=False, data_encipherment=False,
-                              key_agreement=False, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False)
+        usage = x509.KeyUsage(
+            digital_signature=True,
+            content_commitment=False,
+            key_encipherment=False,
+            data_encipherment=False,
+            key_agreement=False,
+            key_cert_sign=True,
+            crl_sign=True,
+            encipher_only=False,
+            decipher_only=False,
+        )
         certificate = self.sign(self.NAME, self.key, [x509.BasicConstraints(ca=True, path_length=None), usage])
         self.ca_file = self.directory / "ca.crt"
         self.ca_file.write_bytes(certificate.public_bytes(PEM))
@@ -45,7 +54,9 @@ class Authority:
     def issue(self, name: str = "server") -> Pair:
         """Writes `<name>/tls.crt` and `<name>/tls.key`, valid for localhost and 127.0.0.1."""
         key = ec.generate_private_key(ec.SECP256R1())
-        hosts = x509.SubjectAlternativeName([x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
+        hosts = x509.SubjectAlternativeName(
+            [x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))]
+        )
         certificate = self.sign(x509.Name.from_rfc4514_string(f"CN={name}"), key, [hosts])
         directory = self.directory / name
         directory.mkdir(exist_ok=True)
@@ -59,9 +70,13 @@ class Authority:
 
     def sign(self, subject: x509.Name, key, extensions: list) -> x509.Certificate:
         now, day = datetime.datetime.now(datetime.timezone.utc), datetime.timedelta(days=1)
-        builder = x509.CertificateBuilder(self.NAME, subject, key.public_key(), x509.random_serial_number(), now - day, now + day)
-        identifiers = [x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
-                       x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())]
+        builder = x509.CertificateBuilder(
+            self.NAME, subject, key.public_key(), x509.random_serial_number(), now - day, now + day
+        )
+        identifiers = [
+            x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key()),
+        ]
         for extension in extensions + identifiers:
             builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
         return builder.sign(self.key, hashes.SHA256())

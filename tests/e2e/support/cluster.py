@@ -32,8 +32,15 @@ class Node(Broker):
         first_port = free_port if self.peer_ports == 1 else lambda: free_port_block(max(self.peer_ports, 10))
         self.raft_port = first_port()
         self.listen_port = first_port() if proxied else self.raft_port
-        super().__init__(directory, **{"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": str(node_id),
-                                       "QUEEN_RAFT_LISTEN": f"127.0.0.1:{self.listen_port}", **settings})
+        super().__init__(
+            directory,
+            **{
+                "QUEEN_RAFT_REPLICATOR": "raft",
+                "QUEEN_RAFT_NODE_ID": str(node_id),
+                "QUEEN_RAFT_LISTEN": f"127.0.0.1:{self.listen_port}",
+                **settings,
+            },
+        )
         self.raft_address, self.http_address = f"127.0.0.1:{self.raft_port}", f"127.0.0.1:{self.port}"
         self.lock = threading.RLock()  # orders the supervisor's restarts with the test's calls
         self.supervised = False
@@ -157,8 +164,14 @@ class Node(Broker):
 
     def change_members(self, method: str, path: str, body: dict | None = None, **params) -> requests.Response:
         """`path` is relative to the membership route, such as `/learners`."""
-        return self.session.request(method, self.url(MEMBERSHIP + path), params=params, timeout=150,
-                                    data=None if body is None else json.dumps(body), headers={"Content-Type": "application/json"})
+        return self.session.request(
+            method,
+            self.url(MEMBERSHIP + path),
+            params=params,
+            timeout=150,
+            data=None if body is None else json.dumps(body),
+            headers={"Content-Type": "application/json"},
+        )
 
 
 class Cluster:
@@ -169,7 +182,9 @@ class Cluster:
         self.directory.mkdir(parents=True, exist_ok=True)
         self.settings = settings
         self.nodes: list[Node] = []
-        self.links = Links(lambda: {node.id: node.process.pid for node in self.nodes if node.process}) if proxied else None
+        self.links = (
+            Links(lambda: {node.id: node.process.pid for node in self.nodes if node.process}) if proxied else None
+        )
         for _ in range(size):
             self.new_node()
         for node in self.nodes:
@@ -208,7 +223,9 @@ class Cluster:
             self.links.close()
 
     def log_tails(self) -> str:
-        return "\n".join(f"--- {node}, exits {node.exits} ---\n{node.log_tail()}" for node in self.nodes if node.log_path.exists())
+        return "\n".join(
+            f"--- {node}, exits {node.exits} ---\n{node.log_tail()}" for node in self.nodes if node.log_path.exists()
+        )
 
     def crashes(self) -> list[tuple[Node, int]]:
         """The exits that the test did not ask for or wait for, other than those to load a snapshot."""
@@ -227,7 +244,9 @@ class Cluster:
         """The node that leads in the highest term that any of the nodes reports."""
         states = {node: node.raft(group) for node in (self.running() if among is None else among)}
         term = max((state.get("term", 0) for state in states.values()), default=0)
-        return next((node for node, state in states.items() if (state.get("role"), state.get("term")) == ("leader", term)), None)
+        return next(
+            (node for node, state in states.items() if (state.get("role"), state.get("term")) == ("leader", term)), None
+        )
 
     def leader(self, among: Iterable[Node] | None = None, group: int = 0) -> Node:
         """Waits for a leader. During a partition, name the nodes of the majority in `among`."""
@@ -246,7 +265,12 @@ class Cluster:
         """Waits until the nodes have applied all that the leader has committed now, and returns that index."""
         index = wait_until(lambda: self.leader(group=group).raft(group).get("commit"))
         for node in self.running(group) if nodes is None else nodes:
-            wait_until(lambda: node.raft(group), lambda state: state.get("applied", 0) >= index, interval=0.05, explain=self.log_tails)
+            wait_until(
+                lambda: node.raft(group),
+                lambda state: state.get("applied", 0) >= index,
+                interval=0.05,
+                explain=self.log_tails,
+            )
         return index
 
     # ---- links ----
@@ -279,8 +303,11 @@ class Cluster:
             self.links.add_proxy(node_id, node.raft_port + offset, node.listen_port + offset)
         return node
 
-    def change_members(self, method: str, path: str, body: dict | None = None, among: Iterable[Node] | None = None) -> dict:
+    def change_members(
+        self, method: str, path: str, body: dict | None = None, among: Iterable[Node] | None = None
+    ) -> dict:
         """Repeats an idempotent change until it succeeds, and returns the membership."""
+
         def attempt() -> tuple[int, dict | str]:
             try:
                 response = self.leader(among).change_members(method, path, body, timeoutMs=10_000)
@@ -289,7 +316,9 @@ class Cluster:
             assert response.status_code in (200, 409, 503, 504), response.text
             return response.status_code, response.json()
 
-        return wait_until(attempt, lambda result: result[0] == 200, interval=0.2, explain=self.log_tails)[1]["membership"]
+        return wait_until(attempt, lambda result: result[0] == 200, interval=0.2, explain=self.log_tails)[1][
+            "membership"
+        ]
 
     def add_learner(self, node: Node) -> Node:
         """Starts a node on an empty directory if it does not run, adds it, and waits until it has loaded its snapshot."""

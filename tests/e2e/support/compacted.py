@@ -11,8 +11,13 @@ from waiting import wait_until
 
 PROMPT = {"cleanup.policy": "compact", "max.compaction.lag.ms": "500"}
 # With dedupWindowSeconds=0, removed records leave the disk within seconds.
-RECLAIMING = {"RETENTION_INTERVAL": "100", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1", "QUEEN_QLOG_SEAL_AGE_S": "1",
-              "QUEEN_RAFT_SEGMENT_BYTES": "1048576", "QUEEN_RAFT_DURABLE_EVERY_MS": "100"}
+RECLAIMING = {
+    "RETENTION_INTERVAL": "100",
+    "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+    "QUEEN_QLOG_SEAL_AGE_S": "1",
+    "QUEEN_RAFT_SEGMENT_BYTES": "1048576",
+    "QUEEN_RAFT_DURABLE_EVERY_MS": "100",
+}
 FIRST_MS = 1_700_000_000_000
 
 
@@ -29,7 +34,13 @@ def cleaner_metric(broker, name: str) -> float:
 def row_of(message) -> tuple:
     assert not message.error(), message.error()
     value = message.value()
-    return message.offset(), message.timestamp()[1], message.key().decode(), value and value.decode(), message.headers()[0][1].decode()
+    return (
+        message.offset(),
+        message.timestamp()[1],
+        message.key().decode(),
+        value and value.decode(),
+        message.headers()[0][1].decode(),
+    )
 
 
 def read_to_end(kafka: Kafka, topic: str, partition: int = 0, offset: int | None = None) -> list:
@@ -37,7 +48,14 @@ def read_to_end(kafka: Kafka, topic: str, partition: int = 0, offset: int | None
         start, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), 60)
         consumer.assign([TopicPartition(topic, partition, start if offset is None else offset)])
         messages = []
-        wait_until(lambda: start == end or messages.extend(consumer.consume(10_000, 0.02)) or (messages and messages[-1].offset() >= end - 1), interval=0)
+        wait_until(
+            lambda: (
+                start == end
+                or messages.extend(consumer.consume(10_000, 0.02))
+                or (messages and messages[-1].offset() >= end - 1)
+            ),
+            interval=0,
+        )
         return messages
 
 

@@ -30,7 +30,9 @@ class HttpClient:
         try:
             if self.connection is None:
                 self.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20)
-            self.connection.request(method, path, None if body is None else body.encode(), {"Content-Type": "application/json"})
+            self.connection.request(
+                method, path, None if body is None else body.encode(), {"Content-Type": "application/json"}
+            )
             response = self.connection.getresponse()
             return response.status, response.read()
         except (OSError, http.client.HTTPException):
@@ -99,7 +101,9 @@ class Ledger:
                 if result["status"] not in ("queued", "duplicate") or result["transaction_id"] != transaction:
                     self.errors.append(f"push of {transaction}: {result}")
                 elif offsets.get(result["offset"], transaction) != transaction:
-                    self.errors.append(f"{queue}/{partition} offset {result['offset']}: {offsets[result['offset']]} and {transaction}")
+                    self.errors.append(
+                        f"{queue}/{partition} offset {result['offset']}: {offsets[result['offset']]} and {transaction}"
+                    )
                 else:
                     offsets[result["offset"]] = transaction
 
@@ -111,8 +115,16 @@ class Ledger:
 
 
 class Load:
-    def __init__(self, port: int, seed: int, queues: list[str], partitions: int = 4, pushers: int = 3, consumers: int = 2,
-                 pause: float = 0.004):
+    def __init__(
+        self,
+        port: int,
+        seed: int,
+        queues: list[str],
+        partitions: int = 4,
+        pushers: int = 3,
+        consumers: int = 2,
+        pause: float = 0.004,
+    ):
         self.port = port
         self.seed = seed
         self.queues = [*queues, IDLE_QUEUE]
@@ -121,9 +133,16 @@ class Load:
         self.pause = pause
         self.ledger = Ledger()
         self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self.guard, args=(work, n))
-                        for work, count in ((self.push, pushers), (self.consume, consumers), (self.increment_counter, 2), (self.watch, 1))
-                        for n in range(count)]
+        self.threads = [
+            threading.Thread(target=self.guard, args=(work, n))
+            for work, count in (
+                (self.push, pushers),
+                (self.consume, consumers),
+                (self.increment_counter, 2),
+                (self.watch, 1),
+            )
+            for n in range(count)
+        ]
 
     def start(self) -> "Load":
         for thread in self.threads:
@@ -160,8 +179,10 @@ class Load:
             time.sleep(self.pause)
 
     def push_with_retry(self, caller: HttpClient, items: list[tuple[str, str, str]]) -> None:
-        body = '{"items":[%s]}' % ",".join('{"queue":"%s","partition":"%s","transactionId":"%s","payload":%s}' %
-                                           (*item, self.ledger.texts[item[2]]) for item in items)
+        body = '{"items":[%s]}' % ",".join(
+            '{"queue":"%s","partition":"%s","transactionId":"%s","payload":%s}' % (*item, self.ledger.texts[item[2]])
+            for item in items
+        )
         began = time.monotonic()
         for attempt in itertools.count():
             if time.monotonic() - began > RETRY_TIMEOUT_SECONDS:
@@ -194,7 +215,9 @@ class Load:
         ledger = self.ledger
         with ledger.lock:
             acked_before = len(ledger.acked)
-        response = caller.call("GET", f"/api/v1/pop/queue/{queue}?consumerGroup={GROUP}&subscriptionMode=all&batch=40&partitions=3")
+        response = caller.call(
+            "GET", f"/api/v1/pop/queue/{queue}?consumerGroup={GROUP}&subscriptionMode=all&batch=40&partitions=3"
+        )
         if response is None or response[0] != 200:
             if response is not None and response[0] not in (204, 503):
                 ledger.error(f"pop returned {response}")
@@ -217,8 +240,18 @@ class Load:
 
     def ack(self, caller: HttpClient, queue: str, messages: list[dict]) -> None:
         ledger = self.ledger
-        body = {"consumerGroup": GROUP, "acknowledgments": [{"transactionId": m["transactionId"], "partitionId": m["partitionId"],
-                                                             "leaseId": m["leaseId"], "status": "completed"} for m in messages]}
+        body = {
+            "consumerGroup": GROUP,
+            "acknowledgments": [
+                {
+                    "transactionId": m["transactionId"],
+                    "partitionId": m["partitionId"],
+                    "leaseId": m["leaseId"],
+                    "status": "completed",
+                }
+                for m in messages
+            ],
+        }
         response = caller.call("POST", "/api/v1/ack/batch", json.dumps(body))
         with ledger.lock:
             if response is None or response[0] != 200:
@@ -250,7 +283,9 @@ class Load:
     def read_counter(self, caller: HttpClient) -> tuple[int, int] | None:
         with self.ledger.lock:
             confirmed = self.ledger.increments_applied
-        response = caller.call("POST", "/api/v1/kv", json.dumps({"operations": [{"op": "get", "ns": "crash", "key": "counter"}]}))
+        response = caller.call(
+            "POST", "/api/v1/kv", json.dumps({"operations": [{"op": "get", "ns": "crash", "key": "counter"}]})
+        )
         if response is None or response[0] != 200:
             return None
         row = json.loads(response[1])["results"][0]
@@ -284,8 +319,12 @@ class Load:
             for partition in self.partitions:
                 records = read_partition(caller, queue, partition)
                 for offset, transaction in acknowledged.get((queue, partition), {}).items():
-                    assert offset < len(records), f"lost: {queue}/{partition} {offset} {transaction}, {len(records)} records"
-                    assert records[offset][0] == transaction, f"{queue}/{partition} {offset}: {records[offset]} not {transaction}"
+                    assert offset < len(records), (
+                        f"lost: {queue}/{partition} {offset} {transaction}, {len(records)} records"
+                    )
+                    assert records[offset][0] == transaction, (
+                        f"{queue}/{partition} {offset}: {records[offset]} not {transaction}"
+                    )
                 for transaction, text in records:
                     assert text == self.ledger.texts[transaction], f"payload changed: {text}"
                     assert (queue, partition, transaction) not in seen, f"twice: {queue}/{partition} {transaction}"

@@ -48,7 +48,7 @@ def contents(directory):
         yield path, held
         for magic in ZSTD_MAGIC.finditer(held):
             try:
-                yield path, zstandard.ZstdDecompressor().decompressobj().decompress(memoryview(held)[magic.start():])
+                yield path, zstandard.ZstdDecompressor().decompressobj().decompress(memoryview(held)[magic.start() :])
             except zstandard.ZstdError:
                 continue  # the four bytes occurred by chance
 
@@ -61,5 +61,7 @@ def files_with(broker, needle):
 
 def stored_envelopes(broker):
     """Returns the envelopes in the queue logs of a stopped node, in order and without repetitions."""
-    found = (text for path, held in contents(broker.directory) if path.suffix == ".qlog" for text in ENVELOPE.findall(held))
+    found = (
+        text for path, held in contents(broker.directory) if path.suffix == ".qlog" for text in ENVELOPE.findall(held)
+    )
     return list(dict.fromkeys(found))

@@ -1,4 +1,5 @@
 """Puts a marker into every kind of data of an entity, and looks for it in files and objects."""
+
 import base64
 import json
 
@@ -17,22 +18,49 @@ def erasure_path(partition: str) -> str:
 
 def populate(broker, partition: str) -> None:
     """The values are too short to be compressed."""
+
     def call(path: str, body: dict):
         response = broker.post(path, body)
         assert response.ok and '"success":false' not in response.text, response.text
         return response.json()
 
     marker = marker_of(partition)
-    broker.push([{"queue": "orders", "partition": partition, "transactionId": f"{marker}-{n}", "payload": {"name": marker}} for n in range(3)])
+    broker.push(
+        [
+            {"queue": "orders", "partition": partition, "transactionId": f"{marker}-{n}", "payload": {"name": marker}}
+            for n in range(3)
+        ]
+    )
     for status in ("dlq", "failed"):
         [message] = broker.pop("orders", partition, batch=1)["messages"]
         ids = {name: message[name] for name in ("transactionId", "partitionId")}
         call("/api/v1/ack", {**ids, "leaseId": message["leaseId"], "status": status, "error": f"cannot parse {marker}"})
     call("/api/v1/traces", {**ids, "traceNames": [marker], "data": {"text": marker}})
-    call("/api/v1/timers", {"operations": [{"op": "schedule", "queue": "orders", "partition": partition, "timerKey": partition, "txn": marker,
-                                            "delayMs": 3_600_000, "payload": base64.b64encode(json.dumps(marker).encode()).decode()}]})
+    call(
+        "/api/v1/timers",
+        {
+            "operations": [
+                {
+                    "op": "schedule",
+                    "queue": "orders",
+                    "partition": partition,
+                    "timerKey": partition,
+                    "txn": marker,
+                    "delayMs": 3_600_000,
+                    "payload": base64.b64encode(json.dumps(marker).encode()).decode(),
+                }
+            ]
+        },
+    )
     query = call("/streams/v1/queries", {"name": "s", "source_queue": "orders", "config_hash": "h"})["query_id"]
-    call("/streams/v1/cycle", {"query_id": query, "partition_id": ids["partitionId"], "state_ops": [{"type": "upsert", "key": "k", "value": marker}]})
+    call(
+        "/streams/v1/cycle",
+        {
+            "query_id": query,
+            "partition_id": ids["partitionId"],
+            "state_ops": [{"type": "upsert", "key": "k", "value": marker}],
+        },
+    )
 
 
 def erase(broker, partition: str) -> dict:
@@ -42,8 +70,12 @@ def erase(broker, partition: str) -> dict:
 
 
 def wait_erasure(broker, partition: str, reached=lambda erasure: erasure["state"] == "completed") -> dict:
-    return wait_until(lambda: broker.get(erasure_path(partition)).json(), lambda found: "state" in found and reached(found),
-                      interval=0.1, explain=broker.log_tail)
+    return wait_until(
+        lambda: broker.get(erasure_path(partition)).json(),
+        lambda found: "state" in found and reached(found),
+        interval=0.1,
+        explain=broker.log_tail,
+    )
 
 
 def files_of(broker, partition: str) -> list[str]:

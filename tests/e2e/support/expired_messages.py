@@ -3,14 +3,22 @@
 from backups import COMPACTING, incompressible
 from waiting import wait_until
 
-SETTINGS = {**COMPACTING, "QUEEN_QLOG_SEAL_AGE_S": "1", "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0", "QUEEN_ENCRYPTION_KEY": "ab" * 32}
+SETTINGS = {
+    **COMPACTING,
+    "QUEEN_QLOG_SEAL_AGE_S": "1",
+    "QUEEN_RAFT_QLOG_ZSTD_LEVEL": "0",
+    "QUEEN_ENCRYPTION_KEY": "ab" * 32,
+}
 FAILED = (3, 4, 30)
 
 
 def dead_letters(node) -> list[tuple]:
     response = node.get("/api/v1/dlq", queue="q")
     assert response.status_code == 200, response.text
-    return [(letter["transactionId"], letter["messageId"], letter["data"]) for letter in reversed(response.json()["messages"])]
+    return [
+        (letter["transactionId"], letter["messageId"], letter["data"])
+        for letter in reversed(response.json()["messages"])
+    ]
 
 
 def dead_letter_and_expire(node, **options) -> list[tuple]:
@@ -18,11 +26,22 @@ def dead_letter_and_expire(node, **options) -> list[tuple]:
     assert node.post("/api/v1/configure", {"queue": "q", "options": {"dedupWindowSeconds": 1, **options}}).ok
     failed = []
     for number in range(40):
-        node.push([{"queue": "q", "transactionId": f"id-{number}.", "payload": [f"payload-{number}.", incompressible(3000)]}])
+        node.push(
+            [{"queue": "q", "transactionId": f"id-{number}.", "payload": [f"payload-{number}.", incompressible(3000)]}]
+        )
         popped = node.pop("q")
         node.ack_all(popped, status="dlq" if number in FAILED else "completed")
-        failed += [(message["transactionId"], message["id"], message["data"]) for message in popped["messages"] if number in FAILED]
-    assert node.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}).ok
-    wait_until(lambda: [number for number in range(36) if node.files_with("qlog", f"id-{number}.")], lambda kept: kept == list(FAILED),
-               interval=0.5)
+        failed += [
+            (message["transactionId"], message["id"], message["data"])
+            for message in popped["messages"]
+            if number in FAILED
+        ]
+    assert node.post(
+        "/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
+    ).ok
+    wait_until(
+        lambda: [number for number in range(36) if node.files_with("qlog", f"id-{number}.")],
+        lambda kept: kept == list(FAILED),
+        interval=0.5,
+    )
     return failed

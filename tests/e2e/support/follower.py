@@ -23,11 +23,20 @@ class Follower(Broker):
     def __init__(self, directory: pathlib.Path, **settings: str):
         super().__init__(directory, **settings)
         own = 4 if LAYOUT else 3
-        self.others = [Node(number, self.directory.with_name(f"{self.directory.name}-node{number}"), False, **LAYOUT) for number in range(1, own)]
+        self.others = [
+            Node(number, self.directory.with_name(f"{self.directory.name}-node{number}"), False, **LAYOUT)
+            for number in range(1, own)
+        ]
         address = f"127.0.0.1:{free_port_block() if LAYOUT else free_port()}"
         self.peers = f"{peer_list(self.others)},{own}={address}/127.0.0.1:{self.port}"
-        self.identity = {"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": str(own), "QUEEN_RAFT_LISTEN": address,
-                         "QUEEN_RAFT_PEERS": self.peers, "QUEEN_RAFT_ELECTION_MS": "60000", **LAYOUT}
+        self.identity = {
+            "QUEEN_RAFT_REPLICATOR": "raft",
+            "QUEEN_RAFT_NODE_ID": str(own),
+            "QUEEN_RAFT_LISTEN": address,
+            "QUEEN_RAFT_PEERS": self.peers,
+            "QUEEN_RAFT_ELECTION_MS": "60000",
+            **LAYOUT,
+        }
 
     def spawn(self, **extra: str) -> "Follower":
         for node in self.others:
@@ -37,15 +46,31 @@ class Follower(Broker):
 
     def start(self, timeout: float = 60, **extra: str) -> "Follower":
         self.spawn(**extra)
-        ready, _ = wait_until(lambda: (self.is_ready(), self.is_needed_to_vote()), any, seconds=timeout, interval=0.05, explain=self.log_tail)
+        ready, _ = wait_until(
+            lambda: (self.is_ready(), self.is_needed_to_vote()),
+            any,
+            seconds=timeout,
+            interval=0.05,
+            explain=self.log_tail,
+        )
         if not ready:
             self.restart_alone(**{**extra, **VOTER_TIMEOUTS})
-            wait_until(lambda: not any("doubtTerm" in (node.directory / "raft/state.json").read_text() for node in self.others))
+            wait_until(
+                lambda: not any("doubtTerm" in (node.directory / "raft/state.json").read_text() for node in self.others)
+            )
             self.restart_alone(**extra)
         wait_until(lambda: self.get("/health").json()["raft"]["role"] == "follower", explain=self.log_tail)
         if LAYOUT:
-            placement = wait_until(lambda: self.get(PLACEMENT).json(), lambda status: status["settled"] and all(
-                group["leader"] == group["preferredLeader"] and all(each["ready"] for each in group["replicas"]) for group in status["groups"]))
+            placement = wait_until(
+                lambda: self.get(PLACEMENT).json(),
+                lambda status: (
+                    status["settled"]
+                    and all(
+                        group["leader"] == group["preferredLeader"] and all(each["ready"] for each in group["replicas"])
+                        for group in status["groups"]
+                    )
+                ),
+            )
             assert placement["nodes"][-1]["replicas"] == 0
         # A new leader may commit entries after this node is ready, and a fetch reads only what the node has applied.
         # This read waits for them.
@@ -63,7 +88,11 @@ class Follower(Broker):
 
     def parked_pops(self) -> dict[str, int]:
         """A relayed poll waits on the node that serves it."""
-        return sum((collections.Counter(node.parked_pops()) for node in self.others), collections.Counter()) if LAYOUT else super().parked_pops()
+        return (
+            sum((collections.Counter(node.parked_pops()) for node in self.others), collections.Counter())
+            if LAYOUT
+            else super().parked_pops()
+        )
 
     def kill9(self) -> None:
         super().kill9()

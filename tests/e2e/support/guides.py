@@ -48,7 +48,11 @@ def same(documented, got) -> bool:
     if documented == "…":
         return got is not None
     if isinstance(documented, dict):
-        return isinstance(got, dict) and documented.keys() == got.keys() and all(same(documented[k], got[k]) for k in documented)
+        return (
+            isinstance(got, dict)
+            and documented.keys() == got.keys()
+            and all(same(documented[k], got[k]) for k in documented)
+        )
     if isinstance(documented, list):
         return isinstance(got, list) and len(documented) == len(got) and all(map(same, documented, got))
     return type(documented) is type(got) and documented == got
@@ -59,7 +63,9 @@ class Terminal:
 
     def __init__(self, command: list[str], print_end: str, **options):
         self.print_end = print_end
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True, **options)
+        self.process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True, **options
+        )
 
     def run(self, code: str) -> str:
         print(f"{code}\n{self.print_end}", file=self.process.stdin, flush=True)
@@ -84,13 +90,19 @@ class Reader(contextlib.ExitStack):
         self.pause = lambda: None  # is called before each step
         self.substitutions = {"/tmp/": f"{directory}/", "localhost:6632": f"127.0.0.1:{port}"}  # by regular expression
         environment = {name: value for name, value in os.environ.items() if not name.startswith("QUEEN_")}
-        environment.update(PATH=f"{BINARY.parent}:{QUEENCTL.parent}:{ROOT}/tests/e2e/support/bin:{os.environ['PATH']}",
-                           HOME=str(directory), PORT=str(port),
-                           QUEEN_SERVER=f"http://127.0.0.1:{port}", QUEEN_RAFT_DISK_HIGH_PCT="100")
+        environment.update(
+            PATH=f"{BINARY.parent}:{QUEENCTL.parent}:{ROOT}/tests/e2e/support/bin:{os.environ['PATH']}",
+            HOME=str(directory),
+            PORT=str(port),
+            QUEEN_SERVER=f"http://127.0.0.1:{port}",
+            QUEEN_RAFT_DISK_HIGH_PCT="100",
+        )
         self.shell, self.python = Terminal(["bash"], f"echo {END}", cwd=directory, env=environment), None
         self.callback(self.shell.close)
         if language == "python":
-            self.python = Terminal([sys.executable, "-u", "-m", "asyncio"], f"print({END!r})", env=environment, stderr=subprocess.STDOUT)
+            self.python = Terminal(
+                [sys.executable, "-u", "-m", "asyncio"], f"print({END!r})", env=environment, stderr=subprocess.STDOUT
+            )
             self.callback(self.python.close)
             self.python.run("import sys; sys.ps1 = sys.ps2 = ''")
 
@@ -102,9 +114,17 @@ class Reader(contextlib.ExitStack):
 
     def use_bucket(self, bucket) -> None:
         server = bucket.server_info
-        self.substitutions.update({r"http://127\.0\.0\.1:9000": server["endpoint"], "(?<=BUCKET=)lake": bucket.name,
-                                   r"(?<=ACCESS_KEY=)\.\.\.": server["accessKey"], r"(?<=SECRET_KEY=)\.\.\.": server["secretKey"]})
-        self.shell.run(f"export S3_ENDPOINT={server['endpoint']} S3_ACCESS_KEY={server['accessKey']} S3_SECRET_KEY={server['secretKey']}")
+        self.substitutions.update(
+            {
+                r"http://127\.0\.0\.1:9000": server["endpoint"],
+                "(?<=BUCKET=)lake": bucket.name,
+                r"(?<=ACCESS_KEY=)\.\.\.": server["accessKey"],
+                r"(?<=SECRET_KEY=)\.\.\.": server["secretKey"],
+            }
+        )
+        self.shell.run(
+            f"export S3_ENDPOINT={server['endpoint']} S3_ACCESS_KEY={server['accessKey']} S3_SECRET_KEY={server['secretKey']}"
+        )
 
     def perform(self, step: Step) -> bool:
         """Returns whether it compared an output."""
@@ -118,7 +138,9 @@ class Reader(contextlib.ExitStack):
         print(code, printed, sep="\n")  # pytest shows this transcript after a failure
         assert "timed out" not in printed
         if terminal is self.python:
-            assert same(values(step.json or ""), [ast.literal_eval(line) for line in printed.splitlines()]), f"the page shows {step.json}"
+            assert same(values(step.json or ""), [ast.literal_eval(line) for line in printed.splitlines()]), (
+                f"the page shows {step.json}"
+            )
         elif step.json:
             assert same(values(step.json), values(printed)), f"the page shows {step.json}"
         elif step.text:

@@ -22,8 +22,14 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/dev/queen")).absolute()
 QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
 # scripts/setup downloads the modules.
-GO_ENVIRONMENT = {"GOMODCACHE": str(ROOT / ".toolchain/go-modules"), "GOCACHE": str(ROOT / "build/go-cache"), "GOPROXY": "off",
-                  "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false -modcacherw", "CGO_ENABLED": "0"}
+GO_ENVIRONMENT = {
+    "GOMODCACHE": str(ROOT / ".toolchain/go-modules"),
+    "GOCACHE": str(ROOT / "build/go-cache"),
+    "GOPROXY": "off",
+    "GOTOOLCHAIN": "local",
+    "GOFLAGS": "-buildvcs=false -modcacherw",
+    "CGO_ENABLED": "0",
+}
 LAKE_SAMPLE = BINARY.parent / "lake_sample"
 # The programs of the oldest release that may run in a cluster with this build; `scripts/build baseline` builds them.
 BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline-04b22ec6")).absolute()
@@ -83,14 +89,20 @@ class Broker:
     def environment(self, extra: dict[str, str]) -> dict[str, str]:
         plain = {k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}
         # The disk watermark measures the whole volume, whose usage the test does not control.
-        own = {"PORT": str(self.port), "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(self.directory),
-               "QUEEN_RAFT_DISK_HIGH_PCT": "100"}
+        own = {
+            "PORT": str(self.port),
+            "QUEEN_BIND_ADDR": "127.0.0.1",
+            "QUEEN_RAFT_DIR": str(self.directory),
+            "QUEEN_RAFT_DISK_HIGH_PCT": "100",
+        }
         return {**plain, **own, **self.settings, **extra}
 
     def spawn(self, **extra: str) -> "Broker":
         limit = ["prlimit", f"--nofile={self.descriptors}"] if self.descriptors else []
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen([*limit, str(self.binary)], env=self.environment(extra), stdout=log, stderr=subprocess.STDOUT)
+            self.process = subprocess.Popen(
+                [*limit, str(self.binary)], env=self.environment(extra), stdout=log, stderr=subprocess.STDOUT
+            )
         return self
 
     def start(self, timeout: float = 60, **extra: str) -> "Broker":
@@ -99,7 +111,9 @@ class Broker:
         return self
 
     def is_ready(self) -> bool:
-        assert self.process.poll() is None, f"the broker exited during startup with {self.process.returncode}:\n{self.log_tail()}"
+        assert self.process.poll() is None, (
+            f"the broker exited during startup with {self.process.returncode}:\n{self.log_tail()}"
+        )
         return self.is_healthy()
 
     def is_healthy(self) -> bool:
@@ -152,7 +166,9 @@ class Broker:
         data = body if isinstance(body, (str, bytes)) else json.dumps(body)
         if isinstance(data, str):
             data = data.encode()
-        return self.session.post(self.url(path), data=data, headers={"Content-Type": "application/json"}, timeout=60, **kwargs)
+        return self.session.post(
+            self.url(path), data=data, headers={"Content-Type": "application/json"}, timeout=60, **kwargs
+        )
 
     def get(self, path: str, **params) -> requests.Response:
         return self.session.get(self.url(path), params=params, timeout=90)
@@ -172,8 +188,17 @@ class Broker:
         return response.json()
 
     def ack_all(self, popped: dict, group: str | None = None, status: str = "completed") -> list[dict]:
-        body = {"acknowledgments": [{"transactionId": m["transactionId"], "partitionId": m["partitionId"],
-                                     "leaseId": m["leaseId"], "status": status} for m in popped["messages"]]}
+        body = {
+            "acknowledgments": [
+                {
+                    "transactionId": m["transactionId"],
+                    "partitionId": m["partitionId"],
+                    "leaseId": m["leaseId"],
+                    "status": status,
+                }
+                for m in popped["messages"]
+            ]
+        }
         if group:
             body["consumerGroup"] = group
         response = self.post("/api/v1/ack/batch", body)
@@ -183,8 +208,10 @@ class Broker:
     def fetch_all(self, queue: str, partition: str) -> list[dict]:
         records: list[dict] = []
         while True:
-            response = self.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": len(records),
-                                                              "maxBytes": 8388608}]})
+            response = self.post(
+                "/api/v1/fetch",
+                {"entries": [{"queue": queue, "partition": partition, "offset": len(records), "maxBytes": 8388608}]},
+            )
             assert response.status_code == 200, response.text
             entry = response.json()["entries"][0]
             assert "error" not in entry, entry
@@ -202,12 +229,19 @@ class Broker:
         return None
 
     def wait_sink(self, queue: str, condition, timeout: float = 60) -> dict:
-        return wait_until(lambda: self.sink_row(queue), lambda row: row is not None and condition(row),
-                          seconds=timeout, interval=0.05, explain=self.log_tail)
+        return wait_until(
+            lambda: self.sink_row(queue),
+            lambda row: row is not None and condition(row),
+            seconds=timeout,
+            interval=0.05,
+            explain=self.log_tail,
+        )
 
     def parked_pops(self) -> dict[str, int]:
         """The number of waiting long polls by queue. In-memory queues and fetches are not counted."""
-        series = re.findall(r'^queen_parked_long_polls\{queue="(.*)"\} (\d+)$', self.get("/metrics/prometheus").text, re.M)
+        series = re.findall(
+            r'^queen_parked_long_polls\{queue="(.*)"\} (\d+)$', self.get("/metrics/prometheus").text, re.M
+        )
         return {queue: int(count) for queue, count in series}
 
     def wait_parked(self, queue: str, count: int = 1) -> None:
@@ -225,11 +259,16 @@ class Broker:
     def unread_bytes_by_port(self) -> dict[int, int]:
         """What each client has sent and the broker has not read, by the client's port."""
         established_or_close_wait = "(?:01|08)"
-        rows = re.findall(rf":{self.port:04X} \w+:(\w+) {established_or_close_wait} \w+:(\w+)", pathlib.Path("/proc/net/tcp").read_text())
+        rows = re.findall(
+            rf":{self.port:04X} \w+:(\w+) {established_or_close_wait} \w+:(\w+)",
+            pathlib.Path("/proc/net/tcp").read_text(),
+        )
         return {int(port, 16): int(unread, 16) for port, unread in rows}
 
     def wait_read(self, client: socket.socket) -> None:
-        wait_until(lambda: self.unread_bytes_by_port().get(client.getsockname()[1]), lambda unread: unread == 0, interval=0.1)
+        wait_until(
+            lambda: self.unread_bytes_by_port().get(client.getsockname()[1]), lambda unread: unread == 0, interval=0.1
+        )
 
 
 class Bucket:
@@ -239,7 +278,9 @@ class Bucket:
         self.name = name
         self.server = contextlib.ExitStack()
         self.server_info = self.server.enter_context(s3_server.KINDS[kind](name, free_port(), **options))
-        self.client = s3_server.client("s3", self.server_info["endpoint"], self.server_info["accessKey"], self.server_info["secretKey"])
+        self.client = s3_server.client(
+            "s3", self.server_info["endpoint"], self.server_info["accessKey"], self.server_info["secretKey"]
+        )
 
     def close(self) -> None:
         self.server.close()
@@ -263,15 +304,28 @@ class Bucket:
             self.client.abort_multipart_upload(Bucket=self.name, Key=upload["Key"], UploadId=upload["UploadId"])
 
     def settings(self, queues: str, prefix: str = "queen", **more: str) -> dict[str, str]:
-        return {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": queues, "QUEEN_S3_ENDPOINT": self.server_info["endpoint"],
-                "QUEEN_S3_REGION": "us-east-1", "QUEEN_S3_PATH_STYLE": "true", "QUEEN_S3_BUCKET": self.name,
-                "QUEEN_S3_ACCESS_KEY": self.server_info["accessKey"], "QUEEN_S3_SECRET_KEY": self.server_info["secretKey"],
-                "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_START": "earliest", **more}
+        return {
+            "QUEEN_S3_EMBEDDED": "true",
+            "QUEEN_S3_QUEUES": queues,
+            "QUEEN_S3_ENDPOINT": self.server_info["endpoint"],
+            "QUEEN_S3_REGION": "us-east-1",
+            "QUEEN_S3_PATH_STYLE": "true",
+            "QUEEN_S3_BUCKET": self.name,
+            "QUEEN_S3_ACCESS_KEY": self.server_info["accessKey"],
+            "QUEEN_S3_SECRET_KEY": self.server_info["secretKey"],
+            "QUEEN_S3_PREFIX": prefix,
+            "QUEEN_S3_START": "earliest",
+            **more,
+        }
 
     def aws_variables(self) -> dict[str, str]:
         """What `--lake s3://` and the AWS tools need."""
-        return {"AWS_ENDPOINT_URL_S3": self.server_info["endpoint"], "AWS_REGION": "us-east-1",
-                "AWS_ACCESS_KEY_ID": self.server_info["accessKey"], "AWS_SECRET_ACCESS_KEY": self.server_info["secretKey"]}
+        return {
+            "AWS_ENDPOINT_URL_S3": self.server_info["endpoint"],
+            "AWS_REGION": "us-east-1",
+            "AWS_ACCESS_KEY_ID": self.server_info["accessKey"],
+            "AWS_SECRET_ACCESS_KEY": self.server_info["secretKey"],
+        }
 
     def location(self, key: str) -> str:
         return f"s3://{self.name}/{key}"

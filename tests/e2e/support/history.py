@@ -3,21 +3,39 @@
 from iceberg_readers import ICEBERG
 from waiting import wait_until
 
-HISTORY = {**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "100", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "30", "QUEEN_S3_LEASE_TTL_MS": "1000",
-           "QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "100", "RETENTION_INTERVAL": "50", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1"}
+HISTORY = {
+    **ICEBERG,
+    "QUEEN_S3_MAX_WINDOW_MS": "100",
+    "QUEEN_S3_DISCOVERY_INTERVAL_MS": "30",
+    "QUEEN_S3_LEASE_TTL_MS": "1000",
+    "QUEEN_S3_MAINTENANCE": "true",
+    "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "100",
+    "RETENTION_INTERVAL": "50",
+    "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+}
 
 
 def configure(node, **options) -> None:
-    response = node.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True, "dedupWindowSeconds": 0, **options}})
+    response = node.post(
+        "/api/v1/configure",
+        {"queue": "orders", "options": {"readBeyondRetention": True, "dedupWindowSeconds": 0, **options}},
+    )
     assert response.ok, response.text
 
 
 def push(node, partitions, numbers: range, **fields) -> None:
-    node.push([{"queue": "orders", "partition": name, "transactionId": f"t{n}", "payload": {"n": n}, **fields} for name in partitions for n in numbers])
+    node.push(
+        [
+            {"queue": "orders", "partition": name, "transactionId": f"t{n}", "payload": {"n": n}, **fields}
+            for name in partitions
+            for n in numbers
+        ]
+    )
 
 
 def empty_the_log(node) -> None:
     """Later messages stay in it."""
+
     def retained() -> int:
         return node.get("/api/v1/resources/queues/orders").json()["totals"]["total"]
 
@@ -29,7 +47,9 @@ def empty_the_log(node) -> None:
 def drain(node, group: str, acking=None, pops: int = 10**6, **params) -> list[dict]:
     messages = []
     for _ in range(pops):
-        popped = node.pop("orders", **{"consumerGroup": group, "subscriptionMode": "all", "batch": 100, "partitions": 8, **params})
+        popped = node.pop(
+            "orders", **{"consumerGroup": group, "subscriptionMode": "all", "batch": 100, "partitions": 8, **params}
+        )
         if not popped or not popped["messages"]:
             break
         results = (acking or node).ack_all(popped, group)

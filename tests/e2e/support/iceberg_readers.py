@@ -26,15 +26,21 @@ TABLES = "/iceberg/v1/namespaces/queen/tables"
 def keys_of(settings: dict[str, str]) -> dict[str, str]:
     if "QUEEN_LAKE_DIR" in settings:
         return {}
-    return {"s3.access-key-id": settings["QUEEN_S3_ACCESS_KEY"], "s3.secret-access-key": settings["QUEEN_S3_SECRET_KEY"]}
+    return {
+        "s3.access-key-id": settings["QUEEN_S3_ACCESS_KEY"],
+        "s3.secret-access-key": settings["QUEEN_S3_SECRET_KEY"],
+    }
 
 
 def wait_committed(client, queue: str, records: int) -> int:
     """Waits until the queue's committed windows have that many records, and returns the number of the last one."""
+
     def windows() -> list[dict]:
         return client.get(f"/api/v1/lake/queues/{quote(queue, safe='')}/windows", limit=200).json().get("windows", [])
 
-    return wait_until(windows, lambda found: sum(one["records"] for one in found) == records, interval=0.05, explain=client.log_tail)[0]["k"]
+    return wait_until(
+        windows, lambda found: sum(one["records"] for one in found) == records, interval=0.05, explain=client.log_tail
+    )[0]["k"]
 
 
 class PyIceberg:
@@ -42,12 +48,17 @@ class PyIceberg:
 
     def __init__(self, url: str, settings: dict[str, str], token: str | None = None):
         from pyiceberg.catalog.rest import RestCatalog
-        self.catalog = RestCatalog("lake", uri=f"{url}/iceberg", **keys_of(settings), **({"token": token} if token else {}))
+
+        self.catalog = RestCatalog(
+            "lake", uri=f"{url}/iceberg", **keys_of(settings), **({"token": token} if token else {})
+        )
 
     def tables(self) -> list[str]:
         return sorted(name for _, name in self.catalog.list_tables("queen"))
 
-    def rows(self, table: str, columns: list[str], since_us: int | None = None, snapshot: int | None = None) -> list[tuple]:
+    def rows(
+        self, table: str, columns: list[str], since_us: int | None = None, snapshot: int | None = None
+    ) -> list[tuple]:
         scan = self.catalog.load_table(("queen", table)).scan(snapshot_id=snapshot)
         return scanned(scan.filter(f"ts >= '{iso(since_us)[:-1]}+00:00'") if since_us else scan, columns)
 
@@ -59,13 +70,20 @@ def scanned(scan, columns: list[str]) -> list[tuple]:
 class DuckDb:
     def __init__(self, url: str, settings: dict[str, str], token: str | None = None):
         self.connection = lake_query.attach(url, settings, token)
-        self.connection.execute("SET enable_external_file_cache = false")  # so that every query shows which files it reads
+        self.connection.execute(
+            "SET enable_external_file_cache = false"
+        )  # so that every query shows which files it reads
 
     def tables(self) -> list[str]:
-        return sorted(name for name, in self.connection.execute("SHOW TABLES FROM lake.queen").fetchall())
+        return sorted(name for (name,) in self.connection.execute("SHOW TABLES FROM lake.queen").fetchall())
 
-    def rows(self, table: str, columns: list[str], since_us: int | None = None, snapshot: int | None = None) -> list[tuple]:
-        version, where = f"AT (VERSION => {snapshot})" if snapshot else "", f"WHERE ts >= TIMESTAMPTZ '{iso(since_us)}'" if since_us else ""
+    def rows(
+        self, table: str, columns: list[str], since_us: int | None = None, snapshot: int | None = None
+    ) -> list[tuple]:
+        version, where = (
+            f"AT (VERSION => {snapshot})" if snapshot else "",
+            f"WHERE ts >= TIMESTAMPTZ '{iso(since_us)}'" if since_us else "",
+        )
         names = ", ".join(f'"{name}"' for name in columns)
         return sorted(self.connection.execute(f'SELECT {names} FROM lake.queen."{table}" {version} {where}').fetchall())
 
@@ -76,16 +94,36 @@ class Spark:
     def __init__(self, url: str, settings: dict[str, str], token: str):
         os.environ["PYSPARK_PYTHON"] = sys.executable
         from pyspark.sql import SparkSession
+
         guide = re.search(r"^```properties\n(.*?)^```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S)[1]
-        for placeholder, value in {"http://localhost:6632": url, "<token>": token, "<access key>": settings["QUEEN_S3_ACCESS_KEY"],
-                                   "<secret key>": settings["QUEEN_S3_SECRET_KEY"]}.items():
+        for placeholder, value in {
+            "http://localhost:6632": url,
+            "<token>": token,
+            "<access key>": settings["QUEEN_S3_ACCESS_KEY"],
+            "<secret key>": settings["QUEEN_S3_SECRET_KEY"],
+        }.items():
             guide = guide.replace(placeholder, value)
         config = dict(line.split(None, 1) for line in guide.splitlines())
-        jars = [ROOT / ".toolchain/spark-iceberg" / ("-".join(name.split(":")[1:]) + ".jar") for name in config.pop("spark.jars.packages").split(",")]
-        self.session = SparkSession.builder.master("local[1]").config(map={
-            **config, "spark.driver.extraClassPath": ":".join(map(str, jars)), "spark.ui.enabled": "false", "spark.driver.host": "127.0.0.1",
-            "spark.driver.bindAddress": "127.0.0.1", "spark.ui.showConsoleProgress": "false", "spark.sql.codegen.wholeStage": "false",
-            "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"}).getOrCreate()
+        jars = [
+            ROOT / ".toolchain/spark-iceberg" / ("-".join(name.split(":")[1:]) + ".jar")
+            for name in config.pop("spark.jars.packages").split(",")
+        ]
+        self.session = (
+            SparkSession.builder.master("local[1]")
+            .config(
+                map={
+                    **config,
+                    "spark.driver.extraClassPath": ":".join(map(str, jars)),
+                    "spark.ui.enabled": "false",
+                    "spark.driver.host": "127.0.0.1",
+                    "spark.driver.bindAddress": "127.0.0.1",
+                    "spark.ui.showConsoleProgress": "false",
+                    "spark.sql.codegen.wholeStage": "false",
+                    "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC",
+                }
+            )
+            .getOrCreate()
+        )
 
     def close(self) -> None:
         stop_spark(self.session)
@@ -93,10 +131,17 @@ class Spark:
     def tables(self) -> list[str]:
         return sorted(row.tableName for row in self.session.sql("SHOW TABLES IN lake.queen").collect())
 
-    def rows(self, table: str, columns: list[str], since_us: int | None = None, snapshot: int | None = None) -> list[tuple]:
-        version, where = f"VERSION AS OF {snapshot}" if snapshot else "", f"WHERE ts >= TIMESTAMP '{iso(since_us)}'" if since_us else ""
+    def rows(
+        self, table: str, columns: list[str], since_us: int | None = None, snapshot: int | None = None
+    ) -> list[tuple]:
+        version, where = (
+            f"VERSION AS OF {snapshot}" if snapshot else "",
+            f"WHERE ts >= TIMESTAMP '{iso(since_us)}'" if since_us else "",
+        )
         names = ", ".join(f"`{name}`" for name in columns)
-        return sorted(map(tuple, self.session.sql(f"SELECT {names} FROM lake.queen.`{table}` {version} {where}").collect()))
+        return sorted(
+            map(tuple, self.session.sql(f"SELECT {names} FROM lake.queen.`{table}` {version} {where}").collect())
+        )
 
 
 class PollingReader:
@@ -149,8 +194,14 @@ class PollingReader:
     def read(self, location: str) -> None:
         if location not in self.reads:
             settings = self.bucket.settings("")
-            table = static_table(location, {**keys_of(settings), "s3.endpoint": settings.get("QUEEN_S3_ENDPOINT", ""), "s3.region": "us-east-1"})
-            self.reads[location] = table.metadata.current_snapshot_id, scanned(table.scan(), ["partition", "offset", "transaction_id"])
+            table = static_table(
+                location,
+                {**keys_of(settings), "s3.endpoint": settings.get("QUEEN_S3_ENDPOINT", ""), "s3.region": "us-east-1"},
+            )
+            self.reads[location] = (
+                table.metadata.current_snapshot_id,
+                scanned(table.scan(), ["partition", "offset", "transaction_id"]),
+            )
 
     def wait_polled(self) -> None:
         """Waits for a round that starts after this call."""
@@ -158,7 +209,9 @@ class PollingReader:
         wait_until(lambda: self.failure or self.rounds >= rounds + 2)
 
     def wait_rows(self, count: int) -> None:
-        wait_until(lambda: self.failure or any(len(rows) >= count for _, rows in list(self.reads.values())), interval=0.05)
+        wait_until(
+            lambda: self.failure or any(len(rows) >= count for _, rows in list(self.reads.values())), interval=0.05
+        )
         assert self.failure is None
 
     def check(self, pushed: dict) -> None:
@@ -168,8 +221,14 @@ class PollingReader:
         through: dict[int, list[tuple]] = {0: []}
         for k in range(1, max(snapshot for snapshot, _ in self.reads.values()) + 1):
             objects = json.loads(self.bucket.get(self.place.manifest_key(k)))["objects"]
-            lines = [json.loads(line) for item in objects for line in lines_of_parquet(self.bucket.get(item["key"])).splitlines()]
-            through[k] = sorted(through[k - 1] + [(line["partition"], line["offset"], line["transactionId"]) for line in lines])
+            lines = [
+                json.loads(line)
+                for item in objects
+                for line in lines_of_parquet(self.bucket.get(item["key"])).splitlines()
+            ]
+            through[k] = sorted(
+                through[k - 1] + [(line["partition"], line["offset"], line["transactionId"]) for line in lines]
+            )
         for snapshot, rows in self.reads.values():
             assert rows == through[snapshot], f"snapshot {snapshot}"
         assert through[max(through)] == sorted((*place, record[0]) for place, record in pushed.items())
@@ -178,4 +237,5 @@ class PollingReader:
 def static_table(location: str, properties: dict[str, str]):
     """Opens a table without a catalog. The import takes a second, which the workers without such a test are spared."""
     from pyiceberg.table import StaticTable
+
     return StaticTable.from_metadata(location, properties)

@@ -26,7 +26,12 @@ JARS = ROOT / ".toolchain/kafka"
 
 def kafka_env(**more: str) -> dict[str, str]:
     """The settings of one broker or node."""
-    return {"QUEEN_KAFKA_EMBEDDED": "true", "QUEEN_KAFKA_PORT": str(free_port()), "QUEEN_KAFKA_GROUP_INITIAL_DELAY_MS": "0", **more}
+    return {
+        "QUEEN_KAFKA_EMBEDDED": "true",
+        "QUEEN_KAFKA_PORT": str(free_port()),
+        "QUEEN_KAFKA_GROUP_INITIAL_DELAY_MS": "0",
+        **more,
+    }
 
 
 def bootstrap_of(*brokers: Broker) -> str:
@@ -35,13 +40,25 @@ def bootstrap_of(*brokers: Broker) -> str:
 
 def class_path(jars: Sequence[str]) -> str:
     """`jars` are directories of .toolchain."""
-    require(shutil.which("java") and all((JARS.parent / name).exists() for name in jars), f"Java and the jars of {', '.join(jars)} (scripts/setup full)")
+    require(
+        shutil.which("java") and all((JARS.parent / name).exists() for name in jars),
+        f"Java and the jars of {', '.join(jars)} (scripts/setup full)",
+    )
     return ":".join([*(f"{JARS.parent / name}/*" for name in jars), "."])
 
 
 def java(main, *arguments, jars: Sequence[str] = ("kafka",)) -> list[str]:
     """The command that runs a class or a source file."""
-    return ["java", "-Xmx768m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", class_path(jars), str(main), *map(str, arguments)]
+    return [
+        "java",
+        "-Xmx768m",
+        "-XX:TieredStopAtLevel=1",
+        "-XX:+UseSerialGC",
+        "-cp",
+        class_path(jars),
+        str(main),
+        *map(str, arguments),
+    ]
 
 
 @contextlib.contextmanager
@@ -72,7 +89,9 @@ class Kafka:
         return name
 
     def configure_group(self, group: str, config: dict[str, str]) -> None:
-        entries = [ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET) for name, value in config.items()]
+        entries = [
+            ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET) for name, value in config.items()
+        ]
         resource, admin = ConfigResource("group", group, incremental_configs=entries), AdminClient(self.options)
         admin.incremental_alter_configs([resource])[resource].result(60)
 
@@ -80,14 +99,29 @@ class Kafka:
         """Each record has the arguments of Producer.produce(). Returns the offset or the name of the error of each."""
         producer, results = Producer({**self.options, "message.timeout.ms": 60_000, **(options or {})}), {}
         for index, record in enumerate(records):
-            producer.produce(topic, **record, on_delivery=lambda error, sent, i=index: results.update({i: error.name() if error else sent.offset()}))
+            producer.produce(
+                topic,
+                **record,
+                on_delivery=lambda error, sent, i=index: results.update({i: error.name() if error else sent.offset()}),
+            )
         producer.flush()
         return [results[index] for index in range(len(records))]
 
     def consumer(self, options: dict | None = None):
         """A context manager for a consumer in a new group."""
-        return contextlib.closing(Consumer({**self.options, "group.id": secrets.token_hex(4), "auto.offset.reset": "earliest",
-                                            "enable.auto.commit": False, "fetch.wait.max.ms": 50, "check.crcs": True, **(options or {})}))
+        return contextlib.closing(
+            Consumer(
+                {
+                    **self.options,
+                    "group.id": secrets.token_hex(4),
+                    "auto.offset.reset": "earliest",
+                    "enable.auto.commit": False,
+                    "fetch.wait.max.ms": 50,
+                    "check.crcs": True,
+                    **(options or {}),
+                }
+            )
+        )
 
     def read(self, topic: str, count: int, partition: int = 0, offset: int = 0, options: dict | None = None) -> list:
         with self.consumer(options) as consumer:
@@ -98,7 +132,11 @@ class Kafka:
 def poll(consumer: Consumer, count: int) -> list:
     """Returns the next `count` messages, including errors."""
     messages = []
-    wait_until(lambda: messages.extend(consumer.consume(count - len(messages), 0.05)) or len(messages), lambda got: got == count, interval=0)
+    wait_until(
+        lambda: messages.extend(consumer.consume(count - len(messages), 0.05)) or len(messages),
+        lambda got: got == count,
+        interval=0,
+    )
     return messages
 
 
@@ -106,13 +144,23 @@ def poll(consumer: Consumer, count: int) -> list:
 def apache_kafka(directory: pathlib.Path, more: dict | None = None):
     """Runs one broker with `more` settings, and yields its address."""
     port, controller, path = free_port(), free_port(), directory / "server.properties"
-    settings = {"process.roles": "broker,controller", "node.id": 1, "controller.quorum.voters": f"1@127.0.0.1:{controller}",
-                "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}", "controller.listener.names": "CONTROLLER",
-                "log.dirs": directory / "logs", "group.initial.rebalance.delay.ms": 0, **(more or {})}
+    settings = {
+        "process.roles": "broker,controller",
+        "node.id": 1,
+        "controller.quorum.voters": f"1@127.0.0.1:{controller}",
+        "listeners": f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}",
+        "controller.listener.names": "CONTROLLER",
+        "log.dirs": directory / "logs",
+        "group.initial.rebalance.delay.ms": 0,
+        **(more or {}),
+    }
     for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic"):
         settings |= {f"{topic}.{name}": 1 for name in ("replication.factor", "min.isr", "num.partitions")}
     path.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
-    subprocess.run(java("kafka.tools.StorageTool", "format", "--cluster-id", "cXVlZW4tYmVuY2htYXJrcw", "--config", path), check=True)
+    subprocess.run(
+        java("kafka.tools.StorageTool", "format", "--cluster-id", "cXVlZW4tYmVuY2htYXJrcw", "--config", path),
+        check=True,
+    )
 
     def listens() -> bool:
         with socket.socket() as probe:

@@ -19,7 +19,14 @@ def one(broker, op):
 
 def op(name, key="k", ns="n", **more):
     lasting = name in ("put", "putIfAbsent", "incr") and "ttlSeconds" not in more
-    return {"op": name, "ns": ns, "key": key, **({"value": 1} if name in ("put", "putIfAbsent") else {}), **({"forever": True} if lasting else {}), **more}
+    return {
+        "op": name,
+        "ns": ns,
+        "key": key,
+        **({"value": 1} if name in ("put", "putIfAbsent") else {}),
+        **({"forever": True} if lasting else {}),
+        **more,
+    }
 
 
 def put(key="k", value=1, **more):

@@ -51,7 +51,13 @@ def inflated(data: bytes, compression: str) -> bytes:
 def line_of(partition: str, offset: int, transaction_id: str, ts: str, payload: str) -> str:
     text = [json.dumps(value, ensure_ascii=False) for value in (partition, transaction_id, ts)]
     payload = payload.replace("\n", " ").replace("\r", " ")
-    return '{"partition":%s,"offset":%d,"transactionId":%s,"ts":%s,"payload":%s}' % (text[0], offset, text[1], text[2], payload)
+    return '{"partition":%s,"offset":%d,"transactionId":%s,"ts":%s,"payload":%s}' % (
+        text[0],
+        offset,
+        text[1],
+        text[2],
+        payload,
+    )
 
 
 def lines_of_parquet(data: bytes) -> str:
@@ -59,10 +65,18 @@ def lines_of_parquet(data: bytes) -> str:
     with tempfile.NamedTemporaryFile(suffix=".parquet") as file:
         file.write(data)
         file.flush()
-        rows = duckdb.connect().execute(
-            """SELECT partition, "offset", transaction_id, epoch_us(ts), payload FROM read_parquet(?, file_row_number = true)
-               ORDER BY file_row_number""", [file.name]).fetchall()
-    return "".join(line_of(p, o, t, iso(ts), "null" if payload is None else payload) + "\n" for p, o, t, ts, payload in rows)
+        rows = (
+            duckdb.connect()
+            .execute(
+                """SELECT partition, "offset", transaction_id, epoch_us(ts), payload FROM read_parquet(?, file_row_number = true)
+               ORDER BY file_row_number""",
+                [file.name],
+            )
+            .fetchall()
+        )
+    return "".join(
+        line_of(p, o, t, iso(ts), "null" if payload is None else payload) + "\n" for p, o, t, ts, payload in rows
+    )
 
 
 def text_of(data: bytes, manifest: dict) -> str:
@@ -74,7 +88,9 @@ def text_of(data: bytes, manifest: dict) -> str:
 class LakeLocation:
     """The location of one queue's objects in the bucket."""
 
-    def __init__(self, queue: str, prefix: str = "queen", align: str = "hour", tenant: str = TENANT, sink: str = "default"):
+    def __init__(
+        self, queue: str, prefix: str = "queen", align: str = "hour", tenant: str = TENANT, sink: str = "default"
+    ):
         self.queue, self.align, self.tenant, self.sink = queue, align, tenant, sink
         self.data = f"{prefix}/tenant={encoded(tenant)}/queue={encoded(queue)}/"
         self.side = f"{prefix}/_queen/tenant={encoded(tenant)}/queue={encoded(queue)}/"
@@ -85,7 +101,9 @@ class LakeLocation:
     def checkpoint_key(self, k: int) -> str:
         return f"{self.side}checkpoint/{k:010}.json.zst"
 
-    def data_key(self, k: int, start: int, end: int, compression: str, run: dict | None = None, format: str = "jsonl") -> str:
+    def data_key(
+        self, k: int, start: int, end: int, compression: str, run: dict | None = None, format: str = "jsonl"
+    ) -> str:
         """`run` is the manifest's item under layout per-partition."""
         day, hour = iso(start)[:10], iso(start)[11:13]
         unit = f"dt={day}/" if self.align == "day" else f"dt={day}/hour={hour}/"
@@ -99,7 +117,9 @@ class PushRecorder:
 
     def __init__(self, queue: str):
         self.queue = queue
-        self.records: dict[tuple[str, int], tuple[str, str]] = {}  # (partition, offset) -> (transactionId, payload text)
+        self.records: dict[
+            tuple[str, int], tuple[str, str]
+        ] = {}  # (partition, offset) -> (transactionId, payload text)
 
     def push(self, broker, items: list[tuple[str, str | None, str]]) -> None:
         texts = []
@@ -130,7 +150,9 @@ class LakeChecker:
     """`expected`: (partition, offset) -> (transactionId, payload text) of every record that must be there, and no other may.
     `first`: offset that a partition begins at when it is not 0 (a copy that started later)."""
 
-    def __init__(self, objects: dict[str, bytes], place: LakeLocation, expected: dict, first: dict[str, int] | None = None):
+    def __init__(
+        self, objects: dict[str, bytes], place: LakeLocation, expected: dict, first: dict[str, int] | None = None
+    ):
         self.objects, self.place, self.expected, self.first = objects, place, expected, first or {}
         self.problems: list[str] = []
         self.seen: dict[tuple[str, int], int] = {}  # -> ts
@@ -204,7 +226,9 @@ class LakeChecker:
         if found != (manifest["partitions"], manifest.get("minTs"), manifest.get("maxTs")):
             self.report("summary", f"window {manifest['k']}: partitions, minTs, maxTs are {found}")
 
-    def check_lines(self, manifest: dict, item: dict, text: str, timestamps: list[int], places: list[tuple[bytes, int]]) -> None:
+    def check_lines(
+        self, manifest: dict, item: dict, text: str, timestamps: list[int], places: list[tuple[bytes, int]]
+    ) -> None:
         """Checks the lines of one object and appends their timestamps and positions to those of the window."""
         lines, first = text.split("\n"), len(places)
         if lines.pop() != "":
@@ -256,13 +280,18 @@ class LakeChecker:
         last: dict[str, tuple[int, int]] = {}
         for (partition, offset), ts in sorted(self.seen.items()):
             at, timestamp = last.get(partition, (self.first.get(partition, 0) - 1, 0))
-            if any((partition, gap) not in self.lost and (partition, gap) not in self.expected for gap in range(at + 1, offset)):
+            if any(
+                (partition, gap) not in self.lost and (partition, gap) not in self.expected
+                for gap in range(at + 1, offset)
+            ):
                 self.report("gap", f"{partition} before {offset}")
             if ts < timestamp:
                 self.report("time", f"{partition}/{offset} is older than the record before")
             last[partition] = (offset, ts)
 
 
-def assert_lake_valid(objects: dict[str, bytes], place: LakeLocation, expected: dict, first: dict[str, int] | None = None) -> None:
+def assert_lake_valid(
+    objects: dict[str, bytes], place: LakeLocation, expected: dict, first: dict[str, int] | None = None
+) -> None:
     problems = LakeChecker(objects, place, expected, first).check()
     assert problems == [], "\n".join(problems[:10])

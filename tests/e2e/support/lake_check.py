@@ -40,7 +40,10 @@ def check_manifests(objects: dict[str, bytes]) -> None:
             for item in manifest["objects"]:
                 body = objects[item["key"]]
                 assert (len(body), hashlib.sha256(body).hexdigest(), len(lines_of(body))) == (
-                    item["bytes"], item["sha256"], item["records"]), item["key"]
+                    item["bytes"],
+                    item["sha256"],
+                    item["records"],
+                ), item["key"]
                 named.append(item["key"])
             assert manifest.get("lost", []) == []
     assert sorted(named) == data_keys(objects)
@@ -49,6 +52,9 @@ def check_manifests(objects: dict[str, bytes]) -> None:
 def check_lake(bucket: Bucket, log: dict[tuple[str, str], list[str]]) -> None:
     objects = bucket.objects()
     check_manifests(objects)
-    committed = {(queue, partition, offset): transaction for (queue, partition), transactions in log.items()
-                 for offset, transaction in enumerate(transactions)}
+    committed = {
+        (queue, partition, offset): transaction
+        for (queue, partition), transactions in log.items()
+        for offset, transaction in enumerate(transactions)
+    }
     assert records_of(objects) == committed

@@ -23,14 +23,22 @@ class LakeDirectory:
 
     def settings(self, queues: str, **more: str) -> dict[str, str]:
         """Restores the defaults of a bucket, which the shared tests expect."""
-        return {"QUEEN_LAKE_DIR": str(self.path), "QUEEN_S3_QUEUES": queues, "QUEEN_S3_FORMAT": "jsonl", "QUEEN_S3_TABLE": "none",
-                "QUEEN_S3_MAINTENANCE": "false", **more}
+        return {
+            "QUEEN_LAKE_DIR": str(self.path),
+            "QUEEN_S3_QUEUES": queues,
+            "QUEEN_S3_FORMAT": "jsonl",
+            "QUEEN_S3_TABLE": "none",
+            "QUEEN_S3_MAINTENANCE": "false",
+            **more,
+        }
 
     def location(self, key: str) -> str:
         return str(self.path / key)
 
     def keys(self, prefix: str = "") -> list[str]:
-        keys = (os.path.relpath(f"{folder}/{name}", self.path) for folder, _, names in os.walk(self.path) for name in names)
+        keys = (
+            os.path.relpath(f"{folder}/{name}", self.path) for folder, _, names in os.walk(self.path) for name in names
+        )
         return sorted(key for key in keys if key.startswith(prefix) and not key.startswith(".queen/"))
 
     def get(self, key: str) -> bytes:
@@ -55,5 +63,17 @@ def assert_each_record_is_read_once_after_a_kill(broker, queues: list[str]) -> N
     duckdb = lake_query.with_extensions().execute(attach)
     for pushed in recorders:
         wanted = sorted((*place, *record) for place, record in pushed.records.items())
-        assert sorted(duckdb.sql(f'SELECT partition, "offset", transaction_id, payload FROM lake.queen."{pushed.queue}"').fetchall()) == wanted
-        assert PyIceberg(broker.url(""), broker.settings).rows(pushed.queue, ["partition", "offset", "transaction_id", "payload"]) == wanted
+        assert (
+            sorted(
+                duckdb.sql(
+                    f'SELECT partition, "offset", transaction_id, payload FROM lake.queen."{pushed.queue}"'
+                ).fetchall()
+            )
+            == wanted
+        )
+        assert (
+            PyIceberg(broker.url(""), broker.settings).rows(
+                pushed.queue, ["partition", "offset", "transaction_id", "payload"]
+            )
+            == wanted
+        )

@@ -12,7 +12,13 @@ import pathlib
 import sys
 import urllib.parse
 
-EXTENSION = {"jsonl-zstd": "jsonl.zst", "jsonl-gzip": "jsonl.gz", "jsonl-none": "jsonl", "parquet-zstd": "parquet", "parquet-snappy": "parquet"}
+EXTENSION = {
+    "jsonl-zstd": "jsonl.zst",
+    "jsonl-gzip": "jsonl.gz",
+    "jsonl-none": "jsonl",
+    "parquet-zstd": "parquet",
+    "parquet-snappy": "parquet",
+}
 KINDS = list(EXTENSION)
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
 SAMPLES = ("rides", "a/b c")
@@ -50,24 +56,29 @@ class DuckDb:
 
     def __init__(self):
         import duckdb
+
         self.version = duckdb.__version__
         self.connection = duckdb.connect()
 
     def source(self, lake: Lake) -> str:
         if lake.parquet:
             return f"read_parquet('{lake.glob()}', hive_partitioning = true)"
-        types = "{partition: 'VARCHAR', \"offset\": 'BIGINT', transactionId: 'VARCHAR', ts: 'TIMESTAMPTZ', payload: 'JSON'}"
+        types = (
+            "{partition: 'VARCHAR', \"offset\": 'BIGINT', transactionId: 'VARCHAR', ts: 'TIMESTAMPTZ', payload: 'JSON'}"
+        )
         return f"read_json('{lake.glob()}', format = 'newline_delimited', hive_partitioning = true, columns = {types})"
 
     def rows(self, lake: Lake) -> list[tuple]:
         transaction_id = "transaction_id" if lake.parquet else "transactionId"
         return self.connection.execute(
             f'SELECT queue, hour::INT, partition, "offset", {transaction_id}, epoch_us(ts), payload FROM {self.source(lake)} '
-            "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, \"offset\"").fetchall()
+            "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, \"offset\""
+        ).fetchall()
 
     def steady(self, lake: Lake) -> list[tuple]:
         return self.connection.execute(
-            f"SELECT \"offset\", epoch_us(ts) FROM {self.source(lake)} WHERE queue = 'steady' ORDER BY \"offset\"").fetchall()
+            f'SELECT "offset", epoch_us(ts) FROM {self.source(lake)} WHERE queue = \'steady\' ORDER BY "offset"'
+        ).fetchall()
 
 
 class ClickHouse:
@@ -75,6 +86,7 @@ class ClickHouse:
 
     def __init__(self):
         import chdb
+
         self.chdb = chdb
         self.version = str(chdb.query("SELECT version()", "TSVRaw")).strip()
 
@@ -83,13 +95,18 @@ class ClickHouse:
         form = "Parquet" if lake.parquet else f"JSONEachRow, '{structure}'"
         response = self.chdb.query(
             f"SELECT {what} FROM file('{lake.glob()}', {form}) {tail} SETTINGS use_hive_partitioning = 1, "
-            "date_time_input_format = 'best_effort', output_format_json_quote_64bit_integers = 0", "JSONCompactEachRow")
+            "date_time_input_format = 'best_effort', output_format_json_quote_64bit_integers = 0",
+            "JSONCompactEachRow",
+        )
         return [tuple(json.loads(line)) for line in str(response).splitlines()]
 
     def rows(self, lake: Lake) -> list[tuple]:
         transaction_id = "transaction_id" if lake.parquet else "transactionId"
-        return self.query(lake, f"queue, hour, partition, offset, {transaction_id}, toUnixTimestamp64Micro(ts), payload",
-                          "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, offset")
+        return self.query(
+            lake,
+            f"queue, hour, partition, offset, {transaction_id}, toUnixTimestamp64Micro(ts), payload",
+            "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, offset",
+        )
 
     def steady(self, lake: Lake) -> list[tuple]:
         return self.query(lake, "offset, toUnixTimestamp64Micro(ts)", "WHERE queue = 'steady' ORDER BY offset")
@@ -98,6 +115,7 @@ class ClickHouse:
 def stop_spark(session) -> None:
     """Ends the JVM too, because its class path is fixed and the next test may need another."""
     from pyspark import SparkContext
+
     session.stop()
     SparkContext._gateway.shutdown()
     SparkContext._gateway.proc.stdin.close()
@@ -111,14 +129,21 @@ class Spark:
         os.environ["PYSPARK_PYTHON"] = sys.executable
         import pyspark
         from pyspark.sql import SparkSession
+
         self.version = pyspark.__version__
-        self.session = (SparkSession.builder.master("local[1]").config("spark.ui.enabled", "false")
-                        .config("spark.sql.shuffle.partitions", "1").config("spark.sql.session.timeZone", "UTC")
-                        .config("spark.driver.host", "127.0.0.1").config("spark.driver.bindAddress", "127.0.0.1")
-                        .config("spark.ui.showConsoleProgress", "false")
-                        # With only a few thousand rows, startup and code generation dominate the run time.
-                        .config("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")
-                        .config("spark.sql.codegen.wholeStage", "false").getOrCreate())
+        self.session = (
+            SparkSession.builder.master("local[1]")
+            .config("spark.ui.enabled", "false")
+            .config("spark.sql.shuffle.partitions", "1")
+            .config("spark.sql.session.timeZone", "UTC")
+            .config("spark.driver.host", "127.0.0.1")
+            .config("spark.driver.bindAddress", "127.0.0.1")
+            .config("spark.ui.showConsoleProgress", "false")
+            # With only a few thousand rows, startup and code generation dominate the run time.
+            .config("spark.driver.extraJavaOptions", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC")
+            .config("spark.sql.codegen.wholeStage", "false")
+            .getOrCreate()
+        )
         self.session.sparkContext.setLogLevel("OFF")
 
     def close(self) -> None:
@@ -128,15 +153,20 @@ class Spark:
         if lake.parquet:
             return self.session.read.parquet(str(lake.root))
         schema = "partition string, offset long, transactionId string, ts timestamp, payload string"
-        return self.session.read.schema(schema).json(str(lake.root)).withColumnRenamed("transactionId", "transaction_id")
+        return (
+            self.session.read.schema(schema).json(str(lake.root)).withColumnRenamed("transactionId", "transaction_id")
+        )
 
     def query(self, lake: Lake, text: str) -> list[tuple]:
         self.frame(lake).createOrReplaceTempView("lake")
         return [tuple(row) for row in self.session.sql(text).collect()]
 
     def rows(self, lake: Lake) -> list[tuple]:
-        return self.query(lake, "SELECT queue, hour, partition, offset, transaction_id, unix_micros(ts), payload FROM lake "
-                                "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, offset")
+        return self.query(
+            lake,
+            "SELECT queue, hour, partition, offset, transaction_id, unix_micros(ts), payload FROM lake "
+            "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, offset",
+        )
 
     def steady(self, lake: Lake) -> list[tuple]:
         return self.query(lake, "SELECT offset, unix_micros(ts) FROM lake WHERE queue = 'steady' ORDER BY offset")
@@ -147,6 +177,7 @@ class Polars:
 
     def __init__(self):
         import polars
+
         self.polars, self.version = polars, polars.__version__
 
     def frame(self, lake: Lake, queue: str):
@@ -154,8 +185,12 @@ class Polars:
             frame = self.polars.scan_parquet(lake.root, hive_partitioning=True)
             wanted = self.polars.col("queue") == "steady"
             return frame.filter(wanted if queue == "steady" else ~wanted)
-        files = [self.polars.scan_ndjson(file).with_columns(queue=self.polars.lit(queue), hour=self.polars.lit(hour_of(file)))
-                 for file in lake.files(queue)]
+        files = [
+            self.polars.scan_ndjson(file).with_columns(
+                queue=self.polars.lit(queue), hour=self.polars.lit(hour_of(file))
+            )
+            for file in lake.files(queue)
+        ]
         return self.polars.concat(files).rename({"transactionId": "transaction_id"})
 
     def read(self, lake: Lake, queue: str, columns: list[str]) -> list[tuple]:
@@ -176,6 +211,7 @@ class PyArrow:
         import pyarrow
         import pyarrow.dataset
         import pyarrow.json
+
         self.arrow, self.version = pyarrow, pyarrow.__version__
 
     def table(self, lake: Lake, queue: str):
@@ -190,16 +226,30 @@ class PyArrow:
                 tables.append(table.append_column("hour", self.arrow.array([hour_of(file)] * len(table))))
             table = self.arrow.concat_tables(tables)
         else:
-            table = self.arrow.dataset.dataset(next(lake.root.glob(f"tenant=*/queue={queue}")), format="json", partitioning="hive").to_table()
-        return table.append_column("queue", self.arrow.array([queue] * len(table))).rename_columns({"transactionId": "transaction_id"})
+            table = self.arrow.dataset.dataset(
+                next(lake.root.glob(f"tenant=*/queue={queue}")), format="json", partitioning="hive"
+            ).to_table()
+        return table.append_column("queue", self.arrow.array([queue] * len(table))).rename_columns(
+            {"transactionId": "transaction_id"}
+        )
 
     def read(self, lake: Lake, queue: str) -> list[dict]:
         order = [(name, "ascending") for name in ("queue", "partition", "offset")]
         return self.table(lake, queue).sort_by(order).to_pylist()
 
     def rows(self, lake: Lake) -> list[tuple]:
-        return [(row["queue"], row["hour"], row["partition"], row["offset"], row["transaction_id"], micros(row["ts"]), row["payload"])
-                for row in self.read(lake, "rides")]
+        return [
+            (
+                row["queue"],
+                row["hour"],
+                row["partition"],
+                row["offset"],
+                row["transaction_id"],
+                micros(row["ts"]),
+                row["payload"],
+            )
+            for row in self.read(lake, "rides")
+        ]
 
     def steady(self, lake: Lake) -> list[tuple]:
         return [(row["offset"], micros(row["ts"])) for row in self.read(lake, "steady")]
@@ -210,6 +260,7 @@ class Pandas:
 
     def __init__(self):
         import pandas
+
         self.pandas, self.version = pandas, pandas.__version__
 
     def frame(self, lake: Lake, queue: str):
@@ -217,7 +268,10 @@ class Pandas:
             frame = self.pandas.read_parquet(lake.root)
             frame["queue"] = frame["queue"].astype(str)
             return frame[frame["queue"] == "steady"] if queue == "steady" else frame[frame["queue"] != "steady"]
-        files = [self.pandas.read_json(file, lines=True, dtype=False).assign(queue=queue, hour=hour_of(file)) for file in lake.files(queue)]
+        files = [
+            self.pandas.read_json(file, lines=True, dtype=False).assign(queue=queue, hour=hour_of(file))
+            for file in lake.files(queue)
+        ]
         return self.pandas.concat(files).rename(columns={"transactionId": "transaction_id"})
 
     def read(self, lake: Lake, queue: str) -> list[dict]:
@@ -226,14 +280,32 @@ class Pandas:
     def rows(self, lake: Lake) -> list[tuple]:
         def payload(value):
             return None if isinstance(value, float) else value  # NaN
-        return [(row["queue"], row["hour"], row["partition"], row["offset"], row["transaction_id"], micros(row["ts"]), payload(row["payload"]))
-                for row in self.read(lake, "rides")]
+
+        return [
+            (
+                row["queue"],
+                row["hour"],
+                row["partition"],
+                row["offset"],
+                row["transaction_id"],
+                micros(row["ts"]),
+                payload(row["payload"]),
+            )
+            for row in self.read(lake, "rides")
+        ]
 
     def steady(self, lake: Lake) -> list[tuple]:
         return [(row["offset"], micros(row["ts"])) for row in self.read(lake, "steady")]
 
 
-READERS = {"duckdb": DuckDb, "clickhouse": ClickHouse, "spark": Spark, "polars": Polars, "pyarrow": PyArrow, "pandas": Pandas}
+READERS = {
+    "duckdb": DuckDb,
+    "clickhouse": ClickHouse,
+    "spark": Spark,
+    "polars": Polars,
+    "pyarrow": PyArrow,
+    "pandas": Pandas,
+}
 READS_ONE_QUEUE_OF_JSONL = ("polars", "pyarrow", "pandas")
 
 

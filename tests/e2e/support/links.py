@@ -19,15 +19,19 @@ Link = tuple[int, int]  # (sender, receiver)
 def socket_inode(client_port: int, server_port: int) -> int | None:
     """Prefers sock_diag(7), which some kernels lack: after many connections, reading /proc/net/tcp can outlast a node's handshake."""
     sock_diag, by_family, is_request, loopback = 4, 20, 1, socket.inet_aton("127.0.0.1")
-    query = struct.pack("!BBxxiHH16s16s4xq", socket.AF_INET, socket.IPPROTO_TCP, -1, client_port, server_port, loopback, loopback, -1)
+    query = struct.pack(
+        "!BBxxiHH16s16s4xq", socket.AF_INET, socket.IPPROTO_TCP, -1, client_port, server_port, loopback, loopback, -1
+    )
     with contextlib.suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, sock_diag) as kernel:
         kernel.send(struct.pack("=IHH8x", 16 + len(query), by_family, is_request) + query)
         kind, inode = struct.unpack_from("=4xH78xI", kernel.recv(4096))
         if kind == by_family:
             return inode
     established = "01"
-    row = re.search(rf":{client_port:04X} \w+:{server_port:04X} {established}(?: +\S+){{5}} +(\d+)",
-                    pathlib.Path("/proc/net/tcp").read_text())
+    row = re.search(
+        rf":{client_port:04X} \w+:{server_port:04X} {established}(?: +\S+){{5}} +(\d+)",
+        pathlib.Path("/proc/net/tcp").read_text(),
+    )
     return int(row[1]) if row else None
 
 
@@ -47,6 +51,7 @@ def shut_down(*sockets: socket.socket) -> None:
 @dataclasses.dataclass(eq=False)
 class Connection:
     """A node sends messages only on connections that it opened, so both directions of one belong to the same link."""
+
     client: socket.socket
     server: socket.socket
     receiver: int

@@ -9,7 +9,9 @@ SESSION_SECRET = "the-session-secret-of-the-tests-0123456789"
 
 
 def post_login(tenant: TenantClient, email: str, password: str = PASSWORD, **headers: str) -> requests.Response:
-    return requests.post(tenant.url("/auth/login"), json={"email": email, "password": password}, headers=headers, timeout=60)
+    return requests.post(
+        tenant.url("/auth/login"), json={"email": email, "password": password}, headers=headers, timeout=60
+    )
 
 
 def with_headers(tenant: TenantClient, **headers: str) -> TenantClient:

@@ -16,18 +16,28 @@ def peak_resident_mib(broker) -> float:
 
 def allocator_arenas(broker) -> int:
     """Of a small heap. Each arena of glibc but the first reserves an aligned region of 64 MiB, whose unused end is inaccessible."""
-    regions = re.findall(r"^(\w+)-(\w+) rw-p 0+ 00:00 0 *\n\2-\w+ ---p", pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text(), re.MULTILINE)
-    return 1 + sum(int(start, 16) % (64 << 20) == 0 and int(end, 16) - int(start, 16) < 8 << 20 for start, end in regions)
+    regions = re.findall(
+        r"^(\w+)-(\w+) rw-p 0+ 00:00 0 *\n\2-\w+ ---p",
+        pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text(),
+        re.MULTILINE,
+    )
+    return 1 + sum(
+        int(start, 16) % (64 << 20) == 0 and int(end, 16) - int(start, 16) < 8 << 20 for start, end in regions
+    )
 
 
 @contextlib.contextmanager
 def stalled_clients(broker, request_lines: list[str], body: str = ""):
     """Sends the requests together and reads only the start of each response. Yields the set of their status codes."""
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in request_lines]
+        clients = [
+            stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in request_lines
+        ]
         for client, line in zip(clients, request_lines):
-            client.sendall(f"{line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
-                           f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+            client.sendall(
+                f"{line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+                f"Content-Length: {len(body)}\r\n\r\n{body}".encode()
+            )
         yield {int(client.recv(12, socket.MSG_WAITALL)[9:]) for client in clients}
 
 

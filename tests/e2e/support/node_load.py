@@ -45,7 +45,10 @@ def peak_anonymous_mib(broker: Broker) -> float:
 
 
 def cpu_ms(broker: Broker, threads: list[int]) -> list[float]:
-    return [int(pathlib.Path(f"/proc/{broker.process.pid}/task/{thread}/schedstat").read_text().split()[0]) / 1e6 for thread in threads]
+    return [
+        int(pathlib.Path(f"/proc/{broker.process.pid}/task/{thread}/schedstat").read_text().split()[0]) / 1e6
+        for thread in threads
+    ]
 
 
 def lift_rate_limits(tenant: TenantClient) -> TenantClient:
@@ -58,8 +61,10 @@ class HttpProbe:
 
     def __init__(self, tenant: TenantClient, line: str, body: str = ""):
         self.socket = socket.create_connection(("127.0.0.1", tenant.port), timeout=120)
-        self.request = (f"{line} HTTP/1.1\r\nHost: {tenant.slug}.queen.test\r\nAuthorization: Bearer {tenant.key}\r\n"
-                        f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}").encode()
+        self.request = (
+            f"{line} HTTP/1.1\r\nHost: {tenant.slug}.queen.test\r\nAuthorization: Bearer {tenant.key}\r\n"
+            f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+        ).encode()
 
     def receive(self) -> str | None:
         with http.client.HTTPResponse(self.socket) as response:
@@ -72,9 +77,17 @@ class KafkaProbe:
     """The same for version 0 of a Kafka API, after a login. Any response will do."""
 
     def __init__(self, tenant: TenantClient, api_key: int, body: bytes = b""):
-        self.socket = socket.create_connection(("127.0.0.1", int(tenant.proxy.broker.settings["QUEEN_KAFKA_PORT"])), timeout=120)
-        handshake, token, self.request = (struct.pack(">i", len(data)) + data for data in (
-            struct.pack(">hhihh", 17, 0, 0, -1, 5) + b"PLAIN", f"\0\0{tenant.key}".encode(), struct.pack(">hhih", api_key, 0, 0, -1) + body))
+        self.socket = socket.create_connection(
+            ("127.0.0.1", int(tenant.proxy.broker.settings["QUEEN_KAFKA_PORT"])), timeout=120
+        )
+        handshake, token, self.request = (
+            struct.pack(">i", len(data)) + data
+            for data in (
+                struct.pack(">hhihh", 17, 0, 0, -1, 5) + b"PLAIN",
+                f"\0\0{tenant.key}".encode(),
+                struct.pack(">hhih", api_key, 0, 0, -1) + body,
+            )
+        )
         for frame in (handshake, token):
             self.socket.sendall(frame)
             self.receive()
@@ -106,10 +119,19 @@ class SmallNode:
         api_versions, heartbeat = 18, 12
         self.probes = {}
         for name, pattern, connect in [
-                ("http", r"http-\d+", lambda: HttpProbe(other, "GET /healthz")),
-                ("kafka", r"kafka-\d+", lambda: KafkaProbe(other, api_versions)),
-                ("coordinator", "queen-kafka", lambda: KafkaProbe(other, heartbeat, struct.pack(">h1sih1s", 1, b"g", 1, 1, b"m"))),
-                ("push", r"queen-pipe-\d+", lambda: HttpProbe(other, "POST /api/v1/push", '{"items":[{"queue":"probe","payload":1}]}'))]:
+            ("http", r"http-\d+", lambda: HttpProbe(other, "GET /healthz")),
+            ("kafka", r"kafka-\d+", lambda: KafkaProbe(other, api_versions)),
+            (
+                "coordinator",
+                "queen-kafka",
+                lambda: KafkaProbe(other, heartbeat, struct.pack(">h1sih1s", 1, b"g", 1, 1, b"m")),
+            ),
+            (
+                "push",
+                r"queen-pipe-\d+",
+                lambda: HttpProbe(other, "POST /api/v1/push", '{"items":[{"queue":"probe","payload":1}]}'),
+            ),
+        ]:
             # A server deals its connections to its threads in turn, so this reaches each of them.
             count = len(set(self.threads(pattern).values())) if name in ("http", "kafka") else 1
             self.probes[name] = pattern, [connect() for _ in range(count)]
@@ -160,8 +182,17 @@ class SmallNode:
 def small_node(directory: pathlib.Path, tenants: int = 1, descriptors: int | None = None, **settings: str):
     """Starts a node of 256 MiB with the Kafka port and a proxy that enforces its plans. Yields a SmallNode."""
     with contextlib.ExitStack() as stack:
-        broker = stack.enter_context(contextlib.closing(Broker(
-            directory, QUEEN_MEMORY_LIMIT_MB=str(LIMIT_MIB), QUEEN_PROXY_ENFORCE="true", QUEEN_KAFKA_EMBEDDED="true",
-            QUEEN_KAFKA_PORT=str(free_port()), QUEEN_KAFKA_GROUP_INITIAL_DELAY_MS="0")))
+        broker = stack.enter_context(
+            contextlib.closing(
+                Broker(
+                    directory,
+                    QUEEN_MEMORY_LIMIT_MB=str(LIMIT_MIB),
+                    QUEEN_PROXY_ENFORCE="true",
+                    QUEEN_KAFKA_EMBEDDED="true",
+                    QUEEN_KAFKA_PORT=str(free_port()),
+                    QUEEN_KAFKA_GROUP_INITIAL_DELAY_MS="0",
+                )
+            )
+        )
         broker.descriptors = descriptors
         yield SmallNode(start_proxy(broker, **settings), tenants, stack)

@@ -6,7 +6,11 @@ EXCLUSIVE_FIELDS = {"key", "offset", "namespace"}  # where they are optional, th
 
 
 def operations_of(document: dict) -> list[tuple[str, str, dict]]:
-    return [(method.upper(), path, operation) for path, methods in document["paths"].items() for method, operation in methods.items()]
+    return [
+        (method.upper(), path, operation)
+        for path, methods in document["paths"].items()
+        for method, operation in methods.items()
+    ]
 
 
 class Schemas:
@@ -32,7 +36,11 @@ class Schemas:
             return self.known[name]
         if schema["type"] == "object":
             fields = schema.get("properties", {})
-            chosen = [field for field in fields if field in schema.get("required", []) or field in self.known.keys() - EXCLUSIVE_FIELDS]
+            chosen = [
+                field
+                for field in fields
+                if field in schema.get("required", []) or field in self.known.keys() - EXCLUSIVE_FIELDS
+            ]
             chosen = chosen or [field for field in fields if fields[field].get("type") == "array"][:1]
             return {field: self.plain(fields[field], field) for field in chosen}
         if schema["type"] == "array":

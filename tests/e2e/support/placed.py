@@ -26,7 +26,9 @@ class PlacedCluster(Cluster):
 
     def placement(self, node: Node | None = None, **params) -> dict:
         # A token gets 503 while the node cannot read the access rules.
-        response = wait_until(lambda: (node or self.leader()).get(PLACEMENT, **params), lambda got: got.status_code != 503, interval=0.25)
+        response = wait_until(
+            lambda: (node or self.leader()).get(PLACEMENT, **params), lambda got: got.status_code != 503, interval=0.25
+        )
         assert response.status_code == 200, response.text
         return response.json()
 
@@ -36,12 +38,22 @@ class PlacedCluster(Cluster):
         ids = {node.id for node in nodes}
 
         def is_settled(status: dict) -> bool:
-            return (status["settled"] and ids <= {node["id"] for node in status["nodes"] if node["live"]}
-                    and all(group["leader"] in ids and all(each["ready"] for each in group["replicas"] if each["node"] in ids)
-                            for group in status["groups"]))
+            return (
+                status["settled"]
+                and ids <= {node["id"] for node in status["nodes"] if node["live"]}
+                and all(
+                    group["leader"] in ids and all(each["ready"] for each in group["replicas"] if each["node"] in ids)
+                    for group in status["groups"]
+                )
+            )
 
-        return wait_until(lambda: [self.placement(node) for node in nodes], lambda statuses: all(map(is_settled, statuses)),
-                          seconds=seconds, interval=0.25, explain=self.log_tails)[0]
+        return wait_until(
+            lambda: [self.placement(node) for node in nodes],
+            lambda statuses: all(map(is_settled, statuses)),
+            seconds=seconds,
+            interval=0.25,
+            explain=self.log_tails,
+        )[0]
 
     def group_of(self, tenant: str = DEFAULT_TENANT) -> int:
         return self.placement(tenant=tenant)["tenantGroup"]
@@ -72,5 +84,10 @@ class PlacedCluster(Cluster):
     def drain(self, node: Node, seconds: float = 120) -> None:
         """Waits until the node, which may be dead, is drained."""
         wait_until(lambda: self.try_drain(node), lambda response: response.status_code == 200, interval=0.25)
-        wait_until(self.placement, lambda status: any(each["id"] == node.id and each["drained"] for each in status["nodes"]),
-                   seconds=seconds, interval=0.25, explain=self.log_tails)
+        wait_until(
+            self.placement,
+            lambda status: any(each["id"] == node.id and each["drained"] for each in status["nodes"]),
+            seconds=seconds,
+            interval=0.25,
+            explain=self.log_tails,
+        )

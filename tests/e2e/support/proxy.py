@@ -1,8 +1,8 @@
 """Calls the embedded proxy of a broker: its control plane, and its data plane as a tenant.
 
-    proxy = start_proxy(make_broker())          # or: make_broker(**proxy_settings()).start() and Proxy(broker)
-    acme = proxy.provision("acme")              # a TenantClient with a key that has every scope
-    acme.push([{"queue": "q", "payload": 1}])   # the calls of harness.Broker
+proxy = start_proxy(make_broker())          # or: make_broker(**proxy_settings()).start() and Proxy(broker)
+acme = proxy.provision("acme")              # a TenantClient with a key that has every scope
+acme.push([{"queue": "q", "payload": 1}])   # the calls of harness.Broker
 """
 
 import hashlib
@@ -22,8 +22,13 @@ ALL_SCOPES = ["read", "consume", "produce", "admin"]
 
 def proxy_settings(**more: str) -> dict[str, str]:
     """The proxy gets a port of its own, so that the broker's port stays available for checks."""
-    return {"QUEEN_PROXY_EMBEDDED": "true", "QUEEN_PROXY_PORT": str(free_port()), "QUEEN_PROXY_CP_TOKEN": CP_TOKEN,
-            "QUEEN_PROXY_INVAL_POLL_MS": "100", **more}
+    return {
+        "QUEEN_PROXY_EMBEDDED": "true",
+        "QUEEN_PROXY_PORT": str(free_port()),
+        "QUEEN_PROXY_CP_TOKEN": CP_TOKEN,
+        "QUEEN_PROXY_INVAL_POLL_MS": "100",
+        **more,
+    }
 
 
 def start_proxy(broker: Broker, **more: str) -> "Proxy":
@@ -47,8 +52,18 @@ def key_hash(key: str) -> str:
 
 
 def provision_body(slug: str, key: str, **fields) -> dict:
-    return {"tenant_slug": slug, "cluster_slug": slug, "plan": "pro", "user_id": str(uuid.uuid4()), "email": f"admin@{slug}.example",
-            "role": "admin", "key_name": "test", "key_hash": key_hash(key), "scopes": ALL_SCOPES, **fields}
+    return {
+        "tenant_slug": slug,
+        "cluster_slug": slug,
+        "plan": "pro",
+        "user_id": str(uuid.uuid4()),
+        "email": f"admin@{slug}.example",
+        "role": "admin",
+        "key_name": "test",
+        "key_hash": key_hash(key),
+        "scopes": ALL_SCOPES,
+        **fields,
+    }
 
 
 class Proxy:
@@ -65,6 +80,7 @@ class Proxy:
 
     def wait_ready(self) -> "Proxy":
         """Waits until the control plane serves. Call it again after a restart."""
+
         def status() -> int | None:
             try:
                 return self.cp("GET", "/clusters").status_code
@@ -77,8 +93,14 @@ class Proxy:
     def cp(self, method: str, path: str, body=None, **params) -> requests.Response:
         """`path` is relative to /api/cp. A `body` of bytes is sent as it is."""
         data = body if body is None or isinstance(body, bytes) else json.dumps(body)
-        return self.session.request(method, self.url("/api/cp" + path), data=data, params=params, timeout=60,
-                                    headers={"x-queen-cp-token": CP_TOKEN, "Content-Type": "application/json"})
+        return self.session.request(
+            method,
+            self.url("/api/cp" + path),
+            data=data,
+            params=params,
+            timeout=60,
+            headers={"x-queen-cp-token": CP_TOKEN, "Content-Type": "application/json"},
+        )
 
     def cp_ok(self, method: str, path: str, body=None, **params):
         response = self.cp(method, path, body, **params)
@@ -103,7 +125,12 @@ class TenantClient(Broker):
 
     def __init__(self, proxy: Proxy, slug: str, key: str, ids: dict | None = None):
         self.proxy, self.slug, self.key, self.ids = proxy, slug, key, ids or {}
-        self.port, self.log_path, self.ca_file, self.process = proxy.port, proxy.broker.log_path, proxy.broker.ca_file, None
+        self.port, self.log_path, self.ca_file, self.process = (
+            proxy.port,
+            proxy.broker.log_path,
+            proxy.broker.ca_file,
+            None,
+        )
         self.reset_session()
         self.session.headers.update({"Authorization": f"Bearer {key}", "Host": f"{slug}.queen.test"})
 
@@ -116,5 +143,13 @@ class TenantClient(Broker):
 
     def with_new_key(self, scopes: list[str] = ALL_SCOPES, **fields) -> "TenantClient":
         key = new_key()
-        body = {"cluster_id": self.ids["cluster_id"], "name": "+".join(scopes), "key_hash": key_hash(key), "scopes": scopes, **fields}
-        return TenantClient(self.proxy, self.slug, key, {**self.ids, "key_id": self.proxy.cp_ok("POST", "/keys", body)["id"]})
+        body = {
+            "cluster_id": self.ids["cluster_id"],
+            "name": "+".join(scopes),
+            "key_hash": key_hash(key),
+            "scopes": scopes,
+            **fields,
+        }
+        return TenantClient(
+            self.proxy, self.slug, key, {**self.ids, "key_id": self.proxy.cp_ok("POST", "/keys", body)["id"]}
+        )

@@ -15,6 +15,7 @@ sys.modules.setdefault("sniffio", None)
 
 def with_client(seconds: float = 60, **options):
     """Runs an async test, for at most `seconds`, with a client of the test's broker."""
+
     def wrap(test):
         own = list(inspect.signature(test).parameters.values())
         wants_broker = any(parameter.name == "broker" for parameter in own)
@@ -27,11 +28,16 @@ def with_client(seconds: float = 60, **options):
             async def body():
                 async with Queen(broker.url(""), **options) as client:
                     await asyncio.wait_for(test(client, **fixtures), seconds)
+
             asyncio.run(body())
+
         # pytest must see the fixtures of the test, and `broker` instead of the client.
         others = [parameter for parameter in own if parameter.name not in ("client", "broker")]
-        run.__signature__ = inspect.Signature([inspect.Parameter("broker", inspect.Parameter.POSITIONAL_OR_KEYWORD), *others])
+        run.__signature__ = inspect.Signature(
+            [inspect.Parameter("broker", inspect.Parameter.POSITIONAL_OR_KEYWORD), *others]
+        )
         return run
+
     return wrap
 
 
@@ -60,6 +66,8 @@ def payloads(messages: list[dict]) -> list:
 
 def collector(into: list):
     """Returns a handler that collects the payloads of a message or a batch."""
+
     async def handler(messages):
         into.extend(payloads(messages if isinstance(messages, list) else [messages]))
+
     return handler

@@ -29,7 +29,9 @@ class Record:
 
     def encode(self) -> bytes:
         kind = self.kind | (STAMPED if self.stamp else 0)
-        covered = FIXED.pack(self.seq, self.pid, self.base_offset, self.count, self.created_at, kind) + self.body + self.stamp
+        covered = (
+            FIXED.pack(self.seq, self.pid, self.base_offset, self.count, self.created_at, kind) + self.body + self.stamp
+        )
         return struct.pack("<IQ", 8 + len(covered), xxhash.xxh3_64_intdigest(covered)) + covered
 
     def stub_of(self) -> "Record":
@@ -54,11 +56,11 @@ def records(path: pathlib.Path) -> list[Record]:
         (length,) = struct.unpack_from("<I", data, at)
         if length == 0:
             break
-        check, covered = data[at + 4:at + 12], data[at + 12:at + 4 + length]
+        check, covered = data[at + 4 : at + 12], data[at + 12 : at + 4 + length]
         assert struct.unpack("<Q", check)[0] == xxhash.xxh3_64_intdigest(covered), f"{path} byte {at}"
         *fields, kind = FIXED.unpack_from(covered)
         end = len(covered) - (STAMP_BYTES if kind & STAMPED else 0)
-        found.append(Record(*fields, kind & ~STAMPED, covered[FIXED.size:end], at, 4 + length, covered[end:]))
+        found.append(Record(*fields, kind & ~STAMPED, covered[FIXED.size : end], at, 4 + length, covered[end:]))
         at += 4 + length
     return found
 

@@ -14,7 +14,7 @@ from urllib.parse import unquote, urlsplit
 
 from ports import free_port
 
-ERROR = "<?xml version=\"1.0\"?><Error><Code>%s</Code><Message>on order</Message><RequestId>proxy-1</RequestId></Error>"
+ERROR = '<?xml version="1.0"?><Error><Code>%s</Code><Message>on order</Message><RequestId>proxy-1</RequestId></Error>'
 
 
 class RecordedRequest(typing.NamedTuple):
@@ -51,7 +51,9 @@ class ErrorResponse(Fault):
 class FakeResponse(Fault):
     """Responds immediately with `status`, `headers` and `body`, without forwarding the request."""
 
-    def __init__(self, method: str, path: str, times: int, status: int, headers: list[tuple[str, str]], body: bytes = b""):
+    def __init__(
+        self, method: str, path: str, times: int, status: int, headers: list[tuple[str, str]], body: bytes = b""
+    ):
         super().__init__(method, path, times)
         self.status, self.headers, self.body = status, headers, body
 

@@ -53,7 +53,9 @@ class SchemaRegistry(contextlib.ExitStack):
         self.answering = threading.Event()  # requests hang while it is clear
         # Confluent's registry returns the source of a Protobuf descriptor that was registered in base64. srfake does not, so the proxy does.
         self.sources: dict[str, str] = {}
-        process = self.enter_context(subprocess.Popen(["schema-registry"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+        process = self.enter_context(
+            subprocess.Popen(["schema-registry"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        )
         self.direct_url = process.stdout.readline().strip()
         self.callback(self.stop)
         self.start()
@@ -81,7 +83,9 @@ class SchemaRegistry(contextlib.ExitStack):
             return 401, b'{"error_code":401,"message":"Unauthorized"}'
         if fault := self.fault:
             return fault
-        with contextlib.closing(http.client.HTTPConnection(self.direct_url.removeprefix("http://"), timeout=60)) as connection:
+        with contextlib.closing(
+            http.client.HTTPConnection(self.direct_url.removeprefix("http://"), timeout=60)
+        ) as connection:
             connection.request("GET", path)
             response = connection.getresponse()
             body = response.read()
@@ -92,11 +96,13 @@ class SchemaRegistry(contextlib.ExitStack):
     @functools.cached_property
     def client(self):
         from confluent_kafka.schema_registry import SchemaRegistryClient
+
         return SchemaRegistryClient({"url": self.direct_url})
 
     def schema(self, kind: str, document, references: dict):
         """Registers the references, each of which may use those before it."""
         from confluent_kafka.schema_registry import Schema, SchemaReference
+
         links = []
         for name, referenced in references.items():
             self.client.register_schema(name, Schema(json.dumps(referenced), kind, list(links)))
@@ -105,26 +111,39 @@ class SchemaRegistry(contextlib.ExitStack):
 
     def avro(self, topic: str, document, references: dict | None = None) -> Codec:
         from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
-        return codec(topic, AvroSerializer(self.client, self.schema("AVRO", document, references or {})),
-                     AvroDeserializer(self.client))
+
+        return codec(
+            topic,
+            AvroSerializer(self.client, self.schema("AVRO", document, references or {})),
+            AvroDeserializer(self.client),
+        )
 
     def json_schema(self, topic: str, document: dict, references: dict | None = None) -> Codec:
         from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
+
         schema = self.schema("JSON", document, references or {})
-        return codec(topic, JSONSerializer(schema, self.client), JSONDeserializer(schema, schema_registry_client=self.client))
+        return codec(
+            topic, JSONSerializer(schema, self.client), JSONDeserializer(schema, schema_registry_client=self.client)
+        )
 
     def protobuf(self, topic: str, files: dict[str, str], name: str) -> Codec:
         """`files` has the source of each file, and `name` is the full name of a message."""
         from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
         from google.protobuf.message_factory import GetMessageClass
+
         pool = compile_protobuf(files)
-        self.sources |= {base64.b64encode(pool.FindFileByName(file).serialized_pb).decode(): source for file, source in files.items()}
+        self.sources |= {
+            base64.b64encode(pool.FindFileByName(file).serialized_pb).decode(): source for file, source in files.items()
+        }
         message = GetMessageClass(pool.FindMessageTypeByName(name))
-        return codec(topic, ProtobufSerializer(message, self.client), ProtobufDeserializer(message, None, self.client), message)
+        return codec(
+            topic, ProtobufSerializer(message, self.client), ProtobufDeserializer(message, None, self.client), message
+        )
 
 
 def codec(topic: str, serializer, deserializer, message: type | None = None) -> Codec:
     from confluent_kafka.serialization import SerializationContext
+
     context = SerializationContext(topic, "value")
     return Codec(lambda value: serializer(value, context), lambda data: deserializer(data, context), message)
 
@@ -134,6 +153,7 @@ def compile_protobuf(files: dict[str, str]):
     from confluent_kafka.schema_registry.confluent.type import decimal_pb2
     from google.protobuf import descriptor_pb2, descriptor_pool
     from google.type import date_pb2, money_pb2
+
     imports, pool = descriptor_pb2.FileDescriptorSet(), descriptor_pool.DescriptorPool()
     for module in (date_pb2, decimal_pb2, money_pb2):
         module.DESCRIPTOR.CopyToProto(imports.file.add())
@@ -142,7 +162,10 @@ def compile_protobuf(files: dict[str, str]):
         for name, source in files.items():
             pathlib.Path(directory, name).parent.mkdir(exist_ok=True)
             pathlib.Path(directory, name).write_text(source)
-        compiled = subprocess.check_output(["protoc", "-I.", "--descriptor_set_in=imports", "--include_imports", "-o/dev/stdout", *files], cwd=directory)
+        compiled = subprocess.check_output(
+            ["protoc", "-I.", "--descriptor_set_in=imports", "--include_imports", "-o/dev/stdout", *files],
+            cwd=directory,
+        )
     for file in descriptor_pb2.FileDescriptorSet.FromString(compiled).file:
         pool.Add(file)
     return pool

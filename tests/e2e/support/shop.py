@@ -5,15 +5,32 @@ import itertools
 
 from harness import Broker
 
-ERRORS = ["card declined for order {n}", "card declined for order {n}", "gateway timed out after {n} ms", "card declined for order {n}",
-          "unknown currency XTS"]
+ERRORS = [
+    "card declined for order {n}",
+    "card declined for order {n}",
+    "gateway timed out after {n} ms",
+    "card declined for order {n}",
+    "unknown currency XTS",
+]
 numbers = itertools.count(1000)
 
 
 def push_orders(broker: Broker, queue: str, count: int, partitions: int = 8) -> None:
-    broker.push([{"queue": queue, "partition": f"customer-{n % partitions}",
-                  "payload": {"order": n, "total": n % 190 + 9.5, "currency": "EUR", "items": [{"sku": f"A-{n % 97}", "quantity": 1}]}}
-                 for n in itertools.islice(numbers, count)])
+    broker.push(
+        [
+            {
+                "queue": queue,
+                "partition": f"customer-{n % partitions}",
+                "payload": {
+                    "order": n,
+                    "total": n % 190 + 9.5,
+                    "currency": "EUR",
+                    "items": [{"sku": f"A-{n % 97}", "quantity": 1}],
+                },
+            }
+            for n in itertools.islice(numbers, count)
+        ]
+    )
 
 
 def consume(broker: Broker, queue: str, group: str, count: int) -> None:
@@ -37,7 +54,14 @@ def write_key(broker: Broker, namespace: str, key: str, value_json: str) -> None
 
 
 def schedule(broker: Broker, queue: str, key: str) -> None:
-    timer = {"op": "schedule", "queue": queue, "timerKey": key, "txn": key, "delayMs": 3_600_000, "payload": base64.b64encode(b"{}").decode()}
+    timer = {
+        "op": "schedule",
+        "queue": queue,
+        "timerKey": key,
+        "txn": key,
+        "delayMs": 3_600_000,
+        "payload": base64.b64encode(b"{}").decode(),
+    }
     assert broker.post("/api/v1/timers", [timer]).ok
 
 

@@ -164,8 +164,14 @@ class RecreatedQueue(Owner):
             self.made += 1
             transaction = f"{self.queue}-{self.made}"
             self.texts[transaction] = '{"n":"%s"}' % ("y" * self.rng.choice((1, 50, 600)))
-            items.append({"queue": self.queue, "partition": partition, "transactionId": transaction,
-                          "payload": json.loads(self.texts[transaction])})
+            items.append(
+                {
+                    "queue": self.queue,
+                    "partition": partition,
+                    "transactionId": transaction,
+                    "payload": json.loads(self.texts[transaction]),
+                }
+            )
         results = json.loads(call_with_retry(self.caller, "POST", "/api/v1/push", {"items": items}))
         for item, result in zip(items, results, strict=True):
             assert result["offset"] == len(records), f"{item['transactionId']}: {result}, {len(records)} expected"
@@ -215,14 +221,23 @@ class Soak:
     def __init__(self, port: int, seed: int):
         self.kept = RetainedLoad(port, seed, ["kept", "cold"], partitions=3, pushers=2, consumers=2, pause=0.06)
         self.aging = ExpiringLoad(port, seed + 1, ["aging1", "aging2"], self.AGE_SECONDS)
-        self.owners: list[Owner] = [RecreatedQueue(port, seed + 2, 1), RecreatedQueue(port, seed + 3, 2), Registers(port, seed + 4)]
+        self.owners: list[Owner] = [
+            RecreatedQueue(port, seed + 2, 1),
+            RecreatedQueue(port, seed + 3, 2),
+            Registers(port, seed + 4),
+        ]
         self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self.kept.guard, args=(lambda number, own=owner: own.run(self.stopping), n))
-                        for n, owner in enumerate(self.owners)]
+        self.threads = [
+            threading.Thread(target=self.kept.guard, args=(lambda number, own=owner: own.run(self.stopping), n))
+            for n, owner in enumerate(self.owners)
+        ]
 
     def configure(self, post: Callable, lease_seconds: int) -> None:
-        own = {"cold": {"dedupWindowSeconds": COLD_WINDOW_SECONDS}, "aging1": {"retentionEnabled": True, "retentionSeconds": self.AGE_SECONDS},
-               "aging2": {"maxWaitTimeSeconds": self.AGE_SECONDS}}
+        own = {
+            "cold": {"dedupWindowSeconds": COLD_WINDOW_SECONDS},
+            "aging1": {"retentionEnabled": True, "retentionSeconds": self.AGE_SECONDS},
+            "aging2": {"maxWaitTimeSeconds": self.AGE_SECONDS},
+        }
         for queue in [*self.kept.queues, *self.aging.queues]:
             options = {"leaseTime": lease_seconds, "retryLimit": 1000, **own.get(queue, {})}
             response = post("/api/v1/configure", {"queue": queue, "options": options})

@@ -9,7 +9,9 @@ import time
 
 def build_clock_library(directory: pathlib.Path) -> pathlib.Path:
     library = directory / "stopped_clock.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-Wall", "-o", library, pathlib.Path(__file__).with_suffix(".c"), "-ldl"], check=True)
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", "-Wall", "-o", library, pathlib.Path(__file__).with_suffix(".c"), "-ldl"], check=True
+    )
     return library
 
 
@@ -23,8 +25,12 @@ class StoppedClock:
         with path.open("r+b") as file:
             self.wall_us = ctypes.c_int64.from_buffer(mmap.mmap(file.fileno(), 0))
         # Without the last setting, a leader would ignore a step until its followers have reported it too.
-        self.settings = {"LD_PRELOAD": str(library), "STOPPED_CLOCK": str(path), "QUEEN_RAFT_CLOCK": "wall",
-                         "QUEEN_RAFT_MAX_CLOCK_SKEW_MS": "3600000"}
+        self.settings = {
+            "LD_PRELOAD": str(library),
+            "STOPPED_CLOCK": str(path),
+            "QUEEN_RAFT_CLOCK": "wall",
+            "QUEEN_RAFT_MAX_CLOCK_SKEW_MS": "3600000",
+        }
 
     def now(self) -> float:
         """Seconds since the Unix epoch."""

@@ -23,11 +23,19 @@ def private_key(algorithm: str, kid: str):
 
 
 def public_pem(key) -> str:
-    return key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo).decode()
+    return (
+        key.public_key()
+        .public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+        .decode()
+    )
 
 
 def jwk(algorithm: str, kid: str, **fields) -> dict:
-    return {**jwt.get_algorithm_by_name(algorithm).to_jwk(private_key(algorithm, kid).public_key(), as_dict=True), "kid": kid, **fields}
+    return {
+        **jwt.get_algorithm_by_name(algorithm).to_jwk(private_key(algorithm, kid).public_key(), as_dict=True),
+        "kid": kid,
+        **fields,
+    }
 
 
 def token(algorithm: str = "HS256", kid: str = "one", **claims) -> str:
@@ -39,9 +47,17 @@ def bearer(credential: str | None) -> dict[str, str]:
     return {"Authorization": f"Bearer {credential}"} if credential else {}
 
 
-def call(broker, credential: str | None, method: str = "GET", path: str = "/api/v1/resources/queues", headers=None, **options):
-    return broker.session.request(method, broker.url(path), headers={**bearer(credential), **(headers or {})}, timeout=60,
-                                  allow_redirects=False, **options)
+def call(
+    broker, credential: str | None, method: str = "GET", path: str = "/api/v1/resources/queues", headers=None, **options
+):
+    return broker.session.request(
+        method,
+        broker.url(path),
+        headers={**bearer(credential), **(headers or {})},
+        timeout=60,
+        allow_redirects=False,
+        **options,
+    )
 
 
 def verdict(broker, credential: str | None) -> str:
@@ -80,7 +96,12 @@ class KeyServer:
             context.load_cert_chain(pair.cert, pair.key)
             self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
         self.url = f"{'https' if pair else 'http'}://127.0.0.1:{self.server.server_port}/keys"
-        self.settings = {"JWT_ENABLED": "true", "JWT_ALGORITHM": "auto", "JWT_JWKS_URL": self.url, "JWT_JWKS_TIMEOUT_MS": "30000"}
+        self.settings = {
+            "JWT_ENABLED": "true",
+            "JWT_ALGORITHM": "auto",
+            "JWT_JWKS_URL": self.url,
+            "JWT_JWKS_TIMEOUT_MS": "30000",
+        }
 
     def publish(self, *keys: dict) -> None:
         self.body = json.dumps({"keys": keys}).encode()

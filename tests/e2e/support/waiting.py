@@ -11,7 +11,9 @@ runs_alone = True  # conftest.py sets it before each test
 
 
 def deadline_after(seconds: float) -> float:
-    assert runs_alone or seconds >= DEADLINE_SECONDS_MIN, f"only a test marked `serial` may have a deadline of {seconds:g} s"
+    assert runs_alone or seconds >= DEADLINE_SECONDS_MIN, (
+        f"only a test marked `serial` may have a deadline of {seconds:g} s"
+    )
     return time.monotonic() + seconds
 
 
@@ -37,7 +39,9 @@ def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interva
     return value
 
 
-async def async_wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS / 2, interval: float = 0.02, explain=None):
+async def async_wait_until(
+    probe, accept=bool, *, seconds: float = DEADLINE_SECONDS / 2, interval: float = 0.02, explain=None
+):
     """`wait_until` that lets other tasks run; `probe` may be async. Its deadline comes before that of `with_client`."""
     __tracebackhide__ = True
     deadline = deadline_after(seconds)
@@ -55,4 +59,6 @@ async def async_wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECO
 def timed_out(probe, accept, seconds: float, value, explain) -> AssertionError:
     condition = probe if accept is bool else accept
     text = inspect.getsource(condition).strip() if hasattr(condition, "__code__") else repr(condition)
-    return AssertionError(f"not true after {seconds:g} s: {text}\nlast value: {value!r:.2000}" + (f"\n{explain()}" if explain else ""))
+    return AssertionError(
+        f"not true after {seconds:g} s: {text}\nlast value: {value!r:.2000}" + (f"\n{explain()}" if explain else "")
+    )

@@ -28,17 +28,30 @@ pytestmark = pytest.mark.xdist_group("client-tokens")
 TOKENS = "/api/v1/tokens"
 OWN_PARTITION = [{"queue": "telemetry", "partition": "{sub}", "ops": ["produce", "consume"]}]
 EVERY_QUEUE = [{"queue": "*", "ops": ["all"]}]
-DENIED, BLOCKED, FORBIDDEN, UNAUTHORIZED = (403, "scope_denied"), (403, "client_blocked"), (403, "forbidden"), (401, "unauthorized")
+DENIED, BLOCKED, FORBIDDEN, UNAUTHORIZED = (
+    (403, "scope_denied"),
+    (403, "client_blocked"),
+    (403, "forbidden"),
+    (401, "unauthorized"),
+)
 # The method, the path below the key, the body, and what the client `dev-1` gets afterwards.
-WITHDRAWALS = {"revoke": ("DELETE", "", None, UNAUTHORIZED), "block": ("POST", "/blocks", {"sub": "dev-1"}, BLOCKED),
-               "edit": ("PUT", "/policy", {"grants": []}, DENIED)}
+WITHDRAWALS = {
+    "revoke": ("DELETE", "", None, UNAUTHORIZED),
+    "block": ("POST", "/blocks", {"sub": "dev-1"}, BLOCKED),
+    "edit": ("PUT", "/policy", {"grants": []}, DENIED),
+}
 
 
 @pytest.fixture(scope="module")
 def proxy(tmp_path_factory):
     with contextlib.closing(Broker(tmp_path_factory.mktemp("tokens") / "data", **kafka_env())) as broker:
-        yield start_proxy(broker, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_ENFORCE="true", QUEEN_PROXY_METER_FLUSH_MS="100",
-                          **OPERATORS)
+        yield start_proxy(
+            broker,
+            QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+            QUEEN_PROXY_ENFORCE="true",
+            QUEEN_PROXY_METER_FLUSH_MS="100",
+            **OPERATORS,
+        )
 
 
 @pytest.fixture
@@ -88,6 +101,7 @@ def set_rules(admin: TenantClient, subject: str, grants: list) -> None:
 @contextlib.contextmanager
 def long_poll(client: TenantClient):
     """Yields the future of a pop that is waiting."""
+
     def parked() -> bool:
         return "queen_proxy_parked_pops 1" in client.proxy.broker.get("/metrics/prometheus").text
 
@@ -100,7 +114,9 @@ def long_poll(client: TenantClient):
 def test_a_token_reaches_its_own_partition_and_signs_its_messages(tenant, fleet):
     minted = fleet.post(TOKENS, {"sub": "dev-1"}).json()
     device = holding(fleet, minted.pop("token"))
-    assert datetime.datetime.fromisoformat(minted.pop("expiresAt")).timestamp() == pytest.approx(time.time() + 3600, abs=60)
+    assert datetime.datetime.fromisoformat(minted.pop("expiresAt")).timestamp() == pytest.approx(
+        time.time() + 3600, abs=60
+    )
     assert minted == {"sub": "dev-1", "key": fleet.ids["key_id"], "expiresIn": 3600}
     assert [push(device), push(device, "dev-12"), push(device, queue="other")] == ["ok", DENIED, DENIED]
     assert push(fleet) == push(mint(fleet, "*")) == DENIED
@@ -126,20 +142,43 @@ def test_only_a_key_with_grants_mints(proxy, tenant, fleet):
 
 
 def test_bad_input_is_refused_with_its_field(proxy, fleet):
-    for field, value in [("sub", None), ("sub", ""), ("sub", "a" * 129), ("sub", "a\n"), ("ttlSeconds", 0), ("ttlSeconds", 2_592_001),
-                         ("allow", None), ("allow", {}), ("allow", [{"queue": "q" * 200, "ops": ["read"]}] * 64), ("grants", [])]:
+    for field, value in [
+        ("sub", None),
+        ("sub", ""),
+        ("sub", "a" * 129),
+        ("sub", "a\n"),
+        ("ttlSeconds", 0),
+        ("ttlSeconds", 2_592_001),
+        ("allow", None),
+        ("allow", {}),
+        ("allow", [{"queue": "q" * 200, "ops": ["read"]}] * 64),
+        ("grants", []),
+    ]:
         response = fleet.post(TOKENS, {"sub": "dev-1", field: value})
         assert response.status_code == 400 and field in response.json()["error"], (field, value)
     new = {"cluster_id": fleet.ids["cluster_id"], "name": "n", "key_hash": key_hash(new_key()), "scopes": ["read"]}
-    for grants in (None, {}, EVERY_QUEUE * 65, [{"queue": "{sub}*", "ops": ["read"]}], [{**EVERY_QUEUE[0], "partiton": "a"}]):
-        for response in (proxy.cp("POST", "/keys", {**new, "grants": grants}), control(fleet, "PUT", "/policy", {"grants": grants})):
+    for grants in (
+        None,
+        {},
+        EVERY_QUEUE * 65,
+        [{"queue": "{sub}*", "ops": ["read"]}],
+        [{**EVERY_QUEUE[0], "partiton": "a"}],
+    ):
+        for response in (
+            proxy.cp("POST", "/keys", {**new, "grants": grants}),
+            control(fleet, "PUT", "/policy", {"grants": grants}),
+        ):
             assert response.status_code == 400 and "grants" in response.json()["error"], grants
     assert outcome(proxy.cp("PUT", f"/keys/{uuid.uuid4()}/policy", {"grants": []})) == (404, "key_unknown")
 
 
 def test_forged_and_malformed_tokens_are_refused(tenant, fleet):
     def encoded(value) -> str:
-        return base64.urlsafe_b64encode(value if isinstance(value, bytes) else json.dumps(value).encode()).decode().rstrip("=")
+        return (
+            base64.urlsafe_b64encode(value if isinstance(value, bytes) else json.dumps(value).encode())
+            .decode()
+            .rstrip("=")
+        )
 
     def signed(text: str, secret: bytes) -> str:
         return f"{text}.{encoded(hmac.digest(secret, text.encode(), 'sha256'))}"
@@ -147,11 +186,30 @@ def test_forged_and_malformed_tokens_are_refused(tenant, fleet):
     device = mint(fleet)
     assert push(device) == "ok"  # so that it is cached
     header, payload, signature = device.key.removeprefix("qt_").split(".")
-    claims, wide, hashed = json.loads(base64.urlsafe_b64decode(payload + "==")), tenant.with_new_key(grants=EVERY_QUEUE), key_hash(fleet.key)
-    texts = ["", "..", "a.b.c", "a" * 9000, f"{header}.{payload}", f"{header}.{payload}.", f"{encoded({'alg': 'none'})}.{payload}.",
-             f"{header}.{encoded(b'[' * 4000)}.{signature}", signed(f"{header}.{encoded({**claims, 'iss': tenant.ids['key_id']})}", b"")]
-    texts += [f"{header}.{encoded({**claims, **change})}.{signature}" for change in ({"sub": "dev-2"}, {"iss": wide.ids["key_id"]}, {"iss": 1})]
-    texts += [signed(f"{header}.{payload}", secret) for secret in (b"", hashed.encode(), bytes.fromhex(hashed), SESSION_SECRET.encode())]
+    claims, wide, hashed = (
+        json.loads(base64.urlsafe_b64decode(payload + "==")),
+        tenant.with_new_key(grants=EVERY_QUEUE),
+        key_hash(fleet.key),
+    )
+    texts = [
+        "",
+        "..",
+        "a.b.c",
+        "a" * 9000,
+        f"{header}.{payload}",
+        f"{header}.{payload}.",
+        f"{encoded({'alg': 'none'})}.{payload}.",
+        f"{header}.{encoded(b'[' * 4000)}.{signature}",
+        signed(f"{header}.{encoded({**claims, 'iss': tenant.ids['key_id']})}", b""),
+    ]
+    texts += [
+        f"{header}.{encoded({**claims, **change})}.{signature}"
+        for change in ({"sub": "dev-2"}, {"iss": wide.ids["key_id"]}, {"iss": 1})
+    ]
+    texts += [
+        signed(f"{header}.{payload}", secret)
+        for secret in (b"", hashed.encode(), bytes.fromhex(hashed), SESSION_SECRET.encode())
+    ]
     for text in texts:
         assert push(holding(fleet, "qt_" + text)) == UNAUTHORIZED, text
 
@@ -173,7 +231,9 @@ def test_provisioning_again_keeps_the_grants(proxy, tenant, fleet):
     proxy.cp_ok("POST", "/provision", provision_body(tenant.slug, fleet.key, user_id=ids["user_id"]))
     assert (push(fleet), push(device)) == (DENIED, "ok")
     listed = {key["id"]: key for key in proxy.cp_ok("GET", f"/clusters/{tenant.slug}/keys")["keys"]}
-    assert {name: value for name, value in listed[fleet.ids["key_id"]].items() if name not in listed[ids["key_id"]]} == {"grants": OWN_PARTITION}
+    assert {
+        name: value for name, value in listed[fleet.ids["key_id"]].items() if name not in listed[ids["key_id"]]
+    } == {"grants": OWN_PARTITION}
 
 
 def test_a_block_stops_one_subject_and_is_audited(proxy, tenant, fleet):
@@ -188,20 +248,37 @@ def test_a_block_stops_one_subject_and_is_audited(proxy, tenant, fleet):
     withdraw(fleet, "revoke")
     assert control(fleet, "GET", "/blocks").json() == {"blocks": []}
     assert {control(key, "POST", "/blocks", {"sub": "a"}).status_code for key in (tenant, fleet)} == {409}
-    for event, detail in [("key_created", "telemetry"), ("key_grants_set", "all"), ("client_blocked", "eu/1"), ("client_unblocked", "eu/1")]:
-        wait_until(lambda: any(event in line and detail in line and fleet.ids["key_id"] in line for line in proxy.broker.log().splitlines()))
+    for event, detail in [
+        ("key_created", "telemetry"),
+        ("key_grants_set", "all"),
+        ("client_blocked", "eu/1"),
+        ("client_unblocked", "eu/1"),
+    ]:
+        wait_until(
+            lambda: any(
+                event in line and detail in line and fleet.ids["key_id"] in line
+                for line in proxy.broker.log().splitlines()
+            )
+        )
 
 
 @pytest.mark.full
 def test_a_key_has_at_most_a_thousand_blocks(fleet):
-    assert [control(fleet, "POST", "/blocks", {"sub": f"{n:0128}"}).status_code for n in range(1001)] == [200] * 1000 + [409]
+    assert [control(fleet, "POST", "/blocks", {"sub": f"{n:0128}"}).status_code for n in range(1001)] == [
+        200
+    ] * 1000 + [409]
 
 
 def test_minting_is_limited_and_metered(proxy):
     fleet = proxy.provision(new_slug(), overrides={"max_req_per_sec": 1, "req_burst": 3}).with_new_key(grants=[])
     codes = [fleet.post(TOKENS, {"sub": "dev-1"}).status_code for _ in range(20)]
     assert set(codes) == {200, 429}
-    wait_until(lambda: sum(row["reqs"] for row in proxy.cp_ok("GET", f"/clusters/{fleet.ids['cluster_id']}/usage")["minutes"]) == codes.count(200))
+    wait_until(
+        lambda: (
+            sum(row["reqs"] for row in proxy.cp_ok("GET", f"/clusters/{fleet.ids['cluster_id']}/usage")["minutes"])
+            == codes.count(200)
+        )
+    )
 
 
 def test_a_quota_does_not_tell_whether_a_queue_exists(proxy):
@@ -214,8 +291,16 @@ def test_a_quota_does_not_tell_whether_a_queue_exists(proxy):
 
 
 def test_a_check_uses_the_grants_of_a_key_of_the_same_cluster(proxy, tenant, fleet):
-    question = {"subject": f"key:{fleet.ids['key_id']}", "sub": "dev-1", "op": "produce", "queue": "telemetry", "partition": "dev-1"}
-    assert tenant.post("/api/v1/access/check", question).json()["by"] == [{"source": "credential", "grant": OWN_PARTITION[0]}]
+    question = {
+        "subject": f"key:{fleet.ids['key_id']}",
+        "sub": "dev-1",
+        "op": "produce",
+        "queue": "telemetry",
+        "partition": "dev-1",
+    }
+    assert tenant.post("/api/v1/access/check", question).json()["by"] == [
+        {"source": "credential", "grant": OWN_PARTITION[0]}
+    ]
     assert proxy.provision(new_slug()).post("/api/v1/access/check", question).json()["by"] == []
     withdraw(fleet, "revoke")
     assert tenant.post("/api/v1/access/check", question).json()["allowed"] is False
@@ -229,7 +314,9 @@ def test_the_console_is_no_way_around_grants_or_rules(proxy):
     fleet = holding(tenant, created["key"])
     for client in (fleet, mint(fleet)):
         assert statuses(client, MEMBER_ROUTES + ADMIN_ROUTES) == {403}
-        assert statuses(client, [("GET", "/auth/me"), ("GET", "/auth/session-token"), ("GET", "/api/cp/clusters")]) == {401}
+        assert statuses(client, [("GET", "/auth/me"), ("GET", "/auth/session-token"), ("GET", "/api/cp/clusters")]) == {
+            401
+        }
         assert outcome(client.request("PUT", "/api/v1/access/rules/x", {"grants": []})) == DENIED
     for op, reads, edits in [("describe", {403}, {403}), ("read", {200}, {403}), ("alter", {403}, {200, 400, 404})]:
         set_rules(tenant, "user:admin@console.example", [*EVERY_QUEUE, {"cluster": "*", "ops": [op]}])
@@ -256,7 +343,11 @@ def test_the_console_reads_the_rules_of_every_raft_group(make_broker):
 def test_a_body_that_was_held_back_gets_no_old_rights(tenant, fleet, how):
     body = json.dumps({"items": [{"queue": "telemetry", "partition": "dev-1", "payload": 1}]}).encode()
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", fleet.port, timeout=60)) as connection:
-        connection.request("POST", "/api/v1/push", headers={**mint(fleet).session.headers, "Content-Length": len(body), "Expect": "100-continue"})
+        connection.request(
+            "POST",
+            "/api/v1/push",
+            headers={**mint(fleet).session.headers, "Content-Length": len(body), "Expect": "100-continue"},
+        )
         assert b" 100 " in connection.sock.recv(100)
         status, _ = withdraw(fleet, how)
         connection.send(body)
@@ -273,7 +364,9 @@ def test_a_withdrawal_reaches_a_kafka_connection_and_its_waiting_fetch(proxy, te
         login = producer.call(frame(36, 1, sized(f"\0\0{mint(fleet, ttlSeconds=600).key}".encode())))
         assert int.from_bytes(login[-8:]) == pytest.approx(600_000, abs=60_000)  # the lifetime of the session
         assert producer.call(frame(3, 1, topic)) and producer.produced(produce) == (0, 0)
-        consumer.socket.sendall(frame(1, 4, struct.pack(">iiiib", -1, 40_000, 1, 1000, 0) + topic + struct.pack(">iiqi", 1, 0, 1, 1000)))
+        consumer.socket.sendall(
+            frame(1, 4, struct.pack(">iiiib", -1, 40_000, 1, 1000, 0) + topic + struct.pack(">iiqi", 1, 0, 1, 1000))
+        )
         wait_until(lambda: "queen_proxy_parked_pops 1" in proxy.broker.get("/metrics/prometheus").text)
         withdraw(fleet, how)
         consumer.socket.settimeout(20)
@@ -307,7 +400,11 @@ def test_tokens_and_blocks_survive_a_restart_and_a_restore(make_broker, work):
     restore(back_up(proxy.broker, work / "archive"), copy)
     proxy.broker.kill9()
     for node in (start_proxy(proxy.broker), start_proxy(copy)):
-        assert [push(blocked.through(node)), push(device.through(node)), push(device.through(node), "dev-2")] == [BLOCKED, DENIED, "ok"]
+        assert [push(blocked.through(node)), push(device.through(node)), push(device.through(node), "dev-2")] == [
+            BLOCKED,
+            DENIED,
+            "ok",
+        ]
 
 
 def test_queenctl_scopes_mints_and_blocks(make_broker):
@@ -317,7 +414,19 @@ def test_queenctl_scopes_mints_and_blocks(make_broker):
         return queenctl(*arguments, "--server", tenant.url(""), "--cp-token", CP_TOKEN)[0]
 
     key = json.loads(ctl("tenant", "create-key", "acme", "--name", "fleet", "--scope", "produce", "--grants", "[]"))
-    minted = json.loads(ctl("tenant", "mint-token", "dev-1", "--ttl", "2h", "--allow", json.dumps(OWN_PARTITION), "--token", key["api_key"]))
+    minted = json.loads(
+        ctl(
+            "tenant",
+            "mint-token",
+            "dev-1",
+            "--ttl",
+            "2h",
+            "--allow",
+            json.dumps(OWN_PARTITION),
+            "--token",
+            key["api_key"],
+        )
+    )
     device = holding(tenant, minted["token"])
     assert (minted["expiresIn"], push(device)) == (7200, DENIED)
     ctl("tenant", "set-grants", key["id"], "--grants", json.dumps(EVERY_QUEUE))

@@ -15,7 +15,14 @@ pytestmark = pytest.mark.xdist_group("console")
 
 KEYS, MEMBERS = "/api/console/keys", "/api/console/members"
 MEMBER_ROUTES = [("GET", "/api/console/overview"), ("GET", "/api/console/usage")]
-ADMIN_ROUTES = [("GET", KEYS), ("POST", KEYS), ("DELETE", KEYS + "/id"), ("GET", MEMBERS), ("POST", MEMBERS), ("DELETE", MEMBERS)]
+ADMIN_ROUTES = [
+    ("GET", KEYS),
+    ("POST", KEYS),
+    ("DELETE", KEYS + "/id"),
+    ("GET", MEMBERS),
+    ("POST", MEMBERS),
+    ("DELETE", MEMBERS),
+]
 OPERATORS = {"QUEEN_PROXY_OPERATOR_ENABLED": "true", "QUEEN_PROXY_OPERATORS": "Admin@ops.example, future@ops.example"}
 
 
@@ -74,13 +81,20 @@ def test_overview_and_usage_show_the_plan_and_the_traffic(proxy, tenant, admin):
     tenant.push([{"queue": "q", "payload": n} for n in range(3)])
 
     overview = admin.request("GET", "/api/console/overview").json()
-    assert (overview["slug"], overview["status"], overview["role"], overview["push_block"]) == (tenant.slug, "active", "admin", None)
+    assert (overview["slug"], overview["status"], overview["role"], overview["push_block"]) == (
+        tenant.slug,
+        "active",
+        "admin",
+        None,
+    )
     assert overview["plan"] == {"code": "pro", "monthly_msgs_quota": None}
     assert (overview["limits"]["max_queues"], overview["storage"]["max_retained_bytes"]) == (7, 20 << 30)
     assert (overview["usage"]["msgs"], overview["features"]["streams"]) == (3, True)
     usage = admin.request("GET", "/api/console/usage?hours=1").json()
     assert [(row["op"], row["reqs"], row["msgs"]) for row in usage] == [("push", 1, 3)]
-    assert statuses(admin, [("GET", f"/api/console/usage?hours={hours}") for hours in ("0", "169", "1x", "", "9" * 30)]) == {400}
+    assert statuses(
+        admin, [("GET", f"/api/console/usage?hours={hours}") for hours in ("0", "169", "1x", "", "9" * 30)]
+    ) == {400}
 
 
 def test_a_key_is_shown_once_and_works_until_it_is_revoked(proxy, tenant, admin):
@@ -125,7 +139,11 @@ def test_members_are_limited(proxy, tenant, admin):
 
 
 def test_an_admin_creates_resets_and_removes_a_user(tenant, admin):
-    assert outcome(set_member(admin, "new@example.com")) == outcome(set_member(admin, "new@example.com", password="short")) == (400, "invalid")
+    assert (
+        outcome(set_member(admin, "new@example.com"))
+        == outcome(set_member(admin, "new@example.com", password="short"))
+        == (400, "invalid")
+    )
     email, member = new_member(admin, "producer")
     assert roles(admin) == {f"admin@{tenant.slug}.example": "admin", email: "producer"}
 
@@ -134,13 +152,21 @@ def test_an_admin_creates_resets_and_removes_a_user(tenant, admin):
     member = log_in(tenant, email, "another password")
 
     assert admin.request("DELETE", MEMBERS, {"email": email}).status_code == 200
-    assert member.request("GET", "/auth/me").status_code == post_login(tenant, email, "another password").status_code == 401
+    assert (
+        member.request("GET", "/auth/me").status_code
+        == post_login(tenant, email, "another password").status_code
+        == 401
+    )
     assert outcome(admin.request("DELETE", MEMBERS, {"email": email})) == (404, "not_found")
 
 
 def test_the_last_admin_stays_even_if_two_leave_at_once(tenant, admin):
     first = f"admin@{tenant.slug}.example"
-    assert outcome(admin.request("DELETE", MEMBERS, {"email": first})) == outcome(set_member(admin, first)) == (409, "last_admin")
+    assert (
+        outcome(admin.request("DELETE", MEMBERS, {"email": first}))
+        == outcome(set_member(admin, first))
+        == (409, "last_admin")
+    )
     second, other = new_member(admin, "admin")
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         responses = pool.map(set_member, (admin, other), (first, second))
@@ -150,9 +176,14 @@ def test_the_last_admin_stays_even_if_two_leave_at_once(tenant, admin):
 def test_an_admin_who_is_demoted_while_sending_a_body_changes_nothing(proxy, tenant, admin):
     email, other = new_member(admin, "admin")
     body = json.dumps({"email": email, "role": "admin"})
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=60) as connection, connection.makefile("rb") as lines:
-        connection.sendall(f"POST {MEMBERS} HTTP/1.1\r\nHost: {tenant.slug}\r\nCookie: {other.session.headers['Cookie']}\r\n"
-                           f"Content-Length: {len(body)}\r\nExpect: 100-continue\r\n\r\n".encode())
+    with (
+        socket.create_connection(("127.0.0.1", proxy.port), timeout=60) as connection,
+        connection.makefile("rb") as lines,
+    ):
+        connection.sendall(
+            f"POST {MEMBERS} HTTP/1.1\r\nHost: {tenant.slug}\r\nCookie: {other.session.headers['Cookie']}\r\n"
+            f"Content-Length: {len(body)}\r\nExpect: 100-continue\r\n\r\n".encode()
+        )
         assert lines.readline().startswith(b"HTTP/1.1 100") and lines.readline() == b"\r\n"
         set_member(admin, email, "viewer")
         connection.sendall(body.encode())
@@ -162,7 +193,11 @@ def test_an_admin_who_is_demoted_while_sending_a_body_changes_nothing(proxy, ten
 
 def test_an_admin_cannot_take_over_a_user_who_has_other_access(proxy, tenant, admin):
     foreign = f"admin@{proxy.provision(new_slug()).slug}.example"
-    assert outcome(set_member(admin, foreign)) == outcome(set_member(admin, foreign, password="taken over")) == (409, "conflict")
+    assert (
+        outcome(set_member(admin, foreign))
+        == outcome(set_member(admin, foreign, password="taken over"))
+        == (409, "conflict")
+    )
 
     colleague = f"colleague@{tenant.slug}.example"
     sibling = proxy.provision(tenant.slug, cluster_slug=tenant.slug + "-b", email=colleague, password=PASSWORD)
@@ -174,7 +209,11 @@ def test_an_admin_cannot_take_over_a_user_who_has_other_access(proxy, tenant, ad
     # This admin knows the password, so the user must not gain access to the sibling cluster.
     prepared, _ = new_member(admin, "viewer")
     sibling_admin = log_in(sibling, colleague)
-    assert outcome(set_member(sibling_admin, prepared)) == outcome(set_member(sibling_admin, prepared, password="taken over")) == (409, "conflict")
+    assert (
+        outcome(set_member(sibling_admin, prepared))
+        == outcome(set_member(sibling_admin, prepared, password="taken over"))
+        == (409, "conflict")
+    )
 
 
 def test_a_cluster_that_is_being_deleted_cannot_be_changed(proxy, tenant, admin):

@@ -10,7 +10,17 @@ import pytest
 
 from cluster import Cluster
 from harness import Broker
-from proxy import CP_TOKEN, Proxy, TenantClient, key_hash, new_key, provision_body, proxy_settings, start_proxies, start_proxy
+from proxy import (
+    CP_TOKEN,
+    Proxy,
+    TenantClient,
+    key_hash,
+    new_key,
+    provision_body,
+    proxy_settings,
+    start_proxies,
+    start_proxy,
+)
 from waiting import wait_until
 
 ITEM = {"queue": "orders", "payload": 1}
@@ -55,6 +65,7 @@ def set_status(proxy: Proxy, slug: str, status: str):
 
 # ---- the token ----
 
+
 @pytest.mark.parametrize("token", [None, "wrong", CP_TOKEN[:-1], CP_TOKEN + "x"])
 def test_a_wrong_token_changes_nothing(proxy, slug, token):
     for path in ("/api/cp/tenants", "/api/cp/unknown"):
@@ -76,17 +87,22 @@ def test_unknown_routes_and_large_bodies_are_refused(proxy):
 
 
 def test_changes_and_refusals_are_audited_without_secrets(proxy, slug):
-    made = proxy.cp_ok("POST", "/bootstrap", {"tenant_slug": slug, "admin_email": f"a@{slug}", "password": "never in a log"})
+    made = proxy.cp_ok(
+        "POST", "/bootstrap", {"tenant_slug": slug, "admin_email": f"a@{slug}", "password": "never in a log"}
+    )
     proxy.cp_ok("GET", f"/clusters/{slug}")
     proxy.cp("GET", f"/clusters/{slug}-missing")
     proxy.cp_ok("DELETE", f"/keys/{made['key_id']}")
-    log = wait_until(proxy.broker.log, lambda text: re.search(rf"actor=control-plane .*/keys/{made['key_id']}.* status=200", text))
+    log = wait_until(
+        proxy.broker.log, lambda text: re.search(rf"actor=control-plane .*/keys/{made['key_id']}.* status=200", text)
+    )
     assert re.search(rf"audit: directory_changed .*tenant/{made['tenant_id']}", log)
     assert re.findall(rf"/api/cp/clusters/{slug}(?:-missing)?\b.* status=(\d+)", log) == ["404"]
     assert not any(secret in log for secret in (CP_TOKEN, made["api_key"], "never in a log"))
 
 
 # ---- provisioning ----
+
 
 def test_bootstrap_returns_its_key_once(proxy, slug):
     body = {"tenant_slug": slug, "admin_email": f"Ada@{slug}.example", "password": "first password"}
@@ -107,7 +123,10 @@ def test_a_password_can_be_reset(proxy, slug):
     user_id = proxy.provision(slug, password="forgotten password").ids["user_id"]
     assert error_of(proxy.cp("PUT", f"/users/{email}/password", {"password": "short"})) == (400, "invalid")
     assert error_of(proxy.cp("PUT", f"/users/x{email}/password", {"password": "new password"})) == (404, "user_unknown")
-    assert proxy.cp_ok("PUT", f"/users/{email}/password", {"password": "new password"}) == {"ok": True, "user_id": user_id}
+    assert proxy.cp_ok("PUT", f"/users/{email}/password", {"password": "new password"}) == {
+        "ok": True,
+        "user_id": user_id,
+    }
     assert logs_in(proxy, email, "new password")
     assert not logs_in(proxy, email, "forgotten password")
 
@@ -131,24 +150,66 @@ def test_provision_can_be_repeated_and_changes_the_plan(proxy, slug):
     assert (first["user_id"], first["plan_code"], first["overrides"]) == (body["user_id"], "pro", {"max_queues": 3})
     repeated = {**first, "created": dict.fromkeys(first["created"], False)}
     assert proxy.cp_ok("POST", "/provision", body) == repeated
-    assert proxy.cp_ok("POST", "/provision", {**body, "plan": "dev", "overrides": None}) == {**repeated, "plan_code": "dev"}
+    assert proxy.cp_ok("POST", "/provision", {**body, "plan": "dev", "overrides": None}) == {
+        **repeated,
+        "plan_code": "dev",
+    }
 
     cluster = proxy.cp_ok("GET", f"/clusters/{slug}")
-    assert cluster == {"id": first["cluster_id"], "slug": slug, "tenant_id": first["tenant_id"], "tenant_slug": slug, "tenant_name": "Acme",
-                       "broker_tenant_uuid": first["broker_tenant_uuid"], "plan_code": "dev", "status": "active", "tenant_status": "active",
-                       "overrides": {"max_queues": 3}, "created_at": cluster["created_at"],
-                       "limits": {"max_req_per_sec": 10, "req_burst": 50, "max_msgs_per_sec": 40, "msgs_burst": 200, "max_queues": 3,
-                                  "max_partitions_per_queue": 16, "max_parked_pops": 150, "max_payload_bytes": 512 << 10,
-                                  "max_batch_items": 2000, "max_retained_bytes": 3 << 30, "max_retention_seconds": 14 * 86400,
-                                  "monthly_msgs_quota": None}}
+    assert cluster == {
+        "id": first["cluster_id"],
+        "slug": slug,
+        "tenant_id": first["tenant_id"],
+        "tenant_slug": slug,
+        "tenant_name": "Acme",
+        "broker_tenant_uuid": first["broker_tenant_uuid"],
+        "plan_code": "dev",
+        "status": "active",
+        "tenant_status": "active",
+        "overrides": {"max_queues": 3},
+        "created_at": cluster["created_at"],
+        "limits": {
+            "max_req_per_sec": 10,
+            "req_burst": 50,
+            "max_msgs_per_sec": 40,
+            "msgs_burst": 200,
+            "max_queues": 3,
+            "max_partitions_per_queue": 16,
+            "max_parked_pops": 150,
+            "max_payload_bytes": 512 << 10,
+            "max_batch_items": 2000,
+            "max_retained_bytes": 3 << 30,
+            "max_retention_seconds": 14 * 86400,
+            "monthly_msgs_quota": None,
+        },
+    }
     assert cluster in proxy.cp_ok("GET", "/clusters", plan="dev")["clusters"]
     assert cluster not in proxy.cp_ok("GET", "/clusters", plan="pro")["clusters"]
 
 
-@pytest.mark.parametrize("field,value", [
-    ("tenant_slug", "Upper"), ("tenant_slug", None), ("cluster_slug", "-a"), ("cluster_slug", "a" * 64), ("plan", "gold"), ("user_id", "7"),
-    ("email", "nobody"), ("email", "a b@c"), ("role", "owner"), ("key_name", ""), ("key_name", "k" * 257), ("key_hash", "z" * 64),
-    ("scopes", []), ("scopes", ["write"]), ("scopes", "read"), ("overrides", [1]), ("password", "short"), ("misspelled", 1)])
+@pytest.mark.parametrize(
+    "field,value",
+    [
+        ("tenant_slug", "Upper"),
+        ("tenant_slug", None),
+        ("cluster_slug", "-a"),
+        ("cluster_slug", "a" * 64),
+        ("plan", "gold"),
+        ("user_id", "7"),
+        ("email", "nobody"),
+        ("email", "a b@c"),
+        ("role", "owner"),
+        ("key_name", ""),
+        ("key_name", "k" * 257),
+        ("key_hash", "z" * 64),
+        ("scopes", []),
+        ("scopes", ["write"]),
+        ("scopes", "read"),
+        ("overrides", [1]),
+        ("password", "short"),
+        ("misspelled", 1),
+    ],
+)
 def test_an_invalid_field_is_named_and_nothing_is_created(proxy, slug, field, value):
     response = proxy.cp("POST", "/provision", provision_body(slug, new_key(), **{field: value}))
     assert error_of(response) == (400, "invalid") and field in response.json()["error"]
@@ -164,7 +225,9 @@ def test_a_body_must_be_a_json_object(proxy, body):
 def test_nothing_of_another_tenant_can_be_claimed(proxy, slug, fields):
     theirs = provision_body(next(SLUGS), new_key())
     proxy.cp_ok("POST", "/provision", theirs)
-    response = proxy.cp("POST", "/provision", provision_body(slug, new_key(), **{field: theirs[field] for field in fields}))
+    response = proxy.cp(
+        "POST", "/provision", provision_body(slug, new_key(), **{field: theirs[field] for field in fields})
+    )
     assert error_of(response) == (409, "conflict")
     assert set_status(proxy, slug, "active").status_code == 404
 
@@ -174,8 +237,11 @@ def test_a_user_made_by_a_cluster_admin_is_taken_over_only_with_a_new_password(p
     console, email = Proxy(proxy.broker), f"ceo@{slug}.example"
     assert logs_in(console, f"admin@{slug}.example", "the admin's password")
     headers = {"Host": f"{slug}.queen.test", "Authorization": "Bearer " + console.session.cookies["queen_session"]}
-    added = console.session.post(console.url("/api/console/members"), headers=headers,
-                                 json={"email": email, "role": "viewer", "password": "known to the admin"})
+    added = console.session.post(
+        console.url("/api/console/members"),
+        headers=headers,
+        json={"email": email, "role": "viewer", "password": "known to the admin"},
+    )
     assert added.ok, added.text
     body = {"tenant_slug": slug, "cluster_slug": f"{slug}-other", "admin_email": email}
     assert error_of(proxy.cp("POST", "/bootstrap", body)) == (409, "conflict")
@@ -191,7 +257,10 @@ def test_tenants_and_clusters_can_be_created_separately(proxy, slug):
     assert error_of(proxy.cp("POST", "/clusters", {**body, "cell_id": "us-1"})) == (400, "invalid")
     first, again = proxy.cp("POST", "/clusters", body), proxy.cp("POST", "/clusters", body)
     assert (first.status_code, again.status_code, again.json()) == (201, 200, first.json())
-    assert first.json().keys() == {"id", "tenant_id", "broker_tenant_uuid", "slug"} and first.json()["tenant_id"] == tenant.json()["id"]
+    assert (
+        first.json().keys() == {"id", "tenant_id", "broker_tenant_uuid", "slug"}
+        and first.json()["tenant_id"] == tenant.json()["id"]
+    )
     assert error_of(proxy.cp("POST", "/clusters", {**body, "tenant_slug": next(SLUGS)})) == (409, "conflict")
 
 
@@ -210,10 +279,19 @@ def test_a_key_works_until_it_is_revoked(proxy, slug):
 
 # ---- clusters ----
 
-@pytest.mark.parametrize("method,path,body", [
-    ("GET", "%ff", None), ("GET", "none/queues", None), ("GET", "none/keys", None),
-    ("POST", "none/configure", {}), ("PUT", f"{NO_ID}/overrides", {}),
-    ("PUT", f"{NO_ID}/status", {"status": "active"}), ("GET", f"{NO_ID}/usage", None)])
+
+@pytest.mark.parametrize(
+    "method,path,body",
+    [
+        ("GET", "%ff", None),
+        ("GET", "none/queues", None),
+        ("GET", "none/keys", None),
+        ("POST", "none/configure", {}),
+        ("PUT", f"{NO_ID}/overrides", {}),
+        ("PUT", f"{NO_ID}/status", {"status": "active"}),
+        ("GET", f"{NO_ID}/usage", None),
+    ],
+)
 def test_an_unknown_cluster_is_404(proxy, method, path, body):
     assert error_of(proxy.cp(method, f"/clusters/{path}", body)) == (404, "cluster_unknown")
 
@@ -228,7 +306,15 @@ def test_overrides_replace_single_limits(proxy, slug):
 
     assert proxy.cp_ok("PUT", path, {"max_payload_bytes": 2, "max_parked_pops": None}) == {"ok": True}
     assert client.post("/api/v1/push", {"items": [{**ITEM, "payload": 100}]}).status_code == 413
-    for body in (b"", b"7", {"max_queue": 1}, {"max_queues": -1}, {"max_queues": 1.5}, {"max_queues": "1"}, {"req_burst": 0}):
+    for body in (
+        b"",
+        b"7",
+        {"max_queue": 1},
+        {"max_queues": -1},
+        {"max_queues": 1.5},
+        {"max_queues": "1"},
+        {"req_burst": 0},
+    ):
         assert error_of(proxy.cp("PUT", path, body)) == (400, "invalid")
     assert limits() == (200, 2, None)
     proxy.cp_ok("PUT", path, b"null")
@@ -238,12 +324,21 @@ def test_overrides_replace_single_limits(proxy, slug):
 def test_the_worse_status_applies(proxy, slug):
     client = proxy.provision(slug)
     path = f"/clusters/{client.ids['cluster_id']}/status"
-    for tenant, cluster, expected in [("grace", "active", "push_blocked"), ("active", "push_blocked", "push_blocked"),
-                                      ("suspended", "push_blocked", "cluster_suspended"), ("grace", "suspended", "cluster_suspended"),
-                                      ("deleting", "deleting", "cluster_suspended"), ("active", "active", 201)]:
+    for tenant, cluster, expected in [
+        ("grace", "active", "push_blocked"),
+        ("active", "push_blocked", "push_blocked"),
+        ("suspended", "push_blocked", "cluster_suspended"),
+        ("grace", "suspended", "cluster_suspended"),
+        ("deleting", "deleting", "cluster_suspended"),
+        ("active", "active", 201),
+    ]:
         assert set_status(proxy, slug, tenant).json() == {
-            "ok": True, "tenant_id": client.ids["tenant_id"],
-            "clusters": [{"id": client.ids["cluster_id"], "slug": slug, "broker_tenant_uuid": client.ids["broker_tenant_uuid"]}]}
+            "ok": True,
+            "tenant_id": client.ids["tenant_id"],
+            "clusters": [
+                {"id": client.ids["cluster_id"], "slug": slug, "broker_tenant_uuid": client.ids["broker_tenant_uuid"]}
+            ],
+        }
         proxy.cp_ok("PUT", path, {"status": cluster})
         assert push_result(client) == expected
     assert error_of(set_status(proxy, slug, "push_blocked")) == (400, "invalid")
@@ -264,15 +359,25 @@ def test_usage_and_activity_are_reported(proxy, slug):
     client, idle = proxy.provision(slug), proxy.provision(next(SLUGS))
     client.push([ITEM, ITEM])
     (minute,) = proxy.cp_ok("GET", f"/clusters/{client.ids['cluster_id']}/usage")["minutes"]
-    assert (minute["op"], minute["reqs"], minute["msgs"]) == ("push", 1, 2) and minute["bytes_in"] > 0 and minute["bytes_out"] > 0
+    assert (
+        (minute["op"], minute["reqs"], minute["msgs"]) == ("push", 1, 2)
+        and minute["bytes_in"] > 0
+        and minute["bytes_out"] > 0
+    )
     active, unused, missing = proxy.cp_ok("POST", "/activity", {"slugs": [slug, idle.slug, "none"]})["clusters"]
     assert active["last_active_minute"] == minute["minute"] and active["first_push_at"] and active["last_key_use_at"]
-    assert (unused["exists"], unused["last_active_minute"], unused["first_push_at"], unused["last_key_use_at"]) == (True, None, None, None)
+    assert (unused["exists"], unused["last_active_minute"], unused["first_push_at"], unused["last_key_use_at"]) == (
+        True,
+        None,
+        None,
+        None,
+    )
     assert missing == {**dict.fromkeys(active), "slug": "none", "exists": False}
     assert error_of(proxy.cp("POST", "/activity", {"slugs": ["a"] * 257})) == (400, "invalid")
 
 
 # ---- removal ----
+
 
 def test_a_tenant_is_purged_and_deleted_in_order(proxy, slug):
     client, neighbour = proxy.provision(slug), proxy.provision(next(SLUGS))
@@ -285,10 +390,16 @@ def test_a_tenant_is_purged_and_deleted_in_order(proxy, slug):
     assert error_of(proxy.cp("DELETE", f"/tenants/{slug}")) == (409, "not_purged")
 
     assert proxy.cp_ok("POST", f"/tenants/{slug}/purge") == {
-        "existed": True, "done": False, "clusters": [{**cluster, "done": False, "partitions_deleted": 1}]}
+        "existed": True,
+        "done": False,
+        "clusters": [{**cluster, "done": False, "partitions_deleted": 1}],
+    }
     assert error_of(set_status(proxy, slug, "active")) == (409, "deleting")
     proxy.purge(slug)
-    assert proxy.cp_ok("DELETE", f"/tenants/{slug}") == {"existed": True, "clusters": [{**cluster, "cluster_id": client.ids["cluster_id"]}]}
+    assert proxy.cp_ok("DELETE", f"/tenants/{slug}") == {
+        "existed": True,
+        "clusters": [{**cluster, "cluster_id": client.ids["cluster_id"]}],
+    }
     assert proxy.cp_ok("DELETE", f"/tenants/{slug}") == {"existed": False, "clusters": []}
     assert proxy.cp_ok("POST", f"/tenants/{slug}/purge") == {"existed": False, "done": True, "clusters": []}
     assert len(neighbour.pop("orders")["messages"]) == 1
@@ -298,11 +409,17 @@ def test_nothing_is_added_to_a_tenant_that_is_being_deleted(proxy, slug):
     ids = proxy.provision(slug).ids
     set_status(proxy, slug, "deleting")
     for method, path, body in [
-            ("POST", "/provision", provision_body(slug, new_key(), user_id=ids["user_id"])),
-            ("POST", "/bootstrap", {"tenant_slug": slug, "admin_email": f"b@{slug}"}),
-            ("POST", "/clusters", {"tenant_slug": slug, "slug": f"{slug}-eu"}),
-            ("POST", "/keys", {"cluster_id": ids["cluster_id"], "name": "k", "key_hash": key_hash(new_key()), "scopes": ["read"]}),
-            ("POST", f"/clusters/{slug}/configure", {"queue": "q"}), ("GET", f"/clusters/{slug}/queues", None)]:
+        ("POST", "/provision", provision_body(slug, new_key(), user_id=ids["user_id"])),
+        ("POST", "/bootstrap", {"tenant_slug": slug, "admin_email": f"b@{slug}"}),
+        ("POST", "/clusters", {"tenant_slug": slug, "slug": f"{slug}-eu"}),
+        (
+            "POST",
+            "/keys",
+            {"cluster_id": ids["cluster_id"], "name": "k", "key_hash": key_hash(new_key()), "scopes": ["read"]},
+        ),
+        ("POST", f"/clusters/{slug}/configure", {"queue": "q"}),
+        ("GET", f"/clusters/{slug}/queues", None),
+    ]:
         assert error_of(proxy.cp(method, path, body)) == (409, "deleting"), path
 
 
@@ -313,7 +430,9 @@ def test_a_reused_slug_inherits_nothing_from_a_large_tenant_deleted_by_force(pro
     assert error_of(proxy.cp("DELETE", f"/tenants/{slug}", force="yes")) == (400, "invalid")
     assert proxy.cp_ok("DELETE", f"/tenants/{slug}", force="true")["existed"]
     new = proxy.provision(slug)
-    assert not set(new.ids[name] for name in ("tenant_id", "cluster_id", "broker_tenant_uuid")) & set(map(str, old.ids.values()))
+    assert not set(new.ids[name] for name in ("tenant_id", "cluster_id", "broker_tenant_uuid")) & set(
+        map(str, old.ids.values())
+    )
     assert new.get("/api/v1/resources/queues").json()["queues"] == []
     for gone in (old, last):
         assert push_result(gone) == "unauthorized"
@@ -324,8 +443,12 @@ def test_shared_data_is_never_purged_or_configured(make_broker):
     proxy = start_proxy(make_broker(), QUEEN_PROXY_TENANT_HEADER="false")
     proxy.provision("acme").push([ITEM])
     set_status(proxy, "acme", "deleting")
-    for method, path in [("GET", "/clusters/acme/queues"), ("POST", "/clusters/acme/configure"), ("POST", "/tenants/acme/purge"),
-                         ("DELETE", "/tenants/acme")]:
+    for method, path in [
+        ("GET", "/clusters/acme/queues"),
+        ("POST", "/clusters/acme/configure"),
+        ("POST", "/tenants/acme/purge"),
+        ("DELETE", "/tenants/acme"),
+    ]:
         assert error_of(proxy.cp(method, path)) == (409, "system_tenant")
     assert proxy.cp_ok("DELETE", "/tenants/acme", force="true")["existed"]
     assert len(proxy.broker.pop("orders")["messages"]) == 1
@@ -341,10 +464,16 @@ def test_a_tenant_can_be_removed_when_the_disk_is_full(make_broker):
 
 # ---- startup and restarts ----
 
+
 def test_changes_survive_a_kill_and_bootstrap_does_not_undo_them(make_broker):
     key = new_key()
-    proxy = start_proxy(make_broker(), QUEEN_PROXY_BOOTSTRAP_TENANT="first", QUEEN_PROXY_BOOTSTRAP_API_KEY=key,
-                        QUEEN_PROXY_BOOTSTRAP_PASSWORD="initial password", **LOGIN)
+    proxy = start_proxy(
+        make_broker(),
+        QUEEN_PROXY_BOOTSTRAP_TENANT="first",
+        QUEEN_PROXY_BOOTSTRAP_API_KEY=key,
+        QUEEN_PROXY_BOOTSTRAP_PASSWORD="initial password",
+        **LOGIN,
+    )
     first, acme = TenantClient(proxy, "first", key), proxy.provision("acme", overrides={"max_queues": 3})
     assert push_result(first) == 201 and logs_in(proxy, "admin@localhost", "initial password")
     proxy.cp_ok("PUT", "/users/admin@localhost/password", {"password": "changed password"})
@@ -362,21 +491,28 @@ def test_changes_survive_a_kill_and_bootstrap_does_not_undo_them(make_broker):
 
 def test_without_a_token_there_is_only_the_bootstrap_tenant(make_broker):
     key = new_key()
-    settings = proxy_settings(QUEEN_PROXY_CP_TOKEN=" ", QUEEN_PROXY_BOOTSTRAP_TENANT="first", QUEEN_PROXY_BOOTSTRAP_API_KEY=key)
+    settings = proxy_settings(
+        QUEEN_PROXY_CP_TOKEN=" ", QUEEN_PROXY_BOOTSTRAP_TENANT="first", QUEEN_PROXY_BOOTSTRAP_API_KEY=key
+    )
     proxy = Proxy(make_broker(**settings).start())
     wait_until(lambda: push_result(TenantClient(proxy, "first", key)) == 201)
     for token in (None, "", CP_TOKEN):
         assert proxy.session.get(proxy.url("/api/cp/clusters"), headers={"x-queen-cp-token": token}).status_code == 404
 
 
-@pytest.mark.parametrize("name,value", [("TENANT", "Acme"), ("PLAN", "gold"), ("EMAIL", "ada"), ("API_KEY", "secret"), ("PASSWORD", "short")])
+@pytest.mark.parametrize(
+    "name,value", [("TENANT", "Acme"), ("PLAN", "gold"), ("EMAIL", "ada"), ("API_KEY", "secret"), ("PASSWORD", "short")]
+)
 def test_an_invalid_bootstrap_setting_stops_the_start(make_broker, name, value):
-    broker = make_broker(**proxy_settings(**{"QUEEN_PROXY_BOOTSTRAP_TENANT": "acme", f"QUEEN_PROXY_BOOTSTRAP_{name}": value}))
+    broker = make_broker(
+        **proxy_settings(**{"QUEEN_PROXY_BOOTSTRAP_TENANT": "acme", f"QUEEN_PROXY_BOOTSTRAP_{name}": value})
+    )
     assert broker.spawn().wait_exit() == 1
     assert f"QUEEN_PROXY_BOOTSTRAP_{name} must" in broker.log()
 
 
 # ---- three nodes ----
+
 
 @pytest.fixture
 def nodes(work):

@@ -10,6 +10,7 @@ from node_load import cpu_ms, small_node
 
 def cost_of_fetches(node, tenant, count: int) -> tuple[float, float]:
     """Returns the processor time of the reader's thread in ms, and the number of its GETs."""
+
     def totals() -> tuple[float, float]:
         gets = sum(metric(node.broker, f'queen_s3_read_requests_total{{kind="{kind}"}}') for kind in ("index", "data"))
         return sum(cpu_ms(node.broker, list(node.threads("queen-lake")))), gets

@@ -19,8 +19,13 @@ from waiting import wait_until
 pytestmark = pytest.mark.xdist_group("login")
 
 # The backoff outlasts the tests, and X-Forwarded-For lets a test fail from an address of its own.
-SETTINGS = {"QUEEN_PROXY_JWT_SECRET": SESSION_SECRET, "QUEEN_PROXY_JWT_AUD": "queen.test", "QUEEN_EDGE_TRUSTED_PROXIES": "127.0.0.1",
-            "QUEEN_LOGIN_BACKOFF_BASE_MS": "900000", "QUEEN_LOGIN_FREE_FAILURES_ACCOUNT": "3"}
+SETTINGS = {
+    "QUEEN_PROXY_JWT_SECRET": SESSION_SECRET,
+    "QUEEN_PROXY_JWT_AUD": "queen.test",
+    "QUEEN_EDGE_TRUSTED_PROXIES": "127.0.0.1",
+    "QUEEN_LOGIN_BACKOFF_BASE_MS": "900000",
+    "QUEEN_LOGIN_FREE_FAILURES_ACCOUNT": "3",
+}
 
 
 @pytest.fixture(scope="module")
@@ -68,16 +73,29 @@ def test_a_login_sets_a_cookie_that_identifies_the_user_and_opens_the_data_plane
 
 def test_an_unknown_email_and_a_user_without_a_password_look_like_a_wrong_password(proxy, tenant, email):
     proxy.provision("no-password")
-    responses = [post_login(tenant, one, "wrong password") for one in (email, "nobody@example.com", "admin@no-password.example")]
-    assert {(one.status_code, one.text, tuple(one.headers)) for one in responses} == {(401, responses[0].text, tuple(responses[0].headers))}
+    responses = [
+        post_login(tenant, one, "wrong password") for one in (email, "nobody@example.com", "admin@no-password.example")
+    ]
+    assert {(one.status_code, one.text, tuple(one.headers)) for one in responses} == {
+        (401, responses[0].text, tuple(responses[0].headers))
+    }
     assert "Set-Cookie" not in responses[0].headers
     assert f"actor=user:{email} address=127.0.0.1 method=POST path=/auth/login status=401" in proxy.broker.log()
     assert "wrong password" not in proxy.broker.log()
 
 
-@pytest.mark.parametrize("body, status", [(b"", 400), (b"[]", 400), (b'{"email":1,"password":"x"}', 400), (b"email=%ff&password=%00", 400),
-                                          (b'{"email":"a@b.example","password":"%s"}' % (b"x" * 257), 400), (b"x" * 9000, 413)],
-                         ids=["empty", "array", "number", "binary-form", "long-password", "large"])
+@pytest.mark.parametrize(
+    "body, status",
+    [
+        (b"", 400),
+        (b"[]", 400),
+        (b'{"email":1,"password":"x"}', 400),
+        (b"email=%ff&password=%00", 400),
+        (b'{"email":"a@b.example","password":"%s"}' % (b"x" * 257), 400),
+        (b"x" * 9000, 413),
+    ],
+    ids=["empty", "array", "number", "binary-form", "long-password", "large"],
+)
 def test_a_malformed_login_is_rejected(proxy, body, status):
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     assert requests.post(proxy.url("/auth/login"), data=body, headers=headers, timeout=60).status_code == status
@@ -85,7 +103,9 @@ def test_a_malformed_login_is_rejected(proxy, body, status):
 
 def test_parallel_guesses_from_many_addresses_get_only_the_free_failures(tenant, email):
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        responses = pool.map(lambda i: post_login(tenant, email, "wrong password", **{"X-Forwarded-For": f"192.0.2.{i}"}), range(8))
+        responses = pool.map(
+            lambda i: post_login(tenant, email, "wrong password", **{"X-Forwarded-For": f"192.0.2.{i}"}), range(8)
+        )
     assert sorted(one.status_code for one in responses) == [401] * 3 + [429] * 5
     blocked = post_login(tenant, email)
     assert outcome(blocked) == (429, "rate_limited") and int(blocked.headers["Retry-After"]) > 0
@@ -107,12 +127,17 @@ def test_the_cookie_does_not_work_for_a_navigation_or_another_site(tenant):
     user = log_in(tenant)
 
     def pop(site, mode):
-        return user.request("GET", "/api/v1/pop/queue/q", headers={"Sec-Fetch-Site": site, "Sec-Fetch-Mode": mode}).status_code
+        return user.request(
+            "GET", "/api/v1/pop/queue/q", headers={"Sec-Fetch-Site": site, "Sec-Fetch-Mode": mode}
+        ).status_code
 
     assert pop("same-origin", "cors") == 204
     assert pop("none", "navigate") == pop("same-origin", "navigate") == 401
     assert pop("cross-site", "no-cors") == pop("same-site", "cors") == 403
-    assert with_headers(tenant, Cookie=f"queen_session={tenant.key}").request("GET", "/api/v1/pop/queue/q").status_code == 401
+    assert (
+        with_headers(tenant, Cookie=f"queen_session={tenant.key}").request("GET", "/api/v1/pop/queue/q").status_code
+        == 401
+    )
 
 
 def test_only_an_unchanged_token_is_accepted(tenant):
@@ -121,11 +146,26 @@ def test_only_an_unchanged_token_is_accepted(tenant):
     assert claims["exp"] - claims["iat"] == 86400
     assert me(with_token(tenant, jwt.encode(claims, SESSION_SECRET))) == 200
 
-    changes = [{"exp": claims["iat"] - 5}, {"exp": "never"}, {"aud": "other"}, {"iss": "other"}, {"sub": str(uuid.uuid4())},
-               {"session_exp": 2**63 - 1}, {"stamp": ""}]
+    changes = [
+        {"exp": claims["iat"] - 5},
+        {"exp": "never"},
+        {"aud": "other"},
+        {"iss": "other"},
+        {"sub": str(uuid.uuid4())},
+        {"session_exp": 2**63 - 1},
+        {"stamp": ""},
+    ]
     forged = [jwt.encode(claims | change, SESSION_SECRET) for change in changes]
-    forged += [jwt.encode({k: v for k, v in claims.items() if k != name}, SESSION_SECRET) for name in claims.keys() - {"iat"}]
-    forged += [jwt.encode(claims, None, "none"), jwt.encode(claims, SESSION_SECRET + "x"), token.rpartition(".")[0] + ".", "..", "a.b.c"]
+    forged += [
+        jwt.encode({k: v for k, v in claims.items() if k != name}, SESSION_SECRET) for name in claims.keys() - {"iat"}
+    ]
+    forged += [
+        jwt.encode(claims, None, "none"),
+        jwt.encode(claims, SESSION_SECRET + "x"),
+        token.rpartition(".")[0] + ".",
+        "..",
+        "a.b.c",
+    ]
     assert [me(with_token(tenant, one)) for one in forged] == [401] * len(forged)
 
 
@@ -151,7 +191,10 @@ def test_a_password_change_needs_the_old_password_and_ends_older_sessions(tenant
     assert outcome(change(PASSWORD, "short")) == (400, "invalid")
     renewed = with_headers(tenant, Cookie=cookie_of(change(PASSWORD, "a new password")))
     assert (me(user), me(other), me(renewed)) == (401, 401, 200)
-    assert (post_login(tenant, email).status_code, post_login(tenant, email, "a new password").status_code) == (401, 200)
+    assert (post_login(tenant, email).status_code, post_login(tenant, email, "a new password").status_code) == (
+        401,
+        200,
+    )
 
 
 def test_the_session_of_a_deleted_user_ends(proxy, tenant):
@@ -163,7 +206,9 @@ def test_the_session_of_a_deleted_user_ends(proxy, tenant):
 @pytest.mark.parametrize("path", ["/auth/password", "/api/console/keys", "/api/console/members"])
 def test_a_request_without_a_session_is_rejected_before_its_body(proxy, path):
     with socket.create_connection(("127.0.0.1", proxy.port), timeout=60) as connection:
-        connection.sendall(f"POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\nExpect: 100-continue\r\n\r\n".encode())
+        connection.sendall(
+            f"POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\nExpect: 100-continue\r\n\r\n".encode()
+        )
         assert connection.makefile("rb").readline().startswith(b"HTTP/1.1 401")
 
 
@@ -175,8 +220,12 @@ def test_without_a_signing_key_login_names_the_setting(make_broker):
 
 
 def test_ed25519_sessions_verify_with_the_published_key_and_survive_a_restart(make_broker):
-    pem = Ed25519PrivateKey.generate().private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-    proxy = start_proxy(make_broker(), QUEEN_PROXY_JWT_ED25519_PEM=pem.decode(), QUEEN_PROXY_PUBLIC_URL="https://queen.test")
+    pem = Ed25519PrivateKey.generate().private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+    proxy = start_proxy(
+        make_broker(), QUEEN_PROXY_JWT_ED25519_PEM=pem.decode(), QUEEN_PROXY_PUBLIC_URL="https://queen.test"
+    )
     tenant = proxy.provision("acme", password=PASSWORD)
     response = post_login(tenant, "admin@acme.example")
     assert response.headers["Set-Cookie"].endswith("; Secure")

@@ -25,10 +25,18 @@ CLASSES = {
     "read": r"GET /(advice|erasures|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
     "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) /lake/.*|\w+ /access/.*",
 }
-SCOPE_MAY = {"read": {"read", "state read"}, "consume": {"consume", "state read", "state write"},
-             "produce": {"produce", "state read", "state write"}, "admin": {"admin", "read", "state read"}}
-ROLE_MAY = {"viewer": {"read", "state read"}, "consumer": {"read", "consume", "state read", "state write"},
-            "producer": {"read", "produce", "state read", "state write"}, "admin": set(CLASSES) - {"blocked", "operator"}}
+SCOPE_MAY = {
+    "read": {"read", "state read"},
+    "consume": {"consume", "state read", "state write"},
+    "produce": {"produce", "state read", "state write"},
+    "admin": {"admin", "read", "state read"},
+}
+ROLE_MAY = {
+    "viewer": {"read", "state read"},
+    "consumer": {"read", "consume", "state read", "state write"},
+    "producer": {"read", "produce", "state read", "state write"},
+    "admin": set(CLASSES) - {"blocked", "operator"},
+}
 SECRET = "s3cr3t"
 
 
@@ -40,15 +48,23 @@ def class_of(method: str, path: str) -> str:
 @pytest.fixture(scope="module")
 def proxy(tmp_path_factory):
     with contextlib.closing(Broker(tmp_path_factory.mktemp("matrix") / "data")) as broker:
-        yield start_proxy(broker, QUEEN_PROXY_JWT_SECRET=SESSION_SECRET, QUEEN_PROXY_OPERATOR_ENABLED="true",
-                          QUEEN_PROXY_OPERATORS="admin@ops.example")
+        yield start_proxy(
+            broker,
+            QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+            QUEEN_PROXY_OPERATOR_ENABLED="true",
+            QUEEN_PROXY_OPERATORS="admin@ops.example",
+        )
 
 
 @pytest.fixture(scope="module")
 def routes(proxy) -> list[tuple[str, str]]:
     paths = proxy.broker.get("/openapi.json").json()["paths"]
-    found = [(method.upper(), path) for path, methods in paths.items() for method in methods
-             if path.startswith(("/api/", "/streams/", "/iceberg/")) and method != "head"]  # a HEAD response has no code
+    found = [
+        (method.upper(), path)
+        for path, methods in paths.items()
+        for method in methods
+        if path.startswith(("/api/", "/streams/", "/iceberg/")) and method != "head"
+    ]  # a HEAD response has no code
     assert {class_of(*route) for route in found} == set(CLASSES)
     return found
 
@@ -61,15 +77,25 @@ def sandbox(proxy):
 def decision(response) -> str:
     assert response.status_code < 500, response.text
     code = response.json().get("code") if response.status_code in (401, 403, 404, 421) else None
-    return code if code in ("unauthorized", "forbidden", "route_blocked") or response.status_code in (401, 403, 421) else "served"
+    return (
+        code
+        if code in ("unauthorized", "forbidden", "route_blocked") or response.status_code in (401, 403, 421)
+        else "served"
+    )
 
 
-def assert_matrix(client, routes, may: set[str], otherwise: str = "forbidden", on_operator_routes: str = "route_blocked"):
+def assert_matrix(
+    client, routes, may: set[str], otherwise: str = "forbidden", on_operator_routes: str = "route_blocked"
+):
     def expected(name: str) -> str:
-        return {"blocked": "route_blocked", "operator": on_operator_routes}.get(name, "served" if name in may else otherwise)
+        return {"blocked": "route_blocked", "operator": on_operator_routes}.get(
+            name, "served" if name in may else otherwise
+        )
 
-    actual = {(method, path): decision(client.request(method, re.sub(r"\{.*?\}", "x", path), None if method == "GET" else {}))
-              for method, path in routes}
+    actual = {
+        (method, path): decision(client.request(method, re.sub(r"\{.*?\}", "x", path), None if method == "GET" else {}))
+        for method, path in routes
+    }
     assert actual == {route: expected(class_of(*route)) for route in routes}
 
 
@@ -90,7 +116,9 @@ def test_an_operator_is_admin_of_every_cluster_and_sees_the_node(proxy, sandbox,
     assert_matrix(log_in(sandbox, "admin@ops.example"), routes, ROLE_MAY["admin"], on_operator_routes="served")
 
 
-@pytest.mark.parametrize("headers", [{}, {"Authorization": "Bearer qk_live_unknown"}, {"Authorization": "Bearer a.b.c"}])
+@pytest.mark.parametrize(
+    "headers", [{}, {"Authorization": "Bearer qk_live_unknown"}, {"Authorization": "Bearer a.b.c"}]
+)
 def test_nothing_is_served_without_a_valid_credential(sandbox, routes, headers):
     assert_matrix(with_headers(sandbox, **headers), routes, set(), "unauthorized", "unauthorized")
 
@@ -104,7 +132,14 @@ def test_nothing_is_served_to_another_tenant(proxy, sandbox, routes):
 
 
 def test_the_paths_of_the_node_are_blocked(sandbox):
-    for path in ("/status", "/internal/x", "/api/v1/nothing", "/api/v1/system%2Fkv", "//api/v1/system/kv", "/api/v1/dlq/../system/kv"):
+    for path in (
+        "/status",
+        "/internal/x",
+        "/api/v1/nothing",
+        "/api/v1/system%2Fkv",
+        "//api/v1/system/kv",
+        "/api/v1/dlq/../system/kv",
+    ):
         assert decision(sandbox.get(path)) == "route_blocked", path
 
 
@@ -116,63 +151,132 @@ def succeed(client, method: str, path: str, body=None):
 
 def populate(tenant) -> dict[str, str]:
     """Stores SECRET in every kind of state, and returns the value of each path parameter."""
-    ids = {"queue": "q", "partition": "p", "group": "g", "ns": "n", "key": "k", "timerKey": "t", "name": "named", "transactionId": "dead",
-           "namespace": "queen", "table": "q", "path": "namespaces", "subject": "s"}
-    tenant.push([{"queue": "q", "partition": "p", "transactionId": name, "payload": SECRET} for name in ("dead", "leased")]
-                + [{"queue": SECRET, "payload": 1}])
+    ids = {
+        "queue": "q",
+        "partition": "p",
+        "group": "g",
+        "ns": "n",
+        "key": "k",
+        "timerKey": "t",
+        "name": "named",
+        "transactionId": "dead",
+        "namespace": "queen",
+        "table": "q",
+        "path": "namespaces",
+        "subject": "s",
+    }
+    tenant.push(
+        [{"queue": "q", "partition": "p", "transactionId": name, "payload": SECRET} for name in ("dead", "leased")]
+        + [{"queue": SECRET, "payload": 1}]
+    )
     tenant.ack_all(tenant.pop("q", consumerGroup="g", subscriptionMode="all", batch=1), "g", "dlq")
     popped = tenant.pop("q", consumerGroup="g", batch=1, leaseSeconds=3600)
     ids |= {"partitionId": popped["partitionId"], "leaseId": popped["leaseId"]}
     ids["id"] = succeed(tenant, "GET", "/api/v1/dlq")["messages"][0]["id"]
     changed = succeed(tenant, "POST", "/api/v1/partitions/changed", {"entries": [{"queue": "q"}]})
     ids["partitionUuid"] = changed["entries"][0]["partitions"][0]["id"]
-    ids["queryId"] = succeed(tenant, "POST", "/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "h"})["query_id"]
-    succeed(tenant, "POST", "/streams/v1/cycle", {"query_id": ids["queryId"], "partition_id": ids["partitionId"],
-                                                  "state_ops": [{"type": "upsert", "key": "k", "value": SECRET}]})
+    ids["queryId"] = succeed(
+        tenant, "POST", "/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "h"}
+    )["query_id"]
+    succeed(
+        tenant,
+        "POST",
+        "/streams/v1/cycle",
+        {
+            "query_id": ids["queryId"],
+            "partition_id": ids["partitionId"],
+            "state_ops": [{"type": "upsert", "key": "k", "value": SECRET}],
+        },
+    )
     succeed(tenant, "PUT", "/api/v1/kv/n/k", {"value": SECRET, "forever": True})
     succeed(tenant, "POST", "/api/v1/locks", [{"op": "acquire", "name": "l", "ttlSeconds": 3600, "owner": SECRET}])
     succeed(tenant, "POST", "/api/v1/timers", {"operations": [timer(SECRET)]})
-    succeed(tenant, "POST", "/api/v1/traces", {"transactionId": "dead", "partitionId": ids["partitionId"], "traceNames": ["named"],
-                                               "data": {"text": SECRET}})
+    succeed(
+        tenant,
+        "POST",
+        "/api/v1/traces",
+        {"transactionId": "dead", "partitionId": ids["partitionId"], "traceNames": ["named"], "data": {"text": SECRET}},
+    )
     succeed(tenant, "POST", "/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": SECRET}]})
     succeed(tenant, "PUT", "/api/v1/access/rules/s", {"grants": [{"queue": SECRET, "ops": ["read"]}]})
     return ids
 
 
 def timer(txn: str) -> dict:
-    return {"op": "schedule", "queue": "q", "timerKey": "t", "delayMs": 3_600_000, "txn": txn, "payload": base64.b64encode(b"1").decode()}
+    return {
+        "op": "schedule",
+        "queue": "q",
+        "timerKey": "t",
+        "delayMs": 3_600_000,
+        "txn": txn,
+        "payload": base64.b64encode(b"1").decode(),
+    }
 
 
 def bodies(ids: dict[str, str]) -> dict[str, object]:
     """A body that uses the ids for each route that takes one. Paths are without /api/v1."""
-    ack = {"transactionId": "leased", "partitionId": ids["partitionId"], "leaseId": ids["leaseId"], "status": "completed", "consumerGroup": "g"}
+    ack = {
+        "transactionId": "leased",
+        "partitionId": ids["partitionId"],
+        "leaseId": ids["leaseId"],
+        "status": "completed",
+        "consumerGroup": "g",
+    }
     stream = {"query_id": ids["queryId"], "partition_id": ids["partitionId"]}
     entry = {"queue": "q", "partition": "p"}
     seek = {"timestamp": "1970-01-01T00:00:00Z"}
-    queue, group, partition = "/resources/queues/{queue}", "/consumer-groups/{group}/queues/{queue}", "/partitions/{partition}"
+    queue, group, partition = (
+        "/resources/queues/{queue}",
+        "/consumer-groups/{group}/queues/{queue}",
+        "/partitions/{partition}",
+    )
     controls = [f"{target}/{verb}" for target in (queue, group, queue + partition) for verb in ("pause", "resume")]
-    controls += [f"{queue}/purge", f"{queue}{partition}/erasure", *(f"/lake/queues/{{queue}}/{verb}" for verb in ("compact", "repair", "continue")),
-                 *(f"{group}{partition}/{verb}" for verb in ("release", "skip", "dead-letter"))]
+    controls += [
+        f"{queue}/purge",
+        f"{queue}{partition}/erasure",
+        *(f"/lake/queues/{{queue}}/{verb}" for verb in ("compact", "repair", "continue")),
+        *(f"{group}{partition}/{verb}" for verb in ("release", "skip", "dead-letter")),
+    ]
     return {
         **{path: {} for path in controls},
-        "/push": {"items": [{**entry, "payload": 1}]}, "/ack": ack, "/ack/batch": {"consumerGroup": "g", "acknowledgments": [ack]},
-        "/lease/{leaseId}/extend": {"seconds": 7200}, "/transaction": {"operations": [{"type": "ack", **ack}]},
-        "/fetch": {"entries": [{**entry, "offset": 0}]}, "/fetch/offsets": {"entries": [{**entry, "timestamp": 0}]},
-        "/partitions/changed": {"entries": [{"queue": "q"}]}, "/consumer-groups/positions": {"consumerGroup": "g", "entries": [entry]},
-        "/consumer-groups/{group}/queues/{queue}/seek": seek, "/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek": seek,
-        "/consumer-groups/{group}/subscription": {"subscriptionTimestamp": seek["timestamp"]}, f"{group}/limits": {"maxConcurrency": 1},
-        "/configure": {"queue": "q", "options": {"leaseTime": 7}}, "/dlq/{id}/replay": {}, "/messages/{partitionId}/{transactionId}/retry": {},
-        "/redrives": {"queue": "q", "dryRun": True}, "/redrives/{id}/cancel": {},
-        "/kv": {"operations": [{"op": "get", "ns": "n", "key": "k"}]}, "/kv/{ns}/{key}": {"value": 1, "forever": True},
-        "/resources/kv/list": {"namespace": "n"}, "/locks": [{"op": "get", "name": "l"}], "/timers": {"operations": [timer("other")]},
+        "/push": {"items": [{**entry, "payload": 1}]},
+        "/ack": ack,
+        "/ack/batch": {"consumerGroup": "g", "acknowledgments": [ack]},
+        "/lease/{leaseId}/extend": {"seconds": 7200},
+        "/transaction": {"operations": [{"type": "ack", **ack}]},
+        "/fetch": {"entries": [{**entry, "offset": 0}]},
+        "/fetch/offsets": {"entries": [{**entry, "timestamp": 0}]},
+        "/partitions/changed": {"entries": [{"queue": "q"}]},
+        "/consumer-groups/positions": {"consumerGroup": "g", "entries": [entry]},
+        "/consumer-groups/{group}/queues/{queue}/seek": seek,
+        "/consumer-groups/{group}/queues/{queue}/partitions/{partition}/seek": seek,
+        "/consumer-groups/{group}/subscription": {"subscriptionTimestamp": seek["timestamp"]},
+        f"{group}/limits": {"maxConcurrency": 1},
+        "/configure": {"queue": "q", "options": {"leaseTime": 7}},
+        "/dlq/{id}/replay": {},
+        "/messages/{partitionId}/{transactionId}/retry": {},
+        "/redrives": {"queue": "q", "dryRun": True},
+        "/redrives/{id}/cancel": {},
+        "/kv": {"operations": [{"op": "get", "ns": "n", "key": "k"}]},
+        "/kv/{ns}/{key}": {"value": 1, "forever": True},
+        "/resources/kv/list": {"namespace": "n"},
+        "/locks": [{"op": "get", "name": "l"}],
+        "/timers": {"operations": [timer("other")]},
         "/traces": {"transactionId": "dead", "partitionId": ids["partitionId"], "data": {"text": "other"}},
-        "/ephemeral/push": {"queue": "q", "messages": [{"payload": 1}]}, "/ephemeral/ack": {"queue": "q", "acks": [{"id": "1"}]},
-        "/ephemeral/configure": {"queue": "q", "options": {"maxLength": 5}}, "/ephemeral/reset": {"queue": "q"},
-        "/lake/queues/{queue}/columns": {"columns": []}, "/lake/queues/{queue}/retention": {"retentionSeconds": 1}, "/iceberg/v1/{path}": {},
+        "/ephemeral/push": {"queue": "q", "messages": [{"payload": 1}]},
+        "/ephemeral/ack": {"queue": "q", "acks": [{"id": "1"}]},
+        "/ephemeral/configure": {"queue": "q", "options": {"maxLength": 5}},
+        "/ephemeral/reset": {"queue": "q"},
+        "/lake/queues/{queue}/columns": {"columns": []},
+        "/lake/queues/{queue}/retention": {"retentionSeconds": 1},
+        "/iceberg/v1/{path}": {},
         "/iceberg/v1/namespaces/{namespace}/tables/{table}/metrics": {},
-        "/access/rules/{subject}": {"grants": []}, "/access/check": {"subject": "s", "op": "read", "queue": "q"}, "/access/self": {"checks": []},
+        "/access/rules/{subject}": {"grants": []},
+        "/access/check": {"subject": "s", "op": "read", "queue": "q"},
+        "/access/self": {"checks": []},
         "/streams/v1/queries": {"name": "s", "source_queue": "q", "config_hash": "other", "reset": True},
-        "/streams/v1/state/get": stream, "/streams/v1/state/partitions": {"query_id": ids["queryId"]},
+        "/streams/v1/state/get": stream,
+        "/streams/v1/state/partitions": {"query_id": ids["queryId"]},
         "/streams/v1/claim": {"query_id": ids["queryId"], "partition_ids": [ids["partitionId"]]},
         "/streams/v1/cycle": {**stream, "state_ops": [{"type": "delete", "key": "k"}]},
     }
@@ -181,8 +285,12 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
 def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
     """Calls every route that a tenant may call, reads first, and returns the bodies of the responses."""
     texts = {}
-    for method, path in sorted(routes, key=lambda route: (route[0] != "GET" or "/pop" in route[1], route[0] == "DELETE")):
-        if class_of(method, path) in ("blocked", "operator") or path == "/api/v1/tokens":  # it takes no id, and needs a key with grants
+    for method, path in sorted(
+        routes, key=lambda route: (route[0] != "GET" or "/pop" in route[1], route[0] == "DELETE")
+    ):
+        if (
+            class_of(method, path) in ("blocked", "operator") or path == "/api/v1/tokens"
+        ):  # it takes no id, and needs a key with grants
             continue
         body = bodies(ids)[path.removeprefix("/api/v1")] if method in ("POST", "PUT") else None
         query = {"queue": "q", "consumerGroup": "g"} if re.search("/pop|/dlq(-signatures)?$", path) else None
@@ -200,10 +308,26 @@ def state_of(tenant, ids: dict[str, str]) -> list:
         # `segments` counts log files, and any erasure seals those of the whole node.
         return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$|^segments$", name)}
 
-    reads = ["/resources/queues", "/resources/queues/q", "/resources/queues/q/pauses", "/resources/queues/q/limits", "/resources/queues/q/holds", "/consumer-groups/g", "/messages/{partitionId}/leased", "/dlq", "/kv/n/k",
-             "/timers/q/t", "/traces/{partitionId}/dead", "/ephemeral/queues", "/access/rules"]
+    reads = [
+        "/resources/queues",
+        "/resources/queues/q",
+        "/resources/queues/q/pauses",
+        "/resources/queues/q/limits",
+        "/resources/queues/q/holds",
+        "/consumer-groups/g",
+        "/messages/{partitionId}/leased",
+        "/dlq",
+        "/kv/n/k",
+        "/timers/q/t",
+        "/traces/{partitionId}/dead",
+        "/ephemeral/queues",
+        "/access/rules",
+    ]
     responses = [tenant.get("/api/v1" + path.format(**ids)) for path in reads]
-    responses += [tenant.post(path, bodies(ids)[path.removeprefix("/api/v1")]) for path in ("/api/v1/locks", "/streams/v1/state/get")]
+    responses += [
+        tenant.post(path, bodies(ids)[path.removeprefix("/api/v1")])
+        for path in ("/api/v1/locks", "/streams/v1/state/get")
+    ]
     return [(response.status_code, json.loads(response.text, object_hook=without_ages)) for response in responses]
 
 
@@ -212,12 +336,18 @@ def test_the_ids_of_another_tenant_reveal_and_change_nothing(proxy, routes):
     ids = populate(victim)
     before = state_of(victim, ids)
     assert {status for status, _ in before} == {200}
-    attacker.session.headers.update({"x-queen-tenant": victim.ids["broker_tenant_uuid"], "x-queen-act-cluster": victim.slug})
+    attacker.session.headers.update(
+        {"x-queen-tenant": victim.ids["broker_tenant_uuid"], "x-queen-act-cluster": victim.slug}
+    )
     assert attacker.get("/api/v1/ephemeral/queues").json()["cellBytes"] == 0
-    own_query = succeed(attacker, "POST", "/streams/v1/queries", {"name": "own", "source_queue": "q", "config_hash": "h"})["query_id"]
+    own_query = succeed(
+        attacker, "POST", "/streams/v1/queries", {"name": "own", "source_queue": "q", "config_hash": "h"}
+    )["query_id"]
     for used in (ids, {**ids, "queryId": own_query}, {**ids, "partitionId": ids["partitionUuid"]}):
         texts = use_ids(attacker, routes, used)
-        assert not [route for route, text in texts.items() if SECRET in text or victim.ids["broker_tenant_uuid"] in text]
+        assert not [
+            route for route, text in texts.items() if SECRET in text or victim.ids["broker_tenant_uuid"] in text
+        ]
         assert state_of(victim, ids) == before
 
     # The same calls do reveal and change the state when their owner makes them.

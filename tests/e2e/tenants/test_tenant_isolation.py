@@ -20,7 +20,9 @@ MESSAGE = {"items": [{"queue": "q", "payload": 1}]}
 
 @pytest.fixture
 def proxy(make_broker):
-    return start_proxy(make_broker(QUEEN_MEMORY_LIMIT_MB="256"), QUEEN_PROXY_ENFORCE="true", QUEEN_PROXY_JWT_SECRET=SESSION_SECRET)
+    return start_proxy(
+        make_broker(QUEEN_MEMORY_LIMIT_MB="256"), QUEEN_PROXY_ENFORCE="true", QUEEN_PROXY_JWT_SECRET=SESSION_SECRET
+    )
 
 
 def free_tenant(proxy, slug: str, **limits):
@@ -35,7 +37,9 @@ def memory_of(tenant) -> int:
 
 
 def change_keys(tenant, batch: int, **fields):
-    return tenant.post("/api/v1/kv", {"operations": [{"ns": "n", "key": f"{batch}/{key}", **fields} for key in range(64)]})
+    return tenant.post(
+        "/api/v1/kv", {"operations": [{"ns": "n", "key": f"{batch}/{key}", **fields} for key in range(64)]}
+    )
 
 
 @pytest.mark.full
@@ -47,7 +51,9 @@ def test_keys_cannot_fill_the_node(proxy):
     assert [response.status_code for response in responses] == [200] * 8 + [403] * 37
     assert outcome(responses[-1]) == OVER_MEMORY and str(LIMIT_BYTES) in responses[-1].text
     put = {"op": "put", "ns": "n", "value": "x" * 9000, "forever": True}
-    wait_until(lambda: outcome(hostile.post("/api/v1/kv", {"operations": [{**put, "key": uuid.uuid4().hex}]})) == OVER_MEMORY)
+    wait_until(
+        lambda: outcome(hostile.post("/api/v1/kv", {"operations": [{**put, "key": uuid.uuid4().hex}]})) == OVER_MEMORY
+    )
     wide = {"items": [{"queue": "q", "payload": 1}] * 1000}
     for path, body in (("push", wide), ("transaction", {"operations": [{"type": "push", **wide}]})):
         assert outcome(hostile.post(f"/api/v1/{path}", body)) == OVER_MEMORY
@@ -56,14 +62,24 @@ def test_keys_cannot_fill_the_node(proxy):
     assert LIMIT_BYTES - 10_000 < used <= LIMIT_BYTES
     assert log_in(hostile).get("/api/console/overview").json()["memory"]["limit_bytes"] == LIMIT_BYTES
     metrics = proxy.broker.get("/metrics/prometheus").text
-    assert float(re.search(rf'^queen_tenant_memory_bytes{{tenant="{hostile.ids["broker_tenant_uuid"]}"}} (.*)', metrics, re.M)[1]) == used
+    assert (
+        float(
+            re.search(
+                rf'^queen_tenant_memory_bytes{{tenant="{hostile.ids["broker_tenant_uuid"]}"}} (.*)', metrics, re.M
+            )[1]
+        )
+        == used
+    )
     proxy.broker.kill9()
     proxy.broker.start()
     proxy.wait_ready()
     hostile = hostile.through(proxy)
     assert memory_of(hostile) == used and outcome(hostile.post("/api/v1/push", wide)) == OVER_MEMORY
 
-    assert hostile.ack_all(hostile.pop("q", batch=1))[0]["success"] and hostile.ack_all(hostile.pop("q"), status="dlq")[0]["dlq"]
+    assert (
+        hostile.ack_all(hostile.pop("q", batch=1))[0]["success"]
+        and hostile.ack_all(hostile.pop("q"), status="dlq")[0]["dlq"]
+    )
     assert change_keys(hostile, 0, op="delete").ok and hostile.post("/api/v1/push", wide).status_code == 201
 
 
@@ -72,11 +88,23 @@ def test_keys_cannot_fill_the_node(proxy):
 def test_compressed_timers_cannot_fill_the_node(proxy, path):
     hostile = proxy.provision("hostile", plan="pro")
     payload = base64.b64encode(zstandard.compress(json.dumps("x" * 250_000).encode())).decode()
-    timers = [{"op": "schedule", "queue": "q", "timerKey": str(key), "delayMs": 10**6, "txn": "t", "payload": payload, "payloadZstd": True}
-              for key in range(30)]
+    timers = [
+        {
+            "op": "schedule",
+            "queue": "q",
+            "timerKey": str(key),
+            "delayMs": 10**6,
+            "txn": "t",
+            "payload": payload,
+            "payloadZstd": True,
+        }
+        for key in range(30)
+    ]
 
     def schedule(some):
-        return hostile.through(proxy).post(f"/api/v1/{path}", json.dumps(some if path == "timers" else {"timers": some}))
+        return hostile.through(proxy).post(
+            f"/api/v1/{path}", json.dumps(some if path == "timers" else {"timers": some})
+        )
 
     assert outcome(schedule(timers)) == (413, "body_too_large"), "with its copies, it is above the limit of one request"
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
@@ -101,7 +129,10 @@ def test_dead_letters_take_no_memory_for_their_payloads(proxy):
             assert all(result["dlq"] for result in hostile.ack_all(popped, status="dlq", group=group))
     assert other.post("/api/v1/push", MESSAGE).status_code == 201
     page = hostile.get("/api/v1/dlq", limit=2).json()
-    assert page["total"] == 48 * 20 and [letter["data"] for letter in page["messages"]] == [[19, "x" * 250_000], [18, "x" * 250_000]]
+    assert page["total"] == 48 * 20 and [letter["data"] for letter in page["messages"]] == [
+        [19, "x" * 250_000],
+        [18, "x" * 250_000],
+    ]
     assert memory_of(hostile) < 1 << 20
 
 
@@ -110,7 +141,10 @@ def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
     hostile, other = free_tenant(proxy, "hostile"), free_tenant(proxy, "other")
     hostile.push(MESSAGE["items"])
     partition = hostile.pop("q")["messages"][0]["partitionId"]
-    acks = [{"transactionId": str(number), "partitionId": partition, "leaseId": str(number), "status": "failed"} for number in range(100_000)]
+    acks = [
+        {"transactionId": str(number), "partitionId": partition, "leaseId": str(number), "status": "failed"}
+        for number in range(100_000)
+    ]
     mapped_files_mib = peak_resident_mib(proxy.broker) - anonymous_mib(proxy.broker)
 
     def send_ten(count: int) -> set[int]:
@@ -122,8 +156,10 @@ def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
 
     assert send_ten(100_000) == {413} and send_ten(10_000) == {200}
     assert peak_resident_mib(proxy.broker) - mapped_files_mib < 0.75 * 256
-    too_many = {"/api/v1/ack/batch": {"acknowledgments": acks[:10_001]},
-                "/api/v1/transaction": {"operations": [{"type": "ack", **ack} for ack in acks[:10_001]]}}
+    too_many = {
+        "/api/v1/ack/batch": {"acknowledgments": acks[:10_001]},
+        "/api/v1/transaction": {"operations": [{"type": "ack", **ack} for ack in acks[:10_001]]},
+    }
     for client in (hostile, proxy.broker):
         for path, body in too_many.items():
             response = client.post(path, body)
@@ -132,7 +168,10 @@ def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
 
 
 def add_groups(client, queue: str, first: int, count: int):
-    positions = [{"queue": queue, "partition": "0", "consumerGroup": f"g{number}", "offset": 0} for number in range(first, first + count)]
+    positions = [
+        {"queue": queue, "partition": "0", "consumerGroup": f"g{number}", "offset": 0}
+        for number in range(first, first + count)
+    ]
     return client.post("/api/v1/transaction", {"positions": positions})
 
 
@@ -141,7 +180,11 @@ def test_a_queue_has_at_most_a_thousand_groups(proxy):
     hostile.push([{"queue": "q", "partition": "0", "payload": 1}])
     responses = [add_groups(hostile, "q", first, 1000) for first in range(0, 20_000, 1000)]
     assert [response.status_code for response in responses] == [200] + [403] * 19
-    assert outcome(responses[1]) == outcome(hostile.get("/api/v1/pop/queue/q", consumerGroup="new")) == (403, "too_many_groups")
+    assert (
+        outcome(responses[1])
+        == outcome(hostile.get("/api/v1/pop/queue/q", consumerGroup="new"))
+        == (403, "too_many_groups")
+    )
     assert "QUEEN_GROUPS_PER_QUEUE_MAX (1000)" in responses[1].text
     assert hostile.request("DELETE", "/api/v1/consumer-groups/g0").ok
     assert hostile.pop("q", consumerGroup="new", subscriptionMode="all")
@@ -149,7 +192,11 @@ def test_a_queue_has_at_most_a_thousand_groups(proxy):
 
 def test_a_push_to_many_groups_is_planned_in_steps(proxy):
     hostile = free_tenant(proxy, "hostile")
-    items = [{"queue": f"q{queue}", "partition": str(partition), "payload": 1} for queue in range(8) for partition in range(8)]
+    items = [
+        {"queue": f"q{queue}", "partition": str(partition), "payload": 1}
+        for queue in range(8)
+        for partition in range(8)
+    ]
     for queue in range(8):
         hostile.push([items[8 * queue]])
         assert add_groups(hostile, f"q{queue}", 0, 1000).json()["success"]
@@ -166,8 +213,11 @@ def test_a_push_to_many_groups_is_planned_in_steps(proxy):
 
 @pytest.mark.parametrize("keeper", ["dead letters", "lease"])
 def test_records_that_are_kept_beyond_retention_count_as_storage(make_broker, keeper):
-    proxy = start_proxy(make_broker(RETENTION_INTERVAL="100", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0"),
-                        QUEEN_PROXY_STORAGE_REFRESH_MS="500", QUEEN_PROXY_JWT_SECRET=SESSION_SECRET)
+    proxy = start_proxy(
+        make_broker(RETENTION_INTERVAL="100", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0"),
+        QUEEN_PROXY_STORAGE_REFRESH_MS="500",
+        QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
+    )
     tenant = free_tenant(proxy, "tenant")
     console = log_in(tenant)
 
@@ -181,7 +231,9 @@ def test_records_that_are_kept_beyond_retention_count_as_storage(make_broker, ke
         tenant.ack_all(leased, status="dlq")
     tenant.push([{"queue": "q", "payload": "x" * 200_000}])
     wait_until(lambda: stored_bytes() > 500_000, interval=0.3)
-    assert tenant.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}).ok
+    assert tenant.post(
+        "/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
+    ).ok
     assert 300_000 < wait_until(stored_bytes, lambda used: used < 500_000, interval=0.3) < 310_000
     if keeper == "dead letters":
         assert tenant.request("DELETE", "/api/v1/dlq?queue=q").ok

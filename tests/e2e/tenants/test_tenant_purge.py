@@ -12,14 +12,21 @@ from harness import QUEENCTL, TENANT, Broker, new_session
 from waiting import wait_until
 
 PURGED, NEIGHBOUR = "01b7c0de-0001-7aaa-8bbb-00000000000a", "01b7c0de-0001-7aaa-8bbb-00000000000b"
-SETTINGS = {"QUEEN_TENANCY_HEADER": "true", "QUEEN_KV_TRUSTED_PROXY": "true", "METRICS_FLUSH_MS": "1000",
-            "QUEEN_KV_REQUIRE_GRANT": "false", "QUEEN_EPHEMERAL_REQUIRE_GRANT": "false"}
+SETTINGS = {
+    "QUEEN_TENANCY_HEADER": "true",
+    "QUEEN_KV_TRUSTED_PROXY": "true",
+    "METRICS_FLUSH_MS": "1000",
+    "QUEEN_KV_REQUIRE_GRANT": "false",
+    "QUEEN_EPHEMERAL_REQUIRE_GRANT": "false",
+}
 PARTITIONS = 12
 
 
 def call(node, tenant: str, method: str, path: str, body=None, **params) -> dict:
     with new_session() as session:
-        response = session.request(method, node.url(path), json=body, params=params, headers={"x-queen-tenant": tenant}, timeout=60)
+        response = session.request(
+            method, node.url(path), json=body, params=params, headers={"x-queen-tenant": tenant}, timeout=60
+        )
     assert response.ok, response.text
     return response.json()
 
@@ -50,15 +57,33 @@ def populate(node, tenant: str) -> None:
 
     for kind in ("kv", "ephemeral", "streams"):
         post("/api/v1/system/quota", {"kind": kind})
-    post("/api/v1/push", {"items": [{"queue": "orders", "partition": f"p{n}", "payload": f"of-{tenant}"} for n in range(PARTITIONS)]})
-    message = call(node, tenant, "GET", "/api/v1/pop/queue/orders", consumerGroup="g", subscriptionMode="all", batch=1)["messages"][0]
+    post(
+        "/api/v1/push",
+        {"items": [{"queue": "orders", "partition": f"p{n}", "payload": f"of-{tenant}"} for n in range(PARTITIONS)]},
+    )
+    message = call(node, tenant, "GET", "/api/v1/pop/queue/orders", consumerGroup="g", subscriptionMode="all", batch=1)[
+        "messages"
+    ][0]
     ids = {name: message[name] for name in ("transactionId", "partitionId")}
     post("/api/v1/ack", {**ids, "leaseId": message["leaseId"], "consumerGroup": "g", "status": "dlq"})
     post("/api/v1/traces", {**ids, "traceNames": ["import"], "data": {}})
     post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]})
     post("/api/v1/locks", {"operations": [{"op": "acquire", "name": "l", "ttlSeconds": 3600}]})
-    post("/api/v1/timers", {"operations": [{"op": "schedule", "queue": "later", "timerKey": "t", "delayMs": 3_600_000, "txn": "t",
-                                            "payload": base64.b64encode(b"1").decode()}]})
+    post(
+        "/api/v1/timers",
+        {
+            "operations": [
+                {
+                    "op": "schedule",
+                    "queue": "later",
+                    "timerKey": "t",
+                    "delayMs": 3_600_000,
+                    "txn": "t",
+                    "payload": base64.b64encode(b"1").decode(),
+                }
+            ]
+        },
+    )
     post("/streams/v1/queries", {"name": "sums", "source_queue": "orders", "config_hash": "h"})
     post("/api/v1/ephemeral/configure", {"queue": "declared"})
     for n in range(PARTITIONS):
@@ -66,8 +91,14 @@ def populate(node, tenant: str) -> None:
 
 
 def contents(node, tenant: str) -> dict[str, int]:
-    lists = {"/api/v1/resources/queues": "queues", "/api/v1/dlq": "messages", "/api/v1/traces/by-name/import": "traces",
-             "/api/v1/resources/kv/namespaces": "namespaces", "/api/v1/timers/later": "rows", "/api/v1/ephemeral/queues": "queues"}
+    lists = {
+        "/api/v1/resources/queues": "queues",
+        "/api/v1/dlq": "messages",
+        "/api/v1/traces/by-name/import": "traces",
+        "/api/v1/resources/kv/namespaces": "namespaces",
+        "/api/v1/timers/later": "rows",
+        "/api/v1/ephemeral/queues": "queues",
+    }
     return {path: len(call(node, tenant, "GET", path)[field]) for path, field in lists.items()}
 
 
@@ -84,8 +115,15 @@ def node(work):
 
 def test_only_a_named_tenant_that_is_not_the_default_or_reserved_is_purged(node):
     node.push([{"queue": "q", "payload": 1}])
-    for params in ({}, {"tenant": TENANT}, {"tenant": ""}, {"tenant": "acme"}, {"body": {"tenant": 7}}, {"body": []},
-                   {"tenant": PURGED, "dryRun": "maybe"}):
+    for params in (
+        {},
+        {"tenant": TENANT},
+        {"tenant": ""},
+        {"tenant": "acme"},
+        {"body": {"tenant": 7}},
+        {"body": []},
+        {"tenant": PURGED, "dryRun": "maybe"},
+    ):
         assert request_purge(node, **params).status_code == 400, params
     reserved = request_purge(node, tenant="00000000-0000-0000-0000-00000000fffe")
     assert (reserved.status_code, reserved.json()["code"]) == (403, "reserved_tenant")
@@ -108,7 +146,9 @@ def test_a_purge_removes_data_log_files_and_metrics_and_survives_a_kill(node):
 
     assert not any(contents(node, PURGED).values())
     assert contents(node, NEIGHBOUR) == before
-    wait_until(lambda: node.files_with("metrics", PURGED) + node.files_with("qlog", f"of-{PURGED}"), lambda files: not files)
+    wait_until(
+        lambda: node.files_with("metrics", PURGED) + node.files_with("qlog", f"of-{PURGED}"), lambda files: not files
+    )
     assert node.files_with("metrics", NEIGHBOUR) and node.files_with("qlog", f"of-{NEIGHBOUR}")
     node.kill9()
     assert_healthy(node)

@@ -24,7 +24,9 @@ BODY = {**CONFIG, "secretKey": SECRET, "enabled": False}
 def proxy(tmp_path_factory):
     """The node's environment names an HTTP proxy that does not exist, which a tenant's sink must ignore."""
     environment = {"http_proxy": f"http://127.0.0.1:{free_port()}", "no_proxy": "", "NO_PROXY": ""}
-    with contextlib.closing(Broker(tmp_path_factory.mktemp("sinks") / "data", **NODE_SETTINGS, **environment)) as broker:
+    with contextlib.closing(
+        Broker(tmp_path_factory.mktemp("sinks") / "data", **NODE_SETTINGS, **environment)
+    ) as broker:
         yield start_proxy(broker)
 
 
@@ -54,28 +56,52 @@ def refusal(response) -> tuple[int, str]:
 def test_a_sink_is_stored_redacted_replaced_and_removed(proxy, tenant):
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
     first = put(tenant, {**BODY, "format": "parquet"})
-    assert first == stored_sink(tenant) == {
-        "cluster": tenant.slug, "tenant": tenant.ids["broker_tenant_uuid"], "enabled": False, "config": {**CONFIG, "format": "parquet"},
-        "secretKeySet": True, "encryptionKeyId": first["encryptionKeyId"], "updatedAt": first["updatedAt"]}
+    assert (
+        first
+        == stored_sink(tenant)
+        == {
+            "cluster": tenant.slug,
+            "tenant": tenant.ids["broker_tenant_uuid"],
+            "enabled": False,
+            "config": {**CONFIG, "format": "parquet"},
+            "secretKeySet": True,
+            "encryptionKeyId": first["encryptionKeyId"],
+            "updatedAt": first["updatedAt"],
+        }
+    )
 
     replaced = put(tenant, {**CONFIG, "enabled": False})
     assert replaced["config"] == CONFIG and replaced["updatedAt"] > first["updatedAt"]
     assert put(tenant, {"enabled": False, "secretKey": None, **dict(reversed(CONFIG.items()))}) == replaced
     assert put(tenant, BODY)["updatedAt"] > replaced["updatedAt"]
 
-    assert [s3(tenant, "DELETE").json() for _ in range(2)] == [{"cluster": tenant.slug, "removed": removed} for removed in (True, False)]
+    assert [s3(tenant, "DELETE").json() for _ in range(2)] == [
+        {"cluster": tenant.slug, "removed": removed} for removed in (True, False)
+    ]
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
     events = rf"s3_sink_(\w+) cluster={tenant.slug}(?: secret=(\w+))?"
-    wait_until(lambda: re.findall(events, proxy.broker.log()), [("set", "set"), ("set", "kept"), ("set", "set"), ("removed", "")].__eq__)
+    wait_until(
+        lambda: re.findall(events, proxy.broker.log()),
+        [("set", "set"), ("set", "kept"), ("set", "set"), ("removed", "")].__eq__,
+    )
     assert SECRET not in proxy.broker.log()
     files = [path.read_bytes() for path in (proxy.broker.directory / "qlog").rglob("*.qlog")]
     assert any(b"secret_key_sealed" in data for data in files) and not any(SECRET.encode() in data for data in files)
 
 
 def test_malformed_bodies_are_refused_before_the_cluster_is_looked_up(proxy):
-    for body in (b"[1]", b"{", b"", {**BODY, "secretKey": " "}, {**BODY, "secretKey": 7}, {**BODY, "secretKey": "s" * 4097},
-                 {**BODY, "enabled": "yes"}, {**BODY, "prefix": "p" * 32768}, {**BODY, "SecretAccessKey": SECRET},
-                 {**BODY, "sessionToken": SECRET}):
+    for body in (
+        b"[1]",
+        b"{",
+        b"",
+        {**BODY, "secretKey": " "},
+        {**BODY, "secretKey": 7},
+        {**BODY, "secretKey": "s" * 4097},
+        {**BODY, "enabled": "yes"},
+        {**BODY, "prefix": "p" * 32768},
+        {**BODY, "SecretAccessKey": SECRET},
+        {**BODY, "sessionToken": SECRET},
+    ):
         assert refusal(proxy.cp("PUT", "/clusters/nobody/s3", body)) == (400, "invalid"), body
     for method in ("PUT", "GET", "DELETE"):
         assert refusal(proxy.cp(method, "/clusters/No_Slug/s3", {})) == (400, "invalid")
@@ -85,11 +111,18 @@ def test_malformed_bodies_are_refused_before_the_cluster_is_looked_up(proxy):
 
 
 def test_settings_are_checked_by_the_rules_of_the_sink(tenant):
-    for change, text in [({"memoryMb": 1}, "node-wide"), ({"bukket": "b"}, "not a field"), ({"region": None}, "region"),
-                         ({"format": "csv"}, "format"), ({"secretKey": None}, "secretKey is required"),
-                         ({"endpoint": "http://169.254.169.254"}, "link-local"), ({"endpoint": "http://[fd00:ec2::254]"}, "link-local"),
-                         ({"endpoint": "http://2852039166:80"}, "link-local"), ({"bucket": "169.254.169.254#"}, "bucket"),
-                         ({"endpoint": f"https://AK:{SECRET}@s3.example"}, "password")]:
+    for change, text in [
+        ({"memoryMb": 1}, "node-wide"),
+        ({"bukket": "b"}, "not a field"),
+        ({"region": None}, "region"),
+        ({"format": "csv"}, "format"),
+        ({"secretKey": None}, "secretKey is required"),
+        ({"endpoint": "http://169.254.169.254"}, "link-local"),
+        ({"endpoint": "http://[fd00:ec2::254]"}, "link-local"),
+        ({"endpoint": "http://2852039166:80"}, "link-local"),
+        ({"bucket": "169.254.169.254#"}, "bucket"),
+        ({"endpoint": f"https://AK:{SECRET}@s3.example"}, "password"),
+    ]:
         response = s3(tenant, "PUT", {**BODY, **change})
         assert refusal(response) == (400, "invalid") and text in response.json()["error"], response.text
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
@@ -127,7 +160,9 @@ def test_a_tenant_that_is_being_deleted_takes_no_sink_and_a_purge_removes_its_ow
 
 
 def test_the_example_of_the_guide_mirrors_a_queue_until_it_is_disabled(proxy, tenant, bucket):
-    example = json.loads(re.search(r"-d '(\{.*?\})'", (ROOT / "docs/guides/tenant-buckets.md").read_text(), re.DOTALL)[1])
+    example = json.loads(
+        re.search(r"-d '(\{.*?\})'", (ROOT / "docs/guides/tenant-buckets.md").read_text(), re.DOTALL)[1]
+    )
     body = {**example, **bucket.server_info, "bucket": bucket.name, "pathStyle": True, "maxWindowMs": 1000}
     put(tenant, body)
     tenant.push([{"queue": "orders", "payload": 1}])
@@ -137,10 +172,14 @@ def test_the_example_of_the_guide_mirrors_a_queue_until_it_is_disabled(proxy, te
     wait_no_sink(proxy.broker, tenant.slug)
 
 
-@pytest.mark.parametrize("settings, put_refusal, get_refusal", [
-    ({}, (404, "s3_unavailable"), (404, "s3_unavailable")),
-    ({"QUEEN_S3_EMBEDDED": "true"}, (409, "encryption_required"), (404, "s3_unset")),
-    ({**NODE_SETTINGS, "QUEEN_PROXY_TENANT_HEADER": "false"}, (409, "system_tenant"), (404, "s3_unset"))])
+@pytest.mark.parametrize(
+    "settings, put_refusal, get_refusal",
+    [
+        ({}, (404, "s3_unavailable"), (404, "s3_unavailable")),
+        ({"QUEEN_S3_EMBEDDED": "true"}, (409, "encryption_required"), (404, "s3_unset")),
+        ({**NODE_SETTINGS, "QUEEN_PROXY_TENANT_HEADER": "false"}, (409, "system_tenant"), (404, "s3_unset")),
+    ],
+)
 def test_a_node_that_lacks_a_prerequisite_says_which(make_broker, settings, put_refusal, get_refusal):
     tenant = start_proxy(make_broker(**settings)).provision("acme")
     assert refusal(s3(tenant, "PUT", BODY)) == put_refusal

@@ -30,7 +30,14 @@ def outcome_of(status: int, body) -> Outcome | None:
 class Client:
     """Belongs to one thread. `target()` chooses the node for each request; `on_unexpected(node, status, text)` gets other responses."""
 
-    def __init__(self, name: str, target: Callable[[], Node], ops: list[Op], seed: int, on_unexpected: Callable[[Node, int, str], None]):
+    def __init__(
+        self,
+        name: str,
+        target: Callable[[], Node],
+        ops: list[Op],
+        seed: int,
+        on_unexpected: Callable[[Node, int, str], None],
+    ):
         self.name, self.target, self.ops, self.on_unexpected = name, target, ops, on_unexpected
         self.random = random.Random(f"{seed} {name}")
         self.connection: http.client.HTTPConnection | None = None
@@ -42,7 +49,12 @@ class Client:
 
     def log_in(self, credential: str) -> "Client":
         self.credential = credential
-        self.kafka_options |= {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "any", "sasl.password": credential}
+        self.kafka_options |= {
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": "any",
+            "sasl.password": credential,
+        }
         return self
 
     def new_id(self) -> str:
@@ -72,8 +84,12 @@ class Client:
         except OSError:
             return Outcome.FAILED, "not connected"
         try:
-            self.connection.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body).encode(),
-                                    {"Content-Type": "application/json", **bearer(self.credential)})
+            self.connection.request(
+                "GET" if body is None else "POST",
+                path,
+                None if body is None else json.dumps(body).encode(),
+                {"Content-Type": "application/json", **bearer(self.credential)},
+            )
             response = self.connection.getresponse()
             text = response.read()
         except (OSError, http.client.HTTPException) as error:

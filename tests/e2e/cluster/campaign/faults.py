@@ -53,12 +53,19 @@ class Nemesis:
         nodes = self.random.sample(self.cluster.nodes, len(self.cluster.nodes))
         leader = self.cluster.current_leader(group=self.group) or nodes[0]
         half = len(nodes) // 2
-        return {"follower": [node for node in nodes if node is not leader][:1], "leader": [leader],
-                "minority": nodes[:half], "majority": nodes[:half + 1], "all": nodes}[kind]
+        return {
+            "follower": [node for node in nodes if node is not leader][:1],
+            "leader": [leader],
+            "minority": nodes[:half],
+            "majority": nodes[: half + 1],
+            "all": nodes,
+        }[kind]
 
     def victims(self, *kinds: str) -> list[Node]:
         """The targets of a fault that ends their processes."""
-        return [node for node in self.targets(*kinds) if node not in self.spared] or [self.random.choice(self.cluster.others(*self.spared))]
+        return [node for node in self.targets(*kinds) if node not in self.spared] or [
+            self.random.choice(self.cluster.others(*self.spared))
+        ]
 
     def stop(self, nodes: list[Node], power: bool = False) -> None:
         """Kills the nodes at the same moment; with `power`, they lose what they had not synced."""
@@ -155,7 +162,7 @@ def partition(nemesis: Nemesis):
 @fault
 def bridge(nemesis: Nemesis) -> Iterator:
     middle, *rest = nemesis.targets("all")
-    halves = rest[:len(rest) // 2], rest[len(rest) // 2:]
+    halves = rest[: len(rest) // 2], rest[len(rest) // 2 :]
     nemesis.note(f"{halves} reach each other only through {middle}")
     nemesis.cluster.partition(*halves)
     yield
@@ -232,7 +239,9 @@ def full_disk(nemesis: Nemesis) -> Iterator:
 
 
 @fault
-def stale_majority(nemesis: Nemesis, separate: Callable[[Nemesis, list[Node]], contextlib.AbstractContextManager]) -> Iterator:
+def stale_majority(
+    nemesis: Nemesis, separate: Callable[[Nemesis, list[Node]], contextlib.AbstractContextManager]
+) -> Iterator:
     """Two of five nodes miss writes. They must then form a majority with a node that has lost power, which alone has the writes."""
     nodes = nemesis.targets("all")
     stale, crashed, rest = nodes[:2], nodes[2], nodes[3:]
@@ -247,7 +256,9 @@ def stale_majority(nemesis: Nemesis, separate: Callable[[Nemesis, list[Node]], c
             node.resume()
         crashed.spawn()
         # If recovery has removed a torn write, the node cannot know that it was torn, and the three must wait.
-        wait_until(lambda: nemesis.cluster.current_leader([crashed, *stale]) or crashed.raft().get("problem") == "log_in_doubt")
+        wait_until(
+            lambda: nemesis.cluster.current_leader([crashed, *stale]) or crashed.raft().get("problem") == "log_in_doubt"
+        )
         yield
 
 
@@ -362,7 +373,12 @@ def damage(nemesis: Nemesis) -> Iterator:
 
 @fault
 def everything(nemesis: Nemesis) -> Iterator:
-    with clock(nemesis), partition(nemesis), paused(nemesis, nemesis.targets("follower", "leader")), kill(nemesis, "follower", "leader"):
+    with (
+        clock(nemesis),
+        partition(nemesis),
+        paused(nemesis, nemesis.targets("follower", "leader")),
+        kill(nemesis, "follower", "leader"),
+    ):
         yield
 
 
@@ -393,7 +409,11 @@ def empty_voter(nemesis: Nemesis, wrong_peers: bool = False) -> Iterator:
     node.wipe()
     nemesis.hosts[node].keep_unsynced_writes()
     stranger = f"9=127.0.0.1:{free_port()}/127.0.0.1:{free_port()}"
-    node.spawn(**{"QUEEN_RAFT_PEERS": f"{peer_list([node, nemesis.cluster.others(node)[0]])},{stranger}"} if wrong_peers else {})
+    node.spawn(
+        **{"QUEEN_RAFT_PEERS": f"{peer_list([node, nemesis.cluster.others(node)[0]])},{stranger}"}
+        if wrong_peers
+        else {}
+    )
     yield
     node.wait_ready()
     node.restart()  # with the right peer list

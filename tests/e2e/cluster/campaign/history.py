@@ -70,7 +70,13 @@ def agreed(by_node: dict[int, dict], what: str) -> dict:
     (first, expected), *others = by_node.items()
     for node, found in others:
         for key in expected.keys() | found.keys():
-            require(expected.get(key) == found.get(key), f"nodes disagree on {what}", (first, node, key), expected.get(key), found.get(key))
+            require(
+                expected.get(key) == found.get(key),
+                f"nodes disagree on {what}",
+                (first, node, key),
+                expected.get(key),
+                found.get(key),
+            )
     return expected
 
 

@@ -13,7 +13,10 @@ HEADER, RECORD = struct.Struct("<2q"), struct.Struct("<3q")
 
 
 class Control(ctypes.Structure):
-    _fields_ = [(name, ctypes.c_int64) for name in ("clock_offset_us", "sync_delay_us", "reports_full", "is_full", "ignores_syncs")]
+    _fields_ = [
+        (name, ctypes.c_int64)
+        for name in ("clock_offset_us", "sync_delay_us", "reports_full", "is_full", "ignores_syncs")
+    ]
 
 
 def build_library(directory: pathlib.Path) -> pathlib.Path:
@@ -29,7 +32,7 @@ def unsynced_records(journal: bytes) -> list[tuple[int, int, bytes]]:
     while position < end:
         file_size, offset, length = RECORD.unpack_from(journal, position)
         position += RECORD.size + length
-        records.append((file_size, offset, journal[position - length:position]))
+        records.append((file_size, offset, journal[position - length : position]))
     return records
 
 
@@ -43,8 +46,12 @@ class Host:
         control_path.write_bytes(bytes(Control()))
         with control_path.open("r+b") as file:
             self.control = Control.from_buffer(mmap.mmap(file.fileno(), 0))
-        self.environment = {"LD_PRELOAD": str(library), "HOST_CONTROL": str(control_path), "HOST_DATA": str(data.resolve()),
-                            "HOST_JOURNAL": str(self.journal)}
+        self.environment = {
+            "LD_PRELOAD": str(library),
+            "HOST_CONTROL": str(control_path),
+            "HOST_DATA": str(data.resolve()),
+            "HOST_JOURNAL": str(self.journal),
+        }
 
     def lose_unsynced_writes(self) -> int:
         """Undoes every change to a file that no sync covered, and returns their number. The process must have ended."""

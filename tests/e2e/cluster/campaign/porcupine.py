@@ -18,7 +18,9 @@ def program() -> pathlib.Path:
     """Builds the checker. Test processes may do so at the same time, so each renames its own output into place."""
     path = ROOT / "build/porcupine"
     own = path.with_name(f"porcupine.{os.getpid()}")
-    subprocess.run(["go", "build", "-o", own, "."], cwd=ROOT / "tests/porcupine", env={**os.environ, **GO_ENVIRONMENT}, check=True)
+    subprocess.run(
+        ["go", "build", "-o", own, "."], cwd=ROOT / "tests/porcupine", env={**os.environ, **GO_ENVIRONMENT}, check=True
+    )
     return own.replace(path)
 
 
@@ -32,6 +34,12 @@ def step(op: Op, **fields) -> dict:
 
 
 def check_linearizable(model: str, histories: dict[str, list[dict]]) -> None:
-    done = subprocess.run([program()], input=json.dumps({"model": model, "histories": histories}), stdout=subprocess.PIPE, text=True, check=True)
+    done = subprocess.run(
+        [program()],
+        input=json.dumps({"model": model, "histories": histories}),
+        stdout=subprocess.PIPE,
+        text=True,
+        check=True,
+    )
     failures = json.loads(done.stdout)
     require(not failures, f"the {model} history is not linearizable", failures)

@@ -29,8 +29,14 @@ from sink_settings import FAST
 from waiting import wait_until
 
 COMMAND_SECONDS = 3
-SETTINGS = {"DEFAULT_TIMEOUT": str(COMMAND_SECONDS * 1000), "QUEEN_STMT_TIMEOUT_MS": str(COMMAND_SECONDS * 1000),
-            "QUEEN_RAFT_SEGMENT_BYTES": "65536", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1", "RETENTION_INTERVAL": "500", "QUEEN_RAFT_TOKEN": "the token of the campaign"}
+SETTINGS = {
+    "DEFAULT_TIMEOUT": str(COMMAND_SECONDS * 1000),
+    "QUEEN_STMT_TIMEOUT_MS": str(COMMAND_SECONDS * 1000),
+    "QUEEN_RAFT_SEGMENT_BYTES": "65536",
+    "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1",
+    "RETENTION_INTERVAL": "500",
+    "QUEEN_RAFT_TOKEN": "the token of the campaign",
+}
 RESIDENT_MIB_MAX = 512
 LEAVE_SECONDS = 90
 
@@ -39,9 +45,13 @@ class Run:
     def __init__(self, scenario: Scenario, cluster: Cluster, bucket: Bucket, seed: int):
         self.scenario, self.cluster, self.bucket, self.seed = scenario, cluster, bucket, seed
         self.group = 1 if scenario.placed else 0
-        self.workloads: list[Workload] = [WORKLOADS[name](name, steady_clocks=scenario.steady_clocks) for name in scenario.workloads.split()]
+        self.workloads: list[Workload] = [
+            WORKLOADS[name](name, steady_clocks=scenario.steady_clocks) for name in scenario.workloads.split()
+        ]
         library = build_library(cluster.directory)
-        self.nemesis = Nemesis(cluster, {node: Host(library, node.directory) for node in cluster}, seed, scenario.time_scale, self.group)
+        self.nemesis = Nemesis(
+            cluster, {node: Host(library, node.directory) for node in cluster}, seed, scenario.time_scale, self.group
+        )
         self.lake_queues = [queue for workload in self.workloads for queue in workload.lake_queues]
         sink = bucket.settings(",".join(self.lake_queues), **FAST) if self.lake_queues else {}
         for node in cluster:
@@ -77,7 +87,9 @@ class Run:
             began, injected = self.load_with_faults(seconds)
             self.finish()
         finally:
-            history_path.write_bytes(pickle.dumps([(workload.name, workload.ops, workload.final) for workload in self.workloads]))
+            history_path.write_bytes(
+                pickle.dumps([(workload.name, workload.ops, workload.final) for workload in self.workloads])
+            )
         elections = self.term() - first_term
         self.report(injected, elections)
         with self.checking():
@@ -98,7 +110,10 @@ class Run:
     def set_up(self) -> None:
         self.cluster.start()
         for workload in self.workloads:
-            workload.set_up(self.client(workload, "setup", lambda: self.cluster.leader(group=self.group)), self.scenario.queue_options)
+            workload.set_up(
+                self.client(workload, "setup", lambda: self.cluster.leader(group=self.group)),
+                self.scenario.queue_options,
+            )
 
     def term(self) -> int:
         return self.cluster.leader(group=self.group).raft(self.group)["term"]
@@ -134,13 +149,21 @@ class Run:
             self.resident_mib = max(self.resident_mib, *(resident_mib(node) for node in self.cluster))
 
     def client_threads(self) -> list[threading.Thread]:
-        places = [(workload, node, number) for workload in self.workloads for node in self.cluster
-                  for number in range(self.scenario.clients_per_node)]
+        places = [
+            (workload, node, number)
+            for workload in self.workloads
+            for node in self.cluster
+            for number in range(self.scenario.clients_per_node)
+        ]
         pause = 1.5 * len(places) / self.scenario.rate  # a step makes about 1.5 requests
         threads = []
         for workload, node, number in places:
-            client = self.client(workload, f"{node.id}.{number}", lambda own=node: self.leader if self.scenario.on_leader else own)
-            threads.append(threading.Thread(target=self.work, args=(workload, client, pause), name=client.name, daemon=True))
+            client = self.client(
+                workload, f"{node.id}.{number}", lambda own=node: self.leader if self.scenario.on_leader else own
+            )
+            threads.append(
+                threading.Thread(target=self.work, args=(workload, client, pause), name=client.name, daemon=True)
+            )
         return threads
 
     def load_with_faults(self, seconds: float) -> tuple[float, int]:
@@ -156,7 +179,9 @@ class Run:
             self.wait_for_progress(began, PROGRESS_MIN)
         finally:
             self.stopping.set()
-            deadline = time.monotonic() + (COMMAND_SECONDS if sys.exception() else LEAVE_SECONDS)  # librdkafka can block for ever
+            deadline = time.monotonic() + (
+                COMMAND_SECONDS if sys.exception() else LEAVE_SECONDS
+            )  # librdkafka can block for ever
             for thread in threads:
                 thread.join(deadline - time.monotonic())
         stuck = [thread.name for thread in threads if thread.is_alive()]
@@ -180,8 +205,16 @@ class Run:
         self.check_no_problems()
 
     def wait_for_progress(self, since: float, count: int) -> None:
-        wait_until(lambda: {workload.name: lacking for workload in self.workloads if (lacking := workload.lacking_progress(since, count))},
-                   lambda lacking: not lacking, interval=0.3, explain=lambda: f"{self.problems[:5]}\n{self.cluster.log_tails()}")
+        wait_until(
+            lambda: {
+                workload.name: lacking
+                for workload in self.workloads
+                if (lacking := workload.lacking_progress(since, count))
+            },
+            lambda lacking: not lacking,
+            interval=0.3,
+            explain=lambda: f"{self.problems[:5]}\n{self.cluster.log_tails()}",
+        )
 
     def on_each_node(self, action: Callable[[Workload, Node, Client], None], name: str) -> None:
         @self.checking()
@@ -196,12 +229,16 @@ class Run:
 
     def finish(self) -> None:
         # A request whose client gave up can take effect until its deadline.
-        last_unknown = max((op.end for workload in self.workloads for op in workload.ops if op.possible and not op.ok), default=0)
+        last_unknown = max(
+            (op.end for workload in self.workloads for op in workload.ops if op.possible and not op.ok), default=0
+        )
         time.sleep(max(0, last_unknown + COMMAND_SECONDS - time.monotonic()))
         self.cluster.wait_applied(group=self.group)
         self.on_each_node(lambda workload, _, client: workload.drain(client), "drain")
         self.cluster.wait_applied(group=self.group)
-        self.on_each_node(lambda workload, node, client: workload.final.update({node.id: workload.read_final(client)}), "final")
+        self.on_each_node(
+            lambda workload, node, client: workload.final.update({node.id: workload.read_final(client)}), "final"
+        )
 
     def check_tables(self) -> None:
         reader = DuckDb(self.leader.url(""), self.leader.settings, self.leader.credential)
@@ -213,8 +250,12 @@ class Run:
         if self.leader.settings.get("QUEEN_S3_TABLE") == "iceberg":
             self.check_tables()
             return
-        logs = {place: [record.id for record in records] for workload in self.workloads if workload.lake_queues
-                for place, records in workload.agreed("logs").items()}
+        logs = {
+            place: [record.id for record in records]
+            for workload in self.workloads
+            if workload.lake_queues
+            for place, records in workload.agreed("logs").items()
+        }
         wait_for_lake(self.bucket, sum(map(len, logs.values())), self.cluster.log_tails)
         check_lake(self.bucket, logs)
 
@@ -229,8 +270,10 @@ class Run:
         for workload in self.workloads:
             outcomes = collections.Counter(op.outcome.value for op in workload.ops)
             print(f"{workload.name}: {dict(outcomes)}")
-        print(f"{injected} faults, {elections} terms, {sum(node.snapshots_loaded for node in self.cluster)} snapshots loaded, "
-              f"at most {self.resident_mib} MiB resident")
+        print(
+            f"{injected} faults, {elections} terms, {sum(node.snapshots_loaded for node in self.cluster)} snapshots loaded, "
+            f"at most {self.resident_mib} MiB resident"
+        )
 
 
 def resident_mib(node: Node) -> int:
@@ -246,7 +289,9 @@ def wait_for_lake(bucket: Bucket, total: int, explain: Callable[[], str]) -> Non
     counts: dict[str, int] = {}
 
     def counted() -> int:
-        counts.update({key: json.loads(bucket.get(key))["records"] for key in window_keys(bucket.keys()) if key not in counts})
+        counts.update(
+            {key: json.loads(bucket.get(key))["records"] for key in window_keys(bucket.keys()) if key not in counts}
+        )
         return sum(counts.values())
 
     wait_until(counted, lambda count: count >= total, seconds=90, interval=0.5, explain=explain)

@@ -50,7 +50,10 @@ class Routes:
         if not all(view["leader"] == leader.id and all(each["ready"] for each in view["replicas"]) for view in views):
             term = None
         calm = not after_fault and term is not None and term == self.term
-        relayed = {node: (node.process, metrics_of(node)['queen_relay_calls_total{result="answered"}']) for node in self.cluster}
+        relayed = {
+            node: (node.process, metrics_of(node)['queen_relay_calls_total{result="answered"}'])
+            for node in self.cluster
+        }
         for node in self.cluster:
             if calm or relayed[node] == self.relayed.get(node):
                 self.steady[node.id].append((self.since, until))
@@ -62,7 +65,9 @@ class Soak(Run):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.samples: Samples = collections.defaultdict(list)
-        self.node_samples: Samples = collections.defaultdict(list)  # only reported, because restarts and moves change them
+        self.node_samples: Samples = collections.defaultdict(
+            list
+        )  # only reported, because restarts and moves change them
         self.halfway_keys: set[str] = set()  # of the bucket
         self.routes = Routes(self.cluster, self.group)
         for workload in self.workloads:
@@ -91,14 +96,24 @@ class Soak(Run):
 
     def check_maintenance(self, trial: bool) -> None:
         lines = [line for node in self.cluster for line in node.log().splitlines() if "maintenance_committed" in line]
-        compactions = collections.Counter(re.search(r"queue=(\S+)", line)[1] for line in lines if "operation=compact" in line)
+        compactions = collections.Counter(
+            re.search(r"queue=(\S+)", line)[1] for line in lines if "operation=compact" in line
+        )
         print(f"compactions by table: {dict(compactions)}")
         with self.checking():
-            require(trial or all(compactions[queue] for queue in self.lake_queues), "a table was never compacted", compactions)
+            require(
+                trial or all(compactions[queue] for queue in self.lake_queues),
+                "a table was never compacted",
+                compactions,
+            )
         old = self.halfway_keys.intersection(self.bucket.keys())
         print(f"{len(old)} of the {len(self.halfway_keys)} objects that the bucket had halfway remain")
-        require(trial or len(old) <= OLD_OBJECTS_MAX * len(self.lake_queues), "the lake keeps garbage",
-                collections.Counter(map(os.path.dirname, old)), sorted(old))
+        require(
+            trial or len(old) <= OLD_OBJECTS_MAX * len(self.lake_queues),
+            "the lake keeps garbage",
+            collections.Counter(map(os.path.dirname, old)),
+            sorted(old),
+        )
 
     def client(self, workload: Workload, name: str, target) -> Client:
         own = token(role="read-write", sub=workload.name, grants=grants_of(workload.name))
@@ -107,20 +122,33 @@ class Soak(Run):
     def set_up(self) -> None:
         super().set_up()
         for name in self.scenario.workloads.split():
-            wait_until(lambda: call(self.leader, ADMIN, "PUT", f"/api/v1/access/rules/{name}", json={"grants": grants_of(name)}))
+            wait_until(
+                lambda: call(
+                    self.leader, ADMIN, "PUT", f"/api/v1/access/rules/{name}", json={"grants": grants_of(name)}
+                )
+            )
         self.cluster.wait_applied(group=self.group)
 
     def check_rules_hold(self) -> None:
         """This token has no grants of its own, so the stored rules must refuse it."""
         intruder, body = token(role="read-write", sub="log"), {"items": [item(("leases", "p0"), "intruder")]}
         for node in self.cluster:
-            response = wait_until(lambda: call(node, intruder, "POST", "/api/v1/push", json=body), lambda got: got.status_code != 503)
-            require(response.status_code == 403 and "scope_denied" in response.text, "a node ignores the rules", node, response.text)
+            response = wait_until(
+                lambda: call(node, intruder, "POST", "/api/v1/push", json=body), lambda got: got.status_code != 503
+            )
+            require(
+                response.status_code == 403 and "scope_denied" in response.text,
+                "a node ignores the rules",
+                node,
+                response.text,
+            )
 
     @contextlib.contextmanager
     def moving(self):
         """A replica begins to move to the node that has none, and has arrived after the block."""
-        node = self.nemesis.random.choice([each for each in self.cluster.holders(self.group) if each not in self.nemesis.spared])
+        node = self.nemesis.random.choice(
+            [each for each in self.cluster.holders(self.group) if each not in self.nemesis.spared]
+        )
         self.nemesis.note(f"drain {node}")
         wait_until(lambda: self.cluster.try_drain(node), interval=0.25)
         yield
@@ -132,7 +160,10 @@ class Soak(Run):
         for number in range(rounds):
             if number == rounds // 4:  # a restart or a move would hide a leak
                 preferred = self.cluster[self.cluster.placement()["groups"][0]["preferredLeader"]]
-                self.nemesis.spared = [preferred, next(node for node in self.cluster.holders(self.group) if node is not preferred)]
+                self.nemesis.spared = [
+                    preferred,
+                    next(node for node in self.cluster.holders(self.group) if node is not preferred),
+                ]
                 self.nemesis.note(f"spare {self.nemesis.spared} as the leader and a follower")
                 processes = [node.process for node in self.nemesis.spared]
             with self.moving() if number % MOVE_EVERY_FAULTS == 1 else contextlib.nullcontext():
@@ -184,9 +215,14 @@ class Soak(Run):
 
 def grants_of(name: str) -> list[dict]:
     """What the workload of that name needs."""
-    return [{"queue": f"{name}*", "ops": ["produce", "consume", "read"]}, {"timers": name, "ops": ["read", "write"]},
-            {"kv": name, "ops": ["read", "write"]}, {"kv": "queen-locks", "key": f"{name}-*", "ops": ["read", "write"]},
-            {"kafkaGroup": "*", "ops": ["consume"]}, {"transactionalId": f"{name}.*", "ops": ["write"]}]
+    return [
+        {"queue": f"{name}*", "ops": ["produce", "consume", "read"]},
+        {"timers": name, "ops": ["read", "write"]},
+        {"kv": name, "ops": ["read", "write"]},
+        {"kv": "queen-locks", "key": f"{name}-*", "ops": ["read", "write"]},
+        {"kafkaGroup": "*", "ops": ["consume"]},
+        {"transactionalId": f"{name}.*", "ops": ["write"]},
+    ]
 
 
 def metrics_of(node: Node) -> dict[str, float]:
@@ -199,7 +235,10 @@ def memory_of(node: Node) -> dict[str, float]:
     """Leaves out the contents of the lake's cache, which has a limit."""
     metrics = metrics_of(node)
     cached = metrics["queen_s3_read_cache_bytes"] / MIB
-    return {"live heap MiB": metrics["queen_process_heap_bytes"] / MIB - cached, "anonymous MiB": anonymous_mib(node) - cached}
+    return {
+        "live heap MiB": metrics["queen_process_heap_bytes"] / MIB - cached,
+        "anonymous MiB": anonymous_mib(node) - cached,
+    }
 
 
 def usage_of(node: Node) -> dict[str, float]:
@@ -209,16 +248,26 @@ def usage_of(node: Node) -> dict[str, float]:
         for name in set(names) - {"reserve.bin"}:
             with contextlib.suppress(FileNotFoundError):
                 sizes.append(os.stat(f"{folder}/{name}").st_blocks * 512)
-    return {"descriptors": len(os.listdir(process / "fd")), "threads": len(os.listdir(process / "task")),
-            "mappings": (process / "maps").read_text().count("\n"), "disk MiB": sum(sizes) / MIB, "files": len(sizes)}
+    return {
+        "descriptors": len(os.listdir(process / "fd")),
+        "threads": len(os.listdir(process / "task")),
+        "mappings": (process / "maps").read_text().count("\n"),
+        "disk MiB": sum(sizes) / MIB,
+        "files": len(sizes),
+    }
 
 
 def quarter_medians(values: list[tuple[float, float]]) -> list[float]:
     """A quarter without samples gives NaN."""
-    return [statistics.median([value for at, value in values if int(at * 4) == quarter] or [math.nan]) for quarter in range(4)]
+    return [
+        statistics.median([value for at, value in values if int(at * 4) == quarter] or [math.nan])
+        for quarter in range(4)
+    ]
 
 
 def check_level(samples: Samples) -> None:
     medians = {name: quarter_medians(values)[2:] for name, values in samples.items()}
-    growing = {name: (third, fourth) for name, (third, fourth) in medians.items() if not fourth <= third * (1 + GROWTH_MAX)}
+    growing = {
+        name: (third, fourth) for name, (third, fourth) in medians.items() if not fourth <= third * (1 + GROWTH_MAX)
+    }
     require(not growing, "a resource is not level in the second half", growing)

@@ -11,7 +11,15 @@ import threading
 import time
 import traceback
 
-from confluent_kafka import AcknowledgeType, Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import (
+    AcknowledgeType,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 
 
 def report(name: str, record) -> None:
@@ -38,7 +46,9 @@ def retry(call, *arguments) -> None:
 
 
 def rewind(consumer: Consumer, record) -> None:
-    with contextlib.suppress(KafkaException):  # the partition is lost, and its next owner starts at the committed offset
+    with contextlib.suppress(
+        KafkaException
+    ):  # the partition is lost, and its next owner starts at the committed offset
         consumer.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
     time.sleep(0.2)
 
@@ -90,7 +100,15 @@ def run(servers: str, name: str) -> None:
     try:
         if protocol == "share":
             share(name, ShareConsumer({**common, "group.id": group, "share.acknowledgement.mode": "explicit"}))
-        consumer = Consumer({**common, "group.id": group, "group.protocol": protocol, "auto.offset.reset": "earliest", "enable.auto.commit": False})
+        consumer = Consumer(
+            {
+                **common,
+                "group.id": group,
+                "group.protocol": protocol,
+                "auto.offset.reset": "earliest",
+                "enable.auto.commit": False,
+            }
+        )
         copy(name, group, common, consumer) if role == "copy" else read(name, consumer)
     finally:
         print(name, "failed:", traceback.format_exc(), file=sys.stderr, flush=True)

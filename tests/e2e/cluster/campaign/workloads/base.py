@@ -63,7 +63,10 @@ class Workload:
 
     def set_up(self, client: Client, options: dict) -> None:
         for queue in self.queues:
-            client.query("/api/v1/configure", {"queue": queue, "options": {"leaseTime": LEASE_SECONDS, **options, **self.queue_options}})
+            client.query(
+                "/api/v1/configure",
+                {"queue": queue, "options": {"leaseTime": LEASE_SECONDS, **options, **self.queue_options}},
+            )
 
     def step(self, client: Client) -> None:
         raise NotImplementedError
@@ -84,11 +87,22 @@ class Workload:
     def check_tables(self, reader) -> None:
         """Checks its Iceberg tables, if the scenario has them."""
         for queue in self.lake_queues:
-            expected = sorted((partition, offset, *record) for (name, partition), log in self.agreed("logs").items() if name == queue
-                              for offset, record in enumerate(log))
-            rows = wait_until(lambda name=queue: reader.rows(name, ["partition", "offset", "transaction_id", "payload"]),
-                              lambda found, count=len(expected): len(found) >= count, interval=1)
-            require([(*row, json.loads(payload)) for *row, payload in rows] == expected, "the table differs from the log", queue)
+            expected = sorted(
+                (partition, offset, *record)
+                for (name, partition), log in self.agreed("logs").items()
+                if name == queue
+                for offset, record in enumerate(log)
+            )
+            rows = wait_until(
+                lambda name=queue: reader.rows(name, ["partition", "offset", "transaction_id", "payload"]),
+                lambda found, count=len(expected): len(found) >= count,
+                interval=1,
+            )
+            require(
+                [(*row, json.loads(payload)) for *row, payload in rows] == expected,
+                "the table differs from the log",
+                queue,
+            )
 
     def agreed(self, part: str) -> dict:
         return agreed({node: final[part] for node, final in self.final.items()}, f"the {part} of {self.name}")
@@ -107,43 +121,75 @@ class Workload:
 
 
 def item(place: Place, message_id: str, **payload) -> dict:
-    return {"queue": place[0], "partition": place[1], "transactionId": message_id, "payload": {"id": message_id, **payload}}
+    return {
+        "queue": place[0],
+        "partition": place[1],
+        "transactionId": message_id,
+        "payload": {"id": message_id, **payload},
+    }
 
 
 def push(client: Client, place: Place, message_id: str, **payload) -> Op:
     """The result is the item's: its `status` and `offset`."""
-    def parse(results: list[dict]) -> dict | None:
-        return {key: results[0][key] for key in ("status", "offset")} if results[0]["status"] in ("queued", "duplicate") else None
 
-    return client.call("push", "/api/v1/push", {"items": [item(place, message_id, **payload)]}, parse, records=[(place, message_id)])
+    def parse(results: list[dict]) -> dict | None:
+        return (
+            {key: results[0][key] for key in ("status", "offset")}
+            if results[0]["status"] in ("queued", "duplicate")
+            else None
+        )
+
+    return client.call(
+        "push", "/api/v1/push", {"items": [item(place, message_id, **payload)]}, parse, records=[(place, message_id)]
+    )
 
 
 def if_committed(response: dict) -> dict | None:
     return {} if response["success"] else None
 
 
-def pop(client: Client, queue: str, batch: int = 1, partition: str | None = None, more: str = "", group: str = GROUP) -> Op:
+def pop(
+    client: Client, queue: str, batch: int = 1, partition: str | None = None, more: str = "", group: str = GROUP
+) -> Op:
     """The result is a list of Message."""
+
     def parse(response: dict) -> list[Message] | None:
         for message in response["messages"]:
             require(message["data"]["id"] == message["transactionId"], "a message has another's payload", message)
-        return [Message(m["partition"], m["offset"], m["transactionId"], m["partitionId"], m["leaseId"]) for m in response["messages"]] or None
+        return [
+            Message(m["partition"], m["offset"], m["transactionId"], m["partitionId"], m["leaseId"])
+            for m in response["messages"]
+        ] or None
 
     pinned = f"/partition/{partition}" if partition else ""
-    return client.call("pop", f"/api/v1/pop/queue/{queue}{pinned}?consumerGroup={group}&subscriptionMode=all&batch={batch}{more}", None, parse)
+    return client.call(
+        "pop",
+        f"/api/v1/pop/queue/{queue}{pinned}?consumerGroup={group}&subscriptionMode=all&batch={batch}{more}",
+        None,
+        parse,
+    )
 
 
 def ack(client: Client, messages: list[Message], status: str = "completed") -> Op:
     """The result has `success` and `dlq` for each message."""
-    items = [{"transactionId": m.id, "partitionId": m.partition_id, "leaseId": m.lease, "status": status} for m in messages]
-    return client.call("ack", "/api/v1/ack/batch", {"consumerGroup": GROUP, "acknowledgments": items},
-                       lambda results: [{"success": each["success"], "dlq": each.get("dlq", False)} for each in results],
-                       messages=messages, status=status)
+    items = [
+        {"transactionId": m.id, "partitionId": m.partition_id, "leaseId": m.lease, "status": status} for m in messages
+    ]
+    return client.call(
+        "ack",
+        "/api/v1/ack/batch",
+        {"consumerGroup": GROUP, "acknowledgments": items},
+        lambda results: [{"success": each["success"], "dlq": each.get("dlq", False)} for each in results],
+        messages=messages,
+        status=status,
+    )
 
 
 def drain_queue(client: Client, queue: str, consume: Callable[[Client], bool]) -> None:
     """Calls `consume`, which returns whether it got a message, until the node reports none pending or leased."""
-    deadline = time.monotonic() + DRAIN_SECONDS + len(client.ops) / 100  # the backlog of a pipeline grows with the length of the run
+    deadline = (
+        time.monotonic() + DRAIN_SECONDS + len(client.ops) / 100
+    )  # the backlog of a pipeline grows with the length of the run
     while True:
         if not consume(client):
             depth = client.query(f"/api/v1/resources/queues/{queue}/depth?group={GROUP}")
@@ -198,7 +244,11 @@ def check_writes(ops: list[Op], logs: Logs) -> None:
         require(not any(stored) or op.possible, "a failed write is stored", op)
         require(all(stored) or not any(stored), "a transaction is stored in part", op)
         if op.ok and op.kind == "push":
-            require(op.result == {"status": "queued", "offset": offsets[op.args["records"][0]]}, "a push reported another result", op)
+            require(
+                op.result == {"status": "queued", "offset": offsets[op.args["records"][0]]},
+                "a push reported another result",
+                op,
+            )
     placed = [(record[0], offsets[record], op) for op in writes for record in op.args["records"] if record in offsets]
     for entries in group_by(placed, lambda entry: entry[0]).values():
         completed = Maximum(((op.done_by, offset) for _, offset, op in entries), -1)

@@ -19,7 +19,10 @@ class Compaction(KafkaProducers):
 
     def set_up(self, client: Client, options: dict) -> None:
         kafka = Kafka(bootstrap_of(client.target()), options=client.kafka_options)
-        kafka.topic(name=self.name, config={"queen.partitioning": "number", "cleanup.policy": "compact", "max.compaction.lag.ms": "20000"})
+        kafka.topic(
+            name=self.name,
+            config={"queen.partitioning": "number", "cleanup.policy": "compact", "max.compaction.lag.ms": "20000"},
+        )
         Workload.set_up(self, client, {"dedupWindowSeconds": options["dedupWindowSeconds"]})
 
     def step(self, client: Client) -> None:
@@ -44,15 +47,31 @@ class Compaction(KafkaProducers):
     def read_final(self, client: Client) -> dict:
         """Waits for the cleaner's last pass."""
         keys = len(self.latest())
-        return {"logs": {(self.name, "0"): wait_until(lambda: self.read(client), lambda log: len(log) <= keys, seconds=120, interval=1)}}
+        return {
+            "logs": {
+                (self.name, "0"): wait_until(
+                    lambda: self.read(client), lambda log: len(log) <= keys, seconds=120, interval=1
+                )
+            }
+        }
 
     def check(self) -> None:
-        found = sorted((record.payload for record in self.agreed("logs")[self.name, "0"]), key=lambda payload: payload["id"])
-        require(found == [value_of(each) for each in sorted(self.latest().values())], "the topic is not the last record of each key", found)
+        found = sorted(
+            (record.payload for record in self.agreed("logs")[self.name, "0"]), key=lambda payload: payload["id"]
+        )
+        require(
+            found == [value_of(each) for each in sorted(self.latest().values())],
+            "the topic is not the last record of each key",
+            found,
+        )
 
     def check_tables(self, reader) -> None:
         """The table keeps every update."""
-        rows = wait_until(lambda: reader.rows(self.name, ["offset", "_key", "payload"]), lambda found: len(found) >= len(self.ops), interval=1)
+        rows = wait_until(
+            lambda: reader.rows(self.name, ["offset", "_key", "payload"]),
+            lambda found: len(found) >= len(self.ops),
+            interval=1,
+        )
         found = group_by(((key.decode(), json.loads(payload)) for _, key, payload in rows), lambda update: update[0])
         sent = group_by(((op.args["key"], value_of(op.args["id"])) for op in self.ops), lambda update: update[0])
         require(found == sent, "the table differs from the updates", self.name)

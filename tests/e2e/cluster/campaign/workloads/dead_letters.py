@@ -40,7 +40,11 @@ class DeadLetters(Workload):
 
     def step(self, client: Client) -> None:
         if client.random.random() < 0.4:
-            push(client, (self.name, client.random.choice(self.partitions)), f"{client.random.choice(FATES)}:{client.new_id()}")
+            push(
+                client,
+                (self.name, client.random.choice(self.partitions)),
+                f"{client.random.choice(FATES)}:{client.new_id()}",
+            )
         else:
             self.consume(client)
 
@@ -72,7 +76,12 @@ def check_fate(message_id: str, acks: list[Op], dead: bool) -> None:
     if fate in ("poison", "rejected"):
         needed = RETRY_LIMIT + 1 if fate == "poison" else 1
         require(dead, "a message is neither completed nor dead", message_id, acks)
-        require(sum(op.ok for op in acks) <= needed <= len(acks), "a message was dead-lettered after another number of failures", message_id, acks)
+        require(
+            sum(op.ok for op in acks) <= needed <= len(acks),
+            "a message was dead-lettered after another number of failures",
+            message_id,
+            acks,
+        )
         return
     completions = [op for op in acks if op.args["status"] == "completed"]
     require(not dead, "a message within its retry limit is dead", message_id, acks)

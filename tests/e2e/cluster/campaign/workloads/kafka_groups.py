@@ -11,7 +11,11 @@ from campaign.workloads.base import DRAIN_SECONDS, Workload
 from campaign.workloads.kafka import KafkaProducers, connect
 from kafka_support import Kafka, bootstrap_of
 
-GROUPS = {"classic": "number", "consumer": "number", "share": "key"}  # the protocol, which is also the name, and the kind of topic
+GROUPS = {
+    "classic": "number",
+    "consumer": "number",
+    "share": "key",
+}  # the protocol, which is also the name, and the kind of topic
 REJOIN_CHANCE = 0.005  # per step
 
 
@@ -36,8 +40,15 @@ class KafkaGroups(KafkaProducers):
             if group == "share":
                 client.memory[group] = ShareConsumer({**options, "share.acknowledgement.mode": "explicit"})
             else:
-                client.memory[group] = Consumer({**options, "group.protocol": group, "auto.offset.reset": "earliest", "enable.auto.commit": False,
-                                                 **({"session.timeout.ms": 10_000} if group == "classic" else {})})
+                client.memory[group] = Consumer(
+                    {
+                        **options,
+                        "group.protocol": group,
+                        "auto.offset.reset": "earliest",
+                        "enable.auto.commit": False,
+                        **({"session.timeout.ms": 10_000} if group == "classic" else {}),
+                    }
+                )
             client.memory[group].subscribe([self.topic_of(group)])
         return client.memory[group]
 
@@ -45,12 +56,25 @@ class KafkaGroups(KafkaProducers):
         member, start = self.member(client, group), time.monotonic()
         records = list(member.poll(0.05)) if group == "share" else member.consume(1000, 0)
         # librdkafka also reports that the coordinator has moved, and then looks for the new one. The checks of progress show that it finds it.
-        records = [record for record in records if not record.error() or record.error().code() != KafkaError.NOT_COORDINATOR]
-        require(not any(record.error() for record in records), "a consumer got an error", group, [record.error() for record in records])
+        records = [
+            record for record in records if not record.error() or record.error().code() != KafkaError.NOT_COORDINATOR
+        ]
+        require(
+            not any(record.error() for record in records),
+            "a consumer got an error",
+            group,
+            [record.error() for record in records],
+        )
         if not records:
             return
-        result = [(record.key().decode(), int(dict(record.headers())["queen-offset"]) if group == "share" else record.offset(),
-                   json.loads(record.value())["id"]) for record in records]
+        result = [
+            (
+                record.key().decode(),
+                int(dict(record.headers())["queen-offset"]) if group == "share" else record.offset(),
+                json.loads(record.value())["id"],
+            )
+            for record in records
+        ]
         self.ops.append(Op(group, {}, Outcome.OK, start, time.monotonic(), result))
         if group == "share":
             for record in records:
@@ -76,10 +100,16 @@ class KafkaGroups(KafkaProducers):
         self.leave(client)
 
     def drain_group(self, client: Client, group: str) -> None:
-        unread = {record_id for op in successful(self.ops, "produce", "commit")
-                  for (topic, _), record_id in op.args["records"] if topic == self.topic_of(group)}
+        unread = {
+            record_id
+            for op in successful(self.ops, "produce", "commit")
+            for (topic, _), record_id in op.args["records"]
+            if topic == self.topic_of(group)
+        }
         deadline, seen = time.monotonic() + DRAIN_SECONDS, 0
-        while unread := unread - {record_id for op in successful(self.ops[seen:], group) for _, _, record_id in op.result}:
+        while unread := unread - {
+            record_id for op in successful(self.ops[seen:], group) for _, _, record_id in op.result
+        }:
             require(time.monotonic() < deadline, "the group does not drain", group, unread)
             seen = len(self.ops)
             self.consume(client, group)
@@ -88,12 +118,20 @@ class KafkaGroups(KafkaProducers):
     def check(self) -> None:
         super().check()
         for group in GROUPS:
-            ids = {partition: [record.payload["id"] for record in log]
-                   for (topic, partition), log in self.agreed("logs").items() if topic == self.topic_of(group)}
+            ids = {
+                partition: [record.payload["id"] for record in log]
+                for (topic, partition), log in self.agreed("logs").items()
+                if topic == self.topic_of(group)
+            }
             reached = dict.fromkeys(ids, 0)
             for op in successful(self.ops, group):
                 for partition, offset, record_id in op.result:
-                    require(ids[partition][offset:offset + 1] == [record_id], "an offset had two values", op)
+                    require(ids[partition][offset : offset + 1] == [record_id], "an offset had two values", op)
                     require(offset <= reached[partition], "a group skipped a record", op)
                     reached[partition] = max(reached[partition], offset + 1)
-            require(reached == {partition: len(each) for partition, each in ids.items()}, "a record was never consumed", group, reached)
+            require(
+                reached == {partition: len(each) for partition, each in ids.items()},
+                "a record was never consumed",
+                group,
+                reached,
+            )

@@ -35,19 +35,29 @@ class KvWorkload(Workload):
     def is_progress(self, op: Op) -> bool:
         return op.ok and (op.result["applied"] or not op.args["writes"])
 
-    def run(self, client: Client, kind: str, group: str, operations: list[dict], expects: dict[str, str] | None = None) -> Op:
+    def run(
+        self, client: Client, kind: str, group: str, operations: list[dict], expects: dict[str, str] | None = None
+    ) -> Op:
         def parse(response: dict) -> dict:
             results = response["results"]
-            client.memory.update({each["key"]: (each.get("value") or ABSENT, each.get("version", 0)) for each in results})
-            return {"reads": {each["key"]: each.get("value") or ABSENT for each in results if not each.get("applied")},
-                    "applied": any(each.get("applied") for each in results)}
+            client.memory.update(
+                {each["key"]: (each.get("value") or ABSENT, each.get("version", 0)) for each in results}
+            )
+            return {
+                "reads": {each["key"]: each.get("value") or ABSENT for each in results if not each.get("applied")},
+                "applied": any(each.get("applied") for each in results),
+            }
 
         writes = {each["key"]: each["value"] for each in operations if "value" in each}
-        return client.call(kind, "/api/v1/kv", {"operations": operations}, parse, group=group, writes=writes, expects=expects or {})
+        return client.call(
+            kind, "/api/v1/kv", {"operations": operations}, parse, group=group, writes=writes, expects=expects or {}
+        )
 
     def groups(self) -> dict[str, list[str]]:
-        return {group: sorted({key for op in ops for key in op.args["writes"]})
-                for group, ops in group_by(self.ops, lambda op: op.args["group"]).items()}
+        return {
+            group: sorted({key for op in ops for key in op.args["writes"]})
+            for group, ops in group_by(self.ops, lambda op: op.args["group"]).items()
+        }
 
     def read_final(self, client: Client) -> dict:
         """The final reads are part of the history."""
@@ -73,7 +83,9 @@ def kv_step(op: Op, seen: set[tuple[str, str]]) -> dict | None:
         return step(op, reads=expects, writes=writes) if op.possible and not seen.isdisjoint(writes.items()) else None
     if op.result["applied"]:
         return step(op, reads={**op.result["reads"], **expects}, writes=writes)
-    require(not writes or (expects and op.result["reads"] != expects), "a write was refused although its condition held", op)
+    require(
+        not writes or (expects and op.result["reads"] != expects), "a write was refused although its condition held", op
+    )
     return step(op, reads=op.result["reads"], writes={})
 
 
@@ -112,13 +124,17 @@ class Batches(KvWorkload):
         group = client.random.choice(self.partitions[:2])
         keys = client.random.sample([f"{group}-{n}" for n in range(5)], client.random.randint(2, 5))
         written = client.random.randint(0, len(keys) - 1)
-        operations = [put(self.name, key, client.new_id()) for key in keys[:written]] + [get(self.name, key) for key in keys[written:]]
+        operations = [put(self.name, key, client.new_id()) for key in keys[:written]] + [
+            get(self.name, key) for key in keys[written:]
+        ]
         client.random.shuffle(operations)
         self.run(client, "batch" if written else "snapshot", group, operations)
 
 
 def read_counter(client: Client, namespace: str, key: str) -> Op:
-    return client.call("count", "/api/v1/kv", [get(namespace, key)], lambda response: response["results"][0].get("value", 0), key=key)
+    return client.call(
+        "count", "/api/v1/kv", [get(namespace, key)], lambda response: response["results"][0].get("value", 0), key=key
+    )
 
 
 def read_counters(client: Client, namespace: str, keys: list[str]) -> dict[str, int]:
@@ -146,7 +162,13 @@ class Counter(Workload):
     def step(self, client: Client) -> None:
         key = client.random.choice(self.partitions[:2])
         if client.random.random() < 0.5:
-            client.call("increment", "/api/v1/kv", [increment(self.name, key)], lambda response: response["results"][0]["value"], key=key)
+            client.call(
+                "increment",
+                "/api/v1/kv",
+                [increment(self.name, key)],
+                lambda response: response["results"][0]["value"],
+                key=key,
+            )
         else:
             read_counter(client, self.name, key)
 
@@ -161,4 +183,9 @@ class Counter(Workload):
             check_counter(increments, successful(ops, "count", "increment"))
             results = [op.result for op in increments if op.ok]
             require(len(set(results)) == len(results), "two increments returned the same value", key)
-            require(max(results, default=0) <= value <= sum(op.possible for op in increments), "a counter is out of bounds", key, value)
+            require(
+                max(results, default=0) <= value <= sum(op.possible for op in increments),
+                "a counter is out of bounds",
+                key,
+                value,
+            )

@@ -5,7 +5,18 @@ from typing import NamedTuple
 
 from campaign.client import Client
 from campaign.history import Maximum, Op, group_by, of_kind, require, successful
-from campaign.workloads.base import LEASE_SECONDS, Message, Record, Workload, ack, check_writes, drain_queue, fetch_entry, pop, push
+from campaign.workloads.base import (
+    LEASE_SECONDS,
+    Message,
+    Record,
+    Workload,
+    ack,
+    check_writes,
+    drain_queue,
+    fetch_entry,
+    pop,
+    push,
+)
 from waiting import wait_until
 
 LEASE_MARGIN_SECONDS = 0.1
@@ -32,8 +43,11 @@ def deliveries_of(ops: list[Op]) -> dict[str, list[Delivery]]:
         for index, message in enumerate(op.args["messages"]):
             if op.possible and (not op.ok or op.result[index]["success"]):
                 acks[message] = (op, op.ok)
-    deliveries = [Delivery(op, messages, *acks.get(messages[-1], (None, False))) for op in successful(ops, "pop")
-                  for messages in group_by(op.result, lambda message: message.partition).values()]
+    deliveries = [
+        Delivery(op, messages, *acks.get(messages[-1], (None, False)))
+        for op in successful(ops, "pop")
+        for messages in group_by(op.result, lambda message: message.partition).values()
+    ]
     return group_by(deliveries, lambda delivery: delivery.messages[0].partition)
 
 
@@ -55,7 +69,9 @@ def check_exclusive(deliveries: list[Delivery]) -> None:
     """Two leases overlap if each was granted before the other can have ended."""
     ordered = sorted(deliveries, key=lambda each: each.pop.end)
     for index, first in enumerate(ordered):
-        for second in itertools.takewhile(lambda each: each.pop.end < first.held_until, itertools.islice(ordered, index + 1, None)):
+        for second in itertools.takewhile(
+            lambda each: each.pop.end < first.held_until, itertools.islice(ordered, index + 1, None)
+        ):
             require(first.pop.end >= second.held_until, "two leases overlap", first, second)
 
 
@@ -96,7 +112,7 @@ class LeaseQueue(Workload):
         for partition, ids in self.stored_ids().items():
             own = deliveries.get(partition, [])
             for message in (message for each in own for message in each.messages):
-                require(ids[message.offset:message.offset + 1] == [message.id], "an offset had two values", message)
+                require(ids[message.offset : message.offset + 1] == [message.id], "an offset had two values", message)
             check_cursor(own)
             if self.steady_clocks:
                 check_exclusive(own)
@@ -107,8 +123,13 @@ class LeaseQueue(Workload):
 class Retention(LeaseQueue):
     """Consumed messages are removed, so the deliveries take the place of the final logs."""
 
-    queue_options = {"retentionEnabled": True, "completedRetentionSeconds": 2, "dedupWindowSeconds": 1,
-                     "retentionSeconds": 0, "readBeyondRetention": False}
+    queue_options = {
+        "retentionEnabled": True,
+        "completedRetentionSeconds": 2,
+        "dedupWindowSeconds": 1,
+        "retentionSeconds": 0,
+        "readBeyondRetention": False,
+    }
 
     @property
     def lake_queues(self) -> list[str]:
@@ -125,14 +146,30 @@ class Retention(LeaseQueue):
         return found
 
     def read_final(self, client: Client) -> dict:
-        return {"bounds": wait_until(lambda: self.bounds(client), lambda bounds: all(start >= high for start, high in bounds.values()), interval=0.3)}
+        return {
+            "bounds": wait_until(
+                lambda: self.bounds(client),
+                lambda bounds: all(start >= high for start, high in bounds.values()),
+                interval=0.3,
+            )
+        }
 
     def stored_ids(self) -> dict[str, list[str]]:
         bounds = self.agreed("bounds")
         require(all(start <= high for start, high in bounds.values()), "a log starts above its high watermark", bounds)
         require(any(start > 0 for start, _ in bounds.values()), "retention removed nothing", bounds)
-        delivered = {(message.partition, message.offset): message.id for op in successful(self.ops, "pop") for message in op.result}
-        ids = {partition: [delivered.get((partition, offset)) for offset in range(bounds.get(partition, (0, 0))[1])] for partition in self.partitions}
+        delivered = {
+            (message.partition, message.offset): message.id
+            for op in successful(self.ops, "pop")
+            for message in op.result
+        }
+        ids = {
+            partition: [delivered.get((partition, offset)) for offset in range(bounds.get(partition, (0, 0))[1])]
+            for partition in self.partitions
+        }
         require(all(None not in each for each in ids.values()), "a message was never consumed", ids)
-        check_writes(self.ops, {(self.name, partition): [Record(each, {"id": each}) for each in ids[partition]] for partition in ids})
+        check_writes(
+            self.ops,
+            {(self.name, partition): [Record(each, {"id": each}) for each in ids[partition]] for partition in ids},
+        )
         return ids

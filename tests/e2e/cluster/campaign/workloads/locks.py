@@ -30,8 +30,14 @@ class Locks(Workload):
         return op.ok and all(op.result.get(field, True) for field in ("acquired", "renewed", "released", "success"))
 
     def call(self, client: Client, kind: str, lock: str, **fields) -> Op:
-        return client.call(kind, "/api/v1/locks", [{"op": kind, "name": f"{self.name}-{lock}", **fields}],
-                           lambda response: response["results"][0], lock=lock, **fields)
+        return client.call(
+            kind,
+            "/api/v1/locks",
+            [{"op": kind, "name": f"{self.name}-{lock}", **fields}],
+            lambda response: response["results"][0],
+            lock=lock,
+            **fields,
+        )
 
     def step(self, client: Client) -> None:
         choice = client.random.random()
@@ -39,7 +45,10 @@ class Locks(Workload):
             self.call(client, "get", client.random.choice(self.partitions))
         elif "permit" not in client.memory:
             lock = client.random.choice(self.partitions)
-            self.keep(client, self.call(client, "acquire", lock, owner=client.new_id(), ttlSeconds=TTL_SECONDS, limit=self.limit))
+            self.keep(
+                client,
+                self.call(client, "acquire", lock, owner=client.new_id(), ttlSeconds=TTL_SECONDS, limit=self.limit),
+            )
         elif choice < 0.55:
             self.write(client, *client.memory["permit"])
         elif choice < 0.57:
@@ -47,8 +56,12 @@ class Locks(Workload):
         else:
             lock, permit = client.memory.pop("permit")
             held = {"token": permit["token"], "slot": permit["slot"]}
-            self.keep(client, self.call(client, "renew", lock, ttlSeconds=TTL_SECONDS, **held) if choice < 0.75
-                      else self.call(client, "release", lock, **held))
+            self.keep(
+                client,
+                self.call(client, "renew", lock, ttlSeconds=TTL_SECONDS, **held)
+                if choice < 0.75
+                else self.call(client, "release", lock, **held),
+            )
 
     def keep(self, client: Client, op: Op) -> None:
         if op.ok and "guard" in op.result:
@@ -56,7 +69,11 @@ class Locks(Workload):
 
     def write(self, client: Client, lock: str, permit: dict) -> None:
         def parse(response: dict) -> dict | None:
-            return {"success": response["success"]} if response["success"] or response["reason"] == "kv_precondition" else None
+            return (
+                {"success": response["success"]}
+                if response["success"] or response["reason"] == "kv_precondition"
+                else None
+            )
 
         record, held = ((self.name, lock), client.new_id()), {"token": permit["token"], "slot": permit["slot"]}
         body = {"operations": [{"type": "push", "items": [item(*record, **held)]}], "kv": [permit["guard"]]}
@@ -70,7 +87,13 @@ class Locks(Workload):
         for place, records in logs.items():
             for own in group_by(records, lambda record: record.payload["slot"]).values():
                 for before, after in zip(own, own[1:]):
-                    require(before.payload["token"] <= after.payload["token"], "a replaced holder committed", place, before, after)
+                    require(
+                        before.payload["token"] <= after.payload["token"],
+                        "a replaced holder committed",
+                        place,
+                        before,
+                        after,
+                    )
         stored = {record.id for records in logs.values() for record in records}
         slots = self.slots_of_owners()
         histories: dict[str, list[dict]] = {}
@@ -86,7 +109,11 @@ class Locks(Workload):
         for op in (op for op in self.ops if op.ok):
             for holder in [op.result] if op.result.get("acquired") else holders_of(op.result).values():
                 require(0 <= holder["slot"] < self.limit, "a slot is beyond the limit", op)
-                require(slots.setdefault(holder["owner"], holder["slot"]) == holder["slot"], "one acquire took two slots", op)
+                require(
+                    slots.setdefault(holder["owner"], holder["slot"]) == holder["slot"],
+                    "one acquire took two slots",
+                    op,
+                )
         return slots
 
     def model_steps(self, op: Op, slots: dict[str, int], stored: set[str]) -> Iterator[tuple[int, dict]]:
@@ -95,17 +122,38 @@ class Locks(Workload):
         if not op.possible:
             return
         if op.kind == "acquire" and (op.result["acquired"] if op.ok else op.args["owner"] in slots):
-            yield slots[op.args["owner"]], {"kind": "acquired", "owner": op.args["owner"], "safe_until": safe_until,
-                                            "new_token": op.result["token"] if op.ok else 0}
+            yield (
+                slots[op.args["owner"]],
+                {
+                    "kind": "acquired",
+                    "owner": op.args["owner"],
+                    "safe_until": safe_until,
+                    "new_token": op.result["token"] if op.ok else 0,
+                },
+            )
         elif op.ok and (op.kind == "get" or op.result.get("reason") == "held"):
             holders = holders_of(op.result)
-            require(op.kind == "get" or len(holders) == self.limit, "an acquire was refused although a slot was free", op)
+            require(
+                op.kind == "get" or len(holders) == self.limit, "an acquire was refused although a slot was free", op
+            )
             for slot in range(self.limit):
                 holder = holders.get(slot)
-                yield slot, {"kind": "seen_held", "owner": holder["owner"], "token": holder.get("token", 0)} if holder else {"kind": "seen_free"}
+                yield (
+                    slot,
+                    {"kind": "seen_held", "owner": holder["owner"], "token": holder.get("token", 0)}
+                    if holder
+                    else {"kind": "seen_free"},
+                )
         elif "token" in op.args and (kind := use_of_token(op, stored)):
-            yield op.args["slot"], {"kind": kind, "token": op.args["token"], "safe_until": safe_until,
-                                    "new_token": op.result.get("token", 0) if op.ok else 0}
+            yield (
+                op.args["slot"],
+                {
+                    "kind": kind,
+                    "token": op.args["token"],
+                    "safe_until": safe_until,
+                    "new_token": op.result.get("token", 0) if op.ok else 0,
+                },
+            )
 
 
 def use_of_token(op: Op, stored: set[str]) -> str | None:

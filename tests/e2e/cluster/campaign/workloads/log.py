@@ -18,7 +18,10 @@ def parse_fetch(response: dict) -> dict | None:
     if "closing its replica" in str(entry):
         return None
     require("error" not in entry, "a fetch failed", entry)
-    return {"high": entry["highWatermark"], "records": [(record["offset"], record["transactionId"]) for record in entry["records"]]}
+    return {
+        "high": entry["highWatermark"],
+        "records": [(record["offset"], record["transactionId"]) for record in entry["records"]],
+    }
 
 
 class Log(Workload):
@@ -32,10 +35,18 @@ class Log(Workload):
         return op.ok and (op.kind != "fetch" or bool(op.result["records"]))
 
     def step(self, client: Client) -> None:
-        places = [(client.random.choice(self.queues), client.random.choice(self.partitions)) for _ in range(client.random.randint(1, 4))]
+        places = [
+            (client.random.choice(self.queues), client.random.choice(self.partitions))
+            for _ in range(client.random.randint(1, 4))
+        ]
         choice = client.random.random()
         if choice < 0.45:
-            push(client, places[0], client.new_id(), pad=client.random.randbytes(client.random.choice((0, 50, 500))).hex())
+            push(
+                client,
+                places[0],
+                client.new_id(),
+                pad=client.random.randbytes(client.random.choice((0, 50, 500))).hex(),
+            )
         elif choice < 0.65:
             records = [(place, client.new_id()) for place in places]
             body = {"operations": [{"type": "push", "items": [item(*record) for record in records]}]}
@@ -45,7 +56,14 @@ class Log(Workload):
 
     def fetch(self, client: Client, place) -> None:
         offset = client.memory.get(place, 0)
-        op = client.call("fetch", "/api/v1/fetch", {"entries": [fetch_entry(place, offset, 1 << 16)]}, parse_fetch, place=place, offset=offset)
+        op = client.call(
+            "fetch",
+            "/api/v1/fetch",
+            {"entries": [fetch_entry(place, offset, 1 << 16)]},
+            parse_fetch,
+            place=place,
+            offset=offset,
+        )
         if op.ok:
             client.memory[place] = offset + len(op.result["records"])
 
@@ -72,18 +90,26 @@ class Log(Workload):
 
 def check_fetch(op: Op, logs: Logs) -> None:
     first, records, log = op.args["offset"], op.result["records"], logs[op.args["place"]]
-    require([offset for offset, _ in records] == list(range(first, first + len(records))), "a fetch is not contiguous", op)
+    require(
+        [offset for offset, _ in records] == list(range(first, first + len(records))), "a fetch is not contiguous", op
+    )
     require(records or first >= op.result["high"], "a fetch is empty below its high watermark", op)
     require(op.result["high"] <= len(log), "a fetch reported offsets that are lost", op)
-    require([each for _, each in records] == [record.id for record in log[first:first + len(records)]], "an offset had two values", op)
+    require(
+        [each for _, each in records] == [record.id for record in log[first : first + len(records)]],
+        "an offset had two values",
+        op,
+    )
 
 
 def check_own_writes_are_read(ops: list[Op], fetches: list[Op], logs: Logs) -> None:
     """A replica responds to a write only after applying it."""
     offsets = offsets_of(logs)
     written = [(op, record) for op in successful(ops, "push", "transaction") for record in op.args["records"]]
-    highest = {key: Maximum(((op.end, offsets[record]) for op, record in group), -1)
-               for key, group in group_by(written, lambda pair: (pair[0].connection, pair[1][0])).items()}
+    highest = {
+        key: Maximum(((op.end, offsets[record]) for op, record in group), -1)
+        for key, group in group_by(written, lambda pair: (pair[0].connection, pair[1][0])).items()
+    }
     for op in fetches:
         if own := highest.get((op.connection, op.args["place"])):
             require(op.result["high"] > own.before(op.start), "a node does not show a write that it acknowledged", op)

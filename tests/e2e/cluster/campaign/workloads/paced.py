@@ -10,8 +10,12 @@ SPAN_POPS = 200  # the rate is checked over up to so many consecutive pops
 
 
 class Paced(Retention):
-    queue_options = {**Retention.queue_options, "rateLimit": {"messages": RATE, "seconds": 1, "burst": BURST},
-                     "maxConcurrency": CONCURRENCY, "maxSize": 40}
+    queue_options = {
+        **Retention.queue_options,
+        "rateLimit": {"messages": RATE, "seconds": 1, "burst": BURST},
+        "maxConcurrency": CONCURRENCY,
+        "maxSize": 40,
+    }
 
     def check(self) -> None:
         super().check()
@@ -22,9 +26,15 @@ def check_limits(ops: list[Op]) -> None:
     pops = sorted(successful(ops, "pop"), key=lambda op: op.start)
     for index, first in enumerate(pops):
         count = end = 0
-        for op in pops[index:index + SPAN_POPS]:
+        for op in pops[index : index + SPAN_POPS]:
             count, end = count + len(op.result), max(end, op.end)
-            require(count <= BURST + RATE * (end - first.start + LEASE_MARGIN_SECONDS), "deliveries exceed the rate", count, first, op)
+            require(
+                count <= BURST + RATE * (end - first.start + LEASE_MARGIN_SECONDS),
+                "deliveries exceed the rate",
+                count,
+                first,
+                op,
+            )
     held = []
     for each in sorted(itertools.chain(*deliveries_of(ops).values()), key=lambda each: each.pop.end):
         held = [one for one in (*held, each) if one.held_until > each.pop.end]

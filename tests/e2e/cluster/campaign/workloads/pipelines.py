@@ -37,7 +37,9 @@ class Processor(Workload):
         """Checks that the outputs of each partition name its inputs once and in order, and returns their payloads."""
         logs = self.agreed("logs")
         check_writes(self.ops, logs)
-        outputs = {partition: [record.payload for record in logs[self.output, partition]] for partition in self.partitions}
+        outputs = {
+            partition: [record.payload for record in logs[self.output, partition]] for partition in self.partitions
+        }
         for partition, payloads in outputs.items():
             inputs = [record.id for record in logs[self.name, partition]]
             processed = [each for payload in payloads for each in payload["inputs"]]
@@ -64,10 +66,24 @@ class Pipeline(Processor):
         if popped.ok:
             [message] = popped.result
             record = ((self.output, message.partition), client.new_id())
-            operations = [{"type": "ack", "consumerGroup": GROUP, "transactionId": message.id, "partitionId": message.partition_id,
-                           "leaseId": message.lease}, {"type": "push", "items": [item(*record, inputs=[message.id])]}]
-            client.call("transaction", "/api/v1/transaction", {"operations": operations, "kv": [increment(self.name, message.partition)]},
-                        if_committed, records=[record], key=message.partition)
+            operations = [
+                {
+                    "type": "ack",
+                    "consumerGroup": GROUP,
+                    "transactionId": message.id,
+                    "partitionId": message.partition_id,
+                    "leaseId": message.lease,
+                },
+                {"type": "push", "items": [item(*record, inputs=[message.id])]},
+            ]
+            client.call(
+                "transaction",
+                "/api/v1/transaction",
+                {"operations": operations, "kv": [increment(self.name, message.partition)]},
+                if_committed,
+                records=[record],
+                key=message.partition,
+            )
         return popped.ok
 
     def read_final(self, client: Client) -> dict:
@@ -75,7 +91,11 @@ class Pipeline(Processor):
 
     def check(self) -> None:
         outputs, counters = self.checked_outputs(), self.agreed("counters")
-        require(counters == {partition: len(each) for partition, each in outputs.items()}, "a counter differs from the outputs", counters)
+        require(
+            counters == {partition: len(each) for partition, each in outputs.items()},
+            "a counter differs from the outputs",
+            counters,
+        )
         for ops in group_by(of_kind(self.ops, "transaction", "count"), lambda op: op.args["key"]).values():
             check_counter(of_kind(ops, "transaction"), successful(ops, "count"))
 
@@ -105,15 +125,23 @@ class Streams(Processor):
         if state.ok:
             total = state.result + len(popped.result)
             record = ((self.output, first.partition), client.new_id())
-            cycle = {**target, "consumer_group": GROUP, "state_ops": [{"type": "upsert", "key": "total", "value": total}],
-                     "push_items": [item(*record, inputs=[message.id for message in popped.result], total=total)],
-                     "ack": {"leaseId": first.lease, "status": "completed", "count": len(popped.result)}}
+            cycle = {
+                **target,
+                "consumer_group": GROUP,
+                "state_ops": [{"type": "upsert", "key": "total", "value": total}],
+                "push_items": [item(*record, inputs=[message.id for message in popped.result], total=total)],
+                "ack": {"leaseId": first.lease, "status": "completed", "count": len(popped.result)},
+            }
             client.call("cycle", "/streams/v1/cycle", cycle, if_committed, records=[record])
         return True
 
     def read_final(self, client: Client) -> dict:
-        totals = {partition: total_of(client.query("/streams/v1/state/get", {"query_id": self.query_id, "partition_id": partition_id}))
-                  for partition, partition_id in self.partition_ids.items()}
+        totals = {
+            partition: total_of(
+                client.query("/streams/v1/state/get", {"query_id": self.query_id, "partition_id": partition_id})
+            )
+            for partition, partition_id in self.partition_ids.items()
+        }
         return {**super().read_final(client), "state": totals}
 
     def check(self) -> None:

@@ -38,14 +38,24 @@ class Timers(Workload):
             del client.memory["key"]
 
     def call(self, client: Client, operation: dict, **args) -> Op:
-        return client.call(operation["op"], "/api/v1/timers", [{"queue": self.name, **operation}],
-                           lambda response: response["results"][0]["status"], key=operation["timerKey"], **args)
+        return client.call(
+            operation["op"],
+            "/api/v1/timers",
+            [{"queue": self.name, **operation}],
+            lambda response: response["results"][0]["status"],
+            key=operation["timerKey"],
+            **args,
+        )
 
     def schedule(self, client: Client, key: str) -> Op:
         version, delay_ms = client.new_id(), client.random.choice((0, 100, 1000, 2500))
         payload = base64.b64encode(json.dumps({"id": version}).encode()).decode()
-        return self.call(client, {"op": "schedule", "timerKey": key, "delayMs": delay_ms, "txn": version, "payload": payload},
-                         version=version, delay=delay_ms / 1000)
+        return self.call(
+            client,
+            {"op": "schedule", "timerKey": key, "delayMs": delay_ms, "txn": version, "payload": payload},
+            version=version,
+            delay=delay_ms / 1000,
+        )
 
     def cancel(self, client: Client, key: str) -> Op:
         return self.call(client, {"op": "cancel", "timerKey": key})
@@ -64,18 +74,30 @@ class Timers(Workload):
             for message in op.result:
                 require(message.id in fired, "a delivered timer is lost", message)
                 due = versions[message.id].start + versions[message.id].args["delay"]
-                require(not self.steady_clocks or op.end >= due - EARLY_MARGIN_SECONDS, "a timer fired early", versions[message.id], op)
+                require(
+                    not self.steady_clocks or op.end >= due - EARLY_MARGIN_SECONDS,
+                    "a timer fired early",
+                    versions[message.id],
+                    op,
+                )
 
 
 def check_key(ops: list[Op], fired: set[str]) -> None:
     """Each version fired unless the next operation removed it. Only the last operation can have an unknown outcome."""
     for before, after in zip([None, *ops], [*ops, None]):
         if before is None or before.kind == "cancel":
-            require(not (after and after.ok and after.result in REMOVED_PENDING), "a timer is pending that should not exist", before, after)
+            require(
+                not (after and after.ok and after.result in REMOVED_PENDING),
+                "a timer is pending that should not exist",
+                before,
+                after,
+            )
         elif after is None:
             require(before.args["version"] in fired or not before.ok, "a timer is lost", before)
         elif after.ok and after.result in REMOVED_PENDING:
-            require(before.args["version"] not in fired, "a timer fired after it was cancelled or replaced", before, after)
+            require(
+                before.args["version"] not in fired, "a timer fired after it was cancelled or replaced", before, after
+            )
         else:
             maybe_removed = not after.ok and (after.kind == "cancel" or after.args["version"] in fired)
             require(before.args["version"] in fired or maybe_removed, "a timer is lost", before, after)
