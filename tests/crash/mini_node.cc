@@ -12,7 +12,7 @@ MiniNode::MiniNode(disk::Disk& disk, ManualClock& clock, NodeOptions options, Lo
     : disk_(disk), clock_(clock), log_(log, "crash"), checkpoints_(disk) {
   settings_.directory = "/data";
   settings_.logs = std::move(options.logs);
-  settings_.compaction = options.compaction;
+  settings_.reclamation = options.reclamation;
   settings_.checkpoint_home = &checkpoints_;
 }
 
@@ -22,11 +22,11 @@ MiniNode::~MiniNode() {
 
 void MiniNode::kill() {
   planner_.reset();
-  compaction_.reset();
+  reclamation_.reset();
   checkpointer_.reset();
   apply_executor_.reset();
   writer_executor_.reset();
-  compaction_executor_.reset();
+  reclamation_executor_.reset();
   opened_.reset();
 }
 
@@ -42,7 +42,7 @@ Status MiniNode::open() {
   opened_.emplace(std::move(*opened));
   apply_executor_.emplace(clock_);
   writer_executor_.emplace(clock_);
-  compaction_executor_.emplace(clock_);
+  reclamation_executor_.emplace(clock_);
   checkpointer_ = std::make_unique<broker::Checkpointer>(
       store(), *opened_->checkpoint, logs(), *apply_executor_, *writer_executor_,
       [this](const Error& error) { fail(error); }, log_);
@@ -50,14 +50,14 @@ Status MiniNode::open() {
   for (const auto& [log, tail] : logs().recovery().replayed_tails)
     checkpointer_->applied(EntryIndex{tail}, {log}, 0);
   checkpointer_->applied(opened_->last, {}, 0);  // the tails above are ordered by log, not by index
-  compaction_ = std::make_unique<broker::Compactor>(
-      logs(), store(), *checkpointer_, clock_, settings_.compaction,
-      broker::CompactionFailure{[this] { return cause_.empty(); },
-                                [this](const Error& error) { fail(error); }},
+  reclamation_ = std::make_unique<broker::Reclaimer>(
+      logs(), store(), *checkpointer_, clock_, settings_.reclamation,
+      broker::ReclamationFailure{[this] { return cause_.empty(); },
+                                 [this](const Error& error) { fail(error); }},
       log_);
-  jobs_.emplace(*compaction_executor_);
-  for (const auto job : {&broker::Compactor::seal, &broker::Compactor::reclaim})
-    jobs_->start(Pace::reclaim, job, compaction_.get());
+  jobs_.emplace(*reclamation_executor_);
+  for (const auto job : {&broker::Reclaimer::seal, &broker::Reclaimer::reclaim})
+    jobs_->start(Pace::reclaim, job, reclamation_.get());
   planner_ = std::make_unique<machine::Planner>(store());
   log_clock_.emplace(clock_, broker::LogClock::Follow::monotonic);
   log_clock_->raise(machine::safe_time_us(store()));
@@ -129,8 +129,8 @@ void MiniNode::run_checkpoint() {
   apply_executor_->run_ready();
 }
 
-void MiniNode::compaction(std::int64_t us) {
-  compaction_executor_->run_for(us);
+void MiniNode::reclamation(std::int64_t us) {
+  reclamation_executor_->run_for(us);
 }
 
 Status MiniNode::scrub() {
@@ -152,7 +152,7 @@ Status MiniNode::scrub() {
 Status MiniNode::stop() {
   run_checkpoint();
   if (stopped()) return Error{Errc::unavailable, cause_};
-  compaction_.reset();
+  reclamation_.reset();
   if (auto done = checkpointer_->finish(); !done) return done;
   if (auto done = logs().close(); !done) return done;
   kill();

@@ -1,4 +1,4 @@
-// A single-threaded node built from the broker's recovery, planner, logs, checkpointer and compactor. The
+// A single-threaded node built from the broker's recovery, planner, logs, checkpointer and reclaimer. The
 // test runs each step explicitly, so the order of disk mutations is deterministic.
 #pragma once
 
@@ -10,7 +10,7 @@
 #include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/boot.h"
-#include "broker/jobs/compactor.h"
+#include "broker/jobs/reclaimer.h"
 #include "broker/pipeline/checkpointer.h"
 #include "broker/pipeline/log_clock.h"
 #include "broker/settings.h"
@@ -25,7 +25,7 @@ namespace queen::crash {
 
 struct NodeOptions {
   qlog::Options logs;  // the directory is set by the node
-  qlog::CompactionSettings compaction;
+  qlog::ReclamationSettings reclamation;
 };
 
 struct Planned {
@@ -63,8 +63,8 @@ class MiniNode {
   }
   // Scrubs the whole store and all logs. Errors: corrupt (damage was found), or an I/O error.
   Status scrub();
-  // Runs the compactor for `us` of virtual time. Reclaim passes run every 1 s and idle passes every 5 s.
-  void compaction(std::int64_t us);
+  // Runs the reclaimer for `us` of virtual time. Reclaim passes run every 1 s and idle passes every 5 s.
+  void reclamation(std::int64_t us);
 
   bool stopped() const { return !cause_.empty(); }
   const std::string& cause() const { return cause_; }
@@ -85,9 +85,9 @@ class MiniNode {
   qlog::InlineRunner runner_;
   qlog::CompressorPool compressors_;
   std::optional<broker::OpenedStorage> opened_;
-  std::optional<ManualExecutor> apply_executor_, writer_executor_, compaction_executor_;
+  std::optional<ManualExecutor> apply_executor_, writer_executor_, reclamation_executor_;
   std::unique_ptr<broker::Checkpointer> checkpointer_;
-  std::unique_ptr<broker::Compactor> compaction_;
+  std::unique_ptr<broker::Reclaimer> reclamation_;
   std::optional<ManualJobs> jobs_;
   std::unique_ptr<machine::Planner> planner_;
   std::optional<broker::LogClock> log_clock_;

@@ -12,8 +12,8 @@ constexpr const char* kCheckpoint = "/data/store/checkpoint";
 
 // Disables reclaim and sealing by age, so that no log file is removed.
 NodeOptions without_reclaim(NodeOptions options) {
-  options.compaction.reclaim = false;
-  options.compaction.seal_age_us = 0;
+  options.reclamation.reclaim = false;
+  options.reclamation.seal_age_us = 0;
   return options;
 }
 

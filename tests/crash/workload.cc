@@ -20,8 +20,8 @@ NodeOptions small_files() {
   options.logs.segment_bytes = 1500;
   options.logs.prealloc_bytes = 300;
   options.logs.prealloc_min_syncs = 2;
-  options.compaction.seal_age_us = 30 * kSecond;
-  options.compaction.min_dead_pct = 0;
+  options.reclamation.seal_age_us = 30 * kSecond;
+  options.reclamation.min_dead_pct = 0;
   return options;
 }
 
@@ -305,7 +305,7 @@ void Workload::step(int kind) {
   } else if (kind < 88) {
     count("checkpoint"), node_.begin_checkpoint(), node_.run_checkpoint();
   } else if (kind < 97) {
-    count("compaction"), node_.compaction(65 * kSecond);
+    count("reclamation"), node_.reclamation(65 * kSecond);
   } else if (kind < 100) {
     count("restart"), restart(kind < 99);
     return;

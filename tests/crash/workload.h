@@ -19,7 +19,7 @@ struct LogConfig {
 };
 std::vector<LogConfig> log_configs();
 
-// Adds up the fields of compaction log events whose names are keys of `sums`.
+// Adds up the fields of reclamation log events whose names are keys of `sums`.
 class CountingLog final : public LogSink {
  public:
   explicit CountingLog(std::map<std::string, int>& sums) : sums_(sums) {}

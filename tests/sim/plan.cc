@@ -164,7 +164,7 @@ void draw_burst(std::uint64_t seed, HistoryPlan& plan) {
   plan.faults.push_back(power_loss(rng, rng.between(300 * kMsUs, kSecondUs), 30));
 }
 
-// Loses power while files are compacted and unlinked between infrequent checkpoints.
+// Loses power while files are rewritten and unlinked between infrequent checkpoints.
 void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "reclaim");
   if (plan.messages.queues.empty() || plan.lake.sink || !rng.chance(12)) return;
@@ -308,8 +308,8 @@ broker::Settings broker_settings(Rng& rng) {
   out.retention.rows_window = rng.chance(70);
   out.retention.txn_window_min_us = kSecondUs;
   out.timers.tick_us = rng.pick({50 * kMsUs, 200 * kMsUs});
-  out.compaction.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
-  if (rng.chance(40)) out.compaction.min_dead_pct = rng.pick({0.0, 30.0});
+  out.reclamation.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
+  if (rng.chance(40)) out.reclamation.min_dead_pct = rng.pick({0.0, 30.0});
   out.recent_bytes_max = rng.pick<std::uint64_t>({0, 4096, 1ULL << 20});
   return out;
 }

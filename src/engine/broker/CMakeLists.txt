@@ -27,11 +27,11 @@ queen_add_module(broker
   history/history.cc
   history/replay_order.cc
   jobs/cleaning_pass.cc
-  jobs/compactor.cc
   jobs/eraser.cc
   jobs/jobs.cc
   jobs/log_cleaner.cc
   jobs/log_scrub.cc
+  jobs/reclaimer.cc
   jobs/redrive_runner.cc
   jobs/release_tracker.cc
   jobs/retention_scanner.cc
@@ -116,7 +116,6 @@ if(BUILD_TESTING)
     tests/checkpointer_test.cc
     tests/cold_log_test.cc
     tests/command_queue_test.cc
-    tests/compactor_test.cc
     tests/consumers_test.cc
     tests/held_memory_test.cc
     tests/dead_letters_test.cc
@@ -142,6 +141,7 @@ if(BUILD_TESTING)
     tests/queue_reads_test.cc
     tests/reader_test.cc
     tests/recent_messages_test.cc
+    tests/reclaimer_test.cc
     tests/request_metrics_test.cc
     tests/stalls_test.cc
     tests/state_sampler_test.cc

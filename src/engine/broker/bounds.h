@@ -53,7 +53,7 @@ struct Bounds {
   Bound<std::size_t> retention_turn_appends{4'096, AtLeast{1}};
   // Partitions in a retention command. Another command follows.
   Bound<std::size_t> retention_moves{1'024, AtLeast{1}};
-  // Releases of log space that wait for compaction. With more, it assumes that any record may have died.
+  // Releases of log space that wait for reclamation. With more, it assumes that any record may have died.
   Bound<std::size_t> tracked_releases{16'384, AtLeast{1}};
 
   // Append rows and partitions in a step of eviction. Another step follows.

@@ -22,7 +22,7 @@ struct NodeThreads {
         apply(stages.thread("queen-apply")),
         checkpoint(executors.thread("queen-ckpt")),
         timers(executors.thread("queen-timers")),
-        compaction(executors.thread("queen-compact")),
+        reclamation(executors.thread("queen-compact")),
         log_scrub(executors.thread("queen-scrub")),
         retention(executors.thread("queen-retain")),
         dedup(executors.thread("queen-dedup")),
@@ -31,7 +31,7 @@ struct NodeThreads {
         readers(stages.pool("queen-read", kReaders)),
         admin_readers(executors.pool("queen-admin", kAdminReaders)) {}
 
-  std::unique_ptr<Executor> writer, syncer, apply, checkpoint, timers, compaction, log_scrub, retention,
+  std::unique_ptr<Executor> writer, syncer, apply, checkpoint, timers, reclamation, log_scrub, retention,
       dedup, metrics, search;
   std::unique_ptr<Pool> readers, admin_readers;
 };

@@ -118,14 +118,14 @@ void read_log_settings(config::Reader& in, Settings& out) {
              "Space zero-filled ahead in a busy log, so that fsync need not update the file size. 0 = off.");
   in.integer(out.logs.fd_cache, "QUEEN_RAFT_QLOG_FD_CACHE", {0, 1 << 20, "files"},
              "Log files kept open for reading; 0 = none.");
-  in.integer(out.compaction.seal_age_us, "QUEEN_QLOG_SEAL_AGE_S", {0, 1 << 30, kSecondsAsUs},
+  in.integer(out.reclamation.seal_age_us, "QUEEN_QLOG_SEAL_AGE_S", {0, 1 << 30, kSecondsAsUs},
              "Seal a log file when its oldest data reaches this age, so that it can be reclaimed. 0 = never "
              "seal by age.");
   double min_dead_pct = 0;
   in.percent(min_dead_pct, "QUEEN_QLOG_COMPACT_MIN_DEAD_PCT",
              "Percentage of deleted message bytes at which a sealed file is compacted. If unset: any amount "
              "in a per-queue log, 50 in a shared log.");
-  if (min_dead_pct > 0) out.compaction.min_dead_pct = min_dead_pct;
+  if (min_dead_pct > 0) out.reclamation.min_dead_pct = min_dead_pct;
   in.integer(out.scrub_bytes_per_second, "QUEEN_QLOG_SCRUB_MB_PER_S", {0, 1 << 20, {"MiB/s", 1 << 20}},
              "Rate at which sealed log files are verified in the background. 0 = off.");
 }

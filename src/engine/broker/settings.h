@@ -11,8 +11,8 @@
 #include "broker/bounds.h"
 #include "broker/metrics/metrics.h"
 #include "machine/bounds.h"
-#include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
+#include "qlog/reclamation/reclamation.h"
 #include "replica/raft/settings.h"
 #include "replica/replicator.h"
 #include "store/bounds.h"
@@ -121,7 +121,7 @@ struct Settings {
   const crypto::PayloadCipher* cipher = nullptr;      // outlives the broker; null = no encryption key
   std::uint64_t scrub_bytes_per_second = 8ULL << 20;  // log scrub rate; 0 = off
   MetricsSettings metrics;
-  qlog::CompactionSettings compaction;        // its clock is filled in by open()
+  qlog::ReclamationSettings reclamation;      // its clock is filled in by open()
   std::optional<replica::RaftSettings> raft;  // set on a cluster node
   // On a cluster node, how far behind the leader it may be and still be ready. Exceeding one is allowed.
   std::uint64_t ready_lag_entries = 1000;

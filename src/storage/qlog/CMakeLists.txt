@@ -1,9 +1,5 @@
 queen_add_module(qlog
   stats.cc
-  compaction/compaction.cc
-  compaction/log_files.cc
-  compaction/purge.cc
-  compaction/reclaim.cc
   format/compression.cc
   format/file_scan.cc
   format/layout.cc
@@ -22,6 +18,10 @@ queen_add_module(qlog
   read/log_read.cc
   read/read.cc
   read/record_read.cc
+  reclamation/file_reclaimer.cc
+  reclamation/log_files.cc
+  reclamation/purge.cc
+  reclamation/reclamation.cc
   recovery/inspect.cc
   recovery/link_logs.cc
   recovery/manifest.cc
@@ -44,7 +44,6 @@ target_link_libraries(queen_qlog
 
 if(BUILD_TESTING)
   queen_add_unit_tests(qlog
-    tests/compaction_crash_test.cc
     tests/corruption_test.cc
     tests/crash_test.cc
     tests/cut_test.cc
@@ -59,6 +58,7 @@ if(BUILD_TESTING)
     tests/property_test.cc
     tests/reading_test.cc
     tests/reclaim_test.cc
+    tests/reclamation_crash_test.cc
     tests/record_test.cc
     tests/recovery_test.cc
     tests/repair_test.cc

@@ -154,7 +154,7 @@ struct Written {
   std::int64_t now_us = 0;  // time of its first entry
 };
 
-// A snapshot of the active file, for compaction.
+// A snapshot of the active file, for reclamation.
 struct ActiveFile {
   std::uint32_t id = 0;
   std::uint64_t bytes = 0;
@@ -164,7 +164,7 @@ struct ActiveFile {
   bool unsynced = false;
 };
 
-// Compaction only try-locks log_lock() and never holds it during a copy. Syncer methods must not run
+// Reclamation only try-locks log_lock() and never holds it during a copy. Syncer methods must not run
 // concurrently with each other; reader methods are thread-safe. mutex_ is taken after log_lock() and is never
 // held across I/O.
 class Log {
@@ -237,7 +237,7 @@ class Log {
   // Returns the ascending file ids to record in a checkpoint, which exclude obsolete files.
   std::vector<std::uint32_t> listed_files() const;
 
-  // --- Compaction ---
+  // --- Reclamation ---
   ActiveFile active_file() const;
   // Makes the writer seal this file before its next group, if it is still active. Thread-safe.
   void request_roll(std::uint32_t file_id) { roll_requested_ = file_id; }

@@ -225,12 +225,12 @@ struct LogFiles {
 
 struct Hole;
 struct RecordRange;
-class LogCompaction;
-class CompactionHost;
-struct CompactionSettings;
+class LogReclamation;
+class ReclamationHost;
+struct ReclamationSettings;
 
 // Threading: one thread calls write_group(). sync() is called in group order, and may run on another thread
-// while the next group is written. Reads are thread-safe. Compaction runs on its own thread.
+// while the next group is written. Reads are thread-safe. Reclamation runs on its own thread.
 class QueueLogs {
  public:
   virtual ~QueueLogs() = default;
@@ -299,9 +299,9 @@ class QueueLogs {
   // Returns the file lists changed since the last call, for the checkpoint's qlog_files rows. Thread-safe.
   virtual std::vector<LogFiles> take_changed_files() = 0;
   virtual bool files_changed() const = 0;
-  // See qlog/compaction/compaction.h. `host` and this object must outlive the result.
-  virtual std::unique_ptr<LogCompaction> make_compaction(CompactionHost& host,
-                                                         CompactionSettings settings) = 0;
+  // See qlog/reclamation/reclamation.h. `host` and this object must outlive the result.
+  virtual std::unique_ptr<LogReclamation> make_reclamation(ReclamationHost& host,
+                                                           ReclamationSettings settings) = 0;
 
   // See qlog/verify/scrub.h. This object must outlive the result.
   virtual std::unique_ptr<LogScrub> make_scrub() = 0;

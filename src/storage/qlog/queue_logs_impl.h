@@ -9,10 +9,10 @@
 
 #include "base/invariant.h"
 #include "base/mutex.h"
-#include "qlog/compaction/compaction.h"
 #include "qlog/log.h"
 #include "qlog/queue_logs.h"
 #include "qlog/read/log_cursor.h"
+#include "qlog/reclamation/reclamation.h"
 #include "qlog/recovery/manifest.h"
 #include "qlog/recovery/merge.h"
 
@@ -56,7 +56,8 @@ class QueueLogsImpl final : public QueueLogs {
   bool exists(LogId log) const override { return find(log) != nullptr; }
   std::vector<LogFiles> take_changed_files() override;
   bool files_changed() const override;
-  std::unique_ptr<LogCompaction> make_compaction(CompactionHost& host, CompactionSettings settings) override;
+  std::unique_ptr<LogReclamation> make_reclamation(ReclamationHost& host,
+                                                   ReclamationSettings settings) override;
   std::unique_ptr<LogScrub> make_scrub() override;
   std::vector<DamagedFile> damaged_files() const override;
   Result<std::optional<Hole>> find_hole(LogId log, std::uint32_t file_id, EntryIndex committed) override;
@@ -66,7 +67,7 @@ class QueueLogsImpl final : public QueueLogs {
   void stop_waiting() override { shared_->stop_waiting(); }
   Status close() override;
 
-  // --- Compaction ---
+  // --- Reclamation ---
   SharedState& shared() { return *shared_; }
   Manifest& manifest() { return manifest_; }
   std::vector<LogId> log_ids() const;  // ascending

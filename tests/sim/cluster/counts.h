@@ -11,7 +11,7 @@ enum class ClusterEvent : std::uint8_t {
   leader_change,
   transfer,
   truncation,
-  compaction,
+  reclamation,
   snapshot,
   snapshot_crash,
   forwarded,

@@ -213,7 +213,7 @@ void Machine::write(LogLevel level, std::string_view target, std::string_view ev
 void Machine::note_event(std::string_view event, std::span<const LogField> fields) {
   const auto reason = [&] { return fields.empty() ? "" : fields.back().text; };
   if (event == "log_truncated") world_.counts.add(ClusterEvent::truncation);
-  if (event == "reclaimed") world_.counts.add(ClusterEvent::compaction);
+  if (event == "reclaimed") world_.counts.add(ClusterEvent::reclamation);
   if (event == "leadership_transfer") world_.counts.add(ClusterEvent::transfer);
   if (event == "snapshot_installed") world_.counts.add(ClusterEvent::snapshot);
   if (event == "snapshot_download") process_.receives_snapshot = true;

@@ -183,7 +183,7 @@ void draw_snapshot_crash(Rng& rng, HistoryPlan& plan) {
   plan.cluster->faults.push_back(std::move(fault));
 }
 
-// A follower is away while the others purge and compact their logs, which they do every few seconds.
+// A follower is away while the others purge and reclaim their logs, which they do every few seconds.
 void draw_absence(Rng& rng, HistoryPlan& plan) {
   broker::Settings& broker = plan.node.broker;
   broker.logs.segment_bytes = 2048;

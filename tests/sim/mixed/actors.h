@@ -41,7 +41,7 @@ class Patience {
 
   // Poll it.
   bool is_over() {
-    // After a full disk, compaction waits a minute before it retries a file. So does a failed sink.
+    // After a full disk, reclamation waits a minute before it retries a file. So does a failed sink.
     constexpr std::int64_t kRecoveryUsMax = 150 * kSecondUs;
     const std::int64_t now_us = stage_.harness.scheduler.now_us();
     if (!stage_.is_quiet()) since_us_ = now_us;

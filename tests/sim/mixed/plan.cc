@@ -281,8 +281,8 @@ auto all_scripts(Plan& plan) {
 void draw_log_settings(std::uint64_t seed, Rng& rng, HistoryPlan& plan) {
   broker::Settings& broker = plan.node.broker;
   broker.logs.segment_bytes = rng.pick<std::uint64_t>({1024, 1024, 4096, 65536});
-  broker.compaction.seal_age_us = kSecondUs;
-  if (rng.chance(80)) broker.compaction.min_dead_pct = 0;
+  broker.reclamation.seal_age_us = kSecondUs;
+  if (rng.chance(80)) broker.reclamation.min_dead_pct = 0;
   broker.durable_every_us = rng.pick({200 * kMsUs, 500 * kMsUs});
   broker.retention.interval_us = 250 * kMsUs;
   broker.timers.tick_us = 400 * kMsUs;

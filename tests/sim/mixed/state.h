@@ -47,7 +47,7 @@ struct PartitionState {
   std::optional<Pid> pid;
   std::int64_t created_us = 0;
   std::int64_t start = 0, end = 0;  // of the log; `end` is exclusive
-  std::int64_t ids_start = 0;       // compaction may remove the records below this
+  std::int64_t ids_start = 0;       // reclamation may remove the records below this
   std::int64_t rows_start = 0;
   std::int64_t bytes = 0;
   std::map<std::string, Debt> groups;  // those with a cursor or dead letters

@@ -25,7 +25,7 @@ class TenantMemoryWorkload final : public Workload {
   std::string_view name() const override { return "tenant memory"; }
   void start() override;
   bool ended() const override { return tasks_.ended(); }
-  void drain() override { tasks_.start(wait_for_compaction()); }
+  void drain() override { tasks_.start(wait_for_reclamation()); }
   void check() override;
 
  private:
@@ -35,7 +35,7 @@ class TenantMemoryWorkload final : public Workload {
   Task<void> consume(Client& client, std::string group);
   Task<void> ack(Client& client, machine::AckCommand body);
   Task<void> write_keys(Client& client);
-  Task<void> wait_for_compaction() { co_await clients_.front()->sleep(12 * kSecondUs); }
+  Task<void> wait_for_reclamation() { co_await clients_.front()->sleep(12 * kSecondUs); }
   bool running(std::int64_t round) const {
     return round < plan_.rounds && !harness_.quiet && !harness_.trace.failed();
   }

@@ -1,6 +1,6 @@
 // The backups that clients are downloading from this node. A backup is one snapshot of each Raft group, or
-// with placement of one. Its files are hard links, so they stay readable while compaction replaces or removes
-// the originals.
+// with placement of one. Its files are hard links, so they stay readable while reclamation replaces or
+// removes the originals.
 #pragma once
 
 #include <map>

@@ -1,6 +1,6 @@
 // A snapshot is what a crash would leave behind: the last checkpoint and the log files that it lists. It is
-// created in one task on the checkpoint thread. No checkpoint is written meanwhile, and compaction drops a
-// record only after a checkpoint that does not need it, so neither the writer nor compaction has to pause.
+// created in one task on the checkpoint thread. No checkpoint is written meanwhile, and reclamation drops a
+// record only after a checkpoint that does not need it, so neither the writer nor reclamation has to pause.
 #include "broker/cluster/snapshot_storage.h"
 
 #include <fmt/format.h>

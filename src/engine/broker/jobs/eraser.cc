@@ -49,7 +49,7 @@ bool may_need_cuts(disk::Disk& disk, const std::string& directory) {
 // Returns the index of the last erasure, having loaded `purged_`, or 0 if there is nothing to do.
 std::uint64_t Eraser::erased_index() {
   const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
-  if (erased == 0 || !compactor_.should_continue()) return 0;
+  if (erased == 0 || !reclaimer_.should_continue()) return 0;
   // An unreadable marker only causes another purge.
   if (!purged_)
     purged_ = store::decode_meta_u64(disk::read_file(node_.disk, marker_path(), sizeof erased).value_or(""))
@@ -81,9 +81,9 @@ Task<void> Eraser::purge(Job& job) {
 }
 
 Task<Status> Eraser::purge_files(Job& job, std::uint64_t index) {
-  compactor_.begin_purge(EntryIndex{index});
+  reclaimer_.begin_purge(EntryIndex{index});
   std::set<std::pair<LogId, std::uint32_t>> reported;
-  while (!compactor_.purged() || pipeline_.checkpointer().durable().value < index) {
+  while (!reclaimer_.purged() || pipeline_.checkpointer().durable().value < index) {
     for (const qlog::DamagedFile& file : node_.logs.damaged_files()) {
       if (!reported.emplace(file.log, file.file_id).second) continue;
       const char* why =

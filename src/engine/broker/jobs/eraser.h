@@ -2,18 +2,18 @@
 // in each erasure when all members have done so. See docs/internals/erasure.md.
 #pragma once
 
-#include "broker/jobs/compactor.h"
+#include "broker/jobs/reclaimer.h"
 #include "broker/pipeline/pipeline.h"
 #include "broker/query/state/erasure_reads.h"
 
 namespace queen::broker {
 
-// Its jobs run on the lane of the compactor.
+// Its jobs run on the lane of the reclaimer.
 class Eraser {
  public:
   // The references outlive it.
-  Eraser(const NodeContext& node, Pipeline& pipeline, Compactor& compactor)
-      : node_(node), pipeline_(pipeline), compactor_(compactor), reads_(StateReads(node.store)) {}
+  Eraser(const NodeContext& node, Pipeline& pipeline, Reclaimer& reclaimer)
+      : node_(node), pipeline_(pipeline), reclaimer_(reclaimer), reads_(StateReads(node.store)) {}
 
   // The two jobs. Each costs one lookup a second until something is erased.
   Task<void> purge(Job& job);
@@ -32,7 +32,7 @@ class Eraser {
 
   const NodeContext& node_;
   Pipeline& pipeline_;
-  Compactor& compactor_;
+  Reclaimer& reclaimer_;
   const ErasureReads reads_;
   std::optional<std::uint64_t> purged_;  // the entry index in the marker, once that has been read
   std::atomic<std::uint64_t> running_{0};

@@ -30,7 +30,7 @@ void NodeJobs::start(NodeMetrics* metrics) {
   using enum Runs;
   const Settings& settings = node_.settings;
   Executor &punctual = *node_.threads.timers, &brief = *node_.threads.log_scrub,
-           &scans = *node_.threads.retention, &files = *node_.threads.compaction,
+           &scans = *node_.threads.retention, &files = *node_.threads.reclamation,
            &stats = *node_.threads.metrics;
   const auto memory = [this] { pipeline_.memory().check(); };
   const auto disk = [this] {
@@ -69,8 +69,8 @@ void NodeJobs::start(NodeMetrics* metrics) {
             submit_);
   jobs_.add("erasure-purge", on_every_node, files, Pace::normal, &Eraser::purge, &eraser_);
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
-  jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Compactor::seal, &compactor_);
-  jobs_.add("log-compaction", on_every_node, files, Pace::reclaim, &Compactor::reclaim, &compactor_);
+  jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Reclaimer::seal, &reclaimer_);
+  jobs_.add("log-compaction", on_every_node, files, Pace::reclaim, &Reclaimer::reclaim, &reclaimer_);
   // If this fell behind the pushes, the append rows would outgrow their budget.
   jobs_.add("dedup-index", on_every_node, *node_.threads.dedup, Pace::none, &RowEvictor::run, &evictor_);
 
@@ -86,7 +86,7 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
       submit_(std::move(submit)),
       jobs_(node.settings.pacer != nullptr ? *node.settings.pacer : own_pacer_,
             [this] { return pipeline_.watermark().closed() || pipeline_.memory().closed(); }),
-      compactor_(node.logs, node.store, pipeline.checkpointer(), node.clock, node.settings.compaction,
+      reclaimer_(node.logs, node.store, pipeline.checkpointer(), node.clock, node.settings.reclamation,
                  {[this] { return !jobs_.stopped() && pipeline_.sequencer().stopped_cause().empty(); },
                   [this](const Error& cause) { pipeline_.sequencer().poison(cause); },
                   // One failed write also closes the watermark, until the next check.
@@ -110,8 +110,8 @@ NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
               node.settings.timers, node.settings.entry_bytes_max, node.settings.bounds),
       sampler_(std::bind_front(sample_state, std::cref(node_), std::ref(idle_counts_)),
                node.settings.metrics.sample_us(), node.settings.metrics.series_max) {
-  compactor_.set_releases(releases_);
-  compactor_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
+  reclaimer_.set_releases(releases_);
+  reclaimer_.set_floor([&pipeline] { return pipeline.reclamation_floor(); });
 }
 
 void NodeJobs::stop() {
@@ -119,7 +119,7 @@ void NodeJobs::stop() {
   pipeline_.ids().cancel();
   const NodeThreads& lanes = node_.threads;
   for (const auto* lane :
-       {&lanes.timers, &lanes.metrics, &lanes.dedup, &lanes.log_scrub, &lanes.compaction, &lanes.retention})
+       {&lanes.timers, &lanes.metrics, &lanes.dedup, &lanes.log_scrub, &lanes.reclamation, &lanes.retention})
     (*lane)->stop();
 }
 

@@ -1,9 +1,9 @@
 // The background work of a node. jobs.cc lists the jobs; base/async/job.h says how they run.
 #pragma once
 
-#include "broker/jobs/compactor.h"
 #include "broker/jobs/eraser.h"
 #include "broker/jobs/log_cleaner.h"
+#include "broker/jobs/reclaimer.h"
 #include "broker/jobs/retention_scanner.h"
 #include "broker/jobs/row_evictor.h"
 #include "broker/jobs/state_sampler.h"
@@ -62,8 +62,8 @@ class NodeJobs {
   Pacer own_pacer_{node_.clock};  // unless the settings have one
   Jobs jobs_;
   ReleaseTracker releases_{node_.writer_store, node_.logs.layout(), node_.settings.bounds.tracked_releases};
-  Compactor compactor_;
-  Eraser eraser_{node_, pipeline_, compactor_};
+  Reclaimer reclaimer_;
+  Eraser eraser_{node_, pipeline_, reclaimer_};
   RowEvictor evictor_;
   LimitBreaches breaches_{node_.writer_store};
   RetentionScanner retention_;

@@ -1,5 +1,5 @@
 // Compacts topics: finds the partitions that are due, and runs their passes. It removes records; the
-// Compactor then frees their files. See docs/internals/compaction.md.
+// Reclaimer then frees their files. See docs/internals/compaction.md.
 #pragma once
 
 #include <deque>

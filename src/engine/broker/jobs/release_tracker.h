@@ -1,4 +1,4 @@
-// Tells compaction which records the applied entries have made dead, so that it scans only files that may
+// Tells reclamation which records the applied entries have made dead, so that it scans only files that may
 // have one.
 #pragma once
 
@@ -9,15 +9,15 @@
 #include "base/mutex.h"
 #include "broker/bounds.h"
 #include "machine/model/effects.h"
-#include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
+#include "qlog/reclamation/reclamation.h"
 #include "store/store.h"
 
 namespace queen::broker {
 
 class ReleaseTracker {
  public:
-  using Release = qlog::CompactionHost::Release;
+  using Release = qlog::ReclamationHost::Release;
   using Releases = std::optional<std::vector<Release>>;  // nullopt = any record may have died
 
   // `store` outlives it. More than `releases_max` become nullopt.

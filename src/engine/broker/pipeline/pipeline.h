@@ -45,7 +45,7 @@ class Pipeline {
   // Returns log time minus this node's wall time.
   std::int64_t log_time_offset_us() const;
   // Returns the highest index that neither recovery nor another node needs from the logs.
-  EntryIndex compaction_floor() const {
+  EntryIndex reclamation_floor() const {
     return std::min(checkpointer_.durable(), sequencer_.replicator().purged());
   }
   ClusterNode* cluster() { return cluster_.get(); }  // null unless the node uses Raft

@@ -2,7 +2,7 @@
 // Callers name offsets and times, and do not learn which of the two had a message. Fetches and offsets by
 // time also cover the base of a compacted partition.
 //
-// Retention moves a partition's start at any time, and compaction then removes the records. So the log is
+// Retention moves a partition's start at any time, and reclamation then removes the records. So the log is
 // always read first, and the lake is asked for what has left the log by then. See docs/internals/history.md.
 #pragma once
 

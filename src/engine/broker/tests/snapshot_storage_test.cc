@@ -1,4 +1,4 @@
-// Takes snapshots of a node whose writer, retention and compaction keep running, and boots from them. The
+// Takes snapshots of a node whose writer, retention and reclamation keep running, and boots from them. The
 // node uses real files and LMDB, but runs in virtual time on the test's thread.
 #include "broker/cluster/snapshot_storage.h"
 
@@ -88,7 +88,7 @@ Settings small_files(const std::string& directory) {
   settings.logs.segment_bytes = 2048;
   settings.logs.prealloc_bytes = 1024;
   settings.logs.prealloc_min_syncs = 0;
-  settings.compaction.seal_age_us = 5 * kSecond;
+  settings.reclamation.seal_age_us = 5 * kSecond;
   settings.retention.interval_us = kSecond;
   settings.retention.txn_window_min_us = kSecond;
   settings.retention.rows_window = false;
@@ -274,7 +274,7 @@ TEST_F(SnapshotStorageTest, BootsWithTheStateOfItsIndexWhileTheSenderRuns) {
     expect_boots_at(position);
   }
   const LogId log = qlog::Layout::queue_id(kDefaultTenant, "short");
-  EXPECT_GT(node_.logs.files().at(log).front(), 10u) << "compaction has removed files";
+  EXPECT_GT(node_.logs.files().at(log).front(), 10u) << "reclamation has removed files";
   EXPECT_FALSE(node_.logs.exists(qlog::Layout::queue_id(kDefaultTenant, "idle")));
 }
 

@@ -25,7 +25,7 @@ std::string record_file(const std::string& root, LogId log, std::uint32_t file_i
 std::string index_path(const std::string& root, LogId log, std::uint32_t file_id) {
   return log_directory(root, log) + "/" + file_name(file_id, ".qidx");
 }
-std::string compact_path(const std::string& root, LogId log, std::uint32_t file_id) {
+std::string rewrite_path(const std::string& root, LogId log, std::uint32_t file_id) {
   return log_directory(root, log) + "/" + file_name(file_id, ".compact");
 }
 std::string removal_marker_path(const std::string& root) {

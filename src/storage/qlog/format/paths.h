@@ -16,7 +16,7 @@ namespace queen::qlog::detail {
 std::string log_directory(const std::string& root, LogId log);                        // <root>/q<id>
 std::string record_file(const std::string& root, LogId log, std::uint32_t file_id);   // …/r00000001.qlog
 std::string index_path(const std::string& root, LogId log, std::uint32_t file_id);    // …/r00000001.qidx
-std::string compact_path(const std::string& root, LogId log, std::uint32_t file_id);  // …/r00000001.compact
+std::string rewrite_path(const std::string& root, LogId log, std::uint32_t file_id);  // …/r00000001.compact
 std::string removal_marker_path(const std::string& root);                             // <root>/REMOVED
 std::string truncation_marker_path(const std::string& root);                          // <root>/TRUNCATE
 std::string dead_directory(const std::string& root, LogId log);                       // <root>/q<id>.dead

@@ -1,4 +1,4 @@
-// Builds, merges and removes directory files (directory_file.h). Runs on the compaction thread.
+// Builds, merges and removes directory files (directory_file.h). Runs on the reclamation thread.
 #pragma once
 
 #include <functional>

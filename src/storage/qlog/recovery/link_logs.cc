@@ -14,7 +14,7 @@ Status link_required(disk::Disk& disk, const std::string& from, const std::strin
 }
 
 // Files above the last listed one hold only later entries. Unlisted files below it are included for as long
-// as they exist, because only compaction decides that they have no live records.
+// as they exist, because only reclamation decides that they have no live records.
 Status link_log_files(disk::Disk& disk, const std::string& from, const std::string& to, LogId log,
                       const std::vector<std::uint32_t>& listed) {
   if (auto made = disk.make_dirs(detail::log_directory(to, log)); !made) return made;

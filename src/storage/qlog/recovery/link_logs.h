@@ -9,7 +9,7 @@
 namespace queen::qlog {
 
 // Creates `to` with the layout files of `from` and the record files that recovery needs for the checkpoint
-// `durable`. No later checkpoint may be written during the call; compaction then removes nothing that
+// `durable`. No later checkpoint may be written during the call; reclamation then removes nothing that
 // `durable` needs. The result has no indexes and is not synced. Its files share their contents with those in
 // use and may end with later entries, so only a copy of it may be opened, after request_truncation().
 // Errors: full, unavailable.

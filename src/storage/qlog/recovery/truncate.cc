@@ -48,7 +48,7 @@ Status write_missing_index(disk::Disk& disk, const std::string& root, LogId log,
   return done;
 }
 
-// Maps the valid directory files. Removes damaged and overlapping ones; compaction rebuilds them.
+// Maps the valid directory files. Removes damaged and overlapping ones; reclamation rebuilds them.
 SealedDirectories load_directories(disk::Disk& disk, const std::string& root, const LogImage& image) {
   auto ranges = image.directories;
   std::ranges::sort(ranges, [](const auto& a, const auto& b) {

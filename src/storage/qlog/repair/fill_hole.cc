@@ -55,7 +55,7 @@ class Filling {
       });
       const std::uint64_t limit =
           slot == hole_.indexed->end() ? hole_.end.value_or(UINT64_MAX) : slot->position;
-      // This node has compacted what has no place in its file.
+      // This node has reclaimed what has no place in its file.
       if (record.is_part() ? position() + candidate.bytes.size() > limit : slot == hole_.indexed->end())
         return true;
       if (!record.is_part() && (slot->length != candidate.bytes.size() || !pad_to(slot->position, seq_)))

@@ -1,5 +1,5 @@
 // Repairs damaged records in place, from the same log of another node. The files of two nodes differ, because
-// each rolls and compacts its own, but the committed records of a log are the same and in the same order. See
+// each rolls and reclaims its own, but the committed records of a log are the same and in the same order. See
 // "Repair" in docs/formats/qlog.md.
 #pragma once
 
@@ -39,7 +39,7 @@ struct FileExtent {
 struct Hole {
   LogId log;
   std::string path;
-  std::shared_ptr<disk::File> file;  // stays the same file if compaction replaces `path`
+  std::shared_ptr<disk::File> file;  // stays the same file if reclamation replaces `path`
   std::uint64_t begin = 0;
   // Nullopt if the hole may also have swallowed entries after `last_seq`. Those cannot be restored.
   std::optional<std::uint64_t> end;
@@ -65,11 +65,11 @@ void remove_index(disk::Disk& disk, const std::string& root, const FileExtent& e
 // What one node has of a range of seqs in one log.
 struct RecordRange {
   Bytes records;               // valid ones, in order, and whole seqs
-  bool intact = true;          // the node lacks only records that it has compacted or has not received
+  bool intact = true;          // the node lacks only records that it has reclaimed or has not received
   std::uint64_t next_seq = 0;  // continue here; 0 = the range is finished
 };
 // The files that a log must have, with their lengths (0 = unknown). The directory alone cannot tell a file
-// that compaction has removed from one that was lost.
+// that reclamation has removed from one that was lost.
 using ExpectedFiles = std::map<std::uint32_t, std::uint64_t>;
 // Reads the records from `first_seq` to `last_seq`, and stops at the first seq after
 // Bounds::repair_page_bytes. It needs no open logs, tolerates damage, and may run while the logs are in use.
@@ -80,7 +80,7 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
 
 // Fills `hole` from `range`, which covers its seqs. `committed` is what the range's node knew to be committed
 // before it read them. Later records are used only if `term_at`, which is this node's, shows that they are
-// the same. Records that the other node has compacted are dead, and become padding. Returns false, and writes
+// the same. Records that the other node has reclaimed are dead, and become padding. Returns false, and writes
 // nothing, if the range does not suffice. Durable on return; a crash leaves a smaller hole. Errors: full,
 // unavailable.
 Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex committed,

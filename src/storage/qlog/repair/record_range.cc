@@ -83,7 +83,7 @@ struct RangeFile {
   std::uint64_t first_seq = 0;
 };
 
-// Leaves out the files without records that have no first seq, and those that compaction has just removed.
+// Leaves out the files without records that have no first seq, and those that reclamation has just removed.
 Result<std::vector<RangeFile>> list_range_files(disk::Disk& disk, const std::string& root, LogId log) {
   const auto ids = list_record_files(disk, root, log);
   if (!ids && ids.error().code != Errc::not_found) return ids.error();

@@ -28,7 +28,7 @@ auto try_twice(const auto& call) {
   return result;
 }
 
-// Compaction and erasure remove files at any time.
+// Reclamation and erasure remove files at any time.
 auto list_or_empty(const auto& list) {
   auto listed = try_twice(list);
   using Listed = decltype(listed);

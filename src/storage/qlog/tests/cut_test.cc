@@ -1,7 +1,7 @@
 // Tests how recovery tells a torn write from damage, and what it does with the bytes that it removes.
 #include "qlog/recovery/truncate.h"
 #include "qlog/recovery/truncation_marker.h"
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
 namespace queen::qlog::cut_test {
 namespace {
@@ -32,7 +32,7 @@ class Cut : public ::testing::Test {
     return files;
   }
 
-  CompactionNode node_;
+  ReclamationNode node_;
   std::vector<TailCut> cuts_;
 };
 
@@ -153,7 +153,7 @@ TEST_F(LostFile, IsNoticedIfItIsAllZeros) {
 
 TEST_F(LostFile, IsNoticedIfAnEmptyFileFollowsIt) {
   write_second_file();
-  ASSERT_EQ(node_.compaction->idle_pass(10'000'000'000'000)->sealed, 1U);
+  ASSERT_EQ(node_.reclamation->idle_pass(10'000'000'000'000)->sealed, 1U);
   lose(node_.file(5, 2));
   expect_loss(node_.file(5, 2), 2);
 }
@@ -212,7 +212,7 @@ TEST_F(LostFile, IsNoticedAfterAWriteHasCancelledTheRemovalOfItsLog) {
   node_.checkpoint();
   lose(detail::manifest_directory(node_.options.directory));
   node_.must_start();
-  ASSERT_TRUE(node_.compaction->idle_pass(0));
+  ASSERT_TRUE(node_.reclamation->idle_pass(0));
   node_.checkpoint();
   ASSERT_TRUE(node_.listed(5).empty());
   node_.durable = node_.on_disk.state;
@@ -225,7 +225,7 @@ TEST_F(LostFile, IsNoticedAfterAWriteHasCancelledTheRemovalOfItsLog) {
 TEST_F(LostFile, NeedsNoNewMarkerToWriteAfterASealOrARestore) {
   node_.options.segment_bytes = 1U << 20;
   write_entries(1);
-  ASSERT_EQ(node_.compaction->idle_pass(10'000'000'000'000)->sealed, 1U);
+  ASSERT_EQ(node_.reclamation->idle_pass(10'000'000'000'000)->sealed, 1U);
   const auto expect_no_new_file = [&](std::uint64_t offset) {
     const std::size_t before = node_.disk.files().size();
     ASSERT_TRUE(node_.append(5, 1, offset, {"text"}));

@@ -3,24 +3,24 @@
 
 #include <fmt/format.h>
 
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 #include "qlog/tests/watched_disk.h"
 
 namespace queen::qlog {
 
 // Fills one log with sealed files. Partitions 1 and 2 span many files; each file also has its own partition.
-struct DirectoryNode : CompactionNode {
+struct DirectoryNode : ReclamationNode {
   WatchedDisk watched{disk};
   std::uint64_t filled = 0;
-  using CompactionNode::put;
   using Node::put;
+  using ReclamationNode::put;
 
   DirectoryNode() {
     effective_disk = &watched;
     options.segment_bytes = 33;
   }
   ~DirectoryNode() {
-    compaction.reset();
+    reclamation.reset();
     logs.reset();
   }
   void fill(std::uint64_t files) {
@@ -31,7 +31,7 @@ struct DirectoryNode : CompactionNode {
       entry.messages.push_back({{5}, {1000 + n}, 0, {"d"}});
       for (const auto& messages : entry.messages)
         host.partitions.try_emplace(messages.pid.value,
-                                    CompactionHost::Partition{.log = {5}, .txns_start = 0});
+                                    ReclamationHost::Partition{.log = {5}, .txns_start = 0});
       ASSERT_TRUE(put({entry}));
     }
   }

@@ -190,7 +190,7 @@ TEST(Directories, AreRemovedAtOpenWhenSuperseded) {
   EXPECT_EQ(node.query_results(), before);
 }
 
-TEST(Directories, StayCorrectDuringCompaction) {
+TEST(Directories, StayCorrectDuringReclamation) {
   DirectoryNode node;
   node.must_start();
   node.fill(80);
@@ -230,7 +230,7 @@ TEST(IndexPages, AreReleasedAfterLoadAndWhenIdle) {
   const auto search = [&] { EXPECT_EQ(node.logs->locate({5}, {77}, 0, 1)->size(), 1u); };
   const auto pass = [&] {
     node.clock.advance(30'000'000);
-    node.compaction->reclaim_pass();
+    node.reclamation->reclaim_pass();
   };
   search();
   EXPECT_EQ(node.watched.watch.release_pages[path], 1u);  // released after verification

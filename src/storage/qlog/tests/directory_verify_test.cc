@@ -40,7 +40,7 @@ struct VerifiedDirectory : DirectoryNode {
   }
   void stop() {
     commit(begin_checkpoint());
-    compaction.reset();
+    reclamation.reset();
     ASSERT_TRUE(logs->close());
     logs.reset();
     durable = on_disk.state;
@@ -147,7 +147,7 @@ TEST(VerifyDirectories, SupersededDirectoryIsANote) {
   EXPECT_EQ(result.found.all.front().path, node.path);
 }
 
-TEST(VerifyDirectories, AcceptsDirectoriesAfterCompaction) {
+TEST(VerifyDirectories, AcceptsDirectoriesAfterReclamation) {
   VerifiedDirectory node;
   std::size_t stale = 0;
   for (std::uint64_t start = 0; start <= 60; start += 10) {

@@ -3,7 +3,7 @@
 
 #include <fmt/format.h>
 
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
 namespace queen::qlog {
 
@@ -28,7 +28,7 @@ std::vector<std::string> describe_all(const Entries& entries) {
 }
 
 // Partition `pid` is stored in log `pid / 10`.
-struct EntriesNode : CompactionNode {
+struct EntriesNode : ReclamationNode {
   static constexpr std::uint64_t kAnySize = UINT64_MAX;
 
   std::vector<TestEntry> model;                 // entry i + 1
@@ -36,8 +36,8 @@ struct EntriesNode : CompactionNode {
   std::uint64_t term = 1;                       // part of every payload, so that reused offsets differ
   std::int64_t idle_us = 10'000'000'000'000;
 
-  using CompactionNode::put;
   using Node::put;
+  using ReclamationNode::put;
 
   // Adds an entry with one message for each of `pids` to the model.
   TestEntry next(const std::vector<std::uint64_t>& pids, std::size_t padding = 0) {
@@ -71,7 +71,7 @@ struct EntriesNode : CompactionNode {
     ASSERT_TRUE(done) << done.error().what;
     forget_from(first);
   }
-  void seal_all() { ASSERT_TRUE(compaction->idle_pass(idle_us += 1'000'000'000)); }
+  void seal_all() { ASSERT_TRUE(reclamation->idle_pass(idle_us += 1'000'000'000)); }
 
   // Takes a checkpoint of the entries up to `applied`. As in a cluster, it lists the files of later entries
   // too.

@@ -1,4 +1,4 @@
-// Tests QueueLogs::read_entries, and that compaction keeps the entries above the recovery floor.
+// Tests QueueLogs::read_entries, and that reclamation keeps the entries above the recovery floor.
 #include "qlog/tests/entries_support.h"
 #include "qlog/tests/watched_disk.h"
 
@@ -105,12 +105,12 @@ TEST(ReadEntries, SequentialReadersReadLittleMoreThanTheyReturn) {
   }
   // Each reader reads a third of the entries, and seeks once in every log.
   EXPECT_LT(watched.watch.bytes_read, 10 * node.logs->bytes_on_disk());
-  node.compaction.reset();
+  node.reclamation.reset();
   node.logs.reset();
 }
 
 // The host knows none of the partitions, so every record counts as dead.
-TEST(RecoveryFloor, CompactionKeepsEveryEntryAboveItAcrossRestarts) {
+TEST(RecoveryFloor, ReclamationKeepsEveryEntryAboveItAcrossRestarts) {
   EntriesNode node;
   node.options.segment_bytes = 600;
   node.must_start();

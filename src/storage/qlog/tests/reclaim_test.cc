@@ -2,7 +2,7 @@
 #include <thread>
 
 #include "qlog/queue_logs_impl.h"
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
 namespace queen::qlog::reclaim_test {
 namespace {
@@ -11,7 +11,7 @@ using Ids = std::vector<std::uint32_t>;
 using Texts = std::vector<std::string>;
 
 // Each append of one message seals the file before it: message n of pid 1 is alone in file n + 1.
-void one_per_file(CompactionNode& node, std::uint64_t log, std::uint64_t pid, std::uint64_t messages) {
+void one_per_file(ReclamationNode& node, std::uint64_t log, std::uint64_t pid, std::uint64_t messages) {
   node.options.segment_bytes = 33;
   if (node.logs == nullptr) node.must_start();
   for (std::uint64_t i = 0; i < messages; ++i)
@@ -19,7 +19,7 @@ void one_per_file(CompactionNode& node, std::uint64_t log, std::uint64_t pid, st
 }
 
 TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 4);
   node.checkpoint();
   ASSERT_EQ(node.listed(5), (Ids{1, 2, 3, 4}));
@@ -45,7 +45,7 @@ TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
 
 // A checkpoint begun before the file was unlisted does not count, however late it becomes durable.
 TEST(Reclaim, WaitsForCheckpointBegunAfterUnlisting) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
@@ -58,7 +58,7 @@ TEST(Reclaim, WaitsForCheckpointBegunAfterUnlisting) {
 }
 
 TEST(Reclaim, RewritesAFileOfOneQueueAtItsFirstDeadMessage) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 50);
   EXPECT_EQ(node.pass().rewritten, 0u);
   node.dead_below(1, 1);
@@ -69,7 +69,7 @@ TEST(Reclaim, RewritesAFileOfOneQueueAtItsFirstDeadMessage) {
   EXPECT_EQ(node.texts({5}, {1}).front(), "text 1");
 }
 
-void shared_log(CompactionNode& node, std::uint64_t dead_of_40) {
+void shared_log(ReclamationNode& node, std::uint64_t dead_of_40) {
   node.options.layout_if_new.shards = 3;
   one_sealed_file(node, 4, 40);
   node.dead_below(1, dead_of_40);
@@ -77,7 +77,7 @@ void shared_log(CompactionNode& node, std::uint64_t dead_of_40) {
 
 TEST(Reclaim, RewritesAFileOfASharedLogWhenHalfOfItIsDead) {
   for (const std::uint64_t dead : {1, 10, 18, 22, 39}) {
-    CompactionNode node;
+    ReclamationNode node;
     shared_log(node, dead);
     EXPECT_EQ(node.pass().rewritten, dead >= 20 ? 1u : 0u) << dead;
   }
@@ -85,11 +85,11 @@ TEST(Reclaim, RewritesAFileOfASharedLogWhenHalfOfItIsDead) {
 
 TEST(Reclaim, TheSettingReplacesBothThresholds) {
   for (const std::uint64_t dead : {9, 12}) {
-    CompactionNode shared;
+    ReclamationNode shared;
     shared.settings.min_dead_pct = 25;
     shared_log(shared, dead);
     EXPECT_EQ(shared.pass().rewritten, dead >= 10 ? 1u : 0u) << dead;
-    CompactionNode own;
+    ReclamationNode own;
     own.settings.min_dead_pct = 25;
     one_sealed_file(own, 5, 40);
     own.dead_below(1, dead);
@@ -98,7 +98,7 @@ TEST(Reclaim, TheSettingReplacesBothThresholds) {
 }
 
 TEST(Reclaim, LeavesTheActiveFileAndWhatIsAboveTheCheckpoint) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 2);
   node.checkpoint();
   ASSERT_TRUE(node.append(5, 1, 2, {"above"}));
@@ -116,14 +116,14 @@ TEST(Reclaim, LeavesTheActiveFileAndWhatIsAboveTheCheckpoint) {
 }
 
 TEST(Reclaim, RewritesOneFilePerPass) {
-  CompactionNode node;
+  ReclamationNode node;
   for (const std::uint64_t log : {5, 6, 7}) {
     for (std::uint64_t i = 0; i < 2; ++i) {
       if (!node.logs) node.must_start();
       ASSERT_TRUE(node.append(log, log, i, {"text"}));
     }
   }
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 3u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 3u);
   node.checkpoint();
   for (const std::uint64_t pid : {5, 6, 7}) node.dead_below(pid, 1);
   for (std::uint32_t done = 1; done <= 3; ++done) {
@@ -136,7 +136,7 @@ TEST(Reclaim, RewritesOneFilePerPass) {
 }
 
 TEST(Reclaim, StopsAtFileLimitAndResumes) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 600);
   node.checkpoint();
   node.dead_below(1, 600);
@@ -153,25 +153,25 @@ TEST(Reclaim, StopsAtFileLimitAndResumes) {
 }
 
 TEST(Reclaim, StopsAfterTwoHundredMilliseconds) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 21);
   node.checkpoint();
   node.host.on_look_up = [&] { node.clock.advance(50'000); };
-  EXPECT_EQ(node.compaction->reclaim_pass().examined, 4u);
-  EXPECT_EQ(node.compaction->reclaim_pass().examined, 4u);
-  EXPECT_EQ(node.compaction->reclaim_pass().examined, 4u);
+  EXPECT_EQ(node.reclamation->reclaim_pass().examined, 4u);
+  EXPECT_EQ(node.reclamation->reclaim_pass().examined, 4u);
+  EXPECT_EQ(node.reclamation->reclaim_pass().examined, 4u);
 }
 
 // The file needs more lookups than one pass allows.
 TEST(Reclaim, StopsAtLookupLimitAndResumesMidFile) {
   constexpr std::uint64_t kPartitions = 300'000;
-  CompactionNode node;
+  ReclamationNode node;
   node.options.segment_bytes = 1U << 30;
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
   for (std::uint64_t pid = 1; pid <= kPartitions; ++pid) entry.messages.push_back({{5}, {pid}, 0, {"x"}});
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   const auto first = node.pass();
   EXPECT_EQ(first.lookups, 262'144u);
@@ -183,10 +183,10 @@ TEST(Reclaim, StopsAtLookupLimitAndResumesMidFile) {
 }
 
 TEST(Reclaim, MessageIsDeadIfPartitionDeletedMovedOrTrimmed) {
-  for (const auto& partition : std::vector<std::optional<CompactionHost::Partition>>{
-           std::nullopt, CompactionHost::Partition{.log = {6}, .txns_start = 0},
-           CompactionHost::Partition{.log = {5}, .txns_start = 3}}) {
-    CompactionNode node;
+  for (const auto& partition : std::vector<std::optional<ReclamationHost::Partition>>{
+           std::nullopt, ReclamationHost::Partition{.log = {6}, .txns_start = 0},
+           ReclamationHost::Partition{.log = {5}, .txns_start = 3}}) {
+    ReclamationNode node;
     one_sealed_file(node, 5, 3);
     node.host.partitions.erase(1);
     if (partition) node.host.partitions[1] = *partition;
@@ -198,11 +198,11 @@ TEST(Reclaim, MessageIsDeadIfPartitionDeletedMovedOrTrimmed) {
 
 // An append that straddles the watermark is live.
 TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
-  CompactionNode node;
+  ReclamationNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"a", "b"}));
   ASSERT_TRUE(node.append(5, 1, 2, {"c", "d"}));
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   node.dead_below(1, 1);
   EXPECT_EQ(node.pass().rewritten, 0u);
@@ -212,7 +212,7 @@ TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
 }
 
 TEST(Reclaim, EntryRecordsKeepNoFileAlive) {
-  CompactionNode node;
+  ReclamationNode node;
   node.options.segment_bytes = 400;
   node.must_start();
   for (int i = 0; i < 300; ++i) {
@@ -229,7 +229,7 @@ TEST(Reclaim, EntryRecordsKeepNoFileAlive) {
 }
 
 TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
-  CompactionNode node;
+  ReclamationNode node;
   node.settings.min_dead_pct = 90;
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
@@ -238,7 +238,7 @@ TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
     if (pid > 12) node.host.partitions[pid] = {.log = {5}, .txns_start = 0};
   }
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   EXPECT_EQ(node.pass().lookups, 20u + 20u);  // the sample, then all of them
   EXPECT_EQ(node.pass().lookups, 8u + 8u);
@@ -246,7 +246,7 @@ TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
 
 // A sample of 32 records that is far below the threshold makes the full scan unnecessary.
 TEST(Reclaim, SamplingAvoidsFullScan) {
-  CompactionNode node;
+  ReclamationNode node;
   node.settings.min_dead_pct = 50;
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
@@ -255,7 +255,7 @@ TEST(Reclaim, SamplingAvoidsFullScan) {
     if (pid % 10 != 0) node.host.partitions[pid] = {.log = {5}, .txns_start = 0};
   }
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   EXPECT_EQ(node.pass().lookups, 32u);
   for (std::uint64_t pid = 1; pid <= 600; ++pid) node.host.partitions.erase(pid);
@@ -266,7 +266,7 @@ TEST(Reclaim, SamplingAvoidsFullScan) {
 
 // Every second record is live, so a sample of 16 would find nothing dead, in every pass.
 TEST(Reclaim, ScansAFileWhoseSampleExceedsThePass) {
-  CompactionNode node;
+  ReclamationNode node;
   node.settings.min_dead_pct = 40;
   node.options.bounds.reclaim_lookups.shrink_to(16);
   node.must_start();
@@ -276,7 +276,7 @@ TEST(Reclaim, ScansAFileWhoseSampleExceedsThePass) {
     if (pid % 2 == 1) node.host.partitions[pid] = {.log = {5}, .txns_start = 0};
   }
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
 
   std::uint64_t rewritten = 0;
@@ -287,7 +287,7 @@ TEST(Reclaim, ScansAFileWhoseSampleExceedsThePass) {
 
 // A crash left an obsolete file behind. It is examined before any listed file.
 TEST(Reclaim, UnlistedFilesAreExaminedFirst) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 3);
   one_per_file(node, 9, 2, 3);
   node.dead_below(2, 1);
@@ -300,7 +300,7 @@ TEST(Reclaim, UnlistedFilesAreExaminedFirst) {
   ASSERT_TRUE(node.has(node.file(9, 1)));
   EXPECT_EQ(node.logs->files().at({9}), (Ids{2, 3}));
   node.host.on_look_up = [&] { node.clock.advance(300'000); };
-  EXPECT_EQ(node.compaction->reclaim_pass().examined, 1u);
+  EXPECT_EQ(node.reclamation->reclaim_pass().examined, 1u);
   node.host.on_look_up = nullptr;
   node.checkpoint();
   EXPECT_EQ(node.pass().unlinked, 1u);
@@ -309,7 +309,7 @@ TEST(Reclaim, UnlistedFilesAreExaminedFirst) {
 
 // The next checkpoint must list the file again.
 TEST(Reclaim, KeepsUnlistedFileWithLiveRecords) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 9, 2, 3);
   node.checkpoint();
   node.on_disk.state.files[{9}] = {2, 3};
@@ -322,7 +322,7 @@ TEST(Reclaim, KeepsUnlistedFileWithLiveRecords) {
 }
 
 // Leaves the first of three files to be unlinked by the next pass.
-void unlist_file_one(CompactionNode& node) {
+void unlist_file_one(ReclamationNode& node) {
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
@@ -331,7 +331,7 @@ void unlist_file_one(CompactionNode& node) {
 }
 
 TEST(Reclaim, NeverWaitsForLogLock) {
-  CompactionNode node;
+  ReclamationNode node;
   unlist_file_one(node);
   detail::LogLock& log_lock = static_cast<detail::QueueLogsImpl&>(*node.logs).find({5})->log_lock();
   std::thread([&] {
@@ -343,7 +343,7 @@ TEST(Reclaim, NeverWaitsForLogLock) {
 }
 
 TEST(Reclaim, OffKeepsEverySealedFile) {
-  CompactionNode node;
+  ReclamationNode node;
   node.settings.reclaim = false;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
@@ -355,7 +355,7 @@ TEST(Reclaim, OffKeepsEverySealedFile) {
 }
 
 TEST(Reclaim, DoesNothingDuringShutdown) {
-  CompactionNode node;
+  ReclamationNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 3);
@@ -363,13 +363,13 @@ TEST(Reclaim, DoesNothingDuringShutdown) {
   node.checkpoint();
   node.host.running = false;
   EXPECT_EQ(node.pass().unlinked, 0u);
-  EXPECT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 0u);
+  EXPECT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 0u);
   EXPECT_TRUE(node.has(node.file(5, 1)));
 }
 
 // The file is hidden from readers even though the unlink failed.
 TEST(Reclaim, RetriesFailedUnlink) {
-  CompactionNode node;
+  ReclamationNode node;
   unlist_file_one(node);
   node.disk.fail(disk::RamOp::remove_file, 2, Errc::unavailable, EIO);  // the first is that in the manifest
   EXPECT_EQ(node.pass().unlinked, 0u);
@@ -379,7 +379,7 @@ TEST(Reclaim, RetriesFailedUnlink) {
 
 TEST(Reclaim, KeepsAFileUntilItHasDurablyLeftTheManifest) {
   for (const auto op : {disk::RamOp::remove_file, disk::RamOp::sync_dir}) {
-    CompactionNode node;
+    ReclamationNode node;
     unlist_file_one(node);
     node.disk.fail(op, 1, Errc::unavailable, EIO);
     EXPECT_EQ(node.pass().unlinked, 0u);

@@ -1,6 +1,6 @@
 // Repairs the logs of one node from those of another, whose files differ.
 #include "qlog/repair/hole.h"
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
 namespace queen::qlog::repair_test {
 namespace {
@@ -14,7 +14,7 @@ class Repair : public ::testing::Test {
   Repair() {
     own_.options.segment_bytes = 1200;
     peer_.options.segment_bytes = 800;
-    for (CompactionNode* node : {&own_, &peer_}) {
+    for (ReclamationNode* node : {&own_, &peer_}) {
       node->options.prealloc_bytes = 0;
       node->must_start();
       for (const std::uint64_t pid : {1, 2}) node->host.partitions[pid] = {kLog, 0};
@@ -38,7 +38,7 @@ class Repair : public ::testing::Test {
   }
   // Returns whether all holes were filled.
   bool repair_closed_logs() {
-    own_.compaction.reset();
+    own_.reclamation.reset();
     own_.logs.reset();
     const auto suspects = suspect_files(own_.disk, own_.options, own_.on_disk.state);
     for (const FileExtent& extent : suspects.value()) {
@@ -56,9 +56,9 @@ class Repair : public ::testing::Test {
       if (!fill(*hole)) return false;
     return true;
   }
-  static void compact_partition_2(CompactionNode& node) {
+  static void reclaim_partition_2(ReclamationNode& node) {
     node.dead_below(2, kEntries);
-    ASSERT_TRUE(node.compaction->idle_pass(10'000'000'000'000));
+    ASSERT_TRUE(node.reclamation->idle_pass(10'000'000'000'000));
     for (int round = 0; round < 20; ++round) {
       node.checkpoint();
       node.pass();
@@ -66,12 +66,12 @@ class Repair : public ::testing::Test {
     ASSERT_TRUE(node.texts(kLog, {2}).empty());
   }
   // Flips a bit of the message of partition 1 in the second entry.
-  static void damage_second_message(CompactionNode& node) {
+  static void damage_second_message(ReclamationNode& node) {
     const std::string path = node.file(kLog.value, 1);
     node.flip(path, node.bytes_of(path).find("text 1"));
   }
 
-  CompactionNode own_, peer_;
+  ReclamationNode own_, peer_;
   std::vector<std::string> texts_;
   EntryIndex peer_committed_{kEntries};
   std::uint64_t own_term_ = 1;
@@ -109,8 +109,8 @@ TEST_F(Repair, RestoresZeroedRangesAndLostEndsBeforeABoot) {
   EXPECT_EQ(own_.texts(kLog, {1}), texts_);
 }
 
-TEST_F(Repair, PadsWhatThePeerHasCompacted) {
-  compact_partition_2(peer_);
+TEST_F(Repair, PadsWhatThePeerHasReclaimed) {
+  reclaim_partition_2(peer_);
   for (const std::string& path : own_files())
     own_.disk.damage(path,
                      [](Bytes& bytes) { bytes.replace(100, bytes.size() - 100, bytes.size() - 100, '\0'); });
@@ -123,8 +123,8 @@ TEST_F(Repair, PadsWhatThePeerHasCompacted) {
   EXPECT_EQ(own_.logs->recovery().last_index, kEntries);
 }
 
-TEST_F(Repair, LeavesOutWhatThisNodeHasCompacted) {
-  compact_partition_2(own_);
+TEST_F(Repair, LeavesOutWhatThisNodeHasReclaimed) {
+  reclaim_partition_2(own_);
   const Bytes good = own_.bytes_of(own_.file(kLog.value, 1));
   own_.disk.damage(own_.file(kLog.value, 1), [](Bytes& bytes) { bytes.replace(100, 250, 250, '\0'); });
   ASSERT_TRUE(repair_open_file(1));
@@ -144,7 +144,7 @@ TEST_F(Repair, TakesNoPartOfAPayloadForARecord) {
   Bytes forged;
   append_record(forged, {.kind = RecordKind::entry, .seq = kEntries + 2, .body = {}, .stamp = {1, 0xF0F0}},
                 "x");
-  for (CompactionNode* node : {&own_, &peer_}) {
+  for (ReclamationNode* node : {&own_, &peer_}) {
     for (std::uint64_t i = kEntries; const std::string& text : {Bytes("before"), forged, Bytes("after")}) {
       ASSERT_TRUE(node->put({{i + 1, {{kLog, {1}, i, {text}}}, {}, "", 1, kStamp}}));
       ++i;
@@ -186,7 +186,7 @@ TEST_F(Repair, NeverPadsARecordThatThePeerHasLostToo) {
   EXPECT_EQ(own_.logs->damaged_files().size(), 1U);
 }
 
-TEST_F(Repair, ALostFileOfClosedLogsIsNotTakenAsCompacted) {
+TEST_F(Repair, ALostFileOfClosedLogsIsNotTakenAsReclaimed) {
   ExpectedFiles listed;
   for (const std::uint32_t id : peer_.listed(kLog.value)) listed[id] = 0;
   const auto intact = [&] {

@@ -5,7 +5,7 @@
 
 #include "qlog/queue_logs_impl.h"
 #include "qlog/read/record_read.h"
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
 namespace queen::qlog::rewrite_test {
 namespace {
@@ -13,7 +13,7 @@ namespace {
 using Texts = std::vector<std::string>;
 
 TEST(Rewrite, WaitsForCheckpointBegunAfterLivenessScan) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   const Bytes old = node.bytes_of(node.file(5, 1));
@@ -22,16 +22,16 @@ TEST(Rewrite, WaitsForCheckpointBegunAfterLivenessScan) {
   node.commit(std::move(before));
   node.pass();
   EXPECT_EQ(node.bytes_of(node.file(5, 1)), old);
-  EXPECT_TRUE(node.has(node.compact_of(5, 1)));
+  EXPECT_TRUE(node.has(node.rewrite_of(5, 1)));
   EXPECT_TRUE(node.logs->files_changed()) << "an idle node takes that checkpoint too";
   node.checkpoint();
   node.pass();
   EXPECT_NE(node.bytes_of(node.file(5, 1)), old);
-  EXPECT_FALSE(node.has(node.compact_of(5, 1)));
+  EXPECT_FALSE(node.has(node.rewrite_of(5, 1)));
 }
 
 TEST(Purge, RemovesEntriesAndDeadRecordsBelowTheThresholdOnceTheFloorAllows) {
-  CompactionNode node;
+  ReclamationNode node;
   node.settings.min_dead_pct = 90;
   one_sealed_file(node, 5, 30);
   ASSERT_TRUE(node.append(6, 2, 0, {"live"}));
@@ -44,26 +44,26 @@ TEST(Purge, RemovesEntriesAndDeadRecordsBelowTheThresholdOnceTheFloorAllows) {
       return node.bytes_of(file.first).find(text) != Bytes::npos;
     });
   };
-  node.compaction->begin_purge({node.written});
-  for (int i = 0; i < 5; ++i, node.pass()) ASSERT_FALSE(node.compaction->purge_pass(1).value());
+  node.reclamation->begin_purge({node.written});
+  for (int i = 0; i < 5; ++i, node.pass()) ASSERT_FALSE(node.reclamation->purge_pass(1).value());
   ASSERT_EQ(files_with("secret") + files_with("text 0"), 3);
-  for (int i = 0; !node.compaction->purge_pass(1).value(); ++i, node.pass()) {
+  for (int i = 0; !node.reclamation->purge_pass(1).value(); ++i, node.pass()) {
     ASSERT_LT(i, 10);
     node.checkpoint();
   }
   EXPECT_EQ(files_with("secret") + files_with("text 0"), 0);
   EXPECT_EQ(files_with("live") + files_with("text 29"), 2);
 
-  node.compaction->begin_purge({node.written});
+  node.reclamation->begin_purge({node.written});
   EXPECT_EQ(node.pass().rewritten, 0U);
-  EXPECT_TRUE(node.compaction->purge_pass(1).value());
+  EXPECT_TRUE(node.reclamation->purge_pass(1).value());
   node.must_start();
 }
 
 // The copy has the original header and only message records. Recovery accepts it with or without its index.
 TEST(Rewrite, RecoveryAcceptsRewrittenFile) {
   for (const bool with_index : {true, false}) {
-    CompactionNode node;
+    ReclamationNode node;
     one_sealed_file(node, 5, 3);
     const Bytes old = node.bytes_of(node.file(5, 1));
     node.dead_below(1, 1);
@@ -94,25 +94,25 @@ TEST(Rewrite, RecoveryAcceptsRewrittenFile) {
 
 // Until the copy is renamed, the path refers to the old file, which the scrub must not report as damaged.
 TEST(Rewrite, ScrubSkipsFileAwaitingRename) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   ASSERT_EQ(node.pass().rewritten, 1u);
   node.checkpoint();
   node.disk.fail(disk::RamOp::rename, 2, Errc::unavailable, EIO);  // the first rename is the index
   node.pass();
-  ASSERT_TRUE(node.has(node.compact_of(5, 1)));
+  ASSERT_TRUE(node.has(node.rewrite_of(5, 1)));
   const auto scrub = node.logs->make_scrub();
   while (!scrub->step(1U << 20).round_done) continue;
   EXPECT_TRUE(node.logs->damaged_files().empty());
   node.pass();
-  ASSERT_FALSE(node.has(node.compact_of(5, 1)));
+  ASSERT_FALSE(node.has(node.rewrite_of(5, 1)));
   while (!scrub->step(1U << 20).round_done) continue;
   EXPECT_TRUE(node.logs->damaged_files().empty());
 }
 
 TEST(Rewrite, FileIsRewrittenRepeatedlyThenUnlinked) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 4);
   for (std::uint64_t dead = 1; dead <= 3; ++dead) {
     node.dead_below(1, dead);
@@ -128,7 +128,7 @@ TEST(Rewrite, FileIsRewrittenRepeatedlyThenUnlinked) {
 
 // A rewrite must not silently drop a live record, even a damaged one.
 TEST(Rewrite, AFileWithADamagedLiveRecordIsNotRewritten) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 3);
   node.flip(node.file(5, 1), node.bytes_of(node.file(5, 1)).size() - 70);
   const Bytes old = node.bytes_of(node.file(5, 1));
@@ -137,17 +137,17 @@ TEST(Rewrite, AFileWithADamagedLiveRecordIsNotRewritten) {
   node.checkpoint();
   node.pass();
   EXPECT_EQ(node.bytes_of(node.file(5, 1)), old);
-  EXPECT_FALSE(node.has(node.compact_of(5, 1)));
+  EXPECT_FALSE(node.has(node.rewrite_of(5, 1)));
   EXPECT_NE(std::ranges::find(node.log.events, "rewrite_failed"), node.log.events.end());
 }
 
 TEST(Rewrite, FullVolumePostponesRewrite) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   node.disk.set_free_bytes(10);
   EXPECT_EQ(node.pass().rewritten, 0u);
-  EXPECT_FALSE(node.has(node.compact_of(5, 1)));
+  EXPECT_FALSE(node.has(node.rewrite_of(5, 1)));
   node.disk.set_free_bytes(std::nullopt);
   rewrite_file_one(node);
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"text 1", "text 2"}));
@@ -155,7 +155,7 @@ TEST(Rewrite, FullVolumePostponesRewrite) {
 
 // Positions found before the rewrite remain valid in the old file.
 TEST(Rewrite, AReaderThatHoldsTheOldFileKeepsItThroughRewriteAndUnlink) {
-  CompactionNode node;
+  ReclamationNode node;
   one_sealed_file(node, 5, 3);
   auto& logs = static_cast<detail::QueueLogsImpl&>(*node.logs);
   const auto log = logs.find({5});
@@ -179,7 +179,7 @@ TEST(Rewrite, AReaderThatHoldsTheOldFileKeepsItThroughRewriteAndUnlink) {
 
 // The reader finds a position before the rewrite, but opens the file after it.
 TEST(Rewrite, ReaderWithStalePositionRetries) {
-  CompactionNode node;
+  ReclamationNode node;
   node.options.fd_cache = 0;
   one_sealed_file(node, 5, 3);
   auto& logs = static_cast<detail::QueueLogsImpl&>(*node.logs);
@@ -200,7 +200,7 @@ TEST(Rewrite, ReaderWithStalePositionRetries) {
 }
 
 TEST(Rewrite, ConcurrentReadersNeverMissALiveMessage) {
-  CompactionNode node;
+  ReclamationNode node;
   node.options.fd_cache = 2;
   one_sealed_file(node, 5, 60);
   std::atomic<std::uint64_t> dead{0};

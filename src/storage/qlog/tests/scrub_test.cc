@@ -1,7 +1,7 @@
 // Tests the background scrub of sealed files.
 #include "qlog/index/index_file.h"
 #include "qlog/queue_logs_impl.h"
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 #include "qlog/tests/watched_disk.h"
 
 namespace queen::qlog::scrub_test {
@@ -128,7 +128,7 @@ std::vector<detail::DamageReports::Damaged> noted(QueueLogs& logs) {
 
 // The list is bounded, so reports of removed files must not accumulate.
 TEST(DamagedFiles, AreClearedWhenReclaimed) {
-  CompactionNode node;
+  ReclamationNode node;
   node.options.segment_bytes = 33;
   node.must_start();
   for (std::uint64_t i = 0; i < 4; ++i) ASSERT_TRUE(node.append(5, 1, i, {"text " + std::to_string(i)}));

@@ -1,7 +1,7 @@
 // Tests what read_tail() finds in the logs and in the bytes that recovery has cut.
 #include "qlog/repair/tail.h"
 
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
 namespace queen::qlog::tail_test {
 namespace {
@@ -52,7 +52,7 @@ class Tail : public ::testing::Test {
     return text;
   }
 
-  CompactionNode node_;
+  ReclamationNode node_;
   Bytes note_;
   std::uint64_t written_ = 0, pages_ = 0;
 };

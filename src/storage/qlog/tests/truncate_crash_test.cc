@@ -75,7 +75,7 @@ TEST(TruncateCrash, AKilledProcessFollowedByAPowerLoss) {
 }
 
 void request(EntriesNode& node, std::uint64_t first) {
-  node.compaction.reset();
+  node.reclamation.reset();
   node.logs.reset();
   node.durable = node.on_disk.state;
   ASSERT_TRUE(request_truncation(node.disk, node.options.directory, {first}));

@@ -122,7 +122,7 @@ TEST(Truncate, DiscardsADirectoryFileThatIsBeingBuilt) {
   EXPECT_EQ(directory_files(node), 0u);
   node.pass();
   EXPECT_EQ(directory_files(node), 1u);
-  node.compaction.reset();
+  node.reclamation.reset();
   node.logs.reset();
 }
 
@@ -219,9 +219,9 @@ TEST(Truncate, ConcurrentReadersSeeNoMixtureAndNoDamage) {
       texts.resize(kept.size());
       EXPECT_EQ(texts, kept);
     });
-    const auto compaction = until_stopped([&] {
+    const auto reclamation = until_stopped([&] {
       node.seal_all();
-      node.compaction->reclaim_pass();
+      node.reclamation->reclaim_pass();
     });
     for (int round = 0; round < 40; ++round) {
       node.add_mixed(10);
@@ -234,7 +234,7 @@ TEST(Truncate, ConcurrentReadersSeeNoMixtureAndNoDamage) {
   node.expect_model();
 }
 
-// Drives a node as a Raft follower would. All partitions are live, so compaction removes only entry parts.
+// Drives a node as a Raft follower would. All partitions are live, so reclamation removes only entry parts.
 struct Follower {
   EntriesNode node;
   std::uint64_t applied = 0;

@@ -118,7 +118,7 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
       dead_letter.partition = view->partition_name(pid);
   }
   if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
-    if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;  // deleted and compacted meanwhile
+    if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;  // deleted and reclaimed meanwhile
     dead_letter.key_error = RequestError{
         ErrorCode::internal,
         fmt::format(

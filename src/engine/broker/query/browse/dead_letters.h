@@ -69,7 +69,7 @@ class DeadLetters {
   std::optional<OfMessage> of_message(const std::string& tenant, std::string_view partition,
                                       std::string_view transaction_id) const;
   // Returns the bytes of the log records that only the tenant's dead letters and redriven messages keep from
-  // compaction.
+  // reclamation.
   std::uint64_t pinned_bytes(const std::string& tenant) const;
 
  private:

@@ -1,4 +1,4 @@
-#include "qlog/compaction/reclaim.h"
+#include "qlog/reclamation/file_reclaimer.h"
 
 #include <algorithm>
 
@@ -80,11 +80,11 @@ LivenessScan::LivenessScan(LogId log, SealedFile file, std::shared_ptr<const Sea
       any_dead_(dead_prefix > 0) {}
 
 bool LivenessScan::expired(const IndexRecord& record,
-                           const std::optional<CompactionHost::Partition>& partition) const {
+                           const std::optional<ReclamationHost::Partition>& partition) const {
   return !partition || partition->log != log_ || record.end <= partition->txns_start;
 }
 
-double LivenessScan::sample_dead_pct(CompactionHost& host, ReclaimBudget& budget) const {
+double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budget) const {
   const std::size_t left = index_->count() - dead_prefix_;
   const std::size_t count = std::min(kSampleRecords, left);
   // A smaller sample could miss the dead records in every pass. The complete scan can be suspended.
@@ -119,7 +119,7 @@ std::vector<LivenessScan::Run> LivenessScan::next_runs(std::size_t limit) const 
   return runs;
 }
 
-bool LivenessScan::advance(CompactionHost& host, ReclaimBudget& budget) {
+bool LivenessScan::advance(ReclamationHost& host, ReclaimBudget& budget) {
   while (at_ < index_->count()) {
     if (budget.spent()) return false;
     const auto runs = next_runs(std::min(budget.lookups_at_once, budget.lookups_left));
@@ -137,7 +137,7 @@ bool LivenessScan::advance(CompactionHost& host, ReclaimBudget& budget) {
   return true;
 }
 
-std::vector<LivenessScan::Run> LivenessScan::pinned(CompactionHost& host, const Run& run) const {
+std::vector<LivenessScan::Run> LivenessScan::pinned(ReclamationHost& host, const Run& run) const {
   std::vector<Run> records;
   std::size_t at = run.from;
   for (const std::uint64_t offset :
@@ -151,8 +151,8 @@ std::vector<LivenessScan::Run> LivenessScan::pinned(CompactionHost& host, const 
   return records;
 }
 
-void LivenessScan::classify(CompactionHost& host, Run run,
-                            const std::optional<CompactionHost::Partition>& partition) {
+void LivenessScan::classify(ReclamationHost& host, Run run,
+                            const std::optional<ReclamationHost::Partition>& partition) {
   run.dead_to = index_->partition_point(
       run.from, run.to, [&](const IndexRecord& record) { return expired(record, partition); });
   const bool may_be_pinned =
@@ -192,7 +192,7 @@ std::vector<IndexRecord> LivenessScan::live() const {
 Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
                           const std::vector<IndexRecord>& live,
                           const std::function<bool()>& should_continue) {
-  const std::string path = compact_path(shared.options.directory, log, file.id);
+  const std::string path = rewrite_path(shared.options.directory, log, file.id);
   auto opened = shared.disk.open(path, disk::Open::create);
   if (!opened) return std::move(opened).error();
   IndexFile index{.file_id = file.id, .file_bytes = 0, .records = {}};
@@ -233,7 +233,7 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
   // If this fails, the old index no longer matches the file and is rebuilt on first use.
   ignore(disk::replace_file(shared.disk, index_path(root, rewrite.log, id), rewrite.index),
          "the index is rebuilt on demand");
-  auto done = shared.disk.rename(compact_path(root, rewrite.log, id), record_file(root, rewrite.log, id));
+  auto done = shared.disk.rename(rewrite_path(root, rewrite.log, id), record_file(root, rewrite.log, id));
   if (!done) return done;
   shared.files.insert({rewrite.log, id, rewrite.fresh.generation}, rewrite.file, 1);
   shared.pin({}, nullptr);
@@ -243,18 +243,18 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
   return shared.disk.sync_dir(log_directory(root, rewrite.log));
 }
 
-Reclaimer::Reclaimer(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings)
+FileReclaimer::FileReclaimer(QueueLogsImpl& logs, ReclamationHost& host, const ReclamationSettings& settings)
     : logs_(logs), host_(host), settings_(settings), bounds_(logs.shared().options.bounds) {
   for (const LogId id : logs_.log_ids())
     if (const auto log = logs_.find(id))
       for (const auto file : log->obsolete_files()) unlisted_.emplace_back(id, file);
 }
 
-double Reclaimer::min_dead_pct() const {
+double FileReclaimer::min_dead_pct() const {
   return settings_.min_dead_pct.value_or(logs_.layout().shards > 0 ? kSharedLogDeadPct : 0);
 }
 
-ReclaimReport Reclaimer::pass() {
+ReclaimReport FileReclaimer::pass() {
   report_ = {};
   budget_ = {.lookups_left = bounds_.reclaim_lookups,
              .lookups_at_once = bounds_.reclaim_lookups_at_once,
@@ -276,7 +276,7 @@ ReclaimReport Reclaimer::pass() {
 
 // Takes obsolete files out of the manifest and hides them from readers, once the durable checkpoint no longer
 // lists them.
-void Reclaimer::hide_obsolete() {
+void FileReclaimer::hide_obsolete() {
   const std::uint64_t durable = host_.checkpoints_durable();
   std::unordered_map<LogId, std::vector<std::uint32_t>> due;
   std::vector<FileKey> keys;
@@ -299,13 +299,13 @@ void Reclaimer::hide_obsolete() {
   }
 }
 
-void Reclaimer::unlink_obsolete() {
+void FileReclaimer::unlink_obsolete() {
   std::erase_if(obsolete_, [&](const ObsoleteFile& obsolete) {
     return obsolete.hidden && report_.unlinked < bounds_.reclaim_files && !stopped() && unlink(obsolete);
   });
 }
 
-bool Reclaimer::unlink(const ObsoleteFile& obsolete) {
+bool FileReclaimer::unlink(const ObsoleteFile& obsolete) {
   INVARIANT(obsolete.hidden, "file {} of log {} is unlinked while readers see it", obsolete.file.id,
             obsolete.log.value);
   SharedState& shared = logs_.shared();
@@ -329,13 +329,13 @@ bool Reclaimer::unlink(const ObsoleteFile& obsolete) {
 
 // The key is evicted now and again in the next pass: a concurrent reader may put the old file back into the
 // cache, where its descriptor would keep the disk space allocated.
-void Reclaimer::drop(const FileKey& key) {
+void FileReclaimer::drop(const FileKey& key) {
   logs_.shared().drop(key);
   dropped_.push_back(key);
   file_states_.erase(key);
 }
 
-void Reclaimer::finish_copy() {
+void FileReclaimer::finish_copy() {
   if (!copy_ || copy_->checkpoints_begun >= host_.checkpoints_durable()) return;
   SharedState& shared = logs_.shared();
   const Rewrite& rewrite = copy_->rewrite;
@@ -360,7 +360,7 @@ void Reclaimer::finish_copy() {
 }
 
 // A scan in progress could have passed a record that was released since.
-void Reclaimer::apply_releases() {
+void FileReclaimer::apply_releases() {
   INVARIANT(!scan_, "releases are taken during the scan of file {}", scan_->file().id);
   const auto releases = host_.take_releases();
   if (!releases) {
@@ -379,8 +379,8 @@ void Reclaimer::apply_releases() {
 }
 
 // Returns an upper bound of the timestamps of the released records.
-std::int64_t Reclaimer::newest_released_us(const CompactionHost::Release& release) {
-  if (release.end == CompactionHost::Release::kWholeLog) return INT64_MAX;
+std::int64_t FileReclaimer::newest_released_us(const ReclamationHost::Release& release) {
+  if (release.end == ReclamationHost::Release::kWholeLog) return INT64_MAX;
   if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;  // the rest of the pass is for scans
   const auto last = logs_.locate(release.log, release.pid, release.end - 1, 1);
   return last && !last->empty() ? last->front().created_at : INT64_MAX;
@@ -388,7 +388,7 @@ std::int64_t Reclaimer::newest_released_us(const CompactionHost::Release& releas
 
 // Re-examines files that were obsolete but not yet unlinked when the node last stopped. A file that turns out
 // to have live records is kept.
-void Reclaimer::examine_unlisted() {
+void FileReclaimer::examine_unlisted() {
   for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < bounds_.reclaim_files; --left) {
     const auto [id, file_id] = unlisted_.front();
     unlisted_.pop_front();
@@ -409,7 +409,7 @@ void Reclaimer::examine_unlisted() {
   }
 }
 
-void Reclaimer::walk() {
+void FileReclaimer::walk() {
   bool began_round = false;
   for (std::size_t logs = 0; logs < bounds_.reclaim_logs && !stopped(); ++logs) {
     if (walk_.at >= walk_.logs.size()) {
@@ -424,7 +424,7 @@ void Reclaimer::walk() {
   }
 }
 
-bool Reclaimer::walk_log(Log& log) {
+bool FileReclaimer::walk_log(Log& log) {
   // The floor is read before the list, because a file above the floor may be truncated after it was listed.
   const std::uint64_t floor = host_.recovery_floor().value;
   const auto files = log.sealed_files();
@@ -440,7 +440,7 @@ bool Reclaimer::walk_log(Log& log) {
   return true;
 }
 
-bool Reclaimer::is_candidate(const FileKey& key) {
+bool FileReclaimer::is_candidate(const FileKey& key) {
   if (copy_ && copy_->rewrite.log == key.log && copy_->rewrite.old.id == key.file_id) return false;
   const auto known = file_states_.find(key);
   if (known == file_states_.end()) return true;
@@ -448,7 +448,7 @@ bool Reclaimer::is_candidate(const FileKey& key) {
   return state.recheck_at_us + (state.live_from_us ? kRecheckUnchangedUs : 0) <= now();
 }
 
-bool Reclaimer::examine(Log& log, const SealedFile& file) {
+bool FileReclaimer::examine(Log& log, const SealedFile& file) {
   ++report_.examined;
   FileState& state = file_states_[log.key_of(file)];
   state.recheck_at_us = now() + kRecheckUs;
@@ -472,7 +472,7 @@ bool Reclaimer::examine(Log& log, const SealedFile& file) {
   return finish_scan();
 }
 
-bool Reclaimer::finish_scan() {
+bool FileReclaimer::finish_scan() {
   if (!scan_) return true;
   const bool finished = scan_->advance(host_, budget_);
   FileState& state = file_states_[{scan_->log(), scan_->file().id, scan_->file().generation}];
@@ -487,7 +487,7 @@ bool Reclaimer::finish_scan() {
   return !budget_.spent();
 }
 
-void Reclaimer::decide(const LivenessScan& scan) {
+void FileReclaimer::decide(const LivenessScan& scan) {
   const auto log = logs_.find(scan.log());
   if (!log) return;
   if (scan.all_dead()) return mark_obsolete(*log, scan.file());
@@ -504,20 +504,20 @@ void Reclaimer::decide(const LivenessScan& scan) {
 }
 
 // A purge may have thousands of small files, so it copies several in a pass, at the same average rate.
-bool Reclaimer::may_rewrite() const {
+bool FileReclaimer::may_rewrite() const {
   if (copy_) return false;
   if (!purge_.last_files.empty()) return now() + kPassUs >= rewrite_not_before_us_;
   return report_.rewritten == 0 && now() >= rewrite_not_before_us_;
 }
 
-void Reclaimer::mark_obsolete(Log& log, const SealedFile& file) {
+void FileReclaimer::mark_obsolete(Log& log, const SealedFile& file) {
   log.mark_obsolete(file.id);
   logs_.mark_changed(log.id());
   obsolete_.push_back(
       {.log = log.id(), .file = file, .checkpoints_begun = host_.checkpoints_begun(), .hidden = false});
 }
 
-void Reclaimer::rewrite(Log& log, const LivenessScan& scan) {
+void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
   INVARIANT(!copy_, "file {} is copied before the copy of file {} is in place", scan.file().id,
             copy_->rewrite.old.id);
   INVARIANT(!scan.all_dead(), "file {} is copied without a live record", scan.file().id);

@@ -9,9 +9,9 @@
 #include <unordered_map>
 #include <vector>
 
-#include "qlog/compaction/compaction.h"
 #include "qlog/log.h"
 #include "qlog/queue_logs_impl.h"
+#include "qlog/reclamation/reclamation.h"
 
 namespace queen::qlog::detail {
 
@@ -33,9 +33,9 @@ class LivenessScan {
   LivenessScan(LogId log, SealedFile file, std::shared_ptr<const SealedIndex> index, std::size_t dead_prefix);
 
   // Estimates the percentage of dead records from a sample of up to 32.
-  double sample_dead_pct(CompactionHost& host, ReclaimBudget& budget) const;
+  double sample_dead_pct(ReclamationHost& host, ReclaimBudget& budget) const;
   // Continues the scan. Returns true when it is complete and false if the budget ran out.
-  bool advance(CompactionHost& host, ReclaimBudget& budget);
+  bool advance(ReclamationHost& host, ReclaimBudget& budget);
 
   LogId log() const { return log_; }
   const SealedFile& file() const { return file_; }
@@ -64,10 +64,10 @@ class LivenessScan {
 
   std::vector<Run> next_runs(std::size_t limit) const;
   // Whether the record is dead unless it is pinned.
-  bool expired(const IndexRecord& record, const std::optional<CompactionHost::Partition>& partition) const;
+  bool expired(const IndexRecord& record, const std::optional<ReclamationHost::Partition>& partition) const;
   // Returns the pinned records among the expired ones of `run`, each as a run of its own.
-  std::vector<Run> pinned(CompactionHost& host, const Run& run) const;
-  void classify(CompactionHost& host, Run run, const std::optional<CompactionHost::Partition>& partition);
+  std::vector<Run> pinned(ReclamationHost& host, const Run& run) const;
+  void classify(ReclamationHost& host, Run run, const std::optional<ReclamationHost::Partition>& partition);
 
   const LogId log_;
   const SealedFile file_;
@@ -81,7 +81,7 @@ class LivenessScan {
 };
 
 // Rewrites a sealed file, keeping only its live records.
-// A compacted copy that has not yet replaced the original file.
+// A rewritten copy that has not yet replaced the original file.
 struct Rewrite {
   LogId log;
   SealedFile old, fresh;
@@ -107,15 +107,15 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite);
 // therefore first removed from the checkpoint's file list, and unlinked only when a later checkpoint is
 // durable. Likewise, a copy replaces its file only when a checkpoint begun after the liveness scan is
 // durable.
-class Reclaimer {
+class FileReclaimer {
  public:
   // The arguments must outlive this object.
-  Reclaimer(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings);
+  FileReclaimer(QueueLogsImpl& logs, ReclamationHost& host, const ReclamationSettings& settings);
 
-  // Implements LogCompaction::reclaim_pass.
+  // Implements LogReclamation::reclaim_pass.
   ReclaimReport pass();
 
-  // Implements LogCompaction::begin_purge.
+  // Implements LogReclamation::begin_purge.
   void begin_purge(EntryIndex index);
   // Returns the logs whose active file is part of the purge. It also asks the writer to seal them, because a
   // busy log always has an unsynced write.
@@ -155,7 +155,7 @@ class Reclaimer {
   void drop(const FileKey& key);
 
   void apply_releases();
-  std::int64_t newest_released_us(const CompactionHost::Release& release);
+  std::int64_t newest_released_us(const ReclamationHost::Release& release);
   void examine_unlisted();
   void walk();
   bool walk_log(Log& log);
@@ -169,8 +169,8 @@ class Reclaimer {
   bool may_rewrite() const;
 
   QueueLogsImpl& logs_;
-  CompactionHost& host_;
-  const CompactionSettings& settings_;
+  ReclamationHost& host_;
+  const ReclamationSettings& settings_;
   const Bounds& bounds_;
 
   std::deque<std::pair<LogId, std::uint32_t>> unlisted_;  // examined before all other files

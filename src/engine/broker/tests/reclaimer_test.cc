@@ -1,6 +1,6 @@
-// Tests compaction together with the store and checkpoints. The tests write log entries and store rows
+// Tests reclamation together with the store and checkpoints. The tests write log entries and store rows
 // directly.
-#include "broker/jobs/compactor.h"
+#include "broker/jobs/reclaimer.h"
 
 #include <gtest/gtest.h>
 
@@ -11,7 +11,7 @@
 #include "support/memory_checkpoint.h"
 #include "support/ram_disk.h"
 
-namespace queen::broker::compactor_test {
+namespace queen::broker::reclaimer_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
@@ -36,19 +36,19 @@ class FlakyCheckpoint final : public store::CheckpointFile {
   std::unique_ptr<store::CheckpointFile> file_ = store::make_memory_checkpoint();
 };
 
-class CompactorTest : public ::testing::Test {
+class ReclaimerTest : public ::testing::Test {
  protected:
-  CompactorTest() {
+  ReclaimerTest() {
     settings_.seal_age_us = 60 * kSecond;
     EXPECT_TRUE(disk_.make_dirs("/data"));
     EXPECT_TRUE(disk_.sync_dir("/"));
     open();
   }
-  ~CompactorTest() override { compaction_.reset(); }
+  ~ReclaimerTest() override { reclamation_.reset(); }
 
   // Simulates a boot.
   void open() {
-    compaction_.reset();
+    reclamation_.reset();
     checkpointer_.reset();
     logs_.reset();
     executor_.emplace(clock_);  // drops the previous instance's pending work
@@ -71,14 +71,14 @@ class CompactorTest : public ::testing::Test {
     for (const auto& [log, tail] : logs_->recovery().replayed_tails)
       checkpointer_->applied(EntryIndex{tail}, {log}, 0);
     checkpointer_->applied(EntryIndex{written_}, {}, 0);
-    const CompactionFailure failure{[this] { return healthy_; }, [this](const Error&) { healthy_ = false; },
-                                    [this] { return disk_is_full_; },
-                                    [this](std::uint64_t) { return has_room_; }};
-    compaction_ =
-        std::make_unique<Compactor>(*logs_, *store_, *checkpointer_, clock_, settings_, failure, log_);
+    const ReclamationFailure failure{[this] { return healthy_; }, [this](const Error&) { healthy_ = false; },
+                                     [this] { return disk_is_full_; },
+                                     [this](std::uint64_t) { return has_room_; }};
+    reclamation_ =
+        std::make_unique<Reclaimer>(*logs_, *store_, *checkpointer_, clock_, settings_, failure, log_);
     jobs_.emplace(*executor_);
-    for (const auto job : {&Compactor::seal, &Compactor::reclaim})
-      jobs_->start(Pace::reclaim, job, compaction_.get());
+    for (const auto job : {&Reclaimer::seal, &Reclaimer::reclaim})
+      jobs_->start(Pace::reclaim, job, reclamation_.get());
   }
 
   qlog::DurableState durable_state() const {
@@ -166,18 +166,18 @@ class CompactorTest : public ::testing::Test {
   ManualClock clock_;
   std::optional<ManualExecutor> executor_;
   Logger log_{null_log(), "rsm"};
-  qlog::CompactionSettings settings_;
+  qlog::ReclamationSettings settings_;
   FlakyCheckpoint file_;
   bool healthy_ = true, disk_is_full_ = false, has_room_ = true;
   std::uint64_t written_ = 0, segment_bytes_ = 4096;
   std::unique_ptr<store::Store> store_;
   std::unique_ptr<qlog::QueueLogs> logs_;
   std::unique_ptr<Checkpointer> checkpointer_;
-  std::unique_ptr<Compactor> compaction_;
+  std::unique_ptr<Reclaimer> reclamation_;
   std::optional<ManualJobs> jobs_;
 };
 
-TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowThePartitionStart) {
+TEST_F(ReclaimerTest, KeepsOnlyTheRecordsOfDeadLettersBelowThePartitionStart) {
   const auto set_dead_letter = [this](const char* group, std::int64_t offset, bool exists) {
     const auto store_lock = store_->write_lock();
     const Bytes key = store::kDlqByPos.key({7}, group, offset);
@@ -205,7 +205,7 @@ TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowThePartitionStart) {
   EXPECT_EQ(kept(), (std::vector<std::uint64_t>{3, 90, 91, 199}));
 }
 
-TEST_F(CompactorTest, KeepsTheRecordsOfALeaseUntilAnAppliedEntryHasPassedItsExpiry) {
+TEST_F(ReclaimerTest, KeepsTheRecordsOfALeaseUntilAnAppliedEntryHasPassedItsExpiry) {
   constexpr std::int64_t kExpiresUs = 5;  // long ago, by this node's clock
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
@@ -235,7 +235,7 @@ TEST_F(CompactorTest, KeepsTheRecordsOfALeaseUntilAnAppliedEntryHasPassedItsExpi
   EXPECT_TRUE(logs_->locate(log_of({7}), {7}, 0, 1000).value().empty());
 }
 
-TEST_F(CompactorTest, AFullDiskReclaimsALargeActiveFileBeforeItsSealAge) {
+TEST_F(ReclaimerTest, AFullDiskReclaimsALargeActiveFileBeforeItsSealAge) {
   segment_bytes_ = 64 << 20;
   settings_.seal_age_us = 600 * kSecond;
   open();
@@ -253,7 +253,7 @@ TEST_F(CompactorTest, AFullDiskReclaimsALargeActiveFileBeforeItsSealAge) {
   EXPECT_EQ(messages({7}, 0), 1U);  // its file is too small
 }
 
-TEST_F(CompactorTest, ARewriteWaitsUntilItsCopyFits) {
+TEST_F(ReclaimerTest, ARewriteWaitsUntilItsCopyFits) {
   segment_bytes_ = 64 << 20;
   open();
   put_partition({7}, 0);
@@ -269,20 +269,20 @@ TEST_F(CompactorTest, ARewriteWaitsUntilItsCopyFits) {
   EXPECT_EQ(messages({7}, 0), 10U);
 }
 
-// The compactor is the host of a second compaction, whose passes the tests run and count.
-class TrackedCompaction : public CompactorTest {
+// The reclaimer is the host of a second reclamation, whose passes the tests run and count.
+class TrackedReclamation : public ReclaimerTest {
  protected:
-  TrackedCompaction() {
+  TrackedReclamation() {
     put_partition({7}, 0);
     for (std::uint64_t i = 0; i < 200; ++i, clock_.advance(1)) EXPECT_TRUE(append({7}, i));
     run(3);
-    compaction_->set_releases(releases_);
+    reclamation_->set_releases(releases_);
     settings_.clock = &clock_;
-    passes_ = logs_->make_compaction(*compaction_, settings_);
+    passes_ = logs_->make_reclamation(*reclamation_, settings_);
     files_ = pass().examined;
     EXPECT_GT(files_, 2U);
   }
-  ~TrackedCompaction() override { passes_.reset(); }
+  ~TrackedReclamation() override { passes_.reset(); }
 
   qlog::ReclaimReport pass() {
     clock_.advance(10 * kSecond);
@@ -301,11 +301,11 @@ class TrackedCompaction : public CompactorTest {
   }
 
   ReleaseTracker releases_{*store_, logs_->layout()};
-  std::unique_ptr<qlog::LogCompaction> passes_;
+  std::unique_ptr<qlog::LogReclamation> passes_;
   std::uint32_t files_ = 0;
 };
 
-TEST_F(TrackedCompaction, ScansOnlyTheFileOfAReleasedRecord) {
+TEST_F(TrackedReclamation, ScansOnlyTheFileOfAReleasedRecord) {
   EXPECT_EQ(pass().lookups, 0U);
   announce(start_at(1));
   EXPECT_EQ(pass().lookups, 0U) << "it is not applied yet";
@@ -316,7 +316,7 @@ TEST_F(TrackedCompaction, ScansOnlyTheFileOfAReleasedRecord) {
   EXPECT_EQ(report.rewritten, 1U);
 }
 
-TEST_F(TrackedCompaction, ScansAllFilesOfTheLogAfterADeletion) {
+TEST_F(TrackedReclamation, ScansAllFilesOfTheLogAfterADeletion) {
   const std::string tenant(kDefaultTenant);
   for (const auto& effect : std::vector<machine::Effect>{
            machine::PartitionDelete{{7}, 0}, machine::GarbageAdd{{}, 0, {Pid{7}}},
@@ -328,7 +328,7 @@ TEST_F(TrackedCompaction, ScansAllFilesOfTheLogAfterADeletion) {
   }
 }
 
-TEST_F(TrackedCompaction, ScansAllFilesAfterTooManyReleases) {
+TEST_F(TrackedReclamation, ScansAllFilesAfterTooManyReleases) {
   for (std::size_t i = 0; i <= kDefaultBounds.tracked_releases; ++i) {
     announce(start_at(i % 2 == 0 ? 1 : 2));
     releases_.after_apply();
@@ -336,14 +336,14 @@ TEST_F(TrackedCompaction, ScansAllFilesAfterTooManyReleases) {
   EXPECT_EQ(pass().examined, files_);
 }
 
-TEST_F(TrackedCompaction, FindsAnUnreportedReleaseAfterSixHours) {
+TEST_F(TrackedReclamation, FindsAnUnreportedReleaseAfterSixHours) {
   put_partition({7}, 1);
   EXPECT_EQ(pass().rewritten, 0U);
   clock_.advance(6 * 3'600 * kSecond);
   EXPECT_EQ(pass().rewritten, 1U);
 }
 
-TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
+TEST_F(TrackedReclamation, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
   const Bytes key = store::kDlqByPos.key({7}, "g", 0);
   {
     const auto store_lock = store_->write_lock();
@@ -360,7 +360,7 @@ TEST_F(TrackedCompaction, NoticesTheDeletionOfADeadLetterThatKeptARecord) {
   EXPECT_EQ(pass().rewritten, 1U);
 }
 
-TEST_F(CompactorTest, ReclaimsDataBelowThePartitionStart) {
+TEST_F(ReclaimerTest, ReclaimsDataBelowThePartitionStart) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
   run(3);
@@ -376,7 +376,7 @@ TEST_F(CompactorTest, ReclaimsDataBelowThePartitionStart) {
   EXPECT_EQ(messages({7}, 150), 50u);
 }
 
-TEST_F(CompactorTest, RemovesLogOfDeletedQueueAndRecreatesItOnPush) {
+TEST_F(ReclaimerTest, RemovesLogOfDeletedQueueAndRecreatesItOnPush) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(3);
@@ -402,7 +402,7 @@ TEST_F(CompactorTest, RemovesLogOfDeletedQueueAndRecreatesItOnPush) {
   EXPECT_EQ(messages({8}, 0), 1u);
 }
 
-TEST_F(CompactorTest, HoursOfEntriesWithoutMessagesKeepTheDirectoryBounded) {
+TEST_F(ReclaimerTest, HoursOfEntriesWithoutMessagesKeepTheDirectoryBounded) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));  // never acknowledged
   std::uint64_t most_bytes = 0;
@@ -421,7 +421,7 @@ TEST_F(CompactorTest, HoursOfEntriesWithoutMessagesKeepTheDirectoryBounded) {
   EXPECT_EQ(messages({7}, 0), 1u);
 }
 
-TEST_F(CompactorTest, AnIdleNodeWritesNoCheckpoint) {
+TEST_F(ReclaimerTest, AnIdleNodeWritesNoCheckpoint) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(120);
@@ -431,7 +431,7 @@ TEST_F(CompactorTest, AnIdleNodeWritesNoCheckpoint) {
 }
 
 // A change to a file list is enough to cause a checkpoint.
-TEST_F(CompactorTest, SealingASegmentTriggersCheckpoint) {
+TEST_F(ReclaimerTest, SealingASegmentTriggersCheckpoint) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(3);
@@ -441,7 +441,7 @@ TEST_F(CompactorTest, SealingASegmentTriggersCheckpoint) {
   EXPECT_EQ(checkpointer_->checkpoints_durable(), checkpointer_->checkpoints_begun());
 }
 
-TEST_F(CompactorTest, DeletesFilesOnlyAfterCheckpoint) {
+TEST_F(ReclaimerTest, DeletesFilesOnlyAfterCheckpoint) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
   run(3);
@@ -457,7 +457,7 @@ TEST_F(CompactorTest, DeletesFilesOnlyAfterCheckpoint) {
   EXPECT_EQ(checkpointer_->checkpoints_durable(), checkpointer_->checkpoints_begun());
 }
 
-TEST_F(CompactorTest, NothingIsChangedOnANodeThatFailed) {
+TEST_F(ReclaimerTest, NothingIsChangedOnANodeThatFailed) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 100; ++i) ASSERT_TRUE(append({7}, i));
   run(3);
@@ -468,7 +468,7 @@ TEST_F(CompactorTest, NothingIsChangedOnANodeThatFailed) {
   EXPECT_EQ(disk_.files(), before);
 }
 
-TEST_F(CompactorTest, ASealThatFailsStopsTheNode) {
+TEST_F(ReclaimerTest, ASealThatFailsStopsTheNode) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(50);
@@ -478,4 +478,4 @@ TEST_F(CompactorTest, ASealThatFailsStopsTheNode) {
 }
 
 }  // namespace
-}  // namespace queen::broker::compactor_test
+}  // namespace queen::broker::reclaimer_test

@@ -13,10 +13,10 @@
 
 namespace queen::qlog {
 
-// The node state that compaction needs. Called only on the compaction thread; no method may block on I/O.
-class CompactionHost {
+// The node state that reclamation needs. Called only on the reclamation thread; no method may block on I/O.
+class ReclamationHost {
  public:
-  virtual ~CompactionHost() = default;
+  virtual ~ReclamationHost() = default;
 
   // The applied state of a partition. Records that end at or below `txns_start` are dead, unless they
   // contain a pinned offset.
@@ -61,13 +61,13 @@ class CompactionHost {
   virtual bool make_room(std::uint64_t /*bytes*/) { return true; }
 };
 
-struct CompactionSettings {
+struct ReclamationSettings {
   std::int64_t seal_age_us = 600'000'000;  // 0 = never by age (QUEEN_QLOG_SEAL_AGE_S)
   bool reclaim = true;                     // false keeps every sealed file
   // Percentage of a file's message bytes that must be dead before it is rewritten
   // (QUEEN_QLOG_COMPACT_MIN_DEAD_PCT). Defaults to 0 for per-queue logs and 50 for shared logs.
   std::optional<double> min_dead_pct;
-  Clock* clock = nullptr;  // must outlive the LogCompaction
+  Clock* clock = nullptr;  // must outlive the LogReclamation
 };
 
 // The age and size from which the active file of one log is sealed, whatever the node's settings allow.
@@ -86,9 +86,9 @@ struct ReclaimReport {
 };
 
 // Call both passes from the same thread. Neither blocks an append for longer than it takes to seal one file.
-class LogCompaction {
+class LogReclamation {
  public:
-  virtual ~LogCompaction() = default;
+  virtual ~LogReclamation() = default;
 
   // Seals active files that have reached the seal age or their limit at `now_us` (µs since the epoch) and
   // removes empty per-queue logs. Stops after 64 such steps; the next call resumes there. A full volume only

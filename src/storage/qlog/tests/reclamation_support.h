@@ -1,14 +1,14 @@
-// A fixture for compaction tests, in which the test controls checkpoints and partition watermarks.
+// A fixture for reclamation tests, in which the test controls checkpoints and partition watermarks.
 #pragma once
 
-#include "qlog/compaction/compaction.h"
+#include "qlog/reclamation/reclamation.h"
 #include "qlog/tests/support.h"
 #include "support/manual_clock.h"
 
 namespace queen::qlog {
 
 // Stands in for the broker, with a table of partitions and the checkpoint counters.
-class FakeHost final : public CompactionHost {
+class FakeHost final : public ReclamationHost {
  public:
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override {
     std::vector<std::optional<Partition>> found;
@@ -38,23 +38,23 @@ class FakeHost final : public CompactionHost {
 struct TestCheckpoint {
   std::uint64_t number = 0;
   DurableState state;
-  std::map<std::uint64_t, CompactionHost::Partition> partitions;
+  std::map<std::uint64_t, ReclamationHost::Partition> partitions;
 };
 
-struct CompactionNode : Node {
+struct ReclamationNode : Node {
   ManualClock clock;
   FakeHost host;
-  CompactionSettings settings;
-  std::unique_ptr<LogCompaction> compaction;
+  ReclamationSettings settings;
+  std::unique_ptr<LogReclamation> reclamation;
   std::map<LogId, std::uint64_t> tails;
   std::uint64_t written = 0;
   TestCheckpoint on_disk;  // the durable checkpoint
 
-  CompactionNode() { settings.clock = &clock; }
-  ~CompactionNode() { compaction.reset(); }
+  ReclamationNode() { settings.clock = &clock; }
+  ~ReclamationNode() { reclamation.reset(); }
 
   Status start() {
-    compaction.reset();
+    reclamation.reset();
     durable = on_disk.state;
     if (auto done = open(); !done) return done;
     host.floor = durable.durable_index;
@@ -62,7 +62,7 @@ struct CompactionNode : Node {
     host.begun = host.durable = on_disk.number;
     for (const auto& [id, tail] : logs->recovery().replayed_tails) tails[id] = tail;
     written = logs->recovery().last_index;
-    compaction = logs->make_compaction(host, settings);
+    reclamation = logs->make_reclamation(host, settings);
     return {};
   }
   void must_start() {
@@ -71,7 +71,7 @@ struct CompactionNode : Node {
   }
   // Writes one entry that appends `texts` to a partition, creating the partition if needed.
   Status append(std::uint64_t to, std::uint64_t pid, std::uint64_t base, std::vector<std::string> texts) {
-    host.partitions.try_emplace(pid, CompactionHost::Partition{.log = {to}, .txns_start = 0});
+    host.partitions.try_emplace(pid, ReclamationHost::Partition{.log = {to}, .txns_start = 0});
     return put({push(written + 1, to, pid, base, std::move(texts))});
   }
   // Writes an entry without messages.
@@ -122,28 +122,28 @@ struct CompactionNode : Node {
   std::string index_of(std::uint64_t of, std::uint32_t id) const {
     return detail::index_path(options.directory, {of}, id);
   }
-  std::string compact_of(std::uint64_t of, std::uint32_t id) const {
-    return detail::compact_path(options.directory, {of}, id);
+  std::string rewrite_of(std::uint64_t of, std::uint32_t id) const {
+    return detail::rewrite_path(options.directory, {of}, id);
   }
   // Runs a reclaim pass after advancing the clock past every retry delay.
   ReclaimReport pass() {
     clock.advance(120'000'000);
-    return compaction->reclaim_pass();
+    return reclamation->reclaim_pass();
   }
 };
 
 // Creates one sealed file with `messages` messages of pid 1, followed by an empty active file.
-inline void one_sealed_file(CompactionNode& node, std::uint64_t log, std::uint64_t messages) {
+inline void one_sealed_file(ReclamationNode& node, std::uint64_t log, std::uint64_t messages) {
   node.options.segment_bytes = 1U << 20;
   if (node.logs == nullptr) node.must_start();
   for (std::uint64_t i = 0; i < messages; ++i)
     ASSERT_TRUE(node.append(log, 1, i, {"text " + std::to_string(i)}));
-  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.reclamation->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   ASSERT_EQ(node.listed(log), (std::vector<std::uint32_t>{1, 2}));
 }
 
-inline void rewrite_file_one(CompactionNode& node) {
+inline void rewrite_file_one(ReclamationNode& node) {
   ASSERT_EQ(node.pass().rewritten, 1u);
   node.checkpoint();
   node.pass();

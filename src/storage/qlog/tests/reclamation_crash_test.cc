@@ -1,9 +1,9 @@
 // Simulates a power loss at every disk mutation while files are sealed, unlinked and rewritten and logs are
-// removed. Every acknowledged message that is live in the durable checkpoint must survive, and compaction
+// removed. Every acknowledged message that is live in the durable checkpoint must survive, and reclamation
 // must still complete afterwards.
-#include "qlog/tests/compaction_support.h"
+#include "qlog/tests/reclamation_support.h"
 
-namespace queen::qlog::compaction_crash_test {
+namespace queen::qlog::reclamation_crash_test {
 namespace {
 
 enum class Loss : bool { all_unsynced, by_sector };
@@ -11,7 +11,7 @@ enum class Loss : bool { all_unsynced, by_sector };
 constexpr std::int64_t kLong = 10'000'000'000'000;
 
 struct Script {
-  CompactionNode node;
+  ReclamationNode node;
   std::map<std::uint64_t, std::uint64_t> next_offset;  // acknowledged, by pid
 
   Script() {
@@ -36,15 +36,15 @@ struct Script {
     return true;
   }
   // Returns false once the power is off. A reclaim pass does not report errors, so this probes the disk.
-  bool compaction(bool seal) {
-    const auto idle = node.compaction->idle_pass(seal ? kLong : 0);
+  bool reclamation(bool seal) {
+    const auto idle = node.reclamation->idle_pass(seal ? kLong : 0);
     if (!idle) return false;
     node.pass();
     return node.disk.exists("/data").has_value();
   }
   bool run_rounds(int rounds, bool seal) {
     for (int i = 0; i < rounds; ++i) {
-      if (!compaction(seal) || !node.touch(0)) return false;
+      if (!reclamation(seal) || !node.touch(0)) return false;
       node.checkpoint();
     }
     return true;
@@ -62,7 +62,7 @@ struct Script {
     if (!retain(1, 5) || !retain(3, 6) || !run_rounds(6, true)) return false;  // empties log 9
     if (!push_some(3) || !push_some(1) || !run_rounds(2, false)) return false;
     if (!retain(2, 6) || !retain(1, 10) || !run_rounds(6, true)) return false;
-    node.compaction.reset();
+    node.reclamation.reset();
     return node.logs->close().has_value();
   }
 
@@ -97,7 +97,8 @@ struct Script {
     }
     // In a real node, replay would recreate these partitions.
     for (const auto& [pid, next] : next_offset)
-      node.host.partitions.try_emplace(pid, CompactionHost::Partition{.log = {log_of(pid)}, .txns_start = 0});
+      node.host.partitions.try_emplace(pid,
+                                       ReclamationHost::Partition{.log = {log_of(pid)}, .txns_start = 0});
   }
   // Expires all messages and checks that only the newest entries of the system log remain.
   void finish() {
@@ -134,13 +135,13 @@ void crash_everywhere(Loss loss) {
   }
 }
 
-TEST(CompactionCrash, LosingUnsyncedDataAtEveryMutation) {
+TEST(ReclamationCrash, LosingUnsyncedDataAtEveryMutation) {
   crash_everywhere(Loss::all_unsynced);
 }
 
-TEST(CompactionCrash, TearingUnsyncedDataAtEveryMutation) {
+TEST(ReclamationCrash, TearingUnsyncedDataAtEveryMutation) {
   crash_everywhere(Loss::by_sector);
 }
 
 }  // namespace
-}  // namespace queen::qlog::compaction_crash_test
+}  // namespace queen::qlog::reclamation_crash_test

@@ -1,4 +1,4 @@
-#include "broker/jobs/compactor.h"
+#include "broker/jobs/reclaimer.h"
 
 #include <fmt/format.h>
 
@@ -51,8 +51,8 @@ std::vector<machine::LeasedRange> ranges_pinned_by_leases(const store::View& vie
 
 }  // namespace
 
-Compactor::Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer,
-                     Clock& clock, qlog::CompactionSettings settings, CompactionFailure failure, Logger log)
+Reclaimer::Reclaimer(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer,
+                     Clock& clock, qlog::ReclamationSettings settings, ReclamationFailure failure, Logger log)
     : logs_(logs),
       store_(store),
       checkpointer_(checkpointer),
@@ -60,11 +60,11 @@ Compactor::Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Che
       failure_(std::move(failure)),
       log_(std::move(log)) {
   settings.clock = &clock;
-  compaction_ = logs.make_compaction(*this, settings);
+  reclamation_ = logs.make_reclamation(*this, settings);
 }
 
-std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(const store::View& view,
-                                                                       Pid pid) const {
+std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const store::View& view,
+                                                                        Pid pid) const {
   const auto row = view.partition(pid);
   if (!row) {
     // The blocks of a base, and of a pass in progress, are live as long as a row names their pid.
@@ -83,7 +83,7 @@ std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(const sto
 
 // A message moves between the two tables, in both directions and with the same key, so they must be read
 // in one view.
-std::optional<Bytes> Compactor::next_pin(const store::View& view, Pid pid, BytesView from) const {
+std::optional<Bytes> Reclaimer::next_pin(const store::View& view, Pid pid, BytesView from) const {
   std::optional<Bytes> lowest;
   for (const auto keyspace : {store::Keyspace::dlq_by_pos, store::Keyspace::redriven})
     view.scan(keyspace, store::kDlqByPos.prefix(pid), from, [&lowest](BytesView key, BytesView) {
@@ -94,7 +94,7 @@ std::optional<Bytes> Compactor::next_pin(const store::View& view, Pid pid, Bytes
 }
 
 // The positions are ordered by group, so this visits the range in each group.
-std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
+std::vector<std::uint64_t> Reclaimer::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
   const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
   std::vector<std::uint64_t> offsets;
   const std::vector<machine::LeasedRange> leased = ranges_pinned_by_leases(store_.read(), pid);
@@ -115,7 +115,7 @@ std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from
   return offsets;
 }
 
-std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(std::span<const Pid> pids) {
+std::vector<std::optional<qlog::ReclamationHost::Partition>> Reclaimer::look_up(std::span<const Pid> pids) {
   std::vector<std::optional<Partition>> partitions;
   partitions.reserve(pids.size());
   const auto view = store_.read();
@@ -123,40 +123,40 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
   return partitions;
 }
 
-bool Compactor::make_room(std::uint64_t bytes) {
+bool Reclaimer::make_room(std::uint64_t bytes) {
   const bool fits = failure_.make_room(bytes);
   if (!fits) refused_copy_bytes_ = bytes;
   return fits;
 }
 
-void Compactor::stop_node(Job& job, const Error& cause) {
+void Reclaimer::stop_node(Job& job, const Error& cause) {
   job.fail(cause.what);
   failure_.stop_node(cause);
 }
 
-Task<void> Compactor::seal(Job& job) {
+Task<void> Reclaimer::seal(Job& job) {
   while (true) {
     co_await job.rest(kIdlePassUs);
     if (!should_continue()) co_return;
     const std::int64_t now_us = log_time_us(store_.read(), clock_);
-    const auto report = compaction_->idle_pass(now_us, seal_limits(store_, logs_.layout()));
+    const auto report = reclamation_->idle_pass(now_us, seal_limits(store_, logs_.layout()));
     if (!report) co_return stop_node(job, report.error());
     if (report->sealed + report->removed > 0)
       log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});
   }
 }
 
-Task<void> Compactor::reclaim(Job& job) {
+Task<void> Reclaimer::reclaim(Job& job) {
   while (true) {
     co_await job.rest(kReclaimPassUs);
     if (!should_continue()) co_return;
-    const auto report = compaction_->reclaim_pass();
+    const auto report = reclamation_->reclaim_pass();
     if (const auto bytes = std::exchange(refused_copy_bytes_, std::nullopt))
       job.fail(fmt::format(
           "rewriting a log file needs {} bytes of disk; add disk space, or shorten retention", *bytes));
     if (!purged_) {
       const std::int64_t now_us = log_time_us(store_.read(), clock_);
-      const auto done = compaction_->purge_pass(now_us);
+      const auto done = reclamation_->purge_pass(now_us);
       if (!done) co_return stop_node(job, done.error());
       purged_ = *done;
     }

@@ -1,30 +1,30 @@
-#include "qlog/compaction/compaction.h"
+#include "qlog/reclamation/reclamation.h"
 
 #include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "base/invariant.h"
-#include "qlog/compaction/reclaim.h"
 #include "qlog/format/paths.h"
 #include "qlog/index/directory_builder.h"
 #include "qlog/queue_logs_impl.h"
+#include "qlog/reclamation/file_reclaimer.h"
 #include "qlog/recovery/truncate.h"
 
 namespace queen::qlog::detail {
 
-// Seals files by age and removes empty logs. Reclaimer and DirectoryBuilder work on the sealed files.
-class CompactionImpl final : public LogCompaction {
+// Seals files by age and removes empty logs. FileReclaimer and DirectoryBuilder work on the sealed files.
+class ReclamationImpl final : public LogReclamation {
  public:
   // `logs` and `host` must outlive this object.
-  CompactionImpl(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings)
+  ReclamationImpl(QueueLogsImpl& logs, ReclamationHost& host, const ReclamationSettings& settings)
       : logs_(logs), host_(host), settings_(settings) {
-    INVARIANT(settings_.clock != nullptr, "compaction requires a clock");
+    INVARIANT(settings_.clock != nullptr, "reclamation requires a clock");
   }
 
   Result<IdleReport> idle_pass(std::int64_t now_us, const SealLimits& limits) override;
   ReclaimReport reclaim_pass() override;
-  void begin_purge(EntryIndex index) override { reclaimer_.begin_purge(index); }
+  void begin_purge(EntryIndex index) override { file_reclaimer_.begin_purge(index); }
   Result<bool> purge_pass(std::int64_t now_us) override;
 
  private:
@@ -47,9 +47,9 @@ class CompactionImpl final : public LogCompaction {
   void sweep(LogId log);
 
   QueueLogsImpl& logs_;
-  CompactionHost& host_;
-  const CompactionSettings settings_;
-  Reclaimer reclaimer_{logs_, host_, settings_};
+  ReclamationHost& host_;
+  const ReclamationSettings settings_;
+  FileReclaimer file_reclaimer_{logs_, host_, settings_};
   DirectoryBuilder directories_{logs_, [this] { return host_.should_continue(); }};
   std::int64_t next_release_us_ = 0;
   std::vector<Removal> removals_;
@@ -73,27 +73,27 @@ bool has_reached(const SealLimit& limit, const ActiveFile& file, std::int64_t no
 }  // namespace
 
 // Only per-queue logs are removed; shared logs and the system log would soon be needed again.
-bool CompactionImpl::is_per_queue(LogId log) const {
+bool ReclamationImpl::is_per_queue(LogId log) const {
   return log != kSystemLog && logs_.layout().shards == 0;
 }
 
-bool CompactionImpl::old_enough(const ActiveFile& file, std::int64_t now_us) const {
+bool ReclamationImpl::old_enough(const ActiveFile& file, std::int64_t now_us) const {
   return settings_.seal_age_us > 0 && now_us - file.since_us >= settings_.seal_age_us;
 }
 
 // Recovery must never truncate a sealed file, so its entries must first be synced in every log they touch.
-bool CompactionImpl::sealable(const ActiveFile& file) const {
+bool ReclamationImpl::sealable(const ActiveFile& file) const {
   return !file.empty && !file.unsynced && file.highest_seq <= logs_.synced_index();
 }
 
 // A pending unlink would hit the file that has the same id in a recreated log.
-bool CompactionImpl::removable(const Log& log) {
+bool ReclamationImpl::removable(const Log& log) {
   const ActiveFile file = log.active_file();
   return file.empty && !file.unsynced && log.sealed_files()->empty() && log.obsolete_files().empty() &&
          file.first_seq <= host_.recovery_floor().value;
 }
 
-Result<IdleReport> CompactionImpl::idle_pass(std::int64_t now_us, const SealLimits& limits) {
+Result<IdleReport> ReclamationImpl::idle_pass(std::int64_t now_us, const SealLimits& limits) {
   IdleReport report;
   if (auto done = finish_removals(report); !done) return done.error();
   const auto ids = logs_.log_ids();
@@ -122,7 +122,7 @@ Result<IdleReport> CompactionImpl::idle_pass(std::int64_t now_us, const SealLimi
   return report;
 }
 
-Result<bool> CompactionImpl::seal(Log& log, std::int64_t now_us) {
+Result<bool> ReclamationImpl::seal(Log& log, std::int64_t now_us) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   if (log.removed()) return false;
@@ -139,7 +139,7 @@ Result<bool> CompactionImpl::seal(Log& log, std::int64_t now_us) {
   return true;
 }
 
-bool CompactionImpl::plan_removal(Log& log) {
+bool ReclamationImpl::plan_removal(Log& log) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   if (log.removed() || !removable(log)) return false;
@@ -152,7 +152,7 @@ bool CompactionImpl::plan_removal(Log& log) {
   return true;
 }
 
-Status CompactionImpl::finish_removals(IdleReport& report) {
+Status ReclamationImpl::finish_removals(IdleReport& report) {
   for (auto next = removals_.begin(); next != removals_.end();) {
     if (logs_.poisoned() || !host_.should_continue() || report.removed >= steps_max_) break;
     if (next->checkpoints_begun >= host_.checkpoints_durable()) {
@@ -166,7 +166,7 @@ Status CompactionImpl::finish_removals(IdleReport& report) {
   return {};
 }
 
-Result<bool> CompactionImpl::finish_removal(const Removal& removal, IdleReport& report) {
+Result<bool> ReclamationImpl::finish_removal(const Removal& removal, IdleReport& report) {
   const auto log = logs_.find(removal.log);
   if (!log) return true;
   {
@@ -194,7 +194,7 @@ Result<bool> CompactionImpl::finish_removal(const Removal& removal, IdleReport& 
 
 // The rename is synced before a waiting writer can recreate the log, so that a crash cannot restore the old
 // directory in place of the new one.
-Status CompactionImpl::rename_to_dead(Log& log) {
+Status ReclamationImpl::rename_to_dead(Log& log) {
   INVARIANT(is_per_queue(log.id()), "the shared log {} is removed", log.id().value);
   INVARIANT(log.active_file().empty, "log {} is removed with {} bytes", log.id().value,
             log.active_file().bytes);
@@ -219,7 +219,7 @@ Status CompactionImpl::rename_to_dead(Log& log) {
 
 // Once a log is removed, the remaining logs no longer cover every entry from index 1. The marker file makes a
 // boot without a store fail instead of replaying an incomplete history.
-Status CompactionImpl::write_removal_marker() {
+Status ReclamationImpl::write_removal_marker() {
   if (marker_written_) return {};
   SharedState& shared = logs_.shared();
   const auto marker = shared.disk.open(removal_marker_path(shared.options.directory), disk::Open::create);
@@ -230,7 +230,7 @@ Status CompactionImpl::write_removal_marker() {
   return {};
 }
 
-void CompactionImpl::sweep(LogId log) {
+void ReclamationImpl::sweep(LogId log) {
   SharedState& shared = logs_.shared();
   const auto done = sweep_dead(shared.disk, dead_directory(shared.options.directory, log));
   if (done) {
@@ -241,19 +241,19 @@ void CompactionImpl::sweep(LogId log) {
   shared.log.warn("log_cleanup_failed", {{"log", log.value}, {"error", done.error().what}});
 }
 
-Result<bool> CompactionImpl::purge_pass(std::int64_t now_us) {
-  const auto unsealed = reclaimer_.request_seals();
+Result<bool> ReclamationImpl::purge_pass(std::int64_t now_us) {
+  const auto unsealed = file_reclaimer_.request_seals();
   std::uint32_t steps = 0;
   for (auto log = unsealed.begin(); log != unsealed.end() && steps < steps_max_ && !logs_.poisoned(); ++log) {
     const auto sealed = seal(**log, now_us);
     if (!sealed) return sealed;
     if (*sealed) ++steps;
   }
-  return unsealed.empty() && reclaimer_.finish_purge();
+  return unsealed.empty() && file_reclaimer_.finish_purge();
 }
 
-ReclaimReport CompactionImpl::reclaim_pass() {
-  const ReclaimReport report = reclaimer_.pass();
+ReclaimReport ReclamationImpl::reclaim_pass() {
+  const ReclaimReport report = file_reclaimer_.pass();
   directories_.pass();
   if (const std::int64_t now = settings_.clock->mono_us(); now >= next_release_us_) {
     next_release_us_ = now + kReleasePagesEveryUs;
@@ -262,9 +262,9 @@ ReclaimReport CompactionImpl::reclaim_pass() {
   return report;
 }
 
-std::unique_ptr<LogCompaction> QueueLogsImpl::make_compaction(CompactionHost& host,
-                                                              CompactionSettings settings) {
-  return std::make_unique<CompactionImpl>(*this, host, settings);
+std::unique_ptr<LogReclamation> QueueLogsImpl::make_reclamation(ReclamationHost& host,
+                                                                ReclamationSettings settings) {
+  return std::make_unique<ReclamationImpl>(*this, host, settings);
 }
 
 }  // namespace queen::qlog::detail

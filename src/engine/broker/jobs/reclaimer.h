@@ -8,36 +8,36 @@
 #include "base/log.h"
 #include "broker/jobs/release_tracker.h"
 #include "broker/pipeline/checkpointer.h"
-#include "qlog/compaction/compaction.h"
+#include "qlog/reclamation/reclamation.h"
 #include "store/store.h"
 
 namespace queen::broker {
 
-// Propagates failures between the compactor and its node.
-struct CompactionFailure {
+// Propagates failures between the reclaimer and its node.
+struct ReclamationFailure {
   std::function<bool()> node_is_healthy;  // thread-safe; false once it has failed or stops, which ends a pass
-  std::function<void(Error)> stop_node;   // called on the compaction thread if a seal fails
+  std::function<void(Error)> stop_node;   // called on the reclamation thread if a seal fails
   std::function<bool()> disk_is_full = [] { return false; };                          // thread-safe
   std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };  // see DiskWatermark
 };
 
 // Everything runs on the one lane of its jobs.
-class Compactor final : public qlog::CompactionHost {
+class Reclaimer final : public qlog::ReclamationHost {
  public:
   // The references must outlive it.
-  Compactor(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer, Clock& clock,
-            qlog::CompactionSettings settings, CompactionFailure failure, Logger log);
-  Compactor(const Compactor&) = delete;
-  Compactor& operator=(const Compactor&) = delete;
+  Reclaimer(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer, Clock& clock,
+            qlog::ReclamationSettings settings, ReclamationFailure failure, Logger log);
+  Reclaimer(const Reclaimer&) = delete;
+  Reclaimer& operator=(const Reclaimer&) = delete;
 
   // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
   // that is the index of the last checkpoint. Call it before the jobs start.
   void set_floor(std::function<EntryIndex()> floor) { floor_ = std::move(floor); }
   // Without a tracker, every file is scanned again and again. `releases` must outlive this.
   void set_releases(ReleaseTracker& releases) { releases_ = &releases; }
-  // See LogCompaction::begin_purge().
+  // See LogReclamation::begin_purge().
   void begin_purge(EntryIndex index) {
-    compaction_->begin_purge(index);
+    reclamation_->begin_purge(index);
     purged_ = false;
   }
   bool purged() const { return purged_; }
@@ -45,7 +45,7 @@ class Compactor final : public qlog::CompactionHost {
   Task<void> seal(Job& job);
   Task<void> reclaim(Job& job);
 
-  // CompactionHost.
+  // ReclamationHost.
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override;
   // A dead letter pins its message.
   std::vector<std::uint64_t> pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) override;
@@ -68,9 +68,9 @@ class Compactor final : public qlog::CompactionHost {
   std::function<EntryIndex()> floor_ = [this] { return checkpointer_.durable(); };
   ReleaseTracker* releases_ = nullptr;
   Clock& clock_;
-  const CompactionFailure failure_;
+  const ReclamationFailure failure_;
   Logger log_;
-  std::unique_ptr<qlog::LogCompaction> compaction_;
+  std::unique_ptr<qlog::LogReclamation> reclamation_;
   bool purged_ = true;
   std::optional<std::uint64_t> refused_copy_bytes_;  // during the current pass
 };

@@ -1,11 +1,11 @@
-// The methods of Reclaimer that track which files a purge still needs.
+// The methods of FileReclaimer that track which files a purge still needs.
 #include <algorithm>
 
-#include "qlog/compaction/reclaim.h"
+#include "qlog/reclamation/file_reclaimer.h"
 
 namespace queen::qlog::detail {
 
-void Reclaimer::begin_purge(EntryIndex index) {
+void FileReclaimer::begin_purge(EntryIndex index) {
   scan_.reset();  // it may have passed records that have died since
   for (auto& [key, state] : file_states_) state = {state.dead_prefix, 0, std::nullopt};
   purge_ = {index, {}};
@@ -15,7 +15,7 @@ void Reclaimer::begin_purge(EntryIndex index) {
         if (file.bytes > kFileHeaderBytes) purge_.last_files[id] = file.id;
 }
 
-bool Reclaimer::must_purge(LogId log, const SealedFile& file) const {
+bool FileReclaimer::must_purge(LogId log, const SealedFile& file) const {
   const auto last = purge_.last_files.find(log);
   if (last == purge_.last_files.end() || file.id > last->second || file.first_seq > purge_.index.value)
     return false;
@@ -23,7 +23,7 @@ bool Reclaimer::must_purge(LogId log, const SealedFile& file) const {
   return state == file_states_.end() || !state->second.purged;
 }
 
-std::vector<std::shared_ptr<Log>> Reclaimer::request_seals() {
+std::vector<std::shared_ptr<Log>> FileReclaimer::request_seals() {
   std::vector<std::shared_ptr<Log>> out;
   for (const auto& [id, file_id] : purge_.last_files) {
     auto log = logs_.find(id);
@@ -37,7 +37,7 @@ std::vector<std::shared_ptr<Log>> Reclaimer::request_seals() {
   return out;
 }
 
-bool Reclaimer::finish_purge() {
+bool FileReclaimer::finish_purge() {
   // These may have left their logs' lists, but not the disk.
   if (copy_ && must_purge(copy_->rewrite.log, copy_->rewrite.old)) return false;
   for (const ObsoleteFile& obsolete : obsolete_)

@@ -1,4 +1,4 @@
-// The methods of Log that compaction uses to inspect and change the set of files.
+// The methods of Log that reclamation uses to inspect and change the set of files.
 #include <algorithm>
 
 #include "base/invariant.h"
