@@ -22,7 +22,7 @@ class ColdNode : public Node {
   // Copies all append rows into the simulated log.
   void copy_rows_to_log() {
     store.scan_stored(store::Keyspace::txns, [&](BytesView key, BytesView value) {
-      const auto at = store::kTxns.parse(key);
+      const auto at = store::kAppends.parse(key);
       const auto row = *store::decode_row<store::AppendRowView>(value);
       log[{at->pid, at->base_offset}] =
           ColdAppend{row.end, row.created_at, row.retained_bytes.value_or(0), Bytes(row.hashes)};

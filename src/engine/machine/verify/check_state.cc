@@ -276,7 +276,7 @@ class StateCheck {
     std::int64_t next = 0;
     std::unordered_map<std::uint64_t, std::int64_t> ends;
     each_stored(Keyspace::txns, [&](BytesView key, BytesView value) {
-      const auto name = store::kTxns.parse(key);
+      const auto name = store::kAppends.parse(key);
       const auto append = store::decode_row<store::AppendRowView>(value);
       if (!name || !append) return;
       if (pid != name->pid) {

@@ -57,13 +57,13 @@ struct CursorKey {
 };
 BOOST_DESCRIBE_STRUCT(CursorKey, (), (pid, group))
 
-struct TxnsKey {
+struct AppendKey {
   Pid pid;
   std::int64_t base_offset = 0;
 };
-BOOST_DESCRIBE_STRUCT(TxnsKey, (), (pid, base_offset))
+BOOST_DESCRIBE_STRUCT(AppendKey, (), (pid, base_offset))
 template <>
-inline constexpr KeyEncoding kKeyEncoding<&TxnsKey::base_offset> = KeyEncoding::count;
+inline constexpr KeyEncoding kKeyEncoding<&AppendKey::base_offset> = KeyEncoding::count;
 
 struct DlqKey {
   std::string tenant, queue;

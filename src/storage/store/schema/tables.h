@@ -20,7 +20,7 @@ inline constexpr Table<GroupKey, GroupRow> kGroups{Keyspace::groups, Owner::queu
 inline constexpr Table<PidKey, PartitionRow> kPartitions{Keyspace::partitions, Owner::queue,
                                                          OnErase::reported};
 inline constexpr Table<CursorKey, CursorRow> kCursors{Keyspace::cursors, Owner::partition, OnErase::removed};
-inline constexpr Table<TxnsKey, AppendRow> kTxns{Keyspace::txns, Owner::partition, OnErase::removed};
+inline constexpr Table<AppendKey, AppendRow> kAppends{Keyspace::txns, Owner::partition, OnErase::removed};
 inline constexpr Table<DlqKey, DeadLetterRow> kDlq{Keyspace::dlq, Owner::queue, OnErase::removed};
 inline constexpr Table<DlqByPosKey, std::vector<Uuid>> kDlqByPos{Keyspace::dlq_by_pos, Owner::partition,
                                                                  OnErase::follows};
@@ -66,7 +66,7 @@ inline constexpr Table<GroupKey, std::int64_t> kGroupRates{Keyspace::group_rates
                                                            OnErase::unaffected};
 
 // In the order of their numbers, which is also the order in which apply deletes their rows.
-inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kTxns, kDlq, kDlqByPos, kKv, kKvExpiry,
+inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kAppends, kDlq, kDlqByPos, kKv, kKvExpiry,
                            kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
                            kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
                            kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures, kBases,

@@ -40,7 +40,7 @@ TEST(Keys, EncodeExactlyAsGolden) {
   EXPECT_EQ(hex_lower(kTraceNames.key("t", "n", 258, id)), golden("key-trace-name"));
   EXPECT_EQ(hex_lower(kTraceExpiry.key(258, id)), golden("key-trace-expiry"));
   EXPECT_EQ(hex_lower(kDlq.key("t", "q", id)), golden("key-dlq"));
-  EXPECT_EQ(hex_lower(kTxns.key(Pid{7}, 258)), golden("key-txns"));
+  EXPECT_EQ(hex_lower(kAppends.key(Pid{7}, 258)), golden("key-txns"));
 }
 
 RC_GTEST_PROP(Keys, TraceKeysRoundTrip, ()) {
@@ -116,17 +116,17 @@ RC_GTEST_PROP(Keys, TxnsKeysSortAsTheirTuples, ()) {
                    });
   const auto a = *rc::gen::pair(rc::gen::inRange<std::uint64_t>(0, 3), offsets);
   const auto b = *rc::gen::pair(rc::gen::inRange<std::uint64_t>(0, 3), offsets);
-  const auto key = [](const auto& of) { return kTxns.key(Pid{of.first}, of.second); };
+  const auto key = [](const auto& of) { return kAppends.key(Pid{of.first}, of.second); };
   RC_ASSERT((key(a) < key(b)) == (a < b));
   RC_ASSERT((key(a) == key(b)) == (a == b));
 }
 
 TEST(Keys, OffsetEncodingIsCanonical) {
   const Bytes pid(8, '\0');
-  EXPECT_TRUE(kTxns.parse(pid + Bytes("\0", 1)));
+  EXPECT_TRUE(kAppends.parse(pid + Bytes("\0", 1)));
   for (const Bytes& bad : {Bytes(), Bytes("\1\0", 2), Bytes("\2\0\1", 3), Bytes("\1"), Bytes("\0\0", 2),
                            Bytes("\x08\x80\0\0\0\0\0\0\0", 9), Bytes("\x09\1\1\1\1\1\1\1\1\1", 10)})
-    EXPECT_FALSE(kTxns.parse(pid + bad)) << hex_lower(bad);
+    EXPECT_FALSE(kAppends.parse(pid + bad)) << hex_lower(bad);
 }
 
 RC_GTEST_PROP(Keys, KvKeysSortAsTheirTuplesAndKeepTheRawTail, ()) {
@@ -167,7 +167,7 @@ RC_GTEST_PROP(Keys, MessagingKeysRoundTrip, (std::uint64_t number, std::int64_t 
   RC_ASSERT(kPartitions.parse_last(kPartitions.key(pid)) == pid);
   const auto cursor = kCursors.parse(kCursors.key(pid, a));
   RC_ASSERT(cursor && cursor->pid == pid && cursor->group == a);
-  const auto txns = kTxns.parse(kTxns.key(pid, time & INT64_MAX));
+  const auto txns = kAppends.parse(kAppends.key(pid, time & INT64_MAX));
   RC_ASSERT(txns && txns->pid == pid && txns->base_offset == (time & INT64_MAX));
   const auto dlq = kDlq.parse(kDlq.key(a, b, id));
   RC_ASSERT(dlq && dlq->tenant == a && dlq->queue == b && dlq->dlq_id == id);

@@ -23,7 +23,7 @@ class CheckpointLoad : public ::testing::TestWithParam<std::size_t> {
       const std::size_t count = id == kPids / 2 ? 10'000 : 16;
       const Bytes hashes(count * sizeof(Hash128), static_cast<char>(id));
       AppendRowView{static_cast<std::int64_t>(count) - 1, 1, hashes, 100}.append_to(
-          rows_[{Keyspace::txns, kTxns.key(Pid{id}, 0)}]);
+          rows_[{Keyspace::txns, kAppends.key(Pid{id}, 0)}]);
       rows_[{Keyspace::kv, kKv.key("tenant-0", "ns", std::to_string(id))}] = "value";
     }
   }

@@ -105,14 +105,14 @@ TEST(Store, TablesDoNotMix) {
 
 TEST(Store, LastAtOrBelowStaysInsideThePrefix) {
   Store store;
-  store.put(kSpace, kTxns.key(Pid{1}, 0), "a");
-  store.put(kSpace, kTxns.key(Pid{1}, 10), "b");
-  store.put(kSpace, kTxns.key(Pid{2}, 5), "c");
-  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kTxns.key(Pid{1}, 9))->value, "a");
-  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kTxns.key(Pid{1}, 10))->value, "b");
-  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kTxns.key(Pid{3}, 0))->value, "b");
-  EXPECT_FALSE(store.last_at_or_below(kSpace, kPartitions.key(Pid{2}), kTxns.key(Pid{2}, 4)));
-  EXPECT_FALSE(store.last_at_or_below(kSpace, kPartitions.key(Pid{3}), kTxns.key(Pid{3}, 4)));
+  store.put(kSpace, kAppends.key(Pid{1}, 0), "a");
+  store.put(kSpace, kAppends.key(Pid{1}, 10), "b");
+  store.put(kSpace, kAppends.key(Pid{2}, 5), "c");
+  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kAppends.key(Pid{1}, 9))->value, "a");
+  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kAppends.key(Pid{1}, 10))->value, "b");
+  EXPECT_EQ(store.last_at_or_below(kSpace, kPartitions.key(Pid{1}), kAppends.key(Pid{3}, 0))->value, "b");
+  EXPECT_FALSE(store.last_at_or_below(kSpace, kPartitions.key(Pid{2}), kAppends.key(Pid{2}, 4)));
+  EXPECT_FALSE(store.last_at_or_below(kSpace, kPartitions.key(Pid{3}), kAppends.key(Pid{3}, 4)));
 }
 
 TEST(Checksum, IsTheChainOfKeyspaceKeyAndValue) {

@@ -81,7 +81,7 @@ struct DecodedAppend {
   StoredAppend stored;
 
   static Result<DecodedAppend> from(BytesView key, BytesView value) {
-    const auto name = kTxns.parse(key);
+    const auto name = kAppends.parse(key);
     if (!name) return unloadable("the key is malformed");
     const auto row = decode_row<AppendRowView>(value);
     if (!row) return row.error();
@@ -239,7 +239,7 @@ void RowEncoder::append(Pid pid, const StoredAppend& stored, VisitEncoded visit)
   const AppendView& view = stored.view;
   value_.clear();
   AppendRowView{view.end, view.created_at, view.hashes, view.retained_bytes}.append_to(value_);
-  visit(Keyspace::txns, kTxns.key(pid, view.base), value_, stored.checksum == checksum_of(pid, view));
+  visit(Keyspace::txns, kAppends.key(pid, view.base), value_, stored.checksum == checksum_of(pid, view));
 }
 
 void RowEncoder::counters(const QueueSlot& slot, VisitEncoded visit) {
@@ -327,7 +327,7 @@ bool TypedTables::collect_typed(std::size_t rows) {
     state.delta->erase(Keyspace::counters, detail::retained_bytes_key(pid));
   });
   drain(left.erased_appends,
-        [&](const auto& key) { state.delta->erase(Keyspace::txns, kTxns.key(key.first, key.second)); });
+        [&](const auto& key) { state.delta->erase(Keyspace::txns, kAppends.key(key.first, key.second)); });
   drain(left.erased_keys, [&](const auto& key) { state.delta->erase(key.first, key.second); });
   if (done >= rows) return true;
   left = {};

@@ -144,7 +144,7 @@ std::vector<std::string> TypedTables::check_indexes() const {
 
 // A position is the next id and, for appends, offset. A partition's counter is verified with its row.
 Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::size_t rows_max) const {
-  const TxnsKey start = kTxns.parse(from.after).value_or(TxnsKey{});
+  const AppendKey start = kAppends.parse(from.after).value_or(AppendKey{});
   VerifyProgress out{0, next_table(from.keyspace)};
   Status status;
   const auto check = [&](Keyspace keyspace, BytesView key, std::optional<BytesView> value, bool intact) {
@@ -154,7 +154,7 @@ Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::
   std::size_t visits = 0;  // bounds a step over partitions that have no such rows
   const auto goes_on_at = [&](std::uint64_t id, std::int64_t offset) {
     if (out.rows < rows_max && ++visits / 64 < rows_max) return true;
-    out.next = ScanPosition{from.keyspace, kTxns.key(Pid{id}, offset)};
+    out.next = ScanPosition{from.keyspace, kAppends.key(Pid{id}, offset)};
     return false;
   };
   detail::RowEncoder encoder;
