@@ -25,8 +25,8 @@ BOOST_DESCRIBE_STRUCT(SinkRowDocument, (),
 
 class KvControlPlane final : public ControlPlanePort {
  public:
-  KvControlPlane(BrokerPort& proxy, Executor& executor, ClusterStatusLookup cluster_status)
-      : calls_(proxy, executor), cluster_status_(std::move(cluster_status)) {}
+  KvControlPlane(BrokerPort& proxy, Executor& executor, WorkspaceStatusLookup workspace_status)
+      : calls_(proxy, executor), workspace_status_(std::move(workspace_status)) {}
 
   Task<CallOutcome<SinkRowPage>> page(std::string after) override {
     machine::KvOp op = kv_list(std::string(kSinkRowPrefix));
@@ -37,11 +37,11 @@ class KvControlPlane final : public ControlPlanePort {
     if (!response) co_return tl::unexpected(response.error());
     SinkRowPage out;
     for (machine::KvFound& row : response->rows) {
-      const std::string cluster_id = row.key.substr(kSinkRowPrefix.size());
+      const std::string workspace_id = row.key.substr(kSinkRowPrefix.size());
       out.rows.push_back({.key = row.key,
                           .value = std::move(row.value),
                           .stored_at_us = row.updated_at,
-                          .cluster_status = cluster_status_(cluster_id)});
+                          .workspace_status = workspace_status_(workspace_id)});
     }
     if (response->truncated) out.next = response->next_after;
     co_return out;
@@ -49,7 +49,7 @@ class KvControlPlane final : public ControlPlanePort {
 
  private:
   BrokerCalls calls_;
-  ClusterStatusLookup cluster_status_;
+  WorkspaceStatusLookup workspace_status_;
 };
 
 }  // namespace
@@ -73,7 +73,7 @@ Result<StoredSink> parse_sink_row(std::string_view json) {
 }
 
 std::string encode_sink_row(const StoredSink& sink) {
-  SinkRowDocument out{sink.cluster_id,           sink.tenant,       sink.enabled, wire::raw(sink.config),
+  SinkRowDocument out{sink.workspace_id,         sink.tenant,       sink.enabled, wire::raw(sink.config),
                       sink.encrypted_secret_key, sink.updated_at_us};
   if (!sink.encrypted_registry_password.empty())
     out.registry_password_sealed = sink.encrypted_registry_password;
@@ -81,8 +81,8 @@ std::string encode_sink_row(const StoredSink& sink) {
 }
 
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,
-                                                        ClusterStatusLookup cluster_status) {
-  return std::make_unique<KvControlPlane>(proxy, executor, std::move(cluster_status));
+                                                        WorkspaceStatusLookup workspace_status) {
+  return std::make_unique<KvControlPlane>(proxy, executor, std::move(workspace_status));
 }
 
 }  // namespace queen::sink

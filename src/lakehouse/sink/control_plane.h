@@ -18,20 +18,20 @@
 namespace queen::sink {
 
 // The rows are in machine::kProxySinksNamespace.
-inline constexpr std::string_view kSinkRowPrefix = "#";  // a key is this and the cluster id
+inline constexpr std::string_view kSinkRowPrefix = "#";  // a key is this and the workspace id
 
-// The status of a cluster or its owner, ordered from least to most restricted.
+// The status of a workspace or its owner, ordered from least to most restricted.
 enum class AccountStatus : std::uint8_t { active, push_blocked, suspended, deleting, unknown };
-struct ClusterStatus {
+struct WorkspaceStatus {
   std::string slug;  // empty when unknown
-  AccountStatus cluster = AccountStatus::unknown;
+  AccountStatus workspace = AccountStatus::unknown;
   AccountStatus owner = AccountStatus::unknown;
   bool provisional = false;  // the proxy is still starting, and may know an older status or none
 };
 
 // The stored definition of a tenant's sink.
 struct StoredSink {
-  std::string cluster_id;
+  std::string workspace_id;
   std::string tenant;  // broker tenant id
   bool enabled = true;
   std::string config;                // one JSON object: see tenant_document.h
@@ -47,14 +47,14 @@ struct SinkRow {
   std::string key;
   std::string value;
   std::int64_t stored_at_us = 0;  // log time
-  ClusterStatus cluster_status;
+  WorkspaceStatus workspace_status;
 };
 struct SinkRowPage {
   std::vector<SinkRow> rows;
   std::optional<std::string> next;  // `after` of the next page
 };
 
-// Provides sink rows and their cluster status. Used on the sink's executor.
+// Provides sink rows and their workspace status. Used on the sink's executor.
 class ControlPlanePort {
  public:
   virtual ~ControlPlanePort() = default;
@@ -62,10 +62,10 @@ class ControlPlanePort {
   virtual Task<CallOutcome<SinkRowPage>> page(std::string after) = 0;
 };
 
-using ClusterStatusLookup = std::function<ClusterStatus(const std::string& cluster_id)>;
+using WorkspaceStatusLookup = std::function<WorkspaceStatus(const std::string& workspace_id)>;
 // Reads pages of 1000 rows through `proxy`, the port for broker::kProxyTenant, which must outlive the result.
-// `cluster_status` is called on the executor and must not block.
+// `workspace_status` is called on the executor and must not block.
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,
-                                                        ClusterStatusLookup cluster_status);
+                                                        WorkspaceStatusLookup workspace_status);
 
 }  // namespace queen::sink

@@ -48,7 +48,7 @@ class TenantSinks {
  private:
   struct DesiredSink {
     StoredSink sink;
-    std::string cluster;
+    std::string workspace;
     std::int64_t defined_at_us = 0;
   };
   // A tenant runs one sink at a time. A replacement starts after its predecessor has drained.
@@ -60,7 +60,7 @@ class TenantSinks {
   using DesiredSinks = std::map<std::string, DesiredSink>;
   struct Definitions {
     DesiredSinks desired;
-    bool provisional = false;  // a sink may be missing, because the status of its cluster is provisional
+    bool provisional = false;  // a sink may be missing, because the status of its workspace is provisional
   };
 
   Task<void> reconcile();
@@ -90,9 +90,9 @@ constexpr std::int64_t kReconcileIntervalUs = 2 * kSecondUs;  // a change must t
 constexpr std::int64_t kFirstReadRetryUs = 100'000;           // readers of tables wait for the first read
 constexpr std::int64_t kWarnEveryUs = 60 * kSecondUs;
 
-// A sink runs as long as both its cluster and the cluster's owner have read access.
-bool may_run(const ClusterStatus& cluster_status) {
-  const AccountStatus worse = std::max(cluster_status.cluster, cluster_status.owner);
+// A sink runs as long as both its workspace and the workspace's owner have read access.
+bool may_run(const WorkspaceStatus& workspace_status) {
+  const AccountStatus worse = std::max(workspace_status.workspace, workspace_status.owner);
   return worse == AccountStatus::active || worse == AccountStatus::push_blocked;
 }
 
@@ -165,7 +165,7 @@ Task<CallOutcome<TenantSinks::Definitions>> TenantSinks::read() {
     if (!page) co_return tl::unexpected(page.error());
     for (const SinkRow& row : page->rows) {
       add_row(row, out.desired);
-      out.provisional = out.provisional || row.cluster_status.provisional;
+      out.provisional = out.provisional || row.workspace_status.provisional;
     }
     if (!page->next || *page->next <= after) co_return out;
     after = std::move(*page->next);
@@ -181,19 +181,20 @@ void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
     return;
   }
   const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == broker::kProxyTenant;
-  if (reserved || !sink->enabled || !may_run(row.cluster_status)) return;
+  if (reserved || !sink->enabled || !may_run(row.workspace_status)) return;
   const std::string tenant = sink->tenant;
   // `updated_at_us` is the wall clock of the node that received the definition, which may be ahead.
   const std::int64_t defined_at_us = std::min(sink->updated_at_us, row.stored_at_us);
-  // A tenant has at most one sink. If several clusters define one, the lowest cluster id wins.
-  const auto [existing, fresh] = desired.try_emplace(tenant, DesiredSink{.sink = std::move(*sink),
-                                                                         .cluster = row.cluster_status.slug,
-                                                                         .defined_at_us = defined_at_us});
+  // A tenant has at most one sink. If several workspaces define one, the lowest workspace id wins.
+  const auto [existing, fresh] =
+      desired.try_emplace(tenant, DesiredSink{.sink = std::move(*sink),
+                                              .workspace = row.workspace_status.slug,
+                                              .defined_at_us = defined_at_us});
   if (!fresh) {
     if (const auto suppressed = limit_.allow("second", parts_.executor.clock().mono_us(), kWarnEveryUs))
       log_.warn("duplicate_tenant_sink", {{"key", row.key},
                                           {"tenant", tenant},
-                                          {"cluster_id", existing->second.sink.cluster_id},
+                                          {"cluster_id", existing->second.sink.workspace_id},
                                           {"suppressed", *suppressed}});
   }
 }
@@ -246,7 +247,7 @@ Task<void> TenantSinks::supervise(std::string tenant) {
 std::unique_ptr<SinkSupervisor> TenantSinks::make_unit(const DesiredSink& desired) const {
   UnitOwner owner{.tenant = desired.sink.tenant,
                   .source = "cp",
-                  .cluster = desired.cluster,
+                  .workspace = desired.workspace,
                   .registration = {.enabled_at_us = desired.defined_at_us}};
   return std::make_unique<SinkSupervisor>(parts_, std::move(owner), settings_of(desired.sink));
 }
@@ -292,7 +293,7 @@ class Manager final : public SinkManager {
     if (settings_.environment) {
       UnitOwner owner{.tenant = std::string(kDefaultTenant),
                       .source = "env",
-                      .cluster = "",
+                      .workspace = "",
                       .registration = {executor.clock().wall_us(), executor.clock().mono_us(),
                                        std::move(parts_.on_registered)}};
       environment_ = std::make_unique<SinkSupervisor>(parts_, std::move(owner), *settings_.environment);

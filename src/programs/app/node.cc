@@ -233,7 +233,7 @@ void Node::start_sink() {
                                              std::string(broker::kProxyTenant), clock_, random_, feed);
     sink_rows_ =
         sink::make_kv_control_plane(*sink_rows_port_, *sink_executor_,
-                                    [this](const std::string& id) { return proxy_->cluster_status(id); });
+                                    [this](const std::string& id) { return proxy_->workspace_status(id); });
     parts.control_plane = sink_rows_.get();
     parts.cipher = settings_.cipher.get();
   }

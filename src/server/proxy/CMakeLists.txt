@@ -3,11 +3,11 @@ queen_add_module(proxy
   proxy.cc
   route.cc
   settings.cc
-  control/clusters.cc
   control/keys.cc
   control/provisioning.cc
   control/sinks.cc
   control/tenants.cc
+  control/workspaces.cc
   directory/directory.cc
   directory/model.cc
   directory/store.cc
@@ -15,10 +15,10 @@ queen_add_module(proxy
   gateway/caller.cc
   gateway/client_address.cc
   gateway/client_tokens.cc
-  gateway/cluster_limiter.cc
   gateway/gateway.cc
   gateway/node_limiter.cc
   gateway/token_route.cc
+  gateway/workspace_limiter.cc
   usage/meter.cc
   usage/usage_rows.cc
   users/console.cc

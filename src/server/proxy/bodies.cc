@@ -92,10 +92,10 @@ KeySummary key_summary(const ApiKey& key) {
   return out;
 }
 
-std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& cluster_id) {
-  const KeyUses uses = proxy.meter.key_uses(cluster_id);
+std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& workspace_id) {
+  const KeyUses uses = proxy.meter.key_uses(workspace_id);
   std::vector<KeySummary> keys;
-  for (const Ref<ApiKey>& key : proxy.context.directory().keys_of(cluster_id)) {
+  for (const Ref<ApiKey>& key : proxy.context.directory().keys_of(workspace_id)) {
     keys.push_back(key_summary(*key));
     if (const auto used = uses.find(key->id); used != uses.end()) keys.back().last_used_at = used->second;
   }

@@ -99,7 +99,7 @@ struct KeySummary {
 BOOST_DESCRIBE_STRUCT(KeySummary, (), (id, name, scopes, created_at, last_used_at, revoked_at, key, grants))
 
 KeySummary key_summary(const ApiKey& key);
-std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& cluster_id);
+std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& workspace_id);
 // For use inside DirectoryStore::update(). Does nothing if `grants` is null. Returns an error while the data
 // version admits nodes that would ignore them.
 std::optional<http::Response> set_grants(const Context& context, ApiKey& key, auth::SharedGrants grants);

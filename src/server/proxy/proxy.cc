@@ -32,7 +32,7 @@ Task<http::Response> respond(Services& proxy, const Route& route, const http::Re
     const Status current = co_await proxy.context.store->catch_up();
     if (!current) co_return unavailable_response(current.error());
   }
-  if (route.in_cluster()) {
+  if (route.in_workspace()) {
     if (auto refusal = co_await check_rules(proxy.context, route, request)) co_return *std::move(refusal);
   }
   Task<http::Response> handler = route.handle(proxy, request);
@@ -90,8 +90,8 @@ class RunningProxy final : public Proxy {
     return {};
   }
 
-  sink::ClusterStatus cluster_status(std::string_view cluster_id) const override {
-    return sink_cluster_status(context_, cluster_id);
+  sink::WorkspaceStatus workspace_status(std::string_view workspace_id) const override {
+    return sink_workspace_status(context_, workspace_id);
   }
 
   std::shared_ptr<const http::Routes> make_routes(std::shared_ptr<const auth::RouteTable> broker_routes,
@@ -99,7 +99,7 @@ class RunningProxy final : public Proxy {
     services_->broker_routes = std::move(broker_routes);
     add_broker_routes();
     add_probe_routes();
-    for (const auto family : {provisioning_routes(), tenant_routes(), cluster_routes(), key_routes(),
+    for (const auto family : {provisioning_routes(), tenant_routes(), workspace_routes(), key_routes(),
                               sink_routes(), login_routes(), console_routes()})
       for (const Route& route : family) add(route);
     for (int method = 0; method <= static_cast<int>(http::Method::other); ++method)
@@ -220,7 +220,7 @@ class RunningProxy final : public Proxy {
   }
 
   void add(const Route& route) {
-    std::atomic<int>& running = handlers_running_[route.in_cluster() ? Audience::user : route.audience];
+    std::atomic<int>& running = handlers_running_[route.in_workspace() ? Audience::user : route.audience];
     const auto handler = [this, route, &running](http::Request request, http::Responder responder) {
       if (++running > kHandlersRunningMax) {
         --running;

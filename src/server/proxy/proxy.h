@@ -39,8 +39,8 @@ class Proxy {
   // Starts to load the directory, without waiting for it. Fails with Errc::invalid for a bad session key.
   static Result<std::unique_ptr<Proxy>> start(Settings settings, const ProxyParts& parts);
 
-  // See sink_cluster_status().
-  virtual sink::ClusterStatus cluster_status(std::string_view cluster_id) const = 0;
+  // See sink_workspace_status().
+  virtual sink::WorkspaceStatus workspace_status(std::string_view workspace_id) const = 0;
   // Returns the routes of the proxy's listener, with their guard. Call it once. `broker_routes` must outlive
   // the last response.
   virtual std::shared_ptr<const http::Routes> make_routes(

@@ -99,7 +99,7 @@ http::Verdict guard_route(Services& proxy, const Route& route, http::Request& he
   if (route.audience != Audience::anyone && !verdict.rejection && !verdict.wait) {
     const bool refused =
         route.options.needs_service && is_under_suspension(proxy.context.directory(), signed_in(head));
-    verdict.rejection = refused ? cluster_suspended() : check_request_rate(proxy, head, 1);
+    verdict.rejection = refused ? workspace_suspended() : check_request_rate(proxy, head, 1);
   }
   verdict.body_bytes_max = kUserBodyBytesMax;
   // Logins and logouts are logged by their handlers, which know the user.
@@ -116,12 +116,12 @@ Task<std::optional<http::Response>> check_rules(Context& context, const Route& r
   const std::string tenant = broker_tenant_of(context.settings, *sender.account);
   const auto member = Caller{sender.account, nullptr, sender.session, sender.role}.principal();
   // Changing rules cannot lift the grants of an ID token, so a new key must not either.
-  if (route.options.on_cluster == auth::Action::alter && member.rights.restricted())
+  if (route.options.on_workspace == auth::Action::alter && member.rights.restricted())
     co_return error_response(ErrorCode::scope_denied, "a token with grants cannot manage keys or members");
   const auto rights = co_await rights_in(context, tenant, member);
   if (!rights) co_return error_response(ErrorCode::unavailable, "the access rules cannot be read; retry");
   auth::Decision decision(*rights);
-  decision.require(route.options.on_cluster, auth::Resource::cluster());
+  decision.require(route.options.on_workspace, auth::Resource::cluster());
   if (!decision.refusal()) co_return std::nullopt;
   context.audit.refusal(tenant, sender.subject, request.peer_address, route.pattern,
                         decision.refusal()->error);

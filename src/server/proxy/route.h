@@ -36,7 +36,7 @@ struct Services {
   RequestThrottle requests{context.clock};
 };
 
-// Who may call a route. `member` and `admin` refer to the cluster that the request addresses.
+// Who may call a route. `member` and `admin` refer to the workspace that the request addresses.
 enum class Audience : std::uint8_t { anyone, user, member, admin, control_plane };
 
 struct RouteOptions {
@@ -44,9 +44,9 @@ struct RouteOptions {
   bool needs_service = false;  // a user is refused during a suspension
   bool needs_sinks = false;    // 404 `s3_unavailable` unless the node runs sinks
   bool only_reads = false;     // audited like a GET
-  // What a member who is restricted by rules needs on the cluster. A new key or member has no rules, so the
+  // What a member who is restricted by rules needs on the workspace. A new key or member has no rules, so the
   // default is what it takes to change rules.
-  auth::Action on_cluster = auth::Action::alter;
+  auth::Action on_workspace = auth::Action::alter;
 };
 
 struct Route {
@@ -56,12 +56,12 @@ struct Route {
   Task<http::Response> (*handle)(Services& proxy, const http::Request& request);
   RouteOptions options{};
 
-  bool in_cluster() const { return audience == Audience::member || audience == Audience::admin; }
+  bool in_workspace() const { return audience == Audience::member || audience == Audience::admin; }
 };
 
 std::span<const Route> provisioning_routes();
 std::span<const Route> tenant_routes();
-std::span<const Route> cluster_routes();
+std::span<const Route> workspace_routes();
 std::span<const Route> key_routes();
 std::span<const Route> sink_routes();
 std::span<const Route> login_routes();
@@ -69,7 +69,7 @@ std::span<const Route> console_routes();
 
 // Checks the route's audience, limits the body and attaches the audit filter. See http::Guard.
 http::Verdict guard_route(Services& proxy, const Route& route, http::Request& head, bool retried);
-// Decides RouteOptions::on_cluster for a route that is in_cluster(). Returns 403 `scope_denied` or 503.
+// Decides RouteOptions::on_workspace for a route that is in_workspace(). Returns 403 `scope_denied` or 503.
 Task<std::optional<http::Response>> check_rules(Context& context, const Route& route,
                                                 const http::Request& request);
 // Returns 404 if no token is configured, and 401 unless the request has it in `x-queen-cp-token`.

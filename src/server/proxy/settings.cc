@@ -29,7 +29,8 @@ void read_gateway(config::Reader& in, GatewaySettings& out) {
               "Host names or addresses, comma separated, on which the credential selects the cluster.");
   for (const std::string& host : config::list_items(lower_ascii(hosts.value)))
     out.shared_hosts.push_back(auth::host_name_of(host));
-  in.text(out.default_cluster, "QUEEN_PROXY_DEFAULT_CLUSTER", "Cluster for requests whose Host names none.");
+  in.text(out.default_workspace, "QUEEN_PROXY_DEFAULT_CLUSTER",
+          "Cluster for requests whose Host names none.");
   const auto& proxies = in.text(
       "QUEEN_EDGE_TRUSTED_PROXIES",
       "Addresses or networks (10.0.0.0/8), comma separated, whose X-Forwarded-For header is believed.");

@@ -20,12 +20,12 @@ struct Network {
 struct GatewaySettings {
   bool enforce = false;                   // false: rates and counts over a limit are logged and let through
   std::vector<std::string> shared_hosts;  // in lower case
-  std::string default_cluster;
+  std::string default_workspace;
   std::vector<Network> trusted_proxies;
   std::uint64_t body_bytes_max = 16 << 20;
   std::uint64_t response_budget_bytes = 256 << 20;  // of the node; a tenant may leave half of it unread
   std::int64_t batch_items_max = 10'000;            // if the plan has no limit
-  std::int64_t parked_pops_max = 5000;              // of all clusters on this node
+  std::int64_t parked_pops_max = 5000;              // of all workspaces on this node
   std::int64_t storage_refresh_us = 10'000'000;
   std::int64_t quota_warn_percent = 80;
 };
@@ -47,7 +47,7 @@ struct ControlSettings {
 
 struct Settings {
   std::optional<std::uint16_t> port;  // empty: the proxy replaces the broker on its port
-  bool separate_tenants = true;       // false: every cluster uses the default broker tenant
+  bool separate_tenants = true;       // false: every workspace uses the default broker tenant
   GatewaySettings gateway;
   UsageSettings usage;
   ControlSettings control;

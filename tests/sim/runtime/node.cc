@@ -118,8 +118,8 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
     instance.proxy =
         sink::make_broker_port(*broker_, std::string(broker::kProxyTenant), env_.clock, *random_, feed);
     instance.rows =
-        sink::make_kv_control_plane(*instance.proxy, *instance.lane, [](const std::string& cluster) {
-          return sink::ClusterStatus{cluster, sink::AccountStatus::active, sink::AccountStatus::active};
+        sink::make_kv_control_plane(*instance.proxy, *instance.lane, [](const std::string& workspace) {
+          return sink::WorkspaceStatus{workspace, sink::AccountStatus::active, sink::AccountStatus::active};
         });
     parts.control_plane = instance.rows.get();
     parts.cipher = plan.cipher;

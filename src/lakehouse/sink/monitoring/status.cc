@@ -272,7 +272,7 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
 std::string unit_json(const UnitState& unit, const UnitSettings* settings, const NodeState& node,
                       const StatusBoard::Snapshot& now) {
   JsonObject out;
-  out.text("tenant", unit.tenant).text("source", unit.source).text_or_null("cluster", unit.cluster);
+  out.text("tenant", unit.tenant).text("source", unit.source).text_or_null("cluster", unit.workspace);
   out.text("phase", unit.phase).text_or_null("error", unit.error).add("restarts", unit.restarts);
   out.text_or_null("lastExit", unit.last_exit).add("uptimeMs", unit.uptime_us / 1000);
   out.add("backoffMs", unit.backoff_us / 1000);

@@ -199,7 +199,7 @@ class StatusBoard {
 struct UnitState {
   std::string tenant;
   std::string source = "env";      // or `cp`: the control plane
-  std::string cluster;             // empty unless the source is `cp`
+  std::string workspace;           // empty unless the source is `cp`
   std::string phase = "starting";  // starting, running, standby, backoff, stopped, error
   std::string error;               // why it cannot run
   std::uint64_t restarts = 0;

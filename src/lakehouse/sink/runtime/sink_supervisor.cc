@@ -96,7 +96,7 @@ SinkSupervisor::SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Re
       board_(settings ? settings->max_window_us : 0) {
   state_.tenant = owner_.tenant;
   state_.source = owner_.source;
-  state_.cluster = owner_.cluster;
+  state_.workspace = owner_.workspace;
   if (settings) {
     settings_ = std::move(*settings);
     const std::string& url = settings_->registry.url;
@@ -169,7 +169,7 @@ Task<std::string> SinkSupervisor::run_once() {
 
 Task<void> SinkSupervisor::run() {
   if (!settings_) {
-    log_.error("sink_not_started", {{"cluster", owner_.cluster}, {"error", status().unit.error}});
+    log_.error("sink_not_started", {{"cluster", owner_.workspace}, {"error", status().unit.error}});
     while (!interrupt_.stopping()) co_await interrupt_.pause(kHealthyRunUs);
     co_return;
   }

@@ -28,7 +28,7 @@ struct SupervisorParts : SinkParts {
 struct UnitOwner {
   std::string tenant;
   std::string source = "env";  // or `cp`
-  std::string cluster;         // empty unless the source is `cp`
+  std::string workspace;       // empty unless the source is `cp`
   Registration registration;
 };
 

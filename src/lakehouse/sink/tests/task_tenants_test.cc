@@ -66,17 +66,17 @@ TEST(TenantSinks, ShareABucketAnExpositionAndABudgetWithoutSharingAKey) {
       << "a stopped sink keeps its counters";
 }
 
-TEST(TenantSinks, FollowTheirRowsAndClusterStatus) {
+TEST(TenantSinks, FollowTheirRowsAndWorkspaceStatus) {
   Cluster cluster;
   push_to_all(cluster);
   cluster.set_row("1", kTenantA, 7, "lake-a");
   cluster.set_row("2", kTenantB, 7, "lake-b", kOtherKeyHex);
-  for (const auto& [cluster_id, tenant] :
+  for (const auto& [workspace_id, tenant] :
        {std::pair{"3", "cccccccc-suspended"}, {"4", "dddddddd-owner"}, {"5", "eeeeeeee-blocked"}})
-    cluster.set_row(cluster_id, tenant, 7, "lake-c");
-  cluster.cluster_status("3").cluster = AccountStatus::suspended;
-  cluster.cluster_status("4").owner = AccountStatus::suspended;
-  cluster.cluster_status("5").owner = AccountStatus::push_blocked;
+    cluster.set_row(workspace_id, tenant, 7, "lake-c");
+  cluster.workspace_status("3").workspace = AccountStatus::suspended;
+  cluster.workspace_status("4").owner = AccountStatus::suspended;
+  cluster.workspace_status("5").owner = AccountStatus::push_blocked;
   cluster.set_row("6", kDefault, 7, "lake-d");
   TenantNode node(cluster, quick_unit());
   ASSERT_TRUE(cluster.run_until(
@@ -111,7 +111,7 @@ TEST(TenantSinks, UpdateRestartsTheSinkAndKeepsItsProgress) {
   cluster.set_row("1", kTenantA, 7, "lake-a");
   TenantNode node(cluster, std::nullopt);
   ASSERT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }));
-  cluster.cluster_status("1").cluster = AccountStatus::push_blocked;
+  cluster.workspace_status("1").workspace = AccountStatus::push_blocked;
   cluster.executor.run_for(12 * kSecond);
   EXPECT_EQ(node.secrets.size(), 1U) << "a change between active and push_blocked builds nothing";
   cluster.set_row("1", kTenantA, 8, "lake-a", kKeyHex, true, R"(,"compression":"none")");
@@ -192,11 +192,12 @@ TEST(TenantSinks, AreLoadingUntilTheFirstReadHasSucceeded) {
 TEST(TenantSinks, AreLoadingUntilTheProxyKnowsTheirClusters) {
   Cluster cluster;
   cluster.set_row("1", kTenantA, 7, "lake-a");
-  const ClusterStatus known = std::exchange(cluster.cluster_status("1"), {.slug = "", .provisional = true});
+  const WorkspaceStatus known =
+      std::exchange(cluster.workspace_status("1"), {.slug = "", .provisional = true});
   TenantNode node(cluster, std::nullopt);
   cluster.executor.run_for(5 * kSecond);
   EXPECT_TRUE(node.loading(kTenantA));
-  cluster.cluster_status("1") = known;
+  cluster.workspace_status("1") = known;
   ASSERT_TRUE(cluster.run_until([&] { return !node.loading(kTenantA); }, kSecond));
   EXPECT_TRUE(node.has_lake(kTenantA));
 }
@@ -205,7 +206,7 @@ TEST(TenantSinks, FailedReadIsReportedAndChangesNothing) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");
   cluster.set_row("1", kTenantA, 7, "lake-a");
-  cluster.control_plane.rows["#0"] = {.key = "#0", .value = "{}", .cluster_status = {}};
+  cluster.control_plane.rows["#0"] = {.key = "#0", .value = "{}", .workspace_status = {}};
   TenantNode node(cluster, std::nullopt);
   ASSERT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }))
       << "an invalid row is skipped";
@@ -328,9 +329,9 @@ TEST(SinkRows, AreReadFromTheKvOfTheProxyInPages) {
   FakeBroker& proxy = cluster.broker(std::string(broker::kProxyTenant));
   proxy.force_put("#c1", "one");
   proxy.force_put("other", "none of ours");
-  const auto rows = make_kv_control_plane(proxy, cluster.executor, [](const std::string& cluster_id) {
-    return ClusterStatus{
-        .slug = cluster_id, .cluster = AccountStatus::active, .owner = AccountStatus::active};
+  const auto rows = make_kv_control_plane(proxy, cluster.executor, [](const std::string& workspace_id) {
+    return WorkspaceStatus{
+        .slug = workspace_id, .workspace = AccountStatus::active, .owner = AccountStatus::active};
   });
   std::optional<SinkRowPage> page;
   auto read = [&]() -> Task<void> {
@@ -342,7 +343,7 @@ TEST(SinkRows, AreReadFromTheKvOfTheProxyInPages) {
   ASSERT_TRUE(page);
   ASSERT_EQ(page->rows.size(), 1U);
   EXPECT_EQ(page->rows[0].value, "one");
-  EXPECT_EQ(page->rows[0].cluster_status.slug, "c1");
+  EXPECT_EQ(page->rows[0].workspace_status.slug, "c1");
   EXPECT_FALSE(page->next);
 }
 

@@ -1,4 +1,4 @@
-// Creates tenants, clusters, users and keys, on request and at startup.
+// Creates tenants, workspaces, users and keys, on request and at startup.
 #include "api/names.h"
 #include "auth/bearer.h"
 #include "base/time_units.h"
@@ -17,7 +17,7 @@ struct Ensured {
 
 // Builds one atomic change that makes rows exist, so that repeating a provisioning call is harmless.
 // For use inside DirectoryStore::update(). Each method returns the existing row unchanged, or else adds
-// it, with a new id if it has none. A row that belongs to another tenant or cluster rejects the draft.
+// it, with a new id if it has none. A row that belongs to another tenant or workspace rejects the draft.
 class Draft {
  public:
   Draft(const Context& context, Changes& changes) : context_(context), changes_(changes) {}
@@ -29,19 +29,19 @@ class Draft {
     return {*found};
   }
 
-  Ensured<Cluster> cluster(const Tenant& owner, const std::string& slug, const std::string& plan,
-                           Overrides overrides = {}) {
+  Ensured<Workspace> workspace(const Tenant& owner, const std::string& slug, const std::string& plan,
+                               Overrides overrides = {}) {
     if (!context_.directory().plan(plan))
       reject(invalid_request(fmt::format("plan must be one of {}", initial_plan_codes())));
     const auto found = context_.directory().account_by_slug(slug);
-    if (!found) return add(Cluster{"", slug, owner.id, context_.new_id(), plan, std::move(overrides)});
+    if (!found) return add(Workspace{"", slug, owner.id, context_.new_id(), plan, std::move(overrides)});
     if (found->tenant->id != owner.id) conflict(fmt::format("cluster {} belongs to another tenant", slug));
     if (found->status == AccountStatus::deleting) reject(deleting_response("cluster", slug));
-    return {*found->cluster};
+    return {*found->workspace};
   }
 
-  // By email and, if `wanted` has one, by id. A user whom a cluster admin created is taken over, which needs
-  // a new password, because the admin knows the old one.
+  // By email and, if `wanted` has one, by id. A user whom a workspace admin created is taken over, which
+  // needs a new password, because the admin knows the old one.
   Ensured<User> user(const Tenant& owner, User wanted) {
     const auto found = context_.directory().user_by_email(wanted.email);
     if (!found) {
@@ -68,11 +68,11 @@ class Draft {
   }
 
   // By hash.
-  Ensured<ApiKey> key(const Cluster& cluster, ApiKey wanted) {
+  Ensured<ApiKey> key(const Workspace& workspace, ApiKey wanted) {
     const auto found = context_.directory().key_by_hash(wanted.hash);
-    wanted.cluster_id = cluster.id;
+    wanted.cluster_id = workspace.id;
     if (!found) return add(std::move(wanted));
-    if (found->cluster_id != cluster.id) conflict("the key belongs to another cluster; generate a new one");
+    if (found->cluster_id != workspace.id) conflict("the key belongs to another cluster; generate a new one");
     if (found->revoked_at_us) conflict("the key has been revoked; generate a new one");
     if (wanted.policy &&
         (!found->policy || found->policy->grants.parsed->list() != wanted.policy->grants.parsed->list()))
@@ -154,16 +154,17 @@ Task<http::Response> bootstrap(Services& proxy, const http::Request&, Bootstrap 
   co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
     Draft draft(proxy.context, changes);
     const Tenant tenant = draft.tenant(in.tenant_slug, in.tenant_name).row;
-    const Cluster cluster = draft.cluster(tenant, in.cluster_slug.value_or(in.tenant_slug), *in.plan).row;
+    const Workspace workspace =
+        draft.workspace(tenant, in.cluster_slug.value_or(in.tenant_slug), *in.plan).row;
     const User user = draft.user(tenant, admin).row;
-    draft.grant({cluster.id, user.id, Role::admin});
+    draft.grant({workspace.id, user.id, Role::admin});
     const std::string plaintext = auth::generate_api_key();
     ApiKey wanted = wanted_key(*in.key_name, auth::hash_api_key(plaintext));
     // A repeated call cannot know the hash of its key, so it recognizes the key by name.
-    for (const auto& existing : directory.keys_of(cluster.id))
+    for (const auto& existing : directory.keys_of(workspace.id))
       if (existing->name == wanted.name && !existing->revoked_at_us) wanted = *existing;
-    const auto key = draft.key(cluster, wanted);
-    const Bootstrapped out{{tenant.id, cluster.id, cluster.broker_tenant, user.id, key.row.id},
+    const auto key = draft.key(workspace, wanted);
+    const Bootstrapped out{{tenant.id, workspace.id, workspace.broker_tenant, user.id, key.row.id},
                            key.created ? std::optional(plaintext) : std::nullopt};
     return draft.finish(json_response(200, out));
   });
@@ -183,7 +184,7 @@ struct Provision {
   Scopes scopes;
   Role role;
   std::optional<Text> password;
-  std::optional<JsonValue> overrides;  // if absent, an existing cluster keeps its own
+  std::optional<JsonValue> overrides;  // if absent, an existing workspace keeps its own
 };
 BOOST_DESCRIBE_STRUCT(Provision, (),
                       (tenant_slug, tenant_name, cluster_slug, plan, user_id, email, key_name, key_hash,
@@ -211,18 +212,18 @@ Task<http::Response> provision(Services& proxy, const http::Request&, Provision 
   co_return co_await proxy.context.store->update([&](const Directory&, Changes& changes) {
     Draft draft(proxy.context, changes);
     const auto tenant = draft.tenant(in.tenant_slug, in.tenant_name);
-    auto [cluster, cluster_created] = draft.cluster(tenant.row, in.cluster_slug, in.plan, *overrides);
-    if (cluster.plan != in.plan || (in.overrides && cluster.overrides != *overrides)) {
-      cluster.plan = in.plan;
-      if (in.overrides) cluster.overrides = *overrides;
-      changes.put.emplace_back(cluster);
+    auto [workspace, workspace_created] = draft.workspace(tenant.row, in.cluster_slug, in.plan, *overrides);
+    if (workspace.plan != in.plan || (in.overrides && workspace.overrides != *overrides)) {
+      workspace.plan = in.plan;
+      if (in.overrides) workspace.overrides = *overrides;
+      changes.put.emplace_back(workspace);
     }
     const auto user = draft.user(tenant.row, wanted);
-    draft.grant({cluster.id, user.row.id, in.role});
-    const auto key = draft.key(cluster, wanted_key(in.key_name, in.key_hash, in.scopes));
-    const ProvisionedIds ids{tenant.row.id, cluster.id, cluster.broker_tenant, user.row.id, key.row.id};
-    const CreatedRows created{tenant.created, cluster_created, user.created, key.created};
-    return draft.finish(json_response(200, Provisioned{ids, cluster.plan, cluster.overrides, created}));
+    draft.grant({workspace.id, user.row.id, in.role});
+    const auto key = draft.key(workspace, wanted_key(in.key_name, in.key_hash, in.scopes));
+    const ProvisionedIds ids{tenant.row.id, workspace.id, workspace.broker_tenant, user.row.id, key.row.id};
+    const CreatedRows created{tenant.created, workspace_created, user.created, key.created};
+    return draft.finish(json_response(200, Provisioned{ids, workspace.plan, workspace.overrides, created}));
   });
 }
 
@@ -241,22 +242,22 @@ Task<http::Response> create_tenant(Services& proxy, const http::Request&, NewTen
   });
 }
 
-struct NewCluster {
+struct NewWorkspace {
   static constexpr bool kSnakeCase = true, kAllRequired = true;
   Slug tenant_slug;
   std::optional<Text> tenant_name;
   Slug slug;
   std::optional<Text> plan = Text{"free"}, cell_id;
 };
-BOOST_DESCRIBE_STRUCT(NewCluster, (), (tenant_slug, tenant_name, slug, plan, cell_id))
+BOOST_DESCRIBE_STRUCT(NewWorkspace, (), (tenant_slug, tenant_name, slug, plan, cell_id))
 
-struct ClusterCreated {
+struct WorkspaceCreated {
   static constexpr bool kSnakeCase = true;
   std::string id, tenant_id, broker_tenant_uuid, slug;
 };
-BOOST_DESCRIBE_STRUCT(ClusterCreated, (), (id, tenant_id, broker_tenant_uuid, slug))
+BOOST_DESCRIBE_STRUCT(WorkspaceCreated, (), (id, tenant_id, broker_tenant_uuid, slug))
 
-Task<http::Response> create_cluster(Services& proxy, const http::Request&, NewCluster in) {
+Task<http::Response> create_workspace(Services& proxy, const http::Request&, NewWorkspace in) {
   if (const std::string& cell = proxy.context.settings.control.cell_id; in.cell_id && *in.cell_id != cell)
     co_return invalid_request(cell.empty()
                                   ? "cell_id must be absent, because QUEEN_CELL_ID is not set"
@@ -264,8 +265,8 @@ Task<http::Response> create_cluster(Services& proxy, const http::Request&, NewCl
   co_return co_await proxy.context.store->update([&](const Directory&, Changes& changes) {
     Draft draft(proxy.context, changes);
     const Tenant tenant = draft.tenant(in.tenant_slug, in.tenant_name).row;
-    const auto [cluster, created] = draft.cluster(tenant, in.slug, *in.plan);
-    const ClusterCreated out{cluster.id, cluster.tenant_id, cluster.broker_tenant, cluster.slug};
+    const auto [workspace, created] = draft.workspace(tenant, in.slug, *in.plan);
+    const WorkspaceCreated out{workspace.id, workspace.tenant_id, workspace.broker_tenant, workspace.slug};
     return draft.finish(json_response(created ? 201 : 200, out));
   });
 }
@@ -288,13 +289,13 @@ Task<http::Response> create_key(Services& proxy, const http::Request&, NewKey in
   http::Response response =
       co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
         const auto account = directory.account(in.cluster_id.str());
-        if (!account) return unknown_cluster_response(in.cluster_id.str());
+        if (!account) return unknown_workspace_response(in.cluster_id.str());
         if (account->status == AccountStatus::deleting)
-          return deleting_response("cluster", account->cluster->slug);
+          return deleting_response("cluster", account->workspace->slug);
         ApiKey wanted = wanted_key(in.name, in.key_hash, in.scopes);
         if (auto refusal = set_grants(proxy.context, wanted, *grants)) return *std::move(refusal);
         Draft draft(proxy.context, changes);
-        const auto key = draft.key(*account->cluster, std::move(wanted));
+        const auto key = draft.key(*account->workspace, std::move(wanted));
         id = key.row.id;
         return draft.finish(field_response(key.created ? 201 : 200, "id", id));
       });
@@ -367,18 +368,19 @@ http::Response add_bootstrap_tenant(const Context& context, Changes& changes,
   const ControlSettings& settings = context.settings.control;
   Draft draft(context, changes);
   const auto tenant = draft.tenant(settings.bootstrap_tenant, std::nullopt);
-  const Cluster cluster = draft.cluster(tenant.row, settings.bootstrap_tenant, settings.bootstrap_plan).row;
+  const Workspace workspace =
+      draft.workspace(tenant.row, settings.bootstrap_tenant, settings.bootstrap_plan).row;
   if (tenant.created) {
     User admin;
     admin.email = settings.bootstrap_email;
     admin.password_hash = password_hash;
     const std::string admin_id = draft.user(tenant.row, admin).row.id;
-    changes.put.emplace_back(Member{cluster.id, admin_id, Role::admin});
+    changes.put.emplace_back(Member{workspace.id, admin_id, Role::admin});
   }
   if (!settings.bootstrap_api_key.empty()) {
     const ApiKey key = wanted_key("bootstrap", auth::hash_api_key(settings.bootstrap_api_key));
     const auto existing = context.directory().key_by_hash(key.hash);
-    if (!existing || existing->cluster_id != cluster.id) draft.key(cluster, key);
+    if (!existing || existing->cluster_id != workspace.id) draft.key(workspace, key);
   }
   return draft.finish({});
 }
@@ -407,7 +409,7 @@ std::span<const Route> provisioning_routes() {
       {post, "/api/cp/bootstrap", control_plane, with_body<bootstrap>},
       {post, "/api/cp/provision", control_plane, with_body<provision>},
       {post, "/api/cp/tenants", control_plane, with_body<create_tenant>},
-      {post, "/api/cp/clusters", control_plane, with_body<create_cluster>},
+      {post, "/api/cp/clusters", control_plane, with_body<create_workspace>},
       {post, "/api/cp/keys", control_plane, with_body<create_key>},
       {put, "/api/cp/users/:email/password", control_plane, with_body<set_password>},
       {del, "/api/cp/users/:email", control_plane, delete_user},

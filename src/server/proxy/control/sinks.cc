@@ -1,4 +1,4 @@
-// The control plane's routes for the S3 sink of a cluster. The sink's reconciler reads the rows that they
+// The control plane's routes for the S3 sink of a workspace. The sink's reconciler reads the rows that they
 // write (sink/control_plane.h).
 #include <boost/json.hpp>
 
@@ -31,13 +31,13 @@ struct SinkRowRead {
   std::optional<std::uint64_t> version;
 };
 
-machine::KvOp sink_row_op(machine::KvKind kind, std::string_view cluster_id) {
-  return kv_op(kind, machine::kProxySinksNamespace, fmt::format("{}{}", sink::kSinkRowPrefix, cluster_id));
+machine::KvOp sink_row_op(machine::KvKind kind, std::string_view workspace_id) {
+  return kv_op(kind, machine::kProxySinksNamespace, fmt::format("{}{}", sink::kSinkRowPrefix, workspace_id));
 }
 
 // Fails unless the row still has the version that was read.
 machine::KvOp put_sink_row(const sink::StoredSink& row, std::optional<std::uint64_t> version) {
-  auto op = sink_row_op(version ? machine::KvKind::put : machine::KvKind::put_if_absent, row.cluster_id);
+  auto op = sink_row_op(version ? machine::KvKind::put : machine::KvKind::put_if_absent, row.workspace_id);
   op.value = sink::encode_sink_row(row);
   op.expect = version;
   op.required = true;
@@ -131,16 +131,16 @@ tl::unexpected<http::Response> refuse(ErrorCode code, std::string_view text) {
   return tl::unexpected(error_response(code, text));
 }
 
-Task<OrResponse<Ref<Cluster>>> find_cluster(const Services& proxy, std::string slug) {
+Task<OrResponse<Ref<Workspace>>> find_workspace(const Services& proxy, std::string slug) {
   if (!is_slug(slug)) co_return refuse(ErrorCode::invalid, fmt::format("the slug must be {}", kSlugRule));
   const Status current = co_await proxy.context.store->catch_up();
   if (!current) co_return tl::unexpected(unavailable_response(current.error()));
-  if (const auto account = proxy.context.directory().account_by_slug(slug)) co_return account->cluster;
-  co_return tl::unexpected(unknown_cluster_response(slug));
+  if (const auto account = proxy.context.directory().account_by_slug(slug)) co_return account->workspace;
+  co_return tl::unexpected(unknown_workspace_response(slug));
 }
 
-Task<Result<SinkRowRead>> read_sink_row(const Services& proxy, std::string cluster_id) {
-  std::vector<machine::KvOp> ops{sink_row_op(machine::KvKind::get, cluster_id)};
+Task<Result<SinkRowRead>> read_sink_row(const Services& proxy, std::string workspace_id) {
+  std::vector<machine::KvOp> ops{sink_row_op(machine::KvKind::get, workspace_id)};
   const auto outcome = co_await proxy.context.store->kv(std::move(ops));
   if (!outcome) co_return outcome.error();
   SinkRowRead out;
@@ -214,11 +214,11 @@ OrResponse<sink::StoredSink> next_sink_row(const Services& proxy, const Account&
                                            const SinkRequest& wanted,
                                            const std::optional<sink::StoredSink>& stored,
                                            const OrResponse<void>& key) {
-  if (auto refusal = check_own_tenant(proxy.context, *account.cluster))
+  if (auto refusal = check_own_tenant(proxy.context, *account.workspace))
     return tl::unexpected(*std::move(refusal));
   if (account.status == AccountStatus::deleting)
-    return tl::unexpected(deleting_response("cluster", account.cluster->slug));
-  const std::string& tenant = account.cluster->broker_tenant;
+    return tl::unexpected(deleting_response("cluster", account.workspace->slug));
+  const std::string& tenant = account.workspace->broker_tenant;
   const auto settings = sink::check_tenant_document(tenant, wanted.config);
   if (!settings) return refuse(ErrorCode::invalid, settings.error().what);
   // Each listed queue costs a lease and requests to the bucket, even if it does not exist.
@@ -233,7 +233,7 @@ OrResponse<sink::StoredSink> next_sink_row(const Services& proxy, const Account&
     return refuse(ErrorCode::invalid,
                   "secretKey is required when the URL of Glue, endpoint or accessKey changes");
 
-  sink::StoredSink next{account.cluster->id, tenant, wanted.enabled, wanted.config, {}, 0};
+  sink::StoredSink next{account.workspace->id, tenant, wanted.enabled, wanted.config, {}, 0};
   next.encrypted_secret_key =
       wanted.secret_key
           ? proxy.sinks.cipher->encrypt({crypto::Purpose::sink_secret, tenant}, *wanted.secret_key)
@@ -251,14 +251,14 @@ OrResponse<sink::StoredSink> next_sink_row(const Services& proxy, const Account&
 }
 
 Task<http::Response> get_sink(Services& proxy, const http::Request& request) {
-  const auto cluster = co_await find_cluster(proxy, request.params.at(0));
-  if (!cluster) co_return cluster.error();
-  const auto row = co_await read_sink_row(proxy, (*cluster)->id);
+  const auto workspace = co_await find_workspace(proxy, request.params.at(0));
+  if (!workspace) co_return workspace.error();
+  const auto row = co_await read_sink_row(proxy, (*workspace)->id);
   if (!row) co_return unavailable_response(row.error());
   if (!row->sink) co_return error_response(ErrorCode::s3_unset, "the cluster has no sink");
   const http::Response lake =
       co_await call_broker(proxy, row->sink->tenant, http::Method::get, "/api/v1/lake");
-  SinkDetails body = details_of((*cluster)->slug, *row->sink);
+  SinkDetails body = details_of((*workspace)->slug, *row->sink);
   body.state = lake.status == 200 ? wire::raw(lake.body) : JsonValue();
   co_return json_response(200, body);
 }
@@ -266,38 +266,38 @@ Task<http::Response> get_sink(Services& proxy, const http::Request& request) {
 Task<http::Response> put_sink(Services& proxy, const http::Request& request) {
   const auto wanted = parse_sink_request(request.body);
   if (!wanted) co_return invalid_request(wanted.error().what);
-  const auto cluster = co_await find_cluster(proxy, request.params.at(0));
-  if (!cluster) co_return cluster.error();
-  const auto row = co_await read_sink_row(proxy, (*cluster)->id);
+  const auto workspace = co_await find_workspace(proxy, request.params.at(0));
+  if (!workspace) co_return workspace.error();
+  const auto row = co_await read_sink_row(proxy, (*workspace)->id);
   if (!row) co_return unavailable_response(row.error());
   const OrResponse<void> key = co_await activate_key(proxy);
   bool written = false;
   // As an update of the directory, the write cannot follow the purge of a tenant that is being deleted.
   const DirectoryStore::Decide decide = [&](const Directory& directory, Changes& changes) {
-    const auto account = directory.account((*cluster)->id);
-    if (!account) return unknown_cluster_response((*cluster)->slug);
+    const auto account = directory.account((*workspace)->id);
+    if (!account) return unknown_workspace_response((*workspace)->slug);
     const auto next = next_sink_row(proxy, *account, *wanted, row->sink, key);
     if (!next) return next.error();
     written = !row->sink || next->updated_at_us != row->sink->updated_at_us;
     if (written) changes.other.push_back(put_sink_row(*next, row->version));
-    return json_response(200, details_of((*cluster)->slug, *next));
+    return json_response(200, details_of((*workspace)->slug, *next));
   };
   http::Response response = co_await proxy.context.store->update(decide);
   if (written && response.status == 200)
-    proxy.context.log.info("s3_sink_set",
-                           {{"cluster", (*cluster)->slug}, {"secret", wanted->secret_key ? "set" : "kept"}});
+    proxy.context.log.info(
+        "s3_sink_set", {{"cluster", (*workspace)->slug}, {"secret", wanted->secret_key ? "set" : "kept"}});
   co_return response;
 }
 
 Task<http::Response> delete_sink(Services& proxy, const http::Request& request) {
-  const auto cluster = co_await find_cluster(proxy, request.params.at(0));
-  if (!cluster) co_return cluster.error();
-  std::vector<machine::KvOp> ops{remove_sink((*cluster)->id)};
+  const auto workspace = co_await find_workspace(proxy, request.params.at(0));
+  if (!workspace) co_return workspace.error();
+  std::vector<machine::KvOp> ops{remove_sink((*workspace)->id)};
   const auto outcome = co_await proxy.context.store->kv(std::move(ops));
   if (!outcome) co_return unavailable_response(outcome.error());
   const bool removed = outcome->ops.at(0).applied;
-  if (removed) proxy.context.log.info("s3_sink_removed", {{"cluster", (*cluster)->slug}});
-  co_return json_response(200, SinkRemoval{(*cluster)->slug, removed});
+  if (removed) proxy.context.log.info("s3_sink_removed", {{"cluster", (*workspace)->slug}});
+  co_return json_response(200, SinkRemoval{(*workspace)->slug, removed});
 }
 
 }  // namespace
@@ -313,16 +313,16 @@ std::span<const Route> sink_routes() {
   return kRoutes;
 }
 
-machine::KvOp remove_sink(std::string_view cluster_id) {
-  return sink_row_op(machine::KvKind::del, cluster_id);
+machine::KvOp remove_sink(std::string_view workspace_id) {
+  return sink_row_op(machine::KvKind::del, workspace_id);
 }
 
-sink::ClusterStatus sink_cluster_status(const Context& context, std::string_view cluster_id) {
+sink::WorkspaceStatus sink_workspace_status(const Context& context, std::string_view workspace_id) {
   // Read first: seeding ends only after the directory has caught up with the leader.
   const bool provisional = !context.seeded;
-  const Ref<Account> account = context.directory().account(cluster_id);
+  const Ref<Account> account = context.directory().account(workspace_id);
   if (!account) return {.slug = "", .provisional = provisional};
-  return {account->cluster->slug, sink_status_of(account->cluster->status),
+  return {account->workspace->slug, sink_status_of(account->workspace->status),
           sink_status_of(account->tenant->status), provisional};
 }
 

@@ -16,14 +16,14 @@ struct PurgePass {
 };
 BOOST_DESCRIBE_STRUCT(PurgePass, (), (found, partitions_deleted))
 
-Task<OrResponse<PurgePass>> call_purge(Services& proxy, Ref<Cluster> cluster, const char* target) {
+Task<OrResponse<PurgePass>> call_purge(Services& proxy, Ref<Workspace> workspace, const char* target) {
   const http::Response response =
-      co_await call_broker(proxy, cluster->broker_tenant, http::Method::del, target);
+      co_await call_broker(proxy, workspace->broker_tenant, http::Method::del, target);
   const auto pass = wire::from_json<PurgePass>(response.body, "the response");
   if (response.status == 200 && pass) co_return *pass;
   co_return tl::unexpected(
       error_response(ErrorCode::unavailable, fmt::format("the broker responded {} for cluster {}: {}",
-                                                         response.status, cluster->slug, response.body)));
+                                                         response.status, workspace->slug, response.body)));
 }
 
 http::Response not_deleting_response(const Tenant& tenant) {
@@ -37,7 +37,7 @@ http::Response not_deleting_response(const Tenant& tenant) {
 Task<std::optional<http::Response>> prepare_purge(Context& context, Ref<Tenant> tenant) {
   if (tenant->status != AccountStatus::deleting) co_return not_deleting_response(*tenant);
   for (const auto& account : context.directory().accounts_of(tenant->id))
-    if (auto error = check_own_tenant(context, *account->cluster)) co_return error;
+    if (auto error = check_own_tenant(context, *account->workspace)) co_return error;
   const std::int64_t wait_us = context.store->staleness_max_us();
   const std::int64_t elapsed_us = context.clock.wall_us() - tenant->status_changed_at_us;
   co_await sleep_for(context.executor, std::min(wait_us, wait_us - elapsed_us));
@@ -63,12 +63,12 @@ Task<http::Response> start_removal(Context& context, std::string tenant_id, Forc
 Task<std::optional<http::Response>> check_purged(Services& proxy, Ref<Tenant> tenant) {
   if (auto error = co_await prepare_purge(proxy.context, tenant)) co_return error;
   for (const auto& account : proxy.context.directory().accounts_of(tenant->id)) {
-    const auto pass = co_await call_purge(proxy, account->cluster, kDryRunTarget);
+    const auto pass = co_await call_purge(proxy, account->workspace, kDryRunTarget);
     if (!pass) co_return pass.error();
     if (pass->found)
       co_return error_response(ErrorCode::not_purged,
                                fmt::format("cluster {} still has data; repeat the purge until it is done",
-                                           account->cluster->slug));
+                                           account->workspace->slug));
   }
   co_return std::nullopt;
 }
@@ -82,32 +82,32 @@ std::vector<DirectoryRow> next_rows_to_remove(const Directory& directory, const 
   };
   const auto accounts = directory.accounts_of(tenant_id);
   for (const auto& account : accounts) {
-    std::ranges::for_each(directory.keys_of(account->cluster->id), add);
-    std::ranges::for_each(directory.members_of(account->cluster->id), add);
+    std::ranges::for_each(directory.keys_of(account->workspace->id), add);
+    std::ranges::for_each(directory.members_of(account->workspace->id), add);
   }
   if (!rows.empty()) return rows;
   for (const auto& user : directory.users_of(tenant_id)) {
     std::ranges::for_each(directory.memberships_of(user->id), add);
     add(user);
   }
-  for (const auto& account : accounts) add(account->cluster);
+  for (const auto& account : accounts) add(account->workspace);
   if (const auto tenant = directory.tenant(tenant_id)) add(tenant);
   return rows;
 }
 
 Task<http::Response> remove_some_rows(Services& proxy, std::string tenant_id) {
-  std::vector<std::string> cluster_ids;
+  std::vector<std::string> workspace_ids;
   http::Response response =
       co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
         changes.remove = next_rows_to_remove(directory, tenant_id);
-        cluster_ids.clear();
+        workspace_ids.clear();
         for (const DirectoryRow& row : changes.remove)
-          if (const auto* cluster = std::get_if<Cluster>(&row)) cluster_ids.push_back(cluster->id);
-        for (const std::string& id : cluster_ids) changes.other.push_back(remove_sink(id));
+          if (const auto* workspace = std::get_if<Workspace>(&row)) workspace_ids.push_back(workspace->id);
+        for (const std::string& id : workspace_ids) changes.other.push_back(remove_sink(id));
         return http::Response();
       });
   if (response.status != 200) co_return response;
-  for (const std::string& id : cluster_ids) {
+  for (const std::string& id : workspace_ids) {
     if (const Status status = co_await proxy.meter.remove(id); !status)
       proxy.context.log.warn("usage_not_removed", {{"cluster_id", id}, {"error", status.error().what}});
   }
@@ -115,32 +115,32 @@ Task<http::Response> remove_some_rows(Services& proxy, std::string tenant_id) {
 }
 
 // Each route reports the slug, the broker tenant and some of the other fields.
-struct ClusterOfTenant {
+struct WorkspaceOfTenant {
   static constexpr bool kSnakeCase = true;
   wire::Omitted<std::string> id{}, cluster_id{};
   std::string slug, broker_tenant_uuid;
   wire::Omitted<bool> done{};
   wire::Omitted<std::uint64_t> partitions_deleted{};
 };
-BOOST_DESCRIBE_STRUCT(ClusterOfTenant, (),
+BOOST_DESCRIBE_STRUCT(WorkspaceOfTenant, (),
                       (id, cluster_id, slug, broker_tenant_uuid, done, partitions_deleted))
 
-std::vector<ClusterOfTenant> clusters_of(const Directory& directory, const Tenant& tenant,
-                                         wire::Omitted<std::string> ClusterOfTenant::* id_field) {
-  std::vector<ClusterOfTenant> clusters;
+std::vector<WorkspaceOfTenant> workspaces_of(const Directory& directory, const Tenant& tenant,
+                                             wire::Omitted<std::string> WorkspaceOfTenant::* id_field) {
+  std::vector<WorkspaceOfTenant> workspaces;
   for (const auto& account : directory.accounts_of(tenant.id)) {
-    clusters.push_back(
-        {.slug = account->cluster->slug, .broker_tenant_uuid = account->cluster->broker_tenant});
-    clusters.back().*id_field = account->cluster->id;
+    workspaces.push_back(
+        {.slug = account->workspace->slug, .broker_tenant_uuid = account->workspace->broker_tenant});
+    workspaces.back().*id_field = account->workspace->id;
   }
-  return clusters;
+  return workspaces;
 }
 
 struct TenantChanged {
   static constexpr bool kSnakeCase = true;
   bool ok;
   std::string tenant_id;
-  std::vector<ClusterOfTenant> clusters;
+  std::vector<WorkspaceOfTenant> clusters;
 };
 BOOST_DESCRIBE_STRUCT(TenantChanged, (), (ok, tenant_id, clusters))
 
@@ -166,14 +166,14 @@ Task<http::Response> set_tenant_status(Services& proxy, const http::Request& req
       changes.put.emplace_back(std::move(tenant));
     }
     return json_response(
-        200, TenantChanged{true, found->id, clusters_of(directory, *found, &ClusterOfTenant::id)});
+        200, TenantChanged{true, found->id, workspaces_of(directory, *found, &WorkspaceOfTenant::id)});
   });
 }
 
 struct TenantRemoval {
   bool existed = false;
   wire::Omitted<bool> done{};  // of a purge
-  std::vector<ClusterOfTenant> clusters{};
+  std::vector<WorkspaceOfTenant> clusters{};
 };
 BOOST_DESCRIBE_STRUCT(TenantRemoval, (), (existed, done, clusters))
 
@@ -185,21 +185,21 @@ Task<http::Response> purge_tenant(Services& proxy, const http::Request& request)
   if (auto started = co_await start_removal(context, tenant->id, Force::no); started.status != 200)
     co_return started;
 
-  std::vector<ClusterOfTenant> clusters;
+  std::vector<WorkspaceOfTenant> workspaces;
   bool done = true;
   for (const auto& account : context.directory().accounts_of(tenant->id)) {
-    std::vector<machine::KvOp> ops{remove_sink(account->cluster->id)};
+    std::vector<machine::KvOp> ops{remove_sink(account->workspace->id)};
     if (const auto removed = co_await context.store->kv(std::move(ops)); !removed)
       co_return unavailable_response(removed.error());
-    const auto pass = co_await call_purge(proxy, account->cluster, kPurgeTarget);
+    const auto pass = co_await call_purge(proxy, account->workspace, kPurgeTarget);
     if (!pass) co_return pass.error();
     done = done && !pass->found;
-    clusters.push_back({.slug = account->cluster->slug,
-                        .broker_tenant_uuid = account->cluster->broker_tenant,
-                        .done = !pass->found,
-                        .partitions_deleted = pass->partitions_deleted});
+    workspaces.push_back({.slug = account->workspace->slug,
+                          .broker_tenant_uuid = account->workspace->broker_tenant,
+                          .done = !pass->found,
+                          .partitions_deleted = pass->partitions_deleted});
   }
-  co_return json_response(200, TenantRemoval{true, done, clusters});
+  co_return json_response(200, TenantRemoval{true, done, workspaces});
 }
 
 Task<http::Response> delete_tenant(Services& proxy, const http::Request& request) {
@@ -215,11 +215,11 @@ Task<http::Response> delete_tenant(Services& proxy, const http::Request& request
   if (auto started = co_await start_removal(context, tenant->id, force); started.status != 200)
     co_return started;
 
-  const auto clusters = clusters_of(context.directory(), *tenant, &ClusterOfTenant::cluster_id);
+  const auto workspaces = workspaces_of(context.directory(), *tenant, &WorkspaceOfTenant::cluster_id);
   while (context.directory().tenant(tenant->id)) {
     if (auto step = co_await remove_some_rows(proxy, tenant->id); step.status != 200) co_return step;
   }
-  co_return json_response(200, TenantRemoval{.existed = true, .clusters = clusters});
+  co_return json_response(200, TenantRemoval{.existed = true, .clusters = workspaces});
 }
 
 }  // namespace

@@ -37,29 +37,29 @@ std::vector<typename Table::value_type> find_rows(const Table& table, std::strin
 }
 
 const std::string& account_id(const Account& account) {
-  return account.cluster->id;
+  return account.workspace->id;
 }
 const std::string& account_slug(const Account& account) {
-  return account.cluster->slug;
+  return account.workspace->slug;
 }
 const std::string& account_tenant(const Account& account) {
   return account.tenant->id;
 }
 
-Account make_account(Ref<Cluster> cluster, Ref<Tenant> tenant, Ref<Plan> plan) {
+Account make_account(Ref<Workspace> workspace, Ref<Tenant> tenant, Ref<Plan> plan) {
   Limits limits = plan->limits;
-  for (const auto& [name, value] : cluster->overrides)
+  for (const auto& [name, value] : workspace->overrides)
     if (Limit* limit = find_limit(limits, name)) *limit = value;
-  AccountStatus status = std::max(cluster->status, tenant->status);
+  AccountStatus status = std::max(workspace->status, tenant->status);
   if (status == AccountStatus::grace) status = AccountStatus::push_blocked;
-  return {std::move(cluster), std::move(tenant), std::move(plan), limits, status};
+  return {std::move(workspace), std::move(tenant), std::move(plan), limits, status};
 }
 
 struct DirectoryTables {
   std::uint64_t revision = 0;
   RowTable<Plan, &Plan::code> plans;
   RowTable<Tenant, &Tenant::id, &Tenant::slug> tenants;
-  RowTable<Cluster, &Cluster::id, &Cluster::tenant_id, &Cluster::plan> clusters;
+  RowTable<Workspace, &Workspace::id, &Workspace::tenant_id, &Workspace::plan> workspaces;
   RowTable<User, &User::id, &User::email, &User::tenant_id> users;
   RowTable<Member, &Member::user_id, &Member::cluster_id> members;
   RowTable<ApiKey, &ApiKey::id, &ApiKey::hash, &ApiKey::cluster_id> keys;
@@ -82,30 +82,31 @@ struct DirectoryTables {
 
   void rebuild_account(const std::string& id) {
     accounts.erase(id);
-    const auto cluster = find_row<0>(clusters, id);
-    if (!cluster) return;
-    const auto tenant = find_row<0>(tenants, cluster->tenant_id);
-    const auto plan = find_row<0>(plans, cluster->plan);
-    if (tenant && plan) accounts.insert(std::make_shared<const Account>(make_account(cluster, tenant, plan)));
+    const auto workspace = find_row<0>(workspaces, id);
+    if (!workspace) return;
+    const auto tenant = find_row<0>(tenants, workspace->tenant_id);
+    const auto plan = find_row<0>(plans, workspace->plan);
+    if (tenant && plan)
+      accounts.insert(std::make_shared<const Account>(make_account(workspace, tenant, plan)));
   }
 
-  auto find_member(std::string_view cluster_id, std::string_view user_id) const {
+  auto find_member(std::string_view workspace_id, std::string_view user_id) const {
     const auto [first, last] = members.equal_range(user_id);
     const auto found =
-        std::find_if(first, last, [&](const auto& one) { return one->cluster_id == cluster_id; });
+        std::find_if(first, last, [&](const auto& one) { return one->cluster_id == workspace_id; });
     return found == last ? members.end() : found;
   }
 
   void erase(const Plan& row) {
     plans.erase(row.code);
-    for (const auto& cluster : find_rows<2>(clusters, row.code)) stale_accounts.insert(cluster->id);
+    for (const auto& workspace : find_rows<2>(workspaces, row.code)) stale_accounts.insert(workspace->id);
   }
   void erase(const Tenant& row) {
     tenants.erase(row.id);
-    for (const auto& cluster : find_rows<1>(clusters, row.id)) stale_accounts.insert(cluster->id);
+    for (const auto& workspace : find_rows<1>(workspaces, row.id)) stale_accounts.insert(workspace->id);
   }
-  void erase(const Cluster& row) {
-    clusters.erase(row.id);
+  void erase(const Workspace& row) {
+    workspaces.erase(row.id);
     stale_accounts.insert(row.id);
   }
   void erase(const User& row) { users.erase(row.id); }
@@ -117,7 +118,7 @@ struct DirectoryTables {
 
   void insert(Ref<Plan> row) { plans.insert(std::move(row)); }
   void insert(Ref<Tenant> row) { tenants.insert(std::move(row)); }
-  void insert(Ref<Cluster> row) { clusters.insert(std::move(row)); }
+  void insert(Ref<Workspace> row) { workspaces.insert(std::move(row)); }
   void insert(Ref<User> row) { users.insert(std::move(row)); }
   void insert(Ref<Member> row) { members.insert(std::move(row)); }
   void insert(Ref<ApiKey> row) { keys.insert(std::move(row)); }
@@ -159,9 +160,9 @@ class LockedDirectory final : public Directory {
     return one<1>(&DirectoryTables::keys, hash);
   }
 
-  std::optional<Role> role(std::string_view cluster_id, std::string_view user_id) const override {
+  std::optional<Role> role(std::string_view workspace_id, std::string_view user_id) const override {
     const SharedLock lock(mutex_);
-    const auto found = tables_.find_member(cluster_id, user_id);
+    const auto found = tables_.find_member(workspace_id, user_id);
     return found == tables_.members.end() ? std::nullopt : std::optional((*found)->role);
   }
 

@@ -15,7 +15,7 @@
 
 namespace queen::proxy {
 
-// Ordered from least to most restricted. Only a tenant is in `grace`, and only a cluster is `push_blocked`.
+// Ordered from least to most restricted. Only a tenant is in `grace`, and only a workspace is `push_blocked`.
 enum class AccountStatus : std::uint8_t { active, grace, push_blocked, suspended, deleting };
 BOOST_DESCRIBE_ENUM(AccountStatus, active, grace, push_blocked, suspended, deleting)
 enum class Role : std::uint8_t { viewer, consumer, producer, admin };
@@ -61,7 +61,7 @@ struct Plan {
 };
 BOOST_DESCRIBE_STRUCT(Plan, (), (code, limits, features))
 
-// A customer. It owns clusters and users.
+// A customer. It owns workspaces and users.
 struct Tenant {
   static constexpr bool kSnakeCase = true, kAllRequired = true;
   std::string id, slug, name;
@@ -72,8 +72,9 @@ struct Tenant {
 BOOST_DESCRIBE_STRUCT(Tenant, (),
                       (id, slug, name, status, created_at_us, status_changed_at_us, removal_started))
 
-// A tenant's isolated set of queues and state. The name is that of the API; it is not a Raft cluster.
-struct Cluster {
+// A tenant's isolated set of queues and state. The API and the stored rows call it a cluster, so the members
+// of described structs that refer to a workspace have names such as `cluster_id`.
+struct Workspace {
   static constexpr bool kSnakeCase = true, kAllRequired = true;
   std::string id, slug, tenant_id;
   std::string broker_tenant;  // the broker tenant that holds its data
@@ -82,7 +83,7 @@ struct Cluster {
   AccountStatus status = AccountStatus::active;
   std::int64_t created_at_us = 0;
 };
-BOOST_DESCRIBE_STRUCT(Cluster, (),
+BOOST_DESCRIBE_STRUCT(Workspace, (),
                       (id, slug, tenant_id, broker_tenant, plan, overrides, status, created_at_us))
 
 struct User {
@@ -90,7 +91,7 @@ struct User {
   std::string id, tenant_id;
   std::string email;          // in lower case; unique
   std::string password_hash;  // Argon2id, as a PHC string; empty if the user cannot log in
-  // A cluster admin created this user or set the password, so the email proves nothing. Never an operator.
+  // A workspace admin created this user or set the password, so the email proves nothing. Never an operator.
   bool managed_by_admin = false;
   std::map<std::string, std::int64_t> logged_out;  // expiry by session id; bounded by record_logout()
   std::int64_t session_generation = 0;             // a change ends all sessions, as does a new password
@@ -137,7 +138,7 @@ struct ApiKey {
 };
 BOOST_DESCRIBE_STRUCT(ApiKey, (), (id, cluster_id, name, hash, scopes, created_at_us, revoked_at_us, policy))
 
-using DirectoryRow = std::variant<Plan, Tenant, Cluster, User, Member, ApiKey>;
+using DirectoryRow = std::variant<Plan, Tenant, Workspace, User, Member, ApiKey>;
 
 // The plans that are written to the directory at the first start.
 std::vector<Plan> initial_plans();

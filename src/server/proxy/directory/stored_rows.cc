@@ -21,7 +21,7 @@ constexpr std::string_view kRemovedRow = "null";
 struct KeyOfRow {
   std::string operator()(const Plan& row) const { return "plan/" + row.code; }
   std::string operator()(const Tenant& row) const { return "tenant/" + row.id; }
-  std::string operator()(const Cluster& row) const { return "cluster/" + row.id; }
+  std::string operator()(const Workspace& row) const { return "cluster/" + row.id; }
   std::string operator()(const User& row) const { return "user/" + row.id; }
   std::string operator()(const Member& row) const { return "member/" + row.cluster_id + "/" + row.user_id; }
   std::string operator()(const ApiKey& row) const { return "key/" + row.id; }
@@ -44,12 +44,12 @@ std::optional<DirectoryRow> row_of_key(std::string_view key) {
   const auto [kind, id] = split_at_slash(key);
   if (kind == "plan") return row_with(&Plan::code, id);
   if (kind == "tenant") return row_with(&Tenant::id, id);
-  if (kind == "cluster") return row_with(&Cluster::id, id);
+  if (kind == "cluster") return row_with(&Workspace::id, id);
   if (kind == "user") return row_with(&User::id, id);
   if (kind == "key") return row_with(&ApiKey::id, id);
   if (kind != "member") return std::nullopt;
-  const auto [cluster_id, user_id] = split_at_slash(id);
-  return Member{std::string(cluster_id), std::string(user_id)};
+  const auto [workspace_id, user_id] = split_at_slash(id);
+  return Member{std::string(workspace_id), std::string(user_id)};
 }
 
 // Replaces `row`, which has only its id, with `text`. Returns false unless that is a row with the same id.

@@ -21,7 +21,7 @@ CallerResult caller_error(ErrorCode code, std::string_view text) {
   return tl::unexpected(std::move(response));
 }
 
-CallerResult no_cluster_for_host() {
+CallerResult no_workspace_for_host() {
   return caller_error(ErrorCode::cluster_unknown, "the first label of Host must be the slug of a cluster");
 }
 
@@ -31,7 +31,7 @@ bool is_shared_host(const Context& context, const std::string& host) {
 
 Ref<Account> account_of_host(const Context& context, std::string_view host) {
   if (auto account = context.directory().account_by_slug(host.substr(0, host.find('.')))) return account;
-  return context.directory().account_by_slug(context.settings.gateway.default_cluster);
+  return context.directory().account_by_slug(context.settings.gateway.default_workspace);
 }
 
 CallerResult caller_with_key(const Context& context, const http::Request& head, std::string_view text) {
@@ -39,8 +39,8 @@ CallerResult caller_with_key(const Context& context, const http::Request& head, 
   if (!caller) return caller_error(caller.error().code, caller.error().error);
   if (const std::string host = auth::host_name_of(head.headers.get("host")); !is_shared_host(context, host)) {
     const Ref<Account> named = account_of_host(context, host);
-    if (!named) return no_cluster_for_host();
-    if (named->cluster->id != caller->key->cluster_id)
+    if (!named) return no_workspace_for_host();
+    if (named->workspace->id != caller->key->cluster_id)
       return caller_error(ErrorCode::forbidden, "key/cluster mismatch");
   }
   return *std::move(caller);
@@ -60,9 +60,9 @@ CallerResult caller_with_session(const Context& context, const http::Request& he
     account = directory.account(memberships.front()->cluster_id);
   } else {
     account = account_of_host(context, host);
-    if (!account) return no_cluster_for_host();
+    if (!account) return no_workspace_for_host();
   }
-  const auto role = account ? role_in(directory, session, account->cluster->id) : std::nullopt;
+  const auto role = account ? role_in(directory, session, account->workspace->id) : std::nullopt;
   if (!role) return caller_error(ErrorCode::forbidden, kNotAMember);
   return Caller{std::move(account), nullptr, std::move(session), *role};
 }
@@ -106,7 +106,7 @@ RequestResult<Caller> current_caller(const Context& context, const Caller& calle
   if (!user || user->logged_out.contains(session.id) || user->password_hash != session.user->password_hash ||
       user->session_generation != session.user->session_generation)
     return RequestError{ErrorCode::unauthorized, kBadSession};
-  const auto role = role_in(directory, session, caller.account->cluster->id);
+  const auto role = role_in(directory, session, caller.account->workspace->id);
   if (!role) return RequestError{ErrorCode::forbidden, kNotAMember};
   return Caller{caller.account, nullptr, session, *role};
 }
@@ -127,7 +127,7 @@ std::optional<http::Response> check_directory_fresh(const Context& context) {
                         "this node cannot reach the leader to check credentials; retry");
 }
 
-http::Response cluster_suspended() {
+http::Response workspace_suspended() {
   return error_response(ErrorCode::cluster_suspended, "the operator has suspended this cluster");
 }
 
@@ -191,7 +191,7 @@ tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const
                         : caller_error(ErrorCode::unauthorized, "missing bearer credential");
   if (caller) return *std::move(caller);
   http::Verdict verdict;
-  // The key, user, membership or cluster may have just been created on another node.
+  // The key, user, membership or workspace may have just been created on another node.
   if (offered && !retried)
     verdict.wait = [&context](UniqueFunction<void()> retry) {
       context.store->catch_up_then(std::move(retry));

@@ -1,4 +1,4 @@
-// Finds out who sent a request and which cluster it is for. Used by the data plane and the console.
+// Finds out who sent a request and which workspace it is for. Used by the data plane and the console.
 #pragma once
 
 #include <optional>
@@ -20,7 +20,7 @@ struct Caller {
   Ref<Account> account;  // never null; may be suspended
   Ref<ApiKey> key;
   std::optional<Session> session;
-  Role role = Role::viewer;            // of the session's user in the cluster; admin for an operator
+  Role role = Role::viewer;            // of the session's user in the workspace; admin for an operator
   std::optional<ClientToken> token{};  // if the sender has only a token of `key`
 
   // Returns `key:<id>`, `key:<id>/<sub>` or Session::actor(), for the audit log.
@@ -33,9 +33,9 @@ struct Caller {
   CallerPrincipal principal() const;
 };
 
-// Authenticates the request and then resolves its cluster, so that only a valid credential learns whether a
-// cluster exists. The cluster is the first of: `x-queen-act-cluster` (sessions only), the credential's own
-// cluster (on a shared host), the first label of Host, and the default cluster.
+// Authenticates the request and then resolves its workspace, so that only a valid credential learns whether a
+// workspace exists. The workspace is the first of: `x-queen-act-cluster` (sessions only), the credential's
+// own workspace (on a shared host), the first label of Host, and the default workspace.
 //
 // The error is the guard's verdict: 401 `unauthorized`, 403 `forbidden` or `client_blocked`, 421
 // `cluster_unknown` or 503 `unavailable`. Unless `retried` is true, it is a wait instead if this node's
@@ -56,6 +56,6 @@ std::optional<http::Response> check_directory_loaded(const Context& context);
 // Also returns 503 unless DirectoryStore::is_fresh(). Catching up may change that.
 std::optional<http::Response> check_directory_fresh(const Context& context);
 
-http::Response cluster_suspended();
+http::Response workspace_suspended();
 
 }  // namespace queen::proxy

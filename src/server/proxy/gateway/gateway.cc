@@ -60,7 +60,7 @@ TenantRequest::TenantRequest(const Services& services, const auth::RouteAccess& 
 }
 
 std::optional<http::Response> TenantRequest::check_head() const {
-  if (is_suspended(caller_.account)) return cluster_suspended();
+  if (is_suspended(caller_.account)) return workspace_suspended();
   if (auto gated = permission().feature ? check_feature(*permission().feature) : std::nullopt) return gated;
   if (auto blocked =
           permission().always_grows ? services_.limiter.push_block(account(), *entry_) : std::nullopt)
@@ -85,8 +85,8 @@ void TenantRequest::forward(const http::Handler& handler, http::Request request,
 void TenantRequest::check_again_and_run(const http::Handler& handler, http::Request request,
                                         http::Responder responder) const {
   if (auto stale = check_directory_fresh(services_.context)) return responder.send(*std::move(stale));
-  if (is_suspended(services_.context.directory().account(account().cluster->id)))
-    return responder.send(cluster_suspended());
+  if (is_suspended(services_.context.directory().account(account().workspace->id)))
+    return responder.send(workspace_suspended());
   const auto now = current_rights();
   if (!now) return responder.send(api::error_response(now.error()));
   if (*now != rights)
@@ -145,11 +145,11 @@ Task<void> TenantRequest::measure() const {
 }
 
 std::shared_ptr<void> TenantRequest::meter(const api::Usage& usage) const {
-  cluster_slot_.reset();
+  workspace_slot_.reset();
   node_slot_.reset();
   if (permission().operation == Operation::delivery)
     entry_->limiter.charge_delivered(usage.messages, account().limits, services_.context.clock.mono_us());
-  services_.meter.record(account().cluster->id, caller_.key ? std::string_view(caller_.key->id) : "",
+  services_.meter.record(account().workspace->id, caller_.key ? std::string_view(caller_.key->id) : "",
                          permission().operation,
                          {1, usage.messages, usage.request_bytes, usage.response_bytes});
   if (usage.response_bytes < kCountedBytesMin) return nullptr;
@@ -168,16 +168,16 @@ RequestResult<auth::Rights> TenantRequest::current_rights() const {
 
 std::shared_ptr<const auth::Principal> TenantRequest::find_other(std::string_view name) const {
   const Directory& directory = services_.context.directory();
-  const std::string_view id = name.substr(name.find(':') + 1), cluster_id = account().cluster->id;
+  const std::string_view id = name.substr(name.find(':') + 1), workspace_id = account().workspace->id;
   const Ref<ApiKey> key = name.starts_with("key:") ? directory.key(id) : nullptr;
-  if (key && key->cluster_id == cluster_id) {
+  if (key && key->cluster_id == workspace_id) {
     auto holder = std::make_shared<CallerPrincipal>(Caller{caller_.account, key, std::nullopt}.principal());
     if (key->revoked_at_us) holder->rights.from(auth::GrantSource::credential) = StoredGrants().parsed;
     return holder;
   }
   Session session;
   session.user = name.starts_with("user:") ? directory.user_by_email(id) : nullptr;
-  const auto role = session.user ? directory.role(cluster_id, session.user->id) : std::nullopt;
+  const auto role = session.user ? directory.role(workspace_id, session.user->id) : std::nullopt;
   if (!role) return nullptr;
   return std::make_shared<CallerPrincipal>(Caller{caller_.account, nullptr, session, *role}.principal());
 }
@@ -202,7 +202,7 @@ std::optional<http::Response> TenantRequest::check_permissions(const api::Reques
   if (auto gated = summary.uses_kv ? check_feature(Feature::kv) : std::nullopt) return gated;
   if (auto gated = summary.uses_timers ? check_feature(Feature::timers) : std::nullopt) return gated;
   if (auto forbidden = summary.consumes ? check_scope(auth::Scope::consume) : std::nullopt) return forbidden;
-  // A replay moves a message that the cluster already has, which is an administrator's task.
+  // A replay moves a message that the workspace already has, which is an administrator's task.
   const bool produces = summary.produces && permission().scope != auth::Scope::queue_admin;
   return produces ? check_scope(auth::Scope::produce) : std::nullopt;
 }
@@ -230,12 +230,12 @@ bool TenantRequest::adds_rows(const api::RequestSummary& summary) const {
 std::optional<Violation> TenantRequest::park() const {
   constexpr std::int64_t kRetryAfterSeconds = 5;
   constexpr std::string_view kRemedy = "run fewer long polls at once";
-  const Limit cluster_max = account().limits.max_parked_pops;
+  const Limit workspace_max = account().limits.max_parked_pops;
   const std::int64_t node_max = services_.context.settings.gateway.parked_pops_max;
-  cluster_slot_.emplace(entry_->limiter.parked_pops());
+  workspace_slot_.emplace(entry_->limiter.parked_pops());
   node_slot_.emplace(services_.limiter.parked_pops());
-  if (cluster_slot_->exceeds(cluster_max))
-    return Violation{LimitKind::parked_pops, *cluster_max, kRemedy, kRetryAfterSeconds};
+  if (workspace_slot_->exceeds(workspace_max))
+    return Violation{LimitKind::parked_pops, *workspace_max, kRemedy, kRetryAfterSeconds};
   if (node_slot_->exceeds(node_max))
     return Violation{LimitKind::node_parked_pops, node_max, kRemedy, kRetryAfterSeconds};
   return std::nullopt;
@@ -279,7 +279,7 @@ http::Verdict Gateway::decide(const auth::RouteAccess& route, http::Request& hea
   http::ResponseFilter audit;
   if (route.permission.audited() || route.permission.scope == auth::Scope::queue_admin) {
     const auth::AuditLog log =
-        caller ? context.audit.with_field({"cluster", caller->account->cluster->slug}) : context.audit;
+        caller ? context.audit.with_field({"cluster", caller->account->workspace->slug}) : context.audit;
     audit = log.call(head, caller ? caller->actor() : "anonymous");
   }
   if (!caller) {

@@ -14,7 +14,7 @@ class TenantRequest final : public api::RequestPolicy {
 
   // Checks the status, feature, push block, scope and request rate. Returns the rejection, if any.
   std::optional<http::Response> check_head() const;
-  // Runs the broker's handler, which must outlive the request, once the cluster has been measured.
+  // Runs the broker's handler, which must outlive the request, once the workspace has been measured.
   void forward(const http::Handler& handler, http::Request request, http::Responder responder) const;
   std::optional<http::Response> check(const api::RequestSummary& summary) const override;
   // Releases the parked slot and meters the request. Replaces the response to a read if too much is unsent.
@@ -30,7 +30,7 @@ class TenantRequest final : public api::RequestPolicy {
   std::string actor() const override { return caller_.actor(); }
   std::string_view rule_subject() const override { return rule_subject_; }
   RequestResult<auth::Rights> current_rights() const override;
-  // Finds the keys and members of the same cluster. A revoked key has an empty list of grants.
+  // Finds the keys and members of the same workspace. A revoked key has an empty list of grants.
   std::shared_ptr<const auth::Principal> find_other(std::string_view name) const override;
 
  private:
@@ -55,7 +55,7 @@ class TenantRequest final : public api::RequestPolicy {
   // These are mutable because http::Request shares its principal as const.
   mutable std::int64_t body_bytes_ = 0;
   mutable std::optional<std::string> deleted_queue_;
-  mutable std::optional<ParkedSlot> cluster_slot_, node_slot_;
+  mutable std::optional<ParkedSlot> workspace_slot_, node_slot_;
 };
 
 // Thread-safe. It and the arguments must outlive the requests.
@@ -68,7 +68,7 @@ class Gateway {
   http::Verdict guard(const auth::RouteAccess* route, http::Request& head, bool retried);
   // Returns the handler of the requests that guard() admits.
   static http::Handler forward_to(const http::Handler& of_broker);
-  // See api::Authenticator. The cluster is that of the key.
+  // See api::Authenticator. The workspace is that of the key.
   Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const;
   void write_metrics(MetricsPage& out) const;
 

@@ -14,9 +14,9 @@ NodeLimiter::NodeLimiter(Context& context, const Meter& meter)
     : context_(context), meter_(meter), log_(context.log.with_target("limits")) {}
 
 std::shared_ptr<NodeLimiter::Entry> NodeLimiter::entry_of(const Account& account) const {
-  using Mode = ClusterLimiter::Mode;
+  using Mode = WorkspaceLimiter::Mode;
   const MutexLock lock(mutex_);
-  std::shared_ptr<Entry>& entry = entries_[account.cluster->id];
+  std::shared_ptr<Entry>& entry = entries_[account.workspace->id];
   if (!entry)
     entry = std::make_shared<Entry>(context_.settings.gateway.enforce ? Mode::enforce : Mode::shadow);
   entry->idle_refreshes.store(0, std::memory_order_relaxed);
@@ -27,7 +27,7 @@ Task<std::optional<QuotaStatus>> NodeLimiter::status(Ref<Account> account) const
   const std::string tenant = broker_tenant_of(context_.settings, *account);
   if (const auto node = context_.broker_of(tenant)) co_return local_status(*account, *node);
   placement::Relay::Call call{placement::RelayService::proxy, context_.replicas.tenants().group_of(tenant),
-                              account->cluster->id, context_.clock.mono_us() + 5 * kSecondUs};
+                              account->workspace->id, context_.clock.mono_us() + 5 * kSecondUs};
   const auto answer = co_await return_to(context_.executor, context_.relay->call(std::move(call)));
   QuotaStatus out;
   if (!answer || !wire::read_binary(answer->body, out)) co_return std::nullopt;
@@ -60,7 +60,7 @@ QuotaStatus NodeLimiter::local_status(const Account& account, broker::Broker& no
 
 bool NodeLimiter::is_over_monthly(const Account& account) const {
   const Limit quota = account.limits.monthly_msgs_quota;
-  return quota && meter_.messages_this_month(account.cluster->id) >= *quota;
+  return quota && meter_.messages_this_month(account.workspace->id) >= *quota;
 }
 
 void NodeLimiter::measure(const Account& account, Entry& entry, broker::Broker& node) {
@@ -95,7 +95,7 @@ std::optional<http::Response> NodeLimiter::report(const Account& account, Entry&
   const bool blocked = rule.always_enforced || context_.settings.gateway.enforce;
   ++violations_.at(kind);
   if (const std::uint32_t bit = 1U << kind; (entry.logged_kinds.fetch_or(bit) & bit) == 0)
-    log_.warn("limit_exceeded", {{"cluster", account.cluster->slug},
+    log_.warn("limit_exceeded", {{"cluster", account.workspace->slug},
                                  {"limit", rule.name},
                                  {"value", violation->limit},
                                  {blocked ? "blocked" : "would_block", true}});
@@ -121,11 +121,11 @@ void NodeLimiter::refresh() {
   });
   const std::vector<std::pair<std::string, std::shared_ptr<Entry>>> entries(entries_.begin(), entries_.end());
   lock.unlock();
-  for (const auto& [cluster_id, entry] : entries) {
+  for (const auto& [workspace_id, entry] : entries) {
     entry->logged_kinds = 0;
     // The second refresh after a request sees the writes that were still in flight during the first.
     const bool idle = ++entry->idle_refreshes > 2;
-    const Ref<Account> account = context_.directory().account(cluster_id);
+    const Ref<Account> account = context_.directory().account(workspace_id);
     const auto node =
         account ? context_.replicas.of_tenant(broker_tenant_of(context_.settings, *account)) : nullptr;
     if (!node && !entry->refreshing) entry->limiter.forget_measurement();
@@ -142,11 +142,12 @@ void NodeLimiter::refresh() {
 void NodeLimiter::warn_of_monthly_quota(const Account& account, Entry& entry) {
   const Limit quota = account.limits.monthly_msgs_quota;
   if (!quota) return;
-  const std::int64_t used = meter_.messages_this_month(account.cluster->id);
+  const std::int64_t used = meter_.messages_this_month(account.workspace->id);
   const auto percent = static_cast<double>(context_.settings.gateway.quota_warn_percent);
   const bool near = 100.0 * static_cast<double>(used) >= percent * static_cast<double>(*quota);
   if (!entry.quota_warned.exchange(near) && near)
-    log_.warn("monthly_quota_near", {{"cluster", account.cluster->slug}, {"used", used}, {"quota", *quota}});
+    log_.warn("monthly_quota_near",
+              {{"cluster", account.workspace->slug}, {"used", used}, {"quota", *quota}});
 }
 
 void NodeLimiter::write_metrics(MetricsPage& out) const {

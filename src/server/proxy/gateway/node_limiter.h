@@ -1,4 +1,5 @@
-// Keeps a ClusterLimiter for each cluster that is in use, refreshes its measurement, and reports violations.
+// Keeps a WorkspaceLimiter for each workspace that is in use, refreshes its measurement, and reports
+// violations.
 #pragma once
 
 #include <array>
@@ -9,14 +10,14 @@
 #include "base/metrics_page.h"
 #include "base/mutex.h"
 #include "proxy/context.h"
-#include "proxy/gateway/cluster_limiter.h"
+#include "proxy/gateway/workspace_limiter.h"
 #include "proxy/usage/meter.h"
 
 namespace queen::proxy {
 
-// Returns the broker tenant that the cluster's requests act on.
+// Returns the broker tenant that the workspace's requests act on.
 inline std::string broker_tenant_of(const Settings& settings, const Account& account) {
-  return settings.separate_tenants ? account.cluster->broker_tenant : std::string(kDefaultTenant);
+  return settings.separate_tenants ? account.workspace->broker_tenant : std::string(kDefaultTenant);
 }
 
 struct QuotaStatus {
@@ -32,8 +33,8 @@ BOOST_DESCRIBE_STRUCT(QuotaStatus, (),
 class NodeLimiter {
  public:
   struct Entry {
-    explicit Entry(ClusterLimiter::Mode mode) : limiter(mode) {}
-    ClusterLimiter limiter;
+    explicit Entry(WorkspaceLimiter::Mode mode) : limiter(mode) {}
+    WorkspaceLimiter limiter;
     std::atomic<std::int64_t> unsent_bytes{0};  // of responses that wait for their clients
     std::atomic<int> idle_refreshes{0};
     std::atomic<bool> refreshing{false}, quota_warned{false};
@@ -42,22 +43,22 @@ class NodeLimiter {
 
   NodeLimiter(Context& context, const Meter& meter);
 
-  // Asks a node that has the cluster's data, and returns nullopt if none responds. Call it on the executor.
+  // Asks a node that has the workspace's data, and returns nullopt if none responds. Call it on the executor.
   Task<std::optional<QuotaStatus>> status(Ref<Account> account) const;
   // Starts to answer that question for the other nodes.
   void serve_status() const;
-  // Marks the cluster as in use. The entry is shared with the requests in flight.
+  // Marks the workspace as in use. The entry is shared with the requests in flight.
   std::shared_ptr<Entry> entry_of(const Account& account) const;
-  // Scans the cluster's rows, so call it on an admin thread of its broker.
+  // Scans the workspace's rows, so call it on an admin thread of its broker.
   void measure(const Account& account, Entry& entry, broker::Broker& node);
-  // Returns the response to a request that would add data, if a quota or the cluster's status forbids that.
+  // Returns the response to a request that would add data, if a quota or the workspace's status forbids that.
   std::optional<http::Response> push_block(const Account& account, Entry& entry);
   // Logs and counts a violation. Returns its response, unless there is none or it is not enforced.
   std::optional<http::Response> report(const Account& account, Entry& entry,
                                        const std::optional<Violation>& violation);
   std::atomic<std::int64_t>& parked_pops() { return parked_pops_; }
 
-  // The job that measures the clusters that are in use and drops idle ones, until the proxy stops.
+  // The job that measures the workspaces that are in use and drops idle ones, until the proxy stops.
   Task<void> run(Job& job);
   void write_metrics(MetricsPage& out) const;
 
@@ -74,7 +75,7 @@ class NodeLimiter {
   std::array<std::atomic<std::uint64_t>, kLimitRules.size()> violations_{};
   mutable Mutex mutex_;
   mutable std::unordered_map<std::string, std::shared_ptr<Entry>> entries_
-      GUARDED_BY(mutex_);  // by cluster id
+      GUARDED_BY(mutex_);  // by workspace id
 };
 
 }  // namespace queen::proxy

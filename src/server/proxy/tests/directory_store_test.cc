@@ -124,7 +124,7 @@ class DirectoryStoreTest : public testing::Test {
     plan.limits.max_queues = 20;
     plan.limits.max_parked_pops = 50;
     plan.limits.max_batch_items = 1000;
-    ASSERT_EQ(one.put({plan, tenant, cluster, key_row("k"), Member{"c", "u", Role::producer}}), 200);
+    ASSERT_EQ(one.put({plan, tenant, workspace, key_row("k"), Member{"c", "u", Role::producer}}), 200);
     ASSERT_TRUE(other.catch_up());
   }
 
@@ -132,10 +132,11 @@ class DirectoryStoreTest : public testing::Test {
   Node one{broker.broker()}, other{broker.broker()};
   Plan plan{"free", {}, {Feature::kv}};
   Tenant tenant{"t", "acme", ""};
-  Cluster cluster{"c", "acme-eu", "t", "b", "free", {{"max_queues", 3}, {"max_parked_pops", std::nullopt}}};
+  Workspace workspace{"c", "acme-eu", "t",
+                      "b", "free",    {{"max_queues", 3}, {"max_parked_pops", std::nullopt}}};
 };
 
-TEST_F(DirectoryStoreTest, AnAccountCombinesClusterTenantAndPlan) {
+TEST_F(DirectoryStoreTest, AnAccountCombinesWorkspaceTenantAndPlan) {
   const Limits limits = other.directory().account_by_slug("acme-eu")->limits;
   EXPECT_EQ(limits.max_queues, 3);
   EXPECT_EQ(limits.max_parked_pops, std::nullopt);

@@ -1,13 +1,13 @@
 #include <gtest/gtest.h>
 
-#include "proxy/gateway/cluster_limiter.h"
+#include "proxy/gateway/workspace_limiter.h"
 
 namespace queen::proxy::gateway_limits_test {
 namespace {
 
 using Destination = api::RequestSummary::Destination;
 
-class ClusterLimiterTest : public testing::Test {
+class WorkspaceLimiterTest : public testing::Test {
  protected:
   std::optional<LimitKind> admit(const api::RequestSummary& request) {
     const auto violation = limiter.admit(request, limits, now_us);
@@ -18,12 +18,12 @@ class ClusterLimiterTest : public testing::Test {
     limiter.measure(limits, now_us, [&] { return footprint; });
   }
 
-  ClusterLimiter limiter{ClusterLimiter::Mode::enforce};
+  WorkspaceLimiter limiter{WorkspaceLimiter::Mode::enforce};
   Limits limits;
   std::int64_t now_us = 0;
 };
 
-TEST_F(ClusterLimiterTest, BurstDefaultsToTwiceTheRateAndADenialTakesNothing) {
+TEST_F(WorkspaceLimiterTest, BurstDefaultsToTwiceTheRateAndADenialTakesNothing) {
   limits.max_req_per_sec = 2;
   for (int i = 0; i < 4; ++i) EXPECT_FALSE(limiter.take_request(limits, 0));
   for (int i = 0; i < 9; ++i) EXPECT_EQ(limiter.take_request(limits, 0).value().retry_after_s, 1);
@@ -31,7 +31,7 @@ TEST_F(ClusterLimiterTest, BurstDefaultsToTwiceTheRateAndADenialTakesNothing) {
   EXPECT_TRUE(limiter.take_request(limits, kSecondUs / 2));
 }
 
-TEST_F(ClusterLimiterTest, RaisingALimitGivesNoTokensAndLoweringItClamps) {
+TEST_F(WorkspaceLimiterTest, RaisingALimitGivesNoTokensAndLoweringItClamps) {
   limits.max_msgs_per_sec = 5;
   EXPECT_FALSE(admit({.messages = 10}));
   limits.max_msgs_per_sec = 500;
@@ -42,14 +42,14 @@ TEST_F(ClusterLimiterTest, RaisingALimitGivesNoTokensAndLoweringItClamps) {
   EXPECT_EQ(admit({.messages = 1}), LimitKind::message_rate);
 }
 
-TEST_F(ClusterLimiterTest, DeliveriesLeaveADebtThatOnlyPushesWaitFor) {
+TEST_F(WorkspaceLimiterTest, DeliveriesLeaveADebtThatOnlyPushesWaitFor) {
   limits.max_msgs_per_sec = 10;
   limiter.charge_delivered(59, limits, 0);
   EXPECT_EQ(limiter.admit({.messages = 1}, limits, 0).value().retry_after_s, 4);
   EXPECT_FALSE(admit({}));
 }
 
-TEST_F(ClusterLimiterTest, ARejectedRequestReservesNoName) {
+TEST_F(WorkspaceLimiterTest, ARejectedRequestReservesNoName) {
   limits.max_queues = 2;
   limits.max_msgs_per_sec = 0;
   EXPECT_EQ(create({{"a", ""}, {"b", ""}, {"c", ""}}), LimitKind::queues);
@@ -57,7 +57,7 @@ TEST_F(ClusterLimiterTest, ARejectedRequestReservesNoName) {
   EXPECT_FALSE(create({{"e", "1"}, {"f", "1"}, {"e", "2"}}));
 }
 
-TEST_F(ClusterLimiterTest, ExistingNamesPassAboveALoweredLimit) {
+TEST_F(WorkspaceLimiterTest, ExistingNamesPassAboveALoweredLimit) {
   limits.max_queues = limits.max_partitions_per_queue = 1;
   measure({0, {{"a", {"1", "2"}}, {"b", {}}}});
   EXPECT_FALSE(create({{"a", "1"}, {"a", "2"}, {"b", "1"}}));
@@ -65,7 +65,7 @@ TEST_F(ClusterLimiterTest, ExistingNamesPassAboveALoweredLimit) {
   EXPECT_EQ(create({{"c", ""}}), LimitKind::queues);
 }
 
-TEST_F(ClusterLimiterTest, AnAdmittedNameCountsUntilItsRequestMustHaveEnded) {
+TEST_F(WorkspaceLimiterTest, AnAdmittedNameCountsUntilItsRequestMustHaveEnded) {
   limits.max_queues = 1;
   EXPECT_FALSE(create({{"a", ""}}));
   measure({});
@@ -79,7 +79,7 @@ TEST_F(ClusterLimiterTest, AnAdmittedNameCountsUntilItsRequestMustHaveEnded) {
   EXPECT_FALSE(create({{"c", ""}}));
 }
 
-TEST_F(ClusterLimiterTest, ANewLimitOnNamesNeedsANewMeasurement) {
+TEST_F(WorkspaceLimiterTest, ANewLimitOnNamesNeedsANewMeasurement) {
   EXPECT_FALSE(limiter.is_measured(limits));
   measure({});
   EXPECT_TRUE(limiter.is_measured(limits));
@@ -87,7 +87,7 @@ TEST_F(ClusterLimiterTest, ANewLimitOnNamesNeedsANewMeasurement) {
   EXPECT_FALSE(limiter.is_measured(limits));
 }
 
-TEST_F(ClusterLimiterTest, StorageIsBlockedAboveTheQuotaAndReleasedAtNinetyPercent) {
+TEST_F(WorkspaceLimiterTest, StorageIsBlockedAboveTheQuotaAndReleasedAtNinetyPercent) {
   limits.max_retained_bytes = 1000;
   for (const auto& [bytes, over] :
        {std::pair{1000, false}, {1001, true}, {901, true}, {900, false}, {999, false}}) {
@@ -96,7 +96,7 @@ TEST_F(ClusterLimiterTest, StorageIsBlockedAboveTheQuotaAndReleasedAtNinetyPerce
   }
 }
 
-TEST_F(ClusterLimiterTest, BytesAdmittedDuringAMeasurementStillCount) {
+TEST_F(WorkspaceLimiterTest, BytesAdmittedDuringAMeasurementStillCount) {
   limits.max_retained_bytes = 1000;
   admit({.stored_bytes = 600});
   limiter.measure(limits, 0, [this] {
@@ -108,7 +108,7 @@ TEST_F(ClusterLimiterTest, BytesAdmittedDuringAMeasurementStillCount) {
 }
 
 TEST(ShadowMode, CountsTheBytesOfARequestThatItLetsThrough) {
-  ClusterLimiter limiter(ClusterLimiter::Mode::shadow);
+  WorkspaceLimiter limiter(WorkspaceLimiter::Mode::shadow);
   Limits limits;
   limits.max_msgs_per_sec = limits.max_retained_bytes = 0;
   EXPECT_TRUE(limiter.admit({.messages = 1, .stored_bytes = 1}, limits, 0));

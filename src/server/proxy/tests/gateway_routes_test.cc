@@ -51,7 +51,7 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
                                 "/api/v1/transaction",
                                 {auth::Access::read_write, auth::Scope::produce, Operation::txn}};
   const auto check = [&](Feature feature, const api::RequestSummary& summary) {
-    const Account account{std::make_shared<Cluster>(),
+    const Account account{std::make_shared<Workspace>(),
                           nullptr,
                           std::make_shared<Plan>(Plan{"p", {}, {feature}}),
                           {},

@@ -29,7 +29,7 @@ struct MemoryUsageStore final : UsageStore {
       if (key.starts_with(prefix) && key > after && page.size() < 2) page.emplace_back(key, put.value);
     return page;
   }
-  bool is_deleted(std::string_view cluster_id) const override { return cluster_id == deleted; }
+  bool is_deleted(std::string_view workspace_id) const override { return workspace_id == deleted; }
   bool has_key(std::string_view key_id) const override { return key_id == "key"; }
 
   std::map<std::string, machine::KvOp> rows;
@@ -53,8 +53,8 @@ class MeterTest : public testing::Test {
     executor.run_ready();
     return std::move(result).value();
   }
-  static void push(Meter& into, std::int64_t messages, std::string_view cluster = "c") {
-    into.record(cluster, "key", Operation::push, {1, messages, 10, 20});
+  static void push(Meter& into, std::int64_t messages, std::string_view workspace = "c") {
+    into.record(workspace, "key", Operation::push, {1, messages, 10, 20});
   }
   // Runs a writer from its start to its shutdown.
   void run_writer(Meter& of) {
@@ -126,7 +126,7 @@ TEST_F(MeterTest, KeepsCountsThatArriveDuringAFlush) {
   EXPECT_EQ(other.messages_this_month("c"), 3);
 }
 
-TEST_F(MeterTest, WritesNothingForAnIdleCluster) {
+TEST_F(MeterTest, WritesNothingForAnIdleWorkspace) {
   push(meter, 1);
   ASSERT_TRUE(await(meter.flush()));
   store.writes = 0;
@@ -168,7 +168,7 @@ TEST_F(MeterTest, BoundsTheMinutesInMemoryAndStillCountsTheMonth) {
   EXPECT_EQ(meter.messages_this_month("c"), 7);
 }
 
-TEST_F(MeterTest, RemovesOnlyTheDeletedClusterAndDoesNotStoreItAgain) {
+TEST_F(MeterTest, RemovesOnlyTheDeletedWorkspaceAndDoesNotStoreItAgain) {
   for (Meter* one : {&meter, &other}) {
     push(*one, 1);
     push(*one, 1, "cc");

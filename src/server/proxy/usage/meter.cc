@@ -29,8 +29,8 @@ class KvUsageStore final : public UsageStore {
     return page;
   }
 
-  bool is_deleted(std::string_view cluster_id) const override {
-    return context_.directory().revision() != 0 && !context_.directory().account(cluster_id);
+  bool is_deleted(std::string_view workspace_id) const override {
+    return context_.directory().revision() != 0 && !context_.directory().account(workspace_id);
   }
 
   bool has_key(std::string_view key_id) const override { return context_.directory().key(key_id) != nullptr; }
@@ -47,7 +47,8 @@ Task<Status> store_spool_file(UsageStore& store, disk::Disk& disk, std::string p
   while (!puts->empty()) {
     std::vector<machine::KvOp> page;
     for (; !puts->empty() && page.size() < UsageStore::kPageRows; puts->pop_back())
-      if (!store.is_deleted(cluster_of_usage_key(puts->back().key))) page.push_back(std::move(puts->back()));
+      if (!store.is_deleted(workspace_of_usage_key(puts->back().key)))
+        page.push_back(std::move(puts->back()));
     if (page.empty()) break;
     Status written = co_await store.write(std::move(page));
     if (!written) co_return written;
@@ -76,20 +77,20 @@ std::unique_ptr<UsageStore> make_usage_store(Context& context) {
   return std::make_unique<KvUsageStore>(context);
 }
 
-Meter::ClusterUsage& Meter::usage_of(std::string_view cluster_id) const {
-  const auto found = clusters_.find(cluster_id);
-  return found != clusters_.end() ? found->second : clusters_[std::string(cluster_id)];
+Meter::WorkspaceUsage& Meter::usage_of(std::string_view workspace_id) const {
+  const auto found = workspaces_.find(workspace_id);
+  return found != workspaces_.end() ? found->second : workspaces_[std::string(workspace_id)];
 }
 
-std::string Meter::key_of(std::string_view cluster_id, RowId id) const {
-  return usage_prefix(cluster_id, id.first, id.second) + writer_;
+std::string Meter::key_of(std::string_view workspace_id, RowId id) const {
+  return usage_prefix(workspace_id, id.first, id.second) + writer_;
 }
 
-void Meter::record(std::string_view cluster_id, std::string_view key_id, Operation op, Counts counts) {
+void Meter::record(std::string_view workspace_id, std::string_view key_id, Operation op, Counts counts) {
   const MutexLock lock(mutex_);
   // A row that has been freed must not start again at zero, so time does not go back here.
   const std::int64_t now_us = latest_us_ = std::max(latest_us_, clock_.wall_us());
-  auto& rows = usage_of(cluster_id).rows;
+  auto& rows = usage_of(workspace_id).rows;
   const auto add_to = [&](RowId id) -> UsageRow& {
     OwnRow& own = rows[id];
     ++own.version;
@@ -114,19 +115,19 @@ void Meter::record(std::string_view cluster_id, std::string_view key_id, Operati
     month.key_used_us.emplace(key_id, now_us);
 }
 
-std::int64_t Meter::messages_this_month(std::string_view cluster_id) const {
+std::int64_t Meter::messages_this_month(std::string_view workspace_id) const {
   const RowId month{Period::month, start_of(Period::month, clock_.wall_us())};
   MutexLock lock(mutex_);
-  auto others = usage_of(cluster_id).others;
+  auto others = usage_of(workspace_id).others;
   if (!others || others->first != month.second) {
     lock.unlock();
-    auto stored = stored_rows(usage_prefix(cluster_id, month.first, month.second), "");
-    stored.erase(key_of(cluster_id, month));
+    auto stored = stored_rows(usage_prefix(workspace_id, month.first, month.second), "");
+    stored.erase(key_of(workspace_id, month));
     others = {month.second, 0};
     for (const auto& [key, row] : stored) others->second += row.messages();
     lock.lock();
   }
-  ClusterUsage& usage = usage_of(cluster_id);
+  WorkspaceUsage& usage = usage_of(workspace_id);
   usage.others = others;
   const auto own = usage.rows.find(month);
   return others->second + (own == usage.rows.end() ? 0 : own->second.row.messages());
@@ -143,18 +144,19 @@ std::map<std::string, UsageRow> Meter::stored_rows(const std::string& prefix, st
 }
 
 // Returns the stored rows, with this process's rows as they are in memory.
-std::map<std::string, UsageRow> Meter::rows_since(std::string_view cluster_id, RowId first) const {
-  auto rows =
-      stored_rows(usage_prefix(cluster_id, first.first), usage_prefix(cluster_id, first.first, first.second));
+std::map<std::string, UsageRow> Meter::rows_since(std::string_view workspace_id, RowId first) const {
+  auto rows = stored_rows(usage_prefix(workspace_id, first.first),
+                          usage_prefix(workspace_id, first.first, first.second));
   const MutexLock lock(mutex_);
-  for (const auto& [id, own] : usage_of(cluster_id).rows)
-    if (id.first == first.first && id.second >= first.second) rows[key_of(cluster_id, id)] = own.row;
+  for (const auto& [id, own] : usage_of(workspace_id).rows)
+    if (id.first == first.first && id.second >= first.second) rows[key_of(workspace_id, id)] = own.row;
   return rows;
 }
 
-std::vector<MinuteUsage> Meter::minutes(std::string_view cluster_id, std::int64_t since_us) const {
+std::vector<MinuteUsage> Meter::minutes(std::string_view workspace_id, std::int64_t since_us) const {
   std::map<std::pair<std::int64_t, Operation>, Counts> sums;
-  for (const auto& [key, row] : rows_since(cluster_id, {Period::minute, start_of(Period::minute, since_us)}))
+  for (const auto& [key, row] :
+       rows_since(workspace_id, {Period::minute, start_of(Period::minute, since_us)}))
     for (const auto& [operation, counts] : row.counts) add_counts(sums[{row.start_us, operation}], counts);
   std::vector<MinuteUsage> out;
   out.reserve(sums.size());
@@ -162,9 +164,9 @@ std::vector<MinuteUsage> Meter::minutes(std::string_view cluster_id, std::int64_
   return out;
 }
 
-Activity Meter::activity(std::string_view cluster_id) const {
+Activity Meter::activity(std::string_view workspace_id) const {
   Activity out;
-  for (const auto& [key, row] : rows_since(cluster_id, {Period::month, 0})) {
+  for (const auto& [key, row] : rows_since(workspace_id, {Period::month, 0})) {
     // An empty optional is less than any time.
     out.last_active_minute_us = std::max(out.last_active_minute_us, row.last_request_us);
     if (row.first_push_us)
@@ -176,19 +178,19 @@ Activity Meter::activity(std::string_view cluster_id) const {
   return out;
 }
 
-KeyUses Meter::key_uses(std::string_view cluster_id) const {
+KeyUses Meter::key_uses(std::string_view workspace_id) const {
   const std::int64_t since_us = std::max<std::int64_t>(clock_.wall_us() - 365 * kDayUs, 0);
   KeyUses uses;
-  for (const auto& [key, row] : rows_since(cluster_id, {Period::month, start_of(Period::month, since_us)}))
+  for (const auto& [key, row] : rows_since(workspace_id, {Period::month, start_of(Period::month, since_us)}))
     for (const auto& [key_id, used_us] : row.key_used_us) uses[key_id] = std::max(uses[key_id], used_us);
   return uses;
 }
 
-Task<Status> Meter::remove(std::string cluster_id) {
+Task<Status> Meter::remove(std::string workspace_id) {
   free_unused_rows();
   for (std::string after;;) {
     std::vector<machine::KvOp> deletes;
-    for (auto& row : store_.read(usage_prefix(cluster_id), after))
+    for (auto& row : store_.read(usage_prefix(workspace_id), after))
       deletes.push_back(kv_op(machine::KvKind::del, machine::kProxyUsageNamespace, std::move(row.first)));
     if (deletes.empty()) co_return Status();
     after = deletes.back().key;
@@ -200,10 +202,11 @@ Task<Status> Meter::remove(std::string cluster_id) {
 std::vector<Meter::Change> Meter::changes() const {
   std::vector<Change> out;
   const MutexLock lock(mutex_);
-  for (const auto& [cluster_id, usage] : clusters_) {
+  for (const auto& [workspace_id, usage] : workspaces_) {
     for (const auto& [id, own] : usage.rows) {
       if (own.version == own.stored_version) continue;
-      machine::KvOp put = kv_op(machine::KvKind::put, machine::kProxyUsageNamespace, key_of(cluster_id, id));
+      machine::KvOp put =
+          kv_op(machine::KvKind::put, machine::kProxyUsageNamespace, key_of(workspace_id, id));
       put.value = encode_usage_row(own.row);
       if (id.first == Period::minute) put.ttl_seconds = keep_days_ * (kDayUs / kSecondUs);
       out.push_back({std::move(put), id, own.version});
@@ -221,7 +224,7 @@ std::vector<machine::KvOp> Meter::unstored() const {
 std::size_t Meter::unstored_rows() const {
   std::size_t count = 0;
   const MutexLock lock(mutex_);
-  for (const auto& [cluster_id, usage] : clusters_)
+  for (const auto& [workspace_id, usage] : workspaces_)
     for (const auto& [id, own] : usage.rows) count += own.version != own.stored_version ? 1 : 0;
   return count;
 }
@@ -229,7 +232,7 @@ std::size_t Meter::unstored_rows() const {
 void Meter::mark_stored(std::span<const Change> stored) {
   const MutexLock lock(mutex_);
   for (const Change& change : stored) {
-    auto& rows = usage_of(cluster_of_usage_key(change.put.key)).rows;
+    auto& rows = usage_of(workspace_of_usage_key(change.put.key)).rows;
     if (const auto own = rows.find(change.id); own != rows.end()) own->second.stored_version = change.version;
   }
 }
@@ -247,9 +250,9 @@ void Meter::free_unused_rows() {
   const MutexLock lock(mutex_);
   latest_us_ = std::max(latest_us_, clock_.wall_us());
   minute_rows_ = 0;
-  for (auto& [cluster_id, usage] : clusters_) {
+  for (auto& [workspace_id, usage] : workspaces_) {
     usage.others.reset();
-    if (store_.is_deleted(cluster_id)) usage.rows.clear();
+    if (store_.is_deleted(workspace_id)) usage.rows.clear();
     for (auto& [id, own] : usage.rows) drop_removed_keys(own);
     std::erase_if(usage.rows, [this](const auto& entry) REQUIRES(mutex_) {
       const auto& [id, own] = entry;
@@ -257,7 +260,7 @@ void Meter::free_unused_rows() {
     });
     for (const auto& [id, own] : usage.rows) minute_rows_ += id.first == Period::minute ? 1 : 0;
   }
-  std::erase_if(clusters_, [](const auto& entry) { return entry.second.rows.empty(); });
+  std::erase_if(workspaces_, [](const auto& entry) { return entry.second.rows.empty(); });
 }
 
 Task<Status> Meter::flush() {

@@ -1,4 +1,4 @@
-// Counts each cluster's traffic by minute. Each process counts in memory and stores its own rows, so nodes
+// Counts each workspace's traffic by minute. Each process counts in memory and stores its own rows, so nodes
 // never write the same key.
 #pragma once
 
@@ -35,8 +35,8 @@ class UsageStore {
   // Returns the first rows with the prefix that sort after `after`, as this node has applied them. An empty
   // page means that there are no more. Thread-safe.
   virtual Page read(const std::string& prefix, const std::string& after) const = 0;
-  // Returns true if the cluster is known not to exist. Thread-safe.
-  virtual bool is_deleted(std::string_view cluster_id) const = 0;
+  // Returns true if the workspace is known not to exist. Thread-safe.
+  virtual bool is_deleted(std::string_view workspace_id) const = 0;
   // Returns true if the API key exists, even if it is revoked. Thread-safe.
   virtual bool has_key(std::string_view key_id) const = 0;
 };
@@ -55,16 +55,16 @@ class Meter {
       : store_(store), clock_(clock), writer_(std::move(writer)), keep_days_(keep_days) {}
 
   // `key_id` is empty for a request that did not use an API key.
-  void record(std::string_view cluster_id, std::string_view key_id, Operation op, Counts counts);
+  void record(std::string_view workspace_id, std::string_view key_id, Operation op, Counts counts);
 
   // These sum what all nodes have stored and what this node has yet to store.
-  std::int64_t messages_this_month(std::string_view cluster_id) const;  // in UTC
-  std::vector<MinuteUsage> minutes(std::string_view cluster_id, std::int64_t since_us) const;
-  Activity activity(std::string_view cluster_id) const;
-  KeyUses key_uses(std::string_view cluster_id) const;  // covers the last year
+  std::int64_t messages_this_month(std::string_view workspace_id) const;  // in UTC
+  std::vector<MinuteUsage> minutes(std::string_view workspace_id, std::int64_t since_us) const;
+  Activity activity(std::string_view workspace_id) const;
+  KeyUses key_uses(std::string_view workspace_id) const;  // covers the last year
 
-  // Deletes the usage of a cluster that no longer exists. Errors: unavailable.
-  Task<Status> remove(std::string cluster_id);
+  // Deletes the usage of a workspace that no longer exists. Errors: unavailable.
+  Task<Status> remove(std::string workspace_id);
   // Stores the rows that have changed, and frees those of past periods. After an error, the rest is kept for
   // the next call. Calls must not overlap.
   Task<Status> flush();
@@ -81,7 +81,7 @@ class Meter {
     std::uint64_t version = 0, stored_version = 0;
   };
   using RowId = std::pair<Period, std::int64_t>;  // with the start of the period
-  struct ClusterUsage {
+  struct WorkspaceUsage {
     std::map<RowId, OwnRow> rows;
     // The start of a month and the messages that other processes had stored for it. Reset by flush().
     std::optional<std::pair<std::int64_t, std::int64_t>> others;
@@ -92,21 +92,21 @@ class Meter {
     std::uint64_t version;
   };
 
-  ClusterUsage& usage_of(std::string_view cluster_id) const REQUIRES(mutex_);
-  std::string key_of(std::string_view cluster_id, RowId id) const;
+  WorkspaceUsage& usage_of(std::string_view workspace_id) const REQUIRES(mutex_);
+  std::string key_of(std::string_view workspace_id, RowId id) const;
   std::vector<Change> changes() const;
   void mark_stored(std::span<const Change> stored);
   void free_unused_rows();
   void drop_removed_keys(OwnRow& own) const;
   std::map<std::string, UsageRow> stored_rows(const std::string& prefix, std::string after) const;
-  std::map<std::string, UsageRow> rows_since(std::string_view cluster_id, RowId first) const;
+  std::map<std::string, UsageRow> rows_since(std::string_view workspace_id, RowId first) const;
 
   UsageStore& store_;
   Clock& clock_;
   const std::string writer_;
   const std::int64_t keep_days_;
   mutable Mutex mutex_;
-  mutable std::map<std::string, ClusterUsage, std::less<>> clusters_ GUARDED_BY(mutex_);
+  mutable std::map<std::string, WorkspaceUsage, std::less<>> workspaces_ GUARDED_BY(mutex_);
   std::size_t minute_rows_ GUARDED_BY(mutex_) = 0;
   std::int64_t latest_us_ GUARDED_BY(mutex_) = 0;  // the latest reading of the wall clock
 };

@@ -50,20 +50,20 @@ void add_counts(Counts& sum, const Counts& more) {
   sum.bytes_out += more.bytes_out;
 }
 
-std::string usage_prefix(std::string_view cluster_id) {
-  return fmt::format("{}/", cluster_id);
+std::string usage_prefix(std::string_view workspace_id) {
+  return fmt::format("{}/", workspace_id);
 }
 
-std::string usage_prefix(std::string_view cluster_id, Period period) {
-  return usage_prefix(cluster_id) + (period == Period::minute ? "minute/" : "month/");
+std::string usage_prefix(std::string_view workspace_id, Period period) {
+  return usage_prefix(workspace_id) + (period == Period::minute ? "minute/" : "month/");
 }
 
-std::string usage_prefix(std::string_view cluster_id, Period period, std::int64_t start_us) {
+std::string usage_prefix(std::string_view workspace_id, Period period, std::int64_t start_us) {
   const std::string_view form = period == Period::minute ? "YYYY-MM-DDThh:mm" : "YYYY-MM";
-  return usage_prefix(cluster_id, period) + iso_micros(start_us).substr(0, form.size()) + '/';
+  return usage_prefix(workspace_id, period) + iso_micros(start_us).substr(0, form.size()) + '/';
 }
 
-std::string_view cluster_of_usage_key(std::string_view key) {
+std::string_view workspace_of_usage_key(std::string_view key) {
   return key.substr(0, key.find('/'));
 }
 

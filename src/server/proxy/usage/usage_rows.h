@@ -28,7 +28,7 @@ using KeyUses = std::map<std::string, std::int64_t, std::less<>>;  // the time o
 enum class Period : bool { minute, month };
 std::int64_t start_of(Period period, std::int64_t us);  // in UTC
 
-// What one process has counted for one cluster in one period. The counts are totals, never increments, so
+// What one process has counted for one workspace in one period. The counts are totals, never increments, so
 // storing a row twice does no harm.
 struct UsageRow {
   std::int64_t start_us = 0;
@@ -42,10 +42,10 @@ struct UsageRow {
 void add_counts(Counts& sum, const Counts& more);
 
 // Keys are `<cluster id>/<period>/<start>/<writer>`. These return prefixes of them, which sort by time.
-std::string usage_prefix(std::string_view cluster_id);
-std::string usage_prefix(std::string_view cluster_id, Period period);
-std::string usage_prefix(std::string_view cluster_id, Period period, std::int64_t start_us);
-std::string_view cluster_of_usage_key(std::string_view key);
+std::string usage_prefix(std::string_view workspace_id);
+std::string usage_prefix(std::string_view workspace_id, Period period);
+std::string usage_prefix(std::string_view workspace_id, Period period, std::int64_t start_us);
+std::string_view workspace_of_usage_key(std::string_view key);
 
 std::string encode_usage_row(const UsageRow& row);
 std::optional<UsageRow> decode_usage_row(std::string_view text);

@@ -1,4 +1,4 @@
-// The routes under /api/console/: a cluster's plan, usage, keys and members. See docs/reference/console.md.
+// The routes under /api/console/: a workspace's plan, usage, keys and members. See docs/reference/console.md.
 
 #include "auth/bearer.h"
 #include "base/strings.h"
@@ -7,14 +7,14 @@
 namespace queen::proxy {
 namespace {
 
-constexpr std::size_t kKeysPerClusterMax = 100, kMembersPerClusterMax = 100;
+constexpr std::size_t kKeysPerWorkspaceMax = 100, kMembersPerWorkspaceMax = 100;
 constexpr int kUsageHoursMax = 168;
 
-// Returns a logger for the details of a console change. Its lines name the sender and the cluster.
+// Returns a logger for the details of a console change. Its lines name the sender and the workspace.
 Logger audit_log(const Services& proxy, const http::Request& request) {
   return proxy.context.log.with_target("audit")
       .with_field({"actor", signed_in(request).subject})
-      .with_field({"cluster", signed_in(request).account->cluster->slug});
+      .with_field({"cluster", signed_in(request).account->workspace->slug});
 }
 
 // Like DirectoryStore::update(), but first checks again that the sender is an admin, because the role may
@@ -24,13 +24,13 @@ Task<http::Response> update_as_admin(Services& proxy, const http::Request& reque
   co_return co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
     const auto session = proxy.sessions.of_request(request);
     if (!session) return session_required_response();
-    const auto account = directory.account(signed_in(request).account->cluster->id);
-    if (!account || role_in(directory, *session, account->cluster->id) != Role::admin)
+    const auto account = directory.account(signed_in(request).account->workspace->id);
+    if (!account || role_in(directory, *session, account->workspace->id) != Role::admin)
       return admin_required_response();
     if (account->status == AccountStatus::deleting)
       return error_response(ErrorCode::deleting, "the cluster is being deleted");
     if (account->status == AccountStatus::suspended && request.method != http::Method::del)
-      return cluster_suspended();
+      return workspace_suspended();
     return decide(directory, changes);
   });
 }
@@ -82,10 +82,10 @@ Task<http::Response> get_console_overview(Services& proxy, const http::Request& 
   const auto status = co_await proxy.limiter.status(signed_in(request).account);
   if (!status) co_return error_response(ErrorCode::unavailable, "the cluster's usage cannot be read; retry");
   const QuotaStatus& quota = *status;
-  Overview out{account.cluster->slug, account.status, signed_in(request).role};
+  Overview out{account.workspace->slug, account.status, signed_in(request).role};
   out.plan = {account.plan->code, account.limits.monthly_msgs_quota};
   out.usage = {iso_micros(proxy.context.clock.wall_us()).substr(0, 7),
-               proxy.meter.messages_this_month(account.cluster->id)};
+               proxy.meter.messages_this_month(account.workspace->id)};
   if (quota.over_storage || quota.over_monthly)
     out.push_block = quota.over_storage ? "storage" : "monthly_quota";
   out.storage = {account.limits.max_retained_bytes, quota.retained_bytes, quota.over_storage};
@@ -105,17 +105,18 @@ Task<http::Response> get_console_usage(Services& proxy, const http::Request& req
   if (auto limited = check_request_rate(proxy, request, hours / kHoursPerRequest))
     co_return std::move(*limited);
   const std::int64_t since_us = proxy.context.clock.wall_us() - hours * kHourUs;
-  co_return json_response(200, proxy.meter.minutes(signed_in(request).account->cluster->id, since_us));
+  co_return json_response(200, proxy.meter.minutes(signed_in(request).account->workspace->id, since_us));
 }
 
 Task<http::Response> list_console_keys(Services& proxy, const http::Request& request) {
-  co_return json_response(200, key_summaries(proxy, signed_in(request).account->cluster->id));
+  co_return json_response(200, key_summaries(proxy, signed_in(request).account->workspace->id));
 }
 
-// Returns whether the cluster may have another key. At the limit, it removes the key that was revoked first.
-bool make_space_for_key(const Context& context, const std::string& cluster_id, Changes& changes) {
-  std::vector<Ref<ApiKey>> keys = context.directory().keys_of(cluster_id);
-  if (keys.size() < kKeysPerClusterMax) return true;
+// Returns whether the workspace may have another key. At the limit, it removes the key that was revoked
+// first.
+bool make_space_for_key(const Context& context, const std::string& workspace_id, Changes& changes) {
+  std::vector<Ref<ApiKey>> keys = context.directory().keys_of(workspace_id);
+  if (keys.size() < kKeysPerWorkspaceMax) return true;
   // Without its row, the next startup would create the bootstrap key again.
   const std::string bootstrap_hash = auth::hash_api_key(context.settings.control.bootstrap_api_key);
   std::erase_if(keys, [&](const auto& key) { return !key->revoked_at_us || key->hash == bootstrap_hash; });
@@ -138,7 +139,7 @@ Task<http::Response> create_console_key(Services& proxy, const http::Request& re
   if (!grants) co_return invalid_request(grants.error().error);
   const std::string secret = auth::generate_api_key();
   ApiKey key{.id = proxy.context.new_id(),
-             .cluster_id = signed_in(request).account->cluster->id,
+             .cluster_id = signed_in(request).account->workspace->id,
              .name = in.name,
              .hash = auth::hash_api_key(secret),
              .scopes = in.scopes,
@@ -148,7 +149,7 @@ Task<http::Response> create_console_key(Services& proxy, const http::Request& re
     if (auto refusal = set_grants(proxy.context, key, *grants)) return *std::move(refusal);
     if (!make_space_for_key(proxy.context, key.cluster_id, changes))
       return error_response(ErrorCode::conflict,
-                            fmt::format("a cluster may have {} API keys; revoke one", kKeysPerClusterMax));
+                            fmt::format("a cluster may have {} API keys; revoke one", kKeysPerWorkspaceMax));
     changes.put.emplace_back(key);
     KeySummary created = key_summary(key);
     created.key = secret;
@@ -162,7 +163,7 @@ Task<http::Response> create_console_key(Services& proxy, const http::Request& re
 Task<http::Response> revoke_console_key(Services& proxy, const http::Request& request) {
   co_return co_await update_as_admin(proxy, request, [&](const Directory& directory, Changes& changes) {
     const Ref<ApiKey> key = directory.key(request.params.front());
-    if (!key || key->cluster_id != signed_in(request).account->cluster->id)
+    if (!key || key->cluster_id != signed_in(request).account->workspace->id)
       return error_response(ErrorCode::key_unknown, "this cluster has no such key");
     return decide_revocation(proxy.context, changes, *key);
   });
@@ -179,7 +180,7 @@ BOOST_DESCRIBE_STRUCT(MemberSummary, (), (user_id, email, role, created))
 Task<http::Response> list_members(Services& proxy, const http::Request& request) {
   const Directory& directory = proxy.context.directory();
   std::vector<MemberSummary> list;
-  for (const Ref<Member>& member : directory.members_of(signed_in(request).account->cluster->id)) {
+  for (const Ref<Member>& member : directory.members_of(signed_in(request).account->workspace->id)) {
     if (const Ref<User> user = directory.user(member->user_id))
       list.push_back({user->id, user->email, member->role});
   }
@@ -187,17 +188,17 @@ Task<http::Response> list_members(Services& proxy, const http::Request& request)
 }
 
 // Nothing verifies an email, and an admin knows the password of a user whom they have created. Such a user
-// (`managed_by_admin`) therefore belongs to one cluster only, and is the only kind whose password an admin
-// may set. Creating a user or setting a password thus gives no access beyond the admin's own cluster.
+// (`managed_by_admin`) therefore belongs to one workspace only, and is the only kind whose password an admin
+// may set. Creating a user or setting a password thus gives no access beyond the admin's own workspace.
 struct MemberRequest {
-  std::string cluster_id;
+  std::string workspace_id;
   Role role = Role::viewer;
   User user;  // as it is created if the email is new; `password_hash` is empty if no password was given
 };
 
-bool is_last_admin(const Directory& directory, const std::string& cluster_id, const std::string& user_id) {
-  return directory.role(cluster_id, user_id) == Role::admin &&
-         std::ranges::count(directory.members_of(cluster_id), Role::admin, &Member::role) == 1;
+bool is_last_admin(const Directory& directory, const std::string& workspace_id, const std::string& user_id) {
+  return directory.role(workspace_id, user_id) == Role::admin &&
+         std::ranges::count(directory.members_of(workspace_id), Role::admin, &Member::role) == 1;
 }
 
 http::Response last_admin_response() {
@@ -220,14 +221,14 @@ std::optional<http::Response> check_new_user(const MemberRequest& wanted, const 
 
 std::optional<http::Response> check_existing_user(const Directory& directory, const MemberRequest& wanted,
                                                   const User& user) {
-  const bool is_member = directory.role(wanted.cluster_id, user.id).has_value();
+  const bool is_member = directory.role(wanted.workspace_id, user.id).has_value();
   if (!is_member && (user.tenant_id != wanted.user.tenant_id || user.managed_by_admin))
     return email_unavailable_response();
   const bool may_set_password = user.managed_by_admin && directory.memberships_of(user.id).size() == 1;
   if (!wanted.user.password_hash.empty() && !may_set_password)
     return error_response(ErrorCode::forbidden,
                           "this user was not created in this cluster's console; omit password");
-  if (wanted.role != Role::admin && is_last_admin(directory, wanted.cluster_id, user.id))
+  if (wanted.role != Role::admin && is_last_admin(directory, wanted.workspace_id, user.id))
     return last_admin_response();
   return std::nullopt;
 }
@@ -239,15 +240,15 @@ http::Response decide_member(const Directory& directory, const MemberRequest& wa
           existing ? check_existing_user(directory, wanted, *existing) : check_new_user(wanted, settings))
     return std::move(*rejection);
   User user = existing ? *existing : wanted.user;
-  if (!directory.role(wanted.cluster_id, user.id) &&
-      directory.members_of(wanted.cluster_id).size() >= kMembersPerClusterMax)
+  if (!directory.role(wanted.workspace_id, user.id) &&
+      directory.members_of(wanted.workspace_id).size() >= kMembersPerWorkspaceMax)
     return error_response(ErrorCode::conflict,
-                          fmt::format("a cluster may have {} members; remove one", kMembersPerClusterMax));
+                          fmt::format("a cluster may have {} members; remove one", kMembersPerWorkspaceMax));
   if (!wanted.user.password_hash.empty()) {
     user.password_hash = wanted.user.password_hash;
     changes.put.emplace_back(user);
   }
-  changes.put.emplace_back(Member{wanted.cluster_id, user.id, wanted.role});
+  changes.put.emplace_back(Member{wanted.workspace_id, user.id, wanted.role});
   return json_response(200, MemberSummary{user.id, user.email, wanted.role, user.id == wanted.user.id});
 }
 
@@ -261,10 +262,10 @@ struct MemberChange {
 BOOST_DESCRIBE_STRUCT(MemberChange, (), (email, role, password))
 
 Task<http::Response> set_member(Services& proxy, const http::Request& request, MemberChange in) {
-  const Cluster& cluster = *signed_in(request).account->cluster;
-  MemberRequest wanted{cluster.id, in.role, {}};
+  const Workspace& workspace = *signed_in(request).account->workspace;
+  MemberRequest wanted{workspace.id, in.role, {}};
   wanted.user.id = proxy.context.new_id();
-  wanted.user.tenant_id = cluster.tenant_id;
+  wanted.user.tenant_id = workspace.tenant_id;
   wanted.user.email = in.email;
   wanted.user.managed_by_admin = true;
   wanted.user.created_at_us = proxy.context.clock.wall_us();
@@ -295,15 +296,15 @@ struct MemberRemoval {
 BOOST_DESCRIBE_STRUCT(MemberRemoval, (), (email))
 
 Task<http::Response> remove_member(Services& proxy, const http::Request& request, MemberRemoval in) {
-  const std::string& cluster_id = signed_in(request).account->cluster->id;
+  const std::string& workspace_id = signed_in(request).account->workspace->id;
 
   http::Response response =
       co_await update_as_admin(proxy, request, [&](const Directory& directory, Changes& changes) {
         const Ref<User> user = directory.user_by_email(in.email);
-        const auto role = user ? directory.role(cluster_id, user->id) : std::nullopt;
+        const auto role = user ? directory.role(workspace_id, user->id) : std::nullopt;
         if (!role) return error_response(ErrorCode::not_found, "this cluster has no such member");
-        if (is_last_admin(directory, cluster_id, user->id)) return last_admin_response();
-        changes.remove.emplace_back(Member{cluster_id, user->id, *role});
+        if (is_last_admin(directory, workspace_id, user->id)) return last_admin_response();
+        changes.remove.emplace_back(Member{workspace_id, user->id, *role});
         if (user->managed_by_admin && directory.memberships_of(user->id).size() == 1)
           changes.remove.emplace_back(*user);
         return field_response(200, "ok", true);
@@ -318,12 +319,12 @@ std::span<const Route> console_routes() {
   using enum http::Method;
   using enum Audience;
   static constexpr Route kRoutes[] = {
-      {get, "/api/console/overview", member, get_console_overview, {.on_cluster = auth::Action::read}},
+      {get, "/api/console/overview", member, get_console_overview, {.on_workspace = auth::Action::read}},
       {get,
        "/api/console/usage",
        member,
        get_console_usage,
-       {.needs_service = true, .on_cluster = auth::Action::read}},
+       {.needs_service = true, .on_workspace = auth::Action::read}},
       {get, "/api/console/keys", admin, list_console_keys, {.caught_up = true}},
       {post, "/api/console/keys", admin, with_body<create_console_key>, {.needs_service = true}},
       {del, "/api/console/keys/:id", admin, revoke_console_key},

@@ -118,27 +118,27 @@ Task<http::Response> change_own_password(Services& proxy, const http::Request& r
   });
 }
 
-struct ClusterName {
+struct WorkspaceName {
   static constexpr bool kSnakeCase = true;
   std::string id, slug;
 };
-BOOST_DESCRIBE_STRUCT(ClusterName, (), (id, slug))
+BOOST_DESCRIBE_STRUCT(WorkspaceName, (), (id, slug))
 
-struct OpenCluster : ClusterName {
+struct OpenWorkspace : WorkspaceName {
   Role role;
   std::string tenant_slug, tenant_id;
   AccountStatus status;
   std::string cell_slug;
 };
-BOOST_DESCRIBE_STRUCT(OpenCluster, (ClusterName), (role, tenant_slug, tenant_id, status, cell_slug))
+BOOST_DESCRIBE_STRUCT(OpenWorkspace, (WorkspaceName), (role, tenant_slug, tenant_id, status, cell_slug))
 
 struct UserIdentity {
   static constexpr bool kSnakeCase = true;
   std::string user_id, email;
   std::optional<std::string> tenant_slug{};
   bool is_operator = false, operator_enabled = false, operator_live = false;
-  std::optional<ClusterName> acting_cluster{};
-  std::vector<OpenCluster> clusters{};
+  std::optional<WorkspaceName> acting_cluster{};
+  std::vector<OpenWorkspace> clusters{};
   std::string_view act_cluster_header = "x-queen-act-cluster";
   std::optional<Role> role{};
   wire::Null cluster{};
@@ -164,13 +164,13 @@ Task<http::Response> get_identity(Services& proxy, const http::Request& request)
   out.operator_enabled = context.settings.users.operator_enabled;
   if (const auto tenant = context.directory().tenant(session.user->tenant_id)) out.tenant_slug = tenant->slug;
   for (const Ref<Account>& account : accounts_open_to(context.directory(), session)) {
-    const ClusterName name{account->cluster->id, account->cluster->slug};
+    const WorkspaceName name{account->workspace->id, account->workspace->slug};
     if (const auto role = role_in(context.directory(), session, name.id))
       out.clusters.push_back({name, *role, account->tenant->slug, account->tenant->id, account->status,
                               context.settings.control.cell_id});
   }
   if (const auto caller = resolve_caller(context, proxy.sessions, request, /*retried=*/true)) {
-    out.acting_cluster = {caller->account->cluster->id, caller->account->cluster->slug};
+    out.acting_cluster = {caller->account->workspace->id, caller->account->workspace->slug};
     out.role = caller->role;
   }
   co_return json_response(200, out);
@@ -185,7 +185,7 @@ auth::Capabilities capabilities_of(const Caller& caller) {
           .read_nodes = caller.may(auth::Scope::node)};
 }
 
-// A session that addresses none of its clusters has no capabilities. /auth/me lists the clusters.
+// A session that addresses none of its workspaces has no capabilities. /auth/me lists the workspaces.
 Task<http::Response> get_access(Services& proxy, const http::Request& request) {
   using auth::Credential;
   constexpr auto kProxy = auth::Listener::proxy;

@@ -145,13 +145,14 @@ class JwtSessions final : public Sessions {
       // Grants cannot limit what an operator reads of the node.
       if (role == kOperatorRole)
         session.is_operator = settings_.operator_enabled && !session.person->rights.restricted();
-      const auto in_cluster = parse_cluster_role(role);
-      const Ref<Account> account = in_cluster ? directory_.account_by_slug(in_cluster->first) : nullptr;
-      if (!account || std::ranges::count(session.memberships, account->cluster->id, &Member::cluster_id) > 0)
+      const auto in_workspace = parse_workspace_role(role);
+      const Ref<Account> account = in_workspace ? directory_.account_by_slug(in_workspace->first) : nullptr;
+      if (!account ||
+          std::ranges::count(session.memberships, account->workspace->id, &Member::cluster_id) > 0)
         continue;
       if (session.memberships.empty()) user->tenant_id = account->tenant->id;  // whose console rate applies
       session.memberships.push_back(
-          std::make_shared<Member>(Member{account->cluster->id, user->id, in_cluster->second}));
+          std::make_shared<Member>(Member{account->workspace->id, user->id, in_workspace->second}));
     }
     if (session.memberships.empty())
       user->tenant_id = user->id;  // strangers must not use up an operator's rate
@@ -238,10 +239,11 @@ std::vector<Ref<Member>> memberships_of(const Directory& directory, const Sessio
   return session.person ? session.memberships : directory.memberships_of(session.user->id);
 }
 
-std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id) {
+std::optional<Role> role_in(const Directory& directory, const Session& session,
+                            std::string_view workspace_id) {
   if (session.is_operator) return Role::admin;
-  if (!session.person) return directory.role(cluster_id, session.user->id);
-  const auto found = std::ranges::find(session.memberships, cluster_id, &Member::cluster_id);
+  if (!session.person) return directory.role(workspace_id, session.user->id);
+  const auto found = std::ranges::find(session.memberships, workspace_id, &Member::cluster_id);
   return found == session.memberships.end() ? std::nullopt : std::optional((*found)->role);
 }
 

@@ -20,7 +20,7 @@ namespace queen::proxy {
 struct Session {
   std::string id;
   Ref<User> user;
-  bool is_operator = false;  // admin of every cluster, and may read the node's own status
+  bool is_operator = false;  // admin of every workspace, and may read the node's own status
   std::int64_t expires_at_us = 0;
   bool from_short_token = false;  // the request carried a token from GET /auth/session-token
   // Set for an ID token. Then `user` and `memberships` are made from the token, and must not be stored.
@@ -67,10 +67,11 @@ inline constexpr std::size_t kLogoutsPerUserMax = 32;
 // kLogoutsPerUserMax logged-out sessions have yet to expire, it ends all sessions of the user instead.
 void record_logout(User& user, const Session& session, std::int64_t now_us);
 
-// Returns the clusters in which the session's user has a role of their own.
+// Returns the workspaces in which the session's user has a role of their own.
 std::vector<Ref<Member>> memberships_of(const Directory& directory, const Session& session);
-// Returns the role of the session's user in a cluster, or nullopt if the user may not use the cluster.
-std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id);
+// Returns the role of the session's user in a workspace, or nullopt if the user may not use the workspace.
+std::optional<Role> role_in(const Directory& directory, const Session& session,
+                            std::string_view workspace_id);
 
 // Returns the value of the first cookie with this name in a Cookie header, or an empty view.
 std::string_view find_cookie(std::string_view header, std::string_view name);

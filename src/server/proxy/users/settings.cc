@@ -76,7 +76,7 @@ void read_group_roles(config::Reader& in, UserSettings& out) {
               "Roles of people on the proxy's port, by group, such as billing=acme/admin,sre=operator. The "
               "first that a person has in a cluster counts.");
   const auto is_role = [](std::string_view role) {
-    return role == kOperatorRole || parse_cluster_role(role);
+    return role == kOperatorRole || parse_workspace_role(role);
   };
   out.group_roles = auth::parse_group_roles(
       in, setting, is_role,
@@ -85,7 +85,7 @@ void read_group_roles(config::Reader& in, UserSettings& out) {
 
 }  // namespace
 
-std::optional<std::pair<std::string_view, Role>> parse_cluster_role(std::string_view text) {
+std::optional<std::pair<std::string_view, Role>> parse_workspace_role(std::string_view text) {
   const std::size_t slash = text.find('/');
   Role role{};
   if (slash == text.npos || !is_slug(text.substr(0, slash)) ||

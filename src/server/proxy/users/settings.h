@@ -39,7 +39,7 @@ struct UserSettings {
 
 inline constexpr std::string_view kOperatorRole = "operator";
 // Splits `<cluster slug>/<role>`. The slug borrows from `text`.
-std::optional<std::pair<std::string_view, Role>> parse_cluster_role(std::string_view text);
+std::optional<std::pair<std::string_view, Role>> parse_workspace_role(std::string_view text);
 
 UserSettings read_user_settings(config::Reader& in);
 

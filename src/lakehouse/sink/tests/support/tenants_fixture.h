@@ -76,7 +76,7 @@ struct Cluster {
     return done();
   }
   // Stores a sink definition. `more` is appended to the fields of its document.
-  void set_row(const std::string& cluster, const std::string& tenant, std::int64_t updated_at,
+  void set_row(const std::string& workspace, const std::string& tenant, std::int64_t updated_at,
                const std::string& bucket_name, const std::string& key_hex = kKeyHex, bool enabled = true,
                const std::string& more = "") {
     const std::string config = fmt::format(
@@ -85,16 +85,16 @@ struct Cluster {
     const auto ciphertext = cipher_of(key_hex)->encrypt({crypto::Purpose::sink_secret, tenant}, "hush-hush");
     const std::string value = fmt::format(
         R"({{"cluster_id":"{}","broker_tenant":"{}","enabled":{},"config":{},"secret_key_sealed":{},"updated_at_us":{}}})",
-        cluster, tenant, enabled, config, json_string(ciphertext), updated_at);
-    control_plane.rows["#" + cluster] = {
-        .key = "#" + cluster,
+        workspace, tenant, enabled, config, json_string(ciphertext), updated_at);
+    control_plane.rows["#" + workspace] = {
+        .key = "#" + workspace,
         .value = value,
         .stored_at_us = clock.wall_us(),
-        .cluster_status = {
-            .slug = "slug-" + cluster, .cluster = AccountStatus::active, .owner = AccountStatus::active}};
+        .workspace_status = {
+            .slug = "slug-" + workspace, .workspace = AccountStatus::active, .owner = AccountStatus::active}};
   }
-  ClusterStatus& cluster_status(const std::string& cluster) {
-    return control_plane.rows.at("#" + cluster).cluster_status;
+  WorkspaceStatus& workspace_status(const std::string& workspace) {
+    return control_plane.rows.at("#" + workspace).workspace_status;
   }
 };
 

@@ -1,4 +1,4 @@
-#include "proxy/gateway/cluster_limiter.h"
+#include "proxy/gateway/workspace_limiter.h"
 
 namespace queen::proxy {
 namespace {
@@ -92,15 +92,15 @@ std::optional<Violation> check_sizes(const api::RequestSummary& request, const L
   return std::nullopt;
 }
 
-std::optional<Violation> ClusterLimiter::take_request(const Limits& limits, std::int64_t now_us) {
+std::optional<Violation> WorkspaceLimiter::take_request(const Limits& limits, std::int64_t now_us) {
   const MutexLock lock(mutex_);
   const auto wait_s = take_tokens(requests_, now_us, 1, limits.max_req_per_sec, limits.req_burst);
   if (!wait_s) return std::nullopt;
   return Violation{LimitKind::request_rate, *limits.max_req_per_sec, "retry later", *wait_s};
 }
 
-std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& request, const Limits& limits,
-                                               std::int64_t now_us) {
+std::optional<Violation> WorkspaceLimiter::admit(const api::RequestSummary& request, const Limits& limits,
+                                                 std::int64_t now_us) {
   const MutexLock lock(mutex_);
   const bool has_new_names = !names_.missing(request.destinations, limits).empty();
   std::optional<Violation> violation =
@@ -117,24 +117,24 @@ std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& reques
   return violation;
 }
 
-void ClusterLimiter::charge_delivered(std::int64_t messages, const Limits& limits, std::int64_t now_us) {
+void WorkspaceLimiter::charge_delivered(std::int64_t messages, const Limits& limits, std::int64_t now_us) {
   if (messages == 0 || !limits.max_msgs_per_sec) return;
   const std::int64_t per_second = *limits.max_msgs_per_sec;
   const MutexLock lock(mutex_);
   messages_.charge(now_us, messages, per_second, burst_of(per_second, limits.msgs_burst));
 }
 
-void ClusterLimiter::queue_deleted(const std::string& queue) {
+void WorkspaceLimiter::queue_deleted(const std::string& queue) {
   const MutexLock lock(mutex_);
   names_.release(queue);
 }
 
-bool ClusterLimiter::is_measured(const Limits& limits) const {
+bool WorkspaceLimiter::is_measured(const Limits& limits) const {
   const MutexLock lock(mutex_);
   return measured_detail_ && *measured_detail_ >= name_detail_for(limits);
 }
 
-void ClusterLimiter::forget_measurement() {
+void WorkspaceLimiter::forget_measurement() {
   NameRegistry forgotten;  // is freed without the mutex
   const MutexLock lock(mutex_);
   std::swap(names_, forgotten);
@@ -143,8 +143,8 @@ void ClusterLimiter::forget_measurement() {
   measured_over_storage_ = false;
 }
 
-void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
-                             const std::function<broker::TenantFootprint()>& scan) {
+void WorkspaceLimiter::measure(const Limits& limits, std::int64_t now_us,
+                               const std::function<broker::TenantFootprint()>& scan) {
   const MutexLock measuring(measure_mutex_);
   MutexLock lock(mutex_);
   const std::int64_t admitted_before = admitted_bytes_;
@@ -160,19 +160,19 @@ void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
   lock.unlock();  // requests must not wait while millions of names are freed
 }
 
-std::optional<std::int64_t> ClusterLimiter::retained_bytes() const {
+std::optional<std::int64_t> WorkspaceLimiter::retained_bytes() const {
   const MutexLock lock(mutex_);
   return measured_detail_ ? std::optional(measured_bytes_ + admitted_bytes_) : std::nullopt;
 }
 
-bool ClusterLimiter::is_over_storage(const Limits& limits) const {
+bool WorkspaceLimiter::is_over_storage(const Limits& limits) const {
   const Limit max = limits.max_retained_bytes;
   if (!max) return false;
   const MutexLock lock(mutex_);
   return measured_bytes_ + admitted_bytes_ > *max || stays_over_storage(*max);
 }
 
-bool ClusterLimiter::stays_over_storage(std::int64_t bytes_max) const {
+bool WorkspaceLimiter::stays_over_storage(std::int64_t bytes_max) const {
   return measured_over_storage_ && measured_bytes_ > bytes_max - bytes_max / 10;
 }
 

@@ -1,4 +1,4 @@
-// Applies the limits of one cluster on this node.
+// Applies the limits of one workspace on this node.
 #pragma once
 
 #include <atomic>
@@ -62,8 +62,8 @@ struct Violation {
 // Returns which names the limits need.
 broker::NameDetail name_detail_for(const Limits& limits);
 
-// The names of a cluster's queues and partitions: those of the last measurement and those that were admitted
-// since. Not thread-safe.
+// The names of a workspace's queues and partitions: those of the last measurement and those that were
+// admitted since. Not thread-safe.
 class NameRegistry {
  public:
   using Destinations = std::span<const api::RequestSummary::Destination>;
@@ -107,10 +107,10 @@ std::optional<Violation> check_sizes(const api::RequestSummary& request, const L
                                      std::int64_t batch_items_max);
 
 // Thread-safe. Limits are arguments, so a change of plan applies to the next request. Times are monotonic.
-class ClusterLimiter {
+class WorkspaceLimiter {
  public:
   enum class Mode : bool { shadow, enforce };
-  explicit ClusterLimiter(Mode mode) : mode_(mode) {}
+  explicit WorkspaceLimiter(Mode mode) : mode_(mode) {}
 
   std::optional<Violation> take_request(const Limits& limits, std::int64_t now_us);
   // Checks the numbers of queues and partitions and the message rate, and counts the request against them and
@@ -127,7 +127,7 @@ class ClusterLimiter {
   // Calls `scan`, which may block, and adopts its result.
   void measure(const Limits& limits, std::int64_t now_us,
                const std::function<broker::TenantFootprint()>& scan);
-  // Call it when the node no longer has the cluster's data.
+  // Call it when the node no longer has the workspace's data.
   void forget_measurement();
   // Returns the measured bytes plus those admitted since, or nullopt before the first measurement.
   std::optional<std::int64_t> retained_bytes() const;
