@@ -15,7 +15,7 @@
 #include <thread>
 
 #include "base/async/pool.h"
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 #include "command_line.h"
 #include "machine/apply/apply.h"
 #include "machine/plan/planner.h"
@@ -209,7 +209,7 @@ std::uint64_t write_planned(disk::Disk& disk, const std::string& directory, std:
   machine::Planner planner(store);
   qlog::CompressorPool compressors;
   const broker::LogExists exists = [&](LogId log) { return logs->exists(log); };
-  const broker::PlacementContext placing{logs->layout(), store, exists};
+  const broker::RoutingContext routing{logs->layout(), store, exists};
   Proposer proposer(*logs);
   std::mt19937_64 random(7);
   constexpr std::size_t kPushesPerEntry = 16;
@@ -224,7 +224,7 @@ std::uint64_t write_planned(disk::Disk& disk, const std::string& directory, std:
     auto planned = planner.plan(views, EntryIndex{index}, now += 1000);
     broker::settle_payloads(*planned.entry, compressors, 1);
     const auto entry = std::make_shared<const machine::Entry>(std::move(*planned.entry));
-    proposer.propose(broker::make_proposal(entry, placing));
+    proposer.propose(broker::make_proposal(entry, routing));
     value_or_exit(machine::apply_entry(store, EntryIndex{index}, 0, *entry));
     planner.applied(EntryIndex{index});
     messages += kPushesPerEntry * 10;

@@ -7,7 +7,7 @@ queen_add_module(broker
   encryption_keys.cc
   ephemeral_queues.cc
   cluster/broker_message.cc
-  cluster/cluster_node.cc
+  cluster/cluster_replica.cc
   cluster/command_intake.cc
   cluster/command_router.cc
   cluster/directory_repair.cc
@@ -44,22 +44,22 @@ queen_add_module(broker
   locks/lock_protocol.cc
   metrics/history_files.cc
   metrics/metrics.cc
-  metrics/node_metrics.cc
+  metrics/replica_metrics.cc
   metrics/request_metrics.cc
   metrics/state_sample.cc
   metrics/time_buckets.cc
-  node.cc
+  replica.cc
   settings.cc
   tenant_groups.cc
   pipeline/admission.cc
   pipeline/applier.cc
   pipeline/checkpointer.cc
   pipeline/command_queue.cc
-  pipeline/disk_watermark.cc
+  pipeline/disk_limit.cc
   pipeline/growth.cc
-  pipeline/memory_watermark.cc
+  pipeline/memory_limit.cc
   pipeline/pipeline.cc
-  pipeline/placement.cc
+  pipeline/log_routing.cc
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
   pipeline/sequencer.cc
@@ -119,7 +119,7 @@ if(BUILD_TESTING)
     tests/consumers_test.cc
     tests/held_memory_test.cc
     tests/dead_letters_test.cc
-    tests/disk_watermark_test.cc
+    tests/disk_limit_test.cc
     tests/forwarding_test.cc
     tests/growth_test.cc
     tests/history_files_test.cc
@@ -129,13 +129,13 @@ if(BUILD_TESTING)
     tests/log_cleaner_test.cc
     tests/log_clock_test.cc
     tests/log_scrub_test.cc
-    tests/memory_watermark_test.cc
+    tests/memory_limit_test.cc
     tests/message_reads_test.cc
     tests/message_search_test.cc
-    tests/node_metrics_test.cc
+    tests/replica_metrics_test.cc
     tests/payload_decryptor_test.cc
     tests/peer_calls_test.cc
-    tests/placement_test.cc
+    tests/log_routing_test.cc
     tests/pop_flow_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc

@@ -6,8 +6,8 @@
 
 #include "broker/backup/restore.h"
 #include "broker/jobs/store_scrub.h"
-#include "broker/pipeline/disk_watermark.h"
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/disk_limit.h"
+#include "broker/pipeline/log_routing.h"
 #include "disk/paths.h"
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"

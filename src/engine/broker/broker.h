@@ -1,4 +1,4 @@
-// A running broker node, and the interfaces through which it is used.
+// A running replica of one Raft group, and the interfaces through which it is used.
 #pragma once
 
 #include <functional>
@@ -27,7 +27,7 @@ class Broker {
  public:
   virtual ~Broker() = default;
 
-  // Opens or creates the data directory and replays the log; blocks until the node is ready. `progress` (0 to
+  // Opens or creates the data directory and replays the log; blocks until it is ready. `progress` (0 to
   // 1) may be empty, and is called on this thread. The disk, clock and random source must outlive the broker.
   // Errors: corrupt or unavailable, with a text for the operator.
   static Result<std::unique_ptr<Broker>> open(Settings settings, disk::Disk& disk, Clock& clock,

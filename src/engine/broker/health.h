@@ -1,4 +1,4 @@
-// The state of a node, as /health and /status report it.
+// The state of a replica, as /health and /status report it.
 #pragma once
 
 #include <cstdint>
@@ -42,7 +42,7 @@ struct Health {
   std::uint64_t recent_message_bytes = 0;
   std::uint64_t erasures_running = 0;
   std::uint64_t retention_rounds = 0;                         // rounds that started with no backlog
-  std::string stopped_cause;                                  // set once the node accepts no more writes
+  std::string stopped_cause;                                  // set once the replica accepts no more writes
   std::vector<std::pair<std::string, std::string>> warnings;  // (code, text)
   std::int64_t clock_lead_us = 0;                             // log time minus wall time
   // A group's expired leases since startup.

@@ -64,7 +64,7 @@ struct MemorySettings {
   std::function<std::uint64_t()> used_bytes;  // measures the process; required if there is a limit
   std::uint64_t tenant_bytes_max = 0;         // of each tenant but the default one and the proxy's; 0 = none
   std::uint64_t consumer_bytes_max = 512ULL << 20;  // the budget of HeldMemory
-  // With placement, returns another voter that is above its watermark, or 0. Thread-safe; may be empty.
+  // With placement, returns another voter that is at its memory limit, or 0. Thread-safe; may be empty.
   std::function<NodeId()> short_voter{};
 };
 

@@ -195,7 +195,7 @@ class RunningAgent final : public Agent {
 
   void send_report() {
     const Settings& settings = parts_.settings;
-    const broker::NodeGauges gauges = parts_.directory.admin().metrics().gauges();
+    const broker::ReplicaGauges gauges = parts_.directory.admin().metrics().gauges();
     const auto at_least_0 = [](double bytes) {
       return static_cast<std::uint64_t>(std::clamp(bytes, 0.0, 1e18));
     };

@@ -89,7 +89,7 @@ void Request::report(const IgnoredInput& ignored) {
 
 std::optional<RequestError> Request::check_memory() const {
   if (http.body.size() < kLargeRequestBytes) return std::nullopt;
-  const broker::NodeGauges node = broker().admin().metrics().gauges();
+  const broker::ReplicaGauges node = broker().admin().metrics().gauges();
   if (!node.memory_pressure) return std::nullopt;
   return RequestError{
       ErrorCode::memory_pressure,

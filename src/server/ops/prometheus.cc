@@ -79,7 +79,7 @@ void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers
             average);
 }
 
-void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
+void write_log(MetricsPage& out, const broker::ReplicaGauges& now, const broker::Health& health) {
   out.family("queen_raft_index", Type::Gauge, "Last log index at each stage.");
   out.sample({{"kind", "log"}}, now.log_index);
   out.sample({{"kind", "committed"}}, now.committed);
@@ -113,7 +113,7 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
             static_cast<double>(health.clock_lead_us) / 1000);
 }
 
-void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
+void write_memory(MetricsPage& out, const broker::ReplicaGauges& now) {
   out.gauge("queen_memory_pressure", "1 while writes are rejected for lack of memory.",
             std::uint64_t{now.memory_pressure ? 1U : 0U});
   out.gauge("queen_write_stall_seconds", "How long writes have been waiting for a checkpoint to free memory.",
@@ -132,7 +132,7 @@ void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
   out.counter("queen_dedup_lookups_total", "Transaction ids that were looked up on disk.", now.dedup_lookups);
 }
 
-void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
+void write_storage(MetricsPage& out, const broker::ReplicaGauges& now, const broker::Health& health) {
   out.gauge("queen_disk_used_ratio", "Used share of the data volume.", now.disk_used_pct / 100);
   out.gauge("queen_disk_high_watermark_ratio", "Used share at which writes are rejected.",
             now.disk_high_pct / 100);
@@ -255,7 +255,7 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
 void write_group(MetricsPage& out, broker::Broker& broker, const broker::Health& health,
                  const MetricsPage::Labels& labels) {
   MetricsPage log, queues;
-  const broker::NodeGauges now = broker.admin().metrics().gauges();
+  const broker::ReplicaGauges now = broker.admin().metrics().gauges();
   write_log(log, now, health);
   write_memory(log, now);
   write_storage(log, now, health);

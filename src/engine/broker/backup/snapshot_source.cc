@@ -6,22 +6,24 @@
 
 namespace queen::broker {
 
-SnapshotSource::SnapshotSource(const NodeContext& node, Pipeline& pipeline)
-    : node_(node), pipeline_(pipeline), storage_(make_snapshot_storage(node, pipeline.checkpointer())) {}
+SnapshotSource::SnapshotSource(const ReplicaContext& context, Pipeline& pipeline)
+    : context_(context),
+      pipeline_(pipeline),
+      storage_(make_snapshot_storage(context, pipeline.checkpointer())) {}
 
 SnapshotSource::~SnapshotSource() = default;
 
 Task<RequestResult<GroupSnapshot>> SnapshotSource::create(std::string directory) {
   const auto passed = co_await pipeline_.submitter().barrier();
   if (!passed) co_return passed.error();
-  co_await resume_on(*node_.threads.apply);
+  co_await resume_on(*context_.threads.apply);
   if (auto cause = pipeline_.sequencer().stopped_cause(); !cause.empty())
     co_return RequestError{ErrorCode::retry, std::move(cause)};
   pipeline_.checkpointer().begin();  // the next periodic one may be far away
   const auto position = co_await completion<Result<replica::SnapshotStorage::Position>>(
       [&](auto done) { storage_->create(directory, pipeline_.sequencer().applied(), std::move(done)); });
   if (!position) co_return snapshot_error(position.error());
-  const std::uint64_t version = machine::detail::data_version(node_.store.read());
+  const std::uint64_t version = machine::detail::data_version(context_.store.read());
   co_return GroupSnapshot{position->index, position->term, version, {}};
 }
 

@@ -14,13 +14,13 @@ class SnapshotStorage;
 namespace queen::broker {
 
 class Pipeline;
-struct NodeContext;
+struct ReplicaContext;
 
 // Thread-safe.
 class SnapshotSource {
  public:
   // The references outlive it.
-  SnapshotSource(const NodeContext& node, Pipeline& pipeline);
+  SnapshotSource(const ReplicaContext& context, Pipeline& pipeline);
   ~SnapshotSource();
 
   // Fills the empty `directory`, which is inside the data directory, with a snapshot that includes every
@@ -29,7 +29,7 @@ class SnapshotSource {
   Task<RequestResult<GroupSnapshot>> create(std::string directory);
 
  private:
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   Pipeline& pipeline_;
   const std::unique_ptr<replica::SnapshotStorage> storage_;
 };

@@ -29,7 +29,7 @@ void infer_kv_writer(machine::Command& command, const store::SharedStore& store)
 // Returns null unless this node leads in `term`.
 CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::uint64_t term) {
   const auto leader = sequencer_.cluster()->leader();
-  if (leader.id != node_.settings.raft->self || leader.term != term) return nullptr;
+  if (leader.id != context_.settings.raft->self || leader.term != term) return nullptr;
   if (std::exchange(term_, term) != term) sessions_.clear();
   return &sessions_[session];
 }
@@ -54,9 +54,9 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
         RequestError{ErrorCode::internal, "the leader cannot decode the command: " + command.error().what});
     return std::move(command).error();
   }
-  infer_kv_writer(*command, node_.store);
+  infer_kv_writer(*command, context_.store);
   command->origin = message.origin;
-  command->deadline_mono_us = node_.clock.mono_us() + message.timeout_us;
+  command->deadline_mono_us = context_.clock.mono_us() + message.timeout_us;
   admit_({std::move(*command),
           [this, from, origin = message.origin](const RequestResult<machine::Outcome>& result) {
             respond(from, origin, result);
@@ -69,7 +69,7 @@ void CommandIntake::respond(NodeId to, const machine::Origin& origin,
   if (result ? result->recorded : result.error().code == ErrorCode::outcome_unknown) return;
   Bytes message;
   if (result) {
-    const std::int64_t log_time_us = node_.clock.wall_us() + sequencer_.clock_lead_us();
+    const std::int64_t log_time_us = context_.clock.wall_us() + sequencer_.clock_lead_us();
     message = encode_broker_message(
         ForwardOutcome{origin.session, origin.sequence, sequencer_.applied(), log_time_us, {}});
     machine::encode_outcome(message, *result);

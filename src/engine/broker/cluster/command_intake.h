@@ -15,8 +15,8 @@ namespace queen::broker {
 class CommandIntake {
  public:
   // `admit` submits to this node's sequencer. The references outlive it.
-  CommandIntake(const NodeContext& node, Sequencer& sequencer, std::function<void(Pending)> admit)
-      : node_(node), sequencer_(sequencer), admit_(std::move(admit)) {}
+  CommandIntake(const ReplicaContext& context, Sequencer& sequencer, std::function<void(Pending)> admit)
+      : context_(context), sequencer_(sequencer), admit_(std::move(admit)) {}
 
   // Errors: invalid (the command is malformed).
   Status on_command(NodeId from, const ForwardedCommand& message);
@@ -35,7 +35,7 @@ class CommandIntake {
   bool accept(const ForwardedCommand& message);
   void respond(NodeId to, const machine::Origin& origin, const RequestResult<machine::Outcome>& result);
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   Sequencer& sequencer_;
   const std::function<void(Pending)> admit_;
   Mutex mutex_;

@@ -26,9 +26,9 @@ machine::PushCommand* push_in(machine::Command& command) {
 
 }  // namespace
 
-CommandRouter::CommandRouter(const NodeContext& node, Sequencer& sequencer)
-    : node_(node), sequencer_(sequencer), session_(node.random.next()) {
-  applied_.index = machine::applied_index(node.store.read());
+CommandRouter::CommandRouter(const ReplicaContext& context, Sequencer& sequencer)
+    : context_(context), sequencer_(sequencer), session_(context.random.next()) {
+  applied_.index = machine::applied_index(context.store.read());
 }
 
 void CommandRouter::submit(Pending pending) {
@@ -38,10 +38,10 @@ void CommandRouter::submit(Pending pending) {
   call->keep = pending.keep;
   call->done = std::move(pending.done);
   call->permit = std::move(pending.permit);
-  call->deadline_us = deadline_us != 0 ? deadline_us : node_.clock.mono_us() + kInternalDeadlineUs;
+  call->deadline_us = deadline_us != 0 ? deadline_us : context_.clock.mono_us() + kInternalDeadlineUs;
   MutexLock lock(mutex_);
   const std::size_t waiting = calls_.size();
-  if (stopped_ || (deadline_us != 0 && waiting >= 2 * node_.settings.command_queue_depth)) {
+  if (stopped_ || (deadline_us != 0 && waiting >= 2 * context_.settings.command_queue_depth)) {
     RequestError error{ErrorCode::overloaded,
                        fmt::format("the command queue is full ({} commands); retry later", waiting)};
     if (stopped_) error = {ErrorCode::retry, "this node is stopping"};
@@ -58,7 +58,7 @@ void CommandRouter::submit(Pending pending) {
 // Every attempt has a sequence of its own, so that a late response to an earlier one is ignored.
 void CommandRouter::attempt(Sequence previous) {
   const auto leader = sequencer_.cluster()->leader();
-  const bool here = leader.id == node_.settings.raft->self;
+  const bool here = leader.id == context_.settings.raft->self;
   if (leader.id.value == 0 || (here && !leading_)) return;
   MutexLock lock(mutex_);
   const auto found = calls_.find(previous);
@@ -79,7 +79,7 @@ void CommandRouter::attempt(Sequence previous) {
     lock.unlock();
     return submit_here(sequence, *call, std::move(permit));
   }
-  const std::int64_t timeout_us = std::max<std::int64_t>(call->deadline_us - node_.clock.mono_us(), 0);
+  const std::int64_t timeout_us = std::max<std::int64_t>(call->deadline_us - context_.clock.mono_us(), 0);
   const ForwardedCommand header{{session_, sequence, leader.term}, calls_.begin()->first, timeout_us, {}};
   lock.unlock();
   forward(header, *call, leader.id);
@@ -104,12 +104,12 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
   // An older leader would refuse the command for a field that it does not know.
   if (machine::PushCommand* push = push_in(*call.command))
     for (machine::PushBatch& batch : push->batches)
-      if (batch.times && machine::detail::data_version(node_.store.read()) < machine::kKafkaStorageVersion)
+      if (batch.times && machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion)
         batch.times.reset();
   // The mark stays for a later attempt, which may be on this node.
   auto* kv = std::get_if<machine::KvCommand>(&call.command->body);
   const bool hides_mark = kv != nullptr && kv->by_broker &&
-                          machine::detail::data_version(node_.store.read()) < machine::kKvWriterVersion;
+                          machine::detail::data_version(context_.store.read()) < machine::kKvWriterVersion;
 
   Bytes message = encode_broker_message(header);
   if (hides_mark) kv->by_broker = false;
@@ -120,7 +120,7 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
   const MutexLock lock(mutex_);
   if (!calls_.contains(header.origin.sequence) || call.state != Call::State::sending) return;
   call.state = sent ? Call::State::forwarded : Call::State::waiting;
-  call.next_query_us = node_.clock.mono_us() + kQueryAfterUs;
+  call.next_query_us = context_.clock.mono_us() + kQueryAfterUs;
 }
 
 // The next attempt waits for a tick or a new leader, because the same node would fail it again.
@@ -140,7 +140,7 @@ Status CommandRouter::on_outcome(const ForwardOutcome& message) {
   auto outcome = machine::decode_outcome(message.outcome);
   if (!outcome) return std::move(outcome).error();
   if (message.session != session_) return {};
-  leader_clock_offset_us_.store(message.log_time_us - node_.clock.wall_us(), std::memory_order_relaxed);
+  leader_clock_offset_us_.store(message.log_time_us - context_.clock.wall_us(), std::memory_order_relaxed);
   {
     const MutexLock lock(mutex_);
     const auto found = calls_.find(message.sequence);
@@ -194,7 +194,7 @@ void CommandRouter::on_leadership(bool leading) {
 }
 
 void CommandRouter::on_leader() {
-  node_.threads.apply->post([this] { retry_waiting(); });
+  context_.threads.apply->post([this] { retry_waiting(); });
 }
 
 void CommandRouter::retry_waiting() {
@@ -216,7 +216,7 @@ std::optional<std::int64_t> CommandRouter::leader_clock_offset_us() const {
 
 void CommandRouter::schedule_tick() {
   if (std::exchange(tick_scheduled_, true)) return;
-  node_.threads.apply->post_after(kRouterTickUs, [this] { tick(); });
+  context_.threads.apply->post_after(kRouterTickUs, [this] { tick(); });
 }
 
 void CommandRouter::tick() {
@@ -241,13 +241,13 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
   if (status.role == replica::Role::stopped)
     return RequestError{ErrorCode::no_leader, "this node is restarting"};
   const MutexLock lock(mutex_);
-  if (node_.clock.mono_us() < give_up_us_) return std::nullopt;
+  if (context_.clock.mono_us() < give_up_us_) return std::nullopt;
   return RequestError{ErrorCode::no_leader, "this node is stopping and knows no leader"};
 }
 
 // Fails every call if `all` is set, and otherwise those whose deadline has passed.
 void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
-  const std::int64_t now = node_.clock.mono_us();
+  const std::int64_t now = context_.clock.mono_us();
   std::vector<std::pair<CallPtr, RequestError>> failed;
   MutexLock lock(mutex_);
   std::erase_if(calls_, [&](const auto& item) {
@@ -270,7 +270,7 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
 // The command or its response may have been lost with a connection. Only the leader can tell.
 void CommandRouter::query_leader() {
   const auto leader = sequencer_.cluster()->leader();
-  const std::int64_t now = node_.clock.mono_us();
+  const std::int64_t now = context_.clock.mono_us();
   ForwardQuery query{session_, leader.term, {}};
   {
     const MutexLock lock(mutex_);
@@ -288,15 +288,15 @@ void CommandRouter::query_leader() {
 
 void CommandRouter::drain() {
   const MutexLock lock(mutex_);
-  give_up_us_ = std::min(give_up_us_, node_.clock.mono_us() + kDrainWithoutLeaderUs);
+  give_up_us_ = std::min(give_up_us_, context_.clock.mono_us() + kDrainWithoutLeaderUs);
 }
 
 // While calls remain, the ticks wake run_until().
 void CommandRouter::stop() {
-  const std::int64_t until = node_.clock.mono_us() + kRouterStopUs;
-  node_.threads.apply->run_until([this, until] {
+  const std::int64_t until = context_.clock.mono_us() + kRouterStopUs;
+  context_.threads.apply->run_until([this, until] {
     const MutexLock lock(mutex_);
-    stopped_ = stopped_ || calls_.empty() || node_.clock.mono_us() >= until;
+    stopped_ = stopped_ || calls_.empty() || context_.clock.mono_us() >= until;
     return stopped_;
   });
   fail_calls(RequestError{ErrorCode::retry, "this node is stopping"});

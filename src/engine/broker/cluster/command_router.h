@@ -21,7 +21,7 @@ namespace queen::broker {
 class CommandRouter {
  public:
   // The references outlive it.
-  CommandRouter(const NodeContext& node, Sequencer& sequencer);
+  CommandRouter(const ReplicaContext& context, Sequencer& sequencer);
 
   // Like Sequencer::submit(), on any node. On success the command has been applied here. Further errors:
   // no_leader (it had no effect), timeout and outcome_unknown (it may have).
@@ -80,7 +80,7 @@ class CommandRouter {
   void query_leader();
   void fail_calls(const std::optional<RequestError>& all);
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   Sequencer& sequencer_;
   const std::uint64_t session_;
   std::atomic<std::int64_t> leader_clock_offset_us_{0};

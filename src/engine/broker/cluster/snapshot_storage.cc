@@ -8,7 +8,7 @@
 #include "base/async/task.h"
 #include "broker/boot.h"
 #include "broker/jobs/store_scrub.h"
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 #include "machine/model/row_lookup.h"
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"
@@ -82,10 +82,10 @@ Status recover_snapshot_logs(const SnapshotHost& host, const std::string& direct
                fmt::format("the snapshot's logs end at entry {}, expected {}", last, durable.durable_index)};
 }
 
-class NodeSnapshotStorage final : public replica::SnapshotStorage {
+class ReplicaSnapshotStorage final : public replica::SnapshotStorage {
  public:
-  NodeSnapshotStorage(NodeContext node, Checkpointer& checkpointer)
-      : node_(std::move(node)), checkpointer_(checkpointer) {}
+  ReplicaSnapshotStorage(ReplicaContext context, Checkpointer& checkpointer)
+      : context_(std::move(context)), checkpointer_(checkpointer) {}
 
   void create(const std::string& directory, EntryIndex index_min,
               UniqueFunction<void(Result<Position>)> done) override {
@@ -99,25 +99,25 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
  private:
   static constexpr std::int64_t kCheckpointWaitUs = 30'000'000, kCheckpointPollUs = 50'000;
 
-  SnapshotHost host() const { return {node_.settings, node_.disk, node_.clock, node_.log}; }
+  SnapshotHost host() const { return {context_.settings, context_.disk, context_.clock, context_.log}; }
 
   Task<Result<Position>> create_when_durable(std::string directory, EntryIndex index_min) {
     const std::int64_t deadline_us =
-        node_.clock.mono_us() + kCheckpointWaitUs + node_.settings.durable_every_us;
-    co_await resume_on(*node_.threads.checkpoint);
+        context_.clock.mono_us() + kCheckpointWaitUs + context_.settings.durable_every_us;
+    co_await resume_on(*context_.threads.checkpoint);
     while (true) {
       const EntryIndex durable = checkpointer_.durable();
       if (durable >= index_min) co_return create_now(directory);
-      if (node_.clock.mono_us() >= deadline_us)
+      if (context_.clock.mono_us() >= deadline_us)
         co_return Error{Errc::unavailable,
                         fmt::format("timed out waiting for a checkpoint at entry {}; the last one is at {}",
                                     index_min.value, durable.value)};
-      co_await sleep_for(*node_.threads.checkpoint, kCheckpointPollUs);
+      co_await sleep_for(*context_.threads.checkpoint, kCheckpointPollUs);
     }
   }
 
   Result<Position> create_now(const std::string& directory) {
-    if (const auto damaged = node_.logs.damaged_files(); !damaged.empty())
+    if (const auto damaged = context_.logs.damaged_files(); !damaged.empty())
       return Error{Errc::corrupt,
                    fmt::format("this node sends no snapshot, because {} of its log files are damaged",
                                damaged.size())};
@@ -127,7 +127,7 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     const auto durable = durable_state(sample.rows());
     if (!durable) return durable.error();
     auto linked =
-        qlog::link_logs(node_.disk, node_.settings.directory + "/qlog", directory + "/qlog", *durable);
+        qlog::link_logs(context_.disk, context_.settings.directory + "/qlog", directory + "/qlog", *durable);
     if (!linked) return std::move(linked).error();
     return sample.position();
   }
@@ -137,12 +137,12 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     // Errc::corrupt would mean that this node's own data is damaged.
     if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
     if (!copy) return copy.error();
-    Status copied = node_.checkpoint.copy_to(**copy, std::bind_front(&StoreSample::add, &sample));
-    if (!copied && copied.error().code == Errc::corrupt) abort_on_corruption(node_.store, copied.error());
+    Status copied = context_.checkpoint.copy_to(**copy, std::bind_front(&StoreSample::add, &sample));
+    if (!copied && copied.error().code == Errc::corrupt) abort_on_corruption(context_.store, copied.error());
     return copied;
   }
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   Checkpointer& checkpointer_;
 };
 
@@ -164,9 +164,9 @@ Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
   return recover_snapshot_logs(host, directory + "/qlog", *durable);
 }
 
-std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const NodeContext& node,
+std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const ReplicaContext& context,
                                                                 Checkpointer& checkpointer) {
-  return std::make_unique<NodeSnapshotStorage>(node, checkpointer);
+  return std::make_unique<ReplicaSnapshotStorage>(context, checkpointer);
 }
 
 }  // namespace queen::broker

@@ -4,15 +4,15 @@
 
 #include <memory>
 
-#include "broker/node_context.h"
 #include "broker/pipeline/checkpointer.h"
+#include "broker/replica_context.h"
 #include "replica/raft/snapshot/snapshots.h"
 
 namespace queen::broker {
 
-// `checkpointer` is not used before create(). It and the objects that `node` refers to must outlive the
-// result, and the threads of `node` must be stopped before the result is destroyed.
-std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const NodeContext& node,
+// `checkpointer` is not used before create(). It and the objects that `context` refers to must outlive the
+// result, and the threads of `context` must be stopped before the result is destroyed.
+std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const ReplicaContext& context,
                                                                 Checkpointer& checkpointer);
 
 // The references are borrowed for one call.
@@ -22,7 +22,7 @@ struct SnapshotHost {
   Clock& clock;
   Logger log;
 };
-// SnapshotStorage::verify() without a running node.
+// SnapshotStorage::verify() without a running replica.
 Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
                        replica::SnapshotStorage::Position position);
 

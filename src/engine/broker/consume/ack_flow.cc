@@ -27,20 +27,20 @@ std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
 }  // namespace
 
 OutcomeTask run_ack(const Submitter& submitter, machine::Command& command) {
-  const NodeContext& node = submitter.node();
+  const ReplicaContext& context = submitter.context();
   // The other parts of a transaction have their own limits.
-  if (const std::uint64_t bytes = limited_bytes(acks_of(command)); bytes > node.settings.entry_bytes_max)
+  if (const std::uint64_t bytes = limited_bytes(acks_of(command)); bytes > context.settings.entry_bytes_max)
     co_return refusal_of(
         command, {ErrorCode::bad_request,
                   fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
                               "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
-                              bytes, node.settings.entry_bytes_max)});
+                              bytes, context.settings.entry_bytes_max)});
   auto result = co_await submitter.run(command);
   auto* acked = result && result->ok() ? std::get_if<machine::AckOutcome>(&result->body) : nullptr;
   if (acked != nullptr && !acked->look_back.empty()) {
-    co_await resume_on(*node.threads.readers);
-    if (node.lake != nullptr) co_await node.lake->look_back(acks_of(command).front(), *acked);
-    ignore(ColdLog(node.logs, node.settings.bounds).look_back(acks_of(command).front(), *acked),
+    co_await resume_on(*context.threads.readers);
+    if (context.lake != nullptr) co_await context.lake->look_back(acks_of(command).front(), *acked);
+    ignore(ColdLog(context.logs, context.settings.bounds).look_back(acks_of(command).front(), *acked),
            "the items keep the planner's results");
   }
   co_return result;

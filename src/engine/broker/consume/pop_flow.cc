@@ -128,7 +128,7 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
   const auto& body = std::get<PopCommand>(command.body);
   // Stop claiming early enough for the response to be delivered before the deadline.
   const std::int64_t margin_us =
-      std::clamp<std::int64_t>((command.deadline_mono_us - node_.clock.mono_us()) / 4, 0, 250'000);
+      std::clamp<std::int64_t>((command.deadline_mono_us - context_.clock.mono_us()) / 4, 0, 250'000);
   std::optional<PartitionKey> pinned;
   if (body.partition) pinned = PartitionKey::of(command.tenant, body.queue, *body.partition);
   PopCall call{.name = {command.tenant, body.queue},
@@ -139,7 +139,7 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
 
   waiters_.enter(call);
   auto response = co_await claim_and_deliver(call, command, wait);
-  last_pop_mono_us_ = node_.clock.mono_us();
+  last_pop_mono_us_ = context_.clock.mono_us();
   waiters_.leave(call);
   co_return response;
 }
@@ -147,7 +147,7 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
 // A long poll that finds nothing ready, and others of its group waiting, would claim in vain. It waits behind
 // them for kWakeStepUs at most, because only the planner may decide that a response is empty.
 bool PopFlow::should_queue_up(const PopCall& pop) const {
-  const bool has_time = pop.stop_claiming_at - node_.clock.mono_us() > 10 * kWakeStepUs;
+  const bool has_time = pop.stop_claiming_at - context_.clock.mono_us() > 10 * kWakeStepUs;
   if (!has_time || pop.pinned || !waiters_.has_parked(pop.name, pop.group)) return false;
   const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, log_time_us(), 1);
   return ready.count == 0 && !ready.paced;  // it would hold up a paced line
@@ -158,7 +158,7 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
   const auto give_up = [this, &pop] { return !may_claim(pop) || pop.client.cancelled.stop_requested(); };
   submitter_.unreadable_queues().avoid_outages(command.tenant, std::get<PopCommand>(command.body));
   if (const std::uint64_t wakes = wait ? waiters_.watch(pop) : 0; wait && should_queue_up(pop)) {
-    const PopWake why = co_await waiters_.park(pop, wakes, node_.clock.mono_us() + kWakeStepUs);
+    const PopWake why = co_await waiters_.park(pop, wakes, context_.clock.mono_us() + kWakeStepUs);
     if (why == PopWake::interrupted) co_return PopResponse{};
   }
   while (true) {
@@ -247,7 +247,7 @@ void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
 std::int64_t PopFlow::mono_at(std::int64_t timestamp_us, std::int64_t margin_us) const {
   if (timestamp_us == store::kNever) return store::kNever;
   const std::int64_t left_us = std::max<std::int64_t>(timestamp_us - log_time_us(), 0);
-  return node_.clock.mono_us() + left_us + margin_us;
+  return context_.clock.mono_us() + left_us + margin_us;
 }
 
 // Parked pops have no timer for leases and delays that began after they were parked.
@@ -256,13 +256,13 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   // Round up, so that a busy queue has a few timers instead of one per claim.
   const std::int64_t at = (mono_at(timestamp_us, kMarginUs) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
   if (!waiters_.arm_wake(name, at)) return;
-  node_.threads.timers->post_at(at, [this, name, at] {
+  context_.threads.timers->post_at(at, [this, name, at] {
     waiters_.disarm_wake(name, at);
     for (const auto& [group, paced] : waiters_.count_wake(name)) {
       if (paced)
-        wake_ready(name, group, node_.settings.bounds.woken_pops);
+        wake_ready(name, group, context_.settings.bounds.woken_pops);
       else
-        waiters_.wake_oldest(name, group, node_.settings.bounds.woken_pops);
+        waiters_.wake_oldest(name, group, context_.settings.bounds.woken_pops);
     }
   });
 }
@@ -271,7 +271,7 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
 // planner returns the same ones in the same order, and a busy partition would starve those behind it.
 PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome,
                                  const RecentMessages::Copy& recent, ColdLake::Claimed from_lake) {
-  ResponseBudget& responses = *node_.settings.responses;
+  ResponseBudget& responses = *context_.settings.responses;
   PopResponse response = empty_response(outcome);
   const auto all = std::make_shared<Messages>();
   all->messages.reserve(expected_messages(outcome.claims));
@@ -331,26 +331,26 @@ Task<PopResponse> PopFlow::read_messages(const PopCall& pop, Uuid lease_id, PopO
   if (pop.client.post)
     co_await resume_on(pop.client);
   else
-    co_await defer_to(*node_.threads.readers);
+    co_await defer_to(*context_.threads.readers);
   ColdLake::Claimed from_lake;
-  if (node_.lake != nullptr && std::ranges::any_of(outcome.claims, &machine::PopClaim::cold)) {
-    from_lake =
-        co_await node_.lake->read_claims(pop.group, outcome.claims, node_.settings.responses->allowance());
-    if (!from_lake.empty()) co_await resume_on(*node_.threads.readers);
+  if (context_.lake != nullptr && std::ranges::any_of(outcome.claims, &machine::PopClaim::cold)) {
+    from_lake = co_await context_.lake->read_claims(pop.group, outcome.claims,
+                                                    context_.settings.responses->allowance());
+    if (!from_lake.empty()) co_await resume_on(*context_.threads.readers);
   }
   const RecentMessages::Copy recent = recent_.copy(outcome.claims);
   const std::size_t missing = outcome.claims.size() - recent.claims();
   claims_.from_memory += recent.claims();
   claims_.from_log += missing;
   if (missing > 0 && pop.client.post) {
-    const auto charge = node_.settings.responses->charge(recent.bytes());
-    co_await resume_on(*node_.threads.readers);
+    const auto charge = context_.settings.responses->charge(recent.bytes());
+    co_await resume_on(*context_.threads.readers);
   }
   co_return read_claims(pop, lease_id, outcome, recent, std::move(from_lake));
 }
 
 void PopFlow::on_appended(std::span<const qlog::MessageToWrite> records) {
-  if (waiters_.waiting() > 0 || last_pop_mono_us_ > node_.clock.mono_us() - RecentMessages::kKeepUs)
+  if (waiters_.waiting() > 0 || last_pop_mono_us_ > context_.clock.mono_us() - RecentMessages::kKeepUs)
     recent_.add(records);
 }
 
@@ -411,7 +411,7 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
                      ? fmt::format("delivery limit of {} reached: not acknowledged by a share consumer",
                                    body.delivery_limit)
                      : fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
-    item.dlq_id = make_uuid_v7(node_.clock.wall_us(), node_.random);
+    item.dlq_id = make_uuid_v7(context_.clock.wall_us(), context_.random);
     machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
     auto failure = failure_of(co_await run_ack(submitter_, command));
     if (!failure) continue;
@@ -429,7 +429,7 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
 // group is woken. The pause keeps a brief fault from failing them all.
 void PopFlow::pass_wake_on(const PopCall& pop) {
   if (pop.ticket == 0 || !pop.in_line) return;
-  node_.threads.timers->post_after(
+  context_.threads.timers->post_after(
       kWakeStepUs, [this, name = pop.name, group = pop.group] { waiters_.wake_oldest(name, group, 1); });
 }
 
@@ -454,7 +454,7 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
 
 void PopFlow::wake(const QueueName& name) {
   for (const PopWaiters::Line& line : waiters_.count_wake(name))
-    wake_ready(name, line.group, node_.settings.bounds.woken_pops);
+    wake_ready(name, line.group, context_.settings.bounds.woken_pops);
 }
 
 void PopFlow::wake_pinned(std::span<const WakeUp> wake_ups) {
@@ -483,7 +483,7 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
     for (const auto& [group, paced] : waiters_.count_wake(name))
       if (!paced)
         submitted |=
-            waiters_.wake_oldest(name, group, std::min(count, node_.settings.bounds.woken_pops.get()));
+            waiters_.wake_oldest(name, group, std::min(count, context_.settings.bounds.woken_pops.get()));
   }
   return submitted;
 }

@@ -49,7 +49,7 @@ class PopFlow {
   // The references outlive it. `log_time_offset_us` returns log time minus wall time.
   PopFlow(const Submitter& submitter, const Reader& reader, std::function<std::int64_t()> log_time_offset_us)
       : submitter_(submitter),
-        node_(submitter.node()),
+        context_(submitter.context()),
         reader_(reader),
         log_time_offset_us_(std::move(log_time_offset_us)) {}
   // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
@@ -93,26 +93,26 @@ class PopFlow {
   Task<PopResponse> read_messages(const PopCall& pop, Uuid lease_id, machine::PopOutcome& outcome);
   bool should_queue_up(const PopCall& pop) const;
   std::optional<std::int64_t> paced_until(const PopCall& pop, const machine::PopCommand& body) const;
-  std::int64_t log_time_us() const { return node_.clock.wall_us() + log_time_offset_us_(); }
+  std::int64_t log_time_us() const { return context_.clock.wall_us() + log_time_offset_us_(); }
   Task<RequestResult<void>> dead_letter_exhausted(const PopCall& pop, const machine::PopCommand& body,
                                                   const PopResponse& response);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
-  bool may_claim(const PopCall& pop) const { return node_.clock.mono_us() < pop.stop_claiming_at; }
+  bool may_claim(const PopCall& pop) const { return context_.clock.mono_us() < pop.stop_claiming_at; }
   std::int64_t mono_at(std::int64_t timestamp_us, std::int64_t margin_us) const;
   void pass_wake_on(const PopCall& pop);
   void wake_ready(const QueueName& name, const std::string& group, std::size_t count_max);
 
   const Submitter& submitter_;
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   const Reader& reader_;
   const std::function<std::int64_t()> log_time_offset_us_;
-  PopWaiters waiters_{*node_.threads.timers};
-  RecentMessages recent_{node_.settings.recent_bytes_max, *node_.threads.timers};
+  PopWaiters waiters_{*context_.threads.timers};
+  RecentMessages recent_{context_.settings.recent_bytes_max, *context_.threads.timers};
   std::atomic<std::int64_t> last_pop_mono_us_{INT64_MIN};  // when it ended
   struct {
     std::atomic<std::uint64_t> cold, from_memory, from_log;
   } claims_;
-  ExpiryStats expiries_{node_.log};
+  ExpiryStats expiries_{context_.log};
 };
 
 }  // namespace queen::broker

@@ -35,7 +35,7 @@ enum class PopWake : std::uint8_t {
   refused,      // the same, before it was parked
 };
 
-// It unlinks itself if a node that stops destroys a pop without leave().
+// It unlinks itself if a replica that stops destroys a pop without leave().
 using IndexHook =
     boost::intrusive::set_member_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
 

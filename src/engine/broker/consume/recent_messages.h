@@ -22,7 +22,7 @@ std::size_t expected_messages(std::span<const machine::PopClaim> claims);
 // Thread-safe; never waits for the disk.
 class RecentMessages {
  public:
-  // Appends are dropped after one to two of these periods, so that an idle node holds no memory for them.
+  // Appends are dropped after one to two of these periods, so that an idle replica holds no memory for them.
   static constexpr std::int64_t kKeepUs = 2'000'000;
   // The most that one copy() returns. It bounds the time for which a pop holds the lock and an HTTP thread.
   static constexpr std::size_t kCopyBytesMax = 1 << 20;

@@ -7,7 +7,7 @@
 // is deleted and created again with another pid. The names are hashed so that waiting copies none of them.
 // That is safe, because a wake-up only makes a reader look again: a collision costs one read in vain.
 //
-// Every node applies every entry, so this works alike on a follower and across a change of the leader.
+// Every replica applies every entry, so this works alike on a follower and across a change of the leader.
 #pragma once
 
 #include <optional>

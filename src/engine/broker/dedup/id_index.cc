@@ -114,7 +114,7 @@ Status IdIndex::fit_filter() {
   if (chain_.runs().empty()) return {};
   const std::uint64_t keys = entries_of(chain_.runs());
   const std::uint64_t bytes =
-      std::min(keys * kBytesPerKeyBuilt, DedupBudget{node_.settings.dedup.bytes_max}.filter_bytes_max());
+      std::min(keys * kBytesPerKeyBuilt, DedupBudget{context_.settings.dedup.bytes_max}.filter_bytes_max());
   if (!filter_bytes_) return rebuild_filter(bytes);
   const bool crowded = filter_keys_ * kBytesPerKeyMin > *filter_bytes_;
   const bool can_improve = bytes > *filter_bytes_ || filter_keys_ > keys + keys / 4;
@@ -144,7 +144,7 @@ Status IdIndex::rebuild_filter(std::uint64_t bytes) {
 // Takes the result of reading runs.
 Status IdIndex::checked(Status status) {
   if (!status && status.error().code == Errc::corrupt && !damaged_.exchange(true))
-    Logger(node_.log).warn("dedup_index_damaged", {{"reason", status.error().what}});
+    Logger(context_.log).warn("dedup_index_damaged", {{"reason", status.error().what}});
   return status;
 }
 
@@ -171,7 +171,7 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
 }
 
 Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers) {
-  const std::int64_t evicted_before = machine::evicted_before_us(node_.store.read());
+  const std::int64_t evicted_before = machine::evicted_before_us(context_.store.read());
   MutexLock lock(mutex_);
   const IdRuns runs = runs_;
   const std::int64_t until = until_us_;
@@ -184,7 +184,7 @@ Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdA
         offsets_of(runs, id_key(chain_.seed(), lookup.pid, lookup.hash.view()), lookup.since_us);
     if (!offsets) return lookup_error(checked(offsets.error()).error());
     machine::IdAnswer answer{lookup.since_us, until, std::nullopt, 0};
-    if (Status status = confirm_in_log(node_.logs, lookup, *offsets, answer); !status)
+    if (Status status = confirm_in_log(context_.logs, lookup, *offsets, answer); !status)
       return lookup_error(status.error());
     answers.insert_or_assign({lookup.pid, lookup.hash}, answer);
   }
@@ -193,9 +193,9 @@ Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdA
 
 // The cause names files of this node, which a client must not see.
 Error IdIndex::lookup_error(const Error& cause) {
-  if (const std::int64_t now_us = node_.clock.mono_us(); now_us >= warn_at_us_) {
+  if (const std::int64_t now_us = context_.clock.mono_us(); now_us >= warn_at_us_) {
     warn_at_us_ = now_us + kLookupWarnEveryUs;
-    Logger(node_.log).warn("dedup_lookup_failed", {{"reason", cause.what}});
+    Logger(context_.log).warn("dedup_lookup_failed", {{"reason", cause.what}});
   }
   return {cause.code, "earlier transaction ids could not be read from disk; nothing was changed"};
 }

@@ -17,8 +17,8 @@ namespace queen::broker {
 // open(), extend() and maintain() block and must not run concurrently. The other methods are thread-safe.
 class IdIndex final : public machine::EvictedIdFilter {
  public:
-  // The references in `node` outlive it.
-  explicit IdIndex(const NodeContext& node) : node_(node), chain_(node, cancelled_) {}
+  // The references in `context` outlive it.
+  explicit IdIndex(const ReplicaContext& context) : context_(context), chain_(context, cancelled_) {}
 
   // Loads the runs. Until the first maintain(), the filter rules out nothing.
   void open();
@@ -58,7 +58,7 @@ class IdIndex final : public machine::EvictedIdFilter {
   Status checked(Status status);
   Error lookup_error(const Error& cause);
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   std::atomic<bool> cancelled_{false}, damaged_{false};
   std::atomic<std::uint64_t> lookups_{0};
   std::atomic<std::int64_t> warn_at_us_{INT64_MIN};  // when the next failed lookup is logged

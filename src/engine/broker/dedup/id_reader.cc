@@ -16,9 +16,9 @@ Status IdReader::read() {
 
 // Stops early at a partition whose next appends may be evicted.
 std::optional<IdReader::Evicted> IdReader::read_rows() {
-  const auto view = node_.store.read();
+  const auto view = context_.store.read();
   const std::int64_t evicted_before = machine::evicted_before_us(view);
-  for (std::size_t i = 0; i < node_.store.bounds().scan_partitions; ++i, move_to(Pid{pid_.value + 1})) {
+  for (std::size_t i = 0; i < context_.store.bounds().scan_partitions; ++i, move_to(Pid{pid_.value + 1})) {
     const auto pid = view->next_pid(pid_);
     done_ = !pid;
     if (done_) break;
@@ -48,7 +48,7 @@ std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& pa
 
 // Returns false if the partition has more ids or rows than fit in this call.
 bool IdReader::read_appends(const store::View& view, LogId queue) {
-  const std::size_t ids_max = node_.settings.bounds.indexed_ids;
+  const std::size_t ids_max = context_.settings.bounds.indexed_ids;
   for (std::size_t rows = 0; rows < ids_max && entries_.size() < ids_max; ++rows) {
     const auto append = view.next_append(pid_, offset_);
     if (!append || append->created_at >= run_.until_us) return true;
@@ -59,11 +59,11 @@ bool IdReader::read_appends(const store::View& view, LogId queue) {
 }
 
 Status IdReader::read_log(const Evicted& evicted) {
-  const LogId log = node_.logs.layout().of_partition(evicted.queue, pid_);
-  const auto first = node_.logs.offset_for_timestamp(log, pid_, static_cast<std::uint64_t>(offset_),
-                                                     evicted.end, evicted.since_us);
+  const LogId log = context_.logs.layout().of_partition(evicted.queue, pid_);
+  const auto first = context_.logs.offset_for_timestamp(log, pid_, static_cast<std::uint64_t>(offset_),
+                                                        evicted.end, evicted.since_us);
   if (!first) return first.error();
-  const auto appends = node_.logs.locate(log, pid_, *first, node_.settings.bounds.located_appends);
+  const auto appends = context_.logs.locate(log, pid_, *first, context_.settings.bounds.located_appends);
   if (!appends) return appends.error();
   offset_ =
       static_cast<std::int64_t>(appends->empty() ? evicted.end : std::min(evicted.end, appends->back().end));
@@ -73,12 +73,13 @@ Status IdReader::read_log(const Evicted& evicted) {
       move_to(Pid{pid_.value + 1});
       break;
     }
-    const auto record = node_.logs.hashes_at(log, pid_, append.base_offset);
+    const auto record = context_.logs.hashes_at(log, pid_, append.base_offset);
     if (!record && record.error().code != Errc::corrupt) return record.error();
-    if (!record && node_.settings.raft && node_.settings.raft->peers.size() > 1)
+    if (!record && context_.settings.raft && context_.settings.raft->peers.size() > 1)
       return Error{Errc::unavailable, record.error().what + "; waiting for its repair"};
     if (!record)
-      Logger(node_.log).error("dedup_ids_lost", {{"partition", pid_.value}, {"reason", record.error().what}});
+      Logger(context_.log)
+          .error("dedup_ids_lost", {{"partition", pid_.value}, {"reason", record.error().what}});
     if (record && *record) add(evicted.queue, append.base_offset, (*record)->hashes);
   }
   return {};

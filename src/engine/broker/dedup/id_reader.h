@@ -16,8 +16,8 @@ class IdReader {
  public:
   // Reads the ids of the run's interval that a queue needs. All of them must have been applied. The arguments
   // outlive it.
-  IdReader(const NodeContext& node, const RunInfo& run)
-      : node_(node), run_(run), cutoffs_(id_cutoffs(node)) {}
+  IdReader(const ReplicaContext& context, const RunInfo& run)
+      : context_(context), run_(run), cutoffs_(id_cutoffs(context)) {}
 
   // Replaces entries() with the next ones, which may be none. Blocks on the disk, but not while it holds the
   // store's lock. A damaged record is logged and skipped. Errors: corrupt or unavailable if a log's index
@@ -41,7 +41,7 @@ class IdReader {
   void add(LogId queue, std::uint64_t base_offset, BytesView hashes);
   void move_to(Pid pid);
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   const RunInfo& run_;
   const IdCutoffs cutoffs_;
   Pid pid_;

@@ -83,22 +83,22 @@ std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash) {
   return xxh3_64(hash, seed + pid.value * 0x9E3779B97F4A7C15ULL);
 }
 
-RunChain::RunChain(const NodeContext& node, const std::atomic<bool>& cancelled)
-    : node_(node), cancelled_(cancelled), directory_(node.settings.directory + "/dedup") {}
+RunChain::RunChain(const ReplicaContext& context, const std::atomic<bool>& cancelled)
+    : context_(context), cancelled_(cancelled), directory_(context.settings.directory + "/dedup") {}
 
 void RunChain::open() {
-  const std::int64_t applied_us = machine::safe_time_us(node_.store.read());
+  const std::int64_t applied_us = machine::safe_time_us(context_.store.read());
   IdRuns found;
-  for (const disk::DirEntry& file : node_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
+  for (const disk::DirEntry& file : context_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
     if (!file.name.ends_with(".ids")) continue;
-    auto run = IdRun::open(node_.disk, directory_ + "/" + file.name);
-    if (!run) Logger(node_.log).warn("dedup_run_dropped", {{"reason", run.error().what}});
+    auto run = IdRun::open(context_.disk, directory_ + "/" + file.name);
+    if (!run) Logger(context_.log).warn("dedup_run_dropped", {{"reason", run.error().what}});
     // A run from beyond the applied state belongs to a history that this directory no longer has.
     if (run && (*run)->info().until_us <= applied_us + 1) found.push_back(std::move(*run));
   }
   std::ranges::sort(found, {},
                     [](const auto& run) { return std::pair(run->info().from_us, -run->info().until_us); });
-  seed_ = found.empty() ? node_.random.next() : found.front()->info().seed;
+  seed_ = found.empty() ? context_.random.next() : found.front()->info().seed;
   for (auto& run : found)
     if (run->info().from_us == until_us() && run->info().seed == seed_) runs_.push_back(std::move(run));
   remove_unused_files();
@@ -109,10 +109,10 @@ Status RunChain::extend(std::int64_t until) {
   const RunInfo info{seed_, until_us(), until};
   SortBuffer entries;
   const std::size_t entries_max =
-      DedupBudget{node_.settings.dedup.bytes_max}.sort_bytes() / sizeof(IdEntry) + 1;
+      DedupBudget{context_.settings.dedup.bytes_max}.sort_bytes() / sizeof(IdEntry) + 1;
   IdRuns parts;
-  Status status = node_.disk.make_dirs(directory_);
-  for (IdReader reader(node_, info); status && !reader.done();) {
+  Status status = context_.disk.make_dirs(directory_);
+  for (IdReader reader(context_, info); status && !reader.done();) {
     status = cancelled_ ? indexing_cancelled() : reader.read();
     for (const IdEntry& entry : reader.entries()) {
       if (status && entries.size() == entries_max) status = spill(entries, info, parts);
@@ -128,11 +128,11 @@ Status RunChain::extend(std::int64_t until) {
 }
 
 Status RunChain::spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts) {
-  if (parts.size() == node_.settings.bounds.run_parts) {
+  if (parts.size() == context_.settings.bounds.run_parts) {
     const auto merged = merge(parts, nullptr);
     if (!merged) return merged.error();
     for (const auto& part : std::exchange(parts, {*merged}))
-      ignore(node_.disk.remove_file(part->path()), "remove_unused_files() tries again");
+      ignore(context_.disk.remove_file(part->path()), "remove_unused_files() tries again");
   }
   std::ranges::sort(entries, {}, &IdEntry::key);
   const auto part = write(info, [&](RunWriter& writer) {
@@ -147,9 +147,9 @@ Status RunChain::spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts) 
 
 Status RunChain::compact() {
   if (runs_.empty()) return {};
-  const IdCutoffs cutoffs = id_cutoffs(node_);
+  const IdCutoffs cutoffs = id_cutoffs(context_);
   for (;;) {
-    const auto [first, count] = next_merge(runs_, cutoffs, node_.settings.bounds.merged_entries);
+    const auto [first, count] = next_merge(runs_, cutoffs, context_.settings.bounds.merged_entries);
     if (count == 0) return {};
     auto merged = merge(std::span(runs_).subspan(first, count), &cutoffs);
     if (merged) merged = publish(**merged);
@@ -179,22 +179,22 @@ RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
 RunChain::RunResult RunChain::write(RunInfo info, const std::function<Status(RunWriter&)>& fill) {
   const std::string path = fmt::format("{}/{}.tmp", directory_, temporaries_++);
   // The names repeat after a restart, so the salt also depends on the time.
-  info.salt = xxh3_64(path, seed_ + static_cast<std::uint64_t>(node_.clock.wall_us()));
-  RunWriter writer(node_.disk, path, std::move(info));
+  info.salt = xxh3_64(path, seed_ + static_cast<std::uint64_t>(context_.clock.wall_us()));
+  RunWriter writer(context_.disk, path, std::move(info));
   Status status = fill(writer);
   if (status) status = writer.finish();
   if (!status) return status.error();
-  return IdRun::open(node_.disk, path);
+  return IdRun::open(context_.disk, path);
 }
 
 // The new name is durable before the runs that it replaces are removed.
 RunChain::RunResult RunChain::publish(const IdRun& temporary) {
   const std::string path =
       fmt::format("{}/{}-{}.ids", directory_, temporary.info().from_us, temporary.info().until_us);
-  Status status = node_.disk.rename(temporary.path(), path);
-  if (status) status = node_.disk.sync_dir(directory_);
+  Status status = context_.disk.rename(temporary.path(), path);
+  if (status) status = context_.disk.sync_dir(directory_);
   if (!status) return status.error();
-  return IdRun::open(node_.disk, path);
+  return IdRun::open(context_.disk, path);
 }
 
 void RunChain::clear() {
@@ -203,20 +203,20 @@ void RunChain::clear() {
 }
 
 void RunChain::remove_unused_files() {
-  for (const disk::DirEntry& file : node_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
+  for (const disk::DirEntry& file : context_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
     const std::string path = directory_ + "/" + file.name;
     if (std::ranges::none_of(runs_, [&](const auto& run) { return run->path() == path; }))
-      ignore(node_.disk.remove_file(path), "the next call tries again");
+      ignore(context_.disk.remove_file(path), "the next call tries again");
   }
 }
 
-IdCutoffs id_cutoffs(const NodeContext& node) {
+IdCutoffs id_cutoffs(const ReplicaContext& context) {
   // The time is read first, so that a window that grows during the scan cannot look older than it is.
-  const std::int64_t now_us = machine::safe_time_us(node.store.read());
+  const std::int64_t now_us = machine::safe_time_us(context.store.read());
   IdCutoffs out;
-  each_row(node.store, store::kQueues, {}, [&](const store::QueueKey& name, const store::QueueRow& row) {
+  each_row(context.store, store::kQueues, {}, [&](const store::QueueKey& name, const store::QueueRow& row) {
     const std::int64_t window_us = row.dedup_window_seconds * kSecondUs;
-    const std::int64_t cutoff = now_us - std::max(window_us, node.settings.retention.txn_window_min_us);
+    const std::int64_t cutoff = now_us - std::max(window_us, context.settings.retention.txn_window_min_us);
     const auto tag = static_cast<QueueTag>(qlog::Layout::queue_id(name.tenant, name.queue).value);
     std::int64_t& earliest = out.try_emplace(tag, cutoff).first->second;
     earliest = std::min(earliest, cutoff);

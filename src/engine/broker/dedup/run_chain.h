@@ -11,7 +11,7 @@
 #include <string>
 
 #include "broker/dedup/id_run.h"
-#include "broker/node_context.h"
+#include "broker/replica_context.h"
 
 namespace queen::broker {
 
@@ -19,7 +19,7 @@ namespace queen::broker {
 using IdCutoffs = std::map<QueueTag, std::int64_t>;
 // Ids are kept for the deduplication window, and at least as long as rows are without a budget. Takes the
 // store's read lock.
-IdCutoffs id_cutoffs(const NodeContext& node);
+IdCutoffs id_cutoffs(const ReplicaContext& context);
 
 // Returns the key of a 16-byte transaction id hash. The seed keeps clients from choosing keys.
 std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash);
@@ -29,7 +29,7 @@ std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash);
 class RunChain {
  public:
   // Both outlive it. Once `cancelled` is set, calls fail soon.
-  RunChain(const NodeContext& node, const std::atomic<bool>& cancelled);
+  RunChain(const ReplicaContext& context, const std::atomic<bool>& cancelled);
 
   // Loads the longest valid chain that the applied state confirms, and removes all other files.
   void open();
@@ -55,7 +55,7 @@ class RunChain {
   RunResult publish(const IdRun& temporary);
   void remove_unused_files();
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   const std::atomic<bool>& cancelled_;
   const std::string directory_;
   std::uint64_t seed_ = 0;

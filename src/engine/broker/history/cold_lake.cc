@@ -56,8 +56,8 @@ Task<RequestResult<void>> ColdLake::serve(ColdData& facts, std::vector<ColdRead>
       facts.starts.push_back({lookup, rest.from, found->ts_us});
       continue;
     }
-    co_await resume_on(*node_.threads.readers);
-    if (const Status read = ColdLog(node_.logs, node_.settings.bounds).read({&rest, 1}, facts); !read) {
+    co_await resume_on(*context_.threads.readers);
+    if (const Status read = ColdLog(context_.logs, context_.settings.bounds).read({&rest, 1}, facts); !read) {
       facts.set_unreadable(lookup.pid);
       co_return RequestError{ErrorCode::internal, read.error().what};
     }
@@ -126,13 +126,13 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
 // entry.
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const PartitionHistory& expired) {
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
-    const auto view = node_.store.read();
+    const auto view = context_.store.read();
     const store::Group* group = view->find_group(expired.row.queue, pop.group);
     if (group == nullptr) return std::nullopt;
     return view->next_ready(group->id, Pid{after.value + 1}, store::kPidEnd, machine::safe_time_us(view)).pid;
   };
   auto pid = next_ready(expired.pid);
-  for (int i = 0; pid && i < node_.settings.bounds.expired_partitions; ++i, pid = next_ready(*pid)) {
+  for (int i = 0; pid && i < context_.settings.bounds.expired_partitions; ++i, pid = next_ready(*pid)) {
     const auto partition = history_.of(*pid);
     if (!partition) break;
     const auto first = co_await history_.find(*partition, 0);
@@ -142,7 +142,7 @@ Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const Partitio
 }
 
 Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<ColdRead>& lookups) {
-  DeadLetterCopies copies(node_, ack);
+  DeadLetterCopies copies(context_, ack);
   const std::vector<ColdRead> all = std::exchange(lookups, {});
   for (ColdRead lookup : all) {
     // The log has the hashes from txns_start on.
@@ -192,7 +192,7 @@ Task<void> ColdLake::look_back(const machine::AckCommand& ack, machine::AckOutco
     if (!partition || range.from >= partition->row.txns_start) continue;
     const auto found =
         co_await history_.read(partition->only(partition->range.from, static_cast<std::uint64_t>(range.to)));
-    co_await resume_on(*node_.threads.readers);
+    co_await resume_on(*context_.threads.readers);
     if (!found) break;
     ColdData facts;
     add_lake_appends(facts, range.pid, found->read.messages);
@@ -204,13 +204,13 @@ Task<void> ColdLake::look_back(const machine::AckCommand& ack, machine::AckOutco
 Task<RequestResult<machine::UnblockCommand::Message>> ColdLake::dead_letter(Pid pid, std::uint64_t queue_id,
                                                                             std::int64_t offset) {
   const auto at = static_cast<std::uint64_t>(offset);
-  const Messages kept = Reader(node_.store, node_.logs).range(pid, queue_id, at, at, 1);
+  const Messages kept = Reader(context_.store, context_.logs).range(pid, queue_id, at, at, 1);
   if (const auto partition = history_.of(pid); partition && offset < partition->row.log_start) {
     const auto found = co_await history_.read(partition->only(at, at));
     if (!found) co_return found.error();
     if (!found->read.messages.empty()) {
       const Message& message = found->read.messages.front();
-      auto copy = plaintext_copy(node_, partition->tenant, partition->encrypted, message);
+      auto copy = plaintext_copy(context_, partition->tenant, partition->encrypted, message);
       if (!copy) co_return copy.error();
       co_return machine::UnblockCommand::Message{pid, offset, std::string(message.transaction_id), message.id,
                                                  *std::move(copy)};

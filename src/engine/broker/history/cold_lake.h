@@ -3,8 +3,8 @@
 #pragma once
 
 #include "broker/history/replay_order.h"
-#include "broker/node_context.h"
 #include "broker/read/ack_reads.h"
+#include "broker/replica_context.h"
 #include "machine/model/commands.h"
 
 namespace queen::broker {
@@ -14,7 +14,7 @@ namespace queen::broker {
 class ColdLake {
  public:
   // The arguments outlive it.
-  ColdLake(const NodeContext& node, const History& history) : node_(node), history_(history) {}
+  ColdLake(const ReplicaContext& context, const History& history) : context_(context), history_(history) {}
 
   // Returns the partition if a part of the lookup is below its log.
   std::optional<PartitionHistory> history_for(const machine::ColdRead& lookup) const;
@@ -47,9 +47,9 @@ class ColdLake {
   Task<RequestResult<void>> serve_hashes(machine::AckCommand& ack, PartitionHistory partition,
                                          DeadLetterCopies& copies);
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   const History& history_;
-  ReplayOrder order_{node_.store, history_, node_.settings.bounds};
+  ReplayOrder order_{context_.store, history_, context_.settings.bounds};
 };
 
 }  // namespace queen::broker

@@ -19,13 +19,14 @@ std::int64_t block_framing_bytes() {
 
 }  // namespace
 
-CleaningPass::CleaningPass(const NodeContext& node, const Reader& reader, HeldMemory& memory, CleaningJob job)
-    : node_(node),
+CleaningPass::CleaningPass(const ReplicaContext& context, const Reader& reader, HeldMemory& memory,
+                           CleaningJob job)
+    : context_(context),
       reader_(reader),
       job_(std::move(job)),
       account_(memory.account(job_.tenant)),
       old_(job_.base.value_or(store::BaseRow())),
-      log_(node.logs.layout().of_partition(LogId{job_.queue_id}, job_.pid)),
+      log_(context.logs.layout().of_partition(LogId{job_.queue_id}, job_.pid)),
       mapped_(job_.partition.log_start),
       later_records_(old_.blocks.records + job_.partition.last_offset + 1 - job_.partition.log_start),
       later_bytes_(old_.blocks.bytes + job_.partition.retained_bytes - old_.cut_bytes),
@@ -56,7 +57,7 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys
     charge_input();
   }
   const std::size_t bytes_max =
-      std::min(node_.settings.cleaner.block_bytes, node_.settings.entry_bytes_max / 2);
+      std::min(context_.settings.cleaner.block_bytes, context_.settings.entry_bytes_max / 2);
   for (; taken_ < input_.survivors.size(); ++taken_) {
     Survivor& record = input_.survivors[taken_];
     if (out_->pending_bytes() > 0 && out_->pending_bytes() + BlockWriter::bytes_of(record) > bytes_max)
@@ -97,9 +98,10 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
 // Returns at least one message, and no gap. Whole appends are read, since each is decoded in full.
 Result<qlog::ReadBatch> CleaningPass::read_log(std::int64_t from, std::int64_t end) const {
   const auto first = static_cast<std::uint64_t>(from);
-  auto batch = node_.logs.read(log_, job_.pid, first,
-                               {static_cast<std::uint64_t>(end), node_.settings.bounds.cleaner_read_messages,
-                                node_.settings.cleaner.block_bytes, true});
+  auto batch =
+      context_.logs.read(log_, job_.pid, first,
+                         {static_cast<std::uint64_t>(end), context_.settings.bounds.cleaner_read_messages,
+                          context_.settings.cleaner.block_bytes, true});
   if (batch &&
       (batch->messages.empty() || batch->messages.back().offset - first + 1 != batch->messages.size()))
     return Error{Errc::corrupt, fmt::format("pid {} lacks a record from offset {} on", job_.pid.value, from)};
@@ -127,7 +129,7 @@ Status CleaningPass::load() {
   input_ = {};
   taken_ = 0;
   if (loaded_ <= old_.blocks.last_offset) {
-    auto block = read_block(node_.logs, log_, old_.blocks, loaded_);
+    auto block = read_block(context_.logs, log_, old_.blocks, loaded_);
     if (!block) return block.error();
     input_ = *std::move(block);
     later_bytes_ -= block_framing_bytes();
@@ -155,12 +157,12 @@ void CleaningPass::charge_input() {
 // Adds up what the partition is charged for the appends whose last record is in [from, end).
 Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
   for (auto next = static_cast<std::uint64_t>(from); std::cmp_less(next, end);) {
-    const auto appends = node_.logs.locate(log_, job_.pid, next, node_.settings.bounds.read_appends);
+    const auto appends = context_.logs.locate(log_, job_.pid, next, context_.settings.bounds.read_appends);
     if (!appends) return appends.error();
     if (appends->empty()) return Error{Errc::corrupt, "the index of the log lacks a record"};
     for (const qlog::AppendInfo& append : *appends) {
       if (std::cmp_greater_equal(append.base_offset, end)) return {};
-      const auto bytes = node_.logs.raw_bytes_of(log_, job_.pid, append);
+      const auto bytes = context_.logs.raw_bytes_of(log_, job_.pid, append);
       if (!bytes) return bytes.error();
       const bool cut = std::cmp_greater(append.end, end);
       range_.bytes += cut ? 0 : *bytes;
@@ -203,7 +205,7 @@ Result<bool> CleaningPass::survives(Survivor& record) {
 Result<std::optional<machine::CleanCommand>> CleaningPass::write(CleanStep step) {
   machine::CleanCommand out = command(step);
   Bytes block = out_->take();
-  auto smaller = compressor_.compress(block, node_.settings.zstd_level);
+  auto smaller = compressor_.compress(block, context_.settings.zstd_level);
   out.compressed = smaller.has_value();
   out.block = smaller ? *std::move(smaller) : std::move(block);
   out.pass = out_->chain();

@@ -4,10 +4,10 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 
-#include "broker/node_context.h"
 #include "broker/quota/held_memory.h"
 #include "broker/read/base_block.h"
 #include "broker/read/reader.h"
+#include "broker/replica_context.h"
 #include "machine/commands/cleaning.h"
 
 namespace queen::broker {
@@ -30,7 +30,7 @@ struct CleaningJob {
 class CleaningPass {
  public:
   // The references outlive it. The records that it keeps between steps count in the tenant's `memory`.
-  CleaningPass(const NodeContext& node, const Reader& reader, HeldMemory& memory, CleaningJob job);
+  CleaningPass(const ReplicaContext& context, const Reader& reader, HeldMemory& memory, CleaningJob job);
   CleaningPass(const CleaningPass&) = delete;
   ~CleaningPass() { account_->cleaner_bytes -= charged_; }
 
@@ -66,7 +66,7 @@ class CleaningPass {
   bool has_expired(const Survivor& record);
   Result<std::optional<machine::CleanCommand>> write(machine::CleanCommand::Step step);
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   const Reader& reader_;
   CleaningJob job_;
   const std::shared_ptr<HeldAccount> account_;

@@ -19,10 +19,10 @@ constexpr std::int64_t kPurgePollUs = 250'000;
 constexpr std::int64_t kPurgeRestMaxUs = 600 * kSecondUs;
 
 // A replica that has left has its files until its node has deleted them.
-bool only_members_have_files(const NodeContext& node) {
-  if (!node.settings.only_members_have_files) return true;
-  const EntryIndex membership = replica::checkpoint_membership(node.store.read()).index;
-  return node.settings.only_members_have_files(membership);
+bool only_members_have_files(const ReplicaContext& context) {
+  if (!context.settings.only_members_have_files) return true;
+  const EntryIndex membership = replica::checkpoint_membership(context.store.read()).index;
+  return context.settings.only_members_have_files(membership);
 }
 
 // Files are removed without a sync, also by an earlier process, so a power loss could bring them back.
@@ -52,31 +52,32 @@ std::uint64_t Eraser::erased_index() {
   if (erased == 0 || !reclaimer_.should_continue()) return 0;
   // An unreadable marker only causes another purge.
   if (!purged_)
-    purged_ = store::decode_meta_u64(disk::read_file(node_.disk, marker_path(), sizeof erased).value_or(""))
-                  .value_or(0);
+    purged_ =
+        store::decode_meta_u64(disk::read_file(context_.disk, marker_path(), sizeof erased).value_or(""))
+            .value_or(0);
   if (*purged_ > erased) purged_ = 0;
   return erased;
 }
 
 Task<void> Eraser::purge(Job& job) {
   for (std::int64_t rest_us = 0, next_us = 0;;) {
-    co_await job.rest(std::max(kSecondUs, next_us - node_.clock.mono_us()));
+    co_await job.rest(std::max(kSecondUs, next_us - context_.clock.mono_us()));
     const std::uint64_t index = erased_index();
     if (index <= purged_.value_or(0)) continue;
-    const std::int64_t began_us = node_.clock.mono_us();
+    const std::int64_t began_us = context_.clock.mono_us();
     const bool rested = began_us - next_us > kPurgeRestMaxUs;
     rest_us = rested ? kSecondUs : std::clamp(2 * rest_us, kSecondUs, kPurgeRestMaxUs);
-    Logger log = node_.log.with_field({"index", index});
+    Logger log = context_.log.with_field({"index", index});
     log.info("file_purge_started");
     const Status done = co_await purge_files(job, index);
     if (done) {
       purged_ = index;
-      log.info("file_purge_completed", {{"ms", (node_.clock.mono_us() - began_us) / 1000}});
+      log.info("file_purge_completed", {{"ms", (context_.clock.mono_us() - began_us) / 1000}});
     } else {
       log.error("file_purge_failed", {{"reason", done.error().what}, {"retry_ms", rest_us / 1000}});
       job.fail(done.error().what);
     }
-    next_us = node_.clock.mono_us() + rest_us;
+    next_us = context_.clock.mono_us() + rest_us;
   }
 }
 
@@ -84,42 +85,44 @@ Task<Status> Eraser::purge_files(Job& job, std::uint64_t index) {
   reclaimer_.begin_purge(EntryIndex{index});
   std::set<std::pair<LogId, std::uint32_t>> reported;
   while (!reclaimer_.purged() || pipeline_.checkpointer().durable().value < index) {
-    for (const qlog::DamagedFile& file : node_.logs.damaged_files()) {
+    for (const qlog::DamagedFile& file : context_.logs.damaged_files()) {
       if (!reported.emplace(file.log, file.file_id).second) continue;
       const char* why =
           "a damaged file cannot be rewritten until it is repaired, or its damaged messages are deleted";
-      Logger(node_.log).error("file_purge_blocked",
-                              {{"log", file.log.value}, {"file", file.file_id}, {"reason", why}});
+      Logger(context_.log)
+          .error("file_purge_blocked", {{"log", file.log.value}, {"file", file.file_id}, {"reason", why}});
       job.fail(why);
     }
     co_await job.rest(kPurgePollUs);
   }
-  while (may_need_cuts(node_.disk, node_.settings.directory)) co_await job.rest(kPurgePollUs);
+  while (may_need_cuts(context_.disk, context_.settings.directory)) co_await job.rest(kPurgePollUs);
   Status done = co_await job.wait(rewrite_store());
-  if (done) done = replica::clear_tree(node_.disk, node_.settings.directory + "/cut");
+  if (done) done = replica::clear_tree(context_.disk, context_.settings.directory + "/cut");
   if (done) done = co_await wait_for_snapshots(job);
-  if (done) done = sync_removals(node_.disk, node_.settings.directory);
-  if (done) done = node_.disk.make_dirs(node_.settings.directory + "/store");
-  co_return done ? disk::replace_file(node_.disk, marker_path(), store::encode_meta_u64(index)) : done;
+  if (done) done = sync_removals(context_.disk, context_.settings.directory);
+  if (done) done = context_.disk.make_dirs(context_.settings.directory + "/store");
+  co_return done ? disk::replace_file(context_.disk, marker_path(), store::encode_meta_u64(index)) : done;
 }
 
 Task<Status> Eraser::rewrite_store() {
-  co_await resume_on(*node_.threads.checkpoint);
+  co_await resume_on(*context_.threads.checkpoint);
   // A copy that fills the volume would fail the writes of clients too.
-  const std::uint64_t bytes = node_.checkpoint.usage().used_bytes;
-  if (const auto volume = node_.disk.volume(node_.settings.directory); volume && volume->free_bytes < bytes)
+  const std::uint64_t bytes = context_.checkpoint.usage().used_bytes;
+  if (const auto volume = context_.disk.volume(context_.settings.directory);
+      volume && volume->free_bytes < bytes)
     co_return Error{Errc::full, fmt::format("a copy of the store needs up to {} bytes, and {} are free",
                                             bytes, volume->free_bytes)};
-  co_return node_.checkpoint.rewrite();
+  co_return context_.checkpoint.rewrite();
 }
 
 // A snapshot or backup that is in progress has links to the old files.
 Task<Status> Eraser::wait_for_snapshots(Job& job) {
-  const std::string directory = replica::snapshots_directory(node_.settings.directory);
-  const auto snapshots = node_.disk.list(directory);
+  const std::string directory = replica::snapshots_directory(context_.settings.directory);
+  const auto snapshots = context_.disk.list(directory);
   if (!snapshots) co_return snapshots.error().code == Errc::not_found ? Status() : Status(snapshots.error());
   for (const disk::DirEntry& snapshot : *snapshots)
-    while (node_.disk.exists(directory + "/" + snapshot.name).value_or(true)) co_await job.rest(kPurgePollUs);
+    while (context_.disk.exists(directory + "/" + snapshot.name).value_or(true))
+      co_await job.rest(kPurgePollUs);
   co_return Status();
 }
 
@@ -129,7 +132,7 @@ Task<void> Eraser::report(Job& job) {
     co_await job.rest(kSecondUs);
     if (erased_index() == 0) continue;
     std::uint64_t count = 0;
-    each_row(node_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
+    each_row(context_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
              [&count] { ++count; });
     running_ = count;
     replica::Replicator& replicator = pipeline_.sequencer().replicator();
@@ -138,7 +141,7 @@ Task<void> Eraser::report(Job& job) {
     const auto update = [&](const std::string& flag, std::uint64_t value) {
       if (reads_.index_in(flag) == value) return;
       machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(value))};
-      commands.push_back(internal_command(std::move(set), node_.clock, node_.random));
+      commands.push_back(internal_command(std::move(set), context_.clock, context_.random));
     };
     update(purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
@@ -165,10 +168,10 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
   for (const auto& [key, row] : running) {
     machine::ErasureProgressCommand progress{key.queue, row.partition, row.before, {}, row.index};
     if (row.files_purged) {
-      const auto view = node_.store.read();
+      const auto view = context_.store.read();
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
       progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
-    } else if (!only_members_have_files(node_) ||
+    } else if (!only_members_have_files(context_) ||
                !reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
                     .empty()) {
       continue;

@@ -12,8 +12,8 @@ namespace queen::broker {
 class Eraser {
  public:
   // The references outlive it.
-  Eraser(const NodeContext& node, Pipeline& pipeline, Reclaimer& reclaimer)
-      : node_(node), pipeline_(pipeline), reclaimer_(reclaimer), reads_(StateReads(node.store)) {}
+  Eraser(const ReplicaContext& context, Pipeline& pipeline, Reclaimer& reclaimer)
+      : context_(context), pipeline_(pipeline), reclaimer_(reclaimer), reads_(StateReads(context.store)) {}
 
   // The two jobs. Each costs one lookup a second until something is erased.
   Task<void> purge(Job& job);
@@ -28,9 +28,9 @@ class Eraser {
   Task<Status> wait_for_snapshots(Job& job);
   std::vector<machine::Command> progress_of_erasures() const;
   // It is among the files that a snapshot replaces, and in no snapshot or backup.
-  std::string marker_path() const { return node_.settings.directory + "/store/PURGED"; }
+  std::string marker_path() const { return context_.settings.directory + "/store/PURGED"; }
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   Pipeline& pipeline_;
   Reclaimer& reclaimer_;
   const ErasureReads reads_;

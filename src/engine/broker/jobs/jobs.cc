@@ -15,7 +15,7 @@ Task<void> repeat(std::int64_t interval_us, std::function<void()> work, Job& job
   }
 }
 
-// Retention, the log cleaner and the sink write on an idle node too, which must not slow them down.
+// Retention, the log cleaner and the sink write on an idle replica too, which must not slow them down.
 bool is_background_write(const machine::Effect& effect) {
   const auto* put = std::get_if<machine::KvPut>(&effect);
   return std::holds_alternative<machine::PartitionStartSet>(effect) ||
@@ -26,25 +26,26 @@ bool is_background_write(const machine::Effect& effect) {
 
 }  // namespace
 
-void NodeJobs::start(NodeMetrics* metrics) {
+void ReplicaJobs::start(ReplicaMetrics* metrics) {
   using enum Runs;
-  const Settings& settings = node_.settings;
-  Executor &punctual = *node_.threads.timers, &brief = *node_.threads.log_scrub,
-           &scans = *node_.threads.retention, &files = *node_.threads.reclamation,
-           &stats = *node_.threads.metrics;
+  const Settings& settings = context_.settings;
+  Executor &punctual = *context_.threads.timers, &brief = *context_.threads.log_scrub,
+           &scans = *context_.threads.retention, &files = *context_.threads.reclamation,
+           &stats = *context_.threads.metrics;
   const auto memory = [this] { pipeline_.memory().check(); };
   const auto disk = [this] {
-    pipeline_.watermark().check();
-    pipeline_.watermark().set_usage_hint(hold_warning().value_or(""));
+    pipeline_.disk_limit().check();
+    pipeline_.disk_limit().set_usage_hint(hold_warning().value_or(""));
   };
   memory();
   disk();
-  const Sweep keys{node_, submit_, machine::KvSweepCommand{settings.kv_sweep_limit}, settings.kv_sweep_us};
-  const Sweep garbage{node_, submit_, machine::GarbageCommand{}};
-  const Sweep traces{node_, submit_,
+  const Sweep keys{context_, submit_, machine::KvSweepCommand{settings.kv_sweep_limit}, settings.kv_sweep_us};
+  const Sweep garbage{context_, submit_, machine::GarbageCommand{}};
+  const Sweep traces{context_, submit_,
                      machine::TraceExpireCommand{settings.traces.retention_us, settings.traces.trim_limit}};
-  const StoreScrub scrub{node_, [this](const Error& damage) { abort_on_corruption(node_.store, damage); }};
-  const RedriveRunner redrives(submit_, node_.store, node_.random, settings.bounds);
+  const StoreScrub scrub{context_,
+                         [this](const Error& damage) { abort_on_corruption(context_.store, damage); }};
+  const RedriveRunner redrives(submit_, context_.store, context_.random, settings.bounds);
 
   // None of these may wait for the disk.
   jobs_.add("timers", on_the_leader, punctual, Pace::none, &TimerFiring::run, &timers_);
@@ -53,91 +54,94 @@ void NodeJobs::start(NodeMetrics* metrics) {
   jobs_.add("deleted-queues", on_the_leader, punctual, Pace::reclaim, &Sweep::run, garbage);
   jobs_.add("trace-expiry", on_the_leader, punctual, Pace::reclaim, &Sweep::run, traces);
   if (settings.cipher != nullptr)
-    jobs_.add("encryption-key", on_the_leader, punctual, Pace::none, &NodeJobs::record_key, this);
+    jobs_.add("encryption-key", on_the_leader, punctual, Pace::none, &ReplicaJobs::record_key, this);
 
   // These wait for the disk, but only in short steps.
   jobs_.add("disk-usage", on_every_node, brief, Pace::none, repeat, settings.disk_check_us, disk);
-  jobs_.add("log-scrub", on_every_node, brief, Pace::normal, scrub_logs, std::ref(node_.logs),
-            settings.scrub_bytes_per_second, node_.log);
-  jobs_.add("store-scrub", on_every_node, *node_.threads.checkpoint, Pace::normal, &StoreScrub::run, scrub);
+  jobs_.add("log-scrub", on_every_node, brief, Pace::normal, scrub_logs, std::ref(context_.logs),
+            settings.scrub_bytes_per_second, context_.log);
+  jobs_.add("store-scrub", on_every_node, *context_.threads.checkpoint, Pace::normal, &StoreScrub::run,
+            scrub);
 
   // A step of these may take long.
   jobs_.add("retention", on_the_leader, scans, Pace::reclaim, &RetentionScanner::run, &retention_);
   jobs_.add("log-cleaner", on_the_leader, scans, Pace::reclaim, &LogCleaner::run, &cleaner_);
   jobs_.add("redrives", on_the_leader, scans, Pace::normal, &RedriveRunner::run, redrives);
-  jobs_.add("dead-letter-bounds", on_the_leader, scans, Pace::reclaim, trim_dead_letters, std::cref(node_),
+  jobs_.add("dead-letter-bounds", on_the_leader, scans, Pace::reclaim, trim_dead_letters, std::cref(context_),
             submit_);
   jobs_.add("erasure-purge", on_every_node, files, Pace::normal, &Eraser::purge, &eraser_);
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
   jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Reclaimer::seal, &reclaimer_);
   jobs_.add("log-compaction", on_every_node, files, Pace::reclaim, &Reclaimer::reclaim, &reclaimer_);
   // If this fell behind the pushes, the append rows would outgrow their budget.
-  jobs_.add("dedup-index", on_every_node, *node_.threads.dedup, Pace::none, &RowEvictor::run, &evictor_);
+  jobs_.add("dedup-index", on_every_node, *context_.threads.dedup, Pace::none, &RowEvictor::run, &evictor_);
 
   if (metrics == nullptr || settings.metrics.flush_us == 0) return;
-  jobs_.add("loop-lag", on_every_node, punctual, Pace::none, &NodeMetrics::measure_lag, metrics);
-  jobs_.add("metrics-history", on_every_node, stats, Pace::none, &NodeMetrics::write_history, metrics);
+  jobs_.add("loop-lag", on_every_node, punctual, Pace::none, &ReplicaMetrics::measure_lag, metrics);
+  jobs_.add("metrics-history", on_every_node, stats, Pace::none, &ReplicaMetrics::write_history, metrics);
   jobs_.add("queue-metrics", on_the_leader, stats, Pace::statistics, &StateSampler::run, &sampler_);
 }
 
-NodeJobs::NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit)
-    : node_(node),
+ReplicaJobs::ReplicaJobs(const ReplicaContext& context, Pipeline& pipeline, Submit submit)
+    : context_(context),
       pipeline_(pipeline),
       submit_(std::move(submit)),
-      jobs_(node.settings.pacer != nullptr ? *node.settings.pacer : own_pacer_,
-            [this] { return pipeline_.watermark().closed() || pipeline_.memory().closed(); }),
-      reclaimer_(node.logs, node.store, pipeline.checkpointer(), node.clock, node.settings.reclamation,
+      jobs_(context.settings.pacer != nullptr ? *context.settings.pacer : own_pacer_,
+            [this] { return pipeline_.disk_limit().reached() || pipeline_.memory().reached(); }),
+      reclaimer_(context.logs, context.store, pipeline.checkpointer(), context.clock,
+                 context.settings.reclamation,
                  {[this] { return !jobs_.stopped() && pipeline_.sequencer().stopped_cause().empty(); },
                   [this](const Error& cause) { pipeline_.sequencer().poison(cause); },
-                  // One failed write also closes the watermark, until the next check.
-                  [&disk = pipeline.watermark()] {
-                    return disk.closed() && disk.used_pct() >= disk.limits().low_pct;
+                  // One failed write also counts as reaching the disk limit, until the next check.
+                  [&disk = pipeline.disk_limit()] {
+                    return disk.reached() && disk.used_pct() >= disk.thresholds().low_pct;
                   },
-                  [&disk = pipeline.watermark()](std::uint64_t bytes) { return disk.make_room(bytes); }},
-                 node.log),
+                  [&disk = pipeline.disk_limit()](std::uint64_t bytes) { return disk.make_room(bytes); }},
+                 context.log),
       evictor_(
-          node, pipeline.ids(),
+          context, pipeline.ids(),
           {submit_, [this] { return jobs_.leading(); }, [this] { return pipeline_.checkpointer().durable(); },
-           [this] { return pipeline_.memory().closed(); },
-           [this] { return pipeline_.watermark().closed(); }}),
+           [this] { return pipeline_.memory().reached(); },
+           [this] { return pipeline_.disk_limit().reached(); }}),
       retention_(
-          node.store, breaches_, node.logs, node.clock, node.random, node.settings.retention,
-          node.settings.bounds, submit_, [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
-          [this] { return pipeline_.sequencer().clock_lead_us(); }, node.log),
-      timers_(submit_,
-              {state_, node.clock, node.random, [this] { return pipeline_.sequencer().clock_lead_us(); },
-               node.log, node.clock.wall_us(), node.settings.cipher},
-              node.settings.timers, node.settings.entry_bytes_max, node.settings.bounds),
-      sampler_(std::bind_front(sample_state, std::cref(node_), std::ref(idle_counts_)),
-               node.settings.metrics.sample_us(), node.settings.metrics.series_max) {
+          context.store, breaches_, context.logs, context.clock, context.random, context.settings.retention,
+          context.settings.bounds, submit_, [this] { return !pipeline_.sequencer().stopped_cause().empty(); },
+          [this] { return pipeline_.sequencer().clock_lead_us(); }, context.log),
+      timers_(
+          submit_,
+          {state_, context.clock, context.random, [this] { return pipeline_.sequencer().clock_lead_us(); },
+           context.log, context.clock.wall_us(), context.settings.cipher},
+          context.settings.timers, context.settings.entry_bytes_max, context.settings.bounds),
+      sampler_(std::bind_front(sample_state, std::cref(context_), std::ref(idle_counts_)),
+               context.settings.metrics.sample_us(), context.settings.metrics.series_max) {
   reclaimer_.set_releases(releases_);
   reclaimer_.set_floor([&pipeline] { return pipeline.reclamation_floor(); });
 }
 
-void NodeJobs::stop() {
+void ReplicaJobs::stop() {
   jobs_.stop();
   pipeline_.ids().cancel();
-  const NodeThreads& lanes = node_.threads;
+  const ReplicaThreads& lanes = context_.threads;
   for (const auto* lane :
        {&lanes.timers, &lanes.metrics, &lanes.dedup, &lanes.log_scrub, &lanes.reclamation, &lanes.retention})
     (*lane)->stop();
 }
 
-void NodeJobs::before_apply(const machine::Entry& entry) {
+void ReplicaJobs::before_apply(const machine::Entry& entry) {
   releases_.before_apply(entry);
   breaches_.before_apply(entry);
   idle_counts_.before_apply(entry);
   if (!std::ranges::all_of(entry.effects, is_background_write)) jobs_.pacer().note_client_write();
 }
 
-void NodeJobs::after_apply(const machine::Applied& applied) {
+void ReplicaJobs::after_apply(const machine::Applied& applied) {
   releases_.after_apply();
   idle_counts_.after_apply();
   breaches_.after_apply(applied, jobs_.leading());
   if (applied.timer_due && jobs_.leading()) timers_.scheduled(*applied.timer_due);
 }
 
-void NodeJobs::describe(Health& out) const {
+void ReplicaJobs::describe(Health& out) const {
   out.jobs = jobs_.status();
   out.erasures_running = eraser_.running();
   out.cleaner = cleaner_.status();
@@ -151,16 +155,16 @@ void NodeJobs::describe(Health& out) const {
   if (auto held = timers_.warning()) out.warnings.emplace_back("timers_held", std::move(*held));
 }
 
-std::optional<std::string> NodeJobs::hold_warning() const {
-  return jobs_.leading() ? retention_.holds().warning(node_.logs.stats().bytes) : std::nullopt;
+std::optional<std::string> ReplicaJobs::hold_warning() const {
+  return jobs_.leading() ? retention_.holds().warning(context_.logs.stats().bytes) : std::nullopt;
 }
 
 // Records the key before its first use, so that a node that joins later with a wrong key cannot be the
 // first. If this fails, the first request that needs the key tries again and reports the error.
-Task<void> NodeJobs::record_key(Job& job) {
-  const EncryptionKeys keys(node_.settings.cipher, state_);
+Task<void> ReplicaJobs::record_key(Job& job) {
+  const EncryptionKeys keys(context_.settings.cipher, state_);
   const auto done =
-      co_await job.wait(keys.activate(submit_, make_uuid_v7(node_.clock.wall_us(), node_.random)));
+      co_await job.wait(keys.activate(submit_, make_uuid_v7(context_.clock.wall_us(), context_.random)));
   if (!done) job.fail("a command failed: " + std::string(name_of(done.error().code)));
 }
 

@@ -1,4 +1,4 @@
-// The background work of a node. jobs.cc lists the jobs; base/async/job.h says how they run.
+// The background work of a replica. jobs.cc lists the jobs; base/async/job.h says how they run.
 #pragma once
 
 #include "broker/jobs/eraser.h"
@@ -8,7 +8,7 @@
 #include "broker/jobs/row_evictor.h"
 #include "broker/jobs/state_sampler.h"
 #include "broker/jobs/timer_firing.h"
-#include "broker/metrics/node_metrics.h"
+#include "broker/metrics/replica_metrics.h"
 
 namespace queen::broker {
 
@@ -17,7 +17,7 @@ Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Log
 
 // Submits `command` once per interval, and again after a short pause while it has more to delete.
 struct Sweep {
-  const NodeContext& node;
+  const ReplicaContext& context;
   Submit submit;
   decltype(machine::Command::body) command;
   std::int64_t interval_us = kSecondUs;
@@ -27,16 +27,16 @@ struct Sweep {
 
 // Removes the dead letters that are beyond their queue's bounds. It looks for them as often as retention
 // does.
-Task<void> trim_dead_letters(const NodeContext& node, const Submit& submit, Job& job);
+Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job);
 
 // Thread-safe, except where noted.
-class NodeJobs {
+class ReplicaJobs {
  public:
   // The references outlive it. `submit` takes the commands of the leader's jobs.
-  NodeJobs(const NodeContext& node, Pipeline& pipeline, Submit submit);
+  ReplicaJobs(const ReplicaContext& context, Pipeline& pipeline, Submit submit);
 
   // Call it once, after Pipeline::start(). Without `metrics`, no history or sample is made.
-  void start(NodeMetrics* metrics);
+  void start(ReplicaMetrics* metrics);
   // Stops all jobs, and then their threads, apart from that of checkpoints. A copy in progress is abandoned.
   // Blocks. It must precede the last checkpoint, which lists the log files.
   void stop();
@@ -55,19 +55,20 @@ class NodeJobs {
   std::optional<std::string> hold_warning() const;
   Task<void> record_key(Job& job);
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   Pipeline& pipeline_;
   const Submit submit_;
-  const StateReads state_{node_.store};
-  Pacer own_pacer_{node_.clock};  // unless the settings have one
+  const StateReads state_{context_.store};
+  Pacer own_pacer_{context_.clock};  // unless the settings have one
   Jobs jobs_;
-  ReleaseTracker releases_{node_.writer_store, node_.logs.layout(), node_.settings.bounds.tracked_releases};
+  ReleaseTracker releases_{context_.writer_store, context_.logs.layout(),
+                           context_.settings.bounds.tracked_releases};
   Reclaimer reclaimer_;
-  Eraser eraser_{node_, pipeline_, reclaimer_};
+  Eraser eraser_{context_, pipeline_, reclaimer_};
   RowEvictor evictor_;
-  LimitBreaches breaches_{node_.writer_store};
+  LimitBreaches breaches_{context_.writer_store};
   RetentionScanner retention_;
-  LogCleaner cleaner_{node_, pipeline_.held_memory(), submit_,
+  LogCleaner cleaner_{context_, pipeline_.held_memory(), submit_,
                       [this] { return pipeline_.sequencer().replicator().majority_lacks_space(); }};
   TimerFiring timers_;
   IdleCounts idle_counts_;

@@ -38,19 +38,19 @@ bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) 
          base.cleaned_at + job.policy.tombstone_us / 2 <= job.now_us;
 }
 
-// A pass writes above the disk watermark too, since it may be what frees space. Its size is not known in
+// A pass writes above the disk limit too, since it may be what frees space. Its size is not known in
 // advance, so it gives up before the volume is full. Of the other nodes, the leader knows only whether they
-// are above the watermark. They have the same logs, so when they passed a watermark of 85%, more than 15% of
+// are above the limit. They have the same logs, so when they passed a limit of 85%, more than 15% of
 // the logs' size was free.
-Status check_room_for_block(const NodeContext& node, std::optional<std::uint64_t> full_at_bytes,
+Status check_room_for_block(const ReplicaContext& context, std::optional<std::uint64_t> full_at_bytes,
                             std::uint64_t block_bytes) {
   constexpr std::uint64_t kReserveDivisor = 50, kReserveBytesMax = 1ULL << 30;
-  if (full_at_bytes && static_cast<double>(node.logs.bytes_on_disk() + block_bytes) >
-                           static_cast<double>(*full_at_bytes) * (2 - node.settings.disk_high_pct / 100))
+  if (full_at_bytes && static_cast<double>(context.logs.bytes_on_disk() + block_bytes) >
+                           static_cast<double>(*full_at_bytes) * (2 - context.settings.disk_high_pct / 100))
     return Error{
         Errc::full,
         "a pass could fill the volumes of a majority, which are above the high watermark; add disk space"};
-  const auto volume = node.disk.volume(node.settings.directory);
+  const auto volume = context.disk.volume(context.settings.directory);
   if (!volume) return {};
   const std::uint64_t reserve = std::min(volume->total_bytes / kReserveDivisor, kReserveBytesMax);
   if (volume->free_bytes >= reserve + block_bytes) return {};
@@ -61,25 +61,25 @@ Status check_room_for_block(const NodeContext& node, std::optional<std::uint64_t
 }  // namespace
 
 Task<void> LogCleaner::run(Job& job) {
-  const CleanerSettings& settings = node_.settings.cleaner;
+  const CleanerSettings& settings = context_.settings.cleaner;
   Term term;
-  for (std::int64_t search_at_us = node_.clock.mono_us() + settings.interval_us, step_at_us = 0;;) {
+  for (std::int64_t search_at_us = context_.clock.mono_us() + settings.interval_us, step_at_us = 0;;) {
     const bool idle = term.passes.empty() && term.waiting.empty();
     co_await job.rest_until(idle ? search_at_us : step_at_us);
     if (!majority_lacks_space_())
       term.full_at_bytes.reset();
     else if (!term.full_at_bytes)
-      term.full_at_bytes = node_.logs.bytes_on_disk();
-    if (node_.clock.mono_us() >= search_at_us) {
-      const std::int64_t cpu_us = node_.clock.thread_cpu_us();
+      term.full_at_bytes = context_.logs.bytes_on_disk();
+    if (context_.clock.mono_us() >= search_at_us) {
+      const std::int64_t cpu_us = context_.clock.thread_cpu_us();
       find_due(term);
       search_at_us =
-          node_.clock.mono_us() +
-          std::max(settings.interval_us, kCleanerRestFactor * (node_.clock.thread_cpu_us() - cpu_us));
+          context_.clock.mono_us() +
+          std::max(settings.interval_us, kCleanerRestFactor * (context_.clock.thread_cpu_us() - cpu_us));
     }
-    if (term.passes.size() < node_.settings.bounds.cleaner_passes) begin_pass(job, term);
+    if (term.passes.size() < context_.settings.bounds.cleaner_passes) begin_pass(job, term);
     if (term.passes.empty()) continue;
-    const std::int64_t began_us = node_.clock.mono_us();
+    const std::int64_t began_us = context_.clock.mono_us();
     const std::uint64_t written = written_;
     const bool goes_on = co_await advance(job, term, term.passes.front());
     if (goes_on)
@@ -93,8 +93,9 @@ Task<void> LogCleaner::run(Job& job) {
 
 // A tenant's list is renewed only when it is empty, so that every partition gets its turn.
 void LogCleaner::find_due(Term& term) {
-  if (machine::detail::data_version(node_.store.read()) < machine::kKafkaStorageVersion) return;
-  std::erase_if(term.failed_until, [this](const auto& one) { return one.second <= node_.clock.mono_us(); });
+  if (machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion) return;
+  std::erase_if(term.failed_until,
+                [this](const auto& one) { return one.second <= context_.clock.mono_us(); });
   std::map<std::string, std::deque<Pid>> found;
   std::uint64_t count = 0;
   std::pair<store::QueueId, machine::CleaningPolicy> cached;
@@ -106,16 +107,16 @@ void LogCleaner::find_due(Term& term) {
     if (!term.failed_until.contains(pid)) found[queue.tenant].push_back(pid);
   };
   std::vector<store::QueueKey> topics;
-  each_row(node_.store, store::kTopics, {}, [&](store::QueueKey name, const store::TopicRow& topic) {
+  each_row(context_.store, store::kTopics, {}, [&](store::QueueKey name, const store::TopicRow& topic) {
     // visit() also considers the options of the queue.
     if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
   });
   for (const store::QueueKey& topic : topics)
     each_partition(
-        node_.store, topic.tenant, topic.queue,
+        context_.store, topic.tenant, topic.queue,
         [&](const store::View& view, Pid pid, const store::Partition&) { visit(view, pid, true); });
   // Topics that are no longer compacted keep their bases.
-  each_row(node_.store, store::kBases, {},
+  each_row(context_.store, store::kBases, {},
            [&](const store::View& view, const store::PidKey& key) { visit(view, key.pid, false); });
   term.waiting.merge(found);
   due_ = count;
@@ -134,7 +135,7 @@ std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
                   partition,
                   store::kBases.get(view, pid),
                   policy,
-                  log_time_us(view, node_.clock),
+                  log_time_us(view, context_.clock),
                   partition.log_start,
                   partition.log_start};
   if (policy.compacts) {
@@ -168,20 +169,20 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
   const machine::CleaningPolicy& policy = job.policy;
   const std::int64_t age_us = job.now_us - partition.oldest_live_at.value_or(job.now_us);
   const std::int64_t ahead_us =
-      std::min(policy.lag_us_max / 2, kMinuteUs) + node_.settings.cleaner.interval_us;
+      std::min(policy.lag_us_max / 2, kMinuteUs) + context_.settings.cleaner.interval_us;
   if (age_us >= policy.lag_us_max - ahead_us) return true;
   const double dirty = static_cast<double>(partition.retained_bytes) * static_cast<double>(mapped) /
                        static_cast<double>(partition.last_offset + 1 - partition.log_start);
   return dirty * 1e6 >=
              static_cast<double>(policy.dirty_ppm_min) * (dirty + static_cast<double>(blocks.bytes)) &&
-         (dirty >= static_cast<double>(node_.settings.cleaner.dirty_bytes_min) ||
+         (dirty >= static_cast<double>(context_.settings.cleaner.dirty_bytes_min) ||
           age_us >= policy.segment_us);
 }
 
 // Returns nullopt if the partition is not due.
 Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   std::optional<CleaningJob> job;
-  if (const auto view = node_.store.read(); const store::Queue* queue = queue_of_partition(view, pid))
+  if (const auto view = context_.store.read(); const store::Queue* queue = queue_of_partition(view, pid))
     job = examine(view, pid, machine::cleaning_policy(view, *queue));
   if (!job) return job;
   if (job->mapped_end > job->partition.log_start && job->partition.last_created_at >= job->before_us) {
@@ -195,8 +196,9 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   // The old base stays until the new one is complete, and a full volume would fail the writes of clients too.
   // An abandoned pass must be replaced in any case.
   const std::int64_t raw_bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
-  const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), node_.logs.bytes_on_disk());
-  if (const auto volume = node_.disk.volume(node_.settings.directory); volume && volume->free_bytes < bytes)
+  const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), context_.logs.bytes_on_disk());
+  if (const auto volume = context_.disk.volume(context_.settings.directory);
+      volume && volume->free_bytes < bytes)
     return Error{Errc::full, fmt::format("a pass needs up to {} bytes of disk, and {} are free", bytes,
                                          volume->free_bytes)};
   return job;
@@ -215,7 +217,7 @@ void LogCleaner::begin_pass(Job& job, Term& term) {
     if (next->second.empty()) term.waiting.erase(next);
     auto prepared = term.failed_until.contains(pid) ? std::optional<CleaningJob>() : prepare(pid);
     if (!prepared) return fail(job, term, pid, prepared.error());
-    if (*prepared) term.passes.emplace_back(node_, reader_, memory_, **std::move(prepared));
+    if (*prepared) term.passes.emplace_back(context_, reader_, memory_, **std::move(prepared));
     return;
   }
 }
@@ -223,13 +225,14 @@ void LogCleaner::begin_pass(Job& job, Term& term) {
 // Returns false when the pass has ended.
 Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
   // A pass gets what the others leave of the memory, but always an eighth.
-  const std::size_t keys_max = node_.settings.cleaner.keys_max;
+  const std::size_t keys_max = context_.settings.cleaner.keys_max;
   std::size_t others = 0;
   for (const CleaningPass& other : term.passes) others += &other == &pass ? 0 : other.keys();
   auto command = pass.step(std::max(keys_max - std::min(keys_max, others), keys_max / 8 + 1));
   if (command && !*command) co_return true;
   if (command && !(*command)->block.empty())
-    if (const Status room = check_room_for_block(node_, term.full_at_bytes, (*command)->block.size()); !room)
+    if (const Status room = check_room_for_block(context_, term.full_at_bytes, (*command)->block.size());
+        !room)
       command = room.error();
   if (command) {
     const CleanerStep step = (*command)->step;
@@ -245,7 +248,7 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
       co_return false;
     }
     if (!outcome)
-      term.failed_until[pass.job().pid] = node_.clock.mono_us() + node_.settings.cleaner.interval_us;
+      term.failed_until[pass.job().pid] = context_.clock.mono_us() + context_.settings.cleaner.interval_us;
   }
   // A read also fails if its records have been removed. The discard is then not done either.
   const auto discarded = co_await send(job, pass.command(CleanerStep::discard));
@@ -255,16 +258,16 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
 
 // Returns nullopt if the command failed.
 Task<std::optional<machine::CleanOutcome>> LogCleaner::send(Job& job, machine::CleanCommand command) {
-  const auto result =
-      co_await submit_for(job, submit_(internal_command(std::move(command), node_.clock, node_.random)));
+  const auto result = co_await submit_for(
+      job, submit_(internal_command(std::move(command), context_.clock, context_.random)));
   if (failure_of(result)) co_return std::nullopt;
   co_return std::get<machine::CleanOutcome>(result->body);
 }
 
 void LogCleaner::fail(Job& job, Term& term, Pid pid, const Error& error) const {
   term.failed_until[pid] =
-      node_.clock.mono_us() + kCleanerRetryIntervals * node_.settings.cleaner.interval_us;
-  Logger(node_.log).warn("cleaning_failed", {{"partition", pid.value}, {"reason", error.what}});
+      context_.clock.mono_us() + kCleanerRetryIntervals * context_.settings.cleaner.interval_us;
+  Logger(context_.log).warn("cleaning_failed", {{"partition", pid.value}, {"reason", error.what}});
   job.fail(error.what);
 }
 

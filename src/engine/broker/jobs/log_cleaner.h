@@ -17,13 +17,13 @@ namespace queen::broker {
 class LogCleaner {
  public:
   // The references outlive it. For `majority_lacks_space`, see replica::Replicator.
-  LogCleaner(const NodeContext& node, HeldMemory& memory, Submit submit,
+  LogCleaner(const ReplicaContext& context, HeldMemory& memory, Submit submit,
              std::function<bool()> majority_lacks_space)
-      : node_(node),
+      : context_(context),
         memory_(memory),
         submit_(std::move(submit)),
         majority_lacks_space_(std::move(majority_lacks_space)),
-        reader_(node.store, node.logs, node.settings.cipher, nullptr, node.settings.bounds) {}
+        reader_(context.store, context.logs, context.settings.cipher, nullptr, context.settings.bounds) {}
 
   Task<void> run(Job& job);
   // Thread-safe.
@@ -36,7 +36,7 @@ class LogCleaner {
     std::string last_tenant;                         // whose pass began last
     std::list<CleaningPass> passes;
     std::map<Pid, std::int64_t> failed_until;    // monotonic
-    std::optional<std::uint64_t> full_at_bytes;  // the size of the logs when a majority passed the watermark
+    std::optional<std::uint64_t> full_at_bytes;  // the size of the logs when a majority passed the limit
   };
 
   void find_due(Term& term);
@@ -49,7 +49,7 @@ class LogCleaner {
   Task<std::optional<machine::CleanOutcome>> send(Job& job, machine::CleanCommand command);
   void fail(Job& job, Term& term, Pid pid, const Error& error) const;
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   HeldMemory& memory_;
   const Submit submit_;
   const std::function<bool()> majority_lacks_space_;

@@ -13,12 +13,13 @@
 
 namespace queen::broker {
 
-// Propagates failures between the reclaimer and its node.
+// Propagates failures between the reclaimer and its replica.
 struct ReclamationFailure {
-  std::function<bool()> node_is_healthy;  // thread-safe; false once it has failed or stops, which ends a pass
-  std::function<void(Error)> stop_node;   // called on the reclamation thread if a seal fails
+  std::function<bool()>
+      replica_is_healthy;                // thread-safe; false once it has failed or stops, which ends a pass
+  std::function<void(Error)> stop_node;  // called on the reclamation thread if a seal fails
   std::function<bool()> disk_is_full = [] { return false; };                          // thread-safe
-  std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };  // see DiskWatermark
+  std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };  // see DiskLimit
 };
 
 // Everything runs on the one lane of its jobs.
@@ -53,7 +54,7 @@ class Reclaimer final : public qlog::ReclamationHost {
   EntryIndex recovery_floor() override { return floor_(); }
   std::uint64_t checkpoints_begun() override { return checkpointer_.checkpoints_begun(); }
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }
-  bool should_continue() override { return failure_.node_is_healthy(); }
+  bool should_continue() override { return failure_.replica_is_healthy(); }
   bool disk_is_full() override { return failure_.disk_is_full(); }
   bool make_room(std::uint64_t bytes) override;
 

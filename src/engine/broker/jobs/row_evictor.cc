@@ -28,23 +28,23 @@ Task<void> RowEvictor::run(Job& job) {
     // The space that is left is for acks and deletions, and no push needs the index now.
     if (host_.storage_full()) continue;
     // New rows would cause another attempt to evict the held ones, but under pressure none are added.
-    if (host_.memory_pressure() && node_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
+    if (host_.memory_pressure() && context_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
     advance_marks();
     const auto over_budget = update_index();
     if (!over_budget && over_budget.error().code != Errc::busy) {
-      Logger(node_.log).warn("dedup_indexing_failed", {{"reason", over_budget.error().what}});
+      Logger(context_.log).warn("dedup_indexing_failed", {{"reason", over_budget.error().what}});
       job.fail(over_budget.error().what);
     }
     bool done = over_budget.has_value();
     if (done && *over_budget && host_.leading()) done = co_await evict(job);
-    if (done) rest_us = node_.settings.dedup.check_us;
+    if (done) rest_us = context_.settings.dedup.check_us;
   }
 }
 
 // Only checkpointed appends are indexed, so that a restart never finds runs from beyond its applied state.
 void RowEvictor::advance_marks() {
   const bool below_half = counted_bytes() < budget() / 2;
-  const auto view = node_.store.read();
+  const auto view = context_.store.read();
   const Mark now{machine::applied_index(view), machine::safe_time_us(view) + 1};
   if (below_half || older_half_us_ == 0) older_half_us_ = now.time_us;
   if (host_.durable() < next_mark_.index) return;
@@ -54,9 +54,9 @@ void RowEvictor::advance_marks() {
 
 // Returns whether rows should be evicted.
 Result<bool> RowEvictor::update_index() {
-  const std::int64_t evicted_before = machine::evicted_before_us(node_.store.read());
+  const std::int64_t evicted_before = machine::evicted_before_us(context_.store.read());
   // Followers start before the budget is reached, so that they read rows and not the logs.
-  const bool due = counted_bytes() > budget() - budget() / 8 && node_.settings.retention.rows_window;
+  const bool due = counted_bytes() > budget() - budget() / 8 && context_.settings.retention.rows_window;
   // This is how a follower notices an eviction.
   if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
   const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;
@@ -64,20 +64,20 @@ Result<bool> RowEvictor::update_index() {
     if (Status status = index_.extend(durable_us_); !status) return status.error();
     maintain_at_us_ = 0;
   }
-  if (index_.damaged() || node_.clock.mono_us() >= maintain_at_us_) {
-    maintain_at_us_ = node_.clock.mono_us() + kMaintainEveryUs;
+  if (index_.damaged() || context_.clock.mono_us() >= maintain_at_us_) {
+    maintain_at_us_ = context_.clock.mono_us() + kMaintainEveryUs;
     if (Status status = index_.maintain(); !status) return status.error();
   }
   return due && counted_bytes() > budget() && index_.until_us() >= older_half_us_;
 }
 
 std::uint64_t RowEvictor::budget() const {
-  const auto bytes = DedupBudget{node_.settings.dedup.bytes_max}.row_bytes(index_.stats().filter_bytes);
+  const auto bytes = DedupBudget{context_.settings.dedup.bytes_max}.row_bytes(index_.stats().filter_bytes);
   return host_.memory_pressure() ? bytes / kPressureDivisor : bytes;
 }
 
 std::uint64_t RowEvictor::counted_bytes() {
-  const std::uint64_t bytes = append_row_bytes(node_.store);
+  const std::uint64_t bytes = append_row_bytes(context_.store);
   held_bytes_ = std::min(held_bytes_, bytes);
   return bytes - held_bytes_;
 }
@@ -86,22 +86,22 @@ std::uint64_t RowEvictor::counted_bytes() {
 // pushes, but each can take tens of megabytes. Returns false if a step failed.
 Task<bool> RowEvictor::evict(Job& job) {
   static_assert(kDefaultBounds.evicted_rows_behind <= machine::EvictRowsCommand::kRowsMax);
-  const Bounds& bounds = node_.settings.bounds;
+  const Bounds& bounds = context_.settings.bounds;
   bool held = false;
   for (machine::EvictRowsCommand step{older_half_us_, 0, 0};;) {
     const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
     step.rows_max = behind ? bounds.evicted_rows_behind : bounds.evicted_rows;
     const auto result =
-        co_await submit_for(job, host_.submit(internal_command(step, node_.clock, node_.random)));
+        co_await submit_for(job, host_.submit(internal_command(step, context_.clock, context_.random)));
     const auto* out = result ? std::get_if<machine::EvictRowsOutcome>(&result->body) : nullptr;
     if (out == nullptr || !host_.leading()) co_return false;
     held |= out->held;
     if (!out->resume_from) break;
     step = {step.before_us, 0, *out->resume_from};
   }
-  const std::uint64_t bytes = append_row_bytes(node_.store);
+  const std::uint64_t bytes = append_row_bytes(context_.store);
   held_bytes_ = held ? bytes - std::min(bytes, budget() / 2) : 0;
-  held_at_us_ = node_.clock.mono_us();
+  held_at_us_ = context_.clock.mono_us();
   older_half_us_ = 0;
   co_return true;
 }

@@ -1,5 +1,5 @@
-// Keeps the append rows within their budget. Every node indexes the ids in its rows as they approach it, and
-// the leader then evicts the older half of the rows.
+// Keeps the append rows within their budget. Every replica indexes the ids in its rows as they approach it,
+// and the leader then evicts the older half of the rows.
 #pragma once
 
 #include <functional>
@@ -22,8 +22,8 @@ class RowEvictor {
     std::function<bool()> memory_pressure, storage_full;
   };
   // The references outlive it.
-  RowEvictor(const NodeContext& node, IdIndex& index, Host host)
-      : node_(node), index_(index), host_(std::move(host)) {}
+  RowEvictor(const ReplicaContext& context, IdIndex& index, Host host)
+      : context_(context), index_(index), host_(std::move(host)) {}
 
   Task<void> run(Job& job);
 
@@ -40,7 +40,7 @@ class RowEvictor {
   std::uint64_t counted_bytes();
   Task<bool> evict(Job& job);
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   IdIndex& index_;
   const Host host_;
   Mark next_mark_;                   // waits for a checkpoint

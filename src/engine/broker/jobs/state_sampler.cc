@@ -47,34 +47,35 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
 }
 
 // Counts each queue and the lag of its consumer groups.
-Task<void> sample_queues(const NodeContext& node, IdleCounts& idle, StateSample& sample, TimeSlice& slice) {
-  const Reader reader(node.store, node.logs);
-  RowScan queues(node.store, store::kQueues, {}, 1);
+Task<void> sample_queues(const ReplicaContext& context, IdleCounts& idle, StateSample& sample,
+                         TimeSlice& slice) {
+  const Reader reader(context.store, context.logs);
+  RowScan queues(context.store, store::kQueues, {}, 1);
   for (bool more = true; more;) {
     std::optional<store::QueueKey> name;
     more = queues.step([&name](store::QueueKey key) { name = std::move(key); });
     if (!name) break;
     auto counts = idle.find(*name);
     if (!counts) {
-      QueueCounter counter(node.store, reader, node.clock, name->tenant, name->queue);
+      QueueCounter counter(context.store, reader, context.clock, name->tenant, name->queue);
       for (counts = counter.step(); !counts; counts = counter.step())
         if (slice.spent()) co_await slice.rest();
       idle.keep(*name, *counts);
     }
-    counts->counted_at = node.clock.wall_us();
-    add_queue_series(node.store, *name, *counts, sample);
+    counts->counted_at = context.clock.wall_us();
+    add_queue_series(context.store, *name, *counts, sample);
     if (slice.spent()) co_await slice.rest();
   }
 }
 
 // Sums the state rows of each stream query.
-Task<void> sample_streams(const NodeContext& node, StateSample& sample, TimeSlice& slice) {
+Task<void> sample_streams(const ReplicaContext& context, StateSample& sample, TimeSlice& slice) {
   Series stream;
   const auto add_row = [&stream](const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& row) {
     ++stream.count;
     stream.bytes += std::ssize(row.encoded_key) + std::ssize(row.value);
   };
-  RowScan queries(node.store, store::kStreamsQueries, {}, 1);
+  RowScan queries(context.store, store::kStreamsQueries, {}, 1);
   for (bool more = true; more;) {
     std::optional<Uuid> id;
     more = queries.step([&](const store::StreamsQueryKey& key, const store::StreamsQueryRow& row) {
@@ -82,7 +83,7 @@ Task<void> sample_streams(const NodeContext& node, StateSample& sample, TimeSlic
       stream = {.tenant = key.tenant, .name = row.name};
     });
     if (!id) break;
-    RowScan rows(node.store, store::kStreamsState, store::kStreamsState.prefix(*id), kLargeRowsPerStep);
+    RowScan rows(context.store, store::kStreamsState, store::kStreamsState.prefix(*id), kLargeRowsPerStep);
     for (bool more_rows = true; more_rows;) {
       more_rows = rows.step(add_row);
       if (slice.spent()) co_await slice.rest();
@@ -91,7 +92,7 @@ Task<void> sample_streams(const NodeContext& node, StateSample& sample, TimeSlic
   }
 }
 
-Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice& slice) {
+Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, TimeSlice& slice) {
   Series queue;
   const auto add_pending = [&](const store::TimerKey& name) {
     if (name.tenant != queue.tenant || name.queue != queue.name) {
@@ -100,12 +101,12 @@ Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice
     }
     ++queue.count;
   };
-  RowScan pending(node.store, store::kTimers, {}, kLargeRowsPerStep);
+  RowScan pending(context.store, store::kTimers, {}, kLargeRowsPerStep);
   while (pending.step(add_pending))
     if (slice.spent()) co_await slice.rest();
   if (queue.count > 0) sample.timers.add(queue);
 
-  const std::int64_t now_us = log_time_us(node.store.read(), node.clock);
+  const std::int64_t now_us = log_time_us(context.store.read(), context.clock);
   // By tenant and queue. Empty unless the queue is nearly full: then its timers wait for room, and are not
   // late.
   std::map<std::pair<std::string, std::string>, std::optional<std::int64_t>> waiting;
@@ -124,7 +125,7 @@ Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice
     sample.timers_late_us = std::max(sample.timers_late_us, late_us);
     return true;
   };
-  RowScan due(node.store, store::kTimersDue, {});
+  RowScan due(context.store, store::kTimersDue, {});
   while (due.step(add_due))
     if (slice.spent()) co_await slice.rest();
   for (const auto& [name, count] : waiting)
@@ -133,7 +134,7 @@ Task<void> sample_timers(const NodeContext& node, StateSample& sample, TimeSlice
 
 }  // namespace
 
-// The sink and the proxy write keys on an idle node too, and no series of a queue depends on a key.
+// The sink and the proxy write keys on an idle replica too, and no series of a queue depends on a key.
 void IdleCounts::before_apply(const machine::Entry& entry) {
   changing_ = !std::ranges::all_of(entry.effects, [](const machine::Effect& effect) {
     return std::holds_alternative<machine::KvPut>(effect) ||
@@ -154,10 +155,11 @@ void IdleCounts::keep(const store::QueueKey& name, const QueueCounts& counts) {
     counts_[{name.tenant, name.queue}] = counts;
 }
 
-Task<void> sample_state(const NodeContext& node, IdleCounts& idle, StateSample& sample, TimeSlice& slice) {
-  co_await sample_queues(node, idle, sample, slice);
-  co_await sample_streams(node, sample, slice);
-  co_await sample_timers(node, sample, slice);
+Task<void> sample_state(const ReplicaContext& context, IdleCounts& idle, StateSample& sample,
+                        TimeSlice& slice) {
+  co_await sample_queues(context, idle, sample, slice);
+  co_await sample_streams(context, sample, slice);
+  co_await sample_timers(context, sample, slice);
 }
 
 Task<void> TimeSlice::rest() {

@@ -9,8 +9,8 @@
 #include "base/async/job.h"
 #include "base/mutex.h"
 #include "broker/metrics/state_sample.h"
-#include "broker/node_context.h"
 #include "broker/query/stats/resources.h"
+#include "broker/replica_context.h"
 #include "machine/model/effects.h"
 
 namespace queen::broker {
@@ -29,8 +29,8 @@ class TimeSlice {
   std::int64_t began_us_ = job_.clock().mono_us();
 };
 
-// The counts of large queues, until an entry may have changed any queue, so that an idle node does not scan
-// them again.
+// The counts of large queues, until an entry may have changed any queue, so that an idle replica does not
+// scan them again.
 class IdleCounts {
  public:
   // Call both for each entry, on the apply thread.
@@ -51,7 +51,8 @@ class IdleCounts {
 
 // Makes one pass over the store. It takes the read lock for a batch of rows at a time, and may block on the
 // log index.
-Task<void> sample_state(const NodeContext& node, IdleCounts& idle, StateSample& sample, TimeSlice& slice);
+Task<void> sample_state(const ReplicaContext& context, IdleCounts& idle, StateSample& sample,
+                        TimeSlice& slice);
 
 // Works in short slices, so a large store makes a pass longer instead of using more of a core. Only the
 // leader samples, so that a cluster reports each value once.

@@ -14,14 +14,14 @@ constexpr std::size_t kRowsAtOnce = 4096;
 }  // namespace
 
 Task<void> StoreScrub::run(Job& job) {
-  const std::int64_t every_us = node.settings.scrub_every_us;
-  const std::uint64_t rows_per_s = node.settings.scrub_rows_per_s;
+  const std::int64_t every_us = context.settings.scrub_every_us;
+  const std::uint64_t rows_per_s = context.settings.scrub_rows_per_s;
   if (every_us == 0) co_return;
-  Logger log = node.log;
+  Logger log = context.log;
   const std::size_t step_rows =
-      std::clamp<std::uint64_t>(rows_per_s / kStepsPerSecond, 1, node.settings.bounds.scrub_rows);
-  store::Scrub scrub(node.store, node.checkpoint);
-  auto rest_us = static_cast<std::int64_t>(node.random.next() % static_cast<std::uint64_t>(every_us));
+      std::clamp<std::uint64_t>(rows_per_s / kStepsPerSecond, 1, context.settings.bounds.scrub_rows);
+  store::Scrub scrub(context.store, context.checkpoint);
+  auto rest_us = static_cast<std::int64_t>(context.random.next() % static_cast<std::uint64_t>(every_us));
   while (true) {
     co_await job.rest(rest_us);
     const std::int64_t began_us = job.clock().mono_us();

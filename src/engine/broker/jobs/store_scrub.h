@@ -3,13 +3,13 @@
 #pragma once
 
 #include "base/async/job.h"
-#include "broker/node_context.h"
+#include "broker/replica_context.h"
 #include "store/scrub.h"
 
 namespace queen::broker {
 
 struct StoreScrub {
-  const NodeContext& node;
+  const ReplicaContext& context;
   std::function<void(Error)> damaged;  // called for a corrupt row; must end the process
 
   // The first pass begins after a random fraction of the period, so that nodes do not scrub together.

@@ -19,38 +19,39 @@ Task<void> Sweep::run(Job& job) const {
     if (const auto* garbage = std::get_if<machine::GarbageOutcome>(&outcome.body)) return garbage->more;
     if (const auto* traces = std::get_if<machine::TraceExpireOutcome>(&outcome.body)) return traces->more;
     if (!std::holds_alternative<machine::KvSweepCommand>(command)) return false;
-    const auto view = node.store.read();
+    const auto view = context.store.read();
     const auto first = store::kKvExpiry.first(view, {});
     return first && first->expires_at <= machine::safe_time_us(view);
   };
   for (std::int64_t rest_us = interval_us;;) {
     co_await job.rest(rest_us);
-    const auto outcome = co_await submit_for(job, submit(internal_command(command, node.clock, node.random)));
+    const auto outcome =
+        co_await submit_for(job, submit(internal_command(command, context.clock, context.random)));
     rest_us = outcome && has_more(*outcome) ? std::min(kSweepPauseUs, interval_us) : interval_us;
   }
 }
 
 // The queues take turns. A round ends on time, so that a steady flow of dead letters in one does not hide
 // others.
-Task<void> trim_dead_letters(const NodeContext& node, const Submit& submit, Job& job) {
-  const std::int64_t interval_us = node.settings.retention.interval_us;
+Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job) {
+  const std::int64_t interval_us = context.settings.retention.interval_us;
   std::deque<store::QueueKey> due;
   const auto add_if_due = [&](const store::View& view, store::QueueKey name) {
     const store::Queue* queue = view.find_queue(name.tenant, name.queue);
     if (queue != nullptr &&
-        !machine::excess_dead_letters(view, *queue, log_time_us(view, node.clock), 1).empty())
+        !machine::excess_dead_letters(view, *queue, log_time_us(view, context.clock), 1).empty())
       due.push_back(std::move(name));
   };
   while (true) {
     if (due.empty()) co_await job.rest(interval_us);
     due.clear();
-    for (RowScan queues(node.store, store::kQueues, {}); queues.step(add_if_due);) co_await job.rest(0);
-    const std::int64_t ends_us = node.clock.mono_us() + interval_us;
+    for (RowScan queues(context.store, store::kQueues, {}); queues.step(add_if_due);) co_await job.rest(0);
+    const std::int64_t ends_us = context.clock.mono_us() + interval_us;
     for (std::int64_t first_turns = std::ssize(due); !due.empty(); due.pop_front(), --first_turns) {
-      if (first_turns <= 0 && node.clock.mono_us() >= ends_us) break;
+      if (first_turns <= 0 && context.clock.mono_us() >= ends_us) break;
       co_await job.rest(kSweepPauseUs);
       auto command =
-          internal_command(machine::DeadLetterTrimCommand{due.front().queue}, node.clock, node.random);
+          internal_command(machine::DeadLetterTrimCommand{due.front().queue}, context.clock, context.random);
       command.tenant = due.front().tenant;
       const auto result = co_await submit_for(job, submit(std::move(command)));
       if (!failure_of(result) && std::get<machine::DeadLetterDeleteOutcome>(result->body).removed > 0)

@@ -1,5 +1,5 @@
-// The metrics history files (docs/formats/metrics.md). The node does not depend on them: they are not synced,
-// and rows that cannot be read or written are dropped.
+// The metrics history files (docs/formats/metrics.md). The replica does not depend on them: they are not
+// synced, and rows that cannot be read or written are dropped.
 #pragma once
 
 #include <cstdint>

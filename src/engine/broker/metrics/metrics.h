@@ -1,8 +1,8 @@
-// A node's counters and gauges: their current values, and a history of one row per period.
+// A replica's counters and gauges: their current values, and a history of one row per period.
 // To add a metric:
 // 1. Counter: append it to Op, increase kOps, and count it in request_metrics.cc.
-// 2. Gauge: add a field to NodeGauges and set it in Pipeline::gauges() or Node::gauges(). To keep its
-// history, also append it to Gauge, increase kGauges, and add it to NodeMetrics::sample_gauges().
+// 2. Gauge: add a field to ReplicaGauges and set it in Pipeline::gauges() or Replica::gauges(). To keep its
+// history, also append it to Gauge, increase kGauges, and add it to ReplicaMetrics::sample_gauges().
 // 3. A value that needs a scan of the store: add it to StateSample and collect it in jobs/state_sampler.cc.
 // 4. Export it in ops/prometheus.cc, and describe it in docs/operations/monitoring.md.
 // 5. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/metrics/file.hex.
@@ -99,7 +99,8 @@ struct GaugeSamples {
   GaugeSamples& operator+=(const GaugeSamples& later);
 };
 
-// The node's metrics for one period. For the current period, until_us is the present time.
+// The replica's metrics for one period, which docs/formats/metrics.md calls a node row. For the current
+// period, until_us is the present time.
 struct NodeRow {
   std::int64_t from_us = 0, until_us = 0;  // wall clock
   OpCounts ops;
@@ -137,7 +138,7 @@ struct ParkedPops {
 };
 
 // Instantaneous values.
-struct NodeGauges {
+struct ReplicaGauges {
   std::uint64_t log_index = 0, committed = 0, applied = 0, durable = 0;  // entry indexes
   std::uint64_t inflight = 0;
   std::uint64_t log_files = 0, log_bytes = 0;
@@ -187,7 +188,7 @@ class Metrics {
   virtual OpCounts totals() const = 0;  // since startup
   virtual std::int64_t uptime_us() const = 0;
   virtual LagSum loop_lag() const = 0;  // since startup
-  virtual NodeGauges gauges() const = 0;
+  virtual ReplicaGauges gauges() const = 0;
   virtual ProcessUsage process() const = 0;
   virtual std::vector<ParkedPops> parked() const = 0;
   // Returns the rows of the last completed period.

@@ -24,7 +24,7 @@ void count_error(OpCounters& node, ErrorCode code) {
 // Collects the counters of the distinct queues of a request in `handles`, and returns indexes of them.
 class QueueIndex {
  public:
-  QueueIndex(NodeMetrics& metrics, std::string_view tenant, SmallVector<CounterHandle, 1>& handles)
+  QueueIndex(ReplicaMetrics& metrics, std::string_view tenant, SmallVector<CounterHandle, 1>& handles)
       : metrics_(metrics), tenant_(tenant), handles_(handles) {}
 
   // `queue` must outlive this.
@@ -47,7 +47,7 @@ class QueueIndex {
   }
 
  private:
-  NodeMetrics& metrics_;
+  ReplicaMetrics& metrics_;
   const std::string_view tenant_;
   SmallVector<CounterHandle, 1>& handles_;
   std::string_view first_;
@@ -140,7 +140,7 @@ LagSum lag_of(const PopPart& part, std::int64_t now_us) {
   return out;
 }
 
-CounterHandle counters_of_queue(NodeMetrics& metrics, const store::Queue& queue) {
+CounterHandle counters_of_queue(ReplicaMetrics& metrics, const store::Queue& queue) {
   return metrics.of(queue.tenant, queue.name);
 }
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "broker/broker.h"
-#include "broker/metrics/node_metrics.h"
+#include "broker/metrics/replica_metrics.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -13,7 +13,7 @@ class RequestMetrics {
   template <class T>
   using Count = UniqueFunction<void(const RequestResult<T>&)>;
 
-  RequestMetrics(NodeMetrics& metrics, const store::SharedStore& store, Clock& clock)
+  RequestMetrics(ReplicaMetrics& metrics, const store::SharedStore& store, Clock& clock)
       : metrics_(metrics), store_(store), clock_(clock) {}
 
   struct PushCount {
@@ -40,7 +40,7 @@ class RequestMetrics {
                  const RequestResult<PopResponse>& response);
   void count_removal(const machine::PartitionStartSet& start, std::int64_t now_us);
 
-  NodeMetrics& metrics_;
+  ReplicaMetrics& metrics_;
   const store::SharedStore& store_;
   Clock& clock_;
 };

@@ -6,9 +6,9 @@
 
 namespace queen::broker {
 
-Applier::Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hooks)
-    : node_(node), checkpointer_(checkpointer), hooks_(std::move(hooks)) {
-  const auto view = node.store.read();
+Applier::Applier(const ReplicaContext& context, Checkpointer& checkpointer, Hooks hooks)
+    : context_(context), checkpointer_(checkpointer), hooks_(std::move(hooks)) {
+  const auto view = context.store.read();
   for (const auto& [index, term] : machine::applied_skips(view)) skipped_.push_back({index.value, term});
 }
 
@@ -19,12 +19,12 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
     if (!read) return record_failure({entry.index.value, entry.term, "", "node", read.error().what});
     decoded = std::make_shared<const machine::Entry>(std::move(*read));
   }
-  CrashPoints* const crash_points = node_.settings.crash_points;
+  CrashPoints* const crash_points = context_.settings.crash_points;
   reach_point(crash_points, CrashPoint::commit_before_apply);
   hooks_.before(*decoded);
-  const Status injected = node_.settings.apply_fault ? node_.settings.apply_fault(*decoded) : Status{};
+  const Status injected = context_.settings.apply_fault ? context_.settings.apply_fault(*decoded) : Status{};
   const auto applied =
-      injected ? machine::apply_entry(node_.writer_store, entry.index, entry.term, *decoded, crash_points)
+      injected ? machine::apply_entry(context_.writer_store, entry.index, entry.term, *decoded, crash_points)
                : Result<machine::Applied>(injected.error());
   if (!applied) {
     // An invalid entry fails on every node; a disk or memory error is local.
@@ -46,22 +46,23 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
 }
 
 void Applier::checkpoint_if_due() {
-  if (checkpointer_.bytes_since() >= node_.settings.durable_every_bytes || checkpointer_.due())
+  if (checkpointer_.bytes_since() >= context_.settings.durable_every_bytes || checkpointer_.due())
     checkpointer_.begin();
   const bool stalls = checkpointer_.running() && checkpointer_.over_budget();
-  if (stalls != stalled()) stalled_since_us_ = stalls ? node_.threads.apply->clock().mono_us() : kNotStalled;
+  if (stalls != stalled())
+    stalled_since_us_ = stalls ? context_.threads.apply->clock().mono_us() : kNotStalled;
 }
 
 void Applier::checkpoint_periodically() {
   const bool long_stall = stall_us() >= kLongStallUs;
   if (std::exchange(long_stall_logged_, long_stall) != long_stall)
-    Logger(node_.log).warn("write_stall", {{"stalled", long_stall}});
-  checkpointer_.begin_periodic(node_.settings.durable_every_us);
+    Logger(context_.log).warn("write_stall", {{"stalled", long_stall}});
+  checkpointer_.begin_periodic(context_.settings.durable_every_us);
 }
 
 std::int64_t Applier::stall_us() const {
   const std::int64_t since_us = stalled_since_us_;
-  return since_us == kNotStalled ? 0 : node_.threads.apply->clock().mono_us() - since_us;
+  return since_us == kNotStalled ? 0 : context_.threads.apply->clock().mono_us() - since_us;
 }
 
 std::optional<Health::ApplyFailure> Applier::failure() const {
@@ -75,12 +76,12 @@ std::vector<Health::SkippedEntry> Applier::skipped() const {
 }
 
 Error Applier::record_failure(Health::ApplyFailure failure) {
-  if (const auto& raft = node_.settings.raft; raft && failure.error_class == "deterministic") {
+  if (const auto& raft = context_.settings.raft; raft && failure.error_class == "deterministic") {
     const std::string group = raft->group == 0 ? "" : fmt::format("g{}/", raft->group);
-    Logger(node_.log).error(
-        "apply_failed",
-        {{"QUEEN_RAFT_APPLY_SKIP", fmt::format("{}{}:{}", group, failure.index, failure.digest)},
-         {"reason", "set this on every node if every node fails on the same entry"}});
+    Logger(context_.log)
+        .error("apply_failed",
+               {{"QUEEN_RAFT_APPLY_SKIP", fmt::format("{}{}:{}", group, failure.index, failure.digest)},
+                {"reason", "set this on every node if every node fails on the same entry"}});
   }
   const MutexLock lock(mutex_);
   failure_ = failure;

@@ -9,8 +9,8 @@
 
 #include "base/mutex.h"
 #include "broker/health.h"
-#include "broker/node_context.h"
 #include "broker/pipeline/checkpointer.h"
+#include "broker/replica_context.h"
 #include "machine/apply/apply.h"
 #include "replica/log_entry.h"
 
@@ -26,9 +26,9 @@ class Applier {
     std::function<void(std::span<const qlog::MessageToWrite>)> appended;  // if it has messages
   };
   // The references outlive it.
-  Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hooks);
+  Applier(const ReplicaContext& context, Checkpointer& checkpointer, Hooks hooks);
 
-  // Returns the decoded entry. Errors: corrupt; the store may be partly updated, and the node must stop.
+  // Returns the decoded entry. Errors: corrupt; the store may be partly updated, and the replica must stop.
   Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry);
 
   // Begins a checkpoint if enough has changed. Call it after each entry and each checkpoint.
@@ -51,7 +51,7 @@ class Applier {
 
   Error record_failure(Health::ApplyFailure failure);
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   Checkpointer& checkpointer_;
   const Hooks hooks_;
   std::atomic<std::int64_t> stalled_since_us_{kNotStalled};

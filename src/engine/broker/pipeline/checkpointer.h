@@ -20,7 +20,7 @@ namespace queen::broker {
 // Use it on the apply thread. durable(), checkpoints_begun() and checkpoints_durable() are thread-safe.
 class Checkpointer {
  public:
-  // `failed` runs on the apply executor, once, when a checkpoint cannot be written: the node must stop.
+  // `failed` runs on the apply executor, once, when a checkpoint cannot be written: the replica must stop.
   Checkpointer(store::Store& store, store::CheckpointFile& file, qlog::QueueLogs& logs, Executor& apply,
                Executor& writer, std::function<void(Error)> failed, Logger log,
                CrashPoints* crash_points = nullptr);

@@ -1,5 +1,5 @@
-// Identifies the commands that are subject to the memory watermark. Command::grows() does so for the disk
-// watermark and admission control.
+// Identifies the commands that are subject to the memory limit. Command::grows() does so for the disk
+// limit and admission control.
 #pragma once
 
 #include "machine/model/commands.h"

@@ -30,29 +30,32 @@ void give_permit(Pending& pending, Admission::Permit permit) {
 
 }  // namespace
 
-Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
-    : node_(node),
-      watermark_(node.disk, node.settings.directory,
-                 {node.settings.disk_high_pct, node.settings.disk_low_pct, node.settings.reserve_bytes},
-                 node.log),
-      memory_(node.settings.memory, node.log),
-      held_(node.store, {node.settings.memory.consumer_bytes_max, node.settings.memory.tenant_bytes_max,
-                         [this] { return memory_.closed(); }}),
-      ids_(node),
-      admission_({node.settings.admit_bytes_max, node.settings.admit_hold_us}, *node.threads.timers,
-                 node.random, node.log),
+Pipeline::Pipeline(const ReplicaContext& context, Hooks hooks)
+    : context_(context),
+      disk_limit_(
+          context.disk, context.settings.directory,
+          {context.settings.disk_high_pct, context.settings.disk_low_pct, context.settings.reserve_bytes},
+          context.log),
+      memory_(context.settings.memory, context.log),
+      held_(context.store, {context.settings.memory.consumer_bytes_max,
+                            context.settings.memory.tenant_bytes_max, [this] { return memory_.reached(); }}),
+      ids_(context),
+      admission_({context.settings.admit_bytes_max, context.settings.admit_hold_us}, *context.threads.timers,
+                 context.random, context.log),
       checkpointer_(
-          node.writer_store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
-          [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
-      sequencer_(node, checkpointer_, watermark_, memory_, held_, ids_, sequencer_hooks(std::move(hooks))) {
-  if (!node.settings.raft) return;
-  cluster_ = std::make_unique<ClusterNode>(
-      node, sequencer_, checkpointer_, watermark_,
+          context.writer_store, context.checkpoint, context.logs, *context.threads.apply,
+          *context.threads.checkpoint, [this](const Error& cause) { on_checkpoint_error(cause); },
+          context.log, context.settings.crash_points),
+      sequencer_(context, checkpointer_, disk_limit_, memory_, held_, ids_,
+                 sequencer_hooks(std::move(hooks))) {
+  if (!context.settings.raft) return;
+  cluster_ = std::make_unique<ClusterReplica>(
+      context, sequencer_, checkpointer_, disk_limit_,
       [this](Pending&& pending) { admit_to(std::move(pending), &Pipeline::submit_here); });
 }
 
 Sequencer::Hooks Pipeline::sequencer_hooks(Hooks hooks) {
-  if (!node_.settings.raft) return {std::move(hooks.planning), std::move(hooks.apply), nullptr, nullptr};
+  if (!context_.settings.raft) return {std::move(hooks.planning), std::move(hooks.apply), nullptr, nullptr};
   return {std::move(hooks.planning), std::move(hooks.apply),
           [this](const replica::LogEntry& entry, const machine::Entry& decoded) {
             cluster_->router().on_applied(entry, decoded);
@@ -65,13 +68,13 @@ Sequencer::Hooks Pipeline::sequencer_hooks(Hooks hooks) {
 
 void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Executors& stages) {
   ids_.open();
-  checkpointer_.on_volume_full([this] { watermark_.volume_full(); });
+  checkpointer_.on_volume_full([this] { disk_limit_.volume_full(); });
   checkpointer_.limit_memory([this] { return memory_.checkpoint_budget_bytes(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
   const EntryIndex next{recovered.last.value + 1};
   if (cluster_)
     return sequencer_.start(next, cluster_->replicator_factory(*recovered.raft, executors, stages));
-  for (const auto& [log, tail] : node_.logs.recovery().replayed_tails)
+  for (const auto& [log, tail] : context_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
   // The tails are ordered by log, so the last of them need not be the last entry.
   checkpointer_.applied(recovered.last, {}, 0);
@@ -86,10 +89,10 @@ void Pipeline::submit_to_leader(Pending&& pending) {
 void Pipeline::admit_to(Pending&& pending, void (Pipeline::*next)(Pending&&)) {
   const bool growing = pending.command.grows();
   // In a cluster the leader decides, because every member stores what it accepts.
-  if (growing && !cluster_ && watermark_.closed())
+  if (growing && !cluster_ && disk_limit_.reached())
     return pending.done(
         RequestError{ErrorCode::storage_full,
-                     watermark_.error_text("disk usage of the data directory is above the high watermark")});
+                     disk_limit_.error_text("disk usage of the data directory is above the high watermark")});
   if (memory_.refuses_growth() && grows_memory(pending.command))
     return pending.done(RequestError{ErrorCode::memory_pressure, memory_.error_text()});
   if (!growing && !commits_staged(pending.command)) return (this->*next)(std::move(pending));
@@ -115,7 +118,7 @@ void Pipeline::close_admission() {
 }
 
 void Pipeline::stop() {
-  const NodeThreads& threads = node_.threads;
+  const ReplicaThreads& threads = context_.threads;
   if (cluster_) cluster_->stop();
   sequencer_.stop();
   threads.writer->stop();
@@ -129,10 +132,10 @@ void Pipeline::stop() {
 void Pipeline::close() {
   if (sequencer_.stopped_cause().empty()) {
     if (auto written = checkpointer_.finish(); !written)
-      node_.log.error("last_checkpoint_failed", {{"reason", written.error().what}});
+      context_.log.error("last_checkpoint_failed", {{"reason", written.error().what}});
   }
-  if (auto closed = node_.logs.close(); !closed)
-    node_.log.error("close_failed", {{"reason", closed.error().what}});
+  if (auto closed = context_.logs.close(); !closed)
+    context_.log.error("close_failed", {{"reason", closed.error().what}});
 }
 
 std::int64_t Pipeline::log_time_offset_us() const {
@@ -140,10 +143,10 @@ std::int64_t Pipeline::log_time_offset_us() const {
   return leaders.value_or(sequencer_.clock_lead_us());
 }
 
-NodeGauges Pipeline::gauges() const {
-  NodeGauges out;
-  const auto logs = node_.logs.stats();
-  const auto map = node_.checkpoint.usage();
+ReplicaGauges Pipeline::gauges() const {
+  ReplicaGauges out;
+  const auto logs = context_.logs.stats();
+  const auto map = context_.checkpoint.usage();
   // Read from the last stage to the first, so that no stage appears to be ahead of the one before it.
   out.durable = checkpointer_.durable().value;
   out.applied = sequencer_.applied().value;
@@ -154,21 +157,21 @@ NodeGauges Pipeline::gauges() const {
   out.log_files = logs.files;
   out.log_bytes = logs.bytes;
   out.map_used_pct = map.map_bytes == 0 ? 0 : map.used_bytes * 100 / map.map_bytes;
-  out.storage_full = watermark_.closed();
-  out.disk_used_pct = watermark_.used_pct();
-  out.disk_high_pct = watermark_.limits().high_pct;
-  out.disk_free_bytes = watermark_.free_bytes();
+  out.storage_full = disk_limit_.reached();
+  out.disk_used_pct = disk_limit_.used_pct();
+  out.disk_high_pct = disk_limit_.thresholds().high_pct;
+  out.disk_free_bytes = disk_limit_.free_bytes();
   out.syncs = logs.syncs;
   out.sync_us = logs.sync_us;
   out.stall_us = sequencer_.applier().stall_us();
   out.plan_step_us = sequencer_.plan_steps().longest_us();
   out.apply_step_us = sequencer_.apply_steps().longest_us();
-  out.memory_pressure = memory_.closed();
+  out.memory_pressure = memory_.reached();
   out.memory_used_bytes = memory_.used_bytes();
-  out.memory_limit_bytes = node_.settings.memory.limit_bytes;
-  out.tenant_limit_bytes = node_.settings.memory.tenant_bytes_max;
+  out.memory_limit_bytes = context_.settings.memory.limit_bytes;
+  out.tenant_limit_bytes = context_.settings.memory.tenant_bytes_max;
   const IdIndex::Stats ids = ids_.stats();
-  out.dedup_row_bytes = append_row_bytes(node_.store);
+  out.dedup_row_bytes = append_row_bytes(context_.store);
   out.dedup_filter_bytes = ids.filter_bytes;
   out.dedup_indexed_ids = ids.ids;
   out.dedup_lookups = ids.lookups;
@@ -176,7 +179,7 @@ NodeGauges Pipeline::gauges() const {
 }
 
 void Pipeline::on_checkpoint_error(const Error& cause) {
-  if (cause.code == Errc::corrupt) abort_on_corruption(node_.store, cause);
+  if (cause.code == Errc::corrupt) abort_on_corruption(context_.store, cause);
   sequencer_.poison(Error{cause.code, "store checkpoint failed: " + cause.what});
 }
 

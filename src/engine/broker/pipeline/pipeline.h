@@ -1,14 +1,14 @@
-// The write pipeline: the disk and memory watermarks and admission control in front of the sequencer, and
+// The write pipeline: the disk and memory limits and admission control in front of the sequencer, and
 // checkpoints behind it.
 #pragma once
 
 #include "broker/boot.h"
-#include "broker/cluster/cluster_node.h"
-#include "broker/node_context.h"
-#include "broker/pipeline/memory_watermark.h"
+#include "broker/cluster/cluster_replica.h"
+#include "broker/pipeline/memory_limit.h"
 #include "broker/pipeline/sequencer.h"
 #include "broker/pipeline/submitter.h"
 #include "broker/quota/held_memory.h"
+#include "broker/replica_context.h"
 
 namespace queen::broker {
 
@@ -21,12 +21,12 @@ class Pipeline {
     Applier::Hooks apply;
     std::function<void(bool leading)> leadership;
   };
-  Pipeline(const NodeContext& node, Hooks hooks);
+  Pipeline(const ReplicaContext& context, Hooks hooks);
 
-  // Accepts commands from now on, continuing the log where recovery ended. For `stages`, see NodeThreads.
+  // Accepts commands from now on, continuing the log where recovery ended. For `stages`, see ReplicaThreads.
   void start(const OpenedStorage& recovered, Executors& executors, Executors& stages);
 
-  // Submits a command. One that grows the data must pass the watermarks (else `storage_full` or
+  // Submits a command. One that grows the data must pass both limits (else `storage_full` or
   // `memory_pressure`) and wait for admission (else `overloaded`).
   // In a cluster it goes to the leader.
   void submit(Pending&& pending) { admit_to(std::move(pending), &Pipeline::submit_to_leader); }
@@ -41,17 +41,17 @@ class Pipeline {
   void close();
 
   // Everything but `waiting_pops`.
-  NodeGauges gauges() const;
+  ReplicaGauges gauges() const;
   // Returns log time minus this node's wall time.
   std::int64_t log_time_offset_us() const;
   // Returns the highest index that neither recovery nor another node needs from the logs.
   EntryIndex reclamation_floor() const {
     return std::min(checkpointer_.durable(), sequencer_.replicator().purged());
   }
-  ClusterNode* cluster() { return cluster_.get(); }  // null unless the node uses Raft
+  ClusterReplica* cluster() { return cluster_.get(); }  // null unless the node uses Raft
   Sequencer& sequencer() { return sequencer_; }
-  DiskWatermark& watermark() { return watermark_; }
-  MemoryWatermark& memory() { return memory_; }
+  DiskLimit& disk_limit() { return disk_limit_; }
+  MemoryLimit& memory() { return memory_; }
   HeldMemory& held_memory() { return held_; }
   IdIndex& ids() { return ids_; }
   Checkpointer& checkpointer() { return checkpointer_; }
@@ -63,16 +63,16 @@ class Pipeline {
   void submit_here(Pending&& pending) { sequencer_.submit(std::move(pending)); }
   void on_checkpoint_error(const Error& cause);
 
-  NodeContext node_;
-  const Submitter submitter_{node_, [this](Pending&& pending) { submit(std::move(pending)); }};
-  DiskWatermark watermark_;
-  MemoryWatermark memory_;
+  ReplicaContext context_;
+  const Submitter submitter_{context_, [this](Pending&& pending) { submit(std::move(pending)); }};
+  DiskLimit disk_limit_;
+  MemoryLimit memory_;
   HeldMemory held_;
   IdIndex ids_;
   Admission admission_;
   Checkpointer checkpointer_;
   Sequencer sequencer_;
-  std::unique_ptr<ClusterNode> cluster_;
+  std::unique_ptr<ClusterReplica> cluster_;
   std::atomic<bool> stopping_{false};
 };
 

@@ -47,7 +47,7 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
 std::optional<machine::Command> take_slice(machine::Command& command, std::size_t done,
                                            const Submitter& submitter, const store::SharedStore& store) {
   auto& push = std::get<machine::PushCommand>(command.body);
-  const Bounds& bounds = submitter.node().settings.bounds;
+  const Bounds& bounds = submitter.context().settings.bounds;
   const auto widest = first_slice(std::span(push.batches).subspan(done), bounds);
   const auto batches = limit_fan_out(store, command.tenant, widest, bounds.push_slice_fan_out);
   if (batches.size() == push.batches.size()) return std::nullopt;
@@ -149,7 +149,7 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
       std::ranges::move(outcomes, std::back_inserter(committed));
   } while (committed.size() < total);
   if (std::ranges::none_of(committed, has_duplicate)) co_return push_response(committed);
-  co_return co_await response_with_originals(reader, *submitter.node().threads.readers, committed);
+  co_return co_await response_with_originals(reader, *submitter.context().threads.readers, committed);
 }
 
 }  // namespace queen::broker

@@ -8,7 +8,7 @@
 #include "base/invariant.h"
 #include "base/reuse.h"
 #include "base/small_vector.h"
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 #include "broker/quota/held_memory.h"
 #include "broker/quota/tenant_memory.h"
 
@@ -29,23 +29,25 @@ RequestError not_leader_error() {
 
 }  // namespace
 
-Sequencer::Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark,
-                     MemoryWatermark& memory, const HeldMemory& held, IdIndex& ids, Hooks hooks)
-    : store_(node.writer_store),
-      logs_(node.logs),
+Sequencer::Sequencer(const ReplicaContext& context, Checkpointer& checkpointer, DiskLimit& disk_limit,
+                     MemoryLimit& memory, const HeldMemory& held, IdIndex& ids, Hooks hooks)
+    : store_(context.writer_store),
+      logs_(context.logs),
       checkpointer_(checkpointer),
-      watermark_(watermark),
+      disk_limit_(disk_limit),
       memory_(memory),
       held_(held),
       ids_(ids),
-      threads_(node.threads),
-      settings_(node.settings),
+      threads_(context.threads),
+      settings_(context.settings),
       hooks_(std::move(hooks)),
-      applier_(node, checkpointer, hooks_.apply),
-      log_(node.log),
-      started_at_us_(node.clock.wall_us()),
-      clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
-      planner_(node.writer_store, node.settings.planner_bounds, machine::Planner::kEffectBytesMax, &ids) {}
+      applier_(context, checkpointer, hooks_.apply),
+      log_(context.log),
+      started_at_us_(context.clock.wall_us()),
+      clock_(context.clock,
+             context.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
+      planner_(context.writer_store, context.settings.planner_bounds, machine::Planner::kEffectBytesMax,
+               &ids) {}
 
 Sequencer::~Sequencer() {
   stop();
@@ -86,7 +88,7 @@ replica::Events Sequencer::replicator_events() {
   events.on_epoch = [this](std::optional<replica::Epoch> epoch) {
     threads_.apply->post([this, epoch] { on_epoch(epoch); });
   };
-  events.on_volume_full = [this] { watermark_.volume_full(); };
+  events.on_volume_full = [this] { disk_limit_.volume_full(); };
   return events;
 }
 
@@ -126,10 +128,10 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   // Its origin forwards a command again once a later term has begun without it.
   if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
   if (command.leader_term != 0 && command.leader_term != epoch_->term) return not_leader_error();
-  if (watermark_.closed() && command.grows())
+  if (disk_limit_.reached() && command.grows())
     return RequestError{
         ErrorCode::storage_full,
-        watermark_.error_text("disk usage of the data directory is above the high watermark")};
+        disk_limit_.error_text("disk usage of the data directory is above the high watermark")};
   if (replicator_->majority_lacks_space() && command.grows())
     return RequestError{ErrorCode::storage_full,
                         "disk usage is above the high watermark on a majority of the voters"};
@@ -536,8 +538,8 @@ void Sequencer::discard_lost_entries() {
     planner_.reset();
     replicator_->accept_loss();
   }
-  const bool has_space = why == Errc::busy || watermark_.volume_full();
-  if (watermark_.closed()) reject_growing_commands();
+  const bool has_space = why == Errc::busy || disk_limit_.volume_full();
+  if (disk_limit_.reached()) reject_growing_commands();
   // `lost` is newest first, and each entry is requeued at the front, which preserves the order.
   for (auto& entry : lost) {
     if (!has_space)
@@ -553,7 +555,7 @@ RequestError Sequencer::write_loss_error() const {
   MutexLock lock(mutex_);
   if (lost_cause_ == Errc::busy)
     return {ErrorCode::retry, "this node is stopping and ran out of file descriptors"};
-  return {ErrorCode::storage_full, watermark_.error_text("the log volume is full")};
+  return {ErrorCode::storage_full, disk_limit_.error_text("the log volume is full")};
 }
 
 // Handles commands whose entry will never be written. Those that do not grow the data are retried once, in
@@ -576,7 +578,7 @@ void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
   fail(std::move(rejected), write_loss_error());
 }
 
-// Commands that were queued before the watermark closed must not consume the reserve.
+// Commands that were queued before the disk limit was reached must not consume the reserve.
 void Sequencer::reject_growing_commands() {
   std::vector<Pending> rejected;
   {
@@ -584,7 +586,7 @@ void Sequencer::reject_growing_commands() {
     rejected = queue_.take_growing();
   }
   for (auto& pending : rejected)
-    pending.done(RequestError{ErrorCode::storage_full, watermark_.error_text("the log volume is full")});
+    pending.done(RequestError{ErrorCode::storage_full, disk_limit_.error_text("the log volume is full")});
 }
 
 }  // namespace queen::broker

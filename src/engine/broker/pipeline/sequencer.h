@@ -13,13 +13,13 @@
 #include "base/mutex.h"
 #include "broker/broker.h"
 #include "broker/dedup/id_index.h"
-#include "broker/node_context.h"
 #include "broker/pipeline/applier.h"
 #include "broker/pipeline/command_queue.h"
-#include "broker/pipeline/disk_watermark.h"
+#include "broker/pipeline/disk_limit.h"
 #include "broker/pipeline/log_clock.h"
-#include "broker/pipeline/memory_watermark.h"
+#include "broker/pipeline/memory_limit.h"
 #include "broker/pipeline/step_meter.h"
+#include "broker/replica_context.h"
 #include "machine/plan/planner.h"
 #include "qlog/format/compressor_pool.h"
 #include "replica/replicator.h"
@@ -42,8 +42,8 @@ class Sequencer {
     // Only in a cluster. This node begins or ceases to accept commands.
     std::function<void(bool leading)> leadership;
   };
-  Sequencer(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark,
-            MemoryWatermark& memory, const HeldMemory& held, IdIndex& ids, Hooks hooks);
+  Sequencer(const ReplicaContext& context, Checkpointer& checkpointer, DiskLimit& disk_limit,
+            MemoryLimit& memory, const HeldMemory& held, IdIndex& ids, Hooks hooks);
   ~Sequencer();
 
   // Starts after recovery. `next` is the index after the end of the log.
@@ -121,11 +121,11 @@ class Sequencer {
   store::Store& store_;
   qlog::QueueLogs& logs_;
   Checkpointer& checkpointer_;
-  DiskWatermark& watermark_;
-  MemoryWatermark& memory_;
+  DiskLimit& disk_limit_;
+  MemoryLimit& memory_;
   const HeldMemory& held_;
   IdIndex& ids_;
-  const NodeThreads& threads_;
+  const ReplicaThreads& threads_;
   const Settings& settings_;
   const Hooks hooks_;
   Applier applier_;

@@ -34,7 +34,7 @@ bool has_steps(const machine::Command& command) {
 }
 
 OutcomeTask run_steps(const Submitter& submitter, machine::Command command) {
-  Clock& clock = submitter.node().clock;
+  Clock& clock = submitter.context().clock;
   const std::int64_t slice_end_mono_us = clock.mono_us() + machine::kStepSliceUs;
   for (machine::Outcome earlier;;) {
     auto result = co_await submitter.run_step(command);
@@ -77,10 +77,10 @@ OutcomeTask unblock(const Submitter& submitter, machine::Command command) {
     // This node may not have applied the push yet.
     if (const auto passed = co_await submitter.barrier(command.deadline_mono_us); !passed)
       co_return passed.error();
-    co_await resume_on(*submitter.node().threads.readers);
+    co_await resume_on(*submitter.context().threads.readers);
     step.offset = head.offset;
     const std::uint64_t queue_id = store::queue_hash(command.tenant, step.queue);
-    auto message = co_await submitter.node().lake->dead_letter(head.pid, queue_id, head.offset);
+    auto message = co_await submitter.context().lake->dead_letter(head.pid, queue_id, head.offset);
     if (!message) co_return message.error();
     step.message = *std::move(message);
   }
@@ -96,9 +96,9 @@ Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::
     machine::Command barrier{tenant, {}, machine::BarrierCommand{}};
     if (auto failure = failure_of(co_await submitter.run_step(std::move(barrier))))
       co_return *std::move(failure);
-    const NodeContext& node = submitter.node();
-    co_await resume_on(*node.threads.admin_readers);
-    queues = GroupReads(node.store, node.logs, node.clock).queues_of(tenant, deletion.group);
+    const ReplicaContext& context = submitter.context();
+    co_await resume_on(*context.threads.admin_readers);
+    queues = GroupReads(context.store, context.logs, context.clock).queues_of(tenant, deletion.group);
   }
   GroupDeleted deleted;
   for (const std::string& queue : queues) {

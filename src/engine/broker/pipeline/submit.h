@@ -1,4 +1,4 @@
-// How the parts of a node send commands to the write pipeline.
+// How the parts of a replica send commands to the write pipeline.
 #pragma once
 
 #include <functional>
@@ -30,7 +30,7 @@ inline OutcomeTask submit_for(Job& job, OutcomeTask command) {
   co_return result;
 }
 
-// A command that the node issues itself. It has no deadline.
+// A command that the replica issues itself. It has no deadline.
 template <class Body>
 machine::Command internal_command(Body body, Clock& clock, Random& random) {
   return {std::string(kDefaultTenant), make_uuid_v7(clock.wall_us(), random), std::move(body)};

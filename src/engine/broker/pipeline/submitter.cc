@@ -75,17 +75,17 @@ bool needs_lake(const ColdLake* lake, const EvictedRows& rows) {
 }
 
 // Starts and ends on the readers. A failure of the lake only makes the pop pass over a partition.
-Task<RequestResult<void>> read_for_pop(const NodeContext& node, machine::PopCommand& pop,
+Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::PopCommand& pop,
                                        const machine::PopOutcome& asked, EvictedRows& rows,
                                        ReadFailures& failures) {
-  if (needs_lake(node.lake, rows)) {
-    const auto served = co_await node.lake->serve(pop, asked, rows.lookups);
-    co_await resume_on(*node.threads.readers);
+  if (needs_lake(context.lake, rows)) {
+    const auto served = co_await context.lake->serve(pop, asked, rows.lookups);
+    co_await resume_on(*context.threads.readers);
     if (!served) failures.add_lake_failure(pop, served.error());
   }
 
   for (const machine::ColdRead& lookup : rows.lookups) {
-    const Status read = ColdLog(node.logs, node.settings.bounds).read({&lookup, 1}, pop.cold);
+    const Status read = ColdLog(context.logs, context.settings.bounds).read({&lookup, 1}, pop.cold);
     if (read) continue;
     const RequestError error{ErrorCode::internal, read.error().what};
     if (!failures.add_log_failure(pop, lookup.pid, error)) co_return error;
@@ -95,20 +95,20 @@ Task<RequestResult<void>> read_for_pop(const NodeContext& node, machine::PopComm
 }
 
 // The same for any other command. `ack` is null unless the rows are those of an ack.
-Task<RequestResult<void>> read_evicted_rows(const NodeContext& node, machine::AckCommand* ack,
+Task<RequestResult<void>> read_evicted_rows(const ReplicaContext& context, machine::AckCommand* ack,
                                             EvictedRows& rows) {
   if (ack != nullptr)
-    if (auto pinned = read_pinned(node, *ack, rows.lookups); !pinned) co_return pinned;
+    if (auto pinned = read_pinned(context, *ack, rows.lookups); !pinned) co_return pinned;
 
-  if (needs_lake(node.lake, rows)) {
-    auto reading =
-        ack != nullptr ? node.lake->serve(*ack, rows.lookups) : node.lake->serve(*rows.into, rows.lookups);
+  if (needs_lake(context.lake, rows)) {
+    auto reading = ack != nullptr ? context.lake->serve(*ack, rows.lookups)
+                                  : context.lake->serve(*rows.into, rows.lookups);
     const auto served = co_await std::move(reading);
     if (!served) co_return served;
-    co_await resume_on(*node.threads.readers);
+    co_await resume_on(*context.threads.readers);
   }
 
-  const Status read = ColdLog(node.logs, node.settings.bounds).read(rows.lookups, *rows.into);
+  const Status read = ColdLog(context.logs, context.settings.bounds).read(rows.lookups, *rows.into);
   if (read) co_return RequestResult<void>();
   const bool too_many_acks = read.error().code == Errc::full && ack != nullptr;
   co_return RequestError{too_many_acks ? ErrorCode::bad_request : ErrorCode::internal, read.error().what};
@@ -141,19 +141,19 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
       co_return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});
     }
 
-    co_await resume_on(*node_.threads.readers);
+    co_await resume_on(*context_.threads.readers);
     if (pop == nullptr) {
       for (EvictedRows& rows : evicted) {
-        const auto read = co_await read_evicted_rows(node_, ack_of(command, rows), rows);
+        const auto read = co_await read_evicted_rows(context_, ack_of(command, rows), rows);
         if (!read) co_return refusal_of(command, read.error());
       }
       continue;
     }
 
-    if (needs_lake(node_.lake, evicted.front()) || !failures.all.empty()) rounds_max = kLakeRoundsMax;
+    if (needs_lake(context_.lake, evicted.front()) || !failures.all.empty()) rounds_max = kLakeRoundsMax;
     const std::size_t failed_before = failures.all.size();
     auto& body = std::get<machine::PopCommand>(command.body);
-    const auto read = co_await read_for_pop(node_, body, *pop, evicted.front(), failures);
+    const auto read = co_await read_for_pop(context_, body, *pop, evicted.front(), failures);
     if (!read) co_return read.error();
     if (failures.all.size() > failed_before && give_up && give_up()) co_return failures.all.back();
   }
@@ -165,7 +165,7 @@ OutcomeTask Submitter::run_step(machine::Command step) const {
 }
 
 Task<RequestResult<void>> Submitter::barrier(std::int64_t deadline_mono_us) const {
-  machine::Command command = internal_command(machine::BarrierCommand{}, node_.clock, node_.random);
+  machine::Command command = internal_command(machine::BarrierCommand{}, context_.clock, context_.random);
   command.deadline_mono_us = deadline_mono_us;
   const auto passed = co_await run_once(std::move(command));
   if (!passed) co_return passed.error();

@@ -4,23 +4,23 @@
 #include <functional>
 #include <span>
 
-#include "broker/node_context.h"
 #include "broker/pipeline/command_queue.h"
 #include "broker/pipeline/submit.h"
 #include "broker/pipeline/unreadable_queues.h"
+#include "broker/replica_context.h"
 
 namespace queen::broker {
 
 // Thread-safe. A coroutine continues on the thread that completes its command, usually the apply thread.
 class Submitter {
  public:
-  // `send` is Pipeline::submit(). `node` outlives it.
-  Submitter(const NodeContext& node, std::function<void(Pending)> send)
-      : node_(node), send_(std::move(send)) {}
+  // `send` is Pipeline::submit(). `context` outlives it.
+  Submitter(const ReplicaContext& context, std::function<void(Pending)> send)
+      : context_(context), send_(std::move(send)) {}
 
-  const NodeContext& node() const { return node_; }
+  const ReplicaContext& context() const { return context_; }
   UnreadableQueues& unreadable_queues() const { return unreadable_queues_; }
-  Uuid new_request_id() const { return make_uuid_v7(node_.clock.wall_us(), node_.random); }
+  Uuid new_request_id() const { return make_uuid_v7(context_.clock.wall_us(), context_.random); }
 
   // Submits `command`, and again for as long as the planner asks for append rows that were evicted from RAM,
   // which are read from the log in between. If `give_up` returns true first, the result is that request for
@@ -38,9 +38,9 @@ class Submitter {
   Task<RequestResult<void>> barrier(std::int64_t deadline_mono_us = 0) const;
 
  private:
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   const std::function<void(Pending)> send_;
-  mutable UnreadableQueues unreadable_queues_{node_};
+  mutable UnreadableQueues unreadable_queues_{context_};
 };
 
 // The acks of an AckCommand or a TransactionCommand; empty for other commands.

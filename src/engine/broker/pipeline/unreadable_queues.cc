@@ -19,14 +19,14 @@ bool add_unreadable_queue(const store::View& view, machine::PopCommand& pop, std
 
 void UnreadableQueues::record(const machine::PopCommand& pop, Pid pid, const RequestError& error) {
   if (!pop.labels) return;
-  const auto partition = store::named_partition(node_.store.read(), pid);
+  const auto partition = store::named_partition(context_.store.read(), pid);
   if (!partition) return;
   Entry entry{.failure = {.queue = partition->queue,
                           .group = pop.group,
                           .partition = partition->partition,
                           .error = error.error},
               .outage = error.code == ErrorCode::lake_unavailable,
-              .mono_us = node_.clock.mono_us()};
+              .mono_us = context_.clock.mono_us()};
 
   const MutexLock lock(mutex_);
   Entries& entries = tenants_[partition->tenant];
@@ -38,10 +38,11 @@ void UnreadableQueues::record(const machine::PopCommand& pop, Pid pid, const Req
   const std::int64_t now_us = entry.mono_us;
   if (entries.size() < kPerTenantMax) {
     entries.emplace(std::pair(partition->queue, pop.group), std::move(entry));
-    Logger(node_.log).warn("pop_passed_over_queue", {{"tenant", partition->tenant},
-                                                     {"queue", partition->queue},
-                                                     {"group", pop.group},
-                                                     {"code", name_of(error.code)}});
+    Logger(context_.log)
+        .warn("pop_passed_over_queue", {{"tenant", partition->tenant},
+                                        {"queue", partition->queue},
+                                        {"group", pop.group},
+                                        {"code", name_of(error.code)}});
   }
   forget_old(now_us);
 }
@@ -54,7 +55,7 @@ void UnreadableQueues::forget_old(std::int64_t now_us) {
 
 bool UnreadableQueues::serve_last(machine::PopCommand& pop, Pid pid) const {
   if (!pop.labels) return false;
-  const auto view = node_.store.read();
+  const auto view = context_.store.read();
   const auto partition = view->partition(pid);
   return partition && add_unreadable_queue(view, pop, view->queue(partition->queue)->hash);
 }
@@ -68,11 +69,11 @@ void UnreadableQueues::avoid_outages(const std::string& tenant, machine::PopComm
     if (found == tenants_.end()) return;
     for (const auto& [name, entry] : found->second)
       if (entry.outage && entry.failure.group == pop.group &&
-          node_.clock.mono_us() < entry.mono_us + kOutageUs)
+          context_.clock.mono_us() < entry.mono_us + kOutageUs)
         queue_ids.push_back(store::queue_hash(tenant, entry.failure.queue));
   }
 
-  for (const std::uint64_t queue_id : queue_ids) add_unreadable_queue(node_.store.read(), pop, queue_id);
+  for (const std::uint64_t queue_id : queue_ids) add_unreadable_queue(context_.store.read(), pop, queue_id);
 }
 
 std::vector<ReadFailure> UnreadableQueues::list(const std::string& tenant) const {
@@ -81,7 +82,7 @@ std::vector<ReadFailure> UnreadableQueues::list(const std::string& tenant) const
   const auto found = tenants_.find(tenant);
   if (found == tenants_.end()) return out;
   for (const auto& [name, entry] : found->second)
-    if (node_.clock.mono_us() < entry.mono_us + kListedUs) out.push_back(entry.failure);
+    if (context_.clock.mono_us() < entry.mono_us + kListedUs) out.push_back(entry.failure);
   return out;
 }
 

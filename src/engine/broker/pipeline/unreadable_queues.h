@@ -11,8 +11,8 @@
 
 #include "base/mutex.h"
 #include "base/time_units.h"
-#include "broker/node_context.h"
 #include "broker/query/stats/resources.h"
+#include "broker/replica_context.h"
 #include "machine/commands/pop.h"
 
 namespace queen::broker {
@@ -25,8 +25,8 @@ class UnreadableQueues {
   static constexpr std::int64_t kOutageUs = 10 * kSecondUs;
   static constexpr std::size_t kPerTenantMax = 256;  // pairs of a queue and a group; others are not listed
 
-  // `node` outlives it.
-  explicit UnreadableQueues(const NodeContext& node) : node_(node) {}
+  // `context` outlives it.
+  explicit UnreadableQueues(const ReplicaContext& context) : context_(context) {}
 
   // Records that `pop` could not read the partition. Does nothing for a pop of one queue.
   void record(const machine::PopCommand& pop, Pid pid, const RequestError& error);
@@ -49,7 +49,7 @@ class UnreadableQueues {
 
   void forget_old(std::int64_t now_us) REQUIRES(mutex_);
 
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   mutable Mutex mutex_;
   std::map<std::string, Entries> tenants_ GUARDED_BY(mutex_);
 };

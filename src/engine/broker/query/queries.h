@@ -36,7 +36,7 @@ class Queries final : public QueryService {
   void cancel_wait(WaitId id) override { take_wait(id); }
   Task<RequestResult<void>> barrier() override { return submitter_.barrier(); }
   void post(UniqueFunction<void()> work) override {
-    submitter_.node().threads.readers->post(std::move(work));
+    submitter_.context().threads.readers->post(std::move(work));
   }
 
   // Run the on_partition_append() callbacks that an entry concerns, or all.
@@ -55,7 +55,7 @@ class Queries final : public QueryService {
   const Submitter& submitter_;
   const Reader& reader_;
   History& history_;
-  const store::SharedStore& store_ = submitter_.node().store;
+  const store::SharedStore& store_ = submitter_.context().store;
   const Resume on_readers_{[this](UniqueFunction<void()> work) { post(std::move(work)); }};
   QueueNames queue_names_;
   const StateReads state_{store_, &queue_names_};

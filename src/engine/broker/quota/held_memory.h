@@ -71,7 +71,7 @@ class HeldMemory {
   struct Limits {
     std::uint64_t consumer_bytes_max = UINT32_MAX;  // the budget
     std::uint64_t tenant_bytes_max = 0;             // see tenant_memory_limit()
-    std::function<bool()> pressure{};               // whether the memory watermark is closed; may be empty
+    std::function<bool()> pressure{};               // whether the memory limit is reached; may be empty
   };
   // `store` outlives it.
   HeldMemory(const store::SharedStore& store, Limits limits) : store_(store), limits_(std::move(limits)) {}

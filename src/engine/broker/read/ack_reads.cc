@@ -34,10 +34,10 @@ bool leader_may_expect_copies(const store::SharedStore& store, const machine::Ac
          machine::detail::data_version(store.read()) < machine::kRequestedCopiesVersion;
 }
 
-RequestResult<void> copy_from_log(const NodeContext& node, const machine::ColdRead& lookup,
+RequestResult<void> copy_from_log(const ReplicaContext& context, const machine::ColdRead& lookup,
                                   DeadLetterCopies& copies) {
   constexpr std::uint64_t kBytesPerRead = 4 << 20;
-  const Reader reader(node.store, node.logs, nullptr, nullptr, node.settings.bounds);
+  const Reader reader(context.store, context.logs, nullptr, nullptr, context.settings.bounds);
   const auto last = static_cast<std::uint64_t>(lookup.to);
 
   copies.begin(lookup.pid);
@@ -59,7 +59,7 @@ RequestResult<void> copy_from_log(const NodeContext& node, const machine::ColdRe
 
 void DeadLetterCopies::begin(Pid pid) {
   wanted_.clear();
-  const auto view = node_.store.read();
+  const auto view = context_.store.read();
   const auto partition = view->partition(pid);
   if (!partition) return;
 
@@ -75,15 +75,15 @@ RequestResult<void> DeadLetterCopies::offer(const Message& message, Source sourc
   if (match == wanted_.end() || match->first != message.transaction_id) return {};
   machine::AckItem& item = *wanted_.extract(match).mapped();
 
-  const bool fits =
-      copied_bytes_ == 0 || copied_bytes_ + 2 * message.payload.size() < node_.settings.entry_bytes_max / 2;
+  const bool fits = copied_bytes_ == 0 ||
+                    copied_bytes_ + 2 * message.payload.size() < context_.settings.entry_bytes_max / 2;
   if (!item.may_dead_letter() || !fits) return {};
 
   RequestResult<Bytes> copy;
   if (source == Source::log && message.encrypted)
     copy = DeadLetterPayload{.stored = message.payload, .encrypted = true}.encode();
   else
-    copy = plaintext_copy(node_, tenant_, encrypts_, message);
+    copy = plaintext_copy(context_, tenant_, encrypts_, message);
   if (!copy) return copy.error();
 
   copied_bytes_ += copy->size();
@@ -92,25 +92,25 @@ RequestResult<void> DeadLetterCopies::offer(const Message& message, Source sourc
   return {};
 }
 
-RequestResult<Bytes> plaintext_copy(const NodeContext& node, std::string_view tenant, bool encrypts,
+RequestResult<Bytes> plaintext_copy(const ReplicaContext& context, std::string_view tenant, bool encrypts,
                                     const Message& message) {
   const BytesView text = message.null_payload ? "null" : message.payload;
   if (!encrypts) return DeadLetterPayload{.stored = text}.encode();
-  if (node.settings.cipher == nullptr)
+  if (context.settings.cipher == nullptr)
     return RequestError{ErrorCode::encryption_key_missing,
                         "a dead letter of this queue needs QUEEN_ENCRYPTION_KEY; set it on this node"};
 
-  const Bytes envelope = node.settings.cipher->encrypt({crypto::Purpose::payload, tenant}, text);
+  const Bytes envelope = context.settings.cipher->encrypt({crypto::Purpose::payload, tenant}, text);
   return DeadLetterPayload{.stored = envelope, .encrypted = true}.encode();
 }
 
-RequestResult<void> read_pinned(const NodeContext& node, machine::AckCommand& ack,
+RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckCommand& ack,
                                 std::vector<machine::ColdRead>& lookups) {
-  const ColdLog log(node.logs, node.settings.bounds);
-  DeadLetterCopies copies(node, ack);
+  const ColdLog log(context.logs, context.settings.bounds);
+  DeadLetterCopies copies(context, ack);
   for (const machine::ColdRead& lookup : std::exchange(lookups, {})) {
     // The leader may have forgotten ids that this node still has.
-    const LookupStart start = lookup_start(node.store, lookup);
+    const LookupStart start = lookup_start(context.store, lookup);
     if (!start.forgotten && !lookup.wants_copies()) {
       lookups.push_back(lookup);
       continue;
@@ -130,9 +130,9 @@ RequestResult<void> read_pinned(const NodeContext& node, machine::AckCommand& ac
       return RequestError{ErrorCode::internal, read.error().what};
 
     const bool needs_copies =
-        lookup.wants_copies() || (start.readable && leader_may_expect_copies(node.store, ack));
+        lookup.wants_copies() || (start.readable && leader_may_expect_copies(context.store, ack));
     if (!needs_copies) continue;
-    if (auto copied = copy_from_log(node, lookup, copies); !copied) return copied;
+    if (auto copied = copy_from_log(context, lookup, copies); !copied) return copied;
   }
   return {};
 }

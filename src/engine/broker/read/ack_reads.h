@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/node_context.h"
+#include "broker/replica_context.h"
 #include "broker/response.h"
 #include "machine/model/commands.h"
 
@@ -16,7 +16,7 @@ namespace queen::broker {
 class DeadLetterCopies {
  public:
   // The arguments outlive it.
-  DeadLetterCopies(const NodeContext& node, machine::AckCommand& ack) : node_(node), ack_(ack) {}
+  DeadLetterCopies(const ReplicaContext& context, machine::AckCommand& ack) : context_(context), ack_(ack) {}
 
   // Looks for the items of this partition from now on.
   void begin(Pid pid);
@@ -28,7 +28,7 @@ class DeadLetterCopies {
   RequestResult<void> offer(const Message& message, Source source);
 
  private:
-  const NodeContext& node_;
+  const ReplicaContext& context_;
   machine::AckCommand& ack_;
   std::string tenant_;
   bool encrypts_ = false;
@@ -37,13 +37,13 @@ class DeadLetterCopies {
 };
 
 // Returns the payload field of a dead letter for a message in plaintext. Errors: encryption_key_missing.
-RequestResult<Bytes> plaintext_copy(const NodeContext& node, std::string_view tenant, bool encrypts,
+RequestResult<Bytes> plaintext_copy(const ReplicaContext& context, std::string_view tenant, bool encrypts,
                                     const Message& message);
 
 // Adds to `ack` what the log has of the messages whose ids are forgotten, and leaves the other lookups. The
 // lake is then asked only for what it alone has. Blocks on the disk.
 // Errors: internal (the log cannot be read), encryption_key_missing.
-RequestResult<void> read_pinned(const NodeContext& node, machine::AckCommand& ack,
+RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckCommand& ack,
                                 std::vector<machine::ColdRead>& lookups);
 
 }  // namespace queen::broker

@@ -7,7 +7,7 @@
 
 #include <filesystem>
 
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "support/manual_executor.h"

@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "broker/pipeline/stepped.h"
 #include "broker/query/store_scan.h"
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
 #include "store/schema/keys.h"
@@ -170,12 +170,12 @@ TEST_F(DeadLettersTest, LookupByMessageCoversAllGroups) {
     EXPECT_FALSE(dead_letters_.of_message(kOwner, none, "x")) << none;
 }
 
-using DeleteDeadLetters = testing::NodeContextFixture;
+using DeleteDeadLetters = testing::ReplicaContextFixture;
 
 TEST_F(DeleteDeadLetters, DeletesInStepsUntilDoneOrError) {
   std::vector<std::size_t> steps;
   std::size_t fail_from = 99;
-  const Submitter submitter(node_, [&](Pending step) {
+  const Submitter submitter(context_, [&](Pending step) {
     const auto& body = std::get<machine::DeadLetterDeleteCommand>(step.command.body);
     EXPECT_EQ(body.queue, "q");
     if (steps.size() >= fail_from) return step.done(tl::unexpected(RequestError{ErrorCode::retry, "no"}));

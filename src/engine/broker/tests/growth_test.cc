@@ -1,4 +1,4 @@
-// Tests which commands are subject to the watermarks and admission control.
+// Tests which commands are subject to the disk and memory limits and admission control.
 #include "broker/pipeline/growth.h"
 
 #include <gtest/gtest.h>
@@ -35,7 +35,7 @@ TEST(Growth, NoNamespaceExemptsTheWriteOfAClient) {
   }
 }
 
-TEST(Growth, TheSinkPassesBothWatermarks) {
+TEST(Growth, TheSinkPassesBothLimits) {
   const machine::Command put = puts_to({machine::kSinkNamespace}, /*by_broker=*/true);
   EXPECT_FALSE(put.grows());
   EXPECT_FALSE(grows_memory(put));

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 
 #include "broker/jobs/row_evictor.h"
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "machine/model/retention_policy.h"
 #include "machine/tests/harness.h"
 #include "support/manual_jobs.h"
@@ -15,7 +15,7 @@ namespace {
 using machine::testing::kSecond;
 using machine::testing::kTenant;
 
-class EvictedIds : public testing::NodeContextFixture {
+class EvictedIds : public testing::ReplicaContextFixture {
  protected:
   EvictedIds() {
     settings_.directory = "/data";
@@ -23,7 +23,7 @@ class EvictedIds : public testing::NodeContextFixture {
     reopen();
   }
   void reopen() {
-    index_ = std::make_unique<IdIndex>(node_);
+    index_ = std::make_unique<IdIndex>(context_);
     index_->open();
   }
 
@@ -212,7 +212,7 @@ class Evictor : public EvictedIds {
 
   bool leading_ = true, checkpoints_ = true, pressure_ = false;
   ManualJobs jobs_{static_cast<ManualExecutor&>(*threads_.dedup)};
-  RowEvictor evictor_{node_,
+  RowEvictor evictor_{context_,
                       *index_,
                       {submit_, [this] { return leading_; },
                        [this] { return EntryIndex{checkpoints_ ? next_.value - 1 : 0}; },

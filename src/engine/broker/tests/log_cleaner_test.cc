@@ -6,7 +6,7 @@
 #include <fstream>
 
 #include "base/text.h"
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/apply/apply.h"
 #include "machine/plan/planner.h"
@@ -32,7 +32,7 @@ struct InterruptingClock final : Clock {
   std::function<void()> once;
 };
 
-class LogCleanerTest : public testing::NodeContextFixture {
+class LogCleanerTest : public testing::ReplicaContextFixture {
  protected:
   LogCleanerTest() {
     settings_.cleaner.block_bytes = 1;  // a block for each record
@@ -131,7 +131,7 @@ class LogCleanerTest : public testing::NodeContextFixture {
     qlog::Options options;
     options.directory = "/own";
     options.clock = &log_clock_;
-    return qlog::QueueLogs::open(disk_, *threads_.readers, options, {}, appends_of_entry(), node_.log)
+    return qlog::QueueLogs::open(disk_, *threads_.readers, options, {}, appends_of_entry(), context_.log)
         .value();
   }
   OutcomeTask take_step(machine::Command command) {
@@ -140,8 +140,8 @@ class LogCleanerTest : public testing::NodeContextFixture {
   }
 
   std::unique_ptr<qlog::QueueLogs> own_logs_ = open_own_logs();
-  const NodeContext own_node_{settings_, store_, *checkpoint_, *own_logs_, threads_,
-                              disk_,     clock_, random_,      node_.log};
+  const ReplicaContext own_context_{settings_, store_, *checkpoint_, *own_logs_,  threads_,
+                                    disk_,     clock_, random_,      context_.log};
   machine::Planner planner_{store_};
   EntryIndex next_{1};
   std::uint64_t pushed_ = 0;
@@ -149,7 +149,7 @@ class LogCleanerTest : public testing::NodeContextFixture {
  protected:
   const Reader reader_{store_, *own_logs_};
   HeldMemory memory_{store_, {}};
-  LogCleaner cleaner_{own_node_, memory_,
+  LogCleaner cleaner_{own_context_, memory_,
                       [this](machine::Command command) { return take_step(std::move(command)); },
                       [this] { return majority_lacks_space_; }};
   ManualJobs jobs_{timers()};

@@ -1,13 +1,13 @@
 // Tests that no wake-up is lost when outcomes arrive late or are errors, as they can on a follower.
 #include "broker/consume/pop_flow.h"
 
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker::pop_flow_test {
 namespace {
 
-class PopFlowTest : public testing::NodeContextFixture {
+class PopFlowTest : public testing::ReplicaContextFixture {
  protected:
   void start_long_poll(std::stop_token cancelled = {}, bool commit_on_delivery = false, bool wait = true) {
     machine::PopCommand body;
@@ -267,7 +267,7 @@ class PinnedPopTest : public PopFlowTest {
     start(flow_.pop(command, /*wait=*/true, {}), [](RequestResult<PopResponse>) {});
   }
 
-  // Does what the node does after it has applied an entry with `effect`.
+  // Does what the replica does after it has applied an entry with `effect`.
   void applied(const machine::Effect& effect) {
     const WakeUps wake_ups = wake_ups_of(store_.read(), {&effect, 1});
     flow_.wake(name_);

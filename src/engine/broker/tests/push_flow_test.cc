@@ -2,12 +2,12 @@
 
 #include <gmock/gmock.h>
 
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 
 namespace queen::broker::push_flow_test {
 namespace {
 
-class PushFlowTest : public testing::NodeContextFixture {
+class PushFlowTest : public testing::ReplicaContextFixture {
  protected:
   // Batch i goes to partition i.
   void push(std::size_t partitions, std::size_t queues) {

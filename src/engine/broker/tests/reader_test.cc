@@ -1,7 +1,7 @@
 // Tests the reader on a log and a store that are written by hand, with a lake that has every offset.
 #include "broker/read/reader.h"
 
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "broker/tests/result_waiter.h"
 #include "qlog/format/record.h"
 
@@ -43,7 +43,7 @@ struct InterruptingClock final : Clock {
   std::function<void()> once;
 };
 
-class ReaderTest : public testing::NodeContextFixture {
+class ReaderTest : public testing::ReplicaContextFixture {
  protected:
   ReaderTest() {
     history_.attach(lake_);
@@ -124,7 +124,7 @@ class ReaderTest : public testing::NodeContextFixture {
     qlog::Options options;
     options.directory = "/own";
     options.clock = &log_clock_;
-    return qlog::QueueLogs::open(disk_, *threads_.readers, options, {}, appends_of_entry(), node_.log)
+    return qlog::QueueLogs::open(disk_, *threads_.readers, options, {}, appends_of_entry(), context_.log)
         .value();
   }
 

@@ -127,7 +127,7 @@ TEST_F(RequestMetricsTest, SteadyRequestsAllocateNoFrames) {
 
 TEST_F(RequestMetricsTest, GaugesAreCurrent) {
   node_.push("orders", "a", {"1"});
-  const NodeGauges now = node_.broker().admin().metrics().gauges();
+  const ReplicaGauges now = node_.broker().admin().metrics().gauges();
   EXPECT_GE(now.applied, 1U);
   EXPECT_GE(now.committed, now.applied);
   EXPECT_GE(now.log_index, now.committed);

@@ -242,24 +242,26 @@ class SnapshotStorageTest : public ::testing::Test {
   OpenedStorage opened_ = open_directory(settings_, *disk_, runner_, clock_, nullptr, log_).value();
   HookedCheckpoint checkpoint_{*opened_.checkpoint};
   TwoThreads executors_{clock_};
-  NodeThreads threads_{executors_, executors_};
-  NodeContext node_{settings_, *opened_.store, checkpoint_, *opened_.logs, threads_,
-                    *disk_,    clock_,         random_,     log_};
+  ReplicaThreads threads_{executors_, executors_};
+  ReplicaContext context_{settings_, *opened_.store, checkpoint_, *opened_.logs, threads_,
+                          *disk_,    clock_,         random_,     log_};
   std::map<EntryIndex, std::uint64_t> digests_;  // after each entry
   std::map<std::string, std::uint64_t> pushed_;
-  Pipeline pipeline_{node_,
+  Pipeline pipeline_{context_,
                      {[](std::span<const Pending>) { return false; },
                       {[this](const machine::Entry& entry) { jobs_.before_apply(entry); },
                        [this](const machine::Entry&, const machine::Applied& applied) {
                          jobs_.after_apply(applied);
-                         digests_[machine::applied_index(node_.writer_store)] = digest_of(node_.writer_store);
+                         digests_[machine::applied_index(context_.writer_store)] =
+                             digest_of(context_.writer_store);
                        },
                        [](std::span<const qlog::MessageToWrite>) {}},
                       nullptr}};
-  NodeJobs jobs_{node_, pipeline_, [this](machine::Command command) {
-                   return pipeline_.submitter().run_step(std::move(command));
-                 }};
-  std::unique_ptr<replica::SnapshotStorage> storage_ = make_snapshot_storage(node_, pipeline_.checkpointer());
+  ReplicaJobs jobs_{context_, pipeline_, [this](machine::Command command) {
+                      return pipeline_.submitter().run_step(std::move(command));
+                    }};
+  std::unique_ptr<replica::SnapshotStorage> storage_ =
+      make_snapshot_storage(context_, pipeline_.checkpointer());
 };
 
 TEST_F(SnapshotStorageTest, BootsWithTheStateOfItsIndexWhileTheSenderRuns) {
@@ -274,8 +276,8 @@ TEST_F(SnapshotStorageTest, BootsWithTheStateOfItsIndexWhileTheSenderRuns) {
     expect_boots_at(position);
   }
   const LogId log = qlog::Layout::queue_id(kDefaultTenant, "short");
-  EXPECT_GT(node_.logs.files().at(log).front(), 10u) << "reclamation has removed files";
-  EXPECT_FALSE(node_.logs.exists(qlog::Layout::queue_id(kDefaultTenant, "idle")));
+  EXPECT_GT(context_.logs.files().at(log).front(), 10u) << "reclamation has removed files";
+  EXPECT_FALSE(context_.logs.exists(qlog::Layout::queue_id(kDefaultTenant, "idle")));
 }
 
 TEST_F(SnapshotStorageTest, OpensAsABroker) {
@@ -322,9 +324,9 @@ TEST_F(SnapshotStorageTest, GivesUpIfNoCheckpointReachesTheIndex) {
 TEST_F(SnapshotStorageTest, SendsNothingAfterFindingDamage) {
   const LogId log = qlog::Layout::queue_id(kDefaultTenant, "long");
   damage(fmt::format("{}/qlog/q{}/r00000001.qlog", settings_.directory, log.value), payload_at("long", 0));
-  node_.writer_store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView) {
+  context_.writer_store.scan_stored(store::Keyspace::partitions, [&](BytesView key, BytesView) {
     const Pid pid{load_be<std::uint64_t>(key.data())};
-    ignore(node_.logs.read(log, pid, 0, {.end_offset = 1, .messages_max = 1, .payload_bytes_max = 100}),
+    ignore(context_.logs.read(log, pid, 0, {.end_offset = 1, .messages_max = 1, .payload_bytes_max = 100}),
            "it finds the damage");
     return true;
   });

@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/schema/keys.h"
 #include "support/manual_jobs.h"
@@ -40,7 +40,7 @@ Logger quiet() {
   return {null_log(), "rsm"};
 }
 
-class StoreScrubTest : public testing::NodeContextFixture {
+class StoreScrubTest : public testing::ReplicaContextFixture {
  protected:
   void SetUp() override {
     for (std::size_t i = 0; i < kRows; ++i) store_.put(Keyspace::kv, "k" + std::to_string(i), "v");
@@ -56,8 +56,8 @@ class StoreScrubTest : public testing::NodeContextFixture {
   std::vector<std::string> damage_;
   FixedRandom delay_{0};
   Passes passes_;
-  NodeContext scrubbed_{settings_, store_, *checkpoint_,          *logs_, threads_, disk_,
-                        clock_,    delay_, Logger(passes_, "rsm")};
+  ReplicaContext scrubbed_{settings_, store_, *checkpoint_,          *logs_, threads_, disk_,
+                           clock_,    delay_, Logger(passes_, "rsm")};
   ManualJobs runner_{timers()};
 };
 

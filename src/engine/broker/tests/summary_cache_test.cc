@@ -4,7 +4,7 @@
 #include <fmt/format.h>
 
 #include "broker/query/state/state_reads.h"
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "broker/tests/test_broker.h"
 
 namespace queen::broker::summary_cache_test {
@@ -65,7 +65,7 @@ class SlowClock final : public Clock {
   std::int64_t now_us = 0;
 };
 
-class SummaryBudget : public testing::NodeContextFixture {
+class SummaryBudget : public testing::ReplicaContextFixture {
  protected:
   SummaryBudget() { push_to_all("1"); }
 

@@ -5,7 +5,7 @@
 
 #include "broker/jobs/jobs.h"
 #include "broker/query/store_scan.h"
-#include "broker/tests/node_context_fixture.h"
+#include "broker/tests/replica_context_fixture.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
@@ -124,7 +124,7 @@ TEST_F(TracesTest, IncludeQueuePartitionAndTransactionId) {
   EXPECT_EQ(traces_.partition(kOtherTenant, "7"), std::nullopt);
 }
 
-using TraceSweepTest = testing::NodeContextFixture;
+using TraceSweepTest = testing::ReplicaContextFixture;
 
 TEST_F(TraceSweepTest, RepeatsWhileMoreTracesAreExpired) {
   std::vector<std::int64_t> at;
@@ -139,7 +139,7 @@ TEST_F(TraceSweepTest, RepeatsWhileMoreTracesAreExpired) {
   });
   ManualJobs runner(timers());
   const std::int64_t start = clock_.mono_us();
-  runner.start(Pace::reclaim, &Sweep::run, Sweep{node_, submit, machine::TraceExpireCommand{5, 3}});
+  runner.start(Pace::reclaim, &Sweep::run, Sweep{context_, submit, machine::TraceExpireCommand{5, 3}});
   timers().run_for(3'100'000);
   ASSERT_EQ(at.size(), 5U);
   EXPECT_EQ(at[0] - start, 1'000'000);

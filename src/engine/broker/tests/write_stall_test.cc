@@ -97,7 +97,7 @@ class WriteStallTest : public ::testing::Test {
                    [this](const RequestResult<machine::Outcome>& outcome) { stored_ += outcome ? 1 : 0; });
     }
   }
-  NodeGauges gauges(std::size_t node) { return brokers_[node]->admin().metrics().gauges(); }
+  ReplicaGauges gauges(std::size_t node) { return brokers_[node]->admin().metrics().gauges(); }
 
   template <class Condition>
   static bool eventually(const Condition& condition) {

@@ -12,7 +12,7 @@
 #include "base/finding.h"
 #include "broker/backup/restore.h"
 #include "broker/boot.h"
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 #include "broker/read/base_block.h"
 #include "broker/tenant_groups.h"
 #include "cli/data/directory.h"

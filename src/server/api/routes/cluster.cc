@@ -157,7 +157,7 @@ struct Replication {
 };
 BOOST_DESCRIBE_STRUCT(Replication, (), (node_id, progress))
 struct RaftNode : RaftCluster {
-  const broker::NodeGauges& now;
+  const broker::ReplicaGauges& now;
   const broker::Health& health;
   Identity identity;
   std::string_view hostname = context.settings.node_name;
@@ -186,7 +186,7 @@ BOOST_DESCRIBE_STRUCT(RaftNode, (RaftCluster),
 // This text is also what other nodes are sent.
 std::string node_json(Context& context) {
   const ClusterStatus status = cluster_status(context);
-  const broker::NodeGauges gauges = context.broker.admin().metrics().gauges();
+  const broker::ReplicaGauges gauges = context.broker.admin().metrics().gauges();
   const broker::Health health = context.broker.admin().health();
   const Member* listed = status.membership.find(status.self);
   const Member self = listed != nullptr ? *listed : Member{status.self, false, "", "", 0};

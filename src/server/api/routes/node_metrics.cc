@@ -406,7 +406,7 @@ BOOST_DESCRIBE_STRUCT(SharedState, (), (enabled, reason, applied_index, durable_
 
 Reply<SharedState> shared_state(Request& request) {
   broker::AdminService& admin = request.broker().admin();
-  const broker::NodeGauges now = admin.metrics().gauges();
+  const broker::ReplicaGauges now = admin.metrics().gauges();
   const std::size_t queues = admin.queues(request.tenant, broker::QueueDetail::names).queues.size();
   return SharedState{.applied_index = now.applied, .durable_index = now.durable, .queues = queues};
 }

@@ -133,7 +133,7 @@ class FakeMetrics final : public broker::Metrics {
   broker::OpCounts totals() const override { return sum; }
   std::int64_t uptime_us() const override { return 61'000'000; }
   broker::LagSum loop_lag() const override { return loop; }
-  broker::NodeGauges gauges() const override { return now; }
+  broker::ReplicaGauges gauges() const override { return now; }
   broker::ProcessUsage process() const override { return {}; }
   std::vector<broker::ParkedPops> parked() const override { return {}; }
   std::vector<broker::QueueOpsRow> last_rows() const override { return {}; }
@@ -156,7 +156,7 @@ class FakeMetrics final : public broker::Metrics {
 
   broker::OpCounts sum;
   broker::LagSum loop;
-  broker::NodeGauges now;
+  broker::ReplicaGauges now;
   std::optional<std::int64_t> written_until;
   std::vector<broker::NodeRow> nodes;
   std::vector<broker::QueueOpsRow> queues;

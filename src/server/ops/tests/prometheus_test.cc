@@ -15,7 +15,7 @@ class FixedMetrics final : public broker::Metrics {
   }
   std::int64_t uptime_us() const override { return 61'900'000; }
   broker::LagSum loop_lag() const override { return {}; }
-  broker::NodeGauges gauges() const override { return {}; }
+  broker::ReplicaGauges gauges() const override { return {}; }
   broker::ProcessUsage process() const override { return {0, 0, 4096, 8192}; }
   std::vector<broker::ParkedPops> parked() const override { return {}; }
   std::vector<broker::QueueOpsRow> last_rows() const override { return {}; }

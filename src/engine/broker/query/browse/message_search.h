@@ -53,7 +53,7 @@ struct SearchPage {
   std::uint64_t scanned = 0, unreadable = 0;  // messages of this step; the latter are in damaged records
 };
 
-// The thread that a node's searches share.
+// The thread that a replica's searches share.
 struct SearchThread {
   Executor& executor;
   Pacer& pacer;

@@ -1,4 +1,4 @@
-#include "broker/pipeline/memory_watermark.h"
+#include "broker/pipeline/memory_limit.h"
 
 #include <fmt/format.h>
 
@@ -11,32 +11,32 @@ namespace {
 constexpr std::uint64_t kCheckpointBudgetMin = 4 << 20;
 }  // namespace
 
-void MemoryWatermark::check() {
+void MemoryLimit::check() {
   if (settings_.short_voter) short_voter_ = settings_.short_voter().value;
   if (settings_.limit_bytes == 0) return;
   used_bytes_ = settings_.used_bytes();
   const double pct = 100.0 * static_cast<double>(used_bytes()) / static_cast<double>(settings_.limit_bytes);
-  const bool close = pct >= (closed() ? settings_.low_pct : settings_.high_pct);
-  if (closed_.exchange(close) == close) return;
+  const bool is_reached = pct >= (reached() ? settings_.low_pct : settings_.high_pct);
+  if (reached_.exchange(is_reached) == is_reached) return;
   log_.warn("memory_watermark",
-            {{"pressure", close}, {"used_bytes", used_bytes()}, {"limit_bytes", settings_.limit_bytes}});
+            {{"pressure", is_reached}, {"used_bytes", used_bytes()}, {"limit_bytes", settings_.limit_bytes}});
 }
 
-std::uint64_t MemoryWatermark::checkpoint_budget_bytes() const {
+std::uint64_t MemoryLimit::checkpoint_budget_bytes() const {
   if (settings_.limit_bytes == 0) return std::numeric_limits<std::uint64_t>::max();
   const auto high =
       static_cast<std::uint64_t>(static_cast<double>(settings_.limit_bytes) * settings_.high_pct / 100);
   return std::max((settings_.limit_bytes - std::min(used_bytes(), high)) / 2, kCheckpointBudgetMin);
 }
 
-std::int64_t MemoryWatermark::free_bytes() const {
+std::int64_t MemoryLimit::free_bytes() const {
   if (settings_.limit_bytes == 0) return std::numeric_limits<std::int64_t>::max();
   if (refuses_growth()) return 0;
   return static_cast<std::int64_t>(settings_.limit_bytes - std::min(used_bytes(), settings_.limit_bytes));
 }
 
-std::string MemoryWatermark::error_text() const {
-  if (const std::uint64_t voter = short_voter_; voter != 0 && !closed())
+std::string MemoryLimit::error_text() const {
+  if (const std::uint64_t voter = short_voter_; voter != 0 && !reached())
     return fmt::format(
         "node {}, which has a replica of this data, is near its memory limit; retry later, delete "
         "unused data, raise its limit or add a node",

@@ -1,5 +1,5 @@
 // Tests which logs an entry is written to.
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 
 #include <gtest/gtest.h>
 
@@ -8,14 +8,14 @@
 #include "store/schema/rows.h"
 #include "store/store.h"
 
-namespace queen::broker::placement_test {
+namespace queen::broker::log_routing_test {
 namespace {
 
 constexpr std::string_view kTenant = kDefaultTenant;
 
-class Placement : public ::testing::Test {
+class LogRouting : public ::testing::Test {
  protected:
-  Placement() {
+  LogRouting() {
     const store::QueueId queue{store_.next_id()};
     store_.put_queue({queue, std::string(kTenant), "q", log_.value, store::QueueRow{}});
     store::Partition row;
@@ -48,12 +48,12 @@ std::vector<machine::Effect> deleting_effects() {
           machine::DlqDelete{std::string(kTenant), "q", Uuid{}}};
 }
 
-TEST_F(Placement, DeletionsAndPartitionStartsGoToTheLogOfTheirQueue) {
+TEST_F(LogRouting, DeletionsAndPartitionStartsGoToTheLogOfTheirQueue) {
   for (const machine::Effect& effect : deleting_effects())
     EXPECT_EQ(touched(effect), std::vector{log_}) << effect.index();
 }
 
-TEST_F(Placement, DeletionsDoNotRecreateRemovedLog) {
+TEST_F(LogRouting, DeletionsDoNotRecreateRemovedLog) {
   log_exists_ = false;
   for (const machine::Effect& effect : deleting_effects())
     EXPECT_EQ(touched(effect), std::vector{kSystemLog}) << effect.index();
@@ -62,14 +62,14 @@ TEST_F(Placement, DeletionsDoNotRecreateRemovedLog) {
   EXPECT_EQ(touched(append), std::vector{log_});  // an append does recreate it
 }
 
-TEST_F(Placement, PartitionsThatAreGoneAndGarbageGoToTheSystemLog) {
+TEST_F(LogRouting, PartitionsThatAreGoneAndGarbageGoToTheSystemLog) {
   EXPECT_EQ(touched(start_of(Pid{9})), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::PartitionDelete{Pid{9}}), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::GarbageAdd{Uuid{}, 1, {Pid{1}}}), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::DeleteChunk{10, {Pid{1}}}), std::vector{kSystemLog});
 }
 
-TEST_F(Placement, AnEntryTouchesTheUnionOfItsEffectsElseTheSystemLog) {
+TEST_F(LogRouting, AnEntryTouchesTheUnionOfItsEffectsElseTheSystemLog) {
   machine::Entry entry;
   EXPECT_EQ(touched_logs(entry, layout_, store_, [](LogId) { return true; }), std::vector{kSystemLog});
   entry.effects.emplace_back(machine::KvDelete{std::string(kTenant), "ns", "k"});
@@ -80,8 +80,8 @@ TEST_F(Placement, AnEntryTouchesTheUnionOfItsEffectsElseTheSystemLog) {
   EXPECT_EQ(touched_logs(entry, layout_, store_, [](LogId) { return true; }), all);
 }
 
-// Placement must work before the partition's creation has been applied.
-TEST_F(Placement, APartitionThatIsOnlyPlannedHasItsLog) {
+// Routing must work before the partition's creation has been applied.
+TEST_F(LogRouting, APartitionThatIsOnlyPlannedHasItsLog) {
   machine::Entry entry;
   entry.effects.emplace_back(machine::PartitionCreate{Pid{77}, Uuid{}, std::string(kTenant), "q", "new", 1});
   machine::Append append;
@@ -92,4 +92,4 @@ TEST_F(Placement, APartitionThatIsOnlyPlannedHasItsLog) {
 }
 
 }  // namespace
-}  // namespace queen::broker::placement_test
+}  // namespace queen::broker::log_routing_test

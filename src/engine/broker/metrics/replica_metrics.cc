@@ -1,4 +1,4 @@
-#include "broker/metrics/node_metrics.h"
+#include "broker/metrics/replica_metrics.h"
 
 #include <algorithm>
 #include <atomic>
@@ -24,8 +24,8 @@ std::uint64_t cpu_share(std::int64_t used_us, std::int64_t passed_us) {
 
 }  // namespace
 
-NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings,
-                         const Logger& log)
+ReplicaMetrics::ReplicaMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings,
+                               const Logger& log)
     : parts_(std::move(parts)),
       settings_(settings),
       started_mono_us_(parts_.clock.mono_us()),
@@ -35,7 +35,7 @@ NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, Metrics
       used_(process()),
       used_mono_us_(started_mono_us_) {}
 
-Task<void> NodeMetrics::write_history(Job& job) {
+Task<void> ReplicaMetrics::write_history(Job& job) {
   {
     const MutexLock lock(flush_mutex_);
     files_.open();
@@ -54,7 +54,7 @@ Task<void> NodeMetrics::write_history(Job& job) {
   }
 }
 
-void NodeMetrics::finish() {
+void ReplicaMetrics::finish() {
   if (settings_.flush_us == 0) return;
   {
     const MutexLock lock(flush_mutex_);
@@ -65,11 +65,11 @@ void NodeMetrics::finish() {
   flush();
 }
 
-CounterHandle NodeMetrics::of(std::string_view tenant, std::string_view queue) {
+CounterHandle ReplicaMetrics::of(std::string_view tenant, std::string_view queue) {
   return {&node_, queues_.of(tenant, queue)};
 }
 
-void NodeMetrics::erase_tenant(std::string tenant) {
+void ReplicaMetrics::erase_tenant(std::string tenant) {
   parts_.files.post([this, tenant = std::move(tenant)] {
     const MutexLock lock(flush_mutex_);
     queues_.erase_tenant(tenant);
@@ -79,31 +79,31 @@ void NodeMetrics::erase_tenant(std::string tenant) {
   });
 }
 
-NodeGauges NodeMetrics::gauges() const {
-  NodeGauges out = parts_.gauges();
+ReplicaGauges ReplicaMetrics::gauges() const {
+  ReplicaGauges out = parts_.gauges();
   if (const auto sample = state()) out.sample_age_us = parts_.clock.mono_us() - sample->started_mono_us;
   return out;
 }
 
-ProcessUsage NodeMetrics::process() const {
+ProcessUsage ReplicaMetrics::process() const {
   return settings_.process != nullptr ? settings_.process->use() : ProcessUsage{};
 }
 
-OpCounts NodeMetrics::totals() const {
+OpCounts ReplicaMetrics::totals() const {
   const MutexLock lock(last_mutex_);
   OpCounts out = node_before_;
   out += node_.read();
   return out;
 }
 
-LagSum NodeMetrics::loop_lag() const {
+LagSum ReplicaMetrics::loop_lag() const {
   const MutexLock lock(last_mutex_);
   LagSum out = loop_before_;
   out += loop_.read().lag;
   return out;
 }
 
-Task<void> NodeMetrics::measure_lag(Job& job) {
+Task<void> ReplicaMetrics::measure_lag(Job& job) {
   while (true) {
     const std::int64_t due_us = parts_.clock.mono_us() + kLoopUs;
     co_await job.rest(kLoopUs);
@@ -113,13 +113,13 @@ Task<void> NodeMetrics::measure_lag(Job& job) {
 }
 
 // Aligns flushes to multiples of the period on the wall clock.
-std::int64_t NodeMetrics::next_flush_in_us() const {
+std::int64_t ReplicaMetrics::next_flush_in_us() const {
   const std::int64_t passed = parts_.clock.wall_us() % settings_.flush_us;
   return settings_.flush_us - std::max<std::int64_t>(passed, 0);
 }
 
-void NodeMetrics::sample_gauges() {
-  const NodeGauges now = parts_.gauges();
+void ReplicaMetrics::sample_gauges() {
+  const ReplicaGauges now = parts_.gauges();
   const ProcessUsage use = process();
   const std::int64_t mono = parts_.clock.mono_us();
   const MutexLock lock(last_mutex_);
@@ -133,12 +133,13 @@ void NodeMetrics::sample_gauges() {
   used_mono_us_ = mono;
 }
 
-std::optional<std::int64_t> NodeMetrics::created_at(std::string_view tenant, std::string_view queue) const {
+std::optional<std::int64_t> ReplicaMetrics::created_at(std::string_view tenant,
+                                                       std::string_view queue) const {
   const auto row = store::kQueues.get(parts_.store.read(), {tenant, queue});
   return row ? std::optional(row->created_at) : std::nullopt;
 }
 
-std::vector<GroupLagRow> NodeMetrics::sampled_lag() const {
+std::vector<GroupLagRow> ReplicaMetrics::sampled_lag() const {
   std::vector<GroupLagRow> out;
   const auto sample = state();
   if (!sample) return out;
@@ -150,7 +151,7 @@ std::vector<GroupLagRow> NodeMetrics::sampled_lag() const {
   return out;
 }
 
-std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows) const {
+std::vector<QueueOpsRow> ReplicaMetrics::with_parked(std::vector<QueueOpsRow> rows) const {
   auto all_parked = parts_.parked();
   rows.reserve(rows.size() + all_parked.size());  // `known` points into `rows`
   std::map<std::pair<std::string_view, std::string_view>, std::uint64_t*> known;
@@ -172,8 +173,8 @@ std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows)
   return rows;
 }
 
-// Returns whether the row of the node was written.
-bool NodeMetrics::flush() {
+// Returns whether the NodeRow was written.
+bool ReplicaMetrics::flush() {
   const MutexLock lock(flush_mutex_);
   const std::int64_t now = parts_.clock.wall_us();
   NodeRow node{period_from_us_, now, {}, {}, {}};
@@ -209,23 +210,23 @@ bool NodeMetrics::flush() {
   return written_until_us_ == now;
 }
 
-NodeRow NodeMetrics::running_row() const {
+NodeRow ReplicaMetrics::running_row() const {
   const MutexLock last(last_mutex_);
   return {period_from_us_, parts_.clock.wall_us(), node_.read(), loop_.read().lag, samples_};
 }
 
-std::vector<QueueOpsRow> NodeMetrics::last_rows() const {
+std::vector<QueueOpsRow> ReplicaMetrics::last_rows() const {
   const MutexLock lock(last_mutex_);
   return last_rows_;
 }
 
-std::optional<std::int64_t> NodeMetrics::written_until_us() const {
+std::optional<std::int64_t> ReplicaMetrics::written_until_us() const {
   const SharedLock lock(flush_mutex_);
   if (written_until_us_ == 0) return std::nullopt;
   return written_until_us_;
 }
 
-std::vector<NodeRow> NodeMetrics::node_rows(std::int64_t from_us, std::int64_t to_us) const {
+std::vector<NodeRow> ReplicaMetrics::node_rows(std::int64_t from_us, std::int64_t to_us) const {
   std::vector<NodeRow> out;
   const SharedLock lock(flush_mutex_);
   const auto add = [&](const NodeRow& row) {
@@ -236,8 +237,8 @@ std::vector<NodeRow> NodeMetrics::node_rows(std::int64_t from_us, std::int64_t t
   return out;
 }
 
-std::vector<QueueOpsRow> NodeMetrics::queue_rows(const std::string& tenant, std::int64_t from_us,
-                                                 std::int64_t to_us) const {
+std::vector<QueueOpsRow> ReplicaMetrics::queue_rows(const std::string& tenant, std::int64_t from_us,
+                                                    std::int64_t to_us) const {
   std::vector<QueueOpsRow> out;
   const SharedLock lock(flush_mutex_);
   const auto add = [&](QueueOpsRow row) {
@@ -248,7 +249,7 @@ std::vector<QueueOpsRow> NodeMetrics::queue_rows(const std::string& tenant, std:
   return out;
 }
 
-std::vector<LagPoint> NodeMetrics::lag_history(const LagQuery& query) const {
+std::vector<LagPoint> ReplicaMetrics::lag_history(const LagQuery& query) const {
   std::vector<LagPoint> out;
   // Earlier rows are of a deleted queue.
   const std::int64_t from_us =

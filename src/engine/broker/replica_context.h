@@ -1,4 +1,4 @@
-// What the parts of a node share: settings, storage, threads and the injected environment.
+// What the parts of a replica share: settings, storage, threads and the injected environment.
 #pragma once
 
 #include <memory>
@@ -12,11 +12,11 @@ namespace queen::broker {
 
 class ColdLake;
 
-struct NodeThreads {
+struct ReplicaThreads {
   static constexpr std::size_t kReaders = 4, kAdminReaders = 2;
 
   // A request passes from one executor of `stages` to the next (see SharedThreads).
-  NodeThreads(Executors& executors, Executors& stages)
+  ReplicaThreads(Executors& executors, Executors& stages)
       : writer(stages.thread("queen-writer")),
         syncer(stages.thread("queen-syncer")),
         apply(stages.thread("queen-apply")),
@@ -36,13 +36,13 @@ struct NodeThreads {
   std::unique_ptr<Pool> readers, admin_readers;
 };
 
-// The node owns everything referenced here, and stops the threads before it destroys any of its parts.
-struct NodeContext {
+// The replica owns everything referenced here, and stops the threads before it destroys any of its parts.
+struct ReplicaContext {
   const Settings& settings;
   store::Store& writer_store;  // for the apply thread and checkpoints; all else uses `store`
   store::CheckpointFile& checkpoint;
   qlog::QueueLogs& logs;
-  NodeThreads& threads;
+  ReplicaThreads& threads;
   disk::Disk& disk;
   Clock& clock;
   Random& random;

@@ -1,18 +1,18 @@
-// A node's storage and threads, in memory and in virtual time, without the parts that use them.
+// A replica's storage and threads, in memory and in virtual time, without the parts that use them.
 #pragma once
 
 #include <gtest/gtest.h>
 
-#include "broker/node_context.h"
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 #include "broker/pipeline/submitter.h"
+#include "broker/replica_context.h"
 #include "support/manual_executor.h"
 #include "support/memory_checkpoint.h"
 #include "support/ram_disk.h"
 
 namespace queen::broker::testing {
 
-class NodeContextFixture : public ::testing::Test, private Executors {
+class ReplicaContextFixture : public ::testing::Test, private Executors {
  protected:
   struct Submitted {
     machine::Command command;
@@ -26,13 +26,13 @@ class NodeContextFixture : public ::testing::Test, private Executors {
   Settings settings_;
   disk::RamDisk disk_;
   store::Store store_;
-  NodeThreads threads_{*this, *this};
+  ReplicaThreads threads_{*this, *this};
   std::unique_ptr<store::CheckpointFile> checkpoint_ = store::make_memory_checkpoint();
   std::unique_ptr<qlog::QueueLogs> logs_ = open_logs();
-  NodeContext node_{
+  ReplicaContext context_{
       settings_, store_, *checkpoint_, *logs_, threads_, disk_, clock_, random_, Logger(null_log(), "test")};
   std::deque<Submitted> submitted_;
-  Submitter submitter_{node_, [this](Pending pending) {
+  Submitter submitter_{context_, [this](Pending pending) {
                          if (pending.keep != nullptr) *pending.keep = pending.command;
                          submitted_.push_back({std::move(pending.command), std::move(pending.done)});
                        }};

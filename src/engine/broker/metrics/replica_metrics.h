@@ -24,7 +24,7 @@
 
 namespace queen::broker {
 
-// Request counters: one set for the node, and one for each active queue.
+// Request counters: one set for the replica, and one for each active queue.
 // Thread-safe. A read is not an atomic snapshot across counters.
 class OpCounters {
  public:
@@ -45,8 +45,9 @@ using OpCountersPtr = std::shared_ptr<OpCounters>;  // shared by the table and r
 // Thread-safe. Looking up a known queue takes only a shared lock.
 class QueueCounterTable {
  public:
-  // Further queues count only in the node totals. Rejected requests can name any number of queues that do not
-  // exist, and whose rows are therefore charged to no tenant, so the table has only kSpareQueues for those.
+  // Further queues count only in the replica's totals. Rejected requests can name any number of queues that
+  // do not exist, and whose rows are therefore charged to no tenant, so the table has only kSpareQueues for
+  // those.
   static constexpr std::size_t kQueuesMax = 100'000, kSpareQueues = 8192;
 
   // Sets the number of queues that exist. The factor allows for uneven shards.
@@ -78,7 +79,7 @@ class QueueCounterTable {
   std::atomic<std::size_t> capacity_ = kSpareQueues;
 };
 
-// Updates the node's and a queue's counters together. `queue` may be null.
+// Updates the replica's and a queue's counters together. `queue` may be null.
 struct CounterHandle {
   OpCounters* node = nullptr;
   OpCountersPtr queue;
@@ -94,19 +95,19 @@ struct CounterHandle {
 
 // Thread-safe. Row queries hold flush_mutex_ shared and a flush holds it exclusively, both across file I/O.
 // No other lock is taken under last_mutex_.
-class NodeMetrics final : public Metrics {
+class ReplicaMetrics final : public Metrics {
  public:
   struct Parts {
     const store::SharedStore& store;
     disk::Disk& disk;
     Clock& clock;
     Executor& files;  // the lane of write_history()
-    std::function<NodeGauges()> gauges;
+    std::function<ReplicaGauges()> gauges;
     std::function<std::vector<ParkedPops>()> parked;
     std::function<bool()> storage_full;  // if true, queue rows are not written
     std::function<std::shared_ptr<const StateSample>()> state;
   };
-  NodeMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
+  ReplicaMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
 
   // The two jobs. One samples the gauges and writes the rows; the other reports how late its lane is.
   Task<void> write_history(Job& job);
@@ -122,7 +123,7 @@ class NodeMetrics final : public Metrics {
   OpCounts totals() const override;
   std::int64_t uptime_us() const override { return parts_.clock.mono_us() - started_mono_us_; }
   LagSum loop_lag() const override;
-  NodeGauges gauges() const override;
+  ReplicaGauges gauges() const override;
   ProcessUsage process() const override;
   std::vector<ParkedPops> parked() const override { return parts_.parked(); }
   std::vector<QueueOpsRow> last_rows() const override;

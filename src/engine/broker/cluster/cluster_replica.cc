@@ -1,45 +1,49 @@
-#include "broker/cluster/cluster_node.h"
+#include "broker/cluster/cluster_replica.h"
 
 #include "broker/cluster/snapshot_storage.h"
 #include "replica/raft/raft_replicator.h"
 
 namespace queen::broker {
 
-ClusterNode::ClusterNode(const NodeContext& node, Sequencer& sequencer, Checkpointer& checkpointer,
-                         const DiskWatermark& watermark, std::function<void(Pending)> admit_here)
-    : node_(node),
+ClusterReplica::ClusterReplica(const ReplicaContext& context, Sequencer& sequencer,
+                               Checkpointer& checkpointer, const DiskLimit& disk_limit,
+                               std::function<void(Pending)> admit_here)
+    : context_(context),
       sequencer_(sequencer),
       checkpointer_(checkpointer),
-      watermark_(watermark),
-      snapshot_storage_(make_snapshot_storage(node_, checkpointer)),
-      router_(node, sequencer),
-      intake_(node, sequencer, std::move(admit_here)),
-      calls_(*node.threads.apply, node.random,
+      disk_limit_(disk_limit),
+      snapshot_storage_(make_snapshot_storage(context_, checkpointer)),
+      router_(context, sequencer),
+      intake_(context, sequencer, std::move(admit_here)),
+      calls_(*context.threads.apply, context.random,
              [&sequencer](NodeId to, BytesView message) { return sequencer.cluster()->send(to, message); }) {}
 
-replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& recovered,
-                                                 Executors& executors, Executors& stages) {
+replica::Factory ClusterReplica::replicator_factory(const replica::RecoveredRaft& recovered,
+                                                    Executors& executors, Executors& stages) {
   return [this, &recovered, &executors, &stages](replica::Host host) {
     host.events.on_leader = [this] { router_.on_leader(); };
     host.events.on_message = [this](NodeId from, BytesView bytes) { return on_message(from, bytes); };
     const auto term_at = [this](EntryIndex index) {
-      return replica::applied_term_at(node_.store.read(), index);
+      return replica::applied_term_at(context_.store.read(), index);
     };
     const auto trouble = [this] {
-      return replica::Trouble{sequencer_.applier().stall_us() >= Applier::kLongStallUs, watermark_.closed()};
+      return replica::Trouble{sequencer_.applier().stall_us() >= Applier::kLongStallUs,
+                              disk_limit_.reached()};
     };
     const auto room_pct = [this] {
-      return watermark_.closed() ? 0.0 : std::max(watermark_.limits().high_pct - watermark_.used_pct(), 0.0);
+      return disk_limit_.reached()
+                 ? 0.0
+                 : std::max(disk_limit_.thresholds().high_pct - disk_limit_.used_pct(), 0.0);
     };
     return replica::make_raft_replicator(
-        std::move(host),
-        {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors, stages,
-         node_.random, *snapshot_storage_, sequencer_.applied(), [this] { return checkpointer_.durable(); },
-         term_at, trouble, room_pct, node_.settings.crash_points});
+        std::move(host), {*context_.settings.raft, recovered, context_.disk, context_.settings.directory,
+                          executors, stages, context_.random, *snapshot_storage_, sequencer_.applied(),
+                          [this] { return checkpointer_.durable(); }, term_at, trouble, room_pct,
+                          context_.settings.crash_points});
   };
 }
 
-Status ClusterNode::on_message(NodeId from, BytesView bytes) {
+Status ClusterReplica::on_message(NodeId from, BytesView bytes) {
   const auto message = decode_broker_message(bytes);
   if (!message) return message.error();
   if (const auto* command = std::get_if<ForwardedCommand>(&*message))
@@ -53,14 +57,14 @@ Status ClusterNode::on_message(NodeId from, BytesView bytes) {
 }
 
 // A short election does not make a node unready: its clients only wait a little longer.
-void ClusterNode::describe(Health& health) const {
+void ClusterReplica::describe(Health& health) const {
   replica::ClusterStatus& status = health.cluster.emplace(sequencer_.cluster()->status());
-  const Settings& settings = node_.settings;
+  const Settings& settings = context_.settings;
   const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
   const std::uint64_t behind = commit - std::min(commit, health.applied);
-  health.data_through_us = machine::safe_time_us(node_.store.read());
+  health.data_through_us = machine::safe_time_us(context_.store.read());
   if (behind > 0)
-    health.apply_lag_us = std::max<std::int64_t>(node_.clock.wall_us() - health.data_through_us, 0);
+    health.apply_lag_us = std::max<std::int64_t>(context_.clock.wall_us() - health.data_through_us, 0);
   const bool lags = behind > settings.ready_lag_entries && health.apply_lag_us > settings.ready_lag_us;
   const bool has_quorum = settings.ready_quorum_us == 0
                               ? status.leader.value != 0
@@ -84,7 +88,7 @@ void ClusterNode::describe(Health& health) const {
                  !restarting;
 }
 
-void ClusterNode::stop() {
+void ClusterReplica::stop() {
   router_.stop();
   calls_.stop();
 }

@@ -1,5 +1,5 @@
 // Tests counters, periods and history rows, in virtual time on a RAM disk.
-#include "broker/metrics/node_metrics.h"
+#include "broker/metrics/replica_metrics.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include "support/manual_jobs.h"
 #include "support/ram_disk.h"
 
-namespace queen::broker::node_metrics_test {
+namespace queen::broker::replica_metrics_test {
 namespace {
 
 constexpr std::int64_t kMinute = 60'000'000;
@@ -18,9 +18,9 @@ struct FakeProcess final : ProcessProbe {
   ProcessUsage now{0, 0, 1000, 5000};
 };
 
-class NodeMetricsTest : public ::testing::Test {
+class ReplicaMetricsTest : public ::testing::Test {
  protected:
-  NodeMetricsTest() {
+  ReplicaMetricsTest() {
     make_queue("orders");
     settings_.flush_us = kMinute;
     settings_.process = &process_;
@@ -35,12 +35,13 @@ class NodeMetricsTest : public ::testing::Test {
   void reopen() {
     files_.stop();
     timers_.stop();
-    metrics_.emplace(NodeMetrics::Parts{store_, disk_, clock_, files_, [this] { return gauges_; },
-                                        [this] { return parked_; }, [this] { return gauges_.storage_full; },
-                                        [] { return std::shared_ptr<const StateSample>(); }},
-                     "/data", settings_, Logger(null_log(), "rsm"));
-    history_.emplace(files_).start(Pace::none, &NodeMetrics::write_history, &*metrics_);
-    lag_.emplace(timers_).start(Pace::none, &NodeMetrics::measure_lag, &*metrics_);
+    metrics_.emplace(
+        ReplicaMetrics::Parts{store_, disk_, clock_, files_, [this] { return gauges_; },
+                              [this] { return parked_; }, [this] { return gauges_.storage_full; },
+                              [] { return std::shared_ptr<const StateSample>(); }},
+        "/data", settings_, Logger(null_log(), "rsm"));
+    history_.emplace(files_).start(Pace::none, &ReplicaMetrics::write_history, &*metrics_);
+    lag_.emplace(timers_).start(Pace::none, &ReplicaMetrics::measure_lag, &*metrics_);
   }
   std::uint64_t pushed(std::int64_t from, std::int64_t to) {
     std::uint64_t out = 0;
@@ -55,13 +56,13 @@ class NodeMetricsTest : public ::testing::Test {
   ManualExecutor files_{clock_}, timers_{clock_};
   std::optional<ManualJobs> history_, lag_;
   FakeProcess process_;
-  NodeGauges gauges_;
+  ReplicaGauges gauges_;
   std::vector<ParkedPops> parked_;
   MetricsSettings settings_;
-  std::optional<NodeMetrics> metrics_;
+  std::optional<ReplicaMetrics> metrics_;
 };
 
-TEST_F(NodeMetricsTest, IncludesCurrentPeriod) {
+TEST_F(ReplicaMetricsTest, IncludesCurrentPeriod) {
   metrics_->of(kTenant, "orders").add(Op::push_messages, 3);
   EXPECT_EQ(pushed_ever(), 3U);
   const auto rows = metrics_->node_rows(0, clock_.wall_us());
@@ -70,7 +71,7 @@ TEST_F(NodeMetricsTest, IncludesCurrentPeriod) {
   EXPECT_EQ(metrics_->written_until_us(), std::nullopt);
 }
 
-TEST_F(NodeMetricsTest, PeriodsAlignWithWallClockMinutes) {
+TEST_F(ReplicaMetricsTest, PeriodsAlignWithWallClockMinutes) {
   const std::int64_t first = clock_.wall_us();
   const CounterHandle orders = metrics_->of(kTenant, "orders");
   orders.add(Op::push_messages, 3);
@@ -86,7 +87,7 @@ TEST_F(NodeMetricsTest, PeriodsAlignWithWallClockMinutes) {
   EXPECT_EQ(metrics_->written_until_us(), first + 2 * kMinute);
 }
 
-TEST_F(NodeMetricsTest, AQueueThatIsCreatedBeforeALateFlushIsCountedInTheMinuteOfItsCreation) {
+TEST_F(ReplicaMetricsTest, AQueueThatIsCreatedBeforeALateFlushIsCountedInTheMinuteOfItsCreation) {
   const std::int64_t second_minute = clock_.wall_us() + kMinute;
   clock_.advance(kMinute + 1000);
   make_queue("new");
@@ -97,7 +98,7 @@ TEST_F(NodeMetricsTest, AQueueThatIsCreatedBeforeALateFlushIsCountedInTheMinuteO
   EXPECT_EQ(pushed(second_minute, second_minute), 3U);
 }
 
-TEST_F(NodeMetricsTest, RowsOutliveARestartAndTotalsDoNot) {
+TEST_F(ReplicaMetricsTest, RowsOutliveARestartAndTotalsDoNot) {
   metrics_->of(kTenant, "orders").add(Op::push_messages, 3);
   files_.run_for(kMinute + 1);
   metrics_->of(kTenant, "orders").add(Op::push_messages, 4);
@@ -109,7 +110,7 @@ TEST_F(NodeMetricsTest, RowsOutliveARestartAndTotalsDoNot) {
   EXPECT_TRUE(metrics_->written_until_us());
 }
 
-TEST_F(NodeMetricsTest, ToleratesInvalidHistoryFiles) {
+TEST_F(ReplicaMetricsTest, ToleratesInvalidHistoryFiles) {
   ASSERT_TRUE(disk_.make_dirs("/data/metrics"));
   auto file = disk_.open("/data/metrics/node-472222-1.rows", disk::Open::create);
   ASSERT_TRUE((*file)->pwrite(0, "not metrics, but long enough for a header"));
@@ -120,7 +121,7 @@ TEST_F(NodeMetricsTest, ToleratesInvalidHistoryFiles) {
   EXPECT_FALSE(metrics_->node_rows(0, clock_.wall_us()).empty());
 }
 
-TEST_F(NodeMetricsTest, NonexistentQueuesHaveNoRow) {
+TEST_F(ReplicaMetricsTest, NonexistentQueuesHaveNoRow) {
   metrics_->of(kTenant, "never made").add(Op::pop_empty, 9);
   files_.run_for(kMinute + 1);
   EXPECT_TRUE(metrics_->last_rows().empty());
@@ -128,12 +129,12 @@ TEST_F(NodeMetricsTest, NonexistentQueuesHaveNoRow) {
   EXPECT_EQ(metrics_->totals()[Op::pop_empty], 9U);
 }
 
-TEST_F(NodeMetricsTest, OneTenantSeesItsOwnQueues) {
+TEST_F(ReplicaMetricsTest, OneTenantSeesItsOwnQueues) {
   metrics_->of(kTenant, "orders").add(Op::push_messages, 3);
   EXPECT_TRUE(metrics_->queue_rows("00000000-0000-0000-0000-0000000000aa", 0, clock_.wall_us()).empty());
 }
 
-TEST_F(NodeMetricsTest, SamplesParkedPopsAtEndOfPeriod) {
+TEST_F(ReplicaMetricsTest, SamplesParkedPopsAtEndOfPeriod) {
   parked_ = {{kTenant, "orders", 5}};
   files_.run_for(kMinute + 1);
   ASSERT_EQ(metrics_->last_rows().size(), 1U);
@@ -143,7 +144,7 @@ TEST_F(NodeMetricsTest, SamplesParkedPopsAtEndOfPeriod) {
   EXPECT_TRUE(metrics_->last_rows().empty());
 }
 
-TEST_F(NodeMetricsTest, MaxLagResetsEachPeriod) {
+TEST_F(ReplicaMetricsTest, MaxLagResetsEachPeriod) {
   metrics_->of(kTenant, "orders").add(LagSum{1, 9'000, 9'000});
   metrics_->of(kTenant, "orders").add(Op::pop_messages, 1);
   files_.run_for(kMinute + 1);
@@ -156,7 +157,7 @@ TEST_F(NodeMetricsTest, MaxLagResetsEachPeriod) {
   EXPECT_EQ(metrics_->totals().lag.count, 3U);
 }
 
-TEST_F(NodeMetricsTest, SamplesGaugesSeveralTimesPerPeriod) {
+TEST_F(ReplicaMetricsTest, SamplesGaugesSeveralTimesPerPeriod) {
   gauges_.log_bytes = 100;
   process_.now.cpu_user_us = 0;
   files_.run_for(30'000'000);
@@ -174,7 +175,7 @@ TEST_F(NodeMetricsTest, SamplesGaugesSeveralTimesPerPeriod) {
   EXPECT_EQ(samples[Gauge::cpu_user].max, 5'000U);  // 2.5 s of 5 s, in percent times 100
 }
 
-TEST_F(NodeMetricsTest, FullVolumeWritesOnlyNodeRows) {
+TEST_F(ReplicaMetricsTest, FullVolumeWritesOnlyNodeRows) {
   gauges_.storage_full = true;
   metrics_->of(kTenant, "orders").add(Op::push_messages, 3);
   files_.run_for(kMinute + 1);
@@ -183,7 +184,7 @@ TEST_F(NodeMetricsTest, FullVolumeWritesOnlyNodeRows) {
   EXPECT_EQ(metrics_->node_rows(0, clock_.wall_us()).size(), 2U);
 }
 
-TEST_F(NodeMetricsTest, LateTimerCountsAsLoopLag) {
+TEST_F(ReplicaMetricsTest, LateTimerCountsAsLoopLag) {
   timers_.run_for(100'000);
   clock_.advance(150'000);  // the next was due 50 ms ago
   timers_.run_for(0);
@@ -220,4 +221,4 @@ TEST(QueueCounterTable, AreBounded) {
 }
 
 }  // namespace
-}  // namespace queen::broker::node_metrics_test
+}  // namespace queen::broker::replica_metrics_test

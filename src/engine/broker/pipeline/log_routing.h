@@ -1,4 +1,4 @@
-// Decides which logs an entry is written to, and builds its message records.
+// Log routing: decides which logs an entry is written to, and builds its message records.
 #pragma once
 
 #include <functional>
@@ -21,8 +21,8 @@ using LogExists = std::function<bool(LogId)>;
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
                                 const store::View& view, const LogExists& exists);
 
-// The inputs of placement, borrowed for one call.
-struct PlacementContext {
+// The inputs of log routing, borrowed for one call.
+struct RoutingContext {
   const qlog::Layout& layout;
   const store::View& view;
   const LogExists& exists;
@@ -34,7 +34,7 @@ void settle_payloads(machine::Entry& entry, qlog::CompressorPool& compressors, i
 
 // Builds the replicator's proposal, which owns `entry` and all data that its records point to.
 std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::Entry> entry,
-                                                 const PlacementContext& context);
+                                                 const RoutingContext& context);
 
 // Returns the function with which recovery lists the message records that an entry must have.
 qlog::AppendsOf appends_of_entry();

@@ -1,11 +1,11 @@
-// Tests the disk watermark and the reserve.
-#include "broker/pipeline/disk_watermark.h"
+// Tests the disk limit and the reserve.
+#include "broker/pipeline/disk_limit.h"
 
 #include <gtest/gtest.h>
 
 #include "support/ram_disk.h"
 
-namespace queen::broker::disk_watermark_test {
+namespace queen::broker::disk_limit_test {
 namespace {
 
 constexpr std::uint64_t kMiB = 1ULL << 20;
@@ -38,107 +38,107 @@ struct Fixture {
   SizedDisk disk;
 };
 
-TEST(DiskWatermark, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
+TEST(DiskLimit, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
   Fixture fixture;
-  DiskWatermark watermark(fixture.disk, "data", {85, 80, 0}, Logger(null_log(), "rsm"));
+  DiskLimit disk_limit(fixture.disk, "data", {85, 80, 0}, Logger(null_log(), "rsm"));
   for (const auto& [used, closed] : std::vector<std::pair<std::uint64_t, bool>>{
            {84, false}, {85, true}, {81, true}, {80, true}, {79, false}, {84, false}}) {
     fixture.use_pct(used);
-    watermark.check();
-    EXPECT_EQ(watermark.closed(), closed) << used;
+    disk_limit.check();
+    EXPECT_EQ(disk_limit.reached(), closed) << used;
   }
 }
 
-TEST(DiskWatermark, CreatesReserveWhenTwiceItsSizeIsFree) {
+TEST(DiskLimit, CreatesReserveWhenTwiceItsSizeIsFree) {
   Fixture fixture;
-  DiskWatermark watermark(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  DiskLimit disk_limit(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
   fixture.disk.usage.free_bytes = 7 * kMiB;
-  watermark.check();
+  disk_limit.check();
   EXPECT_FALSE(fixture.reserve_exists());
   fixture.disk.usage.free_bytes = 8 * kMiB;
-  watermark.check();
+  disk_limit.check();
   EXPECT_TRUE(fixture.reserve_exists());
   const auto file = fixture.disk.open("data/reserve.bin", disk::Open::read);
   EXPECT_EQ(*(*file)->size(), 4 * kMiB);
 }
 
-TEST(DiskWatermark, FullVolumeReleasesReserveAndCloses) {
+TEST(DiskLimit, FullVolumeReleasesReserveAndCloses) {
   Fixture fixture;
-  DiskWatermark watermark(fixture.disk, "data", {100, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
-  watermark.check();
+  DiskLimit disk_limit(fixture.disk, "data", {100, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  disk_limit.check();
   ASSERT_TRUE(fixture.reserve_exists());
-  EXPECT_FALSE(watermark.closed());
-  EXPECT_TRUE(watermark.volume_full());
-  EXPECT_TRUE(watermark.closed());
+  EXPECT_FALSE(disk_limit.reached());
+  EXPECT_TRUE(disk_limit.volume_full());
+  EXPECT_TRUE(disk_limit.reached());
   EXPECT_FALSE(fixture.reserve_exists());
   fixture.disk.usage.free_bytes = 0;
-  EXPECT_FALSE(watermark.volume_full()) << "the reserve was already released";
+  EXPECT_FALSE(disk_limit.volume_full()) << "the reserve was already released";
 }
 
-TEST(DiskWatermark, TheSpaceOfTheReserveIsNotFreeForGrowth) {
+TEST(DiskLimit, TheSpaceOfTheReserveIsNotFreeForGrowth) {
   Fixture fixture;
-  DiskWatermark watermark(fixture.disk, "data", {100, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
+  DiskLimit disk_limit(fixture.disk, "data", {100, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
   fixture.disk.usage.free_bytes = 60 * kMiB;
-  watermark.check();
-  EXPECT_TRUE(watermark.closed());
+  disk_limit.check();
+  EXPECT_TRUE(disk_limit.reached());
   fixture.disk.usage.free_bytes = 500 * kMiB;
-  watermark.check();
-  EXPECT_FALSE(watermark.closed());
+  disk_limit.check();
+  EXPECT_FALSE(disk_limit.reached());
   EXPECT_TRUE(fixture.reserve_exists());
 }
 
-TEST(DiskWatermark, LendsTheReserveOnlyToACopyThatThenFits) {
+TEST(DiskLimit, LendsTheReserveOnlyToACopyThatThenFits) {
   Fixture fixture;
-  DiskWatermark watermark(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
-  watermark.check();
+  DiskLimit disk_limit(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  disk_limit.check();
   fixture.disk.usage.free_bytes = 10 * kMiB;
-  watermark.check();
+  disk_limit.check();
 
-  EXPECT_TRUE(watermark.make_room(9 * kMiB));
-  EXPECT_FALSE(watermark.make_room(14 * kMiB));
+  EXPECT_TRUE(disk_limit.make_room(9 * kMiB));
+  EXPECT_FALSE(disk_limit.make_room(14 * kMiB));
   EXPECT_TRUE(fixture.reserve_exists());
 
-  EXPECT_TRUE(watermark.make_room(13 * kMiB));
-  watermark.check();
+  EXPECT_TRUE(disk_limit.make_room(13 * kMiB));
+  disk_limit.check();
   EXPECT_FALSE(fixture.reserve_exists()) << "the copy still needs its space";
 
   fixture.use_pct(50);
-  watermark.check();
+  disk_limit.check();
   EXPECT_TRUE(fixture.reserve_exists());
 }
 
-TEST(DiskWatermark, AVolumeTooSmallForAReserveHasNone) {
+TEST(DiskLimit, AVolumeTooSmallForAReserveHasNone) {
   Fixture fixture;
   fixture.disk.usage = {24 * kMiB, 20 * kMiB};
-  DiskWatermark watermark(fixture.disk, "data", {85, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
-  watermark.check();
+  DiskLimit disk_limit(fixture.disk, "data", {85, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
+  disk_limit.check();
   EXPECT_FALSE(fixture.reserve_exists());
-  EXPECT_FALSE(watermark.closed());
+  EXPECT_FALSE(disk_limit.reached());
 }
 
-TEST(DiskWatermark, RecreatesIncompleteReserve) {
+TEST(DiskLimit, RecreatesIncompleteReserve) {
   Fixture fixture;
   {
     const auto file = fixture.disk.open("data/reserve.bin", disk::Open::create);
     ASSERT_TRUE((*file)->truncate(kMiB));
   }
-  DiskWatermark watermark(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
-  EXPECT_FALSE(watermark.closed());
-  watermark.check();
+  DiskLimit disk_limit(fixture.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  EXPECT_FALSE(disk_limit.reached());
+  disk_limit.check();
   const auto file = fixture.disk.open("data/reserve.bin", disk::Open::read);
   EXPECT_EQ(*(*file)->size(), 4 * kMiB);
 }
 
-TEST(DiskWatermark, ErrorIncludesUsageHint) {
+TEST(DiskLimit, ErrorIncludesUsageHint) {
   Fixture fixture;
-  DiskWatermark watermark(fixture.disk, "data", {.high_pct = 90, .low_pct = 80, .reserve_bytes = kMiB},
-                          Logger(null_log(), "rsm"));
-  EXPECT_EQ(watermark.error_text("the volume is full"), "the volume is full");
-  watermark.set_usage_hint("the hold keeps it");
-  EXPECT_EQ(watermark.error_text("the volume is full"), "the volume is full; the hold keeps it");
-  watermark.set_usage_hint("");
-  EXPECT_EQ(watermark.error_text("the volume is full"), "the volume is full");
+  DiskLimit disk_limit(fixture.disk, "data", {.high_pct = 90, .low_pct = 80, .reserve_bytes = kMiB},
+                       Logger(null_log(), "rsm"));
+  EXPECT_EQ(disk_limit.error_text("the volume is full"), "the volume is full");
+  disk_limit.set_usage_hint("the hold keeps it");
+  EXPECT_EQ(disk_limit.error_text("the volume is full"), "the volume is full; the hold keeps it");
+  disk_limit.set_usage_hint("");
+  EXPECT_EQ(disk_limit.error_text("the volume is full"), "the volume is full");
 }
 
 }  // namespace
-}  // namespace queen::broker::disk_watermark_test
+}  // namespace queen::broker::disk_limit_test

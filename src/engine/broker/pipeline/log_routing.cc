@@ -1,4 +1,4 @@
-#include "broker/pipeline/placement.h"
+#include "broker/pipeline/log_routing.h"
 
 #include <algorithm>
 
@@ -13,7 +13,7 @@ template <class Effect, class... Kinds>
 concept AnyEffectOf = (std::same_as<Effect, Kinds> || ...);
 
 // Maps each effect to its log. A new kind of effect does not compile until it is listed here.
-struct LogOf : PlacementContext {
+struct LogOf : RoutingContext {
   // `queue_id` is 0 if the effect does not have it.
   LogId of_pid(Pid pid, std::uint64_t queue_id) const {
     if (queue_id == 0)
@@ -86,7 +86,7 @@ void settle_payloads(machine::Entry& entry, qlog::CompressorPool& compressors, i
 }
 
 std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::Entry> entry,
-                                                 const PlacementContext& context) {
+                                                 const RoutingContext& context) {
   auto proposal = std::make_shared<replica::LogEntry>();
   proposal->now_us = entry->now_us;
   proposal->entry = machine::encode_entry(*entry);

@@ -1,4 +1,4 @@
-// Connects the broker of a cluster node to its Raft replicator and to the other brokers.
+// Connects a replica to its Raft replicator and to the other replicas of its group.
 #pragma once
 
 #include <memory>
@@ -12,11 +12,11 @@
 namespace queen::broker {
 
 // Thread-safe once the sequencer has been started with replicator_factory().
-class ClusterNode final : public ClusterService {
+class ClusterReplica final : public ClusterService {
  public:
   // `admit_here` submits to `sequencer` under admission control. The references outlive it.
-  ClusterNode(const NodeContext& node, Sequencer& sequencer, Checkpointer& checkpointer,
-              const DiskWatermark& watermark, std::function<void(Pending)> admit_here);
+  ClusterReplica(const ReplicaContext& context, Sequencer& sequencer, Checkpointer& checkpointer,
+                 const DiskLimit& disk_limit, std::function<void(Pending)> admit_here);
 
   // The arguments must stay valid until the factory has been called.
   replica::Factory replicator_factory(const replica::RecoveredRaft& recovered, Executors& executors,
@@ -41,10 +41,10 @@ class ClusterNode final : public ClusterService {
  private:
   Status on_message(NodeId from, BytesView bytes);
 
-  const NodeContext node_;
+  const ReplicaContext context_;
   Sequencer& sequencer_;
   Checkpointer& checkpointer_;
-  const DiskWatermark& watermark_;
+  const DiskLimit& disk_limit_;
   const std::unique_ptr<replica::SnapshotStorage> snapshot_storage_;
   CommandRouter router_;
   CommandIntake intake_;

@@ -41,43 +41,44 @@ class DiskReserve {
   bool held_ GUARDED_BY(mutex_) = false;
 };
 
-class DiskWatermark {
+class DiskLimit {
  public:
-  struct Limits {
+  struct Thresholds {
     double high_pct, low_pct;
     std::uint64_t reserve_bytes;
   };
-  DiskWatermark(disk::Disk& disk, const std::string& directory, Limits limits, const Logger& log);
+  DiskLimit(disk::Disk& disk, const std::string& directory, Thresholds thresholds, const Logger& log);
 
-  // True from when usage reaches the high watermark until it falls below the low one.
-  bool closed() const { return closed_.load(std::memory_order_relaxed); }
+  // True from when usage reaches `high_pct` until it falls below `low_pct`. The settings, errors and log
+  // events call these thresholds watermarks.
+  bool reached() const { return reached_.load(std::memory_order_relaxed); }
   // As of the last check().
   double used_pct() const { return used_pct_; }
   std::uint64_t free_bytes() const { return free_bytes_; }
-  const Limits& limits() const { return limits_; }
+  const Thresholds& thresholds() const { return thresholds_; }
   // Returns `what` followed by the usage hint, if there is one.
   std::string error_text(std::string_view what) const;
   // Sets a description of what fills the volume, such as a sink's retention hold. Empty clears it.
   void set_usage_hint(std::string hint);
-  // Measures the volume, updates closed(), and restores the reserve if there is space. Does nothing if the
+  // Measures the volume, updates reached(), and restores the reserve if there is space. Does nothing if the
   // volume cannot be queried.
   void check();
-  // Call it when a write fails for lack of space. Releases the reserve and closes the watermark. Returns true
+  // Call it when a write fails for lack of space. Releases the reserve and sets reached(). Returns true
   // if there is now space for writes that do not grow the data.
   bool volume_full();
   // Returns whether a copy of `bytes`, which will replace a larger file, fits on the volume and leaves room
-  // for acks and deletions. Releases the reserve if that makes it fit, until the watermark opens.
+  // for acks and deletions. Releases the reserve if that makes it fit, until reached() is false.
   bool make_room(std::uint64_t bytes);
 
  private:
-  void set(bool closed, double used_pct);
+  void set(bool reached, double used_pct);
 
   disk::Disk& disk_;
   const std::string directory_;
-  const Limits limits_;
+  const Thresholds thresholds_;
   Logger log_;
   DiskReserve reserve_;
-  std::atomic<bool> closed_{false};
+  std::atomic<bool> reached_{false};
   std::atomic<bool> reserve_lent_{false};  // by make_room()
   std::atomic<double> used_pct_{0};
   std::atomic<std::uint64_t> free_bytes_{0};

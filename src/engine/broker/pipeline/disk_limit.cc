@@ -1,4 +1,4 @@
-#include "broker/pipeline/disk_watermark.h"
+#include "broker/pipeline/disk_limit.h"
 
 namespace queen::broker {
 namespace {
@@ -8,34 +8,34 @@ constexpr std::uint64_t kRetryFreeBytesMin = 1ULL << 20;
 
 }  // namespace
 
-DiskWatermark::DiskWatermark(disk::Disk& disk, const std::string& directory, Limits limits, const Logger& log)
+DiskLimit::DiskLimit(disk::Disk& disk, const std::string& directory, Thresholds thresholds, const Logger& log)
     : disk_(disk),
       directory_(directory),
-      limits_(limits),
+      thresholds_(thresholds),
       log_(log),
-      reserve_(disk, directory, limits.reserve_bytes, log) {}
+      reserve_(disk, directory, thresholds.reserve_bytes, log) {}
 
-void DiskWatermark::check() {
+void DiskLimit::check() {
   const auto usage = disk_.volume(directory_);
   if (!usage || usage->total_bytes == 0) return;
   free_bytes_ = reserve_.free_for_growth(*usage);
   const double pct =
       100.0 - 100.0 * static_cast<double>(free_bytes_) / static_cast<double>(usage->total_bytes);
   used_pct_ = pct;
-  set(closed() ? pct >= limits_.low_pct : pct >= limits_.high_pct, pct);
+  set(reached() ? pct >= thresholds_.low_pct : pct >= thresholds_.high_pct, pct);
 
-  if (!closed()) reserve_lent_ = false;
+  if (!reached()) reserve_lent_ = false;
   if (!reserve_lent_) reserve_.restore(*usage);
 }
 
-void DiskWatermark::set(bool closed, double used_pct) {
-  if (closed_.exchange(closed) == closed) return;
-  log_.warn("disk_watermark", {{"full", closed}, {"used_pct", static_cast<int>(used_pct)}});
+void DiskLimit::set(bool reached, double used_pct) {
+  if (reached_.exchange(reached) == reached) return;
+  log_.warn("disk_watermark", {{"full", reached}, {"used_pct", static_cast<int>(used_pct)}});
 }
 
-bool DiskWatermark::volume_full() {
+bool DiskLimit::volume_full() {
   if (reserve_.release()) {
-    // Close at once, so that new data cannot use the released space.
+    // Set the limit as reached at once, so that new data cannot use the released space.
     set(true, 100);
     return true;
   }
@@ -45,7 +45,7 @@ bool DiskWatermark::volume_full() {
   return usage && usage->free_bytes >= kRetryFreeBytesMin;
 }
 
-bool DiskWatermark::make_room(std::uint64_t bytes) {
+bool DiskLimit::make_room(std::uint64_t bytes) {
   const auto usage = disk_.volume(directory_);
   const std::uint64_t needed = bytes + kRetryFreeBytesMin;
   if (!usage || usage->total_bytes == 0 || usage->free_bytes >= needed) return true;
@@ -55,12 +55,12 @@ bool DiskWatermark::make_room(std::uint64_t bytes) {
   return volume_full();
 }
 
-std::string DiskWatermark::error_text(std::string_view what) const {
+std::string DiskLimit::error_text(std::string_view what) const {
   const MutexLock lock(mutex_);
   return std::string(what) + (usage_hint_.empty() ? "" : "; " + usage_hint_);
 }
 
-void DiskWatermark::set_usage_hint(std::string hint) {
+void DiskLimit::set_usage_hint(std::string hint) {
   const MutexLock lock(mutex_);
   usage_hint_ = std::move(hint);
 }

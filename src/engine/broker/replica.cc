@@ -1,4 +1,4 @@
-// Constructs the parts of a node, starts and stops them in order, and gives each request to its part.
+// Constructs the parts of a replica, starts and stops them in order, and gives each request to its part.
 #include <fmt/format.h>
 
 #include <atomic>
@@ -29,30 +29,30 @@ namespace {
 constexpr std::uint64_t kMapsWarnPct = 70;
 constexpr std::int64_t kClockLeadWarnUs = 1'000'000;  // less is ordinary clock adjustment
 
-// What Broker::open() creates before the node.
-struct NodeResources {
+// What Broker::open() creates before the replica.
+struct ReplicaResources {
   Settings settings;
   std::unique_ptr<Pool> fsync_pool;
   OpenedStorage storage;
-  NodeThreads threads;
+  ReplicaThreads threads;
   std::optional<SharedThreads> stages;  // unless the executors are injected
 };
 
-class Node final : public Broker, WriteService, AdminService {
+class Replica final : public Broker, WriteService, AdminService {
  public:
-  Node(NodeResources resources, disk::Disk& disk, Clock& clock, Random& random, const Logger& log)
+  Replica(ReplicaResources resources, disk::Disk& disk, Clock& clock, Random& random, const Logger& log)
       : owned_(std::move(resources)),
-        node_{owned_.settings,
-              *owned_.storage.store,
-              *owned_.storage.checkpoint,
-              *owned_.storage.logs,
-              owned_.threads,
-              disk,
-              clock,
-              random,
-              log,
-              &lake_},
-        pipeline_(node_,
+        context_{owned_.settings,
+                 *owned_.storage.store,
+                 *owned_.storage.checkpoint,
+                 *owned_.storage.logs,
+                 owned_.threads,
+                 disk,
+                 clock,
+                 random,
+                 log,
+                 &lake_},
+        pipeline_(context_,
                   {[this](std::span<const Pending> batch) { return pops_.wake_for(batch); },
                    {[this](const machine::Entry& entry) { before_apply(entry); },
                     [this](const machine::Entry& entry, const machine::Applied& applied) {
@@ -60,14 +60,14 @@ class Node final : public Broker, WriteService, AdminService {
                     },
                     [this](std::span<const qlog::MessageToWrite> records) { pops_.on_appended(records); }},
                    [this](bool leading) { jobs_.runner().set_leading(leading); }}),
-        metrics_({node_.store, disk, clock, *node_.threads.metrics, [this] { return gauges(); },
-                  [this] { return pops_.parked(); }, [this] { return pipeline_.watermark().closed(); },
+        metrics_({context_.store, disk, clock, *context_.threads.metrics, [this] { return gauges(); },
+                  [this] { return pops_.parked(); }, [this] { return pipeline_.disk_limit().reached(); },
                   [this] { return jobs_.sample(); }},
-                 node_.settings.directory, node_.settings.metrics, log),
-        jobs_(node_, pipeline_,
+                 context_.settings.directory, context_.settings.metrics, log),
+        jobs_(context_, pipeline_,
               [this](machine::Command command) { return submit_counted(std::move(command)); }) {}
   // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
-  ~Node() override { stop(); }
+  ~Replica() override { stop(); }
 
   void start(Executors& executors, Executors& stages) {
     pipeline_.start(owned_.storage, executors, stages);
@@ -85,7 +85,7 @@ class Node final : public Broker, WriteService, AdminService {
     draining_ = true;
     pops_.release_parked();
     queries_.wake_all();
-    if (ClusterNode* cluster = pipeline_.cluster()) cluster->router().drain();
+    if (ClusterReplica* cluster = pipeline_.cluster()) cluster->router().drain();
   }
   bool draining() const override { return draining_; }
 
@@ -96,7 +96,7 @@ class Node final : public Broker, WriteService, AdminService {
     jobs_.runner().stop();  // first, so that none fails for lack of admission
     pipeline_.close_admission();
     jobs_.stop();
-    node_.threads.search->stop();
+    context_.threads.search->stop();
     pipeline_.stop();
     metrics_.finish();
     pipeline_.close();
@@ -126,7 +126,9 @@ class Node final : public Broker, WriteService, AdminService {
   Task<RequestResult<GroupDeleted>> delete_group(std::string tenant, GroupDeletion deletion) override {
     return broker::delete_group(submitter_, std::move(tenant), std::move(deletion));
   }
-  Options options() const override { return {node_.settings.entry_bytes_max, node_.settings.zstd_level}; }
+  Options options() const override {
+    return {context_.settings.entry_bytes_max, context_.settings.zstd_level};
+  }
 
   QueuesResponse queues(const std::string& tenant, QueueDetail detail) override {
     return resources_.queues(tenant, detail);
@@ -143,9 +145,9 @@ class Node final : public Broker, WriteService, AdminService {
   Health health() override;
   HeldMemory& held_memory() override { return pipeline_.held_memory(); }
   Jobs& jobs() override { return jobs_.runner(); }
-  Executor& scan_lane() override { return *node_.threads.retention; }
+  Executor& scan_lane() override { return *context_.threads.retention; }
   SnapshotSource* snapshots() override { return &snapshots_; }
-  void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
+  void post(UniqueFunction<void()> work) override { context_.threads.admin_readers->post(std::move(work)); }
 
  private:
   OutcomeTask ack(machine::Command command) {
@@ -163,10 +165,11 @@ class Node final : public Broker, WriteService, AdminService {
     co_return result;
   }
 
-  // A commit makes two copies of its transaction, which must fit above the memory watermark.
+  // A commit makes two copies of its transaction, which must fit in the memory that the memory limit keeps
+  // free.
   std::uint64_t transaction_bytes_max() const {
-    const std::uint64_t memory = node_.settings.memory.limit_bytes;
-    return std::min<std::uint64_t>(node_.settings.entry_bytes_max, memory > 0 ? memory / 16 : UINT64_MAX);
+    const std::uint64_t memory = context_.settings.memory.limit_bytes;
+    return std::min<std::uint64_t>(context_.settings.entry_bytes_max, memory > 0 ? memory / 16 : UINT64_MAX);
   }
 
   OutcomeTask produce(machine::Command command) {
@@ -194,13 +197,13 @@ class Node final : public Broker, WriteService, AdminService {
   OutcomeTask refuse_size(std::uint64_t bytes) const {
     co_return RequestError{ErrorCode::bad_request,
                            fmt::format("the request ({} bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES ({})",
-                                       bytes, node_.settings.entry_bytes_max)};
+                                       bytes, context_.settings.entry_bytes_max)};
   }
 
   void add_warnings(Health& out);
 
-  NodeGauges gauges() {
-    NodeGauges out = pipeline_.gauges();
+  ReplicaGauges gauges() {
+    ReplicaGauges out = pipeline_.gauges();
     out.waiting_pops = pops_.waiting();
     return out;
   }
@@ -224,34 +227,38 @@ class Node final : public Broker, WriteService, AdminService {
 
     // A reader that starts to wait after this check reads the new state first.
     if (!pops_.has_pinned() && !queries_.has_waits()) return;
-    const WakeUps wake_ups = wake_ups_of(node_.store.read(), entry.effects);
+    const WakeUps wake_ups = wake_ups_of(context_.store.read(), entry.effects);
     pops_.wake_pinned({wake_ups.data(), wake_ups.size()});
     queries_.wake({wake_ups.data(), wake_ups.size()});
   }
 
-  NodeResources owned_;
-  const NodeContext node_;
-  History history_{node_.store};
-  ColdLake lake_{node_, history_};
+  ReplicaResources owned_;
+  const ReplicaContext context_;
+  History history_{context_.store};
+  ColdLake lake_{context_, history_};
   Pipeline pipeline_;
-  Consumers consumers_{node_.store, pipeline_.held_memory(), node_.clock};
-  NodeMetrics metrics_;
+  Consumers consumers_{context_.store, pipeline_.held_memory(), context_.clock};
+  ReplicaMetrics metrics_;
   const Submitter& submitter_ = pipeline_.submitter();
-  RequestMetrics counts_{metrics_, node_.store, node_.clock};
-  const Reader reader_{node_.store, node_.logs, node_.settings.cipher, &history_, node_.settings.bounds};
+  RequestMetrics counts_{metrics_, context_.store, context_.clock};
+  const Reader reader_{context_.store, context_.logs, context_.settings.cipher, &history_,
+                       context_.settings.bounds};
   Queries queries_{submitter_, reader_, history_};
   PopFlow pops_{submitter_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
-  NodeJobs jobs_;
-  QueueReads resources_{
-      node_.store, node_.logs, node_.clock, reader_, {*node_.threads.search, jobs_.runner().pacer()}};
-  GroupReads groups_{node_.store, node_.logs, node_.clock};
-  DeadLetters dead_letters_{node_.store, node_.settings.cipher, &reader_};
-  Traces traces_{node_.store};
-  SnapshotSource snapshots_{node_, pipeline_};
+  ReplicaJobs jobs_;
+  QueueReads resources_{context_.store,
+                        context_.logs,
+                        context_.clock,
+                        reader_,
+                        {*context_.threads.search, jobs_.runner().pacer()}};
+  GroupReads groups_{context_.store, context_.logs, context_.clock};
+  DeadLetters dead_letters_{context_.store, context_.settings.cipher, &reader_};
+  Traces traces_{context_.store};
+  SnapshotSource snapshots_{context_, pipeline_};
   std::atomic<bool> stopped_{false}, draining_{false};
 };
 
-OutcomeTask Node::submit(machine::Command command) {
+OutcomeTask Replica::submit(machine::Command command) {
   using namespace machine;
   const auto& body = command.body;
   if (holds_alternative<AckCommand>(body) || holds_alternative<TransactionCommand>(body))
@@ -263,11 +270,11 @@ OutcomeTask Node::submit(machine::Command command) {
   if (has_steps(command)) return run_steps(submitter_, std::move(command));
   if (holds_alternative<UnblockCommand>(body)) return unblock_counted(std::move(command));
   const std::uint64_t bytes = holds_alternative<PushCommand>(body) ? 0 : estimated_bytes(command);
-  if (bytes > node_.settings.entry_bytes_max) return refuse_size(bytes);
+  if (bytes > context_.settings.entry_bytes_max) return refuse_size(bytes);
   return submit_counted(std::move(command));
 }
 
-Health Node::health() {
+Health Replica::health() {
   const Sequencer& sequencer = pipeline_.sequencer();
   Health out;
   out.stopped_cause = sequencer.stopped_cause();
@@ -279,24 +286,24 @@ Health Node::health() {
   out.claims = pops_.claims();
   out.recent_message_bytes = pops_.recent_bytes();
   out.expired_leases = pops_.expired_leases();
-  out.damaged = node_.logs.damaged_files();
+  out.damaged = context_.logs.damaged_files();
   out.apply_failure = sequencer.applier().failure();
   out.skipped = sequencer.applier().skipped();
   out.clock_lead_us = sequencer.clock_lead_us();
   if (owned_.stages) out.stage_cpu_us = owned_.stages->cpu_us();
-  if (const ClusterNode* cluster = pipeline_.cluster()) cluster->describe(out);
+  if (const ClusterReplica* cluster = pipeline_.cluster()) cluster->describe(out);
   add_warnings(out);
   return out;
 }
 
-void Node::add_warnings(Health& out) {
-  if (pipeline_.watermark().closed())
+void Replica::add_warnings(Health& out) {
+  if (pipeline_.disk_limit().reached())
     out.warnings.emplace_back("disk", "disk usage of the data directory is above the high watermark");
   if (!out.damaged.empty())
     out.warnings.emplace_back(
         "damaged", fmt::format("log files with records that cannot be read and have not been repaired: {}",
                                out.damaged.size()));
-  if (const MemoryWatermark& memory = pipeline_.memory(); memory.closed())
+  if (const MemoryLimit& memory = pipeline_.memory(); memory.reached())
     out.warnings.emplace_back("memory", memory.error_text());
   if (const std::int64_t stall_us = pipeline_.sequencer().applier().stall_us();
       stall_us >= Applier::kLongStallUs)
@@ -304,15 +311,15 @@ void Node::add_warnings(Health& out) {
         "write_stall", fmt::format("writes have waited {} s for a checkpoint to free memory; check the "
                                    "disk, or raise the memory limit",
                                    stall_us / 1'000'000));
-  if (const auto usage = node_.checkpoint.usage(); usage.nearly_full())
+  if (const auto usage = context_.checkpoint.usage(); usage.nearly_full())
     out.warnings.emplace_back("map", fmt::format("the store's file uses {} of the {} bytes of its map",
                                                  usage.used_bytes, usage.map_bytes));
-  const auto logs = node_.logs.stats();
+  const auto logs = context_.logs.stats();
   if (logs.maps * 100 > logs.maps_limit * kMapsWarnPct)
     out.warnings.emplace_back(
         "map", fmt::format("{} index files of the logs are mapped, and vm.max_map_count is {}", logs.maps,
                            logs.maps_limit));
-  if (auto missing = EncryptionKeys(node_.settings.cipher, StateReads(node_.store)).missing())
+  if (auto missing = EncryptionKeys(context_.settings.cipher, StateReads(context_.store)).missing())
     out.warnings.emplace_back("encryption_key", std::move(missing->error));
   jobs_.describe(out);
   if (out.clock_lead_us > kClockLeadWarnUs)
@@ -333,11 +340,11 @@ Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk
   if (!storage) return std::move(storage).error();
   std::optional<SharedThreads> shared;
   Executors& stages = settings.executors != nullptr ? executors : shared.emplace("queen-pipe", clock);
-  NodeResources resources{std::move(settings), std::move(pool), std::move(*storage),
-                          NodeThreads(executors, stages), shared};
-  auto node = std::make_unique<Node>(std::move(resources), disk, clock, random, log);
-  node->start(executors, stages);
-  return std::unique_ptr<Broker>(std::move(node));
+  ReplicaResources resources{std::move(settings), std::move(pool), std::move(*storage),
+                             ReplicaThreads(executors, stages), shared};
+  auto opened = std::make_unique<Replica>(std::move(resources), disk, clock, random, log);
+  opened->start(executors, stages);
+  return std::unique_ptr<Broker>(std::move(opened));
 }
 
 }  // namespace queen::broker

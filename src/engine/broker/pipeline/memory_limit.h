@@ -1,0 +1,41 @@
+// Rejects writes that grow the data while the process is near its memory limit, so that it is not killed
+// while consumers can still drain it. Thread-safe, except that one thread calls check().
+#pragma once
+
+#include <atomic>
+#include <string>
+#include <utility>
+
+#include "base/log.h"
+#include "broker/settings.h"
+
+namespace queen::broker {
+
+class MemoryLimit {
+ public:
+  MemoryLimit(MemorySettings settings, Logger log) : settings_(std::move(settings)), log_(std::move(log)) {}
+
+  // True from when usage reaches `high_pct` until it falls below `low_pct`. The settings, errors and log
+  // events call these thresholds watermarks.
+  bool reached() const { return reached_.load(std::memory_order_relaxed); }
+  // True while this node or another voter of the group has reached its memory limit.
+  bool refuses_growth() const { return reached() || short_voter_.load(std::memory_order_relaxed) != 0; }
+  // As of the last check().
+  std::uint64_t used_bytes() const { return used_bytes_; }
+  // The memory that one checkpoint may take: half of what is free, or of what `high_pct` keeps free.
+  std::uint64_t checkpoint_budget_bytes() const;
+  // The memory that new rows may take. There is none while reached() is true.
+  std::int64_t free_bytes() const;
+  // Names the usage, the limit and the remedy.
+  std::string error_text() const;
+  // Measures the process and updates reached(). Does nothing if there is no limit.
+  void check();
+
+ private:
+  const MemorySettings settings_;
+  Logger log_;
+  std::atomic<bool> reached_{false};
+  std::atomic<std::uint64_t> used_bytes_{0}, short_voter_{0};
+};
+
+}  // namespace queen::broker
