@@ -15,10 +15,10 @@ queen_add_module(sink
   commit/restore.cc
   commit/stored_window.cc
   commit/tombstones.cc
-  compaction/file_scan.cc
-  compaction/merge.cc
-  compaction/rewrite.cc
-  compaction/selection.cc
+  merge/file_scan.cc
+  merge/merge.cc
+  merge/rewrite.cc
+  merge/selection.cc
   config/settings.cc
   config/tenant_document.cc
   decoding/schema_lookup.cc
@@ -50,7 +50,7 @@ queen_add_module(sink
   monitoring/metrics.cc
   monitoring/status.cc
   ownership/lease.cc
-  ownership/placement.cc
+  ownership/queue_assignment.cc
   ownership/presence.cc
   runtime/backoff.cc
   runtime/bucket_monitor.cc
@@ -86,7 +86,7 @@ endif()
 
 if(BUILD_TESTING)
   queen_add_unit_tests(sink
-    tests/compaction_test.cc
+    tests/merge_test.cc
     tests/documents_test.cc
     tests/history_test.cc
     tests/layout_test.cc
@@ -107,7 +107,7 @@ if(BUILD_TESTING)
     tests/task_layouts_test.cc
     tests/task_maintenance_test.cc
     tests/task_manager_test.cc
-    tests/task_placement_test.cc
+    tests/task_assignment_test.cc
     tests/task_recovery_test.cc
     tests/task_table_test.cc
     tests/task_tenants_test.cc

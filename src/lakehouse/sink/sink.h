@@ -55,7 +55,7 @@ struct SinkParts {
   std::function<std::unique_ptr<schema::Registry>(const UnitSettings&)> registry;
   // NodeSettings::threads executors that encode objects. If empty, the sink's executor is used.
   std::vector<Executor*> builders;
-  Pacer* pacer = nullptr;  // of the node; without one, compaction is never slowed
+  Pacer* pacer = nullptr;  // of the node; without one, merges are never slowed
   Job* job = nullptr;      // shows the maintenance of all tables among the jobs of the node; may be null
   // Called at the QUEEN_S3_CRASH_AT point. Defaults to std::abort().
   std::function<void(CrashPoint)> crash;

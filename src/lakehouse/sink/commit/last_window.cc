@@ -135,7 +135,7 @@ Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& l
   const auto missing = co_await find_missing_object(context, lease, first_uploads);
   if (!missing) co_return missing.error();
   if (missing->empty()) co_return std::nullopt;
-  // Another node may have taken the lease, and committed and compacted the window.
+  // Another node may have taken the lease, and committed the window and merged its files.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return RunStop{QueueState::failed, fmt::format("{} was removed or replaced before its window was "

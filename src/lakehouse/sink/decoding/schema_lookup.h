@@ -7,7 +7,7 @@
 
 namespace queen::sink {
 
-// The limit on the JSON of one value. Compaction and reads beyond retention must be able to hold it.
+// The limit on the JSON of one value. Merges and reads beyond retention must be able to hold it.
 std::uint64_t json_bytes_max(const NodeSettings& node);
 
 // Returns the schemas of `ids`, after storing those that only the registry had. Ids stay unknown once

@@ -6,8 +6,8 @@
 #include "base/message_content.h"
 #include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
-#include "sink/compaction/rewrite.h"
 #include "sink/format/erasure_record.h"
+#include "sink/merge/rewrite.h"
 #include "store/schema/tables.h"
 
 namespace queen::sink {
@@ -79,7 +79,7 @@ constexpr std::string_view kHexKeyPrefix = "hex:", kHashedKeyPrefix = "xxh3:";
 // by their key would leave holes that no reader of the lake could tell from a loss. So the scan only looks
 // for them, and the erasure ends as `incomplete` if there are any.
 //
-// Progress is a time, not a file, so that it stays true when compaction replaces files.
+// Progress is a time, not a file, so that it stays true when a merge replaces files.
 class ErasureScan {
  public:
   explicit ErasureScan(Draft& draft) : draft_(draft), erasures_(draft.inventory.erasures) {}

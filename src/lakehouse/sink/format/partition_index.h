@@ -53,7 +53,7 @@ struct PartitionIndex {
   static constexpr bool kAllRequired = true;
   std::int64_t before = 0;             // µs; it has the records that are older
   std::vector<TimeSpan> skipped = {};  // but not those of these times, whose files were unreadable
-  // A slice is a run of files that is cheap to search: of one hour, and about one compacted file.
+  // A slice is a run of files that is cheap to search: of one hour, and about one merged file.
   std::uint64_t slice = 1, slice_bytes = 0;
   std::vector<IndexSegment> segments = {};
   bool operator==(const PartitionIndex&) const = default;

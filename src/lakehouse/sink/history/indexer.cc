@@ -2,7 +2,7 @@
 
 #include "base/time_units.h"
 #include "sink/commit/bucket_calls.h"
-#include "sink/compaction/file_scan.h"
+#include "sink/merge/file_scan.h"
 #include "sink/runtime/on_builder.h"
 
 namespace queen::sink {

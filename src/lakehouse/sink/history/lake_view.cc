@@ -3,16 +3,16 @@
 #include <fmt/format.h>
 
 #include "base/time_units.h"
-#include "sink/compaction/file_scan.h"
 #include "sink/format/json_limit.h"
 #include "sink/format/live_files.h"
+#include "sink/merge/file_scan.h"
 
 namespace queen::sink {
 namespace {
 
 constexpr std::int64_t kLakeCallUs = 15 * kSecondUs, kLakeRequestUs = 10 * kSecondUs;
 constexpr std::uint64_t kWholeObjectBytes = 256 << 10;
-// Of a file without a hash of its footer. Compaction rewrites the larger ones with a hash.
+// Of a file without a hash of its footer. A merge rewrites the larger ones with a hash.
 constexpr std::uint64_t kWholeUnhashedBytes = 1 << 20;
 constexpr std::uint64_t kReadAheadBytesMax = 8 << 20;
 constexpr std::size_t kSearchedFilesMax = 32'768;

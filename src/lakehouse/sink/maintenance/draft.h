@@ -63,7 +63,7 @@ class Draft {
   ManifestObject first_upload;           // its key and size; see check_before_commit()
   std::size_t new_entries = 0;           // that open() added, counting at least one for each window
   bool new_losses = false;               // open() added lost ranges, which have no second copy yet
-  // Whether compaction decodes values. A failure of the registry ends that for this draft.
+  // Whether a merge decodes values. A failure of the registry ends that for this draft.
   bool decodes = context.sink.unit.decodes(context.queue) && !context.sink.calls.why_no_decoding();
   // The first window that open() added, and the fingerprints of the Parquet files from there on.
   std::uint64_t first_new_k = 0;

@@ -5,15 +5,15 @@
 #include <utility>
 
 #include "sink/commit/bucket_calls.h"
-#include "sink/compaction/rewrite.h"
+#include "sink/merge/rewrite.h"
 #include "sink/table/table_store.h"
 #include "sink/table/window_files.h"
 
 namespace queen::sink {
 namespace {
 
-// After this long, compaction commits what it has, and other queues get their turn.
-constexpr std::int64_t kCompactionSliceUs = 30 * kSecondUs;
+// After this long, the merge job commits what it has, and other queues get their turn.
+constexpr std::int64_t kMergeSliceUs = 30 * kSecondUs;
 constexpr std::size_t kMissingFilesShownMax = 10;
 
 using ObjectKeys = std::vector<std::string>;
@@ -29,19 +29,19 @@ Task<JobResult<ObjectKeys>> missing_among(QueueContext& context, Lease& lease, s
   co_return missing;
 }
 
-// Gathers consecutive files of one Iceberg partition, or of one day if they have none, and compacts them.
+// Gathers consecutive files of one Iceberg partition, or of one day if they have none, and merges them.
 class PartitionScan {
  public:
-  PartitionScan(Draft& draft, std::int64_t compact_before) : draft_(draft), compact_before_(compact_before) {}
+  PartitionScan(Draft& draft, std::int64_t merge_before) : draft_(draft), merge_before_(merge_before) {}
 
-  Task<JobResult<void>> run(std::int64_t& compacted_before) {
-    const std::int64_t until = draft_.context.now_us() + kCompactionSliceUs;
+  Task<JobResult<void>> run(std::int64_t& merged_before) {
+    const std::int64_t until = draft_.context.now_us() + kMergeSliceUs;
     for (std::size_t index = 0; index < draft_.inventory.pages.size(); ++index) {
-      if (draft_.inventory.pages[index].max_ts < compacted_before) continue;
+      if (draft_.inventory.pages[index].max_ts < merged_before) continue;
       auto page = co_await draft_.page(index);
       if (!page) {
         co_await flush();
-        unfinished_from_ = std::min(unfinished_from_, compacted_before);
+        unfinished_from_ = std::min(unfinished_from_, merged_before);
         if (result_) result_ = tl::unexpected(std::move(page.error()));
         continue;
       }
@@ -49,14 +49,14 @@ class PartitionScan {
         if (!joins_group(file)) co_await flush();
         if (draft_.stopped() || draft_.full() ||
             (!draft_.removed.empty() && draft_.context.now_us() > until)) {
-          compacted_before = std::min(unfinished_from_, period_of(file).second);
+          merged_before = std::min(unfinished_from_, period_of(file).second);
           co_return result_;
         }
-        if (file.parquet() && file.max_ts >= compacted_before) group_.push_back(std::move(file));
+        if (file.parquet() && file.max_ts >= merged_before) group_.push_back(std::move(file));
       }
     }
     co_await flush();
-    compacted_before = std::min(unfinished_from_, align_floor(Align::day, draft_.complete_through));
+    merged_before = std::min(unfinished_from_, align_floor(Align::day, draft_.complete_through));
     co_return result_;
   }
 
@@ -79,10 +79,10 @@ class PartitionScan {
   Task<void> flush() {
     if (group_.empty()) co_return;
     const auto period = period_of(group_.front());
-    const bool asked = group_[group_.size() > 1 ? 1 : 0].min_ts < compact_before_;
+    const bool asked = group_[group_.size() > 1 ? 1 : 0].min_ts < merge_before_;
     const bool over = *next_boundary(unit_of(period.first), period.second) <= draft_.complete_through;
     const std::size_t removed = draft_.removed.size();
-    auto done = co_await compact_group(draft_, group_, over || asked);
+    auto done = co_await merge_group(draft_, group_, over || asked);
     if (done && !done->empty()) done = tl::unexpected(RunStop{QueueState::failed, *done});
     if (!done || draft_.removed.size() > removed)
       unfinished_from_ = std::min(unfinished_from_, period.second);
@@ -91,7 +91,7 @@ class PartitionScan {
   }
 
   Draft& draft_;
-  const std::int64_t compact_before_;
+  const std::int64_t merge_before_;
   std::vector<LiveFile> group_;
   std::int64_t unfinished_from_ = INT64_MAX;
   JobResult<void> result_;  // the first error
@@ -149,13 +149,13 @@ Task<JobResult<void>> remove_missing_files(Draft& draft) {
   co_return JobResult<void>();
 }
 
-Task<JobResult<void>> compact_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
+Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
   const std::uint32_t columns_hash =
       hash_of(draft.pointer.columns) + (draft.decodes ? 2 * (draft.pointer.decoding.schema_row + 1) : 0) +
       (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0);
-  if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash) schedule.compacted_before = 0;
+  if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash) schedule.merged_before = 0;
   PartitionScan scan(draft, policy.compact_before);
-  auto done = co_await scan.run(schedule.compacted_before);
+  auto done = co_await scan.run(schedule.merged_before);
   if (!draft.removed.empty()) draft.operation = Operation::compact;
   co_return done;
 }

@@ -13,9 +13,9 @@ Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy);
 // Removes the files that are not in the bucket.
 Task<JobResult<void>> remove_missing_files(Draft& draft);
 
-// Compacts each Iceberg partition from `schedule.compacted_before` on, and advances that. A partition that
+// Merges each Iceberg partition from `schedule.merged_before` on, and advances that. A partition that
 // fails does not stop the others, so the draft may be worth committing after an error.
-Task<JobResult<void>> compact_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule);
+Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule);
 
 // Looks for `known` and a few more of the table's files in the bucket: the oldest, which a lifecycle rule
 // deletes first, and the others in turn. Returns the keys of some that are missing. Writes nothing.

@@ -226,7 +226,7 @@ class Maintainer::Pass {
     std::int64_t until = std::min(from_.now + kTableIdleMaxUs, snapshots_expire_at());
     if (state_.marked_k != 0)
       until = std::min(until, (state_.marked_at != 0 ? state_.marked_at : from_.now) + sweep_delay_us());
-    for (const Align unit : {Align::hour, Align::day})  // compaction waits for their ends
+    for (const Align unit : {Align::hour, Align::day})  // merging waits for their ends
       if (const std::int64_t end = *next_boundary(unit, from_.pointer.t_end - 1);
           end > from_.complete_through)
         until = std::min(until, end);
@@ -258,7 +258,7 @@ class Maintainer::Pass {
   Task<JobResult<void>> run_job(Operation job, Draft& draft) {
     if (job == Operation::erase) return erase_records(draft);
     if (job == Operation::expire) return expire_files(draft, policy_);
-    return job == Operation::repair ? repair(draft) : compact_files(draft, policy_, schedule_);
+    return job == Operation::repair ? repair(draft) : merge_files(draft, policy_, schedule_);
   }
 
   // Jobs take turns, so neither one that always has work nor one that fails keeps the others from running.

@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "sink/commit/bucket_calls.h"
 #include "sink/commit/stored_window.h"
-#include "sink/compaction/file_scan.h"
+#include "sink/merge/file_scan.h"
 #include "sink/runtime/on_builder.h"
 #include "sink/table/table_store.h"
 

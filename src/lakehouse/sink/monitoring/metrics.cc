@@ -154,7 +154,7 @@ void write_maintenance(MetricsPage& out, const SinkQueues& running) {
          &MaintenanceStatus::objects_deleted);
 }
 
-void write_placement(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
+void write_assignment(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
   out.family("queen_s3_commit_precondition_lost_total", Type::Counter,
              "Intents and commits that lost a precondition, because another node owns the queue.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
@@ -243,7 +243,7 @@ std::string metrics_text(const std::map<std::string, TenantCounters>& counters, 
   out.family("queen_s3_buffer_bytes", Type::Gauge, "Weight of the buffered records of all sinks.");
   out.sample({}, buffered_bytes);
   write_reads(out, counters, running);
-  write_placement(out, counters, running);
+  write_assignment(out, counters, running);
   write_maintenance(out, running);
   return out.text();
 }

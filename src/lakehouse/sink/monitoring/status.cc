@@ -73,10 +73,12 @@ std::string health_json(const HealthStatus& health, const UnknownLosses& losses)
   return out.str();
 }
 
-std::string placement_json(const PlacementState& placement) {
+std::string assignment_json(const AssignmentState& assignment) {
   JsonObject out;
-  out.add("nodes", placement.nodes).add("queues", placement.queues).add("share", placement.share);
-  return out.add("held", placement.held).text_or_null("givingBack", placement.handing_off.value_or("")).str();
+  out.add("nodes", assignment.nodes).add("queues", assignment.queues).add("share", assignment.share);
+  return out.add("held", assignment.held)
+      .text_or_null("givingBack", assignment.handing_off.value_or(""))
+      .str();
 }
 
 }  // namespace
@@ -183,9 +185,9 @@ void StatusBoard::set_yielding(bool yielding) {
   yielding_ = yielding;
 }
 
-void StatusBoard::set_placement(PlacementState placement) {
+void StatusBoard::set_assignment(AssignmentState assignment) {
   const MutexLock lock(mutex_);
-  placement_ = std::move(placement);
+  assignment_ = std::move(assignment);
 }
 
 void StatusBoard::add_unknown_loss(const std::string& key, const UnknownLoss& loss) {
@@ -228,7 +230,7 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   const MutexLock lock(mutex_);
   Snapshot out{.queues = queues_,
                .bucket = bucket_,
-               .placement = placement_,
+               .assignment = assignment_,
                .health = {.queues = lags_.size(), .limit_us = stale_us_max_},
                .unknown_losses = unknown_losses_};
   for (const auto& [name, lag] : lags_)
@@ -288,7 +290,7 @@ std::string unit_json(const UnitState& unit, const UnitSettings* settings, const
     out.text("table", name_of(settings->table));
   }
   out.raw("health", health_json(now.health, now.unknown_losses))
-      .raw("placement", placement_json(now.placement));
+      .raw("placement", assignment_json(now.assignment));
   JsonObject memory;
   memory.add("bufferedBytes", node.buffered_bytes).add("limitBytes", node.node.memory_bytes);
   out.raw("memory", memory.str());

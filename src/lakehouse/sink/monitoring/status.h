@@ -96,7 +96,7 @@ struct BucketFailures {
   bool probe_decides = false;
   std::string error = {};  // of the last one
 };
-struct PlacementState {
+struct AssignmentState {
   std::uint64_t nodes = 1, queues = 0, share = 0, held = 0;
   std::optional<std::string> handing_off;
 };
@@ -136,7 +136,7 @@ class StatusBoard {
   bool kv_is_failing() const;
   // While it is set, snapshots show the bucket as unreachable, even if it responds with errors.
   void set_yielding(bool yielding);
-  void set_placement(PlacementState placement);
+  void set_assignment(AssignmentState assignment);
   // The sink is unhealthy while it has an unknown loss.
   void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
   void set_unknown_losses(UnknownLosses losses);
@@ -156,7 +156,7 @@ class StatusBoard {
   struct Snapshot {
     std::map<std::string, QueueRow> queues;
     BucketState bucket;
-    PlacementState placement;
+    AssignmentState assignment;
     HealthStatus health;
     UnknownLosses unknown_losses;
   };
@@ -188,7 +188,7 @@ class StatusBoard {
   std::optional<KvFailures> failed_puts_ GUARDED_BY(mutex_);
   std::optional<KvFailures> failed_reads_ GUARDED_BY(mutex_);  // and deletions
   bool yielding_ GUARDED_BY(mutex_) = false;
-  PlacementState placement_ GUARDED_BY(mutex_);
+  AssignmentState assignment_ GUARDED_BY(mutex_);
   std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);  // of the tracked queues
   UnknownLosses unknown_losses_ GUARDED_BY(mutex_);
   LossCounts loss_counts_ GUARDED_BY(mutex_);

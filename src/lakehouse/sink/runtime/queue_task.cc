@@ -111,7 +111,7 @@ Task<bool> QueueTask::acquire(Lease& lease) {
   co_return false;
 }
 
-// Claims a free lease after the placement delay, polling it in the meantime.
+// Claims a free lease after the delay that claim_at_us() sets, polling it in the meantime.
 Task<bool> QueueTask::claim_after_delay(Lease& lease) {
   SinkContext& sink = context_.sink;
   take_tickets();

@@ -20,7 +20,7 @@
 #include "sink/monitoring/metrics.h"
 #include "sink/monitoring/status.h"
 #include "sink/ownership/lease.h"
-#include "sink/ownership/placement.h"
+#include "sink/ownership/queue_assignment.h"
 #include "sink/runtime/backoff.h"
 #include "sink/runtime/calls.h"
 #include "sink/runtime/memory_budget.h"
@@ -134,8 +134,8 @@ struct RunStop {
 struct MaintenanceSchedule {
   std::int64_t pass_at_us = 0, poll_at_us = 0;  // monotonic
   std::pair<std::uint64_t, bool> policy = {};   // its KV version, and whether the lake had reached its time
-  std::int64_t compacted_before = 0;            // log time
-  std::uint32_t columns_hash = 0;               // that `compacted_before` holds for
+  std::int64_t merged_before = 0;               // log time
+  std::uint32_t columns_hash = 0;               // that `merged_before` holds for
   std::uint64_t files_checked = 0;
   std::optional<std::int64_t> schema_refused_since_us = {};  // see look_up_schemas()
   std::size_t next_job = 0;

@@ -142,7 +142,7 @@ Task<void> SinkSupervisor::stand_by(Duty duty) {
   board_.forget_failures();
   board_.forget_kv_calls();
   board_.set_bucket({});
-  board_.set_placement({});
+  board_.set_assignment({});
   board_.set_unknown_losses({});
   parts_.shared.metrics.forget(owner_.tenant);
   if (duty == Duty::standby && owner_.registration.on_attempted) owner_.registration.on_attempted();

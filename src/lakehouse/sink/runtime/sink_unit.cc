@@ -56,7 +56,7 @@ Task<void> SinkUnit::run(Registration registration) {
   background.start(stop_on_exception(monitor_.probe()));
   background.start(stop_on_exception(watch_losses()));
   background.start(stop_on_exception(rebalance_loop()));
-  background.start(stop_on_exception(publish_placement()));
+  background.start(stop_on_exception(publish_assignment()));
   if (sink_.unit.all_queues) background.start(stop_on_exception(watch_queues()));
   if (sink_.calls.erasures() != nullptr)
     background.start(stop_on_exception(
@@ -286,15 +286,15 @@ void SinkUnit::rebalance() {
   }
 }
 
-Task<void> SinkUnit::publish_placement() {
+Task<void> SinkUnit::publish_assignment() {
   while (!interrupt_.stopping()) {
     std::uint64_t held = 0;
     for (const auto& [name, task] : queues_) held += task->held() ? 1 : 0;
-    sink_.board.set_placement({.nodes = sink_.nodes,
-                               .queues = sink_.queues,
-                               .share = sink_.share(),
-                               .held = held,
-                               .handing_off = sink_.rebalancer.current_hand_off()});
+    sink_.board.set_assignment({.nodes = sink_.nodes,
+                                .queues = sink_.queues,
+                                .share = sink_.share(),
+                                .held = held,
+                                .handing_off = sink_.rebalancer.current_hand_off()});
     co_await interrupt_.pause(kSecondUs);
   }
 }

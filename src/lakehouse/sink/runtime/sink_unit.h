@@ -50,7 +50,7 @@ class SinkUnit {
   Task<std::optional<std::vector<machine::KvFound>>> read_loss_counts(Loss kind);
   Task<void> rebalance_loop();
   void rebalance();
-  Task<void> publish_placement();
+  Task<void> publish_assignment();
   // Starts the task of a queue. With `*`, that of a deleted queue ends unless this is called again and again.
   void add_queue(const std::string& queue);
   Task<void> run_queue(std::string queue);

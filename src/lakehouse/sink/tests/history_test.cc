@@ -67,7 +67,7 @@ class LakeHistory : public ::testing::Test, public TableEnv {
     const Node node(*this, quick_node(), table_unit());
     run_for(30 * kSecond);
   }
-  // Also compacts, indexes and deletes.
+  // Also merges, indexes and deletes.
   void maintain() {
     NodeSettings settings = quick_node();
     settings.maintenance_interval_us = settings.delete_grace_us = settings.redo_wait_us = 10 * kSecond;

@@ -1,12 +1,12 @@
-// Tests leases, presence and placement.
+// Tests leases, presence and queue assignment.
 #include "sink/ownership/lease.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "base/text.h"
-#include "sink/ownership/placement.h"
 #include "sink/ownership/presence.h"
+#include "sink/ownership/queue_assignment.h"
 #include "sink/tests/support/fake_broker.h"
 #include "support/manual_executor.h"
 
@@ -250,16 +250,16 @@ TEST(LeaseTimes, RefreshIsAThirdOfTheWholeSeconds) {
   EXPECT_EQ(ttl_seconds_of(30 * kSecond), 30);
 }
 
-// ---- placement ----
+// ---- queue assignment ----
 
-TEST(Placement, ShareIsRoundedUp) {
+TEST(QueueAssignment, ShareIsRoundedUp) {
   EXPECT_EQ(fair_share(6, 3), 2U);
   EXPECT_EQ(fair_share(7, 3), 3U);
   EXPECT_EQ(fair_share(0, 3), 0U);
   EXPECT_EQ(fair_share(5, 0), 5U);
 }
 
-TEST(Placement, TicketsAreOrdered) {
+TEST(QueueAssignment, TicketsAreOrdered) {
   ClaimOrder claims;
   auto first = claims.take();
   auto second = claims.take();
@@ -271,7 +271,7 @@ TEST(Placement, TicketsAreOrdered) {
   EXPECT_EQ(second.ahead(), 0U);
 }
 
-TEST(Placement, ClaimDelayGrowsWithLoadAndAfterHandOff) {
+TEST(QueueAssignment, ClaimDelayGrowsWithLoadAndAfterHandOff) {
   ClaimTiming timing{.found_free_us = 100,
                      .jitter_us = 7,
                      .lease_ttl_us = 9 * kSecond,
@@ -291,7 +291,7 @@ TEST(Placement, ClaimDelayGrowsWithLoadAndAfterHandOff) {
   EXPECT_EQ(claim_at_us(timing), timing.found_free_us + 7 + 9 * kSecond / 2 + 9 * kSecond);
 }
 
-TEST(Placement, HandsOffTheSmallestQueueAfterATtlAboveItsShare) {
+TEST(QueueAssignment, HandsOffTheSmallestQueueAfterATtlAboveItsShare) {
   Rebalancer rebalancer(9 * kSecond);
   const std::vector<HeldQueue> held = {{"c", 5}, {"b", 1}, {"a", 1}};
   EXPECT_FALSE(rebalancer.evaluate(0, 2, held));
@@ -301,7 +301,7 @@ TEST(Placement, HandsOffTheSmallestQueueAfterATtlAboveItsShare) {
   EXPECT_EQ(rebalancer.evaluate(18 * kSecond, 2, held), "a");
 }
 
-TEST(Placement, OneHandOffAtATime) {
+TEST(QueueAssignment, OneHandOffAtATime) {
   Rebalancer rebalancer(9 * kSecond);
   const std::vector<HeldQueue> held = {{"a", 1}, {"b", 1}, {"c", 1}};
   rebalancer.evaluate(0, 1, held);

@@ -229,7 +229,7 @@ TEST_F(SinkDecoding, SparseRecordsEarnCreditForTheirFields) {
   EXPECT_THAT(decoded(), Contains(HasSubstr("customer_attribute_400")).Times(100));
 }
 
-TEST_F(SinkDecoding, CompactionDecodesWhatLackedCredit) {
+TEST_F(SinkDecoding, AMergeDecodesWhatLackedCredit) {
   registered[2] = {schema::Type::avro, R"({"type":"array","items":"null"})"};
   for (int i = 0; i < 50; ++i) push_value(2, BytesView("\x80\x80\x01\x00", 4));
   unit.maintenance = true;
@@ -242,7 +242,7 @@ TEST_F(SinkDecoding, CompactionDecodesWhatLackedCredit) {
   EXPECT_THAT(decoded(), Contains(HasSubstr("null")).Times(50));
 }
 
-TEST_F(SinkDecoding, CompactionTriesEachRegistryOnce) {
+TEST_F(SinkDecoding, AMergeTriesEachRegistryOnce) {
   push_value(1);
   unit.maintenance = true;
   NodeSettings eager = quick_node();
@@ -276,7 +276,7 @@ TEST_F(SinkDecoding, RemembersAnUnusableSchemaForTenMinutes) {
   EXPECT_THAT(decoded(), ElementsAre("", "", "", kOne));
 }
 
-TEST_F(SinkDecoding, CompactionFillsOlderRowsOnceAndAgainForANewSchema) {
+TEST_F(SinkDecoding, AMergeFillsOlderRowsOnceAndAgainForANewSchema) {
   const std::string url = std::exchange(unit.registry.url, "");
   for (const schema::SchemaId id : {1U, 2U}) push_value(id);
   mirror();

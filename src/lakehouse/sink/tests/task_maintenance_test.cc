@@ -168,7 +168,7 @@ TEST_F(Maintenance, ExpiredRecordsStayOutOfARebuiltTable) {
   EXPECT_EQ(keys(".parquet"), live());
 }
 
-TEST_F(Maintenance, CompactsWhileEveryPassHasSomethingToExpire) {
+TEST_F(Maintenance, MergesWhileEveryPassHasSomethingToExpire) {
   run_windows(40, table_unit());
   const auto seconds = static_cast<std::uint32_t>((pointer().t_end - manifest(3).bounds.t_end) / kSecond);
   ask({.queue = kQueue, .retention_seconds = seconds, .compact_before = INT64_MAX});
@@ -179,7 +179,7 @@ TEST_F(Maintenance, CompactsWhileEveryPassHasSomethingToExpire) {
   EXPECT_EQ(manifest(42).operation, Operation::compact);
 }
 
-TEST_F(Maintenance, ACompactionWhoseOutputIsGoneIsRepeated) {
+TEST_F(Maintenance, AMergeWhoseOutputIsGoneIsRepeated) {
   run_windows(4, table_unit());
   const auto copy = store.objects();
   ask({.queue = kQueue, .compact_before = INT64_MAX});
@@ -326,7 +326,7 @@ TEST_F(Maintenance, RepairRebuildsALostRootPageOrManifest) {
     ask({.queue = kQueue, .repair_at = clock.wall_us()});
     maintain();
     EXPECT_EQ(offsets(), before);
-    EXPECT_EQ(keys(".parquet").size(), 1U) << "compaction and the sweep go on";
+    EXPECT_EQ(keys(".parquet").size(), 1U) << "merging and the sweep go on";
   }
 }
 
@@ -394,7 +394,7 @@ TEST_F(Maintenance, ARestoredDirectoryNoticesWindowsThatWereDeleted) {
   EXPECT_TRUE(store.objects() == before);
 }
 
-TEST_F(Maintenance, ANewOwnerFindsOnlyTheRealLossInACompactedLake) {
+TEST_F(Maintenance, ANewOwnerFindsOnlyTheRealLossInAMergedLake) {
   maintain(4);
   for (const std::string& key : keys("/checkpoint/")) store.erase(key);
   push();

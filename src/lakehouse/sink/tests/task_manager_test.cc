@@ -1,4 +1,4 @@
-// Tests SinkManager: the bucket probe, placement, status and draining.
+// Tests SinkManager: the bucket probe, queue assignment, status and draining.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <simdjson.h>

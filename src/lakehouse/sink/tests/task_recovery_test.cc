@@ -309,7 +309,7 @@ TEST(DeletedQueue, CommitsWhatWasReadAndRecordsTheRestAsLostEvenDuringAStop) {
   }
 }
 
-TEST(PlacementStatus, IsCurrentWithinASecond) {
+TEST(QueueAssignmentStatus, IsCurrentWithinASecond) {
   TestEnv env;
   push(env, "a", 1);
   NodeSettings settings = quick_node();

@@ -215,11 +215,11 @@ class ManagerNode {
   SinkManager& manager() { return *parts_->manager; }
   std::string status() const { return parts_->manager->status_json(); }
   int held() const { return number("held"); }
-  int number(const char* of_placement) const {
+  int number(const char* of_assignment) const {
     simdjson::dom::parser parser;
     simdjson::dom::element json;
     std::int64_t found = -1;
-    if (parser.parse(status()).get(json) || json["sinks"].at(0)["placement"][of_placement].get(found))
+    if (parser.parse(status()).get(json) || json["sinks"].at(0)["placement"][of_assignment].get(found))
       return -1;
     return static_cast<int>(found);
   }

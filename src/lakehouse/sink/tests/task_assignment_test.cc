@@ -1,4 +1,4 @@
-// Tests queue placement across nodes, and that moving a queue neither loses nor duplicates records.
+// Tests queue assignment across nodes, and that moving a queue neither loses nor duplicates records.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 
 #include "sink/tests/support/manager_fixture.h"
 
-namespace queen::sink::test::task_placement_test {
+namespace queen::sink::test::task_assignment_test {
 namespace {
 
 constexpr std::int64_t kTtl = 9 * kSecond;  // of quick_node()
@@ -312,4 +312,4 @@ TEST(Nodes, QueuesThatDoNotExistAreInNoShare) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test::task_placement_test
+}  // namespace queen::sink::test::task_assignment_test

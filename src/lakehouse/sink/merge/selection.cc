@@ -1,4 +1,4 @@
-#include "sink/compaction/selection.h"
+#include "sink/merge/selection.h"
 
 #include <algorithm>
 
@@ -13,7 +13,7 @@ constexpr std::size_t kTierFilesMin = 16;
 constexpr std::uint64_t kTierGrowthMin = 4;
 
 // The longest prefix of `files` that one merge takes.
-FileRun mergeable_prefix(FileRun files, const CompactionPolicy& policy) {
+FileRun mergeable_prefix(FileRun files, const MergePolicy& policy) {
   std::size_t count = 0;
   for (std::uint64_t bytes = 0;
        count < std::min(files.size(), policy.files_max) && bytes < kMergeTargetsMax * policy.target_bytes;
@@ -22,7 +22,7 @@ FileRun mergeable_prefix(FileRun files, const CompactionPolicy& policy) {
   return files.first(count);
 }
 
-bool is_worth_merging(FileRun run, const CompactionPolicy& policy) {
+bool is_worth_merging(FileRun run, const MergePolicy& policy) {
   std::uint64_t bytes = 0, largest = 0;
   for (const LiveFile& file : run) {
     bytes += file.object.bytes;
@@ -35,7 +35,7 @@ bool is_worth_merging(FileRun run, const CompactionPolicy& policy) {
 
 }  // namespace
 
-std::vector<FileRun> choose_runs(FileRun group, const CompactionPolicy& policy) {
+std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy) {
   const auto is_small = [&](const LiveFile& file) { return file.object.bytes < policy.target_bytes; };
   const bool must_merge = policy.settled && std::ranges::count_if(group, is_small) > kSettledSmallFilesMax;
   std::vector<FileRun> runs;
@@ -54,7 +54,7 @@ std::vector<FileRun> choose_runs(FileRun group, const CompactionPolicy& policy) 
   return {mergeable_prefix({first, second + 1}, policy)};
 }
 
-bool needs_rewrite(FileRun part, const CompactionPolicy& policy) {
+bool needs_rewrite(FileRun part, const MergePolicy& policy) {
   if (part.empty()) return false;
   return part.size() == 1 ? policy.has_old_columns(part.front())
                           : part.front().object.bytes < policy.target_bytes;

@@ -5,8 +5,8 @@
 #include <functional>
 #include <vector>
 
-#include "sink/compaction/file_scan.h"
 #include "sink/decoding/value_decoder.h"
+#include "sink/merge/file_scan.h"
 
 namespace queen::sink {
 

@@ -1,4 +1,4 @@
-#include "sink/compaction/rewrite.h"
+#include "sink/merge/rewrite.h"
 
 #include <fmt/format.h>
 
@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "sink/commit/bucket_calls.h"
-#include "sink/compaction/merge.h"
-#include "sink/compaction/selection.h"
 #include "sink/decoding/schema_lookup.h"
+#include "sink/merge/merge.h"
+#include "sink/merge/selection.h"
 #include "sink/runtime/on_builder.h"
 
 namespace queen::sink {
@@ -19,14 +19,14 @@ constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
 constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
 constexpr std::int64_t kRewritePauseUs = 100'000;
 constexpr std::int64_t kDownloadBytesPerCpuUs = 100;  // a cautious estimate, with TLS and page faults
-// A queue that has been silent for this many windows is compacted as if its hour were over.
+// A queue that has been silent for this many windows is merged as if its hour were over.
 constexpr std::int64_t kIdleWindows = 12;
 // Added to LiveFile::columns_hash if the file was rewritten for reads beyond retention.
 constexpr std::uint32_t kLookupHashIncrement = 1;
 constexpr int kRewriteMissesMax = 1024;  // see look_up_schemas()
 
 // An output is built in memory.
-std::uint64_t compacted_file_bytes(const SinkContext& sink) {
+std::uint64_t merged_file_bytes(const SinkContext& sink) {
   return std::min(sink.unit.target_bytes, sink.node.memory_bytes / 4);
 }
 
@@ -107,7 +107,7 @@ class Rewrite {
   bool unchanged() const { return drops_ && dropped_.count == 0; }
   std::uint64_t input_memory_bytes() const { return sink_.node.memory_bytes / 8; }
   std::uint64_t output_memory_bytes() const {
-    return std::min(stored_bytes_of(inputs_), compacted_file_bytes(sink_));
+    return std::min(stored_bytes_of(inputs_), merged_file_bytes(sink_));
   }
 
   RewriteFailure damaged(std::size_t input, std::string_view why) const {
@@ -210,7 +210,7 @@ class Rewrite {
     const auto any_has = [&](int id) {
       return std::ranges::any_of(scans_, [&](const FileScan& scan) { return scan.has_field(id); });
     };
-    const std::uint64_t group_bytes = std::min(kRewriteGroupBytes, compacted_file_bytes(sink_) / 2);
+    const std::uint64_t group_bytes = std::min(kRewriteGroupBytes, merged_file_bytes(sink_) / 2);
     return lake::make_writer(
         output_kind(), {draft_.context.queue, sink_.tenant, sink_.version}, draft_.pointer.columns,
         lake::MessageColumns{draft_.pointer.message_columns || any_has(lake::kKeyFieldId)},
@@ -247,9 +247,9 @@ class Rewrite {
   Task<Failure> merge_inputs() {
     Merge::Limits limits;
     // Decoded values can make a file much larger.
-    if (decoder_) limits.output_bytes = 2 * compacted_file_bytes(sink_);
+    if (decoder_) limits.output_bytes = 2 * merged_file_bytes(sink_);
     // Splitting a single file would only make a small one.
-    if (inputs_.size() > 1) limits.output_bytes = compacted_file_bytes(sink_);
+    if (inputs_.size() > 1) limits.output_bytes = merged_file_bytes(sink_);
     if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
     Merge merge(scans_, limits, drops_, decoder_ ? &*decoder_ : nullptr);
     std::unique_ptr<lake::RecordWriter> output;
@@ -342,7 +342,7 @@ class Rewrite {
   std::int64_t next_step_at_us_ = 0;  // monotonic
 };
 
-CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool closed) {
+MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
   const SinkContext& sink = draft.context.sink;
   const std::int64_t idle_us =
       std::max(kIdleWindows * sink.unit.max_window_us, 2 * sink.node.maintenance_interval_us);
@@ -357,7 +357,7 @@ CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool close
         if (file.columns_hash == hash + kLookupHashIncrement) return false;
         return file.columns_hash != hash || (lookups && file.object.bytes > kMiB);
       };
-  return {.target_bytes = compacted_file_bytes(sink),
+  return {.target_bytes = merged_file_bytes(sink),
           .settled = closed || (!group.empty() && group.back().max_ts + idle_us <= draft.complete_through),
           .has_old_columns = has_old_columns,
           .files_max = sink.node.bounds.merged_files};
@@ -365,8 +365,8 @@ CompactionPolicy compaction_policy(const Draft& draft, FileRun group, bool close
 
 }  // namespace
 
-Task<JobResult<std::string>> compact_group(Draft& draft, std::span<const LiveFile> group, bool closed) {
-  const CompactionPolicy policy = compaction_policy(draft, group, closed);
+Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile> group, bool closed) {
+  const MergePolicy policy = merge_policy(draft, group, closed);
   std::vector<FileRun> runs = choose_runs(group, policy);
   std::ranges::reverse(runs);
   std::string damage;

@@ -1,4 +1,4 @@
-#include "sink/compaction/file_scan.h"
+#include "sink/merge/file_scan.h"
 
 #include <fmt/format.h>
 

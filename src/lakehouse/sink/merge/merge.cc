@@ -1,4 +1,4 @@
-#include "sink/compaction/merge.h"
+#include "sink/merge/merge.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "sink/ownership/placement.h"
+#include "sink/ownership/queue_assignment.h"
 
 #include <algorithm>
 #include <iterator>

@@ -1,6 +1,6 @@
 // The maintenance jobs that rewrite data files (docs/formats/lake.md, "Rewritten objects"). They run on the
 // sink's executor, encode on its builder threads, and charge their memory to the tenant. Outputs have the
-// typed columns of the draft's pointer. They keep decoded values, and compaction adds missing ones.
+// typed columns of the draft's pointer. They keep decoded values, and a merge adds missing ones.
 // They replace the inputs in the draft only after they have been
 // decoded again and compared with them. The caller sets the draft's operation.
 #pragma once
@@ -13,11 +13,11 @@
 
 namespace queen::sink {
 
-// Does one round of compaction, or nothing, on consecutive Parquet files of one Iceberg partition. `closed`
+// Does one round of merging, or nothing, on consecutive Parquet files of one Iceberg partition. `closed`
 // says that the partition gets no more files. A damaged or missing file stays, and the files around it are
-// compacted; the result is then the message that names it, and otherwise empty. Discard the draft on an
+// merged; the result is then the message that names it, and otherwise empty. Discard the draft on an
 // error.
-Task<JobResult<std::string>> compact_group(Draft& draft, std::span<const LiveFile> group, bool closed);
+Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile> group, bool closed);
 
 // Replaces `file`, which may be JSONL, with a copy that lacks the records for which `drops` returns true, and
 // returns their number. If that is 0, nothing is uploaded or replaced. `drops` is called once for each

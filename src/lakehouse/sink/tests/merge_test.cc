@@ -1,12 +1,13 @@
 // The choice of files, the merge, and compaction by a queue's task.
+#include "sink/merge/merge.h"
+
 #include <random>
 
 #include "lake/record_reader.h"
-#include "sink/compaction/merge.h"
-#include "sink/compaction/selection.h"
+#include "sink/merge/selection.h"
 #include "sink/tests/support/table_fixture.h"
 
-namespace queen::sink::test::compaction_test {
+namespace queen::sink::test::merge_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -25,8 +26,7 @@ struct SizeModel {
 
   // Rewrites the last of the chosen runs, or as much of it as `inputs_max` allows, until none is chosen.
   void compact(bool settled, std::size_t inputs_max = kDefaultBounds.merged_files) {
-    const CompactionPolicy policy{kTarget, settled,
-                                  [](const LiveFile& file) { return file.columns_hash == 1; }};
+    const MergePolicy policy{kTarget, settled, [](const LiveFile& file) { return file.columns_hash == 1; }};
     for (int round = 0; round < 1000; ++round) {
       const std::vector<FileRun> runs = choose_runs(files, policy);
       if (runs.empty()) return;
@@ -47,7 +47,7 @@ struct SizeModel {
   std::uint64_t written = 0;
 };
 
-TEST(CompactionChoice, EndsWithAtMostTwoSmallFilesAndCurrentColumns) {
+TEST(MergeChoice, EndsWithAtMostTwoSmallFilesAndCurrentColumns) {
   std::mt19937_64 random(1);
   for (int trial = 0; trial < 300; ++trial) {
     SizeModel model;
@@ -62,7 +62,7 @@ TEST(CompactionChoice, EndsWithAtMostTwoSmallFilesAndCurrentColumns) {
   }
 }
 
-TEST(CompactionChoice, RewritesARecordOnlyAFewTimes) {
+TEST(MergeChoice, RewritesARecordOnlyAFewTimes) {
   for (const auto& [windows, rewrites_max] : {std::pair{12U, 1U}, {288U, 4U}, {2000U, 5U}}) {
     SizeModel model;
     for (unsigned i = 0; i < windows; ++i) {
@@ -182,7 +182,7 @@ TEST(RewriteMemory, NeverStopsTheReadsOfEveryQueue) {
   EXPECT_TRUE(budget.admits_rewrite(1000));
 }
 
-struct CompactionEnv : TableEnv {
+struct MergeEnv : TableEnv {
   void write_windows(int count, const std::function<std::string()>& payload) {
     const Node node(*this, quick_node(), table_unit());
     for (int i = 0; i < count; ++i) {
@@ -217,8 +217,8 @@ std::vector<std::uint64_t> record_counts(const std::vector<LiveFile>& files) {
   return counts;
 }
 
-TEST(QueueCompaction, FillsTypedColumnsOfOldRows) {
-  CompactionEnv env;
+TEST(QueueMerge, FillsTypedColumnsOfOldRows) {
+  MergeEnv env;
   env.run_windows(1, table_unit());
   env.broker.force_put(columns_key(kQueue), encode_columns_document({{"n", "/n", lake::ColumnType::int64}}));
   env.run_windows(1, table_unit());
@@ -227,8 +227,8 @@ TEST(QueueCompaction, FillsTypedColumnsOfOldRows) {
   for (const LiveFile& file : files) EXPECT_EQ(file.object.statistics.at(5).null_count, 0);
 }
 
-TEST(QueueCompaction, GivesOldFilesSmallRowGroupsOnceTheyAreReadBack) {
-  CompactionEnv env;
+TEST(QueueMerge, GivesOldFilesSmallRowGroupsOnceTheyAreReadBack) {
+  MergeEnv env;
   std::mt19937_64 random(1);
   env.write_windows(1, [&] { return random_payload(random, 2 * kMiB); });
   const auto groups_of = [&](const LiveFile& file) {
@@ -241,12 +241,12 @@ TEST(QueueCompaction, GivesOldFilesSmallRowGroupsOnceTheyAreReadBack) {
   EXPECT_EQ(env.compact(), files);
 }
 
-TEST(QueueCompaction, WorksAroundADamagedFileAndNamesIt) {
+TEST(QueueMerge, WorksAroundADamagedFileAndNamesIt) {
   const std::function<void(Bytes&)> damages[] = {
       [](Bytes& body) { body.pop_back(); }, [](Bytes& body) { body[30] ^= 1; },
       [](Bytes& body) { body[body.rfind("rides")] = 'R'; }};  // only the SHA-256 shows this
   for (const auto& damage : damages) {
-    CompactionEnv env;
+    MergeEnv env;
     env.run_windows(6, table_unit());
     const std::string key = env.manifest(3).objects.at(0).key;
     Bytes body = env.store.object(key).value();
@@ -257,8 +257,8 @@ TEST(QueueCompaction, WorksAroundADamagedFileAndNamesIt) {
   }
 }
 
-TEST(QueueCompaction, CutsOutputsAtAQuarterOfTheMemory) {
-  CompactionEnv env;
+TEST(QueueMerge, CutsOutputsAtAQuarterOfTheMemory) {
+  MergeEnv env;
   std::mt19937_64 random(1);
   env.write_windows(12, [&] { return random_payload(random, 100'000); });
   const auto files = env.compact(kMiB);
@@ -272,8 +272,8 @@ TEST(QueueCompaction, CutsOutputsAtAQuarterOfTheMemory) {
   EXPECT_LE(small, 2U);
 }
 
-TEST(QueueCompaction, RepairFindsTheOrderOfOutputsWhoseTimesOverlap) {
-  CompactionEnv env;
+TEST(QueueMerge, RepairFindsTheOrderOfOutputsWhoseTimesOverlap) {
+  MergeEnv env;
   std::mt19937_64 random(1);
   env.write_windows(12, [&] { return random_payload(random, 400'000); });
   ASSERT_GT(env.compact(4 * kMiB).size(), 2U);
@@ -289,12 +289,12 @@ TEST(QueueCompaction, RepairFindsTheOrderOfOutputsWhoseTimesOverlap) {
   EXPECT_EQ(next["p0"] + next["p1"], 48U);
 }
 
-TEST(QueueCompaction, MergesFewerFilesIfTheirRecordsAreLarge) {
-  CompactionEnv env;
+TEST(QueueMerge, MergesFewerFilesIfTheirRecordsAreLarge) {
+  MergeEnv env;
   env.write_windows(3, [] { return '"' + std::string(3 * kMiB, 'z') + '"'; });
   EXPECT_THAT(record_counts(env.compact(32 * kMiB)), ElementsAre(8, 4));
   EXPECT_EQ(env.error, "");
 }
 
 }  // namespace
-}  // namespace queen::sink::test::compaction_test
+}  // namespace queen::sink::test::merge_test

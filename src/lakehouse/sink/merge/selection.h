@@ -1,4 +1,4 @@
-// Chooses the files that compaction rewrites (docs/formats/lake.md, "Rewritten objects"). No I/O.
+// Chooses the files that a merge rewrites (docs/formats/lake.md, "Rewritten objects"). No I/O.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@ namespace queen::sink {
 // A merge takes no more files once it has this many times the target size.
 inline constexpr std::uint64_t kMergeTargetsMax = 4;
 
-struct CompactionPolicy {
+struct MergePolicy {
   std::uint64_t target_bytes = 0;  // a file below it is small
   bool settled = false;            // no more files are expected soon
   std::function<bool(const LiveFile&)> has_old_columns;
@@ -26,9 +26,9 @@ using FileRun = std::span<const LiveFile>;
 // Returns disjoint runs of `group`, which is consecutive files of one Iceberg partition. Rewriting each run
 // into files of the target size and at most one smaller file, and asking again, eventually returns nothing. A
 // settled group then has at most two small files, and none with old columns.
-std::vector<FileRun> choose_runs(FileRun group, const CompactionPolicy& policy);
+std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy);
 
 // Returns whether rewriting `part` of such a run still makes progress.
-bool needs_rewrite(FileRun part, const CompactionPolicy& policy);
+bool needs_rewrite(FileRun part, const MergePolicy& policy);
 
 }  // namespace queen::sink
