@@ -1,30 +1,27 @@
 queen_add_module(sink
   broker_adapter.cc
-  broker_port.cc
   control_plane.cc
   directory_binding.cc
+  history_reader.cc
   served_replicas.cc
   sink.cc
-  tenant_lake.cc
-  commit/bucket_calls.cc
+  bucket/bucket_calls.cc
+  bucket/last_window.cc
+  bucket/stored_window.cc
   commit/commit_sequence.cc
   commit/continuation.cc
-  commit/last_window.cc
   commit/log_comparison.cc
   commit/loss_check.cc
   commit/restore.cc
-  commit/stored_window.cc
   commit/tombstones.cc
-  merge/file_scan.cc
-  merge/merge.cc
-  merge/rewrite.cc
-  merge/selection.cc
   config/settings.cc
   config/tenant_document.cc
-  decoding/schema_lookup.cc
+  context/memory_budget.cc
+  context/sink_context.cc
+  context/tenant_lake.cc
   decoding/tenant_schemas.cc
   decoding/value_decoder.cc
-  erasure/erase_job.cc
+  erasure/erased_offsets.cc
   erasure/erasure_log.cc
   format/checkpoint.cc
   format/documents.cc
@@ -37,29 +34,35 @@ queen_add_module(sink
   format/object_builder.cc
   format/partition_index.cc
   history/decoded_rows.cc
-  history/indexer.cc
   history/lake_view.cc
   history/partition_reads.cc
   history/read_cache.cc
-  history/reader.cc
+  io/backoff.cc
+  io/broker_port.cc
+  io/calls.cc
   maintenance/draft.cc
+  maintenance/erase_job.cc
+  maintenance/indexer.cc
   maintenance/jobs.cc
   maintenance/maintainer.cc
   maintenance/rebuild.cc
+  maintenance/rewrite.cc
   maintenance/sweep.cc
+  merge/file_scan.cc
+  merge/merge.cc
+  merge/selection.cc
+  model/offset_range.cc
+  model/record_list.cc
   monitoring/metrics.cc
   monitoring/status.cc
   ownership/lease.cc
-  ownership/queue_assignment.cc
   ownership/presence.cc
-  runtime/backoff.cc
+  ownership/queue_assignment.cc
+  registry/schema_lookup.cc
   runtime/bucket_monitor.cc
-  runtime/calls.cc
-  runtime/sink_supervisor.cc
-  runtime/memory_budget.cc
   runtime/queue_run.cc
   runtime/queue_task.cc
-  runtime/sink_context.cc
+  runtime/sink_supervisor.cc
   runtime/sink_unit.cc
   table/adoption.cc
   table/glue_api.cc
@@ -68,11 +71,9 @@ queen_add_module(sink
   table/table_writer.cc
   table/window_files.cc
   window/engine_state.cc
-  window/offset_range.cc
   window/partition.cc
   window/partition_table.cc
   window/position_log.cc
-  window/record_list.cc
   window/seek.cc
   window/window_close.cc
   window/window_engine.cc)
@@ -86,17 +87,18 @@ endif()
 
 if(BUILD_TESTING)
   queen_add_unit_tests(sink
-    tests/merge_test.cc
     tests/documents_test.cc
     tests/history_test.cc
     tests/layout_test.cc
     tests/lease_test.cc
+    tests/merge_test.cc
     tests/metrics_test.cc
     tests/object_builder_test.cc
     tests/record_list_test.cc
     tests/seek_test.cc
     tests/settings_test.cc
     tests/task_adapter_test.cc
+    tests/task_assignment_test.cc
     tests/task_bucket_test.cc
     tests/task_columns_test.cc
     tests/task_continuation_test.cc
@@ -107,7 +109,6 @@ if(BUILD_TESTING)
     tests/task_layouts_test.cc
     tests/task_maintenance_test.cc
     tests/task_manager_test.cc
-    tests/task_assignment_test.cc
     tests/task_recovery_test.cc
     tests/task_table_test.cc
     tests/task_tenants_test.cc

@@ -12,8 +12,8 @@
 #include "base/async/task.h"
 #include "base/result.h"
 #include "broker/proxy_tenant.h"
-#include "sink/broker_port.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/broker_port.h"
+#include "sink/io/calls.h"
 
 namespace queen::sink {
 

@@ -6,7 +6,7 @@
 
 #include "broker/query/state/state_reads.h"
 #include "machine/model/mirrors.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 #include "wire/json.h"
 
 namespace queen::sink {

@@ -4,8 +4,8 @@
 
 #include "base/ids.h"
 #include "disk/disk.h"
-#include "sink/broker_port.h"
 #include "sink/config/settings.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::broker {
 class StateReads;

@@ -3,7 +3,7 @@
 
 #include "broker/replicas.h"
 #include "sink/broker_adapter.h"
-#include "sink/history/reader.h"
+#include "sink/history_reader.h"
 
 namespace queen::sink {
 

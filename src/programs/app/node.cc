@@ -22,7 +22,7 @@
 #include "schema/registry.h"
 #include "sink/broker_adapter.h"
 #include "sink/directory_binding.h"
-#include "sink/history/reader.h"
+#include "sink/history_reader.h"
 
 namespace queen::app {
 namespace {

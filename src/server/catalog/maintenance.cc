@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "catalog/lake.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 
 namespace queen::catalog {
 namespace {

@@ -11,7 +11,7 @@
 #include "base/fair_cache.h"
 #include "base/mutex.h"
 #include "base/result.h"
-#include "sink/tenant_lake.h"
+#include "sink/context/tenant_lake.h"
 
 namespace queen::catalog {
 

@@ -10,7 +10,7 @@
 #include "schema/sample.h"
 #include "sink/format/erasure_record.h"
 #include "sink/format/manifest.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 
 namespace queen::catalog {
 namespace {

@@ -6,7 +6,7 @@
 #include "broker/query/state/state_reads.h"
 #include "sim/runtime/registry.h"
 #include "sink/broker_adapter.h"
-#include "sink/history/reader.h"
+#include "sink/history_reader.h"
 
 namespace queen::sim {
 namespace {

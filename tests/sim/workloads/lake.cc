@@ -10,9 +10,9 @@
 #include "sim/checkers/lake_oracle.h"
 #include "sim/models/deleted_partitions.h"
 #include "sim/workloads/lake_tables.h"
-#include "sink/broker_port.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/manifest.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::sim {
 namespace {

@@ -5,7 +5,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "sim/workloads/history_reader.h"
 #include "sim/workloads/table_observer.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 
 namespace queen::sim {
 namespace {

@@ -6,8 +6,8 @@
 #include "s3/digests.h"
 #include "sim/checkers/lake_oracle.h"
 #include "sim/workloads/traffic.h"
-#include "sink/broker_port.h"
 #include "sink/control_plane.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::sim {
 namespace {

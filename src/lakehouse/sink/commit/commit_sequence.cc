@@ -15,14 +15,14 @@
 
 #include "base/invariant.h"
 #include "lake/columns.h"
-#include "sink/commit/bucket_calls.h"
-#include "sink/commit/last_window.h"
-#include "sink/commit/stored_window.h"
-#include "sink/decoding/schema_lookup.h"
-#include "sink/erasure/erase_job.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/bucket/last_window.h"
+#include "sink/bucket/stored_window.h"
+#include "sink/context/on_builder.h"
+#include "sink/context/sink_context.h"
+#include "sink/erasure/erased_offsets.h"
 #include "sink/format/object_builder.h"
-#include "sink/runtime/on_builder.h"
-#include "sink/runtime/sink_context.h"
+#include "sink/registry/schema_lookup.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink {

@@ -9,12 +9,12 @@
 #include <string>
 #include <vector>
 
+#include "sink/bucket/stored_window.h"
 #include "sink/commit/restore.h"
-#include "sink/commit/stored_window.h"
+#include "sink/context/sink_context.h"
 #include "sink/decoding/value_decoder.h"
 #include "sink/format/manifest.h"
 #include "sink/format/object_builder.h"
-#include "sink/runtime/sink_context.h"
 #include "sink/table/table_writer.h"
 #include "sink/window/window_engine.h"
 

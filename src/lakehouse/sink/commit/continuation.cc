@@ -7,10 +7,10 @@
 #include "base/text.h"
 #include "iceberg/file_names.h"
 #include "machine/model/system_namespaces.h"
+#include "sink/bucket/stored_window.h"
 #include "sink/commit/log_comparison.h"
-#include "sink/commit/stored_window.h"
-#include "sink/decoding/schema_lookup.h"
 #include "sink/format/live_files.h"
+#include "sink/registry/schema_lookup.h"
 
 namespace queen::sink {
 namespace {

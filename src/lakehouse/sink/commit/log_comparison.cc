@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "sink/commit/stored_window.h"
+#include "sink/bucket/stored_window.h"
 #include "sink/format/live_files.h"
 #include "sink/window/seek.h"
 

@@ -17,8 +17,8 @@
 #include <optional>
 #include <tl/expected.hpp>
 
+#include "sink/context/sink_context.h"
 #include "sink/format/documents.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

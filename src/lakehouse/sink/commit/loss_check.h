@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
+#include "sink/bucket/stored_window.h"
 #include "sink/commit/restore.h"
-#include "sink/commit/stored_window.h"
 
 namespace queen::sink {
 

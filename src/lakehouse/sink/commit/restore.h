@@ -5,8 +5,8 @@
 #include <optional>
 #include <tl/expected.hpp>
 
+#include "sink/context/sink_context.h"
 #include "sink/format/manifest.h"
-#include "sink/runtime/sink_context.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink {

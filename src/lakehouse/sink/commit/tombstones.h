@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "sink/runtime/sink_context.h"
-#include "sink/window/offset_range.h"
+#include "sink/context/sink_context.h"
+#include "sink/model/offset_range.h"
 
 namespace queen::sink {
 

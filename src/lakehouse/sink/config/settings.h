@@ -12,8 +12,8 @@
 #include "lake/record_writer.h"
 #include "s3/http_client.h"
 #include "s3/object_store.h"
-#include "sink/bounds.h"
 #include "sink/format/layout.h"
+#include "sink/model/bounds.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::config {

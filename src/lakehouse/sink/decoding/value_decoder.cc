@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/message_content.h"
-#include "sink/window/record_list.h"
+#include "sink/model/record_list.h"
 
 namespace queen::sink {
 

@@ -8,7 +8,7 @@
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/erasures.h"
 #include "s3/digests.h"
-#include "sink/commit/bucket_calls.h"
+#include "sink/bucket/bucket_calls.h"
 #include "sink/format/erasure_record.h"
 #include "store/schema/tables.h"
 #include "wire/json.h"

@@ -3,7 +3,7 @@
 // a lease, because all write the same bytes. See docs/internals/erasure.md.
 #pragma once
 
-#include "sink/runtime/sink_context.h"
+#include "sink/context/sink_context.h"
 
 namespace queen::sink {
 

@@ -11,7 +11,7 @@
 #include "base/result.h"
 #include "lake/record_writer.h"
 #include "sink/format/layout.h"
-#include "sink/window/offset_range.h"
+#include "sink/model/offset_range.h"
 #include "wire/fields.h"
 
 namespace queen::sink {

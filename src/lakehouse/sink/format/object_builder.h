@@ -10,7 +10,7 @@
 #include "base/result.h"
 #include "sink/format/documents.h"
 #include "sink/format/manifest.h"
-#include "sink/window/window_plan.h"
+#include "sink/format/window_plan.h"
 
 namespace queen::sink {
 

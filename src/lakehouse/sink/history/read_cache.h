@@ -9,7 +9,7 @@
 #include "base/async/semaphore.h"
 #include "base/fair_cache.h"
 #include "broker/quota/held_memory.h"
-#include "sink/tenant_lake.h"
+#include "sink/context/tenant_lake.h"
 
 namespace queen::sink {
 

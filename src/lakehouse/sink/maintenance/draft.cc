@@ -8,8 +8,8 @@
 
 #include "base/hash.h"
 #include "s3/digests.h"
-#include "sink/commit/bucket_calls.h"
-#include "sink/commit/stored_window.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/bucket/stored_window.h"
 #include "sink/format/live_files.h"
 
 namespace queen::sink {

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "sink/context/sink_context.h"
 #include "sink/format/inventory.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

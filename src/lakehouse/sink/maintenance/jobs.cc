@@ -4,8 +4,8 @@
 #include <set>
 #include <utility>
 
-#include "sink/commit/bucket_calls.h"
-#include "sink/merge/rewrite.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/maintenance/rewrite.h"
 #include "sink/table/table_store.h"
 #include "sink/table/window_files.h"
 

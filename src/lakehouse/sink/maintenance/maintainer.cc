@@ -5,8 +5,8 @@
 #include <map>
 #include <utility>
 
-#include "sink/erasure/erase_job.h"
-#include "sink/history/indexer.h"
+#include "sink/maintenance/erase_job.h"
+#include "sink/maintenance/indexer.h"
 #include "sink/maintenance/jobs.h"
 #include "sink/maintenance/rebuild.h"
 #include "sink/maintenance/sweep.h"

@@ -6,10 +6,10 @@
 #include <set>
 
 #include "base/hash.h"
-#include "sink/commit/bucket_calls.h"
-#include "sink/commit/stored_window.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/bucket/stored_window.h"
+#include "sink/context/on_builder.h"
 #include "sink/merge/file_scan.h"
-#include "sink/runtime/on_builder.h"
 #include "sink/table/table_store.h"
 
 namespace queen::sink {

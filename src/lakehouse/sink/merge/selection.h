@@ -6,8 +6,8 @@
 #include <span>
 #include <vector>
 
-#include "sink/bounds.h"
 #include "sink/format/inventory.h"
+#include "sink/model/bounds.h"
 
 namespace queen::sink {
 

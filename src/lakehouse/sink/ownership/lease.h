@@ -9,7 +9,7 @@
 #include "base/async/semaphore.h"
 #include "base/log.h"
 #include "sink/format/documents.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 
 namespace queen::sink {
 

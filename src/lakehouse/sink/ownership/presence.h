@@ -5,9 +5,9 @@
 #include <string>
 
 #include "base/log.h"
-#include "sink/bounds.h"
-#include "sink/runtime/backoff.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/backoff.h"
+#include "sink/io/calls.h"
+#include "sink/model/bounds.h"
 
 namespace queen::sink {
 

@@ -11,8 +11,8 @@
 #include <optional>
 #include <string>
 
+#include "sink/context/sink_context.h"
 #include "sink/ownership/presence.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

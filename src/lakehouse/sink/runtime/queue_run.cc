@@ -8,12 +8,13 @@
 
 #include "broker/query/state/erasure_reads.h"
 #include "machine/model/sink_keys.h"
-#include "sink/commit/bucket_calls.h"
-#include "sink/commit/last_window.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/bucket/last_window.h"
 #include "sink/commit/log_comparison.h"
 #include "sink/commit/tombstones.h"
-#include "sink/decoding/schema_lookup.h"
-#include "sink/erasure/erase_job.h"
+#include "sink/erasure/erased_offsets.h"
+#include "sink/maintenance/erase_job.h"
+#include "sink/registry/schema_lookup.h"
 
 namespace queen::sink {
 namespace {

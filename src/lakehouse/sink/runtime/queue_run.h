@@ -10,8 +10,8 @@
 
 #include "sink/commit/commit_sequence.h"
 #include "sink/commit/loss_check.h"
+#include "sink/context/sink_context.h"
 #include "sink/maintenance/maintainer.h"
-#include "sink/runtime/sink_context.h"
 #include "sink/table/glue_publisher.h"
 #include "sink/window/window_engine.h"
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "sink/runtime/sink_context.h"
+#include "sink/context/sink_context.h"
 #include "sink/table/glue_publisher.h"
 
 namespace queen::sink {

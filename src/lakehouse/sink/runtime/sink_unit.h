@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
+#include "sink/context/sink_context.h"
 #include "sink/ownership/presence.h"
 #include "sink/runtime/bucket_monitor.h"
 #include "sink/runtime/queue_task.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

@@ -7,8 +7,8 @@
 #include <string>
 
 #include "iceberg/snapshot_builder.h"
+#include "sink/context/sink_context.h"
 #include "sink/format/live_files.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

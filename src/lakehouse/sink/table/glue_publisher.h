@@ -9,7 +9,7 @@
 
 #include <stop_token>
 
-#include "sink/runtime/sink_context.h"
+#include "sink/context/sink_context.h"
 #include "sink/table/glue_api.h"
 
 namespace queen::sink {

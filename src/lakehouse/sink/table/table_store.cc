@@ -4,8 +4,8 @@
 #include <utility>
 #include <vector>
 
-#include "sink/commit/stored_window.h"
-#include "sink/runtime/on_builder.h"
+#include "sink/bucket/stored_window.h"
+#include "sink/context/on_builder.h"
 #include "sink/table/window_files.h"
 
 namespace queen::sink {

@@ -6,8 +6,8 @@
 #include <tl/expected.hpp>
 
 #include "iceberg/snapshot_builder.h"
+#include "sink/context/sink_context.h"
 #include "sink/format/inventory.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "sink/commit/last_window.h"
+#include "sink/bucket/last_window.h"
 #include "sink/table/window_files.h"
 
 namespace queen::sink {

@@ -5,10 +5,10 @@
 #include "base/time_units.h"
 #include "s3/digests.h"
 #include "sink/commit/tombstones.h"
+#include "sink/context/tenant_lake.h"
 #include "sink/format/inventory.h"
 #include "sink/history/lake_view.h"
-#include "sink/history/reader.h"
-#include "sink/tenant_lake.h"
+#include "sink/history_reader.h"
 #include "sink/tests/support/borrowed.h"
 #include "sink/tests/support/table_fixture.h"
 

@@ -1,5 +1,5 @@
 // Tests RecordList against a std::vector model.
-#include "sink/window/record_list.h"
+#include "sink/model/record_list.h"
 
 #include <gtest/gtest.h>
 

@@ -2,9 +2,9 @@
 #include <gtest/gtest.h>
 
 #include "sink/broker_adapter.h"
+#include "sink/context/memory_budget.h"
+#include "sink/io/backoff.h"
 #include "sink/monitoring/status.h"
-#include "sink/runtime/backoff.h"
-#include "sink/runtime/memory_budget.h"
 
 namespace queen::sink::task_adapter_test {
 namespace {

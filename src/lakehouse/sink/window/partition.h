@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "base/ids.h"
-#include "sink/window/record_list.h"
+#include "sink/model/record_list.h"
 
 namespace queen::sink::detail {
 

@@ -11,12 +11,12 @@
 #include <utility>
 #include <vector>
 
-#include "sink/broker_port.h"
 #include "sink/format/checkpoint.h"
 #include "sink/format/manifest.h"
+#include "sink/format/window_plan.h"
+#include "sink/io/broker_port.h"
 #include "sink/window/partition.h"
 #include "sink/window/position_log.h"
-#include "sink/window/window_plan.h"
 
 namespace queen::sink::detail {
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "sink/broker_port.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::sink {
 

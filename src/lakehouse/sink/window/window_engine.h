@@ -12,13 +12,13 @@
 #include <variant>
 #include <vector>
 
-#include "sink/bounds.h"
-#include "sink/broker_port.h"
 #include "sink/format/checkpoint.h"
 #include "sink/format/documents.h"
 #include "sink/format/layout.h"
+#include "sink/format/window_plan.h"
+#include "sink/io/broker_port.h"
+#include "sink/model/bounds.h"
 #include "sink/window/seek.h"
-#include "sink/window/window_plan.h"
 
 namespace queen::sink {
 

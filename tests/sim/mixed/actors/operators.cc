@@ -1,7 +1,7 @@
 // Operators who move groups, pause them, handle dead letters, and remove messages, partitions, groups and
 // queues.
 #include "sim/mixed/actors/steps.h"
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 
 namespace queen::sim {
 namespace actor {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "s3/object_store.h"
-#include "sink/broker_port.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::sink::test {
 

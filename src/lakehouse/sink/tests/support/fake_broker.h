@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/async/executor.h"
-#include "sink/broker_port.h"
+#include "sink/io/broker_port.h"
 #include "sink/tests/support/fake_log.h"
 
 namespace queen::sink::test {

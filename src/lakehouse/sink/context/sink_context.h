@@ -16,14 +16,14 @@
 #include "base/text.h"
 #include "s3/http_client.h"
 #include "sink/config/settings.h"
+#include "sink/context/memory_budget.h"
 #include "sink/decoding/tenant_schemas.h"
+#include "sink/io/backoff.h"
+#include "sink/io/calls.h"
 #include "sink/monitoring/metrics.h"
 #include "sink/monitoring/status.h"
 #include "sink/ownership/lease.h"
 #include "sink/ownership/queue_assignment.h"
-#include "sink/runtime/backoff.h"
-#include "sink/runtime/calls.h"
-#include "sink/runtime/memory_budget.h"
 
 namespace queen::sink {
 

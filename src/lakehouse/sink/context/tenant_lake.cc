@@ -1,4 +1,4 @@
-#include "sink/tenant_lake.h"
+#include "sink/context/tenant_lake.h"
 
 #include <algorithm>
 

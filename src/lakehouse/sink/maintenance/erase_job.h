@@ -5,14 +5,6 @@
 
 namespace queen::sink {
 
-// Takes the erased offsets out of a range that has left the log, because they are not lost. Returns false if
-// none are left.
-bool trim_erased(const QueueContext& context, OffsetRange& range);
-
-// An intent with many partitions counts records whose offsets it does not list. Returns an upper bound of
-// those that have been erased.
-std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& intent);
-
 // Reports the progress of earlier windows, and rewrites the files that have erased records, for some minutes
 // at most. `swept_k` is MaintenanceState::swept_k. A file that cannot be read is an error, but holds up only
 // the erasures that it may concern, and the draft stays valid.

@@ -1,4 +1,4 @@
-#include "sink/history/reader.h"
+#include "sink/history_reader.h"
 
 #include <fmt/format.h>
 

@@ -2,8 +2,8 @@
 // executor. See "Schemas" in docs/formats/bucket.md.
 #pragma once
 
+#include "sink/context/sink_context.h"
 #include "sink/decoding/value_decoder.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

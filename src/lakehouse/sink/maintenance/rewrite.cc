@@ -1,15 +1,15 @@
-#include "sink/merge/rewrite.h"
+#include "sink/maintenance/rewrite.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <utility>
 
-#include "sink/commit/bucket_calls.h"
-#include "sink/decoding/schema_lookup.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/context/on_builder.h"
 #include "sink/merge/merge.h"
 #include "sink/merge/selection.h"
-#include "sink/runtime/on_builder.h"
+#include "sink/registry/schema_lookup.h"
 
 namespace queen::sink {
 namespace {

@@ -5,9 +5,9 @@
 
 #include <span>
 
+#include "sink/context/sink_context.h"
 #include "sink/format/documents.h"
 #include "sink/format/manifest.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

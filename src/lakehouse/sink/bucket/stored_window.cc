@@ -1,4 +1,4 @@
-#include "sink/commit/stored_window.h"
+#include "sink/bucket/stored_window.h"
 
 #include <fmt/format.h>
 
@@ -8,9 +8,9 @@
 #include "base/message_content.h"
 #include "lake/record_reader.h"
 #include "s3/digests.h"
+#include "sink/context/on_builder.h"
 #include "sink/format/json_limit.h"
 #include "sink/format/object_builder.h"
-#include "sink/runtime/on_builder.h"
 
 namespace queen::sink {
 namespace {

@@ -1,4 +1,4 @@
-#include "sink/runtime/calls.h"
+#include "sink/io/calls.h"
 
 #include <fmt/format.h>
 

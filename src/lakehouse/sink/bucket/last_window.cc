@@ -1,11 +1,11 @@
-#include "sink/commit/last_window.h"
+#include "sink/bucket/last_window.h"
 
 #include <fmt/format.h>
 
 #include "base/hash.h"
 #include "base/text.h"
-#include "sink/commit/bucket_calls.h"
-#include "sink/commit/stored_window.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/bucket/stored_window.h"
 
 namespace queen::sink {
 namespace {

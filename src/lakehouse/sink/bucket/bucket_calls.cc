@@ -1,4 +1,4 @@
-#include "sink/commit/bucket_calls.h"
+#include "sink/bucket/bucket_calls.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "sink/erasure/erase_job.h"
+#include "sink/maintenance/erase_job.h"
 
 #include <ranges>
 
@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "broker/query/state/erasure_reads.h"
 #include "sink/format/erasure_record.h"
-#include "sink/merge/rewrite.h"
+#include "sink/maintenance/rewrite.h"
 #include "store/schema/tables.h"
 
 namespace queen::sink {
@@ -256,33 +256,6 @@ class ErasureScan {
 };
 
 }  // namespace
-
-bool trim_erased(const QueueContext& context, OffsetRange& range) {
-  const broker::ErasureReads* erasures = context.sink.calls.erasures();
-  const auto erasure = erasures != nullptr
-                           ? erasures->find(context.sink.tenant, context.queue, range.partition)
-                           : std::nullopt;
-  if (!erasure || range.ts_min >= erasure->before) return true;
-  range.from = std::max(range.from, erasure->end_offset);
-  return range.from <= range.to && range.ts_max >= erasure->partition_created_at;
-}
-
-std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& intent) {
-  const auto listed = std::span(intent.details.offsets).subspan(intent.details.lost_ranges);
-  std::uint64_t unlisted = intent.details.records, erased = 0;
-  for (const OffsetRange& range : listed) unlisted -= std::min(unlisted, range.count());
-  if (unlisted == 0 || context.sink.calls.erasures() == nullptr) return 0;
-  const auto add = [&](const store::ErasureKey&, const store::ErasureRow& row) {
-    // The list is sorted by partition. The row does not have the size of a partition that was deleted first.
-    if (row.before > intent.bounds.t_start && (listed.empty() || row.partition >= listed.back().partition))
-      erased += row.partition_created_at < intent.bounds.t_end ? row.end_offset : unlisted;
-    return erased < unlisted;
-  };
-  for (const store::ErasureStage stage : store::kErasureStages)
-    context.sink.calls.erasures()->each(store::kErasures.prefix(stage, context.sink.tenant, context.queue),
-                                        add);
-  return std::min(erased, unlisted);
-}
 
 Task<void> report_erasures(Draft& draft, std::uint64_t swept_k) {
   ErasureScan scan(draft);

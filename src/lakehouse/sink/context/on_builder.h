@@ -4,8 +4,8 @@
 #include <type_traits>
 #include <utility>
 
+#include "sink/context/sink_context.h"
 #include "sink/format/object_builder.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

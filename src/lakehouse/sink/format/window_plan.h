@@ -7,7 +7,7 @@
 
 #include "sink/format/layout.h"
 #include "sink/format/manifest.h"
-#include "sink/window/record_list.h"
+#include "sink/model/record_list.h"
 
 namespace queen::sink {
 

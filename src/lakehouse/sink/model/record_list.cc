@@ -1,4 +1,4 @@
-#include "sink/window/record_list.h"
+#include "sink/model/record_list.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "sink/runtime/memory_budget.h"
+#include "sink/context/memory_budget.h"
 
 #include <algorithm>
 

@@ -9,9 +9,9 @@
 #include <tl/expected.hpp>
 
 #include "lake/record_reader.h"
-#include "sink/commit/bucket_calls.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/context/sink_context.h"
 #include "sink/format/inventory.h"
-#include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 

@@ -1,4 +1,4 @@
-#include "sink/runtime/sink_context.h"
+#include "sink/context/sink_context.h"
 
 namespace queen::sink {
 

@@ -15,7 +15,7 @@
 #include "base/ids.h"
 #include "base/unique_function.h"
 #include "machine/model/commands.h"
-#include "sink/window/record_list.h"
+#include "sink/model/record_list.h"
 
 namespace queen::broker {
 class ErasureReads;

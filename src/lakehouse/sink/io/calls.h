@@ -10,7 +10,7 @@
 
 #include "base/async/task.h"
 #include "s3/object_store.h"
-#include "sink/broker_port.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::sink {
 

@@ -1,4 +1,4 @@
-#include "sink/window/offset_range.h"
+#include "sink/model/offset_range.h"
 
 #include <map>
 

@@ -1,4 +1,4 @@
-#include "sink/broker_port.h"
+#include "sink/io/broker_port.h"
 
 namespace queen::sink {
 

@@ -9,7 +9,7 @@
 #include <tl/expected.hpp>
 #include <vector>
 
-#include "sink/runtime/sink_context.h"
+#include "sink/context/sink_context.h"
 
 namespace queen::sink {
 

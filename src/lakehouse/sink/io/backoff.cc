@@ -1,4 +1,4 @@
-#include "sink/runtime/backoff.h"
+#include "sink/io/backoff.h"
 
 #include <algorithm>
 

@@ -1,9 +1,9 @@
-#include "sink/history/indexer.h"
+#include "sink/maintenance/indexer.h"
 
 #include "base/time_units.h"
-#include "sink/commit/bucket_calls.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/context/on_builder.h"
 #include "sink/merge/file_scan.h"
-#include "sink/runtime/on_builder.h"
 
 namespace queen::sink {
 namespace {

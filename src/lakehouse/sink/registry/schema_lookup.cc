@@ -1,11 +1,11 @@
-#include "sink/decoding/schema_lookup.h"
+#include "sink/registry/schema_lookup.h"
 
 #include <algorithm>
 
 #include "base/message_content.h"
 #include "config/reader.h"
-#include "sink/commit/bucket_calls.h"
-#include "sink/runtime/on_builder.h"
+#include "sink/bucket/bucket_calls.h"
+#include "sink/context/on_builder.h"
 #include "wire/json.h"
 
 namespace queen::sink {

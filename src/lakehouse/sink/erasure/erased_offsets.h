@@ -1,0 +1,19 @@
+// Tells the offsets that an erasure has removed from the log apart from those that the sink has lost. Used on
+// the sink's executor.
+#pragma once
+
+#include <cstdint>
+
+#include "sink/context/sink_context.h"
+
+namespace queen::sink {
+
+// Takes the erased offsets out of a range that has left the log, because they are not lost. Returns false if
+// none are left.
+bool trim_erased(const QueueContext& context, OffsetRange& range);
+
+// An intent with many partitions counts records whose offsets it does not list. Returns an upper bound of
+// those that have been erased.
+std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& intent);
+
+}  // namespace queen::sink
