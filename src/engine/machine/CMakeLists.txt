@@ -36,6 +36,7 @@ queen_add_module(machine
   model/decimal.cc
   model/effects.cc
   model/mirrors.cc
+  model/out_of_line.cc
   model/queue_options.cc
   model/retention_policy.cc
   model/retry_policy.cc
@@ -62,9 +63,9 @@ queen_add_module(machine
 target_link_libraries(queen_machine
   PUBLIC queen_store queen_wire
   PRIVATE queen_json PkgConfig::mpdecimal simdjson::simdjson)
-# Its templates are slow to compile, and should not be compiled again when a neighbour changes.
+# Their templates are slow to compile, and should not be compiled again when a neighbour changes.
 # GCC 14 wrongly reports that emplace() on an empty std::optional reads its content.
-set_source_files_properties(model/command_codec.cc PROPERTIES
+set_source_files_properties(model/command_codec.cc model/out_of_line.cc PROPERTIES
   SKIP_UNITY_BUILD_INCLUSION ON
   COMPILE_OPTIONS $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 
@@ -92,7 +93,7 @@ if(BUILD_TESTING)
     tests/dlq_test.cc
     tests/effects_test.cc
     tests/erasure_test.cc
-  tests/everything_test.cc
+    tests/everything_test.cc
     tests/eviction_test.cc
     tests/history_test.cc
     tests/kafka_groups_test.cc

@@ -178,7 +178,7 @@ inline constexpr std::array kMixedEventNames = {"messages stored",
 static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::rule_changed) + 1);
 
 struct MixedCounts {
-  using Commands = decltype(machine::Command::body);
+  using Commands = decltype(machine::Command::body)::Variant;
   std::array<std::uint64_t, kMixedEventNames.size()> of{};
   std::array<std::uint64_t, std::variant_size_v<Commands>> planned{};  // by kCommandId
 

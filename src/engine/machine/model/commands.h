@@ -26,6 +26,7 @@
 #include "machine/commands/traces.h"
 #include "machine/commands/transaction.h"
 #include "machine/model/evicted_ids.h"
+#include "machine/model/out_of_line.h"
 
 namespace queen::machine {
 namespace detail {
@@ -57,6 +58,8 @@ template <class... T>
 using OrderedCommands = OrderById<boost::mp11::mp_list<T...>, T::kCommandId...>;
 template <class... T>
 using OrderedOutcomes = OrderById<boost::mp11::mp_list<T...>, T::kOutcomeId...>;
+using CommandVariant = boost::mp11::mp_apply<OrderedCommands, AllCommands>::Variant;
+using OutcomeVariant = boost::mp11::mp_apply<OrderedOutcomes, AllOutcomes>::Variant;
 
 }  // namespace detail
 
@@ -71,7 +74,7 @@ struct Origin {
 struct Command {
   std::string tenant;
   Uuid request_id;
-  boost::mp11::mp_apply<detail::OrderedCommands, detail::AllCommands>::Variant body;
+  OutOfLine<detail::CommandVariant> body;
   // The caller's deadline on the monotonic clock; 0 = none. Limits queueing time. The planner ignores it.
   std::int64_t deadline_mono_us = 0;
   // Set if another node forwarded the command. If it has effects, its outcome is then recorded in the entry.
@@ -96,7 +99,7 @@ inline const PushCommand* client_push_of(const Command& command) {
 struct Outcome {
   ErrorCode code = ErrorCode::none;
   std::string error;
-  boost::mp11::mp_apply<detail::OrderedOutcomes, detail::AllOutcomes>::Variant body;
+  OutOfLine<detail::OutcomeVariant> body;
   bool recorded = false;                  // the entry contains this outcome; see Command::origin
   std::vector<IdLookup> id_lookups = {};  // if not empty, nothing changed; look them up and resubmit
 

@@ -140,7 +140,7 @@ template <class... Effects>
 constexpr auto kinds_of(std::type_identity<std::variant<Effects...>>) {
   return std::array{Effects::kKind...};
 }
-constexpr auto kKinds = kinds_of(std::type_identity<Effect>());  // by index in `Effect`
+constexpr auto kKinds = kinds_of(std::type_identity<Effect::Variant>());  // by index in `Effect`
 static_assert(std::ranges::all_of(kKinds,
                                   [](const EffectKind& kind) {
                                     return std::ranges::count(kKinds, kind.id, &EffectKind::id) == 1;

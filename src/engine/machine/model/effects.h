@@ -16,6 +16,7 @@
 #include "base/result.h"
 #include "base/shared_bytes.h"
 #include "machine/model/data_version.h"
+#include "machine/model/out_of_line.h"
 #include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
@@ -344,7 +345,8 @@ struct GroupRateSet {
   std::optional<std::int64_t> empty_at;
 };
 
-using Effect =
+namespace detail {
+using EffectVariant =
     std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
                  Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, PartitionStartSet, KvPut, KvDelete,
                  GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert, TimerDelete, TimerBackoff,
@@ -352,6 +354,9 @@ using Effect =
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,
                  RedrivenInsert, RedrivenDelete, TopicSet, SequenceSet, TransactorSet, StagedInsert,
                  TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd, GroupRateSet>;
+}  // namespace detail
+
+using Effect = OutOfLine<detail::EffectVariant>;
 
 // Returns the pid that the effect takes from the allocator, if it takes one.
 inline std::optional<Pid> allocated_pid(const Effect& effect) {

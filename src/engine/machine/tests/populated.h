@@ -87,7 +87,7 @@ struct Populated {
 template <class Message>
 std::vector<Populated<Message>> with_every_body(Message message) {
   std::vector<Populated<Message>> out;
-  boost::mp11::mp_for_each<decltype(message.body)>([&]<class Body>(Body body) {
+  boost::mp11::mp_for_each<typename decltype(message.body)::Variant>([&]<class Body>(Body body) {
     Populator populator;
     populator.fill(body, {});
     message.body = std::move(body);
