@@ -78,3 +78,22 @@ function(queen_add_unit_tests name)
     ENVIRONMENT LSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/lsan.supp)
   add_dependencies(unit_tests ${name}_tests)
 endfunction()
+
+# queen_compile_alone(<source>...)
+# Takes the sources out of the unity build, so that an edit to one of them recompiles that file and not its module.
+# Call it after every target has been added. A source of a directory that is not configured is ignored.
+function(queen_compile_alone)
+  set(directories ${PROJECT_SOURCE_DIR})
+  set(unvisited ${PROJECT_SOURCE_DIR})
+  while(unvisited)
+    list(POP_FRONT unvisited directory)
+    get_directory_property(children DIRECTORY ${directory} SUBDIRECTORIES)
+    list(APPEND directories ${children})
+    list(APPEND unvisited ${children})
+  endwhile()
+
+  # The properties of a source are visible only in the directories for which they are set.
+  foreach(source ${ARGN})
+    set_source_files_properties(${PROJECT_SOURCE_DIR}/${source} DIRECTORY ${directories} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  endforeach()
+endfunction()
