@@ -13,6 +13,7 @@ LAYERS = [  # from the lowest
     ("record_batch",),
     ("store", "qlog", "lake", "s3", "http", "peer", "crypto"),
     ("machine", "replica", "auth", "iceberg", "schema", "ephemeral"),
+    ("query",),
     ("broker",),
     ("api", "sink", "placement"),
     ("proxy", "ops", "dashboard", "catalog", "advice", "kafka"),

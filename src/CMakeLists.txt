@@ -20,7 +20,7 @@ endforeach()
 # The libraries in which the workloads of bench/train.py spend their time.
 queen_use_profile(queen
   beast queen_api queen_api_common queen_base queen_broker queen_disk queen_http queen_json queen_kafka queen_lake
-  queen_machine queen_qlog queen_record_batch queen_replica queen_sink queen_store queen_wire)
+  queen_machine queen_qlog queen_query queen_record_batch queen_replica queen_sink queen_store queen_wire)
 
 queen_reuse_headers(broker_headers
   queen queen_advice queen_api queen_api_common queen_app queen_broker queen_catalog queen_cli queen_cli_commands

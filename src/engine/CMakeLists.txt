@@ -1,5 +1,6 @@
 add_subdirectory(machine)
 add_subdirectory(replica)
 add_subdirectory(ephemeral)
+add_subdirectory(query)
 add_subdirectory(broker)
 add_subdirectory(placement)

@@ -4,8 +4,8 @@
 
 #include <set>
 
-#include "broker/read/cold_log.h"
 #include "qlog/format/record.h"
+#include "query/read/cold_log.h"
 #include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 
@@ -285,7 +285,7 @@ Result<std::vector<machine::PopClaim>> claims_of(MiniNode& node, const std::stri
     if (popped == nullptr) return Error{Errc::invalid, std::string(name_of(planned.outcomes[0].code))};
     if (popped->cold_reads.empty()) return popped->claims;
     auto& facts = std::get<machine::PopCommand>(command.body).cold;
-    if (auto status = broker::ColdLog(node.logs()).read(popped->cold_reads, facts); !status)
+    if (auto status = query::ColdLog(node.logs()).read(popped->cold_reads, facts); !status)
       return status.error();
   }
   return Error{Errc::busy, "too many cold read retries"};

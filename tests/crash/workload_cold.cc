@@ -2,8 +2,8 @@
 // results are checked against the model.
 #include <fmt/format.h>
 
-#include "broker/read/cold_log.h"
 #include "crash/workload.h"
+#include "query/read/cold_log.h"
 
 namespace queen::crash {
 
@@ -37,7 +37,7 @@ machine::ColdData& facts_of(machine::Command& command) {
 // Submits a command, retrying after each cold read that it requests. Returns no outcomes if a read or write
 // failed.
 std::vector<machine::Outcome> Workload::submit_with_cold_reads(Request request) {
-  const broker::ColdLog log(node_.logs());
+  const query::ColdLog log(node_.logs());
   for (int round = 0; round < kRoundsMax; ++round) {
     auto outcomes = submit({{request}});
     if (outcomes.empty() || node_.stopped()) return {};
@@ -75,7 +75,7 @@ void Workload::check_claims(const PopCommand& pop, const PopOutcome& popped) {
 void Workload::check_ack(AckCommand ack, AckOutcome acked) {
   if (!acked.look_back.empty()) {
     ++step_counts_["looked back"];
-    const auto status = broker::ColdLog(node_.logs()).look_back(ack, acked);
+    const auto status = query::ColdLog(node_.logs()).look_back(ack, acked);
     if (!status && reads == Reads::may_fail) return;
   }
   for (const auto& item : acked.items)

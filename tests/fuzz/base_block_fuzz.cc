@@ -3,19 +3,19 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "broker/read/base_block.h"
+#include "query/read/base_block.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace queen;
   const BytesView payload(reinterpret_cast<const char*>(data), size);
-  const auto block = broker::decode_block(payload);
+  const auto block = query::decode_block(payload);
   if (!block) return 0;
-  broker::BlockWriter writer(Pid{1});
+  query::BlockWriter writer(Pid{1});
   if (block->previous >= 0) {
     writer.add({block->previous});
     writer.take();
   }
-  for (const broker::Survivor& survivor : block->survivors) writer.add(survivor);
+  for (const query::Survivor& survivor : block->survivors) writer.add(survivor);
   INVARIANT(writer.take().ends_with(payload), "a block of {} bytes has two encodings", size);
   return 0;
 }

@@ -21,8 +21,8 @@ struct AtLeast {
   std::int64_t value;
 };
 
-// Converts to its value. All bounds have one size, so that the simulator can tell whether the description of
-// a struct lists every member.
+// Converts to its value. All bounds have one size, so a struct of them has no padding, and the simulator can
+// tell from its size whether its description lists every member.
 template <std::integral T>
 class Bound {
  public:

@@ -1,11 +1,12 @@
 queen_add_module(broker
+  boot.cc
+  ephemeral_queues.cc
+  settings.cc
+  tenant_groups.cc
   backup/backups.cc
   backup/manifest.cc
   backup/restore.cc
   backup/snapshot_source.cc
-  boot.cc
-  encryption_keys.cc
-  ephemeral_queues.cc
   cluster/broker_message.cc
   cluster/cluster_replica.cc
   cluster/command_intake.cc
@@ -13,6 +14,8 @@ queen_add_module(broker
   cluster/directory_repair.cc
   cluster/peer_calls.cc
   cluster/snapshot_storage.cc
+  cold/ack_reads.cc
+  cold/cold_lake.cc
   consume/ack_flow.cc
   consume/consumers.cc
   consume/pop_flow.cc
@@ -23,9 +26,6 @@ queen_add_module(broker
   dedup/id_reader.cc
   dedup/id_run.cc
   dedup/run_chain.cc
-  history/cold_lake.cc
-  history/history.cc
-  history/replay_order.cc
   jobs/cleaning_pass.cc
   jobs/eraser.cc
   jobs/jobs.cc
@@ -48,18 +48,16 @@ queen_add_module(broker
   metrics/request_metrics.cc
   metrics/state_sample.cc
   metrics/time_buckets.cc
-  replica.cc
-  settings.cc
-  tenant_groups.cc
   pipeline/admission.cc
   pipeline/applier.cc
   pipeline/checkpointer.cc
   pipeline/command_queue.cc
   pipeline/disk_limit.cc
   pipeline/growth.cc
+  pipeline/key_activation.cc
+  pipeline/log_routing.cc
   pipeline/memory_limit.cc
   pipeline/pipeline.cc
-  pipeline/log_routing.cc
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
   pipeline/sequencer.cc
@@ -67,44 +65,14 @@ queen_add_module(broker
   pipeline/stepped.cc
   pipeline/submitter.cc
   pipeline/unreadable_queues.cc
-  query/browse/dead_letters.cc
-  query/browse/error_signature.cc
-  query/browse/message_reads.cc
-  query/browse/message_search.cc
-  query/browse/traces.cc
-  query/browse/redrive_selection.cc
-  query/partition_lookup.cc
-  query/dead_letter_payload.cc
-  query/payload_decryptor.cc
-  query/queries.cc
-  query/state/erasure_reads.cc
-  query/state/kv_reads.cc
-  query/state/offset_reads.cc
-  query/state/state_reads.cc
-  query/state/streams_reads.cc
-  query/state/timer_reads.cc
-  query/state/topic_reads.cc
-  query/stats/group_reads.cc
-  query/stats/limits.cc
-  query/stats/partition_report.cc
-  query/stats/partition_stats.cc
-  query/stats/queue_counter.cc
-  query/stats/queue_reads.cc
-  query/stats/stalls.cc
-  query/stats/summary_cache.cc
   quota/held_memory.cc
   quota/settings.cc
   quota/tenant_footprint.cc
   quota/tenant_limiter.cc
-  read/ack_reads.cc
-  read/base.cc
-  read/base_block.cc
-  read/cold_log.cc
-  read/fetch.cc
-  read/locate.cc
-  read/reader.cc)
+  runtime/queries.cc
+  runtime/replica.cc)
 target_link_libraries(queen_broker
-  PUBLIC queen_crypto queen_ephemeral queen_machine queen_qlog queen_replica queen_store
+  PUBLIC queen_crypto queen_ephemeral queen_machine queen_qlog queen_query queen_replica queen_store
   PRIVATE queen_config queen_json PkgConfig::sodium simdjson::simdjson)
 
 if(BUILD_TESTING)
@@ -117,39 +85,36 @@ if(BUILD_TESTING)
     tests/cold_log_test.cc
     tests/command_queue_test.cc
     tests/consumers_test.cc
-    tests/held_memory_test.cc
     tests/dead_letters_test.cc
     tests/disk_limit_test.cc
     tests/forwarding_test.cc
     tests/growth_test.cc
+    tests/held_memory_test.cc
     tests/history_files_test.cc
     tests/id_index_test.cc
     tests/id_run_test.cc
-    tests/kv_reads_test.cc
     tests/log_cleaner_test.cc
     tests/log_clock_test.cc
+    tests/log_routing_test.cc
     tests/log_scrub_test.cc
     tests/memory_limit_test.cc
     tests/message_reads_test.cc
     tests/message_search_test.cc
-    tests/replica_metrics_test.cc
-    tests/payload_decryptor_test.cc
     tests/peer_calls_test.cc
-    tests/log_routing_test.cc
     tests/pop_flow_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
-    tests/reader_test.cc
     tests/recent_messages_test.cc
     tests/reclaimer_test.cc
+    tests/replica_metrics_test.cc
     tests/request_metrics_test.cc
-    tests/stalls_test.cc
-    tests/state_sampler_test.cc
-    tests/step_meter_test.cc
     tests/retention_scanner_test.cc
     tests/sequencer_test.cc
     tests/sink_pointer_test.cc
     tests/snapshot_storage_test.cc
+    tests/stalls_test.cc
+    tests/state_sampler_test.cc
+    tests/step_meter_test.cc
     tests/store_scrub_test.cc
     tests/summary_cache_test.cc
     tests/tenant_limiter_test.cc

@@ -5,6 +5,7 @@
 #include <cstddef>
 
 #include "base/bound.h"
+#include "query/bounds.h"
 
 namespace queen::broker {
 
@@ -22,24 +23,7 @@ struct Bounds {
   // Waiting pops of a group that are woken at a time. Each one that claims messages wakes another.
   Bound<std::size_t> woken_pops{8, AtLeast{1}};
 
-  // Messages in one read of the log. A fetch returns no more; other readers read again.
-  Bound<std::uint32_t> read_messages{10'000, AtLeast{1}};
-  // Appends in one lookup in the log's index. Another lookup follows.
-  Bound<std::size_t> located_appends{256, AtLeast{1}};
-  // The same, if each append is then read from the disk.
-  Bound<std::size_t> read_appends{64, AtLeast{1}};
-  // Append rows that the search for a transaction id visits under the store's lock. It then takes it again.
-  Bound<std::size_t> find_append_rows{256, AtLeast{1}};
-  // Evicted messages in the first step of the search for a repeated ack. The search then widens.
-  Bound<std::int64_t> look_back_messages{1'024, AtLeast{1}};
-  // Bytes that a message search reads at a time, unless one append is larger. It then reads again.
-  Bound<std::uint64_t> search_read_bytes{256 << 10, AtLeast{1}};
-
-  // Partitions of a queue whose history is read in any order, because the cache has a row group for each.
-  // With more, pops follow the order of the lake's files.
-  Bound<std::int64_t> unordered_partitions{16, AtLeast{1}};
-  // Unread runs of leased partitions that such a replay keeps for its next step. The others are found again.
-  Bound<std::size_t> kept_runs{1'024, AtLeast{1}};
+  query::Bounds reads{};
   // Partitions whose history has expired that a pop passes in one round. Another round follows.
   Bound<int> expired_partitions{256, AtLeast{1}};
 
@@ -82,12 +66,10 @@ struct Bounds {
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),
                       (batch_commands, batch_work, push_slice_partitions, push_slice_queues,
-                       push_slice_fan_out, woken_pops, read_messages, located_appends, read_appends,
-                       find_append_rows, look_back_messages, search_read_bytes, unordered_partitions,
-                       kept_runs, expired_partitions, retention_partitions, retention_appends,
-                       retention_backlog, retention_turn_appends, retention_moves, tracked_releases,
-                       evicted_rows, evicted_rows_behind, indexed_ids, run_parts, merged_entries,
-                       redrive_selection, redrive_step, timer_fire_bytes, cleaner_passes,
+                       push_slice_fan_out, woken_pops, reads, expired_partitions, retention_partitions,
+                       retention_appends, retention_backlog, retention_turn_appends, retention_moves,
+                       tracked_releases, evicted_rows, evicted_rows_behind, indexed_ids, run_parts,
+                       merged_entries, redrive_selection, redrive_step, timer_fire_bytes, cleaner_passes,
                        cleaner_read_messages, scrub_rows))
 
 inline constexpr Bounds kDefaultBounds;

@@ -3,9 +3,9 @@
 #include "base/time_units.h"
 #include "broker/broker.h"
 #include "broker/cluster_service.h"
-#include "broker/query/state/state_reads.h"
 #include "broker/quota/held_memory.h"
 #include "ephemeral/cluster/router.h"
+#include "query/state/state_reads.h"
 
 namespace queen::broker {
 namespace {

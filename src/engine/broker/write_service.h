@@ -17,13 +17,13 @@ namespace queen::broker {
 
 struct PopPart {
   machine::PopClaim claim;
-  std::span<const Message> messages;        // in PopResponse::read
-  bool over_budget = false;                 // has no messages, because they do not fit the response budget
-  std::optional<RequestError> key_error{};  // as in Messages, or why the lake could not be read
+  std::span<const query::Message> messages;  // in PopResponse::read
+  bool over_budget = false;                  // has no messages, because they do not fit the response budget
+  std::optional<RequestError> key_error{};   // as in Messages, or why the lake could not be read
 };
 struct PopResponse {
   std::vector<PopPart> parts;
-  std::shared_ptr<const Messages> read;  // shared, so that the parts of a copy stay valid
+  std::shared_ptr<const query::Messages> read;  // shared, so that the parts of a copy stay valid
   bool conflation = false, conflation_conflict = false;
   std::uint32_t batch = 0, partitions_max = 0;
   ResponseBudget::Charge charge;  // keep it until the client has received the messages

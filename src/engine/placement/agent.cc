@@ -7,13 +7,13 @@
 
 #include "base/time_units.h"
 #include "broker/cluster_service.h"
-#include "broker/encryption_keys.h"
 #include "broker/settings.h"
 #include "broker/tenant_groups.h"
 #include "placement/balancer.h"
 #include "placement/local_replica.h"
 #include "placement/map_store.h"
 #include "placement/reconcile.h"
+#include "query/state/encryption_keys.h"
 #include "wire/binary.h"
 
 namespace queen::placement {
@@ -216,7 +216,7 @@ class RunningAgent final : public Agent {
     for (LocalReplica& replica : replicas_)
       if (auto report = replica.report()) own_.replicas.push_back(*std::move(report));
     own_.lacks_key =
-        broker::EncryptionKeys(parts_.node.cipher, parts_.directory.queries().state()).missing().has_value();
+        query::EncryptionKeys(parts_.node.cipher, parts_.directory.queries().state()).missing().has_value();
     // While it stops, this node still serves its own clients.
     receive(self_, wire::to_binary(own_));
     for (ReplicaReport& replica : own_.replicas) replica.ready &= !stopping_;

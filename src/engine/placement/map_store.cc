@@ -4,8 +4,8 @@
 #include "base/time_units.h"
 #include "broker/cluster_service.h"
 #include "broker/proxy_tenant.h"
-#include "broker/query/state/kv_reads.h"
 #include "machine/model/system_namespaces.h"
+#include "query/state/kv_reads.h"
 #include "wire/binary.h"
 
 namespace queen::placement {
@@ -34,9 +34,9 @@ MapStore::MapStore(broker::Broker& directory, std::size_t groups, Executor& exec
 }
 
 void MapStore::refresh(std::uint64_t cluster_id) {
-  const broker::KvListPage page = broker::KvReads(directory_.queries().state())
-                                      .list(std::string(broker::kProxyTenant),
-                                            {std::string(machine::kPlacementNamespace), kMapKey, "", 1}, 0);
+  const query::KvListPage page = query::KvReads(directory_.queries().state())
+                                     .list(std::string(broker::kProxyTenant),
+                                           {std::string(machine::kPlacementNamespace), kMapKey, "", 1}, 0);
   const bool same_cluster = std::exchange(map_.cluster_id, cluster_id) == cluster_id;
   if (page.rows.empty() || (page.rows.front().row.version == map_.revision && same_cluster)) return;
   auto stored = decode_map(page.rows.front().row.value, map_.groups.size());

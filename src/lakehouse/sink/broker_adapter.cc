@@ -6,13 +6,13 @@
 
 #include "base/strings.h"
 #include "broker/cluster_service.h"
-#include "broker/history/history.h"
 #include "broker/pipeline/submit.h"
-#include "broker/query/state/erasure_reads.h"
-#include "broker/query/state/kv_reads.h"
 #include "machine/model/compaction.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/system_namespaces.h"
+#include "query/history/history.h"
+#include "query/state/erasure_reads.h"
+#include "query/state/kv_reads.h"
 #include "sink/commit/tombstones.h"
 
 namespace queen::sink {
@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::size_t kBodyCharactersMax = 2000;
 
-RecordView record_of(const broker::Message& message, BytesView incarnation) {
+RecordView record_of(const query::Message& message, BytesView incarnation) {
   return {message.offset,
           message.ts_us,
           message.transaction_id,
@@ -32,11 +32,11 @@ RecordView record_of(const broker::Message& message, BytesView incarnation) {
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
                      const ChangedRequest& request, ChangedPage& page) {
   constexpr std::uint32_t kRowsMax = 32;  // each lists many partitions
-  const broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
-                                  .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
-                                  .after = request.tombstones_after,
-                                  .limit = std::min(request.limit, kRowsMax)};
-  const auto listed = broker::KvReads(broker.queries().state()).list(tenant, query, 0);
+  const query::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
+                                 .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
+                                 .after = request.tombstones_after,
+                                 .limit = std::min(request.limit, kRowsMax)};
+  const auto listed = query::KvReads(broker.queries().state()).list(tenant, query, 0);
   for (const auto& found : listed.rows)
     page.tombstones.push_back(parse_tombstone(found.key, found.row.value));
   page.more_tombstones = listed.truncated;
@@ -44,7 +44,7 @@ void read_tombstones(broker::Broker& broker, const std::string& tenant, const st
 
 std::optional<std::int64_t> queue_created_at(broker::Broker& broker, const std::string& tenant,
                                              const std::string& name) {
-  for (const auto& queue : broker.admin().queues(tenant, broker::QueueDetail::names).queues) {
+  for (const auto& queue : broker.admin().queues(tenant, query::QueueDetail::names).queues) {
     if (queue.name == name) return queue.row.created_at;
   }
   return std::nullopt;
@@ -62,14 +62,14 @@ CallOutcome<FetchResponse> fetch_now(broker::Broker& broker, const std::string& 
       out.entries.emplace_back().deferred = true;
       continue;
     }
-    const broker::FetchEntry entry{.queue = queue,
-                                   .partition = request.partition,
-                                   .offset = request.offset,
-                                   .bytes_max = request.bytes_max,
-                                   .whole_appends = true};
+    const query::FetchEntry entry{.queue = queue,
+                                  .partition = request.partition,
+                                  .offset = request.offset,
+                                  .bytes_max = request.bytes_max,
+                                  .whole_appends = true};
     const auto response = broker.queries().fetch(tenant, {&entry, 1});
     if (!response) return tl::unexpected(call_error_of(response.error()));
-    const broker::FetchEntryResponse& read = response->front();
+    const query::FetchEntryResponse& read = response->front();
     out.entries.push_back({.error = read.error,
                            .records = records_of(read.messages, read.partition_id.value_or(Uuid())),
                            .high_watermark = read.high_watermark,
@@ -157,7 +157,7 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   }
 
   bool reads_beyond_retention(const std::string& queue) const override {
-    const broker::History* history = broker_.queries().history();
+    const query::History* history = broker_.queries().history();
     return history != nullptr && history->enabled(tenant_, queue);
   }
 
@@ -183,7 +183,7 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   void list_queues(CallDone<std::vector<std::string>> done) override {
     broker_.queries().post([&broker = broker_, tenant = tenant_, done = std::move(done)]() mutable {
       std::vector<std::string> names;
-      for (const auto& queue : broker.admin().queues(tenant, broker::QueueDetail::names).queues)
+      for (const auto& queue : broker.admin().queues(tenant, query::QueueDetail::names).queues)
         if (!queue.name.empty()) names.push_back(queue.name);
       done(std::move(names));
     });
@@ -192,7 +192,7 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   ErasurePort* erasures() override { return this; }
 
  private:
-  const broker::ErasureReads& reads() const override { return erasures_; }
+  const query::ErasureReads& reads() const override { return erasures_; }
   void submit(ErasureChange change, CallDone<machine::Nothing> done) override {
     const auto command_of = [this](auto& body) {
       return machine::Command{tenant_, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
@@ -201,7 +201,7 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   }
 
   broker::Broker& broker_;
-  const broker::ErasureReads erasures_{broker_.queries().state()};
+  const query::ErasureReads erasures_{broker_.queries().state()};
   const std::string tenant_;
   Clock& clock_;
   Random& random_;
@@ -218,10 +218,10 @@ CallError call_error_of(const RequestError& error) {
   return make_call_error(CallClass::status, http_status(error.code), std::move(text));
 }
 
-RecordList records_of(const broker::Messages& messages, const Uuid& incarnation) {
+RecordList records_of(const query::Messages& messages, const Uuid& incarnation) {
   std::vector<RecordView> records;
   records.reserve(messages.messages.size());
-  for (const broker::Message& message : messages.messages)
+  for (const query::Message& message : messages.messages)
     records.push_back(record_of(message, incarnation.view()));
   return RecordList(records);
 }

@@ -22,6 +22,6 @@ std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string
 CallError call_error_of(const RequestError& error);
 
 // Copies the records, so that the buffers of `messages`, which hold whole appends, can be freed.
-RecordList records_of(const broker::Messages& messages, const Uuid& incarnation = {});
+RecordList records_of(const query::Messages& messages, const Uuid& incarnation = {});
 
 }  // namespace queen::sink

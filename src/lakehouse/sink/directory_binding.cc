@@ -4,8 +4,8 @@
 
 #include <future>
 
-#include "broker/query/state/state_reads.h"
 #include "machine/model/mirrors.h"
+#include "query/state/state_reads.h"
 #include "sink/io/calls.h"
 #include "wire/json.h"
 
@@ -31,7 +31,7 @@ Status write_and_wait(BrokerPort& port, machine::KvOp op) {
 
 }  // namespace
 
-Status bind_directory(const UnitSettings& unit, std::string_view tenant, const broker::StateReads& state,
+Status bind_directory(const UnitSettings& unit, std::string_view tenant, const query::StateReads& state,
                       BrokerPort& port, disk::Disk& disk, Random& random) {
   constexpr std::uint64_t kIdBytesMax = 64;
   const std::string key = "s3:" + unit.sink + ":directory", id_path = unit.bucket + "/.queen/id";

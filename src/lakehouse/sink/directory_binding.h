@@ -7,7 +7,7 @@
 #include "sink/config/settings.h"
 #include "sink/io/broker_port.h"
 
-namespace queen::broker {
+namespace queen::query {
 class StateReads;
 }
 
@@ -16,7 +16,7 @@ namespace queen::sink {
 // Checks that the claimed directory of `unit` is the sink's lake, and records it if it is the first or has
 // moved. `state` and `port` belong to the recovered broker of `tenant`. Blocks; call it before the sink
 // starts. Errors: conflict (another lake); unavailable; those of the disk.
-Status bind_directory(const UnitSettings& unit, std::string_view tenant, const broker::StateReads& state,
+Status bind_directory(const UnitSettings& unit, std::string_view tenant, const query::StateReads& state,
                       BrokerPort& port, disk::Disk& disk, Random& random);
 
 }  // namespace queen::sink

@@ -16,9 +16,9 @@ constexpr std::int64_t kTurnWaitUs = 5 * kSecondUs;
 // Collects the runs of one LakeReader::scan().
 class ScanStep {
  public:
-  ScanStep(LakeView& view, broker::LakePosition position) : view_(view), at_(std::move(position)) {}
+  ScanStep(LakeView& view, query::LakePosition position) : view_(view), at_(std::move(position)) {}
 
-  Task<Result<broker::LakeStep>> run() {
+  Task<Result<query::LakeStep>> run() {
     view_.read_ahead = true;
     // Any number of outputs of merges may share the position's time.
     auto files = co_await view_.files(view_.live({at_.ts_us, at_.ts_us}));
@@ -31,7 +31,7 @@ class ScanStep {
       const Status added = co_await add(**file);
       if (!added) co_return added.error();
     }
-    broker::LakeStep out{{}, at_};
+    query::LakeStep out{{}, at_};
     for (auto& entry : runs_) out.runs.push_back(std::move(entry.second));
     co_return out;
   }
@@ -60,24 +60,24 @@ class ScanStep {
     co_return Status();
   }
 
-  void add(const std::string& partition, std::span<const broker::Message> messages) {
+  void add(const std::string& partition, std::span<const query::Message> messages) {
     if (view_.abandoned(messages.back().ts_us)) return;
-    broker::LakeRun& run = runs_[partition];
+    query::LakeRun& run = runs_[partition];
     if (run.partition.empty()) run = {partition, messages.front().offset, 0, {messages.front().ts_us}};
     run.last = messages.back().offset;
     run.times.to = messages.back().ts_us;
   }
 
   LakeView& view_;
-  broker::LakePosition at_;
-  std::map<std::string, broker::LakeRun> runs_;
+  query::LakePosition at_;
+  std::map<std::string, query::LakeRun> runs_;
   std::size_t groups_ = 0;
   std::uint64_t bytes_ = 0;
 };
 
 // Raises `times.from` as `visit` asks.
 Task<Status> visit_file(LakeView& view, const LiveFile& file, TimeSpan& times,
-                        const broker::LakeReader::Visit& visit) {
+                        const query::LakeReader::Visit& visit) {
   const auto layout = co_await view.layout(file);
   if (!layout) co_return layout.error();
   for (std::size_t i = (*layout)->groups.size(); i-- > 0;) {
@@ -85,16 +85,16 @@ Task<Status> visit_file(LakeView& view, const LiveFile& file, TimeSpan& times,
     const auto rows = co_await view.rows(file, **layout, i);
     if (!rows) co_return rows.error();
     for (const DecodedRows::Run& run : (*rows)->runs()) {
-      std::vector<broker::Message> kept;
+      std::vector<query::Message> kept;
       std::ranges::copy_if(messages_within((*rows)->of(run), times), std::back_inserter(kept),
-                           [&view](const broker::Message& one) { return !view.abandoned(one.ts_us); });
+                           [&view](const query::Message& one) { return !view.abandoned(one.ts_us); });
       if (!kept.empty()) times.from = std::max(times.from, visit(run.partition, kept));
     }
   }
   co_return Status();
 }
 
-class BucketReader final : public broker::LakeReader {
+class BucketReader final : public query::LakeReader {
  public:
   BucketReader(const SinkManager& sinks, Executor& executor, std::uint64_t cache_bytes, AccountOf accounts)
       : sinks_(sinks), accounts_(std::move(accounts)), cache_{executor, cache_bytes} {}
@@ -103,7 +103,7 @@ class BucketReader final : public broker::LakeReader {
     if (sinks_.loading(tenant))
       return RequestError{ErrorCode::lake_unavailable, "the sink is starting; retry"};
     const auto found = sinks_.lake(tenant);
-    if (!found || !found->settings().maintenance) return broker::no_maintained_lake();
+    if (!found || !found->settings().maintenance) return query::no_maintained_lake();
     const UnitSettings& unit = found->settings();
     if (unit.mirrors(queue)) return unit.sink;
     return RequestError{
@@ -112,13 +112,13 @@ class BucketReader final : public broker::LakeReader {
                     unit.sink)};
   }
 
-  Task<std::vector<RequestResult<broker::LakeMessages>>> read(broker::LakeSource source,
-                                                              std::vector<broker::LakeRange> ranges,
-                                                              std::uint64_t bytes_max) override {
+  Task<std::vector<RequestResult<query::LakeMessages>>> read(query::LakeSource source,
+                                                             std::vector<query::LakeRange> ranges,
+                                                             std::uint64_t bytes_max) override {
     const auto view = co_await open(source);
-    std::vector<Result<broker::LakeMessages>> results;
+    std::vector<Result<query::LakeMessages>> results;
     if (view) results = co_await read_ranges(**view, ranges, bytes_max);
-    std::vector<RequestResult<broker::LakeMessages>> out;
+    std::vector<RequestResult<query::LakeMessages>> out;
     for (std::size_t i = 0; i < ranges.size(); ++i) {
       if (view && results[i])
         out.emplace_back(*std::move(results[i]));
@@ -128,7 +128,7 @@ class BucketReader final : public broker::LakeReader {
     co_return out;
   }
 
-  Task<RequestResult<broker::LakeOffset>> find(broker::LakeSource source, broker::LakeRange range) override {
+  Task<RequestResult<query::LakeOffset>> find(query::LakeSource source, query::LakeRange range) override {
     const auto view = co_await open(source);
     if (!view) co_return failure(source, describe(range), view.error());
     const auto found = co_await find_first(**view, range);
@@ -136,8 +136,7 @@ class BucketReader final : public broker::LakeReader {
     co_return *found;
   }
 
-  Task<RequestResult<broker::LakeStep>> scan(broker::LakeSource source,
-                                             broker::LakePosition position) override {
+  Task<RequestResult<query::LakeStep>> scan(query::LakeSource source, query::LakePosition position) override {
     const auto view = co_await open(source);
     if (!view) co_return failure(source, "the files", view.error());
     ScanStep step(**view, std::move(position));
@@ -146,7 +145,7 @@ class BucketReader final : public broker::LakeReader {
     co_return *std::move(scanned);
   }
 
-  Task<RequestResult<void>> visit_newest(broker::LakeSource source, TimeSpan times, Visit visit) override {
+  Task<RequestResult<void>> visit_newest(query::LakeSource source, TimeSpan times, Visit visit) override {
     const std::string what =
         fmt::format("the messages from {} to {}", iso_micros(times.from), iso_micros(times.to));
     const auto view = co_await open(source);
@@ -181,11 +180,11 @@ class BucketReader final : public broker::LakeReader {
   }
 
  private:
-  static std::string describe(const broker::LakeRange& range) {
+  static std::string describe(const query::LakeRange& range) {
     return fmt::format("offsets {} to {} of partition {}", range.from, range.end - 1, range.partition);
   }
 
-  RequestError failure(const broker::LakeSource& source, std::string_view what, const Error& error) {
+  RequestError failure(const query::LakeSource& source, std::string_view what, const Error& error) {
     const bool lost = error.code == Errc::not_found;
     ++(lost ? lost_ : unavailable_);
     return {lost ? ErrorCode::lake_range_lost : ErrorCode::lake_unavailable,
@@ -194,7 +193,7 @@ class BucketReader final : public broker::LakeReader {
   }
 
   // Moves to the reader's thread, and waits until the tenant may have another call in progress.
-  Task<Result<std::unique_ptr<LakeView>>> open(const broker::LakeSource& source) {
+  Task<Result<std::unique_ptr<LakeView>>> open(const query::LakeSource& source) {
     Executor& executor = cache_.executor;
     const ReadAccount payer = accounts_(source.tenant);
     if (!payer.account) co_return Error{Errc::unavailable, "this node is closing its replica; retry"};
@@ -238,8 +237,8 @@ class BucketReader final : public broker::LakeReader {
 
 }  // namespace
 
-std::unique_ptr<broker::LakeReader> make_lake_reader(const SinkManager& sinks, Executor& executor,
-                                                     std::uint64_t cache_bytes, AccountOf accounts) {
+std::unique_ptr<query::LakeReader> make_lake_reader(const SinkManager& sinks, Executor& executor,
+                                                    std::uint64_t cache_bytes, AccountOf accounts) {
   return std::make_unique<BucketReader>(sinks, executor, cache_bytes, std::move(accounts));
 }
 

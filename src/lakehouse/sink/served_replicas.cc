@@ -1,7 +1,7 @@
 #include "sink/served_replicas.h"
 
 #include "broker/cluster_service.h"
-#include "broker/history/history.h"
+#include "query/history/history.h"
 
 namespace queen::sink {
 namespace {
@@ -59,7 +59,7 @@ ReadAccount ServedReplicas::account(const std::string& tenant) const {
 }
 
 std::unique_ptr<broker::Attachment> ServedReplicas::attach(std::size_t group, broker::Broker& broker,
-                                                           SinkManager& sinks, broker::LakeReader& reader) {
+                                                           SinkManager& sinks, query::LakeReader& reader) {
   auto served = std::make_unique<Served>(*this, group, broker, sinks);
   served_.publish(group, *served);
   broker.queries().history()->attach(reader);

@@ -28,7 +28,7 @@ class ServedReplicas {
   // Runs the sinks of the group's tenants whenever this node votes in it. The release lasts until they have
   // given up their leases. Without a leader, they stop trying some time after QUEEN_S3_SHUTDOWN_GRACE_MS.
   std::unique_ptr<broker::Attachment> attach(std::size_t group, broker::Broker& broker, SinkManager& sinks,
-                                             broker::LakeReader& reader);
+                                             query::LakeReader& reader);
 
  private:
   struct Served;

@@ -11,11 +11,11 @@
 #include "base/async/pool.h"
 #include "base/metrics_page.h"
 #include "base/mutex.h"
-#include "broker/encryption_keys.h"
 #include "broker/settings.h"
 #include "catalog/catalog.h"
 #include "dashboard/dashboard.h"
 #include "ops/ops.h"
+#include "query/state/encryption_keys.h"
 #include "s3/directory.h"
 #include "s3/object_store.h"
 #include "s3/request_limiter.h"
@@ -57,7 +57,7 @@ constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
 void warn_of_missing_key(const broker::Replicas& replicas, const crypto::PayloadCipher* cipher, Logger& log) {
   for (const auto& one : replicas.all()) {
     if (!one) continue;
-    if (const auto error = broker::EncryptionKeys(cipher, one->queries().state()).missing())
+    if (const auto error = query::EncryptionKeys(cipher, one->queries().state()).missing())
       return log.warn("encryption_key_missing", {{"reason", error->error}});
   }
 }

@@ -16,10 +16,10 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "broker/backup/backups.h"
-#include "broker/history/lake_reader.h"
 #include "disk/disk.h"
 #include "kafka/service.h"
 #include "proxy/proxy.h"
+#include "query/history/lake_reader.h"
 #include "sink/served_replicas.h"
 #include "sink/sink.h"
 
@@ -79,8 +79,8 @@ class Node {
   std::unique_ptr<http::Server> proxy_server_;         // null unless the proxy has a port of its own
   std::unique_ptr<ThreadExecutor> sink_executor_, lake_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
-  std::unique_ptr<broker::Backups> backups_;         // destroyed after the brokers, whose threads call it
-  std::unique_ptr<broker::LakeReader> lake_reader_;  // likewise
+  std::unique_ptr<broker::Backups> backups_;        // destroyed after the brokers, whose threads call it
+  std::unique_ptr<query::LakeReader> lake_reader_;  // likewise
   std::optional<sink::ServedReplicas> sink_replicas_;
   Brokers brokers_{settings_, *disk_, clock_, random_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink

@@ -30,7 +30,7 @@ std::string others_label(std::uint64_t partitions) {
 }
 
 // Returns for how long the oldest message has been deliverable, if that is long enough to report.
-std::optional<std::int64_t> overdue_us(const QueueFacts& queue, const broker::Backlog& backlog) {
+std::optional<std::int64_t> overdue_us(const QueueFacts& queue, const query::Backlog& backlog) {
   if (!backlog.oldest_at) return std::nullopt;
   const store::QueueRow& row = queue.summary.row;
   const std::int64_t hold_us = std::max(row.delayed_processing, row.window_hold_seconds()) * kSecondUs;
@@ -38,7 +38,7 @@ std::optional<std::int64_t> overdue_us(const QueueFacts& queue, const broker::Ba
   return age_us >= queue.lag_us ? std::optional(age_us) : std::nullopt;
 }
 
-void advise_on_pauses(const broker::QueueSummaryView& queue, AdviceList& out) {
+void advise_on_pauses(const query::QueueSummaryView& queue, AdviceList& out) {
   const store::Pauses& pauses = queue.row.pauses;
   const auto add = [&](Subject subject, std::string title, std::string command) {
     out.add({Rule::paused, Severity::warning, std::move(subject), std::move(title),
@@ -55,8 +55,8 @@ void advise_on_pauses(const broker::QueueSummaryView& queue, AdviceList& out) {
         queenctl("partition resume", {queue.name, *partition}));
 }
 
-void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& group,
-                     const broker::Stall& stall, AdviceList& out) {
+void advise_on_stall(const query::QueueSummaryView& queue, const std::string& group,
+                     const query::Stall& stall, AdviceList& out) {
   const std::string place = fmt::format("{}/{}", queue.name, stall.partition), who = group_label(group);
   const auto add = [&](Rule rule, const std::string& title, std::string remedy) {
     out.add({rule, Severity::warning, Subject{queue.name, group, stall.partition},
@@ -65,7 +65,7 @@ void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& g
              stall.error.empty() ? std::nullopt : std::optional(stall.error)});
   };
   switch (stall.cause) {
-    case broker::StallCause::compacted:
+    case query::StallCause::compacted:
       return out.add(
           {Rule::unreadable_message, Severity::failure, Subject{queue.name, group, stall.partition},
            fmt::format("The next record of {} in {} is compacted{}", who, place,
@@ -73,21 +73,21 @@ void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& g
            "Pops cannot read compacted records. Those of the topic are refused, and those by namespace or "
            "task pass over the partition. Seek the group to a later message, or read the records with fetch.",
            queenctl("partition describe", {queue.name, stall.partition})});
-    case broker::StallCause::hold:
+    case query::StallCause::hold:
       return add(
           Rule::held_partition,
           fmt::format("{} is held for {}, with {}", place, who, counted(stall.messages, "message")),
           fmt::format("Its head message has used up its attempts, and no consumer gets the partition. Fix "
                       "the cause and release it, or skip or dead-letter the message. `{}` lists all holds.",
                       queenctl("queue holds", {queue.name})));
-    case broker::StallCause::held_lease:
+    case query::StallCause::held_lease:
       return add(
           Rule::held_lease,
           fmt::format("A lease of {} holds up {} in {}", who, counted(stall.messages, "message"), place),
           fmt::format("It was taken {} ago and ends in {}. A partition has one holder at a time. If "
                       "the holder is stuck, release the lease.",
                       duration_of(stall.held_us), duration_of(stall.left_us)));
-    case broker::StallCause::expired_leases:
+    case query::StallCause::expired_leases:
       return add(Rule::crashing_message,
                  fmt::format("A message in {} may be crashing the consumers of {}", place, who),
                  fmt::format("Its lease has expired {} without an ack. Dead-letter or skip it, or raise "
@@ -96,7 +96,7 @@ void advise_on_stall(const broker::QueueSummaryView& queue, const std::string& g
                              queue.row.max_deliveries > 0
                                  ? ""
                                  : " Set maxDeliveries to dead-letter such messages automatically."));
-    case broker::StallCause::failures:
+    case query::StallCause::failures:
       return add(
           Rule::failing_message,
           fmt::format("A message in {} has failed {} in {}", place, counted(stall.attempts, "time"), who),
@@ -118,10 +118,10 @@ bool advise_on_unreadable(const QueueFacts& queue, const std::string& group, con
 }
 
 // Returns whether it gave advice. A hold is reported as a stall.
-bool advise_on_limit(const QueueFacts& queue, const std::string& group, broker::Limit limit,
-                     const broker::Backlog& backlog, AdviceList& out) {
+bool advise_on_limit(const QueueFacts& queue, const std::string& group, query::Limit limit,
+                     const query::Backlog& backlog, AdviceList& out) {
   const auto age_us = overdue_us(queue, backlog);
-  if (!age_us || limit == broker::Limit::hold) return false;
+  if (!age_us || limit == query::Limit::hold) return false;
   if (advise_on_unreadable(queue, group, backlog.oldest_partition, out)) return true;
   const std::string& name = queue.summary.name;
   const store::DeliveryLimits limits = queue.summary.row.limits_of(group);
@@ -137,11 +137,11 @@ bool advise_on_limit(const QueueFacts& queue, const std::string& group, broker::
     return true;
   };
   // The counts may be older than the options.
-  if (limit == broker::Limit::concurrency)
+  if (limit == query::Limit::concurrency)
     return limits.max_concurrency > 0 &&
            add(Rule::concurrency_limit, "maxConcurrency", std::to_string(limits.max_concurrency),
                "make the consumers faster");
-  if (limit == broker::Limit::group_rate)
+  if (limit == query::Limit::group_rate)
     return limits.rate_limit.on() &&
            add(Rule::rate_limit, "rateLimit", rate_text(limits.rate_limit), "push less");
   return limits.partition_rate_limit.on() &&
@@ -151,32 +151,32 @@ bool advise_on_limit(const QueueFacts& queue, const std::string& group, broker::
 
 // The count may have fallen between an ack and the next pop, when no limit was reached. The consumers show it
 // nonetheless: they are as many as may work at once, or one waits although a partition has no holder.
-std::optional<broker::Limit> limit_shown_by(std::span<const broker::ActiveConsumer> consumers,
-                                            const store::DeliveryLimits& limits,
-                                            const broker::GroupFlow& flow) {
+std::optional<query::Limit> limit_shown_by(std::span<const broker::ActiveConsumer> consumers,
+                                           const store::DeliveryLimits& limits,
+                                           const query::GroupFlow& flow) {
   if (limits.max_concurrency > 0 && std::ssize(consumers) >= limits.max_concurrency &&
       std::cmp_greater(flow.backlog.partitions, limits.max_concurrency))
-    return broker::Limit::concurrency;
+    return query::Limit::concurrency;
   const auto waits = [](const broker::ActiveConsumer& one) { return one.waiting_pops > 0; };
   if (flow.backlog.partitions == flow.leased_partitions || std::ranges::none_of(consumers, waits))
     return std::nullopt;
-  if (limits.rate_limit.on()) return broker::Limit::group_rate;
-  return limits.partition_rate_limit.on() ? std::optional(broker::Limit::partition_rate) : std::nullopt;
+  if (limits.rate_limit.on()) return query::Limit::group_rate;
+  return limits.partition_rate_limit.on() ? std::optional(query::Limit::partition_rate) : std::nullopt;
 }
 
-void advise_on_consumers(const QueueFacts& queue, const std::string& group, const broker::GroupFlow& flow,
+void advise_on_consumers(const QueueFacts& queue, const std::string& group, const query::GroupFlow& flow,
                          AdviceList& out) {
   const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
   const bool absent = consumers.empty() && flow.leased_partitions == 0;
-  const broker::Backlog* waiting = &flow.backlog;
+  const query::Backlog* waiting = &flow.backlog;
   bool reported = false, explained = false;
   for (const auto& [limit, backlog] : flow.limited) {
     // A slow rate counts as reached long after the consumers have stopped.
-    if (absent && limit != broker::Limit::hold && !overdue_us(queue, *waiting)) waiting = &backlog;
+    if (absent && limit != query::Limit::hold && !overdue_us(queue, *waiting)) waiting = &backlog;
     if (absent || !advise_on_limit(queue, group, limit, backlog, out)) continue;
     reported = true;
     // Some throttled partitions are always between their turn and the next pop.
-    explained |= limit != broker::Limit::partition_rate || backlog.partitions >= flow.backlog.partitions;
+    explained |= limit != query::Limit::partition_rate || backlog.partitions >= flow.backlog.partitions;
   }
   const auto age_us = overdue_us(queue, *waiting);
   const bool only_redriven = waiting->messages > 0 && !waiting->oldest_at;  // they have no age
@@ -198,7 +198,7 @@ void advise_on_consumers(const QueueFacts& queue, const std::string& group, cons
     return;
   }
   std::uint64_t partitions = flow.backlog.partitions;
-  for (const broker::Stall& stall : flow.stalls) partitions += stall.partitions;
+  for (const query::Stall& stall : flow.stalls) partitions += stall.partitions;
   // A partition is also without a lease between two pops of its consumer.
   const std::uint64_t unleased = flow.backlog.partitions - flow.leased_partitions;
   const bool more_help = unleased > 0 && partitions > consumers.size();
@@ -217,13 +217,13 @@ void advise_on_consumers(const QueueFacts& queue, const std::string& group, cons
 // does not wait for the backlog to age, because more consumers will not help.
 void advise_on_share_group(const QueueFacts& queue, const std::string& group, AdviceList& out) {
   constexpr std::int64_t kWaitingMin = 10;
-  const broker::QueueSummaryView& topic = queue.summary;
+  const query::QueueSummaryView& topic = queue.summary;
   const auto kind = topic.counts->kafka_groups.find(group);
   const auto backlog = topic.counts->groups.find(group);
   if (topic.topic_partitions == 0 || topic.keyed || kind == topic.counts->kafka_groups.end() ||
       kind->second != store::GroupKind::share || backlog == topic.counts->groups.end())
     return;
-  const broker::Backlog& behind = backlog->second;
+  const query::Backlog& behind = backlog->second;
   const bool active = behind.processing > 0 ||
                       std::ranges::binary_search(queue.consumers, group, {}, &broker::ActiveConsumer::group);
   if (!active || behind.messages - static_cast<std::int64_t>(behind.partitions) < kWaitingMin) return;
@@ -239,7 +239,7 @@ void advise_on_share_group(const QueueFacts& queue, const std::string& group, Ad
 // Sinks and groups that take leases cannot read compacted records, so the log cleaner waits for them.
 void advise_on_compaction(const QueueFacts& queue, AdviceList& out) {
   const std::string& name = queue.summary.name;
-  const broker::QueueCounts& counts = *queue.summary.counts;
+  const query::QueueCounts& counts = *queue.summary.counts;
   const auto title = [&](const std::string& who, std::int64_t age_us) {
     return fmt::format("The compaction of {} waits for {}, which is {} behind", name, who,
                        duration_of(age_us));
@@ -267,7 +267,7 @@ void advise_on_compaction(const QueueFacts& queue, AdviceList& out) {
 
 // A queue that is mirrored or compacted, or whose messages expire, may be meant to be read without a group.
 void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
-  const broker::QueueSummaryView& summary = queue.summary;
+  const query::QueueSummaryView& summary = queue.summary;
   if (queue.mirrored || (summary.row.retention_enabled && summary.row.retention_seconds > 0)) return;
   if (summary.row.retention_messages > 0 || summary.row.retention_bytes > 0) return;
   if (summary.counts->compacted) return;
@@ -279,7 +279,7 @@ void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
 }
 
 // It ends once the queue keeps such messages, or a day after the last one.
-void advise_on_drops(const broker::QueueSummaryView& queue, AdviceList& out) {
+void advise_on_drops(const query::QueueSummaryView& queue, AdviceList& out) {
   if (queue.dropped == 0 || machine::keeps_dead_letters(queue.row) || machine::holds_exhausted(queue.row))
     return;
   if (!queue.counts || queue.counts->counted_at - queue.last_drop_us > 24 * kHourUs) return;
@@ -291,7 +291,7 @@ void advise_on_drops(const broker::QueueSummaryView& queue, AdviceList& out) {
            queenctl("queue configure --on-exhausted hold", {queue.name})});
 }
 
-void advise_on_size(const std::string& name, const broker::BoundedSize& size, AdviceList& out) {
+void advise_on_size(const std::string& name, const query::BoundedSize& size, AdviceList& out) {
   if (!size.nearly_full()) return;
   const bool full = size.messages >= size.max_size;
   out.add({Rule::queue_full, full ? Severity::failure : Severity::warning, Subject{name},
@@ -303,7 +303,7 @@ void advise_on_size(const std::string& name, const broker::BoundedSize& size, Ad
                            : "Consume or remove its messages")});
 }
 
-void advise_on_read_failure(const broker::ReadFailure& failure, AdviceList& out) {
+void advise_on_read_failure(const query::ReadFailure& failure, AdviceList& out) {
   out.add({Rule::unreadable_message, Severity::failure,
            Subject{failure.queue, failure.group, failure.partition},
            fmt::format("A pop by namespace or task could not read {}/{} for {} in the last minute",
@@ -315,10 +315,10 @@ void advise_on_read_failure(const broker::ReadFailure& failure, AdviceList& out)
 }  // namespace
 
 void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
-  const broker::QueueSummaryView& summary = queue.summary;
+  const query::QueueSummaryView& summary = queue.summary;
   advise_on_pauses(summary, out);
   advise_on_drops(summary, out);
-  for (const broker::ReadFailure& failure : queue.read_failures) advise_on_read_failure(failure, out);
+  for (const query::ReadFailure& failure : queue.read_failures) advise_on_read_failure(failure, out);
   if (summary.size) advise_on_size(summary.name, *summary.size, out);
   if (summary.dead_letters > 0)
     out.add({Rule::dead_letters, Severity::warning, Subject{summary.name},
@@ -332,7 +332,7 @@ void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
   if (summary.counts->groups.empty()) advise_on_unread(queue, out);
   for (const auto& [group, flow] : summary.counts->flows) {
     if (summary.row.pauses.stops(group)) continue;
-    for (const broker::Stall& stall : flow.stalls) advise_on_stall(summary, group, stall, out);
+    for (const query::Stall& stall : flow.stalls) advise_on_stall(summary, group, stall, out);
     if (flow.limited.empty()) advise_on_share_group(queue, group, out);
     advise_on_consumers(queue, group, flow, out);
   }

@@ -3,9 +3,9 @@
 #include "advice/rules.h"
 #include "api/routes/cluster.h"
 #include "api/routes/consumers.h"
-#include "broker/query/state/state_reads.h"
-#include "broker/query/stats/partition_report.h"
 #include "placement/agent.h"
+#include "query/state/state_reads.h"
+#include "query/stats/partition_report.h"
 
 namespace queen::advice {
 namespace {
@@ -34,9 +34,9 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
   AdviceList out{in.limit};
   if (in.queue) std::erase_if(lake->queues, [&](const MirrorFacts& one) { return one.name != *in.queue; });
   if (!in.queue || !lake->queues.empty()) advise_on_lake(*lake, out);
-  broker::Resources& resources = request.broker().admin().resources();
+  query::Resources& resources = request.broker().admin().resources();
   const auth::Rights& rights = request.rights();
-  const std::vector<broker::ReadFailure> failures = request.broker().admin().read_failures(request.tenant);
+  const std::vector<query::ReadFailure> failures = request.broker().admin().read_failures(request.tenant);
   std::size_t heads_read = 0;
   for (const auto& queue : resources.summaries(request.tenant, in.queue)) {
     // Its advice may name any of its partitions and groups.
@@ -50,8 +50,7 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
       return report && !report->groups.empty() &&
              report->groups.front().state == broker::DeliveryState::unreadable;
     };
-    const auto read_failures =
-        std::ranges::equal_range(failures, queue.name, {}, &broker::ReadFailure::queue);
+    const auto read_failures = std::ranges::equal_range(failures, queue.name, {}, &query::ReadFailure::queue);
     advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete, is_unreadable,
                      read_failures},
                     out);
@@ -64,7 +63,7 @@ Task<api::Reply<AdviceList>> cluster_advice(api::Request& request) {
   auto cluster = wire::from_json<ClusterFacts>(members, "the status of the members");
   if (!cluster) co_return RequestError{ErrorCode::internal, cluster.error().what};
   co_await resume_on(request.broker().queries());
-  const broker::StateReads& state = request.broker().queries().state();
+  const query::StateReads& state = request.broker().queries().state();
   cluster->old_data_version = state.require_data_version("", machine::kDataVersion).has_value();
   const placement::Agent* agent = request.settings().placement;
   cluster->placed = agent != nullptr;

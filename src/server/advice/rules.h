@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "broker/consume/consumers.h"
-#include "broker/query/stats/resources.h"
 #include "placement/map.h"
+#include "query/resources.h"
 #include "wire/shape.h"
 
 namespace queen::advice {
@@ -60,14 +60,14 @@ struct AdviceList {
 BOOST_DESCRIBE_STRUCT(AdviceList, (), (advice, total, complete))
 
 struct QueueFacts {
-  const broker::QueueSummaryView& summary;
+  const query::QueueSummaryView& summary;
   std::span<const broker::ActiveConsumer> consumers;  // of this queue, ordered by group
   bool mirrored = false;                              // a sink copies it
   std::int64_t lag_us = 0;                            // a backlog of this age is reported
   bool consumers_complete = true;                     // see broker::ConsumerList
   // Tells whether the head message is unreadable. It reads the log.
   FunctionRef<bool(const std::string& group, const std::string& partition)> is_unreadable;
-  std::span<const broker::ReadFailure> read_failures = {};  // of this queue, on this node
+  std::span<const query::ReadFailure> read_failures = {};  // of this queue, on this node
 };
 void advise_on_queue(const QueueFacts& queue, AdviceList& out);
 

@@ -3,8 +3,8 @@
 #include "api/request_policy.h"
 #include "base/log.h"
 #include "base/text.h"
-#include "broker/query/state/kv_reads.h"
 #include "machine/model/system_namespaces.h"
+#include "query/state/kv_reads.h"
 #include "store/schema/tables.h"
 #include "wire/json.h"
 
@@ -183,16 +183,16 @@ bool AccessRules::grows(broker::Broker& broker, const std::string& tenant, std::
   constexpr std::uint32_t kExemptSubjectsMax = 1000;
   if (const auto row = rules_row(broker, tenant, subject))
     return wire::to_json(grants).size() > row->value.size();
-  broker::KvListQuery subjects{std::string(machine::kAccessNamespace), "", "", kExemptSubjectsMax};
+  query::KvListQuery subjects{std::string(machine::kAccessNamespace), "", "", kExemptSubjectsMax};
   subjects.values = false;
-  return !grants.empty() || broker::KvReads(broker.queries().state()).list(tenant, subjects, 0).truncated;
+  return !grants.empty() || query::KvReads(broker.queries().state()).list(tenant, subjects, 0).truncated;
 }
 
 std::vector<SubjectRules> AccessRules::list(broker::Broker& broker, const std::string& tenant,
                                             std::string after, std::uint32_t limit) {
-  const broker::KvListQuery query{std::string(machine::kAccessNamespace), "", std::move(after), limit};
+  const query::KvListQuery query{std::string(machine::kAccessNamespace), "", std::move(after), limit};
   std::vector<SubjectRules> page;
-  for (const broker::KvListed& one : broker::KvReads(broker.queries().state()).list(tenant, query, 0).rows)
+  for (const query::KvListed& one : query::KvReads(broker.queries().state()).list(tenant, query, 0).rows)
     page.push_back(rules_of_row(one.key, one.row.value, one.row.version));
   return page;
 }

@@ -64,7 +64,7 @@ struct Context {
   broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
     return {settings.cipher, broker.queries().state(), tenant};
   }
-  broker::EncryptionKeys encryption_keys() const { return {settings.cipher, broker.queries().state()}; }
+  query::EncryptionKeys encryption_keys() const { return {settings.cipher, broker.queries().state()}; }
   broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor, std::string producer) {
     const auto options = broker.writes().options();
     return {clock.wall_us(),         random,     compressors,        options.zstd_level,

@@ -3,6 +3,7 @@
 #include "api/route.h"
 #include "base/async/fair_pool.h"
 #include "base/invariant.h"
+#include "broker/pipeline/key_activation.h"
 
 namespace queen::api {
 namespace {
@@ -260,7 +261,7 @@ Task<RequestResult<void>> Request::catch_up() {
 
 Task<RequestResult<void>> Request::scan() {
   if (context->scans->is_full(tenant)) co_return too_many_scans();
-  const broker::Resume turn{
+  const query::Resume turn{
       [this](UniqueFunction<void()> work) { context->scans->post(tenant, &responder, std::move(work)); }};
   co_await resume_on(turn);
   co_return {};
@@ -276,7 +277,7 @@ Task<RequestResult<void>> Request::next_step() {
 Task<RequestResult<ScanQueue::EndTurn>> Request::take_turn(ScanQueue& queue) {
   if (queue.is_full(tenant)) co_return too_many_scans();
   ScanQueue::EndTurn end_turn;
-  const broker::Resume turn{[&](UniqueFunction<void()> work) {
+  const query::Resume turn{[&](UniqueFunction<void()> work) {
     queue.post_turn(tenant, &responder, [&end_turn, rest = std::move(work)](ScanQueue::EndTurn end) mutable {
       end_turn = std::move(end);
       rest();
@@ -289,12 +290,12 @@ Task<RequestResult<ScanQueue::EndTurn>> Request::take_turn(ScanQueue& queue) {
 Task<RequestResult<void>> Request::activate_key() {
   const Deadlines::Timer timer = expire_at(deadline_us());
   co_await resume_on(broker().queries());
-  const broker::EncryptionKeys keys = context->encryption_keys();
+  const query::EncryptionKeys keys = context->encryption_keys();
   const broker::Submit submit_step = [this](machine::Command step) {
     step.deadline_mono_us = context->deadline_us(settings().default_timeout_ms);
     return broker().writes().submit(std::move(step));
   };
-  auto activated = co_await keys.activate(submit_step, new_id());
+  auto activated = co_await broker::activate_key(keys, submit_step, new_id());
   co_await resume_on(broker().queries());
   co_return activated;
 }

@@ -3,11 +3,11 @@
 #include "api/key_names.h"
 #include "api/route.h"
 #include "base/message_content.h"
-#include "broker/query/partition_lookup.h"
 #include "machine/model/queue_labels.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/system_namespaces.h"
 #include "machine/model/topic.h"
+#include "query/partition_lookup.h"
 
 namespace queen::api {
 namespace {
@@ -109,7 +109,7 @@ void require_partition(Decision& decision, const Request& request, Action action
 std::optional<RequestError> authorize_partition(const Request& request, Action action,
                                                 std::string_view partition_id, Names group) {
   return request.authorize([&](Decision& decision) {
-    const auto pid = broker::find_partition(rows_of(request), request.tenant, partition_id);
+    const auto pid = query::find_partition(rows_of(request), request.tenant, partition_id);
     require_partition(decision, request, action, pid, partition_id, group);
   });
 }

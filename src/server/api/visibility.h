@@ -2,14 +2,14 @@
 #pragma once
 
 #include "api/route.h"
-#include "broker/query/visibility.h"
+#include "query/visibility.h"
 
 namespace queen::api {
 
-using RowPlace = broker::Visibility::Place;
+using RowPlace = query::Visibility::Place;
 
 // Shows what the caller may `read`. It borrows the request.
-inline broker::Visibility visible_to(const Request& request) {
+inline query::Visibility visible_to(const Request& request) {
   if (!request.restricted()) return {};
   return {[&rights = request.rights()](const RowPlace& at) {
     const Names partition = at.any_partition ? Names::some() : at.partition;

@@ -3,10 +3,10 @@
 #include <set>
 
 #include "api/decoding.h"
-#include "broker/query/state/kv_reads.h"
 #include "catalog/lake.h"
 #include "catalog/node_report.h"
 #include "machine/model/sink_keys.h"
+#include "query/state/kv_reads.h"
 
 namespace queen::catalog {
 namespace {
@@ -112,9 +112,9 @@ Task<RequestResult<std::vector<ObjectReader::Object>>> Lake::download(ObjectRead
 
 // The sink's documents never expire, except leases, so no clock is passed.
 std::optional<store::KvRow> find_document(const Request& request, const std::string& key) {
-  const broker::KvListQuery query{
+  const query::KvListQuery query{
       .ns = std::string(machine::kSinkNamespace), .prefix = key, .after = "", .limit = 1};
-  auto page = broker::KvReads(request.broker().queries().state()).list(request.tenant, query, 0);
+  auto page = query::KvReads(request.broker().queries().state()).list(request.tenant, query, 0);
   if (page.rows.empty() || page.rows[0].key != key) return std::nullopt;
   return std::move(page.rows[0].row);
 }
@@ -130,22 +130,22 @@ Result<std::optional<CommitPointer>> Lake::pointer(const std::string& queue) con
 std::vector<std::string> Lake::live_queues() const {
   std::vector<std::string> names;
   for (const auto& queue :
-       request_.broker().admin().queues(request_.tenant, broker::QueueDetail::names).queues)
+       request_.broker().admin().queues(request_.tenant, query::QueueDetail::names).queues)
     names.push_back(queue.name);
   return names;
 }
 
 std::vector<std::string> Lake::committed_queues() const {
-  broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
-                            .prefix = "s3:" + settings().sink + ":",
-                            .after = "",
-                            .limit = 1000,
-                            .values = false};
+  query::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
+                           .prefix = "s3:" + settings().sink + ":",
+                           .after = "",
+                           .limit = 1000,
+                           .values = false};
   std::set<std::string> keys;
   std::vector<std::string> names = live_queues();
   for (bool more = true; more;) {
-    const auto page = broker::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
-    for (const broker::KvListed& row : page.rows) {
+    const auto page = query::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
+    for (const query::KvListed& row : page.rows) {
       query.after = row.key;
       const std::string_view rest = std::string_view(row.key).substr(query.prefix.size());
       if (!rest.ends_with(":committed")) continue;
@@ -163,13 +163,13 @@ std::vector<std::string> Lake::committed_queues() const {
 }
 
 std::map<std::string, std::uint64_t> Lake::unacknowledged_losses(sink::Loss kind) const {
-  broker::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
-                            .prefix = sink::loss_count_prefix(settings().sink, kind),
-                            .after = ""};
+  query::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
+                           .prefix = sink::loss_count_prefix(settings().sink, kind),
+                           .after = ""};
   sink::LossCounts counts;
   for (bool more = true; more;) {
-    const auto page = broker::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
-    for (const broker::KvListed& row : page.rows) {
+    const auto page = query::KvReads(request_.broker().queries().state()).list(request_.tenant, query, 0);
+    for (const query::KvListed& row : page.rows) {
       query.after = row.key;
       counts.add(row.key, row.row.value);
     }

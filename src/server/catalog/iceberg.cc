@@ -158,7 +158,7 @@ RequestResult<Table> find_requested_table(const Request& request, const Lake& la
   const std::string_view path = request.http.path;
   const std::string &literal = request.param("table"),
                     spaced = percent_decode(path.substr(path.rfind('/') + 1), PlusIs::space);
-  const broker::Visibility visible = api::visible_to(request);
+  const query::Visibility visible = api::visible_to(request);
   const bool is_spaced =
       spaced != literal && visible({spaced}) && !(visible({literal}) && find_table(lake, literal));
   const std::string& queue = is_spaced ? spaced : literal;

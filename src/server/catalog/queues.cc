@@ -2,11 +2,11 @@
 // (docs/reference/lake.md).
 #include "api/routes/browse.h"
 #include "auth/bearer.h"
-#include "broker/query/stats/resources.h"
 #include "catalog/lake.h"
 #include "catalog/suggestions.h"
 #include "lake/columns.h"
 #include "machine/model/erasures.h"
+#include "query/resources.h"
 #include "schema/sample.h"
 #include "sink/format/erasure_record.h"
 #include "sink/format/manifest.h"
@@ -270,13 +270,13 @@ struct ColumnCandidates {
 };
 
 // The newest schema comes first, so a field that has been widened gets its current type.
-ColumnCandidates candidates_of(const Request& request, const Lake& lake, const broker::MessagesView& newest) {
+ColumnCandidates candidates_of(const Request& request, const Lake& lake, const query::MessagesView& newest) {
   constexpr std::size_t kSchemasMax = 8;
   const bool decodes = lake.settings().decodes(request.param("queue"));
   ColumnCandidates out;
   std::set<schema::SchemaId> seen;
   std::vector<std::string_view> json;
-  for (const broker::MessageView& message : newest.messages) {
+  for (const query::MessageView& message : newest.messages) {
     if (!message.payload_available) continue;
     ++out.sampled;
     const MessageContent content = MessageContent::of(message.payload);
@@ -310,12 +310,12 @@ BOOST_DESCRIBE_STRUCT(SuggestedColumns, (),
 
 Task<Reply<SuggestedColumns>> suggest_columns(Request& request) {
   const std::string& queue = request.param("queue");
-  broker::MessageQuery sample;
+  query::MessageQuery sample;
   sample.queue = queue;
   sample.to_us = INT64_MAX;
   sample.limit = 200;
   sample.payload_bytes_max = 4 << 20;
-  const auto read = [&](const broker::Resume& resume) -> Task<Reply<SuggestedColumns>> {
+  const auto read = [&](const query::Resume& resume) -> Task<Reply<SuggestedColumns>> {
     const auto newest =
         co_await request.broker().admin().resources().messages(request.tenant, sample, resume);
     if (!newest) co_return newest.error();

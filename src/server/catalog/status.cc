@@ -3,12 +3,12 @@
 
 #include "api/routes/cluster.h"
 #include "broker/cluster_service.h"
-#include "broker/query/state/state_reads.h"
 #include "catalog/catalog.h"
 #include "catalog/lake.h"
 #include "catalog/node_report.h"
 #include "iceberg/file_names.h"
 #include "machine/model/compaction.h"
+#include "query/state/state_reads.h"
 
 namespace queen::catalog {
 namespace {
@@ -256,7 +256,7 @@ BOOST_DESCRIBE_STRUCT(LakeStatus, (),
                       (configured, source, phase, error, unreachable_nodes, sink, format, compression, align,
                        table, catalog, bucket, lag_alarm_seconds, ok, queues))
 
-Reply<LakeStatus> combine(const Request& request, const broker::Visibility& visible,
+Reply<LakeStatus> combine(const Request& request, const query::Visibility& visible,
                           const sink::SinkStatus& local, const Reports& reports) {
   // An error of the whole sink may name any queue, or one of its objects.
   const auto shown = [&](const std::string& error) {
@@ -294,7 +294,7 @@ Reply<LakeStatus> combine(const Request& request, const broker::Visibility& visi
 }
 
 Task<Reply<LakeStatus>> show_status(Request& request) {
-  const broker::Visibility visible = api::visible_to(request);
+  const query::Visibility visible = api::visible_to(request);
   const auto local = Lake::sink_status(request);
   if (!local) co_return LakeStatus();
   replica::ClusterStatus cluster = api::cluster_status(*request.context);

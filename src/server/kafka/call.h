@@ -5,11 +5,11 @@
 
 #include "api/request_policy.h"
 #include "auth/access.h"
-#include "broker/query/state/offset_reads.h"
-#include "broker/query/state/topic_reads.h"
 #include "kafka/access.h"
 #include "kafka/context.h"
 #include "kafka/protocol/messages.h"
+#include "query/state/offset_reads.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 
@@ -119,10 +119,10 @@ struct Call {
   } decisions{};
 
   broker::Broker& broker() const { return context.broker; }
-  const broker::StateReads& state() const { return broker().queries().state(); }
+  const query::StateReads& state() const { return broker().queries().state(); }
   // Read the tenant's rows without deciding by grants; topic() does that.
-  broker::TopicReads topics() const { return {state(), tenant}; }
-  broker::OffsetReads offsets() const { return {state(), tenant}; }
+  query::TopicReads topics() const { return {state(), tenant}; }
+  query::OffsetReads offsets() const { return {state(), tenant}; }
   // Returns the authenticated sender as at most 255 bytes of UTF-8. Empty without authentication.
   std::string producer() const;
   // Returns whether every node keeps the sequence numbers of senders apart (machine/model/producer_id.h).

@@ -68,7 +68,7 @@ class FetchJob {
           fail(result, code);
           continue;
         }
-        call_.memory.charge(sizeof(broker::FetchEntry) + topic->name.size());
+        call_.memory.charge(sizeof(query::FetchEntry) + topic->name.size());
         if (topic_ids_.empty() || topic_ids_.back() != topic->id) topic_ids_.push_back(topic->id);
         entries_.push_back(
             {topic->name, std::to_string(partition.partition),
@@ -125,11 +125,10 @@ class FetchJob {
     if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
   }
 
-  Task<Code> read_one(broker::FetchEntry& entry, const Format& format,
-                      fetch_response::PartitionData& result) {
+  Task<Code> read_one(query::FetchEntry& entry, const Format& format, fetch_response::PartitionData& result) {
     const std::int64_t room = std::min(
         static_cast<std::int64_t>(entry.bytes_max) - std::ssize(result.records), bytes_max_ - bytes_);
-    broker::FetchEntry part = entry;
+    query::FetchEntry part = entry;
     part.bytes_max = static_cast<std::uint64_t>(std::max<std::int64_t>(room, 1));
     part.whole_appends = compression_of(format.compression) != Compression::none;
     part.stored_batches = true;
@@ -142,7 +141,7 @@ class FetchJob {
       caught_up_ = current.has_value();
       read = co_await read_partition(call_, part);
     }
-    const auto is_unreadable = [this](const broker::Message& message) {
+    const auto is_unreadable = [this](const query::Message& message) {
       return message.batch_records > 0 && !client_reads(record_batch::compression_of_stored(message.payload));
     };
     if (read && std::ranges::any_of(read->messages.messages, is_unreadable)) {
@@ -163,8 +162,8 @@ class FetchJob {
   // The first record or stored batch of a partition may exceed its limit, and the first of the response any
   // limit (KIP-74). For batches that are built here, limits apply before compression, so then the whole first
   // append may, as the producer's batch would in Kafka.
-  void append_records(std::span<const broker::Message> messages, std::int64_t room, const Format& format,
-                      broker::FetchEntry& entry, Bytes& out) {
+  void append_records(std::span<const query::Message> messages, std::int64_t room, const Format& format,
+                      query::FetchEntry& entry, Bytes& out) {
     const bool compresses = compression_of(format.compression) != Compression::none;
     std::int64_t bytes = 0;
     std::size_t count = 0;
@@ -187,15 +186,15 @@ class FetchJob {
     out.reserve(out.size() + static_cast<std::size_t>(bytes));
     for (auto rest = messages.first(count); !rest.empty();)
       rest = rest.subspan(append_batch(rest, format, out));
-    for (const broker::Message& message : messages.first(count))
+    for (const query::Message& message : messages.first(count))
       call_.report.records += message.end_offset() - std::max(entry.offset, message.offset);
     entry.offset = messages[count - 1].end_offset();
   }
 
   // Appends a stored batch, or builds one of the messages up to the next. Returns how many it has taken.
-  std::size_t append_batch(std::span<const broker::Message> messages, const Format& format, Bytes& out) {
+  std::size_t append_batch(std::span<const query::Message> messages, const Format& format, Bytes& out) {
     const auto epoch = static_cast<std::int32_t>(call_.term);
-    if (const broker::Message& stored = messages.front(); stored.batch_records > 0) {
+    if (const query::Message& stored = messages.front(); stored.batch_records > 0) {
       record_batch::append_stored(out, stored.payload, static_cast<std::int64_t>(stored.offset), epoch);
       bytes_ += std::ssize(stored.payload);
       return 1;
@@ -223,7 +222,7 @@ class FetchJob {
   const FetchRequest& request_;
   Turns turns_{call_, Turns::On::readers};
   FetchResponse response_;
-  std::vector<broker::FetchEntry> entries_;              // with the next offset to read
+  std::vector<query::FetchEntry> entries_;               // with the next offset to read
   std::vector<fetch_response::PartitionData*> results_;  // of each entry
   std::vector<Format> formats_;                          // the same
   std::vector<Uuid> topic_ids_;

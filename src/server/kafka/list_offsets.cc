@@ -16,7 +16,7 @@ Task<Reply<FoundOffset>> find_offset(Call& call, Turns& turns, std::string topic
     const Reply<FoundOffset> found = co_await find_by_time(call, turns, std::move(topic), partition, time_ms);
     co_return found && found->time_ms < 0 ? FoundOffset() : found;
   }
-  const broker::FetchEntry entry{
+  const query::FetchEntry entry{
       .queue = topic, .partition = std::to_string(partition), .bytes_max = 1, .bounds_only = true};
   const auto read = co_await read_partition(call, entry);
   if (!read) co_return read.error();
@@ -26,7 +26,7 @@ Task<Reply<FoundOffset>> find_offset(Call& call, Turns& turns, std::string topic
   if (timestamp < kEarliestLocalOffset) co_return FoundOffset();
   if (timestamp == kLatestOffset || read->first_readable == read->high_watermark)
     co_return FoundOffset{static_cast<std::int64_t>(read->high_watermark)};
-  const broker::OffsetEntry since{entry.queue, entry.partition, 0, true};
+  const query::OffsetEntry since{entry.queue, entry.partition, 0, true};
   const auto found = co_await call.broker().queries().offsets(call.tenant, std::span(&since, 1));
   if (!found) co_return read_failure(call, found.error());
   co_return FoundOffset{static_cast<std::int64_t>(found->front().log_start)};

@@ -3,8 +3,8 @@
 
 #include <set>
 
-#include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 
@@ -40,10 +40,10 @@ inline Failure read_failure(const Call& call, const RequestError& error) {
 }
 
 // Blocks on the disk, unless the entry asks only for the bounds.
-inline Task<Reply<broker::FetchEntryResponse>> read_partition(const Call& call, broker::FetchEntry entry) {
-  if (entry.queue == machine::kOffsetsTopic) co_return broker::FetchEntryResponse();
+inline Task<Reply<query::FetchEntryResponse>> read_partition(const Call& call, query::FetchEntry entry) {
+  if (entry.queue == machine::kOffsetsTopic) co_return query::FetchEntryResponse();
   // The lake counts a message's memory too.
-  const broker::FetchLimits limits{.bytes_max = 2 * entry.bytes_max};
+  const query::FetchLimits limits{.bytes_max = 2 * entry.bytes_max};
   auto read = co_await call.broker().queries().read(call.tenant, std::span(&entry, 1), limits);
   if (!read) {
     Failure failure = read_failure(call, read.error());

@@ -13,10 +13,11 @@
 
 #include "api/key_names.h"
 #include "base/time_units.h"
-#include "broker/query/state/topic_reads.h"
+#include "broker/pipeline/key_activation.h"
 #include "kafka/call.h"
 #include "kafka/keyless_names.h"
 #include "machine/model/producer_id.h"
+#include "query/state/topic_reads.h"
 #include "store/typed/backlog.h"
 
 namespace queen::kafka {
@@ -320,13 +321,13 @@ class ProduceJob {
         if (call_.large) co_await resume_on(call_);
       }
     }
-    const broker::EncryptionKeys keys(call_.context.cipher, call_.state());
+    const query::EncryptionKeys keys(call_.context.cipher, call_.state());
     const auto encrypts = [this](const DecodedBatch& batch) {
       return call_.state().encrypts(call_.tenant, batch.head.topic);
     };
     if (keys.cipher() == nullptr || std::ranges::none_of(batches_, encrypts) || keys.active()) co_return {};
     const broker::Submit submit = [this](machine::Command step) { return call_.submit(std::move(step)); };
-    const auto activated = co_await keys.activate(submit, call_.context.new_id());
+    const auto activated = co_await broker::activate_key(keys, submit, call_.context.new_id());
     if (!activated) co_return call_.failure(activated.error());
     co_return {};
   }

@@ -4,9 +4,9 @@
 #include <set>
 
 #include "base/time_units.h"
-#include "broker/query/state/topic_reads.h"
-#include "broker/query/store_scan.h"
 #include "kafka/pattern.h"
+#include "query/state/topic_reads.h"
+#include "query/store_scan.h"
 
 namespace queen::kafka {
 namespace producer_admin {
@@ -30,7 +30,7 @@ template <class Key, class Row, class Visit>
 Task<Reply<void>> visit_rows(Call& call, Turns& turns, const store::Table<Key, Row>& table, Bytes prefix,
                              const Visit& visit) {
   constexpr std::size_t kRowsPerLock = 16;
-  broker::RowScan scan(call.state().rows(), table, prefix, kRowsPerLock);
+  query::RowScan scan(call.state().rows(), table, prefix, kRowsPerLock);
   std::vector<std::pair<Key, Row>> rows;
   for (bool more = true; more; rows.clear()) {
     more = scan.step([&](Key key, Row row) { rows.emplace_back(std::move(key), std::move(row)); });

@@ -2,10 +2,10 @@
 
 #include "base/time_units.h"
 #include "broker/proxy_tenant.h"
-#include "broker/query/state/state_reads.h"
 #include "kafka/relayed.h"
 #include "kafka/sasl.h"
 #include "placement/relay.h"
+#include "query/state/state_reads.h"
 
 namespace queen::kafka {
 namespace {

@@ -2,9 +2,9 @@
 
 #include "base/message_content.h"
 #include "base/time_units.h"
-#include "broker/history/history.h"
 #include "kafka/partition_reads.h"
 #include "machine/model/row_lookup.h"
+#include "query/history/history.h"
 #include "store/store.h"
 
 namespace queen::kafka {
@@ -101,12 +101,12 @@ class TimeSearch {
   }
 
   bool reads_lake() const {
-    const broker::History* history = call_.broker().queries().history();
+    const query::History* history = call_.broker().queries().history();
     return history != nullptr && history->enabled(call_.tenant, entry_.queue);
   }
 
   Task<Reply<std::int64_t>> first_stored_since(std::int64_t time_us) {
-    const broker::OffsetEntry since{entry_.queue, entry_.partition, time_us};
+    const query::OffsetEntry since{entry_.queue, entry_.partition, time_us};
     const auto stored = co_await call_.broker().queries().offsets(call_.tenant, std::span(&since, 1));
     if (!stored) co_return read_failure(call_, stored.error());
     co_return static_cast<std::int64_t>(stored->front().offset.value_or(stored->front().high_watermark));
@@ -133,7 +133,7 @@ class TimeSearch {
       }
       if (part->messages.messages.empty()) co_return Failure{Code::kafka_storage_error};
       TimeRange seen{next, next, -1, entry_.bytes_max};
-      for (const broker::Message& message : part->messages.messages) {
+      for (const query::Message& message : part->messages.messages) {
         const std::int64_t time_ms =
             MessageContent::of(message.payload).timestamp_ms.value_or(message.ts_us / kMsUs);
         const auto offset = static_cast<std::int64_t>(message.offset);
@@ -150,7 +150,7 @@ class TimeSearch {
 
   Call& call_;
   Turns& turns_;
-  broker::FetchEntry entry_;
+  query::FetchEntry entry_;
   std::optional<std::int64_t> wanted_ms_;  // without it, the search is for any record with the highest time
   Uuid id_;
   std::int64_t start_ = 0, log_start_ = 0, end_ = 0;  // when the search began

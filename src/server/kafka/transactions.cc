@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 #include <openssl/rand.h>
 
-#include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
 #include "kafka/groups/coordinator.h"
 #include "machine/model/producer_id.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 namespace {

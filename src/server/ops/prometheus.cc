@@ -8,10 +8,10 @@
 
 #include "base/metrics_page.h"
 #include "broker/metrics/state_sample.h"
-#include "broker/query/state/state_reads.h"
 #include "broker/quota/held_memory.h"
 #include "ephemeral/engine.h"
 #include "ops/ops.h"
+#include "query/state/state_reads.h"
 
 namespace queen::ops {
 namespace {

@@ -104,7 +104,7 @@ std::vector<KeySummary> key_summaries(const Services& proxy, const std::string& 
 
 std::optional<http::Response> set_grants(const Context& context, ApiKey& key, auth::SharedGrants grants) {
   if (!grants) return std::nullopt;
-  const broker::StateReads& state = context.own_broker.queries().state();
+  const query::StateReads& state = context.own_broker.queries().state();
   if (const auto old = state.require_data_version("a key with grants", machine::kAccessRulesVersion))
     return api::error_response(*old);
   if (const auto old = api::AccessRules::check_readable(context.own_broker, grants->list()))

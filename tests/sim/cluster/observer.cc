@@ -2,9 +2,9 @@
 
 #include "base/hash.h"
 #include "broker/cluster/broker_message.h"
-#include "broker/query/state/state_reads.h"
 #include "machine/apply/apply.h"
 #include "machine/model/command_codec.h"
+#include "query/state/state_reads.h"
 #include "replica/raft/peers/peer_message.h"
 #include "replica/raft/state_files.h"
 #include "support/store_digest.h"

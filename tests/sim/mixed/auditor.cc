@@ -1,10 +1,10 @@
 #include "sim/mixed/auditor.h"
 
 #include "base/varint.h"
-#include "broker/query/browse/dead_letters.h"
-#include "broker/query/state/state_reads.h"
 #include "iceberg/file_names.h"
 #include "iceberg/table_metadata.h"
+#include "query/browse/dead_letters.h"
+#include "query/state/state_reads.h"
 #include "sim/workloads/kafka_client.h"
 
 namespace queen::sim {
@@ -25,14 +25,14 @@ void each_receipt(const NodeState& state, const auto& visit) {
 // Returns what a message adds to the size of its stored batch, or nullopt if it is not in one. The first has
 // the header too.
 std::optional<std::int64_t> bytes_in_batch(SimNode& node, const PartitionName& where, std::uint64_t offset) {
-  const broker::FetchEntry entry{.queue = where.queue,
-                                 .partition = where.partition,
-                                 .offset = offset,
-                                 .bytes_max = 1,
-                                 .stored_batches = true};
+  const query::FetchEntry entry{.queue = where.queue,
+                                .partition = where.partition,
+                                .offset = offset,
+                                .bytes_max = 1,
+                                .stored_batches = true};
   const auto read = node.broker().queries().fetch(std::string(kDefaultTenant), std::span(&entry, 1));
   if (!read || read->front().messages.messages.empty()) return std::nullopt;
-  const broker::Message& stored = read->front().messages.messages.front();
+  const query::Message& stored = read->front().messages.messages.front();
   if (stored.batch_records == 0) return std::nullopt;
   const Bytes records = uncompressed_records(kafka::read_batch(stored.payload).value());
   ByteReader in(records);
@@ -86,20 +86,20 @@ bool Auditor::read_log(SimNode& node, const PartitionName& where) {
 std::optional<std::set<std::int64_t>> Auditor::read_base(SimNode& node, const PartitionName& where,
                                                          const PartitionState& state) {
   const std::string tenant(kDefaultTenant);
-  const broker::FetchLimits limits;
+  const query::FetchLimits limits;
   std::set<std::int64_t> offsets;
   for (std::int64_t next = state.fetch_start(); next < state.start;) {
-    const broker::FetchEntry entry{where.queue, where.partition, static_cast<std::uint64_t>(next), 3'000};
-    RequestResult<broker::FetchResults> read = RequestError{ErrorCode::internal, "the read has not ended"};
+    const query::FetchEntry entry{where.queue, where.partition, static_cast<std::uint64_t>(next), 3'000};
+    RequestResult<query::FetchResults> read = RequestError{ErrorCode::internal, "the read has not ended"};
     queen::start(node.broker().queries().read(tenant, std::span(&entry, 1), limits),
-                 [&read](RequestResult<broker::FetchResults> result) { read = std::move(result); });
+                 [&read](RequestResult<query::FetchResults> result) { read = std::move(result); });
     if (!read || read->front().messages.messages.empty()) {
       if (node.broker().cluster() == nullptr || node.broker().admin().health().damaged.empty())
         harness_.trace.violate("a base can be read", "{}/{} at {}: {}", where.queue, where.partition, next,
                                read ? read->front().error : read.error().error);
       return std::nullopt;
     }
-    for (const broker::Message& message : read->front().messages.messages) {
+    for (const query::Message& message : read->front().messages.messages) {
       const auto offset = static_cast<std::int64_t>(message.offset);
       if (offset < std::exchange(next, offset + 1))
         harness_.trace.violate("delivered in order", "offset {} of a base", offset);
@@ -152,7 +152,7 @@ void Auditor::observe(SimNode& node) {
 void Auditor::read_dead_letters(SimNode& node) {
   broker::AdminService& admin = node.broker().admin();
   const auto page = admin.dead_letters().page(std::string(kDefaultTenant), {}, {.limit = 100'000});
-  for (const broker::DeadLetter& letter : page.dead_letters) {
+  for (const query::DeadLetter& letter : page.dead_letters) {
     if (!letter.partition) continue;  // its partition has been deleted, and it is about to be
     if (!letter.key_error)
       model_.read({letter.queue, *letter.partition}, letter.row.offset, letter.row.payload, INT64_MAX);

@@ -682,7 +682,7 @@ void MixedModel::read(const PartitionName& where, std::int64_t offset, BytesView
 }
 
 void MixedModel::delivered(const PartitionName& where, const std::string& group,
-                           const broker::Message& message, std::int64_t began_us) {
+                           const query::Message& message, std::int64_t began_us) {
   const auto offset = static_cast<std::int64_t>(message.offset);
   read(where, offset, message.payload, began_us);
   if (spans_deletion(where, began_us)) return;
@@ -703,7 +703,7 @@ void MixedModel::delivered(const PartitionName& where, const std::string& group,
 
 void MixedModel::acquired(const PartitionName& where, const std::string& group, std::int64_t offset,
                           BytesView payload, int deliveries, std::int64_t began_us) {
-  broker::Message message;
+  query::Message message;
   message.offset = static_cast<std::uint64_t>(offset);
   message.payload = payload;
   if (messages(where).contains(offset)) message.ts_us = messages(where).at(offset).ts_us;

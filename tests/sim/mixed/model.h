@@ -97,7 +97,7 @@ class MixedModel {
   // A read that began at the virtual time `began_us` returned this payload, which may be extended.
   void read(const PartitionName& where, std::int64_t offset, BytesView payload, std::int64_t began_us);
   // The same for a pop.
-  void delivered(const PartitionName& where, const std::string& group, const broker::Message& message,
+  void delivered(const PartitionName& where, const std::string& group, const query::Message& message,
                  std::int64_t began_us);
   // The same for a share fetch, which gave the record this delivery count.
   void acquired(const PartitionName& where, const std::string& group, std::int64_t offset, BytesView payload,

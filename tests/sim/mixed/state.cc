@@ -1,12 +1,12 @@
 #include "sim/mixed/state.h"
 
-#include "broker/query/state/state_reads.h"
 #include "machine/apply/apply.h"
 #include "machine/model/compaction.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
 #include "machine/model/topic.h"
 #include "machine/verify/check_state.h"
+#include "query/state/state_reads.h"
 #include "store/schema/tables.h"
 #include "store/typed/lookups.h"
 

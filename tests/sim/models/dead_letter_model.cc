@@ -62,7 +62,7 @@ void DeadLetterModel::check(SimNode& node, const std::string& queue,
 }
 
 // Checks that the dead letter matches the failed message.
-void DeadLetterModel::check_present(const broker::DeadLetter& found) {
+void DeadLetterModel::check_present(const query::DeadLetter& found) {
   const auto known = dead_letters_.find(found.id.str());
   if (known == dead_letters_.end())
     return trace_.violate("no phantom dead letters", "dead letter {} of {}", found.id.str(),

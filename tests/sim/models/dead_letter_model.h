@@ -7,7 +7,7 @@
 #include <string>
 
 #include "base/ids.h"
-#include "broker/query/browse/dead_letters.h"
+#include "query/browse/dead_letters.h"
 #include "sim/models/message_model.h"
 #include "sim/runtime/trace.h"
 
@@ -52,7 +52,7 @@ class DeadLetterModel {
     int replays = 0, deletions = 0;
     bool moved = false, removed = false;
   };
-  void check_present(const broker::DeadLetter& found);
+  void check_present(const query::DeadLetter& found);
   void check_dead_letter(const std::string& id, const DeadLetterState& state, bool present, bool copied);
 
   Trace& trace_;

@@ -1,6 +1,6 @@
 #include "sim/models/kafka_model.h"
 
-#include "broker/query/state/state_reads.h"
+#include "query/state/state_reads.h"
 #include "store/typed/lookups.h"
 
 namespace queen::sim {

@@ -127,7 +127,7 @@ std::optional<PartitionRead> MessageModel::read(SimNode& node, const PartitionNa
   PartitionRead log;
   std::optional<std::uint64_t> next;
   for (;;) {
-    const std::array<broker::FetchEntry, 1> request = {
+    const std::array<query::FetchEntry, 1> request = {
         {{where.queue, where.partition, next.value_or(0), kFetchBytes}}};
     auto response = node.broker().queries().fetch(std::string(tenant), request);
     if (!response) {

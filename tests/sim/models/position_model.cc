@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "broker/query/stats/groups.h"
+#include "query/groups.h"
 
 namespace queen::sim {
 namespace {
@@ -78,7 +78,7 @@ void PositionModel::check(const std::map<PartitionName, PartitionRead>& logs, Si
       return trace_.violate("a group resumes at its position", "{} in {}: delivered from {}, expected {}",
                             one.group, one.partition, one.first, text_of(one.position));
   for (const auto& [group, known] : groups_) {
-    std::vector<broker::PositionRequest> requests;
+    std::vector<query::PositionRequest> requests;
     for (const auto& [partition, position] : known.positions) requests.push_back({queue_, partition});
     for (const auto& response :
          node.broker().admin().groups().positions(std::string(kDefaultTenant), group, std::move(requests))) {

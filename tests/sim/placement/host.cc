@@ -63,7 +63,7 @@ struct SimHost::Running {
   broker::ByGroup<SimNode> served;
   std::unique_ptr<KafkaPort> kafka;
   std::unique_ptr<sink::ServedReplicas> sink_replicas;
-  std::unique_ptr<broker::LakeReader> lake_reader;
+  std::unique_ptr<query::LakeReader> lake_reader;
   std::unique_ptr<sink::SinkManager> sink;
   std::deque<Completer<void>> waiting;  // for supervise()
   std::optional<int> draining;          // the steps of a stop that have not finished

@@ -9,14 +9,25 @@
 namespace queen::sim {
 namespace {
 
-// Calls `visit(module, name, bound)` for each member.
+template <class Bounds, template <class...> class List, class... Members>
+constexpr std::size_t described_bytes(List<Members...>) {
+  return (sizeof(std::declval<Bounds&>().*Members::pointer) + ...);
+}
+
+// Calls `visit(module, name, bound)` for each member, and for those of a nested Bounds of a lower module.
 template <class Bounds>
 void each_bound_of(std::string_view module, Bounds& bounds, const auto& visit) {
   using Members = boost::describe::describe_members<std::remove_const_t<Bounds>, boost::describe::mod_public>;
-  static_assert(sizeof(Bounds) == boost::mp11::mp_size<Members>::value * sizeof(Bound<int>),
-                "every member of Bounds must be a Bound, and be listed in its BOOST_DESCRIBE_STRUCT");
+  static_assert(sizeof(Bounds) == described_bytes<Bounds>(Members{}),
+                "every member of Bounds must be listed in its BOOST_DESCRIBE_STRUCT");
 
-  boost::mp11::mp_for_each<Members>([&](auto member) { visit(module, member.name, bounds.*member.pointer); });
+  boost::mp11::mp_for_each<Members>([&](auto member) {
+    auto& value = bounds.*member.pointer;
+    if constexpr (boost::describe::has_describe_members<std::remove_cvref_t<decltype(value)>>::value)
+      each_bound_of(module, value, visit);
+    else
+      visit(module, member.name, value);
+  });
 }
 
 void each_bound(auto& node, const auto& visit) {

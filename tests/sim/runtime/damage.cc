@@ -5,7 +5,7 @@
 #include <fstream>
 
 #include "base/invariant.h"
-#include "broker/query/state/state_reads.h"
+#include "query/state/state_reads.h"
 #include "sim/offline_verify.h"
 
 namespace queen::sim {
@@ -122,7 +122,7 @@ class DamageCheck {
     std::uint64_t next = log.log_start;
     std::size_t read = 0;
     while (next < log.end) {
-      const std::array<broker::FetchEntry, 1> request = {
+      const std::array<query::FetchEntry, 1> request = {
           {{where.queue, where.partition, next, kReadBackBytes}}};
       const auto response = copy_.broker().queries().fetch(std::string(kDefaultTenant), request);
       if (!response || !response->at(0).error.empty()) {
@@ -139,7 +139,7 @@ class DamageCheck {
   }
 
   bool same(const std::string& what, const PartitionName& where, const PartitionRead& log,
-            const broker::Message& message) {
+            const query::Message& message) {
     const std::uint64_t at = message.offset - log.log_start;
     const bool present = message.offset >= log.log_start && at < log.records.size();
     if (present && log.records[at].transaction_id == message.transaction_id &&

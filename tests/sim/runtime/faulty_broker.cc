@@ -72,7 +72,7 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
   sink::ErasurePort* erasures() override { return controls_.erasures ? this : nullptr; }
 
  private:
-  const broker::ErasureReads& reads() const override { return port_->erasures()->reads(); }
+  const query::ErasureReads& reads() const override { return port_->erasures()->reads(); }
   void submit(sink::ErasureChange change, CallDone<machine::Nothing> done) override {
     send<machine::Nothing>(std::move(done), [port = port_, change](auto respond) {
       port->erasures()->submit(change, std::move(respond));

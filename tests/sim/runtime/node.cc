@@ -2,8 +2,8 @@
 
 #include "base/invariant.h"
 #include "broker/cluster_service.h"
-#include "broker/history/history.h"
-#include "broker/query/state/state_reads.h"
+#include "query/history/history.h"
+#include "query/state/state_reads.h"
 #include "sim/runtime/registry.h"
 #include "sink/broker_adapter.h"
 #include "sink/history_reader.h"

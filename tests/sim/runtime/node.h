@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "broker/broker.h"
-#include "broker/history/lake_reader.h"
 #include "broker/settings.h"
 #include "crash/disk_checkpoint.h"
 #include "crypto/payload_cipher.h"
 #include "placement/bounds.h"
+#include "query/history/lake_reader.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/faulty_broker.h"
 #include "sim/runtime/kafka_port.h"
@@ -166,7 +166,7 @@ class SimNode {
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<KafkaPort> kafka_;
   std::unique_ptr<Executor> lake_lane_;
-  std::unique_ptr<broker::LakeReader> lake_reader_;
+  std::unique_ptr<query::LakeReader> lake_reader_;
   std::vector<Sink> sinks_;
 };
 

@@ -1,7 +1,7 @@
 #include "sim/workloads/admin.h"
 
-#include "broker/query/browse/traces.h"
-#include "broker/query/state/state_reads.h"
+#include "query/browse/traces.h"
+#include "query/state/state_reads.h"
 #include "sim/models/admin_model.h"
 #include "sim/workloads/traffic.h"
 
@@ -41,7 +41,7 @@ class AdminWorkload final : public Workload {
   Task<void> add_trace(Client& client);
   Task<std::optional<Pid>> traced_partition(Client& client);
   void check_traces();
-  void check_trace(const broker::TraceEvent& seen, std::map<std::string, TraceSent>& missing);
+  void check_trace(const query::TraceEvent& seen, std::map<std::string, TraceSent>& missing);
   void unexplained(std::string_view what, const std::string& name) {
     harness_.trace.violate("admin rows match acknowledged writes", "{} {}", what, name);
   }
@@ -232,7 +232,7 @@ void AdminWorkload::check_traces() {
     harness_.trace.violate("traces match acknowledged writes", "unexpected trace names");
 }
 
-void AdminWorkload::check_trace(const broker::TraceEvent& seen, std::map<std::string, TraceSent>& missing) {
+void AdminWorkload::check_trace(const query::TraceEvent& seen, std::map<std::string, TraceSent>& missing) {
   const auto sent = missing.find(seen.row.id.str());
   store::TraceRow row = seen.row;
   row.created_at = 0;

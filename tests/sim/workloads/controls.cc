@@ -1,7 +1,7 @@
 #include "sim/workloads/controls.h"
 
-#include "broker/query/state/state_reads.h"
 #include "machine/verify/check_state.h"
+#include "query/state/state_reads.h"
 #include "sim/workloads/traffic.h"
 #include "store/schema/tables.h"
 #include "store/typed/lookups.h"
@@ -54,9 +54,9 @@ class ControlsWorkload final : public Workload {
 
   QueueCall draw_unblocking(Rng& rng, const QueueCall& delivery) const;
   QueueCall draw_order(Client& client) const;
-  void check_message(const broker::Message& message, std::int64_t offset);
+  void check_message(const query::Message& message, std::int64_t offset);
   void check_not_left_behind(const store::Store& rows, const store::DeadLetterRow& row);
-  Backlog read_backlog(const broker::StateReads& state);
+  Backlog read_backlog(const query::StateReads& state);
 
   Client& add_client() { return *clients_.emplace_back(harness_.new_client()); }
   bool active() const { return !harness_.quiet && !harness_.trace.failed(); }
@@ -173,7 +173,7 @@ Task<std::vector<QueueCall>> ControlsWorkload::pop(Client& client, machine::PopC
     QueueCall call{deliver,   body.group,           part.claim.partition.str(), first,
                    first - 1, part.claim.pid.value, body.lease_id.str()};
     call.called = called;
-    for (const broker::Message& message : part.messages) {
+    for (const query::Message& message : part.messages) {
       check_message(message, ++call.last);
       call.messages.emplace_back(message.transaction_id);
     }
@@ -183,7 +183,7 @@ Task<std::vector<QueueCall>> ControlsWorkload::pop(Client& client, machine::PopC
   co_return deliveries;
 }
 
-void ControlsWorkload::check_message(const broker::Message& message, std::int64_t offset) {
+void ControlsWorkload::check_message(const query::Message& message, std::int64_t offset) {
   const std::string id(message.transaction_id);
   const std::tuple identity(message.id, message.offset, message.ts_us);
   if (std::cmp_not_equal(message.offset, offset))
@@ -360,7 +360,7 @@ Task<void> ControlsWorkload::finish(Client& client) {
 }
 
 // Earlier redrives must end by themselves before another is ordered.
-ControlsWorkload::Backlog ControlsWorkload::read_backlog(const broker::StateReads& state) {
+ControlsWorkload::Backlog ControlsWorkload::read_backlog(const query::StateReads& state) {
   Backlog out;
   const auto pauses = state.pauses(kDefaultTenant, kQueue).value();
   const auto view = state.rows().read();

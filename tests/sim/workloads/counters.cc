@@ -1,7 +1,7 @@
 // Each increment adds 1 to the total and to a key of its own, which tells how often it took effect.
 #include "sim/workloads/counters.h"
 
-#include "broker/query/state/kv_reads.h"
+#include "query/state/kv_reads.h"
 #include "sim/workloads/traffic.h"
 
 namespace queen::sim {
@@ -10,10 +10,10 @@ namespace {
 constexpr std::string_view kCountersNamespace = "counters", kTotalKey = "total";
 
 std::int64_t stored_count(SimNode& node, std::string_view key) {
-  const broker::KvListQuery query{
+  const query::KvListQuery query{
       .ns = std::string(kCountersNamespace), .prefix = std::string(key), .after = "", .limit = 1};
   const auto page =
-      broker::KvReads(node.broker().queries().state()).list(std::string(kDefaultTenant), query, 0);
+      query::KvReads(node.broker().queries().state()).list(std::string(kDefaultTenant), query, 0);
   return page.rows.empty() ? 0 : std::stoll(page.rows.front().row.value);
 }
 

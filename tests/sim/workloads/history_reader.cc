@@ -5,16 +5,16 @@
 
 namespace queen::sim {
 
-Task<Fetched> fetch_on(SimNode& node, broker::FetchEntry entry, SinkScenarioCounts& counts) {
+Task<Fetched> fetch_on(SimNode& node, query::FetchEntry entry, SinkScenarioCounts& counts) {
   broker::QueryService& queries = node.broker().queries();
   const std::string tenant(kDefaultTenant);
   const auto passed = co_await queries.barrier();
   if (!passed) co_return passed.error();
   const std::vector entries{std::move(entry)};
-  const broker::FetchLimits limits{.bytes_max = 1 << 20};
+  const query::FetchLimits limits{.bytes_max = 1 << 20};
   auto results = co_await queries.read(tenant, entries, limits);
   if (!results) co_return results.error();
-  const std::vector<broker::Message>& messages = results->front().messages.messages;
+  const std::vector<query::Message>& messages = results->front().messages.messages;
   if (!messages.empty() && messages.front().offset < results->front().log_start) counts.read_from_lake = 1;
   results->front().log_start = results->front().first_readable;
   co_return std::move(results->front());
@@ -26,8 +26,7 @@ void HistoryReader::failed(const RequestError& error) {
     harness_.trace.violate("the hold loses no message", "{}", error.error);
 }
 
-void HistoryReader::received(const RowId& expected, const broker::Message& message,
-                             std::uint64_t erased_end) {
+void HistoryReader::received(const RowId& expected, const query::Message& message, std::uint64_t erased_end) {
   Trace& trace = harness_.trace;
   if (message.offset != expected.second)
     trace.violate("delivered in order", "{} instead of offset {}", message.transaction_id, expected.second);
@@ -51,7 +50,7 @@ Task<bool> HistoryReader::fetch(std::string partition) {
     const auto reply = co_await client_->call<Fetched>(std::move(start), 2 * kSecondUs);
     if (reply && !reply->value) failed(reply->value.error());
     if (!reply || !reply->value) co_return false;
-    const broker::FetchEntryResponse& read = *reply->value;
+    const query::FetchEntryResponse& read = *reply->value;
     harness_.trace.note("client", "fetched {} at {}: {} of [{}, {}) {}", partition, next,
                         read.messages.messages.size(), read.log_start, read.high_watermark, read.error);
     if (read.error == "OFFSET_OUT_OF_RANGE" && read.log_start > next) {
@@ -60,7 +59,7 @@ Task<bool> HistoryReader::fetch(std::string partition) {
       harness_.trace.violate("a fetch below the end is not empty", "{} offset {} {}", partition, next,
                              read.error);
     }
-    for (const broker::Message& message : read.messages.messages)
+    for (const query::Message& message : read.messages.messages)
       received({partition, next++}, message, erased_end);
   }
   co_return true;
@@ -83,7 +82,7 @@ Task<bool> HistoryReader::consume(std::string group) {
     const std::string partition = part.claim.partition.str();
     Progress& progress = partitions[partition];
     const std::size_t earlier_rows = rows.size();
-    for (const broker::Message& message : part.messages) {
+    for (const query::Message& message : part.messages) {
       harness_.trace.note("client", "{} received {} at {}", group, message.transaction_id, message.offset);
       const std::uint64_t offset = rows.size() == earlier_rows ? message.offset : rows.back().second + 1;
       received(rows.emplace_back(partition, offset), message, erased_ends[partition]);

@@ -7,9 +7,9 @@
 
 namespace queen::sim {
 
-using Fetched = RequestResult<broker::FetchEntryResponse>;
+using Fetched = RequestResult<query::FetchEntryResponse>;
 // Follows the fetch route, which goes on into the lake. `log_start` is the first offset that can be read.
-Task<Fetched> fetch_on(SimNode& node, broker::FetchEntry entry, SinkScenarioCounts& counts);
+Task<Fetched> fetch_on(SimNode& node, query::FetchEntry entry, SinkScenarioCounts& counts);
 
 // Make one call at a time.
 class HistoryReader {
@@ -27,7 +27,7 @@ class HistoryReader {
   struct Progress {
     std::uint64_t delivered = 0, acknowledged = 0;  // exclusive
   };
-  void received(const RowId& expected, const broker::Message& message, std::uint64_t erased_end);
+  void received(const RowId& expected, const query::Message& message, std::uint64_t erased_end);
   void failed(const RequestError& error);
 
   Harness& harness_;

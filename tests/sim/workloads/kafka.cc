@@ -1,7 +1,7 @@
 #include "sim/workloads/kafka.h"
 
-#include "broker/query/state/state_reads.h"
 #include "kafka/protocol/record_batch.h"
+#include "query/state/state_reads.h"
 #include "sim/models/kafka_model.h"
 #include "sim/workloads/kafka_client.h"
 

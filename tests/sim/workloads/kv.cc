@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "broker/query/state/kv_reads.h"
+#include "query/state/kv_reads.h"
 #include "sim/models/kv_model.h"
 #include "sim/workloads/traffic.h"
 
@@ -181,11 +181,11 @@ Task<void> KvWorkload::read_last(Client& client) {
 }
 
 void KvWorkload::check() {
-  broker::KvListQuery query;
+  query::KvListQuery query;
   query.ns = kNamespace;
   query.limit = kRowsMax;
   query.include_expired = true;
-  const broker::KvReads reads(harness_.node.broker().queries().state());
+  const query::KvReads reads(harness_.node.broker().queries().state());
   std::map<std::string, machine::KvFound> rows;
   for (const auto& one : reads.list(std::string(kDefaultTenant), query, 0).rows)
     rows[one.key] = {one.key, one.row.value, one.row.version, one.row.expires_at, one.row.updated};

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "base/text.h"
-#include "broker/query/state/kv_reads.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/system_namespaces.h"
+#include "query/state/kv_reads.h"
 #include "s3/digests.h"
 #include "sim/checkers/lake_oracle.h"
 #include "sim/models/deleted_partitions.h"
@@ -121,9 +121,9 @@ void LakeWorkload::observe_reads(BrokerPortControls& port) {
 }
 
 std::optional<store::KvRow> LakeWorkload::first_row(const std::string& prefix) {
-  const broker::KvListQuery query{
+  const query::KvListQuery query{
       .ns = std::string(machine::kSinkNamespace), .prefix = prefix, .after = "", .limit = 1};
-  const auto page = broker::KvReads(harness_.replica().broker().queries().state())
+  const auto page = query::KvReads(harness_.replica().broker().queries().state())
                         .list(std::string(kDefaultTenant), query, 0);
   if (page.rows.empty()) return std::nullopt;
   return page.rows.front().row;

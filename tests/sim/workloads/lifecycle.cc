@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "broker/query/state/erasure_reads.h"
+#include "query/state/erasure_reads.h"
 #include "sim/workloads/history_reader.h"
 #include "sim/workloads/table_observer.h"
 #include "sink/io/calls.h"
@@ -176,7 +176,7 @@ class LifecycleWorkload final : public Workload {
     std::optional<store::ErasureRow> newest;
     for (SimNode* node : harness_.clients.nodes()) {
       if (!*node->alive() || node->powered_off()) continue;
-      auto row = broker::ErasureReads(node->broker().queries().state())
+      auto row = query::ErasureReads(node->broker().queries().state())
                      .find(kDefaultTenant, kLifecycleQueue, partition);
       if (row && (!newest ||
                   std::tie(row->before, row->completed_at) > std::tie(newest->before, newest->completed_at)))

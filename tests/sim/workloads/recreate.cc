@@ -1,6 +1,6 @@
 #include "sim/workloads/recreate.h"
 
-#include "broker/query/browse/dead_letters.h"
+#include "query/browse/dead_letters.h"
 #include "sim/models/recreate_model.h"
 #include "sim/workloads/traffic.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "broker/query/state/streams_reads.h"
+#include "query/state/streams_reads.h"
 #include "sim/workloads/traffic.h"
 
 namespace queen::sim {
@@ -11,7 +11,7 @@ namespace {
 
 using machine::StreamsCycleCommand;
 using machine::StreamsCycleOutcome;
-using Rows = std::optional<std::vector<broker::StreamsState>>;
+using Rows = std::optional<std::vector<query::StreamsState>>;
 
 constexpr const char* kName = "sums";
 constexpr const char* kHash = "h1";
@@ -174,7 +174,7 @@ Task<void> StreamsWorkload::work(Client& client, bool drains) {
 // Reads the partition's count. Returns nullopt on a timeout.
 Task<std::optional<std::int64_t>> StreamsWorkload::sum(Client& client, Pid pid) {
   Client::Start<Rows> start = [query = *query_, pid](SimNode& node, UniqueFunction<void(Rows)> done) {
-    const broker::StreamsReads reads(node.broker().queries().state());
+    const query::StreamsReads reads(node.broker().queries().state());
     const auto rows =
         reads.state(std::string(kDefaultTenant), query, pid, {.keys = {kSum}, .key_prefix = {}});
     done(rows ? std::optional(*rows) : std::nullopt);
@@ -273,7 +273,7 @@ void StreamsWorkload::check() {
 
 // The count and the output must show that each message was processed once, in order.
 void StreamsWorkload::check_partition(const std::string& partition) {
-  const broker::StreamsReads reads(harness_.node.broker().queries().state());
+  const query::StreamsReads reads(harness_.node.broker().queries().state());
   const auto rows = reads.state(std::string(kDefaultTenant), *query_, Pid{pids_[partition]}, {});
   if (!rows) return harness_.trace.violate("queries persist", "partition {}", partition);
   const auto& logs = harness_.messages.logs();

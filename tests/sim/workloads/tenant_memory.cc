@@ -2,8 +2,8 @@
 
 #include <set>
 
-#include "broker/query/browse/dead_letters.h"
-#include "broker/query/state/state_reads.h"
+#include "query/browse/dead_letters.h"
+#include "query/state/state_reads.h"
 #include "sim/workloads/traffic.h"
 #include "store/schema/tables.h"
 
@@ -106,7 +106,7 @@ Task<void> TenantMemoryWorkload::consume(Client& client, std::string group) {
     machine::AckCommand body;
     body.group = group;
     for (const broker::PopPart& part : reply->value->parts) {
-      for (const broker::Message& message : part.messages) {
+      for (const query::Message& message : part.messages) {
         machine::AckItem& item = body.items.emplace_back();
         item.partition_id = std::to_string(part.claim.pid.value);
         item.lease_id = pop.lease_id.str();

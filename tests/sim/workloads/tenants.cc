@@ -1,8 +1,8 @@
 #include "sim/workloads/tenants.h"
 
 #include "base/text.h"
-#include "broker/query/state/kv_reads.h"
 #include "machine/model/system_namespaces.h"
+#include "query/state/kv_reads.h"
 #include "s3/digests.h"
 #include "sim/checkers/lake_oracle.h"
 #include "sim/workloads/traffic.h"
@@ -157,8 +157,8 @@ void TenantsWorkload::drain() {
 }
 
 std::optional<sink::Committed> TenantsWorkload::pointer() {
-  const broker::KvReads rows(harness_.node.broker().queries().state());
-  broker::KvListQuery query;
+  const query::KvReads rows(harness_.node.broker().queries().state());
+  query::KvListQuery query;
   query.ns = machine::kSinkNamespace;
   query.prefix = sink::committed_key(kSink, plan_.queue);
   for (const auto& one : rows.list(kTenant, query, 0).rows) {

@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "broker/query/state/timer_reads.h"
+#include "query/state/timer_reads.h"
 #include "sim/models/timer_model.h"
 #include "sim/workloads/traffic.h"
 
@@ -174,7 +174,7 @@ Task<void> TimersWorkload::wait_for_all(Client& client) {
 }
 
 std::size_t TimersWorkload::pending(bool settled) {
-  const broker::TimerReads reads(harness_.node.broker().queries().state());
+  const query::TimerReads reads(harness_.node.broker().queries().state());
   const std::int64_t wall = harness_.node.calls().clock().wall_us();
   std::size_t count = 0;
   for (const auto& queue : plan_.queues) {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
-#include "broker/query/state/kv_reads.h"
-#include "broker/query/state/timer_reads.h"
+#include "query/state/kv_reads.h"
+#include "query/state/timer_reads.h"
 #include "sim/workloads/traffic.h"
 
 namespace queen::sim {
@@ -315,17 +315,17 @@ void TransactionsWorkload::drain() {
 
 std::size_t TransactionsWorkload::pending() const {
   if (!harness_.node.up()) return 1;
-  const broker::TimerReads reads(harness_.node.broker().queries().state());
+  const query::TimerReads reads(harness_.node.broker().queries().state());
   std::size_t count = 0;
   for (const auto& sink : plan_.sinks) count += reads.count(kDefaultTenant, sink.name, {});
   return count;
 }
 
 std::map<std::string, std::string> TransactionsWorkload::rows(std::string_view ns) const {
-  broker::KvListQuery query;
+  query::KvListQuery query;
   query.ns = ns;
   query.limit = kListedRowsMax;
-  const broker::KvReads reads(harness_.node.broker().queries().state());
+  const query::KvReads reads(harness_.node.broker().queries().state());
   std::map<std::string, std::string> out;
   for (auto& one : reads.list(std::string(kDefaultTenant), query, 0).rows)
     out.emplace(std::move(one.key), std::move(one.row.value));

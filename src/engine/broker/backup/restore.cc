@@ -6,11 +6,11 @@
 
 #include "broker/boot.h"
 #include "broker/cluster/snapshot_storage.h"
-#include "broker/pipeline/log_clock.h"
 #include "config/address.h"
 #include "machine/apply/apply.h"
 #include "machine/model/control_entry.h"
 #include "machine/model/erasures.h"
+#include "query/log_time.h"
 #include "replica/raft/log/entries.h"
 
 namespace queen::broker {
@@ -63,7 +63,7 @@ class GroupRestore {
 
  private:
   EntryIndex next_index() const { return EntryIndex{storage_.last.value + 1}; }
-  std::int64_t now_us() const { return log_time_us(*storage_.store, parts_.clock); }
+  std::int64_t now_us() const { return query::log_time_us(*storage_.store, parts_.clock); }
 
   // Writes and applies `entry`, writes a checkpoint and closes the logs.
   Status append_last(const replica::LogEntry& entry) {

@@ -4,8 +4,8 @@
 
 #include <span>
 
-#include "broker/history/cold_lake.h"
-#include "broker/read/cold_log.h"
+#include "broker/cold/cold_lake.h"
+#include "query/read/cold_log.h"
 
 namespace queen::broker {
 namespace {
@@ -40,7 +40,8 @@ OutcomeTask run_ack(const Submitter& submitter, machine::Command& command) {
   if (acked != nullptr && !acked->look_back.empty()) {
     co_await resume_on(*context.threads.readers);
     if (context.lake != nullptr) co_await context.lake->look_back(acks_of(command).front(), *acked);
-    ignore(ColdLog(context.logs, context.settings.bounds).look_back(acks_of(command).front(), *acked),
+    ignore(query::ColdLog(context.logs, context.settings.bounds.reads)
+               .look_back(acks_of(command).front(), *acked),
            "the items keep the planner's results");
   }
   co_return result;

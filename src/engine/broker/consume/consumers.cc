@@ -5,8 +5,8 @@
 #include <tuple>
 
 #include "base/text.h"
-#include "broker/query/stats/partition_stats.h"
 #include "machine/model/lease_expiry.h"
+#include "query/state/partition_stats.h"
 
 namespace queen::broker {
 namespace {
@@ -151,9 +151,10 @@ std::uint64_t Consumers::leased_partitions(std::string_view queue, const store::
   const auto view = store_.read();
   std::uint64_t count = 0;
   for (Pid from; const auto claim = view->next_claim(lease, from); from = Pid{claim->pid.value + 1}) {
-    const store::Queue* found = queue_of_partition(view, claim->pid);
+    const store::Queue* found = query::queue_of_partition(view, claim->pid);
     if (found == nullptr || found->name != queue) continue;
-    if (machine::detail::lease_live(*view->cursor(claim->pid, claim->group), log_time_us(view, clock_)))
+    if (machine::detail::lease_live(*view->cursor(claim->pid, claim->group),
+                                    query::log_time_us(view, clock_)))
       ++count;
   }
   return count;

@@ -68,7 +68,7 @@ PopResponse empty_response(const PopOutcome& outcome) {
 }
 
 // Empties `from`, which keeps its capacity.
-void move_messages(Messages& from, Messages& to) {
+void move_messages(query::Messages& from, query::Messages& to) {
   to.messages.insert(to.messages.end(), from.messages.begin(), from.messages.end());
   std::ranges::move(from.buffers, std::back_inserter(to.buffers));
   from.messages.clear();
@@ -273,10 +273,10 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
                                  const RecentMessages::Copy& recent, ColdLake::Claimed from_lake) {
   ResponseBudget& responses = *context_.settings.responses;
   PopResponse response = empty_response(outcome);
-  const auto all = std::make_shared<Messages>();
+  const auto all = std::make_shared<query::Messages>();
   all->messages.reserve(expected_messages(outcome.claims));
   if (recent.claims() > 0) all->buffers.push_back(recent.buffer());
-  Messages read;  // of one claim
+  query::Messages read;  // of one claim
   read.messages.reserve(all->messages.capacity());
   response.parts.reserve(outcome.claims.size());
   for (auto& claim : outcome.claims) response.parts.emplace_back().claim = std::move(claim);

@@ -13,11 +13,11 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "broker/broker.h"
+#include "broker/cold/cold_lake.h"
 #include "broker/consume/pop_waiters.h"
 #include "broker/consume/recent_messages.h"
-#include "broker/history/cold_lake.h"
 #include "broker/pipeline/submitter.h"
-#include "broker/read/reader.h"
+#include "query/read/reader.h"
 
 namespace queen::broker {
 
@@ -47,7 +47,8 @@ class ExpiryStats {
 class PopFlow {
  public:
   // The references outlive it. `log_time_offset_us` returns log time minus wall time.
-  PopFlow(const Submitter& submitter, const Reader& reader, std::function<std::int64_t()> log_time_offset_us)
+  PopFlow(const Submitter& submitter, const query::Reader& reader,
+          std::function<std::int64_t()> log_time_offset_us)
       : submitter_(submitter),
         context_(submitter.context()),
         reader_(reader),
@@ -104,7 +105,7 @@ class PopFlow {
 
   const Submitter& submitter_;
   const ReplicaContext& context_;
-  const Reader& reader_;
+  const query::Reader& reader_;
   const std::function<std::int64_t()> log_time_offset_us_;
   PopWaiters waiters_{*context_.threads.timers};
   RecentMessages recent_{context_.settings.recent_bytes_max, *context_.threads.timers};

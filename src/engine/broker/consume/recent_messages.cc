@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "base/prefetch.h"
-#include "broker/read/reader.h"
+#include "query/read/reader.h"
 
 namespace queen::broker {
 namespace {
@@ -212,7 +212,7 @@ bool RecentMessages::Copy::decompress() {
 }
 
 bool RecentMessages::Copy::read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max,
-                                Messages& out) const {
+                                query::Messages& out) const {
   std::uint64_t bytes = 0;
   const auto of_claim = [pid](const Part& part) { return part.append.pid == pid; };
   for (auto part = std::ranges::find_if(parts_, of_claim); part != parts_.end() && of_claim(*part); ++part) {
@@ -226,7 +226,7 @@ bool RecentMessages::Copy::read(Pid pid, std::uint64_t first, std::uint64_t last
       if (message.offset < first) continue;
       bytes += message.frame.payload.size();
       if (message.offset > last || (message.offset > first && bytes > bytes_max)) return true;
-      append_message(out, message);
+      query::append_message(out, message);
     }
   }
   return !out.messages.empty();

@@ -34,7 +34,8 @@ class RecentMessages {
     std::size_t bytes() const { return buffer_ ? buffer_->size() : 0; }
     // Adds the messages `first`..`last` of a claim to the empty `out`, like Reader::range(). Their views
     // point into buffer(). Returns false, and leaves `out` empty, if it lacks the claim or cannot decode it.
-    bool read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max, Messages& out) const;
+    bool read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max,
+              query::Messages& out) const;
     std::shared_ptr<const Bytes> buffer() const { return buffer_; }  // null if it has no claim
 
    private:

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "broker/query/store_scan.h"
 #include "machine/model/commands.h"
 #include "machine/model/retention_policy.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 
@@ -63,7 +63,8 @@ Status IdReader::read_log(const Evicted& evicted) {
   const auto first = context_.logs.offset_for_timestamp(log, pid_, static_cast<std::uint64_t>(offset_),
                                                         evicted.end, evicted.since_us);
   if (!first) return first.error();
-  const auto appends = context_.logs.locate(log, pid_, *first, context_.settings.bounds.located_appends);
+  const auto appends =
+      context_.logs.locate(log, pid_, *first, context_.settings.bounds.reads.located_appends);
   if (!appends) return appends.error();
   offset_ =
       static_cast<std::int64_t>(appends->empty() ? evicted.end : std::min(evicted.end, appends->back().end));

@@ -9,8 +9,8 @@
 #include "base/time_units.h"
 #include "broker/dedup/dedup_budget.h"
 #include "broker/dedup/id_reader.h"
-#include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {
@@ -214,13 +214,15 @@ IdCutoffs id_cutoffs(const ReplicaContext& context) {
   // The time is read first, so that a window that grows during the scan cannot look older than it is.
   const std::int64_t now_us = machine::safe_time_us(context.store.read());
   IdCutoffs out;
-  each_row(context.store, store::kQueues, {}, [&](const store::QueueKey& name, const store::QueueRow& row) {
-    const std::int64_t window_us = row.dedup_window_seconds * kSecondUs;
-    const std::int64_t cutoff = now_us - std::max(window_us, context.settings.retention.txn_window_min_us);
-    const auto tag = static_cast<QueueTag>(qlog::Layout::queue_id(name.tenant, name.queue).value);
-    std::int64_t& earliest = out.try_emplace(tag, cutoff).first->second;
-    earliest = std::min(earliest, cutoff);
-  });
+  query::each_row(
+      context.store, store::kQueues, {}, [&](const store::QueueKey& name, const store::QueueRow& row) {
+        const std::int64_t window_us = row.dedup_window_seconds * kSecondUs;
+        const std::int64_t cutoff =
+            now_us - std::max(window_us, context.settings.retention.txn_window_min_us);
+        const auto tag = static_cast<QueueTag>(qlog::Layout::queue_id(name.tenant, name.queue).value);
+        std::int64_t& earliest = out.try_emplace(tag, cutoff).first->second;
+        earliest = std::min(earliest, cutoff);
+      });
   return out;
 }
 

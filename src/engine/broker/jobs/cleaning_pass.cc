@@ -11,15 +11,15 @@ namespace {
 
 // Returns what a block takes besides its records.
 std::int64_t block_framing_bytes() {
-  BlockWriter writer(Pid{});
-  const Survivor record{};
+  query::BlockWriter writer(Pid{});
+  const query::Survivor record{};
   writer.add(record);
-  return std::ssize(writer.take()) - static_cast<std::int64_t>(BlockWriter::bytes_of(record));
+  return std::ssize(writer.take()) - static_cast<std::int64_t>(query::BlockWriter::bytes_of(record));
 }
 
 }  // namespace
 
-CleaningPass::CleaningPass(const ReplicaContext& context, const Reader& reader, HeldMemory& memory,
+CleaningPass::CleaningPass(const ReplicaContext& context, const query::Reader& reader, HeldMemory& memory,
                            CleaningJob job)
     : context_(context),
       reader_(reader),
@@ -59,8 +59,8 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys
   const std::size_t bytes_max =
       std::min(context_.settings.cleaner.block_bytes, context_.settings.entry_bytes_max / 2);
   for (; taken_ < input_.survivors.size(); ++taken_) {
-    Survivor& record = input_.survivors[taken_];
-    if (out_->pending_bytes() > 0 && out_->pending_bytes() + BlockWriter::bytes_of(record) > bytes_max)
+    query::Survivor& record = input_.survivors[taken_];
+    if (out_->pending_bytes() > 0 && out_->pending_bytes() + query::BlockWriter::bytes_of(record) > bytes_max)
       return write(CleanStep::write);
     const auto kept = survives(record);
     if (!kept) return kept.error();
@@ -129,7 +129,7 @@ Status CleaningPass::load() {
   input_ = {};
   taken_ = 0;
   if (loaded_ <= old_.blocks.last_offset) {
-    auto block = read_block(context_.logs, log_, old_.blocks, loaded_);
+    auto block = query::read_block(context_.logs, log_, old_.blocks, loaded_);
     if (!block) return block.error();
     input_ = *std::move(block);
     later_bytes_ -= block_framing_bytes();
@@ -149,7 +149,7 @@ Status CleaningPass::load() {
 }
 
 void CleaningPass::charge_input() {
-  auto bytes = static_cast<std::int64_t>(input_.survivors.capacity() * sizeof(Survivor));
+  auto bytes = static_cast<std::int64_t>(input_.survivors.capacity() * sizeof(query::Survivor));
   for (const auto& buffer : input_.buffers) bytes += buffer ? std::ssize(*buffer) : 0;
   account_->cleaner_bytes += bytes - std::exchange(charged_, bytes);
 }
@@ -157,7 +157,8 @@ void CleaningPass::charge_input() {
 // Adds up what the partition is charged for the appends whose last record is in [from, end).
 Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
   for (auto next = static_cast<std::uint64_t>(from); std::cmp_less(next, end);) {
-    const auto appends = context_.logs.locate(log_, job_.pid, next, context_.settings.bounds.read_appends);
+    const auto appends =
+        context_.logs.locate(log_, job_.pid, next, context_.settings.bounds.reads.read_appends);
     if (!appends) return appends.error();
     if (appends->empty()) return Error{Errc::corrupt, "the index of the log lacks a record"};
     for (const qlog::AppendInfo& append : *appends) {
@@ -175,17 +176,17 @@ Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
 
 // Call it once for each record of the old base, in order. As in the log, a record is over a limit if the
 // later ones alone meet it.
-bool CleaningPass::has_expired(const Survivor& record) {
+bool CleaningPass::has_expired(const query::Survivor& record) {
   const machine::CleaningPolicy& policy = job_.policy;
   --later_records_;
-  later_bytes_ -= static_cast<std::int64_t>(BlockWriter::bytes_of(record));
+  later_bytes_ -= static_cast<std::int64_t>(query::BlockWriter::bytes_of(record));
   return (policy.retention_us > 0 && record.created_at < job_.now_us - policy.retention_us) ||
          (policy.retention_messages > 0 && later_records_ >= policy.retention_messages) ||
          (policy.retention_bytes > 0 && later_bytes_ >= policy.retention_bytes);
 }
 
 // Dates a tombstone that comes from the log.
-Result<bool> CleaningPass::survives(Survivor& record) {
+Result<bool> CleaningPass::survives(query::Survivor& record) {
   const bool from_base = record.offset < job_.partition.log_start;
   if (from_base && (has_expired(record) || old_.hides(record.offset, record.created_at))) {
     range_.start = record.offset + 1;

@@ -5,10 +5,10 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 
 #include "broker/quota/held_memory.h"
-#include "broker/read/base_block.h"
-#include "broker/read/reader.h"
 #include "broker/replica_context.h"
 #include "machine/commands/cleaning.h"
+#include "query/read/base_block.h"
+#include "query/read/reader.h"
 
 namespace queen::broker {
 
@@ -30,7 +30,8 @@ struct CleaningJob {
 class CleaningPass {
  public:
   // The references outlive it. The records that it keeps between steps count in the tenant's `memory`.
-  CleaningPass(const ReplicaContext& context, const Reader& reader, HeldMemory& memory, CleaningJob job);
+  CleaningPass(const ReplicaContext& context, const query::Reader& reader, HeldMemory& memory,
+               CleaningJob job);
   CleaningPass(const CleaningPass&) = delete;
   ~CleaningPass() { account_->cleaner_bytes -= charged_; }
 
@@ -62,12 +63,12 @@ class CleaningPass {
   Status load();
   void charge_input();
   Status measure(std::int64_t from, std::int64_t end);
-  Result<bool> survives(Survivor& record);
-  bool has_expired(const Survivor& record);
+  Result<bool> survives(query::Survivor& record);
+  bool has_expired(const query::Survivor& record);
   Result<std::optional<machine::CleanCommand>> write(machine::CleanCommand::Step step);
 
   const ReplicaContext& context_;
-  const Reader& reader_;
+  const query::Reader& reader_;
   CleaningJob job_;
   const std::shared_ptr<HeldAccount> account_;
   std::int64_t charged_ = 0;
@@ -76,10 +77,10 @@ class CleaningPass {
   std::array<unsigned char, 16> secret_{};  // so that a producer cannot choose keys with the same hash
   boost::unordered_flat_map<Hash128, std::int64_t, PrefixHash> newest_;
   std::int64_t mapped_ = 0, loaded_ = 0;  // the next offsets to map and to load
-  Block input_;
+  query::Block input_;
   std::size_t taken_ = 0;                     // of its survivors
   std::int64_t later_records_, later_bytes_;  // that the partition has after those taken from the base
-  std::optional<BlockWriter> out_;            // once the pass has begun
+  std::optional<query::BlockWriter> out_;     // once the pass has begun
   qlog::PayloadCompressor compressor_;
   machine::CleanedRange range_;
   std::uint64_t removed_ = 0;

@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include "broker/query/store_scan.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
+#include "query/store_scan.h"
 #include "replica/raft/recovery.h"
 #include "replica/raft/snapshot/file_tree.h"
 #include "replica/raft/snapshot/snapshot_format.h"
@@ -132,8 +132,8 @@ Task<void> Eraser::report(Job& job) {
     co_await job.rest(kSecondUs);
     if (erased_index() == 0) continue;
     std::uint64_t count = 0;
-    each_row(context_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
-             [&count] { ++count; });
+    query::each_row(context_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
+                    [&count] { ++count; });
     running_ = count;
     replica::Replicator& replicator = pipeline_.sequencer().replicator();
     const auto status = replicator.cluster() ? replicator.cluster()->status() : replica::ClusterStatus();
@@ -143,11 +143,11 @@ Task<void> Eraser::report(Job& job) {
       machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(value))};
       commands.push_back(internal_command(std::move(set), context_.clock, context_.random));
     };
-    update(purged_through_flag(status.self.value), *purged_);
+    update(query::purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
-      update(purged_directory_flag(self->id.value), self->directory_id);
+      update(query::purged_directory_flag(self->id.value), self->directory_id);
       // No index may be stored without a directory, or beside that of a successor.
-      if (reads_.index_in(purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
+      if (reads_.index_in(query::purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
     }
     if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
@@ -172,7 +172,7 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
       progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
     } else if (!only_members_have_files(context_) ||
-               !reads_.nodes_behind(row.index, ErasureReads::InCluster{pipeline_.cluster() != nullptr})
+               !reads_.nodes_behind(row.index, query::ErasureReads::InCluster{pipeline_.cluster() != nullptr})
                     .empty()) {
       continue;
     }

@@ -4,7 +4,7 @@
 
 #include "broker/jobs/reclaimer.h"
 #include "broker/pipeline/pipeline.h"
-#include "broker/query/state/erasure_reads.h"
+#include "query/state/erasure_reads.h"
 
 namespace queen::broker {
 
@@ -13,7 +13,10 @@ class Eraser {
  public:
   // The references outlive it.
   Eraser(const ReplicaContext& context, Pipeline& pipeline, Reclaimer& reclaimer)
-      : context_(context), pipeline_(pipeline), reclaimer_(reclaimer), reads_(StateReads(context.store)) {}
+      : context_(context),
+        pipeline_(pipeline),
+        reclaimer_(reclaimer),
+        reads_(query::StateReads(context.store)) {}
 
   // The two jobs. Each costs one lookup a second until something is erased.
   Task<void> purge(Job& job);
@@ -33,7 +36,7 @@ class Eraser {
   const ReplicaContext& context_;
   Pipeline& pipeline_;
   Reclaimer& reclaimer_;
-  const ErasureReads reads_;
+  const query::ErasureReads reads_;
   std::optional<std::uint64_t> purged_;  // the entry index in the marker, once that has been read
   std::atomic<std::uint64_t> running_{0};
 };

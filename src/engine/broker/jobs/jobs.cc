@@ -1,9 +1,10 @@
 #include "broker/jobs/jobs.h"
 
-#include "broker/encryption_keys.h"
 #include "broker/jobs/redrive_runner.h"
 #include "broker/jobs/store_scrub.h"
+#include "broker/pipeline/key_activation.h"
 #include "machine/model/sink_keys.h"
+#include "query/state/encryption_keys.h"
 
 namespace queen::broker {
 namespace {
@@ -162,9 +163,9 @@ std::optional<std::string> ReplicaJobs::hold_warning() const {
 // Records the key before its first use, so that a node that joins later with a wrong key cannot be the
 // first. If this fails, the first request that needs the key tries again and reports the error.
 Task<void> ReplicaJobs::record_key(Job& job) {
-  const EncryptionKeys keys(context_.settings.cipher, state_);
+  const query::EncryptionKeys keys(context_.settings.cipher, state_);
   const auto done =
-      co_await job.wait(keys.activate(submit_, make_uuid_v7(context_.clock.wall_us(), context_.random)));
+      co_await job.wait(activate_key(keys, submit_, make_uuid_v7(context_.clock.wall_us(), context_.random)));
   if (!done) job.fail("a command failed: " + std::string(name_of(done.error().code)));
 }
 

@@ -58,7 +58,7 @@ class ReplicaJobs {
   const ReplicaContext& context_;
   Pipeline& pipeline_;
   const Submit submit_;
-  const StateReads state_{context_.store};
+  const query::StateReads state_{context_.store};
   Pacer own_pacer_{context_.clock};  // unless the settings have one
   Jobs jobs_;
   ReleaseTracker releases_{context_.writer_store, context_.logs.layout(),

@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include "broker/pipeline/log_clock.h"
-#include "broker/query/store_scan.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
+#include "query/log_time.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {
@@ -100,24 +100,25 @@ void LogCleaner::find_due(Term& term) {
   std::uint64_t count = 0;
   std::pair<store::QueueId, machine::CleaningPolicy> cached;
   const auto visit = [&](const store::View& view, Pid pid, bool compacted) {
-    const store::Queue& queue = *queue_of_partition(view, pid);
+    const store::Queue& queue = *query::queue_of_partition(view, pid);
     if (cached.first != queue.id) cached = {queue.id, machine::cleaning_policy(view, queue)};
     if (cached.second.compacts != compacted || !examine(view, pid, cached.second)) return;
     ++count;
     if (!term.failed_until.contains(pid)) found[queue.tenant].push_back(pid);
   };
   std::vector<store::QueueKey> topics;
-  each_row(context_.store, store::kTopics, {}, [&](store::QueueKey name, const store::TopicRow& topic) {
-    // visit() also considers the options of the queue.
-    if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
-  });
+  query::each_row(context_.store, store::kTopics, {},
+                  [&](store::QueueKey name, const store::TopicRow& topic) {
+                    // visit() also considers the options of the queue.
+                    if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
+                  });
   for (const store::QueueKey& topic : topics)
-    each_partition(
+    query::each_partition(
         context_.store, topic.tenant, topic.queue,
         [&](const store::View& view, Pid pid, const store::Partition&) { visit(view, pid, true); });
   // Topics that are no longer compacted keep their bases.
-  each_row(context_.store, store::kBases, {},
-           [&](const store::View& view, const store::PidKey& key) { visit(view, key.pid, false); });
+  query::each_row(context_.store, store::kBases, {},
+                  [&](const store::View& view, const store::PidKey& key) { visit(view, key.pid, false); });
   term.waiting.merge(found);
   due_ = count;
 }
@@ -135,7 +136,7 @@ std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
                   partition,
                   store::kBases.get(view, pid),
                   policy,
-                  log_time_us(view, context_.clock),
+                  query::log_time_us(view, context_.clock),
                   partition.log_start,
                   partition.log_start};
   if (policy.compacts) {
@@ -182,7 +183,8 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
 // Returns nullopt if the partition is not due.
 Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   std::optional<CleaningJob> job;
-  if (const auto view = context_.store.read(); const store::Queue* queue = queue_of_partition(view, pid))
+  if (const auto view = context_.store.read();
+      const store::Queue* queue = query::queue_of_partition(view, pid))
     job = examine(view, pid, machine::cleaning_policy(view, *queue));
   if (!job) return job;
   if (job->mapped_end > job->partition.log_start && job->partition.last_created_at >= job->before_us) {

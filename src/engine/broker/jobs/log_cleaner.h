@@ -23,7 +23,8 @@ class LogCleaner {
         memory_(memory),
         submit_(std::move(submit)),
         majority_lacks_space_(std::move(majority_lacks_space)),
-        reader_(context.store, context.logs, context.settings.cipher, nullptr, context.settings.bounds) {}
+        reader_(context.store, context.logs, context.settings.cipher, nullptr,
+                context.settings.bounds.reads) {}
 
   Task<void> run(Job& job);
   // Thread-safe.
@@ -53,7 +54,7 @@ class LogCleaner {
   HeldMemory& memory_;
   const Submit submit_;
   const std::function<bool()> majority_lacks_space_;
-  const Reader reader_;
+  const query::Reader reader_;
   std::atomic<std::uint64_t> passes_{0}, removed_{0}, written_{0}, due_{0};
 };
 

@@ -6,12 +6,12 @@
 #include <utility>
 
 #include "base/invariant.h"
-#include "broker/pipeline/log_clock.h"
-#include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 #include "machine/model/leased_range.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
+#include "query/log_time.h"
+#include "query/store_scan.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {
@@ -24,7 +24,7 @@ constexpr std::int64_t kSegmentMsMin = 60'000;  // bounds the number of files
 // From the configs of Kafka topics. A shared log gets the lowest limits of its topics.
 qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout& layout) {
   qlog::SealLimits limits;
-  each_row(store, store::kTopics, {}, [&](const store::QueueKey& name, const store::TopicRow& topic) {
+  query::each_row(store, store::kTopics, {}, [&](const store::QueueKey& name, const store::TopicRow& topic) {
     for (std::uint64_t lane = 0; lane < layout.lanes; ++lane) {
       auto& [age_ms, bytes] =
           limits[layout.of_partition(qlog::Layout::queue_id(name.tenant, name.queue), Pid{lane})];
@@ -108,7 +108,7 @@ std::vector<std::uint64_t> Reclaimer::pinned_offsets(Pid pid, std::uint64_t from
     if (!key) break;
     const auto at = store::kDlqByPos.fields_of(*key);
     if (at.offset >= first && at.offset <= last) offsets.push_back(static_cast<std::uint64_t>(at.offset));
-    next = at.offset >= last ? after_name(store::kDlqByPos.prefix(pid, at.group))
+    next = at.offset >= last ? query::after_name(store::kDlqByPos.prefix(pid, at.group))
                              : store::kDlqByPos.key(pid, at.group, std::max(first, at.offset + 1));
   }
   std::ranges::sort(offsets);
@@ -138,7 +138,7 @@ Task<void> Reclaimer::seal(Job& job) {
   while (true) {
     co_await job.rest(kIdlePassUs);
     if (!should_continue()) co_return;
-    const std::int64_t now_us = log_time_us(store_.read(), clock_);
+    const std::int64_t now_us = query::log_time_us(store_.read(), clock_);
     const auto report = reclamation_->idle_pass(now_us, seal_limits(store_, logs_.layout()));
     if (!report) co_return stop_node(job, report.error());
     if (report->sealed + report->removed > 0)
@@ -155,7 +155,7 @@ Task<void> Reclaimer::reclaim(Job& job) {
       job.fail(fmt::format(
           "rewriting a log file needs {} bytes of disk; add disk space, or shorten retention", *bytes));
     if (!purged_) {
-      const std::int64_t now_us = log_time_us(store_.read(), clock_);
+      const std::int64_t now_us = query::log_time_us(store_.read(), clock_);
       const auto done = reclamation_->purge_pass(now_us);
       if (!done) co_return stop_node(job, done.error());
       purged_ = *done;

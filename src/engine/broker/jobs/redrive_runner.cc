@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "broker/query/store_scan.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {
@@ -50,25 +50,26 @@ Task<void> RedriveRunner::run(Job& job) {
 void RedriveRunner::refresh(Clock& clock) {
   std::erase_if(next_scan_mono_us_, [&](const auto& one) { return one.second <= clock.mono_us(); });
   std::map<Bytes, Redrive> known = std::exchange(redrives_, {});
-  each_row(store_, store::kRedrives, store::kRedrives.prefix(store::RedriveState::running),
-           [&](const store::RedriveKey& name) {
-             const Bytes key = store::kRedrives.key(name);
-             redrives_.emplace(key, std::move(known[key]));
-           });
+  query::each_row(store_, store::kRedrives, store::kRedrives.prefix(store::RedriveState::running),
+                  [&](const store::RedriveKey& name) {
+                    const Bytes key = store::kRedrives.key(name);
+                    redrives_.emplace(key, std::move(known[key]));
+                  });
 }
 
 // Returns nullopt if the redrive has ended, or must wait for a scan.
 std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Bytes& key, Redrive& redrive) {
   store::RedriveKey name = store::kRedrives.fields_of(key);
-  RedriveSelection& selection = redrive.selection;
+  query::RedriveSelection& selection = redrive.selection;
   if (redrive.taken == selection.oldest.size()) {
     if (next_scan_mono_us_.contains(name.tenant)) return std::nullopt;
     const std::int64_t began_us = clock.mono_us();
     auto row = store::kRedrives.get(store_.read(), name);
     if (!row) return std::nullopt;
     row->filter.to_us = std::min(row->filter.to_us.value_or(store::kNever), row->created_at);
-    selection = select_for_redrive(store_, name.tenant, name.queue, row->filter,
-                                   std::min(row->rate * kSelectionSeconds, bounds_.redrive_selection.get()));
+    selection =
+        query::select_for_redrive(store_, name.tenant, name.queue, row->filter,
+                                  std::min(row->rate * kSelectionSeconds, bounds_.redrive_selection.get()));
     redrive.taken = 0;
     redrive.rate = row->rate;
     const std::int64_t now_us = clock.mono_us();

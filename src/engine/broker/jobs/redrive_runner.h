@@ -6,7 +6,7 @@
 
 #include "broker/bounds.h"
 #include "broker/pipeline/submit.h"
-#include "broker/query/browse/redrive_selection.h"
+#include "query/browse/redrive_selection.h"
 
 namespace queen::broker {
 
@@ -20,7 +20,7 @@ class RedriveRunner {
 
  private:
   struct Redrive {
-    RedriveSelection selection;
+    query::RedriveSelection selection;
     std::size_t taken = 0;  // of selection.oldest
     std::int64_t rate = 0;  // per second
     std::int64_t due_mono_us = 0, step_took_us = 0;

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "broker/query/store_scan.h"
 #include "machine/model/mirrors.h"
+#include "query/store_scan.h"
 #include "store/schema/rows.h"
 #include "store/typed/backlog.h"
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "broker/query/store_scan.h"
 #include "machine/model/retention_policy.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {
@@ -54,7 +54,7 @@ void RetentionSchedule::begin_round(std::int64_t now_us, LimitBreaches::Taken br
     for (std::size_t i = 0; i < bits.size(); ++i)
       if (bits[i]) make_due(Pid{block * bits.size() + i});
   for (const store::QueueId queue : take_changed_queues()) breaches.queues.insert(queue);
-  for (const store::QueueId queue : breaches.queues) PartitionScan(store_, queue).run(make_due);
+  for (const store::QueueId queue : breaches.queues) query::PartitionScan(store_, queue).run(make_due);
 }
 
 std::vector<store::QueueId> RetentionSchedule::take_changed_queues() {
@@ -93,7 +93,7 @@ std::vector<Pid> RetentionSchedule::next_due(std::int64_t now_us, std::size_t co
     unseen_ = Pid{pid.value + 1};
     return take(pid);
   };
-  PartitionScan scan(store_);
+  query::PartitionScan scan(store_);
   scan.start_at(unseen_);
   scan.run(take_new);
   return due;

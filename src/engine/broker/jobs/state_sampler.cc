@@ -6,11 +6,11 @@
 #include <optional>
 #include <utility>
 
-#include "broker/query/state/state_reads.h"
-#include "broker/query/stats/limits.h"
-#include "broker/query/stats/partition_stats.h"
-#include "broker/query/stats/queue_counter.h"
-#include "broker/query/store_scan.h"
+#include "query/state/partition_stats.h"
+#include "query/state/state_reads.h"
+#include "query/stats/limits.h"
+#include "query/stats/queue_counter.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {
@@ -18,18 +18,18 @@ namespace {
 // Fewer than other scans visit, because a timer or a row of stream state may be large.
 constexpr std::size_t kLargeRowsPerStep = 64;
 
-void add_queue_series(const store::SharedStore& store, const store::QueueKey& name, const QueueCounts& counts,
-                      StateSample& sample) {
+void add_queue_series(const store::SharedStore& store, const store::QueueKey& name,
+                      const query::QueueCounts& counts, StateSample& sample) {
   const auto& [tenant, queue] = name;
   ++sample.queue_count;
   sample.partitions += counts.partitions;
-  const store::QueueCounters stored = counters_of(store.read(), tenant, queue);
+  const store::QueueCounters stored = query::counters_of(store.read(), tenant, queue);
   sample.queues.add({tenant, queue, {}, counts.retained, stored.retained_bytes});
   if (stored.dead_letters > 0) sample.dead_letters.add({tenant, queue, {}, stored.dead_letters});
   if (stored.dropped > 0) sample.dropped.add({tenant, queue, {}, stored.dropped});
   if (stored.removed_dead_letters > 0)
     sample.removed_dead_letters.add({tenant, queue, {}, stored.removed_dead_letters});
-  if (const auto pauses = StateReads(store).pauses(tenant, queue); pauses && !pauses->empty())
+  if (const auto pauses = query::StateReads(store).pauses(tenant, queue); pauses && !pauses->empty())
     sample.pauses.add({tenant, queue, {}, std::ssize(*pauses)});
   for (const auto& [group, backlog] : counts.groups) {
     const std::int64_t age_us = counts.counted_at - backlog.oldest_at.value_or(counts.counted_at);
@@ -39,25 +39,25 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
     for (const auto& [limit, backlog] : flow.limited) {
       sample.limited.add(
           {tenant, queue, group, backlog.messages, 0, 0, boost::describe::enum_to_string(limit, "")});
-      if (limit == Limit::hold)
+      if (limit == query::Limit::hold)
         sample.holds.add({tenant, queue, group, static_cast<std::int64_t>(backlog.partitions)});
     }
-  if (const auto size = bounded_size(store.read(), tenant, queue))
+  if (const auto size = query::bounded_size(store.read(), tenant, queue))
     sample.sizes.add({tenant, queue, {}, size->messages, size->max_size});
 }
 
 // Counts each queue and the lag of its consumer groups.
 Task<void> sample_queues(const ReplicaContext& context, IdleCounts& idle, StateSample& sample,
                          TimeSlice& slice) {
-  const Reader reader(context.store, context.logs);
-  RowScan queues(context.store, store::kQueues, {}, 1);
+  const query::Reader reader(context.store, context.logs);
+  query::RowScan queues(context.store, store::kQueues, {}, 1);
   for (bool more = true; more;) {
     std::optional<store::QueueKey> name;
     more = queues.step([&name](store::QueueKey key) { name = std::move(key); });
     if (!name) break;
     auto counts = idle.find(*name);
     if (!counts) {
-      QueueCounter counter(context.store, reader, context.clock, name->tenant, name->queue);
+      query::QueueCounter counter(context.store, reader, context.clock, name->tenant, name->queue);
       for (counts = counter.step(); !counts; counts = counter.step())
         if (slice.spent()) co_await slice.rest();
       idle.keep(*name, *counts);
@@ -75,7 +75,7 @@ Task<void> sample_streams(const ReplicaContext& context, StateSample& sample, Ti
     ++stream.count;
     stream.bytes += std::ssize(row.encoded_key) + std::ssize(row.value);
   };
-  RowScan queries(context.store, store::kStreamsQueries, {}, 1);
+  query::RowScan queries(context.store, store::kStreamsQueries, {}, 1);
   for (bool more = true; more;) {
     std::optional<Uuid> id;
     more = queries.step([&](const store::StreamsQueryKey& key, const store::StreamsQueryRow& row) {
@@ -83,7 +83,8 @@ Task<void> sample_streams(const ReplicaContext& context, StateSample& sample, Ti
       stream = {.tenant = key.tenant, .name = row.name};
     });
     if (!id) break;
-    RowScan rows(context.store, store::kStreamsState, store::kStreamsState.prefix(*id), kLargeRowsPerStep);
+    query::RowScan rows(context.store, store::kStreamsState, store::kStreamsState.prefix(*id),
+                        kLargeRowsPerStep);
     for (bool more_rows = true; more_rows;) {
       more_rows = rows.step(add_row);
       if (slice.spent()) co_await slice.rest();
@@ -101,12 +102,12 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
     }
     ++queue.count;
   };
-  RowScan pending(context.store, store::kTimers, {}, kLargeRowsPerStep);
+  query::RowScan pending(context.store, store::kTimers, {}, kLargeRowsPerStep);
   while (pending.step(add_pending))
     if (slice.spent()) co_await slice.rest();
   if (queue.count > 0) sample.timers.add(queue);
 
-  const std::int64_t now_us = log_time_us(context.store.read(), context.clock);
+  const std::int64_t now_us = query::log_time_us(context.store.read(), context.clock);
   // By tenant and queue. Empty unless the queue is nearly full: then its timers wait for room, and are not
   // late.
   std::map<std::pair<std::string, std::string>, std::optional<std::int64_t>> waiting;
@@ -114,7 +115,7 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
     const std::int64_t late_us = now_us - timer.due;
     if (late_us < 0) return false;
     const auto [at, fresh] = waiting.try_emplace({timer.tenant, timer.queue});
-    if (const auto size = fresh ? bounded_size(view, timer.tenant, timer.queue) : std::nullopt;
+    if (const auto size = fresh ? query::bounded_size(view, timer.tenant, timer.queue) : std::nullopt;
         size && size->nearly_full())
       at->second = 0;
     if (at->second) {
@@ -125,7 +126,7 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
     sample.timers_late_us = std::max(sample.timers_late_us, late_us);
     return true;
   };
-  RowScan due(context.store, store::kTimersDue, {});
+  query::RowScan due(context.store, store::kTimersDue, {});
   while (due.step(add_due))
     if (slice.spent()) co_await slice.rest();
   for (const auto& [name, count] : waiting)
@@ -142,14 +143,14 @@ void IdleCounts::before_apply(const machine::Entry& entry) {
   });
 }
 
-std::optional<QueueCounts> IdleCounts::find(const store::QueueKey& name) {
+std::optional<query::QueueCounts> IdleCounts::find(const store::QueueKey& name) {
   if (stale_.exchange(false)) counts_.clear();
   const auto found = counts_.find({name.tenant, name.queue});
   return found != counts_.end() ? std::optional(found->second) : std::nullopt;
 }
 
 // Time alone changes which limit a backlog waits for. A small queue is not worth the memory.
-void IdleCounts::keep(const store::QueueKey& name, const QueueCounts& counts) {
+void IdleCounts::keep(const store::QueueKey& name, const query::QueueCounts& counts) {
   constexpr std::int64_t kSmallPartitionsMax = 256;
   if (counts.flows.empty() && counts.partitions > kSmallPartitionsMax)
     counts_[{name.tenant, name.queue}] = counts;

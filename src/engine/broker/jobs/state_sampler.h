@@ -9,9 +9,9 @@
 #include "base/async/job.h"
 #include "base/mutex.h"
 #include "broker/metrics/state_sample.h"
-#include "broker/query/stats/resources.h"
 #include "broker/replica_context.h"
 #include "machine/model/effects.h"
+#include "query/resources.h"
 
 namespace queen::broker {
 
@@ -40,13 +40,13 @@ class IdleCounts {
   }
 
   // These belong to the sampler's thread. Call keep() with what was counted after find() had nothing.
-  std::optional<QueueCounts> find(const store::QueueKey& name);
-  void keep(const store::QueueKey& name, const QueueCounts& counts);
+  std::optional<query::QueueCounts> find(const store::QueueKey& name);
+  void keep(const store::QueueKey& name, const query::QueueCounts& counts);
 
  private:
   bool changing_ = false;
   std::atomic<bool> stale_{false};
-  std::map<std::pair<std::string, std::string>, QueueCounts> counts_;  // by tenant and queue
+  std::map<std::pair<std::string, std::string>, query::QueueCounts> counts_;  // by tenant and queue
 };
 
 // Makes one pass over the store. It takes the read lock for a batch of rows at a time, and may block on the

@@ -2,9 +2,9 @@
 #include <deque>
 
 #include "broker/jobs/jobs.h"
-#include "broker/pipeline/log_clock.h"
-#include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
+#include "query/log_time.h"
+#include "query/store_scan.h"
 #include "store/schema/tables.h"
 
 namespace queen::broker {
@@ -39,13 +39,14 @@ Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit
   const auto add_if_due = [&](const store::View& view, store::QueueKey name) {
     const store::Queue* queue = view.find_queue(name.tenant, name.queue);
     if (queue != nullptr &&
-        !machine::excess_dead_letters(view, *queue, log_time_us(view, context.clock), 1).empty())
+        !machine::excess_dead_letters(view, *queue, query::log_time_us(view, context.clock), 1).empty())
       due.push_back(std::move(name));
   };
   while (true) {
     if (due.empty()) co_await job.rest(interval_us);
     due.clear();
-    for (RowScan queues(context.store, store::kQueues, {}); queues.step(add_if_due);) co_await job.rest(0);
+    for (query::RowScan queues(context.store, store::kQueues, {}); queues.step(add_if_due);)
+      co_await job.rest(0);
     const std::int64_t ends_us = context.clock.mono_us() + interval_us;
     for (std::int64_t first_turns = std::ssize(due); !due.empty(); due.pop_front(), --first_turns) {
       if (first_turns <= 0 && context.clock.mono_us() >= ends_us) break;

@@ -7,12 +7,13 @@
 #include "base/hash.h"
 #include "base/message_content.h"
 #include "base/text.h"
-#include "broker/encryption_keys.h"
-#include "broker/query/dead_letter_payload.h"
-#include "broker/query/state/erasure_reads.h"
-#include "broker/query/store_scan.h"
+#include "broker/pipeline/key_activation.h"
 #include "crypto/payload_cipher.h"
 #include "qlog/format/record.h"
+#include "query/dead_letter_payload.h"
+#include "query/state/encryption_keys.h"
+#include "query/state/erasure_reads.h"
+#include "query/store_scan.h"
 #include "store/typed/backlog.h"
 
 namespace queen::broker {
@@ -47,14 +48,14 @@ Task<void> TimerFiring::run(Job& job) {
   if (settings_.tick_us == 0) co_return;
   job_ = &job;
   hold_ = Hold::none;
-  const EncryptionKeys keys(deps_.cipher, deps_.state);
+  const query::EncryptionKeys keys(deps_.cipher, deps_.state);
   // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
   WaitingTimers waiting;
   // A step without progress read timers that have since been rescheduled; wait for the next tick.
   for (bool progressed = true;;) {
     if (!std::exchange(progressed, false)) co_await job.rest(settings_.tick_us);
-    if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(kTimersFireSwitch)) continue;
+    if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(query::kTimersFireSwitch)) continue;
     const bool starting = deps_.clock.mono_us() < erasures_until_us;
     waiting.scheduled(scheduled_us_.exchange(store::kNever));
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
@@ -62,7 +63,7 @@ Task<void> TimerFiring::run(Job& job) {
                                keys.active() ? keys.cipher() : nullptr);
     if (due.lacks_key && keys.cipher() != nullptr) {
       const Uuid request_id = make_uuid_v7(deps_.clock.wall_us(), deps_.random);
-      const auto activated = co_await job.wait(keys.activate(submit_, request_id));
+      const auto activated = co_await job.wait(activate_key(keys, submit_, request_id));
       if (!activated) job.fail("a command failed: " + std::string(name_of(activated.error().code)));
     }
 
@@ -147,7 +148,7 @@ class Step {
     timer.batch = batch.index;
     timer.item = item;
     if (row.attempts + 1 >= settings_.attempts_max)
-      timer.dead_letter_payload = DeadLetterPayload{message, row.encrypted}.encode();
+      timer.dead_letter_payload = query::DeadLetterPayload{message, row.encrypted}.encode();
     return true;
   }
   bool full() const { return count_ >= settings_.fire_batch; }
@@ -248,7 +249,7 @@ struct DueSearch {
     if (!fresh) return at->second;
     const auto backlog = store::bounded_backlog(view, name.first, name.second);
     const store::Queue* queue = view.find_queue(name.first, name.second);
-    return at->second = {.is_held = may_lack_erasures(view, name.first, name.second, restored_at),
+    return at->second = {.is_held = query::may_lack_erasures(view, name.first, name.second, restored_at),
                          .room = backlog ? backlog->room() : INT64_MAX,
                          .encrypts = queue != nullptr && queue->row && queue->row->encryption_enabled};
   }
@@ -257,7 +258,7 @@ struct DueSearch {
   // the first of them, which may yet fail to fire. Returns whether there is one.
   bool scan(std::int64_t& from_us, const QueueName* only) {
     bool found = false;
-    RowScan timers(rows, store::kTimersDue, {});
+    query::RowScan timers(rows, store::kTimersDue, {});
     timers.start_at(store::kTimersDue.prefix(from_us));
     timers.run([&](const store::View& view, store::TimerDueKey due) {
       if (due.due > now_us || step.full()) return false;

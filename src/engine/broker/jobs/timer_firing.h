@@ -11,8 +11,8 @@
 
 #include "broker/broker.h"
 #include "broker/pipeline/submit.h"
-#include "broker/query/state/state_reads.h"
 #include "broker/settings.h"
+#include "query/state/state_reads.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -56,7 +56,7 @@ std::string raw_message(BytesView payload);
 class TimerFiring {
  public:
   struct Dependencies {
-    const StateReads& state;
+    const query::StateReads& state;
     Clock& clock;
     Random& random;
     std::function<std::int64_t()> lead_us;  // log time minus wall time

@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <map>
 
-#include "broker/query/store_scan.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {

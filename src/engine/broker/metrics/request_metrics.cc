@@ -131,7 +131,7 @@ void mark_items(const machine::AckCommand& ack, const store::View& view, QueueIn
 
 LagSum lag_of(const PopPart& part, std::int64_t now_us) {
   LagSum out;
-  for (const Message& message : part.messages) {
+  for (const query::Message& message : part.messages) {
     const auto late = static_cast<std::uint64_t>(std::max<std::int64_t>(0, now_us - message.ts_us));
     out.sum_us += late;
     out.max_us = std::max(out.max_us, late);

@@ -6,15 +6,8 @@
 #include <cstdint>
 
 #include "base/clock.h"
-#include "machine/apply/apply.h"
 
 namespace queen::broker {
-
-// Returns a lower bound of log time, for readers of the store. It includes the wall clock, as an idle replica
-// applies no entries, and stays ahead of a wall clock that was set back.
-inline std::int64_t log_time_us(const store::View& view, Clock& clock) {
-  return std::max(clock.wall_us(), machine::safe_time_us(view));
-}
 
 // With Follow::monotonic it advances at real speed even if the wall clock steps back: max(wall, last + 1,
 // last + elapsed monotonic time). With Follow::wall it advances by 1 µs per call until the wall clock catches

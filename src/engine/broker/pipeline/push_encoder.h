@@ -5,9 +5,9 @@
 #include <span>
 #include <string_view>
 
-#include "broker/encryption_keys.h"
 #include "machine/commands/push.h"
 #include "qlog/format/compressor_pool.h"
+#include "query/state/encryption_keys.h"
 #include "record_batch/batch.h"
 
 namespace queen::broker {
@@ -17,10 +17,11 @@ namespace queen::broker {
 class PayloadEncryptor {
  public:
   // The arguments outlive it. `cipher` is null on a node without a key.
-  PayloadEncryptor(const crypto::PayloadCipher* cipher, const StateReads& state, std::string_view tenant)
+  PayloadEncryptor(const crypto::PayloadCipher* cipher, const query::StateReads& state,
+                   std::string_view tenant)
       : keys_(cipher, state), state_(state), tenant_(tenant) {}
 
-  // Makes should_encrypt() true for every queue. Requires that EncryptionKeys::activate() has succeeded.
+  // Makes should_encrypt() true for every queue. Requires that activate_key() has succeeded.
   void encrypt_for_all_queues() { all_queues_ = true; }
   // Returns true if the queue has encryption enabled and this node may encrypt. The planner checks the queue
   // again and rejects plaintext with `encryption_required`.
@@ -29,8 +30,8 @@ class PayloadEncryptor {
   Bytes encrypt(std::string_view payload) const;
 
  private:
-  EncryptionKeys keys_;
-  const StateReads& state_;
+  query::EncryptionKeys keys_;
+  const query::StateReads& state_;
   std::string_view tenant_;
   bool all_queues_ = false;
 };

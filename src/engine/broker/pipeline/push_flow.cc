@@ -80,14 +80,14 @@ PushResponse push_response(std::span<const machine::PushBatchOutcome> batches) {
 
 // Sets the id of the first duplicate's original, and those of the following ones in the same append, so that
 // it is decompressed once for all of them. They are sorted by offset. Returns how many it has set.
-RequestResult<std::size_t> read_originals(const Reader& reader, const machine::PushBatchOutcome& batch,
+RequestResult<std::size_t> read_originals(const query::Reader& reader, const machine::PushBatchOutcome& batch,
                                           std::span<PushItemResponse* const> duplicates) {
   const std::uint64_t first = duplicates.front()->offset;
-  const Messages append =
-      duplicates.size() > 1 ? reader.whole_append(batch.pid, batch.queue_id, first) : Messages();
+  const query::Messages append =
+      duplicates.size() > 1 ? reader.whole_append(batch.pid, batch.queue_id, first) : query::Messages();
   std::size_t count = 0;
   for (PushItemResponse* item : duplicates) {
-    const auto found = std::ranges::lower_bound(append.messages, item->offset, {}, &Message::offset);
+    const auto found = std::ranges::lower_bound(append.messages, item->offset, {}, &query::Message::offset);
     if (found == append.messages.end()) break;
     if (found->offset == item->offset) item->message_id = found->id;
     ++count;
@@ -105,7 +105,7 @@ RequestResult<std::size_t> read_originals(const Reader& reader, const machine::P
 
 // Reads the log on the reader threads, and lets their other work run after each append.
 Task<RequestResult<PushResponse>> response_with_originals(
-    const Reader& reader, Pool& readers, std::span<const machine::PushBatchOutcome> batches) {
+    const query::Reader& reader, Pool& readers, std::span<const machine::PushBatchOutcome> batches) {
   PushResponse response = push_response(batches);
   for (std::size_t i = 0; i < batches.size(); ++i) {
     std::vector<PushItemResponse*> duplicates;
@@ -124,7 +124,7 @@ Task<RequestResult<PushResponse>> response_with_originals(
 
 }  // namespace
 
-Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const Reader& reader,
+Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const query::Reader& reader,
                                                  machine::Command& command) {
   auto& push = std::get<machine::PushCommand>(command.body);
   if (auto error = machine::check_width(push, kPushWidthMax))

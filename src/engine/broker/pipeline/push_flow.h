@@ -2,8 +2,8 @@
 #pragma once
 
 #include "broker/pipeline/submitter.h"
-#include "broker/read/reader.h"
 #include "broker/write_service.h"
+#include "query/read/reader.h"
 
 namespace queen::broker {
 
@@ -12,7 +12,7 @@ inline constexpr machine::PushWidth kPushWidthMax{.partitions = 100'000, .queues
 // A push to many partitions or queues is committed in slices, one after the other, so that other clients'
 // commands are planned in between. If a slice other than the first fails, the error is `outcome_unknown`.
 // Thread-safe. The arguments are borrowed until the task ends, and `command` is consumed.
-Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const Reader& reader,
+Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const query::Reader& reader,
                                                  machine::Command& command);
 
 }  // namespace queen::broker

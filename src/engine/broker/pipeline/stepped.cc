@@ -1,7 +1,7 @@
 #include "broker/pipeline/stepped.h"
 
-#include "broker/history/cold_lake.h"
-#include "broker/query/stats/group_reads.h"
+#include "broker/cold/cold_lake.h"
+#include "query/stats/group_reads.h"
 
 namespace queen::broker {
 namespace {
@@ -98,7 +98,7 @@ Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::
       co_return *std::move(failure);
     const ReplicaContext& context = submitter.context();
     co_await resume_on(*context.threads.admin_readers);
-    queues = GroupReads(context.store, context.logs, context.clock).queues_of(tenant, deletion.group);
+    queues = query::GroupReads(context.store, context.logs, context.clock).queues_of(tenant, deletion.group);
   }
   GroupDeleted deleted;
   for (const std::string& queue : queues) {

@@ -1,8 +1,8 @@
 #include "broker/pipeline/submitter.h"
 
-#include "broker/history/cold_lake.h"
-#include "broker/read/ack_reads.h"
-#include "broker/read/cold_log.h"
+#include "broker/cold/ack_reads.h"
+#include "broker/cold/cold_lake.h"
+#include "query/read/cold_log.h"
 
 namespace queen::broker {
 namespace {
@@ -85,7 +85,8 @@ Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::P
   }
 
   for (const machine::ColdRead& lookup : rows.lookups) {
-    const Status read = ColdLog(context.logs, context.settings.bounds).read({&lookup, 1}, pop.cold);
+    const Status read =
+        query::ColdLog(context.logs, context.settings.bounds.reads).read({&lookup, 1}, pop.cold);
     if (read) continue;
     const RequestError error{ErrorCode::internal, read.error().what};
     if (!failures.add_log_failure(pop, lookup.pid, error)) co_return error;
@@ -108,7 +109,8 @@ Task<RequestResult<void>> read_evicted_rows(const ReplicaContext& context, machi
     co_await resume_on(*context.threads.readers);
   }
 
-  const Status read = ColdLog(context.logs, context.settings.bounds).read(rows.lookups, *rows.into);
+  const Status read =
+      query::ColdLog(context.logs, context.settings.bounds.reads).read(rows.lookups, *rows.into);
   if (read) co_return RequestResult<void>();
   const bool too_many_acks = read.error().code == Errc::full && ack != nullptr;
   co_return RequestError{too_many_acks ? ErrorCode::bad_request : ErrorCode::internal, read.error().what};

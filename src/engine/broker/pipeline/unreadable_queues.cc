@@ -76,8 +76,8 @@ void UnreadableQueues::avoid_outages(const std::string& tenant, machine::PopComm
   for (const std::uint64_t queue_id : queue_ids) add_unreadable_queue(context_.store.read(), pop, queue_id);
 }
 
-std::vector<ReadFailure> UnreadableQueues::list(const std::string& tenant) const {
-  std::vector<ReadFailure> out;
+std::vector<query::ReadFailure> UnreadableQueues::list(const std::string& tenant) const {
+  std::vector<query::ReadFailure> out;
   const MutexLock lock(mutex_);
   const auto found = tenants_.find(tenant);
   if (found == tenants_.end()) return out;

@@ -11,9 +11,9 @@
 
 #include "base/mutex.h"
 #include "base/time_units.h"
-#include "broker/query/stats/resources.h"
 #include "broker/replica_context.h"
 #include "machine/commands/pop.h"
+#include "query/resources.h"
 
 namespace queen::broker {
 
@@ -37,11 +37,11 @@ class UnreadableQueues {
   void avoid_outages(const std::string& tenant, machine::PopCommand& pop) const;
 
   // Returns the latest failure of each queue and group, ordered by queue.
-  std::vector<ReadFailure> list(const std::string& tenant) const;
+  std::vector<query::ReadFailure> list(const std::string& tenant) const;
 
  private:
   struct Entry {
-    ReadFailure failure;
+    query::ReadFailure failure;
     bool outage = false;
     std::int64_t mono_us = 0;
   };

@@ -1,43 +1,45 @@
 #include "broker/quota/tenant_footprint.h"
 
-#include "broker/query/stats/partition_stats.h"
-#include "broker/query/store_scan.h"
+#include "query/state/partition_stats.h"
+#include "query/store_scan.h"
 #include "store/schema/topic_rows.h"
 
 namespace queen::broker {
 
-TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail) {
+TenantFootprint measure_footprint(const query::StateReads& state, const std::string& tenant,
+                                  NameDetail detail) {
   const store::SharedStore& rows = state.rows();
   TenantFootprint out;
   // Timers and open Kafka transactions come before queues, so that one which ends during the scan is not
   // missed by both.
   out.bytes = rows.read()->memory_of(tenant);
-  each_row(rows, store::kTimers, store::kTimers.prefix(tenant),
-           [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
-             if (detail == NameDetail::none) return false;
-             auto& partitions = out.names[timer.key().queue];
-             if (detail == NameDetail::partitions) partitions.insert(timer.row().partition);
-             return true;
-           });
+  query::each_row(rows, store::kTimers, store::kTimers.prefix(tenant),
+                  [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
+                    if (detail == NameDetail::none) return false;
+                    auto& partitions = out.names[timer.key().queue];
+                    if (detail == NameDetail::partitions) partitions.insert(timer.row().partition);
+                    return true;
+                  });
   if (detail == NameDetail::partitions)
-    each_row(rows, store::kStaged, store::kStaged.prefix(tenant), [&](const store::StagedRow& staged) {
+    query::each_row(rows, store::kStaged, store::kStaged.prefix(tenant), [&](const store::StagedRow& staged) {
       for (const store::StagedAppend& append : staged.appends)
         out.names[staged.topic].insert(append.partition);
     });
-  each_queue(rows, tenant, [&](const store::View& view, const store::QueueKey& name) {
-    out.bytes += std::max<std::int64_t>(counters_of(view, tenant, name.queue).retained_bytes, 0);
+  query::each_queue(rows, tenant, [&](const store::View& view, const store::QueueKey& name) {
+    out.bytes += std::max<std::int64_t>(query::counters_of(view, tenant, name.queue).retained_bytes, 0);
     if (detail != NameDetail::none) out.names.try_emplace(name.queue);
   });
   if (detail != NameDetail::partitions) return out;
   for (auto& named : out.names) {
-    each_partition(rows, tenant, named.first, [&](const store::View& view, Pid pid, const store::Partition&) {
-      named.second.emplace(view.partition_name(pid));
-    });
+    query::each_partition(rows, tenant, named.first,
+                          [&](const store::View& view, Pid pid, const store::Partition&) {
+                            named.second.emplace(view.partition_name(pid));
+                          });
   }
   return out;
 }
 
-bool has_group(const StateReads& state, std::string_view tenant, std::string_view queue,
+bool has_group(const query::StateReads& state, std::string_view tenant, std::string_view queue,
                std::string_view group) {
   const auto view = state.rows().read();
   const store::Queue* found = view->find_queue(tenant, queue);
@@ -47,14 +49,14 @@ bool has_group(const StateReads& state, std::string_view tenant, std::string_vie
   return reader != nullptr && reader->row;
 }
 
-std::optional<std::string> streams_query_source(const StateReads& state, std::string_view tenant,
+std::optional<std::string> streams_query_source(const query::StateReads& state, std::string_view tenant,
                                                 std::string_view name) {
   std::optional<std::string> found;
-  each_row(state.rows(), store::kStreamsQueries, store::kStreamsQueries.prefix(tenant),
-           [&](const store::StreamsQueryRow& row) {
-             if (row.name == name) found = row.source;
-             return !found;
-           });
+  query::each_row(state.rows(), store::kStreamsQueries, store::kStreamsQueries.prefix(tenant),
+                  [&](const store::StreamsQueryRow& row) {
+                    if (row.name == name) found = row.source;
+                    return !found;
+                  });
   return found;
 }
 

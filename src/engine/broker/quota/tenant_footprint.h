@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "broker/query/state/state_reads.h"
+#include "query/state/state_reads.h"
 
 namespace queen::broker {
 
@@ -19,13 +19,14 @@ struct TenantFootprint {
 enum class NameDetail : std::uint8_t { none, queues, partitions };
 
 // Thread-safe. Scans the tenant's rows, so call it through AdminService::post(). It is not a snapshot.
-TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail);
+TenantFootprint measure_footprint(const query::StateReads& state, const std::string& tenant,
+                                  NameDetail detail);
 
 // Both are thread-safe. The default group, kQueueMode, counts as existing if its queue does.
-bool has_group(const StateReads& state, std::string_view tenant, std::string_view queue,
+bool has_group(const query::StateReads& state, std::string_view tenant, std::string_view queue,
                std::string_view group);
 // Returns the source queue of the streams query with this name, if there is one.
-std::optional<std::string> streams_query_source(const StateReads& state, std::string_view tenant,
+std::optional<std::string> streams_query_source(const query::StateReads& state, std::string_view tenant,
                                                 std::string_view name);
 
 }  // namespace queen::broker

@@ -6,8 +6,8 @@
 #include <unordered_map>
 
 #include "base/mutex.h"
-#include "broker/query/store_scan.h"
 #include "broker/quota/token_bucket.h"
+#include "query/store_scan.h"
 
 namespace queen::broker {
 namespace {
@@ -51,16 +51,16 @@ QuotaSettings::Rate rate_of(std::int64_t own, const QuotaSettings::Rate& otherwi
 }
 
 // Scans the tenant's rows.
-TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what) {
+TenantUsage count_usage(const query::StateReads& state, const std::string& tenant, UsageKind what) {
   TenantUsage out;
   if (what != UsageKind::timers) {
-    each_row(state.rows(), store::kKv, store::kKv.prefix(tenant), [&](const store::KvRow& row) {
+    query::each_row(state.rows(), store::kKv, store::kKv.prefix(tenant), [&](const store::KvRow& row) {
       ++out.kv_rows;
       out.kv_bytes += std::ssize(row.value);
     });
   }
   if (what != UsageKind::kv)
-    each_row(state.rows(), store::kTimers, store::kTimers.prefix(tenant), [&] { ++out.timers; });
+    query::each_row(state.rows(), store::kTimers, store::kTimers.prefix(tenant), [&] { ++out.timers; });
   return out;
 }
 
@@ -84,8 +84,8 @@ struct TenantLimiter::State {
   std::uint64_t switches_epoch GUARDED_BY(mutex) = 0;
 };
 
-TenantLimiter::Sources TenantLimiter::sources_of(const StateReads& state) {
-  const StateReads* from = &state;
+TenantLimiter::Sources TenantLimiter::sources_of(const query::StateReads& state) {
+  const query::StateReads* from = &state;
   return {[from](std::string_view name) { return from->on(name); },
           [from](store::QuotaKind kind, const std::string& tenant) { return from->quota(kind, tenant); },
           [from] { return from->quotas(store::QuotaKind::kv); },
@@ -111,8 +111,8 @@ TenantLimiter::Switches TenantLimiter::switches() {
   if (state_->switches_epoch == epoch && clock_.mono_us() - state_->switches_read_at < kCacheTtlUs)
     return state_->switches;
   lock.unlock();
-  const Switches read{sources_.on(kKvSwitch), sources_.on(kTimersScheduleSwitch),
-                      sources_.on(kTimersFireSwitch), sources_.on(kEphemeralSwitch)};
+  const Switches read{sources_.on(query::kKvSwitch), sources_.on(query::kTimersScheduleSwitch),
+                      sources_.on(query::kTimersFireSwitch), sources_.on(query::kEphemeralSwitch)};
   lock.lock();
   state_->switches = read;
   state_->switches_read_at = clock_.mono_us();

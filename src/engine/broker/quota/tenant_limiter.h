@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "broker/query/state/state_reads.h"
 #include "broker/quota/settings.h"
 #include "broker/response.h"
+#include "query/state/state_reads.h"
 
 namespace queen::broker {
 
@@ -105,7 +105,7 @@ class TenantLimiter {
     std::function<std::vector<std::pair<std::string, store::QuotaRow>>()> kv_quotas;
     std::function<TenantUsage(const std::string& tenant, UsageKind what)> use;
   };
-  static Sources sources_of(const StateReads& state);
+  static Sources sources_of(const query::StateReads& state);
 
   // `settings` and `clock` outlive it.
   TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings);

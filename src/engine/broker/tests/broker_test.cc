@@ -170,7 +170,7 @@ TEST_F(BrokerTest, AcknowledgedPushesSurviveRestart) {
   ASSERT_TRUE(again.batches[0][0].message_id);
   EXPECT_EQ(again.batches[0][1].status, Status::queued);
   EXPECT_EQ(again.batches[0][1].offset, 2U);
-  const std::vector<FetchEntry> entries = {{"orders", "a", 0, 1 << 20}};
+  const std::vector<query::FetchEntry> entries = {{"orders", "a", 0, 1 << 20}};
   const auto fetched = broker_->queries().fetch(std::string(kDefaultTenant), entries);
   ASSERT_TRUE(fetched);
   ASSERT_EQ((*fetched)[0].messages.messages.size(), 3U);
@@ -300,7 +300,7 @@ TEST_F(BrokerTest, ParkedPopIsWokenWhenADelayIsLowered) {
 TEST_F(BrokerTest, AFetchOfAPartitionThatDoesNotExistIsWokenOnlyByItsFirstPush) {
   push("other", {"1"});
   std::atomic<int> wakes = 0;
-  const FetchEntry entry{"orders", "mine"};
+  const query::FetchEntry entry{"orders", "mine"};
   broker_->queries().on_partition_append(std::string(kDefaultTenant), {&entry, 1}, [&wakes] { ++wakes; });
 
   push("other", {"2"});
@@ -325,13 +325,13 @@ TEST_F(BrokerTest, PopByNamespaceReturnsMessages) {
 TEST_F(BrokerTest, FindsOffsetsByTimestamp) {
   push("a", {"x"});
   push("a", {"y", "z"});
-  FetchEntry all{"orders", "a", 0, 1 << 20};
+  query::FetchEntry all{"orders", "a", 0, 1 << 20};
   const auto fetched = broker_->queries().fetch(std::string(kDefaultTenant), {&all, 1});
   const auto& messages = fetched->front().messages.messages;
   ASSERT_EQ(messages.size(), 3U);
   const auto at = [&](std::int64_t since, const std::string& queue = "orders",
                       const std::string& partition = "a") {
-    OffsetEntry entry{queue, partition, since};
+    query::OffsetEntry entry{queue, partition, since};
     return result_of(broker_->queries().offsets(std::string(kDefaultTenant), {&entry, 1}))->front();
   };
   EXPECT_EQ(at(0).offset, 0U);
@@ -379,7 +379,7 @@ TEST_F(BrokerTest, DeadLetterKeepsItsPayload) {
   const auto acked = ack("g", *popped, machine::AckStatus::dlq);
   ASSERT_TRUE(acked);
   EXPECT_TRUE(std::get<machine::AckOutcome>(acked->body).items[0].dlq);
-  const auto queues = broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts);
+  const auto queues = broker_->admin().queues(std::string(kDefaultTenant), query::QueueDetail::counts);
   ASSERT_EQ(queues.queues.size(), 1U);
   EXPECT_EQ(queues.queues[0].dead_letter, 1);
   EXPECT_EQ(queues.queues[0].pending, 0);
@@ -424,7 +424,7 @@ TEST_F(BrokerTest, ManyThreadsPushingKeepEveryPartitionGapless) {
   }
   for (auto& thread : threads) thread.join();
   restart();
-  const std::vector<FetchEntry> entries = {{"orders", "shared", 0, 8 << 20}};
+  const std::vector<query::FetchEntry> entries = {{"orders", "shared", 0, 8 << 20}};
   const auto fetched = broker_->queries().fetch(std::string(kDefaultTenant), entries);
   ASSERT_EQ((*fetched)[0].messages.messages.size(), static_cast<std::size_t>(kThreads * kPushes));
   std::uint64_t expected = 0;

@@ -7,9 +7,9 @@
 #include <thread>
 
 #include "broker/broker.h"
-#include "broker/query/stats/groups.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
+#include "query/groups.h"
 
 namespace queen::broker::cold_log_test {
 namespace {
@@ -175,20 +175,20 @@ class TestNode {
     return acked.noop ? "noop" : acked.dlq ? "dlq" : "done";
   }
   std::uint64_t kv_rows() {
-    return broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts).kv_rows;
+    return broker_->admin().queues(std::string(kDefaultTenant), query::QueueDetail::counts).kv_rows;
   }
-  FetchEntryResponse fetch(std::uint64_t offset) {
-    const std::vector<FetchEntry> entries = {{"orders", "a", offset, 1 << 20}};
+  query::FetchEntryResponse fetch(std::uint64_t offset) {
+    const std::vector<query::FetchEntry> entries = {{"orders", "a", offset, 1 << 20}};
     return broker_->queries().fetch(std::string(kDefaultTenant), entries)->at(0);
   }
-  QueueSummary summary() {
-    return broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts).queues.at(0);
+  query::QueueSummary summary() {
+    return broker_->admin().queues(std::string(kDefaultTenant), query::QueueDetail::counts).queues.at(0);
   }
-  std::vector<GroupCursor> lagging(std::int64_t longer_than_us) {
+  std::vector<query::GroupCursor> lagging(std::int64_t longer_than_us) {
     return broker_->admin().groups().lagging(std::string(kDefaultTenant), longer_than_us);
   }
   std::optional<std::uint64_t> position(const std::string& group) {
-    const std::vector<PositionRequest> requested = {{"orders", "a"}};
+    const std::vector<query::PositionRequest> requested = {{"orders", "a"}};
     return broker_->admin().groups().positions(std::string(kDefaultTenant), group, requested).at(0).offset;
   }
   std::uint64_t cold_claims() { return broker_->admin().health().claims.cold; }

@@ -30,7 +30,7 @@ class ConsumersTest : public ::testing::Test {
   // Delivers one message, whose lease the store does not have, as after an ack.
   store::LeaseId pop(const std::string& name) {
     const machine::Command sent = command();
-    const Message message{};
+    const query::Message message{};
     PopResponse response;
     response.parts.emplace_back().messages = {&message, 1};
     Consumers::Pop(consumers_, sent, {name}).end(response.parts);

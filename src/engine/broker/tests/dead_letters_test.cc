@@ -1,14 +1,14 @@
 // Lists and look-ups of dead letters over a store in RAM.
-#include "broker/query/browse/dead_letters.h"
+#include "query/browse/dead_letters.h"
 
 #include <gtest/gtest.h>
 
 #include "base/text.h"
 #include "broker/pipeline/stepped.h"
-#include "broker/query/store_scan.h"
 #include "broker/tests/replica_context_fixture.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
+#include "query/store_scan.h"
 #include "store/schema/keys.h"
 
 namespace queen::broker::dead_letters_test {
@@ -52,7 +52,7 @@ class DeadLettersTest : public ::testing::Test {
     for (const Uuid& id : ids) out.push_back(id.bytes[15] + 256U * id.bytes[14]);
     return out;
   }
-  std::vector<std::uint64_t> page(const DeadLetterFilter& filter, const PageRange& range = {},
+  std::vector<std::uint64_t> page(const query::DeadLetterFilter& filter, const query::PageRange& range = {},
                                   std::uint64_t* total = nullptr) {
     const auto page = dead_letters_.page(kOwner, filter, range);
     if (total != nullptr) *total = page.total;
@@ -63,7 +63,7 @@ class DeadLettersTest : public ::testing::Test {
   using Numbers = std::vector<std::uint64_t>;
 
   store::Store store_;
-  DeadLetters dead_letters_{store_};
+  query::DeadLetters dead_letters_{store_};
 };
 
 TEST_F(DeadLettersTest, AreListedNewestFirstOverAllQueues) {

@@ -95,15 +95,15 @@ class LogCleanerTest : public testing::ReplicaContextFixture {
   void wait(std::int64_t seconds) { timers().run_for(seconds * kSecondUs); }
 
   // Reads to the end. Returns the key and offset of each record, or the error.
-  std::string fetch(std::uint64_t from = 0, const FetchLimits& limits = {}) {
+  std::string fetch(std::uint64_t from = 0, const query::FetchLimits& limits = {}) {
     std::string out;
-    for (FetchEntry entry{"q", "0", from};;) {
+    for (query::FetchEntry entry{"q", "0", from};;) {
       const auto read = reader_.fetch(kTenant, std::span(&entry, 1), limits);
       if (!read) return out + std::string(name_of(read.error().code));
-      const FetchEntryResponse& result = read->front();
+      const query::FetchEntryResponse& result = read->front();
       if (result.messages.messages.empty())
         return out + (entry.offset == result.high_watermark ? "" : result.error + "!");
-      for (const Message& message : result.messages.messages) {
+      for (const query::Message& message : result.messages.messages) {
         const MessageContent content = MessageContent::of(message.payload);
         const char key = content.key.value_or("-").front();
         out += fmt::format("{}{} ", content.is_null() ? static_cast<char>(key & ~0x20) : key, message.offset);
@@ -147,7 +147,7 @@ class LogCleanerTest : public testing::ReplicaContextFixture {
   std::uint64_t pushed_ = 0;
 
  protected:
-  const Reader reader_{store_, *own_logs_};
+  const query::Reader reader_{store_, *own_logs_};
   HeldMemory memory_{store_, {}};
   LogCleaner cleaner_{own_context_, memory_,
                       [this](machine::Command command) { return take_step(std::move(command)); },
@@ -311,7 +311,7 @@ TEST_F(LogCleanerTest, FindsALogTimeInTheBase) {
   wait(3);
   std::string found;
   for (const std::int64_t time_us : times) {
-    const OffsetEntry entry{"q", "0", time_us};
+    const query::OffsetEntry entry{"q", "0", time_us};
     found += std::to_string(result_of(reader_.offset_of(kTenant, entry, {})).value().offset.value());
   }
   EXPECT_EQ(found, "0223456");
@@ -439,8 +439,8 @@ TEST_F(LogCleanerTest, LimitsItsRateAndLetsASmallTenantPassALargeOne) {
 }
 
 Bytes sample_block() {
-  BlockWriter writer(Pid{9});
-  Survivor survivor{3, 1'000};
+  query::BlockWriter writer(Pid{9});
+  query::Survivor survivor{3, 1'000};
   survivor.frame.transaction_id = "t";
   survivor.frame.payload = "1";
   writer.add(survivor);
@@ -460,10 +460,10 @@ TEST(BaseBlock, IsEncodedExactlyAsGolden) {
 TEST(BaseBlock, RejectsEveryTruncationAndALeftoverByte) {
   const Bytes record = sample_block();
   const Bytes payload(qlog::decode_frames(record, 1).value().front().payload);
-  EXPECT_EQ(decode_block(payload).value().previous, 3);
+  EXPECT_EQ(query::decode_block(payload).value().previous, 3);
   for (std::size_t size = 0; size < payload.size(); ++size)
-    EXPECT_FALSE(decode_block(BytesView(payload).substr(0, size))) << size;
-  EXPECT_FALSE(decode_block(payload + '\0'));
+    EXPECT_FALSE(query::decode_block(BytesView(payload).substr(0, size))) << size;
+  EXPECT_FALSE(query::decode_block(payload + '\0'));
 }
 
 }  // namespace

@@ -22,7 +22,7 @@ TEST(MessageReads, NewestComeFirstOverAllPartitions) {
   node.shift(1);
   node.push("q", "a", {"4"});
   EXPECT_EQ(node.browse(node.everything()), "4 3 2 1 ");
-  MessageQuery query = node.everything();
+  query::MessageQuery query = node.everything();
   query.queue = "q";
   EXPECT_EQ(node.browse(query), "4 2 1 ");
   query.partition = "b";
@@ -40,7 +40,7 @@ TEST(MessageReads, APageEndsWhereItsIdsStopFitting) {
     node.push("q", id == "2" || id == "4" ? "a" : "b", {id});
     node.shift(1);
   }
-  MessageQuery query = node.everything();
+  query::MessageQuery query = node.everything();
 
   query.id_bytes_max = 3;
   EXPECT_EQ(node.browse(query), "5 4 3 ");
@@ -62,7 +62,7 @@ TEST(MessageReads, PagesFollowEachOther) {
   const std::string all = node.browse(node.everything());
   EXPECT_TRUE(all.starts_with("19y 19x 18y 18x ")) << all;
   std::string joined;
-  MessageQuery query = node.everything();
+  query::MessageQuery query = node.everything();
   query.limit = 7;
   for (query.offset = 0; query.offset <= 40; query.offset += 7) joined += node.browse(query);
   EXPECT_EQ(joined, all);
@@ -77,7 +77,7 @@ TEST(MessageReads, TimeRangeExcludesItsEnd) {
   }
   const auto view = node.messages(kTenant, node.everything());
   for (const auto& message : view->messages) timestamps.push_back(message.created_at);
-  MessageQuery query = node.everything();
+  query::MessageQuery query = node.everything();
   query.from_us = timestamps[3];
   query.to_us = timestamps[1];
   EXPECT_EQ(node.browse(query), "2 1 ");
@@ -94,7 +94,7 @@ TEST(MessageReads, LabelsNarrowTheQueues) {
   node.configure("y", {}, {{"namespace", "acme"}, {"task", "write"}});
   node.push("x", "a", {"1"});
   node.push("y", "a", {"2"});
-  MessageQuery query = node.everything();
+  query::MessageQuery query = node.everything();
   query.namespace_name = "acme";
   EXPECT_EQ(node.browse(query), "2 1 ");
   query.task = "read";
@@ -107,25 +107,25 @@ TEST(MessageReads, LabelsNarrowTheQueues) {
 TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
   TestBroker node;
   node.push("q", "a", {"1", "2", "3", "4", "5"});
-  const auto by = [&](MessageStatus status, std::uint64_t limit = 200) {
-    MessageQuery query = node.everything();
+  const auto by = [&](query::MessageStatus status, std::uint64_t limit = 200) {
+    query::MessageQuery query = node.everything();
     query.status = status;
     query.limit = limit;
     return node.browse(query);
   };
-  EXPECT_EQ(by(MessageStatus::pending), "5 4 3 2 1 ");
+  EXPECT_EQ(by(query::MessageStatus::pending), "5 4 3 2 1 ");
   node.ack(kQueueMode, node.pop("q", kQueueMode, 3));
-  EXPECT_EQ(by(MessageStatus::completed), "3 2 1 ");
-  EXPECT_EQ(by(MessageStatus::pending), "5 4 ");
+  EXPECT_EQ(by(query::MessageStatus::completed), "3 2 1 ");
+  EXPECT_EQ(by(query::MessageStatus::pending), "5 4 ");
   node.ack("g", node.pop("q", "g", 1), AckStatus::dlq);
   node.ack("g", node.pop("q", "g", 1));
-  EXPECT_EQ(by(MessageStatus::dead_letter), "1 ");
-  EXPECT_EQ(by(MessageStatus::completed), "2 ");
-  EXPECT_EQ(by(MessageStatus::pending), "5 4 3 ");
+  EXPECT_EQ(by(query::MessageStatus::dead_letter), "1 ");
+  EXPECT_EQ(by(query::MessageStatus::completed), "2 ");
+  EXPECT_EQ(by(query::MessageStatus::pending), "5 4 3 ");
   node.pop("q", "g", 1);
-  EXPECT_EQ(by(MessageStatus::pending), "5 4 ");
-  EXPECT_EQ(by(MessageStatus::processing), "3 ");
-  EXPECT_EQ(by(MessageStatus::completed, 1), "2 ");
+  EXPECT_EQ(by(query::MessageStatus::pending), "5 4 ");
+  EXPECT_EQ(by(query::MessageStatus::processing), "3 ");
+  EXPECT_EQ(by(query::MessageStatus::completed, 1), "2 ");
   const auto view = node.messages(kTenant, node.everything());
   std::string seen;
   for (const auto& message : view->messages)
@@ -138,7 +138,7 @@ TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
   EXPECT_TRUE(view->mode.queue_mode);
   EXPECT_EQ(view->mode.groups, 1U);
   node.shift(61);
-  EXPECT_EQ(by(MessageStatus::pending), "5 4 3 ");
+  EXPECT_EQ(by(query::MessageStatus::pending), "5 4 3 ");
 }
 
 TEST(MessageReads, StatusFilterHandlesRunsThatOverlap) {
@@ -149,9 +149,9 @@ TEST(MessageReads, StatusFilterHandlesRunsThatOverlap) {
   node.ack("h", node.pop("q", "h", 1));
   node.pop("q", "h", 4);
   std::string pages;
-  for (const auto status : {MessageStatus::pending, MessageStatus::processing, MessageStatus::completed,
-                            MessageStatus::dead_letter}) {
-    MessageQuery query = node.everything();
+  for (const auto status : {query::MessageStatus::pending, query::MessageStatus::processing,
+                            query::MessageStatus::completed, query::MessageStatus::dead_letter}) {
+    query::MessageQuery query = node.everything();
     query.status = status;
     pages += node.browse(query) + "| ";
   }
@@ -164,7 +164,7 @@ TEST(MessageReads, PageIncludesPayloadAndPosition) {
   node.push("q", "a", {"2", "3"});
   const auto view = node.messages(kTenant, node.everything());
   ASSERT_EQ(view->messages.size(), 3U);
-  const MessageView& row = view->messages[0];
+  const query::MessageView& row = view->messages[0];
   EXPECT_EQ(row.payload, R"({"id":"3"})");
   EXPECT_TRUE(row.id && row.payload_available);
   EXPECT_EQ(fmt::format("{} {} {} {}", row.offset, row.append_base, row.partition, row.queue->name),
@@ -186,11 +186,12 @@ TEST(MessageReads, RowEvictionDoesNotChangeResults) {
     node.run_retention(2'000);
     node.push("q", "a", {"young"});
     std::string out = node.browse(node.everything()) + "| ";
-    MessageQuery query = node.everything();
+    query::MessageQuery query = node.everything();
     query.from_us = node.timestamp_of("m11");
     query.to_us = node.timestamp_of("m21");
     out += node.browse(query) + "| ";
-    for (const auto status : {MessageStatus::pending, MessageStatus::completed, MessageStatus::dead_letter}) {
+    for (const auto status : {query::MessageStatus::pending, query::MessageStatus::completed,
+                              query::MessageStatus::dead_letter}) {
       query = node.everything();
       query.status = status;
       query.limit = 9;
@@ -240,13 +241,14 @@ TEST(MessageReads, DetailReportsGroupsAndFailures) {
   node.ack("g", node.pop("q", "g", 1), AckStatus::dlq);
   node.pop("q", "g", 1);
   found = node.message(kTenant, "1", "1", node.soon());
-  EXPECT_EQ((*found)->message.status, MessageStatus::dead_letter);
+  EXPECT_EQ((*found)->message.status, query::MessageStatus::dead_letter);
   EXPECT_EQ((*found)->error, "because");
   ASSERT_EQ((*found)->groups.size(), 1U);
   const auto& group = (*found)->groups[0];
   EXPECT_EQ(fmt::format("{} {} {}", group.name, group.committed, group.consumed), "g 0 true");
   EXPECT_TRUE(group.lease_expires_at);
-  EXPECT_EQ((*node.message(kTenant, "1", "2", node.soon()))->message.status, MessageStatus::processing);
+  EXPECT_EQ((*node.message(kTenant, "1", "2", node.soon()))->message.status,
+            query::MessageStatus::processing);
 }
 
 // A message below log_start is not returned, although its id is still kept for deduplication.

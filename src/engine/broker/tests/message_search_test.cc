@@ -1,4 +1,4 @@
-#include "broker/query/browse/message_search.h"
+#include "query/browse/message_search.h"
 
 #include "broker/tests/test_broker.h"
 
@@ -6,8 +6,8 @@ namespace queen::broker::message_search_test {
 namespace {
 
 // Matches every message, and has time for only one read in each step.
-SearchQuery short_steps() {
-  SearchQuery query;
+query::SearchQuery short_steps() {
+  query::SearchQuery query;
   query.tenant = testing::kTenant;
   query.queue = "q";
   query.step_us = 0;
@@ -15,11 +15,11 @@ SearchQuery short_steps() {
 }
 
 // Returns the transaction ids, with a bar after each step.
-std::string steps_of(testing::TestBroker& node, SearchQuery query) {
+std::string steps_of(testing::TestBroker& node, query::SearchQuery query) {
   std::string out;
   do {
-    const SearchPage page = result_of(node.resources().search(query, {})).value();
-    for (const MessageView& message : page.messages) out += message.transaction_id;
+    const query::SearchPage page = result_of(node.resources().search(query, {})).value();
+    for (const query::MessageView& message : page.messages) out += message.transaction_id;
     out += '|';
     query.cursor = page.next;
   } while (query.cursor);
@@ -31,7 +31,7 @@ TEST(MessageSearch, AStepEndsAtItsTimeLimitOrSize) {
   node.push("q", "a", {"1", "2", "3"});
   node.push("r", "a", {"x"});
   node.push("q", "b", {"4"});
-  SearchQuery query = short_steps();
+  query::SearchQuery query = short_steps();
   EXPECT_EQ(steps_of(node, query), "123|4|");
   query.step_us = kHourUs;
   query.limit = 2;
@@ -44,12 +44,12 @@ TEST(MessageSearch, ContinuesWithoutWhatWasPushedAfterItBegan) {
   testing::TestBroker node;
   node.push("q", "a", {"1"});
   node.push("q", "b", {"2"});
-  SearchQuery query = short_steps();
-  const SearchPage first = result_of(node.resources().search(query, {})).value();
+  query::SearchQuery query = short_steps();
+  const query::SearchPage first = result_of(node.resources().search(query, {})).value();
   EXPECT_DOUBLE_EQ(first.progress, 0.5);
   node.shift(1);
   node.push("q", "b", {"3"});
-  query.cursor = SearchCursor::parse(first.next.value().text());
+  query.cursor = query::SearchCursor::parse(first.next.value().text());
   EXPECT_EQ(steps_of(node, query), "2|");
 }
 
@@ -57,7 +57,7 @@ TEST(MessageSearch, ACursorOfAnotherTenantShowsNothingOfIt) {
   testing::TestBroker node;
   node.push("q", "a", {"1", "2"});
   node.push("q", "a", {"x"}, testing::kOther);
-  SearchQuery query = short_steps();
+  query::SearchQuery query = short_steps();
   query.limit = 1;
   query.cursor = result_of(node.resources().search(query, {})).value().next.value();
   query.tenant = testing::kOther;

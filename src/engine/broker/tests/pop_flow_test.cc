@@ -26,7 +26,7 @@ class PopFlowTest : public testing::ReplicaContextFixture {
     for (Submitted& call : std::exchange(submitted_, {})) call.done(result);
   }
   // Appends the payload 42 to partition 1. The log stays empty.
-  void append_message() {
+  void query::append_message() {
     qlog::MessageFrame frame;
     frame.payload = "42";
     Bytes frames;
@@ -88,7 +88,7 @@ class PopFlowTest : public testing::ReplicaContextFixture {
   const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
   const QueueName name_{std::string(kDefaultTenant), "orders"};
   PopResponse response_;  // of the last pop that succeeded
-  Reader reader_{store_, *logs_};
+  query::Reader reader_{store_, *logs_};
   std::deque<machine::Command> commands_;
   PopFlow flow_{submitter_, reader_, [] { return 0; }};
 };
@@ -206,7 +206,7 @@ TEST_F(PopFlowTest, EachTokenWakesOnePacedPopOnTime) {
     timers().run_for(100);
     ASSERT_EQ(submitted_.size(), 1U);
     use_token();
-    append_message();
+    query::append_message();
     claim_message();
   }
   timers().run_for(1);
@@ -409,11 +409,11 @@ TEST_F(PinnedPopTest, APopThatHasEndedLeavesTheIndex) {
 
 // The log is empty, so the message can only come from memory.
 TEST_F(PopFlowTest, KeepsMessagesOnlyForPopsAndReadsThemOnTheClientsThread) {
-  append_message();
+  query::append_message();
   EXPECT_EQ(flow_.recent_bytes(), 0U);
 
   start_long_poll();
-  append_message();
+  query::append_message();
   claim_message();
   EXPECT_EQ(flow_.claims().from_memory, 0U);
   timers().run_for(1);
@@ -426,7 +426,7 @@ TEST_F(PopFlowTest, KeepsMessagesOnlyForPopsAndReadsThemOnTheClientsThread) {
 TEST_F(PopFlowTest, ACancelledPopReleasesWhatItWouldCommitOnDelivery) {
   std::stop_source client;
   start_long_poll(client.get_token(), true);
-  append_message();
+  query::append_message();
   client.request_stop();
   claim_message();
   timers().run_for(1);

@@ -36,7 +36,7 @@ class PushFlowTest : public testing::ReplicaContextFixture {
     return result_.value().error();
   }
 
-  Reader reader_{store_, *logs_};
+  query::Reader reader_{store_, *logs_};
   machine::Command command_;
   std::optional<RequestResult<PushResponse>> result_;
 };

@@ -15,7 +15,7 @@ using testing::TestBroker;
 
 constexpr std::size_t kMany = 1000;
 
-std::string text(const MessageStats& stats) {
+std::string text(const query::MessageStats& stats) {
   return fmt::format("{} {} {} {} {} {}", stats.total, stats.unconsumed, stats.waiting(), stats.processing,
                      stats.completed(), stats.dead_letter);
 }

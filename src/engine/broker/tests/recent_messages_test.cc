@@ -42,10 +42,10 @@ class RecentMessagesTest : public ::testing::Test {
   }
   static Ids read(const RecentMessages::Copy& copy, const machine::PopClaim& of,
                   std::uint64_t bytes_max = UINT64_MAX) {
-    Messages found;
+    query::Messages found;
     copy.read(of.pid, of.deliver_from, of.last, bytes_max, found);
     Ids out;
-    for (const Message& message : found.messages) out.emplace_back(message.transaction_id);
+    for (const query::Message& message : found.messages) out.emplace_back(message.transaction_id);
     return out;
   }
   Ids read(const machine::PopClaim& of, std::uint64_t bytes_max = UINT64_MAX) {

@@ -94,7 +94,7 @@ TEST_F(RequestMetricsTest, QueueStatusReflectsCursors) {
   auto queue_status = node_.resources().queue_status(kTenant, {});
   ASSERT_EQ(queue_status.queues.size(), 2U);
   EXPECT_EQ(queue_status.queues[0].name, "bills");
-  const QueueActivity& orders = queue_status.queues[1];
+  const query::QueueActivity& orders = queue_status.queues[1];
   EXPECT_EQ(orders.partitions, 2U);
   EXPECT_EQ(orders.stats.total, 4);
   EXPECT_EQ(orders.stats.unconsumed, 4);

@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
-#include "broker/history/history.h"
 #include "broker/jobs/retention_scanner.h"
 #include "machine/model/sink_keys.h"
+#include "query/history/history.h"
 #include "store/schema/tables.h"
 #include "store/store.h"
 
@@ -56,18 +56,18 @@ TEST(History, DoesNotAskTheLakeForATimeThatItHasNotCommitted) {
   rows.put(store::Keyspace::kv,
            store::kKv.key("t", "queen-s3", machine::sink_document_key("lake", "q", "committed")),
            store::encode_row(kv));
-  PartitionHistory partition;
+  query::PartitionHistory partition;
   partition.tenant = "t";
   partition.queue = "q";
   partition.sink = "lake";
   partition.range.times.from = 0;
   partition.range.end = 7;
   partition.newest_us = kCommittedUs + kHourUs;
-  const History history(rows);
+  const query::History history(rows);
   const auto find = [&](std::int64_t since_us) {
-    RequestResult<LakeOffset> found;
+    RequestResult<query::LakeOffset> found;
     start(history.find(partition, since_us),
-          [&](RequestResult<LakeOffset> result) { found = std::move(result); });
+          [&](RequestResult<query::LakeOffset> result) { found = std::move(result); });
     return found;
   };
 

@@ -287,7 +287,8 @@ TEST_F(SnapshotStorageTest, OpensAsABroker) {
   SystemRandom random;
   const auto broker = Broker::open(small_files(received_), *disk_, clock, random, log_, nullptr);
   ASSERT_TRUE(broker) << broker.error().what;
-  EXPECT_EQ((*broker)->admin().queues(std::string(kDefaultTenant), QueueDetail::names).queues.size(), 3u);
+  EXPECT_EQ((*broker)->admin().queues(std::string(kDefaultTenant), query::QueueDetail::names).queues.size(),
+            3u);
 }
 
 TEST_F(SnapshotStorageTest, DropsHalfWrittenRecords) {

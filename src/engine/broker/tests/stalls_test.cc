@@ -1,4 +1,4 @@
-#include "broker/query/stats/stalls.h"
+#include "query/stats/stalls.h"
 
 #include "broker/tests/test_broker.h"
 
@@ -10,12 +10,12 @@ bool is_held(std::int64_t messages, std::int64_t held_s, std::int64_t left_s) {
   store::Partition partition;
   partition.last_offset = messages - 1;
   store::CursorRow row;
-  CursorState cursor;
+  query::CursorState cursor;
   row.worker.emplace();
   row.batch_end = cursor.leased_to = 0;
   row.lease_acquired = 0;
   row.lease_expires = cursor.lease_expires = (held_s + left_s) * kSecondUs;
-  return find_stall(partition, cursor, row, held_s * kSecondUs).has_value();
+  return query::find_stall(partition, cursor, row, held_s * kSecondUs).has_value();
 }
 
 TEST(Stalls, ALeaseIsReportedSoonerTheMoreItDelays) {
@@ -36,10 +36,11 @@ TEST(Stalls, TheExpiriesOfALeaseFarFromItsCursorAreNotBlamedOnTheMessage) {
   row.lease_expires = 0;
   row.attempt_offset = row.batch_end = partition.log_start;
   row.expiries = store::LeaseExpiries{.first = partition.log_start, .last = partition.log_start, .count = 5};
-  EXPECT_FALSE(find_stall(partition, {}, row, kSecondUs));
+  EXPECT_FALSE(query::find_stall(partition, {}, row, kSecondUs));
 
   row.committed = partition.log_start - 1;
-  EXPECT_EQ(find_stall(partition, {}, row, kSecondUs).value().cause, StallCause::expired_leases);
+  EXPECT_EQ(query::find_stall(partition, {}, row, kSecondUs).value().cause,
+            query::StallCause::expired_leases);
 }
 
 TEST(Stalls, ASecondExpiryMovesAPartitionOutOfTheConsumersBacklog) {
@@ -52,10 +53,10 @@ TEST(Stalls, ASecondExpiryMovesAPartitionOutOfTheConsumersBacklog) {
     return node.resources().summaries(testing::kTenant, "q").at(0).counts.value().flows.at("g");
   };
   EXPECT_EQ(after_crash().backlog.messages, 3);
-  const GroupFlow flow = after_crash();
+  const query::GroupFlow flow = after_crash();
   EXPECT_EQ(flow.backlog.messages, 0);
   ASSERT_EQ(flow.stalls.size(), 1U);
-  EXPECT_EQ(flow.stalls[0].cause, StallCause::expired_leases);
+  EXPECT_EQ(flow.stalls[0].cause, query::StallCause::expired_leases);
   EXPECT_EQ(flow.stalls[0].partitions, 2U);
   EXPECT_EQ(flow.stalls[0].partition, "b");
 }
@@ -73,9 +74,10 @@ TEST(Limits, ARateIsReachedUntilHalfOfItsBurstIsAvailable) {
   node.push("q", "b", {"6", "7"});
   node.shift(1'500);
   EXPECT_EQ(limited_of(node), 3);
-  const GroupFlow flow = node.resources().summaries(testing::kTenant, "q").at(0).counts.value().flows.at("g");
+  const query::GroupFlow flow =
+      node.resources().summaries(testing::kTenant, "q").at(0).counts.value().flows.at("g");
   EXPECT_EQ(flow.backlog.messages, 0);
-  EXPECT_EQ(flow.limited.at(Limit::group_rate).partitions, 2U);
+  EXPECT_EQ(flow.limited.at(query::Limit::group_rate).partitions, 2U);
   node.shift(501);
   EXPECT_EQ(limited_of(node), 0);
 }

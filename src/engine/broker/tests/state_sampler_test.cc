@@ -50,7 +50,7 @@ class IdleCountsTest : public ::testing::Test {
   }
 
   const store::QueueKey name_{"tenant", "orders"};
-  QueueCounts counts_;
+  query::QueueCounts counts_;
   IdleCounts idle_;
 };
 

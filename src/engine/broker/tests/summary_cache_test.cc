@@ -1,11 +1,11 @@
 // Tests the counts of queues and groups, and when they are renewed.
-#include "broker/query/stats/summary_cache.h"
+#include "query/stats/summary_cache.h"
 
 #include <fmt/format.h>
 
-#include "broker/query/state/state_reads.h"
 #include "broker/tests/replica_context_fixture.h"
 #include "broker/tests/test_broker.h"
+#include "query/state/state_reads.h"
 
 namespace queen::broker::summary_cache_test {
 namespace {
@@ -14,14 +14,14 @@ using testing::kOther;
 using testing::kTenant;
 using testing::TestBroker;
 
-QueueSummaryView summary_of(TestBroker& node, const std::string& queue) {
-  node.shift(SummaryCache::kAgeUsMax / kSecondUs + 1);  // so that earlier counts are not returned
-  std::vector<QueueSummaryView> views;
+query::QueueSummaryView summary_of(TestBroker& node, const std::string& queue) {
+  node.shift(query::SummaryCache::kAgeUsMax / kSecondUs + 1);  // so that earlier counts are not returned
+  std::vector<query::QueueSummaryView> views;
   while (views.empty() || !views.front().counts) views = node.resources().summaries(kTenant, queue);
   return views.front();
 }
 
-std::string text(const Backlog& backlog) {
+std::string text(const query::Backlog& backlog) {
   return fmt::format("{} in {} from {}", backlog.messages, backlog.partitions, backlog.oldest_partition);
 }
 
@@ -31,7 +31,7 @@ TEST(SummaryCache, AGroupIsBehindInPartitionsThatItHasNotRead) {
   node.ack("g", node.pop("q", "g", 1));
   node.shift(1);
   node.push("q", "b", {"1", "2", "3"});
-  const QueueCounts counts = *summary_of(node, "q").counts;
+  const query::QueueCounts counts = *summary_of(node, "q").counts;
   EXPECT_EQ(text(counts.groups.at("g")), "4 in 2 from a");
   EXPECT_EQ(text(counts.backlog), "4 in 2 from a");
   EXPECT_EQ(fmt::format("{} {} {}", counts.retained, counts.pushed, counts.consumed), "5 5 1");
@@ -75,14 +75,14 @@ class SummaryBudget : public testing::ReplicaContextFixture {
   // Returns the number of messages in each queue's counts, or `-`.
   std::string read() {
     std::string out;
-    for (const QueueSummaryView& view : cache_.read(kTenant, std::nullopt))
+    for (const query::QueueSummaryView& view : cache_.read(kTenant, std::nullopt))
       out += view.counts ? std::to_string(view.counts->retained) : "-";
     return out;
   }
 
   TestBroker broker_;
   SlowClock slow_clock_;
-  SummaryCache cache_{broker_.broker().queries().state().rows(), *logs_, slow_clock_};  // reads no log
+  query::SummaryCache cache_{broker_.broker().queries().state().rows(), *logs_, slow_clock_};  // reads no log
 };
 
 TEST_F(SummaryBudget, ACallCountsForALimitedTimeAndTheNextContinues) {

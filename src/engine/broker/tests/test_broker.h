@@ -8,9 +8,9 @@
 #include <filesystem>
 #include <thread>
 
-#include "broker/query/stats/resources.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
+#include "query/resources.h"
 
 namespace queen::broker::testing {
 
@@ -50,7 +50,7 @@ class TestBroker {
     std::filesystem::remove_all(directory_);
   }
   Broker& broker() { return *broker_; }
-  Resources& resources() { return broker_->admin().resources(); }
+  query::Resources& resources() { return broker_->admin().resources(); }
   std::int64_t wall() { return clock_.wall_us(); }
   std::int64_t soon() { return clock_.mono_us() + 30 * kSecond; }
 
@@ -145,21 +145,22 @@ class TestBroker {
     return waiting.get();
   }
 
-  RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) {
+  RequestResult<query::MessagesView> messages(const std::string& tenant, const query::MessageQuery& query) {
     return result_of(resources().messages(tenant, query, {}));
   }
-  RequestResult<std::optional<MessageDetail>> message(const std::string& tenant, std::string_view partition,
-                                                      std::string_view id, std::int64_t deadline_mono_us) {
+  RequestResult<std::optional<query::MessageDetail>> message(const std::string& tenant,
+                                                             std::string_view partition, std::string_view id,
+                                                             std::int64_t deadline_mono_us) {
     return result_of(resources().message(tenant, partition, id, deadline_mono_us, {}));
   }
   // Returns a query that matches all messages.
-  MessageQuery everything() {
-    MessageQuery out;
+  query::MessageQuery everything() {
+    query::MessageQuery out;
     out.to_us = wall() + 3'600 * kSecond;
     return out;
   }
   // Returns the page's transaction ids, each followed by a space.
-  std::string browse(const MessageQuery& query, const std::string& tenant = kTenant) {
+  std::string browse(const query::MessageQuery& query, const std::string& tenant = kTenant) {
     const auto view = messages(tenant, query);
     EXPECT_TRUE(view) << view.error().error;
     std::string out;
@@ -173,7 +174,7 @@ class TestBroker {
     ADD_FAILURE() << id << " is not there";
     return 0;
   }
-  DepthView depth(const std::string& queue, const std::optional<std::string>& group = std::nullopt) {
+  query::DepthView depth(const std::string& queue, const std::optional<std::string>& group = std::nullopt) {
     const auto view = resources().depth(kTenant, queue, group);
     EXPECT_TRUE(view && *view);
     return **view;
@@ -197,7 +198,7 @@ class TestBroker {
   std::unique_ptr<Broker> broker_;
 };
 
-inline std::string depth_text(const DepthView& depth) {
+inline std::string depth_text(const query::DepthView& depth) {
   std::string out;
   for (const auto& partition : depth.partitions)
     out += fmt::format("{}:{}/{} ", partition.name, partition.pending, partition.processing);

@@ -6,11 +6,11 @@
 #include <deque>
 
 #include "broker/jobs/timer_firing.h"
-#include "broker/query/state/timer_reads.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/plan/planner.h"
 #include "qlog/format/record.h"
+#include "query/state/timer_reads.h"
 #include "support/manual_jobs.h"
 
 namespace queen::broker::timer_firing_test {
@@ -240,7 +240,7 @@ class TimerFiringTest : public ::testing::Test {
   ManualJobs runner_{timers_};
   SeededRandom random_{1};
   store::Store store_;
-  StateReads state_{store_};
+  query::StateReads state_{store_};
   TimerSettings settings_;
   std::int64_t lead_ = 0;
   std::vector<std::vector<std::string>> steps_;
@@ -341,8 +341,8 @@ TEST_F(TimerFiringTest, FollowsLogTimeThatIsAheadOfTheClock) {
 
 TEST_F(TimerFiringTest, SwitchPausesAndResumesFiring) {
   const auto set_switch = [&](bool on) {
-    run_effect(store_, machine::FlagSet{std::string(kTimersFireSwitch),
-                                        Bytes(on ? std::string_view("1") : kSwitchedOff)});
+    run_effect(store_, machine::FlagSet{std::string(query::kTimersFireSwitch),
+                                        Bytes(on ? std::string_view("1") : query::kSwitchedOff)});
   };
   set_switch(false);
   put(store_, {.key = "k", .due = 1});
@@ -366,15 +366,15 @@ TEST_F(TimerFiringTest, WithoutATickNothingFires) {
 class TimerReadsTest : public ::testing::Test {
  protected:
   std::vector<std::string> page(const std::string& after, std::size_t limit, bool truncated) {
-    const TimerPage found = reads_.page(kOwner, "q", after, limit);
+    const query::TimerPage found = reads_.page(kOwner, "q", after, limit);
     EXPECT_EQ(found.truncated, truncated);
     std::vector<std::string> out;
-    for (const TimerView& timer : found.timers) out.push_back(timer.key);
+    for (const query::TimerView& timer : found.timers) out.push_back(timer.key);
     return out;
   }
   store::Store store_;
-  StateReads state_{store_};
-  TimerReads reads_{state_};
+  query::StateReads state_{store_};
+  query::TimerReads reads_{state_};
 };
 
 TEST_F(TimerReadsTest, PagesOneQueueInKeyOrder) {

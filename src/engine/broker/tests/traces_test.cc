@@ -1,14 +1,14 @@
 // Lists of traces over a store in RAM, and the sweep in virtual time.
-#include "broker/query/browse/traces.h"
+#include "query/browse/traces.h"
 
 #include <gtest/gtest.h>
 
 #include "broker/jobs/jobs.h"
-#include "broker/query/store_scan.h"
 #include "broker/tests/replica_context_fixture.h"
 #include "broker/tests/result_waiter.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
+#include "query/store_scan.h"
 #include "support/manual_jobs.h"
 
 namespace queen::broker::traces_test {
@@ -42,12 +42,12 @@ class TracesTest : public ::testing::Test {
     const auto status = machine::run_effect(store_, effect, EntryIndex{1}, 0, 1);
     ASSERT_TRUE(status) << status.error().what;
   }
-  static std::string data_of(const TracePage& page) {
+  static std::string data_of(const query::TracePage& page) {
     std::string out;
     for (const auto& event : page.events) out += event.row.data + " ";
     return out + "of " + std::to_string(page.total);
   }
-  std::string names_of(const TraceNamesPage& page) {
+  std::string names_of(const query::TraceNamesPage& page) {
     std::string out;
     for (const auto& one : page.names) {
       out += one.name + ":" + std::to_string(one.traces) + "/" + std::to_string(one.messages) + "@" +
@@ -57,7 +57,7 @@ class TracesTest : public ::testing::Test {
   }
 
   store::Store store_;
-  Traces traces_{store_};
+  query::Traces traces_{store_};
   std::uint64_t next_ = 0;
 };
 

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include "base/time_units.h"
-#include "broker/query/state/state_reads.h"
 #include "machine/model/mirrors.h"
 #include "machine/model/sink_keys.h"
+#include "query/state/state_reads.h"
 #include "wire/json.h"
 
 namespace queen::sink {
@@ -57,7 +57,7 @@ StoredSchema TenantSchemas::add(const std::string& source, schema::SchemaId id, 
   return compiled_[source].try_emplace(id, std::move(stored)).first->second;
 }
 
-std::shared_ptr<const schema::Decoder> TenantSchemas::find(const broker::StateReads& state,
+std::shared_ptr<const schema::Decoder> TenantSchemas::find(const query::StateReads& state,
                                                            std::string_view tenant, schema::SchemaId id) {
   {
     const MutexLock lock(mutex_);

@@ -16,7 +16,7 @@
 #include "schema/decoder.h"
 #include "schema/registry.h"
 
-namespace queen::broker {
+namespace queen::query {
 class StateReads;
 }
 
@@ -43,7 +43,7 @@ class TenantSchemas {
   // Returns a decoder for showing values, or null. It reads this node's store and may compile, so call it off
   // the event loops and without a view of the store. It never waits for the registry: if no window has stored
   // `id`, it starts a lookup, at most 16 in 10 s, and a later call has the result.
-  std::shared_ptr<const schema::Decoder> find(const broker::StateReads& state, std::string_view tenant,
+  std::shared_ptr<const schema::Decoder> find(const query::StateReads& state, std::string_view tenant,
                                               schema::SchemaId id);
 
   // A hash of the URL, because each registry has its own ids.

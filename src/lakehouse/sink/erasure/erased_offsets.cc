@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <span>
 
-#include "broker/query/state/erasure_reads.h"
+#include "query/state/erasure_reads.h"
 #include "store/schema/tables.h"
 
 namespace queen::sink {
 
 bool trim_erased(const QueueContext& context, OffsetRange& range) {
-  const broker::ErasureReads* erasures = context.sink.calls.erasures();
+  const query::ErasureReads* erasures = context.sink.calls.erasures();
   const auto erasure = erasures != nullptr
                            ? erasures->find(context.sink.tenant, context.queue, range.partition)
                            : std::nullopt;

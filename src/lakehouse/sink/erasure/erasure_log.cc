@@ -5,8 +5,8 @@
 #include <map>
 #include <utility>
 
-#include "broker/query/state/erasure_reads.h"
 #include "machine/model/erasures.h"
+#include "query/state/erasure_reads.h"
 #include "s3/digests.h"
 #include "sink/bucket/bucket_calls.h"
 #include "sink/format/erasure_record.h"

@@ -11,12 +11,12 @@
 namespace queen::sink {
 namespace {
 
-std::size_t text_bytes_of(const broker::Message& message) {
+std::size_t text_bytes_of(const query::Message& message) {
   return message.transaction_id.size() + message.producer_sub.value_or("").size() + message.payload.size();
 }
 
 // `buffer` has the capacity, so its earlier views stay valid.
-void move_texts(broker::Message& message, Bytes& buffer) {
+void move_texts(query::Message& message, Bytes& buffer) {
   const auto copy = [&buffer](std::string_view& view) {
     buffer.append(view);
     view = std::string_view(buffer).substr(buffer.size() - view.size());
@@ -26,7 +26,7 @@ void move_texts(broker::Message& message, Bytes& buffer) {
   copy(message.payload);
 }
 
-Bytes& add_buffer(broker::Messages& to, std::size_t bytes) {
+Bytes& add_buffer(query::Messages& to, std::size_t bytes) {
   const auto buffer = std::make_shared<Bytes>();
   buffer->reserve(bytes);
   to.buffers.push_back(buffer);
@@ -55,7 +55,7 @@ bool is_deliverable(const lake::Record& record) {
          std::ranges::all_of(content->headers, [](const MessageHeader& one) { return is_utf8(one.name); });
 }
 
-broker::Message delivered_form(const lake::Record& record) {
+query::Message delivered_form(const lake::Record& record) {
   const lake::Identity& identity = record.identity;
   const auto id = stored_uuid(identity.message_id);
   return {.offset = record.offset,
@@ -72,7 +72,7 @@ broker::Message delivered_form(const lake::Record& record) {
 
 Result<bool> DecodedRows::decode(FunctionRef<Result<const lake::Record*>()> next, std::uint64_t step_bytes) {
   constexpr std::uint64_t kBufferBytesMax = 64 << 10;
-  std::vector<broker::Message>& messages = all_.messages;
+  std::vector<query::Message>& messages = all_.messages;
   for (const std::uint64_t before = bytes_; bytes_ - before < step_bytes;) {
     const auto read = next();
     if (!read) return read.error();
@@ -89,7 +89,7 @@ Result<bool> DecodedRows::decode(FunctionRef<Result<const lake::Record*>()> next
       runs_.push_back({std::string(record.partition), messages.size()});
       bytes_ += 2 * sizeof(Run) + record.partition.size();
     }
-    broker::Message& message = messages.emplace_back(delivered_form(record));
+    query::Message& message = messages.emplace_back(delivered_form(record));
     const std::uint64_t bytes = text_bytes_of(message);
     if (buffer_ == nullptr || buffer_->capacity() - buffer_->size() < bytes) {
       buffer_ = &add_buffer(all_, std::max(bytes, std::min(bytes_, kBufferBytesMax)));
@@ -102,16 +102,16 @@ Result<bool> DecodedRows::decode(FunctionRef<Result<const lake::Record*>()> next
   return false;
 }
 
-std::span<const broker::Message> DecodedRows::of(std::string_view partition) const {
+std::span<const query::Message> DecodedRows::of(std::string_view partition) const {
   const auto run = std::ranges::lower_bound(runs_, partition, {}, &Run::partition);
-  return run != runs_.end() && run->partition == partition ? of(*run) : std::span<const broker::Message>();
+  return run != runs_.end() && run->partition == partition ? of(*run) : std::span<const query::Message>();
 }
 
-void copy_messages(std::span<const broker::Message> messages, broker::Messages& to) {
+void copy_messages(std::span<const query::Message> messages, query::Messages& to) {
   std::size_t bytes = 0;
-  for (const broker::Message& message : messages) bytes += text_bytes_of(message);
+  for (const query::Message& message : messages) bytes += text_bytes_of(message);
   Bytes& buffer = add_buffer(to, bytes);
-  for (const broker::Message& message : messages) move_texts(to.messages.emplace_back(message), buffer);
+  for (const query::Message& message : messages) move_texts(to.messages.emplace_back(message), buffer);
 }
 
 }  // namespace queen::sink

@@ -24,20 +24,20 @@ class DecodedRows {
   // In name order; never empty.
   const std::vector<Run>& runs() const { return runs_; }
   // In time order.
-  std::span<const broker::Message> of(const Run& run) const {
+  std::span<const query::Message> of(const Run& run) const {
     return std::span(all_.messages).subspan(run.begin, run.end - run.begin);
   }
-  std::span<const broker::Message> of(std::string_view partition) const;
+  std::span<const query::Message> of(std::string_view partition) const;
   std::uint64_t memory_bytes() const { return bytes_; }
 
  private:
-  broker::Messages all_;
+  query::Messages all_;
   std::vector<Run> runs_;
   Bytes* buffer_ = nullptr;  // the last one of `all_`
   std::uint64_t bytes_ = 0;
 };
 
 // Appends copies, so that a few messages do not keep their row group in memory.
-void copy_messages(std::span<const broker::Message> messages, broker::Messages& to);
+void copy_messages(std::span<const query::Message> messages, query::Messages& to);
 
 }  // namespace queen::sink

@@ -18,7 +18,7 @@ struct PartitionWalk {
   TimeSpan times;
   std::uint64_t from = 0;
   // Gets the records of one row group, at least one. Returns whether it wants more.
-  std::function<bool(std::span<const broker::Message>)> visit;
+  std::function<bool(std::span<const query::Message>)> visit;
 
   bool may_be_in(const LiveFile& file) const {
     for (const lake::ColumnStatistics& column : file.object.statistics) {
@@ -37,9 +37,9 @@ struct PartitionWalk {
            std::cmp_less_equal(from, group.max_offset) && times.overlaps({group.min_ts, group.max_ts});
   }
 
-  std::span<const broker::Message> wanted_of(const DecodedRows& rows) const {
+  std::span<const query::Message> wanted_of(const DecodedRows& rows) const {
     const auto run = messages_within(rows.of(partition), times);
-    const auto wanted = [this](const broker::Message& one) {
+    const auto wanted = [this](const query::Message& one) {
       return one.offset >= from && !view.abandoned(one.ts_us);
     };
     // Offsets are nearly always consecutive.
@@ -90,13 +90,13 @@ Task<Status> walk_partition(PartitionWalk walk) {
 // Reads several ranges in the order of the files, so that each row group is loaded once.
 class RangeReader {
  public:
-  RangeReader(LakeView& view, std::span<const broker::LakeRange> ranges, std::uint64_t bytes_max)
+  RangeReader(LakeView& view, std::span<const query::LakeRange> ranges, std::uint64_t bytes_max)
       : view_(view), bytes_max_(bytes_max) {
-    for (const broker::LakeRange& range : ranges) reads_.push_back({range, {range.from}});
+    for (const query::LakeRange& range : ranges) reads_.push_back({range, {range.from}});
     view.read_ahead = ranges.size() >= kBulkRanges;
   }
 
-  Task<std::vector<Result<broker::LakeMessages>>> run() {
+  Task<std::vector<Result<query::LakeMessages>>> run() {
     for (std::size_t i = 0; i < reads_.size();) {
       std::vector<Task<void>> lookups;
       while (i < reads_.size() && lookups.size() < view_.bounds().concurrent_lookups)
@@ -104,7 +104,7 @@ class RangeReader {
       co_await when_all(std::move(lookups));
     }
     co_await take_steps();
-    std::vector<Result<broker::LakeMessages>> out;
+    std::vector<Result<query::LakeMessages>> out;
     for (Read& read : reads_) {
       co_await read_until_found(read);
       if (read.empty() && !read.error && (read.found || bytes_ < bytes_max_)) co_await explain_gap(read);
@@ -118,8 +118,8 @@ class RangeReader {
 
  private:
   struct Read {
-    const broker::LakeRange& range;
-    broker::LakeMessages out;
+    const query::LakeRange& range;
+    query::LakeMessages out;
     std::uint64_t bytes = 0;
     bool full = false;
     std::optional<std::uint64_t> found = {};  // the offset that came instead of next()
@@ -211,10 +211,10 @@ class RangeReader {
   }
 
   // Returns whether the read wants more.
-  bool take(Read& read, std::span<const broker::Message> messages) {
+  bool take(Read& read, std::span<const query::Message> messages) {
     while (!messages.empty() && !read.done()) {
       std::size_t count = 0;
-      for (const broker::Message& message :
+      for (const query::Message& message :
            messages.first(std::min(messages.size(), read.end() - read.next()))) {
         if (message.offset < read.next() + count || view_.abandoned(message.ts_us)) break;
         const std::uint64_t bytes = std::max<std::size_t>(message.payload.size(), 1);
@@ -263,21 +263,21 @@ class RangeReader {
 
 }  // namespace
 
-std::span<const broker::Message> messages_within(std::span<const broker::Message> run, TimeSpan times) {
-  const auto begin = std::ranges::lower_bound(run, times.from, {}, &broker::Message::ts_us);
-  return {begin, std::ranges::upper_bound(begin, run.end(), times.to, {}, &broker::Message::ts_us)};
+std::span<const query::Message> messages_within(std::span<const query::Message> run, TimeSpan times) {
+  const auto begin = std::ranges::lower_bound(run, times.from, {}, &query::Message::ts_us);
+  return {begin, std::ranges::upper_bound(begin, run.end(), times.to, {}, &query::Message::ts_us)};
 }
 
-Task<std::vector<Result<broker::LakeMessages>>> read_ranges(LakeView& view,
-                                                            std::span<const broker::LakeRange> ranges,
-                                                            std::uint64_t bytes_max) {
+Task<std::vector<Result<query::LakeMessages>>> read_ranges(LakeView& view,
+                                                           std::span<const query::LakeRange> ranges,
+                                                           std::uint64_t bytes_max) {
   RangeReader reader(view, ranges, bytes_max);
   co_return co_await reader.run();
 }
 
-Task<Result<broker::LakeOffset>> find_first(LakeView& view, const broker::LakeRange& range) {
+Task<Result<query::LakeOffset>> find_first(LakeView& view, const query::LakeRange& range) {
   const TimeSpan times = view.live(range.times);
-  broker::LakeOffset out{range.end, 0};
+  query::LakeOffset out{range.end, 0};
   if (times.empty()) co_return out;
   const auto consider = [&out](std::uint64_t offset, std::int64_t ts) {
     if (offset <= out.offset) out = {offset, ts};

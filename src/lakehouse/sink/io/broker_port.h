@@ -17,7 +17,7 @@
 #include "machine/model/commands.h"
 #include "sink/model/record_list.h"
 
-namespace queen::broker {
+namespace queen::query {
 class ErasureReads;
 }
 
@@ -103,7 +103,7 @@ using ErasureChange = std::variant<machine::EraseCommand, machine::ErasureProgre
 class ErasurePort {
  public:
   virtual ~ErasurePort() = default;
-  virtual const broker::ErasureReads& reads() const = 0;
+  virtual const query::ErasureReads& reads() const = 0;
   virtual void submit(ErasureChange change, CallDone<machine::Nothing> done) = 0;
 };
 

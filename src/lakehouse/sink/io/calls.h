@@ -30,7 +30,7 @@ class BrokerCalls {
   Task<CallOutcome<machine::KvOpOutcome>> kv_one(machine::KvOp op);
   Task<CallOutcome<std::vector<std::string>>> list_queues();
   // Null if the broker erases nothing; erase() must then not be called.
-  const broker::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
+  const query::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
   Task<CallOutcome<machine::Nothing>> erase(ErasureChange change);
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }

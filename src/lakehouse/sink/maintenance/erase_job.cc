@@ -5,7 +5,7 @@
 #include "base/hash.h"
 #include "base/message_content.h"
 #include "base/text.h"
-#include "broker/query/state/erasure_reads.h"
+#include "query/state/erasure_reads.h"
 #include "sink/format/erasure_record.h"
 #include "sink/maintenance/rewrite.h"
 #include "store/schema/tables.h"
@@ -148,7 +148,7 @@ class ErasureScan {
   struct Target {
     TableErasure* erasure;
     std::int64_t requested_at = 0;
-    std::optional<std::int64_t> keys_elsewhere_before = {};  // see broker::ErasureReads
+    std::optional<std::int64_t> keys_elsewhere_before = {};  // see query::ErasureReads
     bool key_remains = false;
     std::int64_t unreadable_from = INT64_MAX;
     std::uint64_t dropped = 0;  // from the current file

@@ -6,8 +6,8 @@
 #include <utility>
 #include <variant>
 
-#include "broker/query/state/erasure_reads.h"
 #include "machine/model/sink_keys.h"
+#include "query/state/erasure_reads.h"
 #include "sink/bucket/bucket_calls.h"
 #include "sink/bucket/last_window.h"
 #include "sink/commit/log_comparison.h"
@@ -156,7 +156,7 @@ Task<void> QueueRun::watch(Signal& end) {
 Task<std::optional<RunStop>> QueueRun::start() {
   context_.set_state(QueueState::restoring);
   // A log from a backup may have records that were erased since, and those must not reach a lake again.
-  const broker::ErasureReads* erasures = context_.sink.calls.erasures();
+  const query::ErasureReads* erasures = context_.sink.calls.erasures();
   while (erasures != nullptr && erasures->may_lack_erasures(context_.sink.tenant, context_.queue)) {
     if (auto stop = interrupted(context_, lease_)) co_return stop;
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);

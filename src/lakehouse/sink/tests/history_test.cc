@@ -18,8 +18,8 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using Kind = s3::MemoryObjectStore::Kind;
-using queen::broker::LakeMessages;
-using queen::broker::LakeRange;
+using queen::query::LakeMessages;
+using queen::query::LakeRange;
 
 struct OneLake final : SinkManager {
   void start() override {}
@@ -91,7 +91,7 @@ class LakeHistory : public ::testing::Test, public TableEnv {
     gets_ = store.calls(Kind::get) - before;
     return std::move(out).value();
   }
-  queen::broker::LakeSource source() const { return {"t", kQueue, "default", encode(pointer())}; }
+  queen::query::LakeSource source() const { return {"t", kQueue, "default", encode(pointer())}; }
   LakeRange all(const std::string& partition, std::uint64_t from = 0, std::uint64_t count = 10'000) {
     return {partition, {}, from, broker.at(kQueue).make(partition).next, count};
   }
@@ -113,7 +113,7 @@ class LakeHistory : public ::testing::Test, public TableEnv {
   OneLake sinks_;
   queen::store::Store rows_;
   std::optional<queen::broker::HeldMemory> held_{std::in_place, rows_, queen::broker::HeldMemory::Limits{}};
-  std::unique_ptr<queen::broker::LakeReader> reader_;
+  std::unique_ptr<queen::query::LakeReader> reader_;
   std::uint64_t gets_ = 0;  // of the last call
 };
 

@@ -30,9 +30,9 @@ TEST(BrokerAdapter, ErrorsUseThePublicHttpStatus) {
 TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
   auto first = std::make_shared<const Bytes>("id-1{\"a\":1}");
   auto second = std::make_shared<const Bytes>("id-2{\"a\":2}");
-  broker::Messages messages;
+  query::Messages messages;
   messages.buffers = {first, second};
-  broker::Message one;
+  query::Message one;
   one.offset = 7;
   one.ts_us = 9;
   one.transaction_id = std::string_view(*first).substr(0, 4);
@@ -47,11 +47,11 @@ TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
 }
 
 TEST(BrokerAdapter, CopiesNullAndDecryptedPayloads) {
-  broker::Messages messages;
-  broker::Message null;
+  query::Messages messages;
+  query::Message null;
   null.transaction_id = "outside of any buffer";
   null.null_payload = true;
-  broker::Message decrypted;
+  query::Message decrypted;
   decrypted.transaction_id = "id";
   decrypted.payload = "{\"encrypted\":1}";
   decrypted.encrypted = true;

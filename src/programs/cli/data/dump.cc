@@ -6,11 +6,11 @@
 #include <algorithm>
 
 #include "base/text.h"
-#include "broker/query/dead_letter_payload.h"
 #include "cli/data/directory.h"
 #include "json/writer.h"
 #include "machine/model/effects.h"
 #include "qlog/verify/verify.h"
+#include "query/dead_letter_payload.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/checkpoint/verify.h"
 #include "store/schema/tables.h"
@@ -43,13 +43,13 @@ class RowPrinter {
   }
   JsonObject object(store::DeadLetterRow row) const {
     if (row.in_log) return object<store::DeadLetterRow>(row);
-    const auto [stored, encrypted] = broker::DeadLetterPayload::decode(row.payload);
+    const auto [stored, encrypted] = query::DeadLetterPayload::decode(row.payload);
     row.payload = Bytes(stored);
     return object<store::DeadLetterRow>(row).add("encrypted", encrypted);
   }
   JsonObject object(store::RedrivenRow row) const {
     if (!row.has_copy) return object(row.transaction_id);
-    row.payload = Bytes(broker::DeadLetterPayload::decode(row.payload).stored);
+    row.payload = Bytes(query::DeadLetterPayload::decode(row.payload).stored);
     return object<store::RedrivenRow>(row);
   }
   JsonObject object(store::CounterKey key) const {

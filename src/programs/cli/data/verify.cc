@@ -13,12 +13,12 @@
 #include "broker/backup/restore.h"
 #include "broker/boot.h"
 #include "broker/pipeline/log_routing.h"
-#include "broker/read/base_block.h"
 #include "broker/tenant_groups.h"
 #include "cli/data/directory.h"
 #include "machine/model/effects.h"
 #include "machine/verify/check_state.h"
 #include "qlog/verify/verify.h"
+#include "query/read/base_block.h"
 #include "replica/raft/apply_skip.h"
 #include "replica/raft/snapshot/snapshots.h"
 #include "store/schema/tables.h"
@@ -137,7 +137,7 @@ class Coverage final : public qlog::RecordReader {
   struct Base {
     Pid pid;  // of its partition
     store::BlockChain expected;
-    broker::BlockWriter found{expected.pid};  // computes the totals
+    query::BlockWriter found{expected.pid};  // computes the totals
   };
 
   // A damaged payload is reported by the check of the record.
@@ -146,13 +146,13 @@ class Coverage final : public qlog::RecordReader {
         record.compressed ? qlog::decompress_payload(record.payload()).value_or("") : Bytes(record.payload());
     const auto frames = qlog::decode_frames(raw, 1);
     if (!frames) return;
-    const auto block = broker::decode_block(frames->front().payload);
+    const auto block = query::decode_block(frames->front().payload);
     if (!block) return add_finding(FindingKind::message_coverage, place, block.error().what);
     if (block->previous != base.found.chain().last_offset)
       add_finding(FindingKind::message_coverage, place,
                   fmt::format("the base of partition {} lacks the block that ends at offset {}",
                               base.pid.value, block->previous));
-    for (const broker::Survivor& survivor : block->survivors) base.found.add(survivor);
+    for (const query::Survivor& survivor : block->survivors) base.found.add(survivor);
     base.found.take();
   }
 

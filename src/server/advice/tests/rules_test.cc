@@ -130,16 +130,16 @@ TEST(Advice, ALossIsReportedEvenWithoutTheBucket) {
 
 // Group g is behind in five partitions, and was counted while it held none of them.
 struct BehindGroup {
-  broker::QueueSummaryView queue;
+  query::QueueSummaryView queue;
   std::vector<broker::ActiveConsumer> consumers = std::vector<broker::ActiveConsumer>(2);
 
   BehindGroup() {
-    queue.counts = broker::QueueCounts{};
+    queue.counts = query::QueueCounts{};
     queue.counts->groups["g"] = flow().backlog = backlog(5);
     for (broker::ActiveConsumer& consumer : consumers) consumer.group = "g";
   }
-  static broker::Backlog backlog(std::uint64_t partitions) { return {100, 0, partitions, 0, "p"}; }
-  broker::GroupFlow& flow() { return queue.counts->flows["g"]; }
+  static query::Backlog backlog(std::uint64_t partitions) { return {100, 0, partitions, 0, "p"}; }
+  query::GroupFlow& flow() { return queue.counts->flows["g"]; }
   Rules rules() const {
     AdviceList list;
     const auto is_unreadable = [](const std::string&, const std::string&) { return false; };
@@ -169,9 +169,9 @@ TEST(Advice, AWaitingConsumerShowsThatARateIsReached) {
 TEST(Advice, AFewThrottledPartitionsHideNoOtherCause) {
   BehindGroup group;
   group.queue.row.partition_rate_limit = {1, 1000, 1};
-  group.flow().limited[broker::Limit::partition_rate] = BehindGroup::backlog(4);
+  group.flow().limited[query::Limit::partition_rate] = BehindGroup::backlog(4);
   EXPECT_EQ(group.rules(), (Rules{partition_rate_limit, slow_consumers}));
-  group.flow().limited[broker::Limit::partition_rate] = BehindGroup::backlog(5);
+  group.flow().limited[query::Limit::partition_rate] = BehindGroup::backlog(5);
   EXPECT_EQ(group.rules(), Rules{partition_rate_limit});
   group.consumers.clear();
   group.flow().backlog = {};
@@ -180,7 +180,7 @@ TEST(Advice, AFewThrottledPartitionsHideNoOtherCause) {
 
 TEST(Advice, AQueueIsNearlyFullFromNineTenths) {
   BehindGroup group;
-  group.queue.size = broker::BoundedSize{89, 100};
+  group.queue.size = query::BoundedSize{89, 100};
   EXPECT_EQ(group.rules(), Rules{slow_consumers});
   group.queue.size->messages = 90;
   EXPECT_EQ(group.rules(), (Rules{slow_consumers, queue_full}));

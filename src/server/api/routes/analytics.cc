@@ -4,7 +4,7 @@
 
 #include "api/routes/cluster.h"
 #include "api/routes/views.h"
-#include "broker/query/stats/resources.h"
+#include "query/resources.h"
 #include "wire/binary.h"
 
 namespace queen::api::analytics_routes {
@@ -19,14 +19,14 @@ using broker::TimeBuckets;
 constexpr std::size_t kBucketsMax = 200'000;
 constexpr std::size_t kRowBucketsMax = 500'000;
 
-std::vector<broker::QueueSummary> queues_of(broker::AdminService& admin, const std::string& tenant,
-                                            const std::optional<std::string>& only) {
-  auto queues = admin.queues(tenant, broker::QueueDetail::names).queues;
+std::vector<query::QueueSummary> queues_of(broker::AdminService& admin, const std::string& tenant,
+                                           const std::optional<std::string>& only) {
+  auto queues = admin.queues(tenant, query::QueueDetail::names).queues;
   if (only) std::erase_if(queues, [&](const auto& queue) { return queue.name != *only; });
   return queues;
 }
 
-std::vector<broker::QueueActivity> activity_of(const Request& request, const broker::QueueFilter& filter) {
+std::vector<query::QueueActivity> activity_of(const Request& request, const query::QueueFilter& filter) {
   return visible_queues(request, request.broker().admin().resources().activity(request.tenant, filter));
 }
 
@@ -255,7 +255,7 @@ BOOST_DESCRIBE_STRUCT(WorkloadNow, (),
 
 // The sums over a set of queues.
 struct QueueSet {
-  void add(const broker::QueueActivity& queue, const StatsByBucket& history) {
+  void add(const query::QueueActivity& queue, const StatsByBucket& history) {
     last_queue = &queue.row;
     ++queues;
     now.pending += queue.stats.unconsumed;
@@ -378,7 +378,7 @@ Reply<Workload> workload(Request& request, Query<WorkloadQuery> in) {
   for (const auto& row : queue_history(admin.metrics(), request.tenant, queues, range))
     histories[row.queue][row.from_us].add(row);
 
-  const broker::QueueFilter filter{in.queue, in.namespace_, in.task};
+  const query::QueueFilter filter{in.queue, in.namespace_, in.task};
   std::map<std::string, QueueSet> sets;
   QueueSet all;
   for (const auto& queue : queues) {
@@ -452,10 +452,10 @@ struct RetentionHistory : History {
 BOOST_DESCRIBE_STRUCT(RetentionHistory, (History), (series, totals, rows))
 
 // Counts only the queues that had messages removed.
-std::vector<RetentionRow> retention_rows(GroupBy group_by, const std::vector<broker::QueueSummary>& queues,
+std::vector<RetentionRow> retention_rows(GroupBy group_by, const std::vector<query::QueueSummary>& queues,
                                          const std::map<std::string, broker::OpCounts>& by_queue) {
   std::map<std::string, RetentionRow> by_key;
-  for (const broker::QueueSummary& queue : queues) {
+  for (const query::QueueSummary& queue : queues) {
     if (!by_queue.contains(queue.name)) continue;
     RetentionRow& row = by_key[key_of(group_by, queue.name, queue.row)];
     ++row.queues;
@@ -496,7 +496,7 @@ struct LivenessQuery {
 };
 BOOST_DESCRIBE_STRUCT(LivenessQuery, (), (queue, namespace_, task, limit))
 struct QueueLiveness {
-  const broker::QueueActivity& source;
+  const query::QueueActivity& source;
   std::string_view queue = source.name;
   std::string namespace_ = source.row.namespace_name.value_or(""), task = source.row.task.value_or("");
   std::uint64_t partitions = source.partitions;
@@ -517,7 +517,7 @@ BOOST_DESCRIBE_STRUCT(PartitionLiveness, (), (captured_at, rows))
 
 Reply<PartitionLiveness> partition_liveness(Request& request, Query<LivenessQuery> in) {
   auto queues = activity_of(request, {in.queue, in.namespace_, in.task});
-  std::ranges::stable_sort(queues, std::greater<>(), &broker::QueueActivity::partitions);
+  std::ranges::stable_sort(queues, std::greater<>(), &query::QueueActivity::partitions);
   queues.resize(std::min(queues.size(), in.limit));
   return PartitionLiveness{request.context->clock.wall_us(), views_of<QueueLiveness>(queues)};
 }

@@ -4,20 +4,20 @@
 #include "api/decoding.h"
 #include "api/resources.h"
 #include "api/routes/views.h"
-#include "broker/query/browse/message_search.h"
-#include "broker/query/stats/resources.h"
 #include "json/pointer.h"
+#include "query/browse/message_search.h"
+#include "query/resources.h"
 
 namespace queen::api::browse_routes {
 namespace {
 
-std::string_view mode_name(const broker::ModeView& mode) {
+std::string_view mode_name(const query::ModeView& mode) {
   if (mode.groups > 0) return mode.queue_mode ? "hybrid" : "bus";
   return mode.queue_mode ? "queue" : "none";
 }
 
 struct ConsumptionMode {
-  const broker::ModeView& mode;
+  const query::ModeView& mode;
   bool has_queue_mode = mode.queue_mode;
   std::uint64_t bus_groups_count = mode.groups;
   std::string_view type = mode_name(mode);
@@ -25,12 +25,12 @@ struct ConsumptionMode {
 };
 BOOST_DESCRIBE_STRUCT(ConsumptionMode, (), (has_queue_mode, bus_groups_count, type))
 
-MessageContent content_of(const broker::MessageView& message) {
+MessageContent content_of(const query::MessageView& message) {
   return message.payload_available ? MessageContent::of(message.payload) : MessageContent{};
 }
 
 struct MessageIds {
-  const broker::MessageView& source;
+  const query::MessageView& source;
   PageDecoder& decoder;
   std::optional<Uuid> id = source.id;
   std::optional<std::string_view> transaction_id =
@@ -44,7 +44,7 @@ BOOST_DESCRIBE_STRUCT(MessageIds, (), (id, transaction_id, content, decoding))
 
 struct BrowseQuery : PageQuery<200> {
   std::optional<std::string> queue, partition, namespace_, task;
-  std::optional<broker::MessageStatus> status;
+  std::optional<query::MessageStatus> status;
   std::optional<InstantMs> from, to;
   static constexpr std::array kFields{field("queue", "Only messages of this queue."),
                                       field("partition", "Only messages of partitions of this name."),
@@ -75,8 +75,8 @@ struct ListedMessage : MessageIds {
   std::uint64_t offset = source.offset;
   std::string_view queue = source.queue->name, partition = source.partition;
   Uuid partition_id = source.partition_id;
-  broker::MessageStatus status = source.status;
-  std::optional<broker::MessageStatus> queue_status = source.queue_status;
+  query::MessageStatus status = source.status;
+  std::optional<query::MessageStatus> queue_status = source.queue_status;
   BusStatus bus_status{source.consumed_by, source.groups};
   std::string queue_path = source.queue->name + "/" + source.partition;
   std::optional<std::string_view> namespace_ = source.queue->row.namespace_name,
@@ -101,16 +101,16 @@ struct MessagePage {
 BOOST_DESCRIBE_STRUCT(MessagePage, (), (messages, total, pagination, mode))
 
 Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) {
-  if (in.offset > broker::Resources::kBrowseOffsetMax)
-    co_return bad_request(fmt::format("offset must be at most {}", broker::Resources::kBrowseOffsetMax));
+  if (in.offset > query::Resources::kBrowseOffsetMax)
+    co_return bad_request(fmt::format("offset must be at most {}", query::Resources::kBrowseOffsetMax));
   const std::int64_t now_us = request.context->clock.wall_us();
-  broker::MessageQuery query{in.queue, in.partition, in.namespace_, in.task, in.status};
+  query::MessageQuery query{in.queue, in.partition, in.namespace_, in.task, in.status};
   query.from_us = in.from ? in.from->us : now_us - kHourUs;
   query.to_us = broker::minute_of(in.to ? in.to->us : now_us) + kMinuteUs;
   query.limit = in.limit;
   query.offset = in.offset;
   query.visible = visible_to(request);
-  const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessagePage>> {
+  const auto read = [&](const query::Resume& resume) -> Task<Reply<MessagePage>> {
     const std::uint64_t allowance = request.settings().responses->allowance();
     query.payload_bytes_max = std::min(query.payload_bytes_max, allowance);
     query.id_bytes_max = std::min(query.id_bytes_max, allowance);
@@ -119,7 +119,7 @@ Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) 
 
     MessagePage out{.messages = {}, .total = 0, .pagination = {}, .mode = {page->mode}};
     PageDecoder decoder(request);
-    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
+    for (const query::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
     out.pagination = in.paginate(request, out.messages, page->ended_early);
     out.total = out.messages.size();
     co_return out;
@@ -155,7 +155,7 @@ BOOST_DESCRIBE_STRUCT(SearchParameters, (),
                       (id, key, header, header_value, pointer, value, partition, cursor, from, to, limit))
 
 struct SearchResults {
-  const broker::SearchPage& page;
+  const query::SearchPage& page;
   std::vector<ListedMessage> messages{};
   std::optional<std::string> next{};
   Decimal progress = page.progress;
@@ -172,19 +172,19 @@ struct SearchResults {
 BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unreadable, undecoded))
 
 Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) {
-  broker::SearchQuery query{.tenant = request.tenant,
-                            .queue = request.param("queue"),
-                            .partition = in.partition,
-                            .from_us = in.from ? in.from->us : INT64_MIN,
-                            .to_us = in.to ? in.to->us : INT64_MAX,
-                            .id = in.id,
-                            .key = in.key,
-                            .header = in.header,
-                            .header_value = in.header_value,
-                            .pointer = in.pointer ? parse_json_pointer(*in.pointer) : std::nullopt,
-                            .value = in.value,
-                            .cursor = in.cursor ? broker::SearchCursor::parse(*in.cursor) : std::nullopt,
-                            .limit = in.limit};
+  query::SearchQuery query{.tenant = request.tenant,
+                           .queue = request.param("queue"),
+                           .partition = in.partition,
+                           .from_us = in.from ? in.from->us : INT64_MIN,
+                           .to_us = in.to ? in.to->us : INT64_MAX,
+                           .id = in.id,
+                           .key = in.key,
+                           .header = in.header,
+                           .header_value = in.header_value,
+                           .pointer = in.pointer ? parse_json_pointer(*in.pointer) : std::nullopt,
+                           .value = in.value,
+                           .cursor = in.cursor ? query::SearchCursor::parse(*in.cursor) : std::nullopt,
+                           .limit = in.limit};
   if (auto refusal = request.authorize(Action::read, Resource::messages(query.queue, query.partition)))
     co_return *refusal;
   if (in.header_value && !in.header) co_return bad_request("headerValue needs header");
@@ -203,7 +203,7 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
       if (fields.decode_error) ++undecoded;
       return std::move(fields.decoded).value_or(DecodedJson()).text;
     };
-  const auto read = [&](const broker::Resume& resume) -> Task<Reply<SearchResults>> {
+  const auto read = [&](const query::Resume& resume) -> Task<Reply<SearchResults>> {
     undecoded = 0;
     query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
     const auto page = co_await request.broker().admin().resources().search(query, resume);
@@ -211,7 +211,7 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
     SearchResults out{*page};
     out.undecoded = only_if(undecoded > 0, undecoded);
     PageDecoder decoder(request);
-    for (const broker::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
+    for (const query::MessageView& message : page->messages) out.messages.push_back({{message, decoder}});
     if (page->next) out.next = page->next->text();
     co_return out;
   };
@@ -219,7 +219,7 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
 }
 
 struct GroupProgress {
-  const broker::MessageDetail::Group& group;
+  const query::MessageDetail::Group& group;
   std::string_view name = group.name;
   std::int64_t committed = group.committed;
   bool consumed = group.consumed;
@@ -227,7 +227,7 @@ struct GroupProgress {
 };
 BOOST_DESCRIBE_STRUCT(GroupProgress, (), (name, committed, consumed, lease_expires_at))
 struct MessageDetail : MessageIds {
-  const broker::MessageDetail& detail;
+  const query::MessageDetail& detail;
   JsonValue data = wire::raw(content_of(source).json()), payload = data;
   std::optional<Uuid> trace_id = source.trace_id;
   std::optional<std::string_view> producer_sub = source.producer_sub;
@@ -237,7 +237,7 @@ struct MessageDetail : MessageIds {
   std::string queue_path = source.queue->name + "/" + source.partition;
   std::optional<std::string_view> namespace_ = source.queue->row.namespace_name,
                                   task = source.queue->row.task;
-  broker::MessageStatus status = source.status;
+  query::MessageStatus status = source.status;
   std::optional<std::string_view> error_message = detail.error;
   std::uint32_t retry_count = detail.retry_count;
   bool is_encrypted = source.encrypted;
@@ -251,7 +251,7 @@ BOOST_DESCRIBE_STRUCT(MessageDetail, (MessageIds),
                        queue_config, mode, consumer_groups))
 
 Task<Reply<MessageDetail>> get_message(Request& request) {
-  const auto read = [&](const broker::Resume& resume) -> Task<Reply<MessageDetail>> {
+  const auto read = [&](const query::Resume& resume) -> Task<Reply<MessageDetail>> {
     if (auto refusal = authorize_partition(request, Action::read, request.param("partitionId")))
       co_return *refusal;
     const auto found = co_await request.broker().admin().resources().message(

@@ -10,7 +10,7 @@ namespace queen::api {
 template <class Page, class Read>
 Task<Reply<Page>> read_in_turn(Request& request, const Read& read) {
   Context& context = *request.context;
-  broker::Resume resume;
+  query::Resume resume;
   auto end_turn = co_await request.take_turn(*context.scans);
   if (!end_turn) co_return end_turn.error();
   Reply<Page> reply = co_await read(resume);

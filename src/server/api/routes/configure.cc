@@ -4,8 +4,8 @@
 
 #include "api/resources.h"
 #include "api/routes/views.h"
-#include "broker/history/history.h"
-#include "broker/query/state/state_reads.h"
+#include "query/history/history.h"
+#include "query/state/state_reads.h"
 #include "wire/client_forms.h"
 
 namespace queen::api::configure_routes {
@@ -56,7 +56,7 @@ Task<std::optional<RequestError>> hold_for_history(Request& request, std::string
                                                    OptionChanges& options) {
   if (const auto& on = options.at<bool>("readBeyondRetention"); !on || *on != true) co_return std::nullopt;
   broker::QueryService& queries = request.broker().queries();
-  if (queries.history() == nullptr) co_return broker::no_maintained_lake();
+  if (queries.history() == nullptr) co_return query::no_maintained_lake();
   const auto sink = queries.history()->sink_of(request.tenant, queue);
   if (!sink) co_return sink.error();
   auto& hold = options.at<std::string>("retentionSinkHold");

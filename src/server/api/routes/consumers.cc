@@ -9,7 +9,7 @@
 
 #include "api/routes/cluster.h"
 #include "api/routes/views.h"
-#include "broker/query/stats/partition_report.h"
+#include "query/stats/partition_report.h"
 
 namespace queen::api::consumer_routes {
 namespace {
@@ -37,7 +37,7 @@ struct ConsumerIdentity {
 BOOST_DESCRIBE_STRUCT(ConsumerIdentity, (), (name, address, subject))
 
 struct PartitionLease {
-  const broker::GroupReport::Lease& source;
+  const query::GroupReport::Lease& source;
   Uuid id = source.id.uuid;
   std::int64_t first_offset = source.first, last_offset = source.last;
   Instant acquired_at = source.acquired_at, expires_at = source.expires_at;
@@ -50,7 +50,7 @@ BOOST_DESCRIBE_STRUCT(PartitionLease, (),
                       (id, first_offset, last_offset, acquired_at, expires_at, expired, holder))
 
 struct HeadMessage {
-  const broker::GroupReport::Head& source;
+  const query::GroupReport::Head& source;
   std::int64_t offset = source.offset;
   std::optional<Uuid> id = source.id;
   std::optional<std::string_view> transaction_id = source.transaction_id;
@@ -60,11 +60,11 @@ struct HeadMessage {
 BOOST_DESCRIBE_STRUCT(HeadMessage, (), (offset, id, transaction_id, created_at, redriven))
 
 struct GroupDelivery {
-  const broker::GroupReport& source;
+  const query::GroupReport& source;
   std::string_view name = source.name;
   DeliveryState state = source.state;
   std::string reason{};
-  Omitted<broker::Limit> limited_by = source.limit;
+  Omitted<query::Limit> limited_by = source.limit;
   std::int64_t offset = source.offset, pending = source.pending, processing = source.processing,
                lag_seconds = 0;
   std::optional<Instant> ready_at = source.ready_at;
@@ -101,9 +101,9 @@ std::string explain(const GroupDelivery& group) {
              "skipped or dead-lettered.";
     case DeliveryState::throttled:
       return fmt::format("{}. More consumers do not help.",
-                         group.source.limit == broker::Limit::concurrency
+                         group.source.limit == query::Limit::concurrency
                              ? "The group holds as many partitions as its maxConcurrency allows"
-                         : group.source.limit == broker::Limit::group_rate
+                         : group.source.limit == query::Limit::group_rate
                              ? "The group has reached its rateLimit"
                              : "The partition has reached the group's partitionRateLimit");
     case DeliveryState::caught_up:
@@ -128,7 +128,7 @@ std::string explain(const GroupDelivery& group) {
   return "The head message is ready for the next pop.";
 }
 
-GroupDelivery delivery_of(const Request& request, const broker::GroupReport& group,
+GroupDelivery delivery_of(const Request& request, const query::GroupReport& group,
                           const broker::ConsumerList& known, std::int64_t now_us) {
   GroupDelivery out{group};
   if (request.rights().allows(Action::read,
@@ -150,14 +150,14 @@ GroupDelivery delivery_of(const Request& request, const broker::GroupReport& gro
 }
 
 struct PartitionCounts {
-  const broker::MessageStats& stats;
+  const query::MessageStats& stats;
   std::int64_t total = stats.total, pending = stats.waiting(), processing = stats.processing;
   std::int64_t completed = stats.completed(), dead_letter = stats.dead_letter;
 };
 BOOST_DESCRIBE_STRUCT(PartitionCounts, (), (total, pending, processing, completed, dead_letter))
 
 struct PartitionDescription {
-  const broker::PartitionReport& source;
+  const query::PartitionReport& source;
   std::string_view queue, name;
   Uuid id = source.row.uuid;
   wire::Digits partition_id = source.pid.value;
@@ -181,18 +181,18 @@ struct GroupFilter {
 BOOST_DESCRIBE_STRUCT(GroupFilter, (), (group))
 
 Task<Reply<PartitionDescription>> describe_partition(Request& request, Query<GroupFilter> in) {
-  const broker::PartitionQuery query{request.tenant, request.param("queue"), request.param("partition"),
-                                     in.group};
+  const query::PartitionQuery query{request.tenant, request.param("queue"), request.param("partition"),
+                                    in.group};
   if (auto refusal = request.authorize(Action::read, Resource::queue(query.queue, query.partition, in.group)))
     co_return *refusal;
   const auto report = request.broker().admin().resources().partition(query);
   if (!report) co_return report.error();
   broker::ConsumerQuery wanted{request.tenant, query.queue, in.group};
-  for (const broker::GroupReport& group : report->groups)
+  for (const query::GroupReport& group : report->groups)
     if (group.lease) wanted.leases.push_back(group.lease->id);
   const broker::ConsumerList known = co_await request.wait(cluster_consumers(*request.context, wanted));
   PartitionDescription out{*report, query.queue, query.partition};
-  for (const broker::GroupReport& group : report->groups)
+  for (const query::GroupReport& group : report->groups)
     out.groups.push_back(delivery_of(request, group, known, report->now_us));
   co_return out;
 }

@@ -3,7 +3,7 @@
 #include <iterator>
 
 #include "api/route.h"
-#include "broker/query/state/state_reads.h"
+#include "query/state/state_reads.h"
 
 namespace queen::api::control_routes {
 namespace {
@@ -69,7 +69,7 @@ struct HoldsQuery {
 };
 BOOST_DESCRIBE_STRUCT(HoldsQuery, (), (consumer_group, limit))
 struct Hold {
-  const broker::StateReads::Hold& source;
+  const query::StateReads::Hold& source;
   std::string_view partition = source.partition, consumer_group = source.group;
   std::int64_t offset = source.offset, messages = source.messages;
   bool retained = source.retained;

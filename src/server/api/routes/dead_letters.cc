@@ -1,5 +1,5 @@
 // Lists, summarizes, deletes and replays dead letters.
-#include "broker/query/browse/dead_letters.h"
+#include "query/browse/dead_letters.h"
 
 #include "api/decoding.h"
 #include "api/resources.h"
@@ -13,15 +13,15 @@ namespace {
 constexpr std::size_t kSignaturesMax = 8;
 constexpr std::string_view kCopyIdPrefix = "dlq:";
 
-const broker::DeadLetters& dead_letters(const Request& request) {
+const query::DeadLetters& dead_letters(const Request& request) {
   return request.broker().admin().dead_letters();
 }
 
 // Returns the dead letters of the message that the path names.
-broker::DeadLetters::OfMessage of_message(const Request& request) {
+query::DeadLetters::OfMessage of_message(const Request& request) {
   auto found = dead_letters(request).of_message(request.tenant, request.param("partitionId"),
                                                 request.param("transactionId"));
-  return std::move(found).value_or(broker::DeadLetters::OfMessage{});
+  return std::move(found).value_or(query::DeadLetters::OfMessage{});
 }
 
 struct ListQuery : PageQuery<100> {
@@ -37,7 +37,7 @@ struct ListQuery : PageQuery<100> {
 BOOST_DESCRIBE_STRUCT(ListQuery, (PageQuery<100>), (queue, consumer_group, partition, signature, from, to))
 
 struct DeadLetter {
-  const broker::DeadLetter& source;
+  const query::DeadLetter& source;
   Uuid id = source.id;
   std::string_view queue = source.queue;
   std::optional<std::string_view> partition = source.partition;
@@ -70,13 +70,13 @@ struct DeadLetterPage {
 BOOST_DESCRIBE_STRUCT(DeadLetterPage, (), (messages, total, pagination))
 
 Reply<DeadLetterPage> list(Request& request, Query<ListQuery> in) {
-  broker::DeadLetterFilter filter{in.queue, in.consumer_group, in.partition};
+  query::DeadLetterFilter filter{in.queue, in.consumer_group, in.partition};
   if (in.from) filter.from_us = in.from->us;
   if (in.to) filter.to_us = in.to->us + kMsUs - 1;  // includes that whole millisecond
   if (in.signature)
-    filter.error = [&in](std::string_view error) { return broker::error_signature(error) == in.signature; };
+    filter.error = [&in](std::string_view error) { return query::error_signature(error) == in.signature; };
   const auto page = dead_letters(request).page(request.tenant, filter, in.range(request));
-  for (const broker::DeadLetter& one : page.dead_letters)
+  for (const query::DeadLetter& one : page.dead_letters)
     if (one.key_error && in.queue) return *one.key_error;
   DeadLetterPage out{views_of<DeadLetter>(page.dead_letters), page.total, {}};
   PageDecoder decoder(request);
@@ -142,11 +142,11 @@ Reply<DeadLetterSignatures> summarize(Request& request) {
   std::map<std::uint32_t, std::uint64_t> retries;
   std::map<std::string, std::uint64_t> groups, texts, days;
   std::uint64_t bytes = 0;
-  for (const broker::DeadLetter& one : page.dead_letters) {
+  for (const query::DeadLetter& one : page.dead_letters) {
     const std::string failed_at = iso_micros(one.row.failed_at);
     ++retries[one.row.retry_count];
     ++groups[one.row.group];
-    ++texts[broker::error_signature(one.row.error)];
+    ++texts[query::error_signature(one.row.error)];
     ++days[failed_at.substr(0, failed_at.find('T'))];
     bytes += one.row.payload.size();
   }
@@ -243,7 +243,7 @@ struct ReplayedCopy {
 };
 BOOST_DESCRIBE_STRUCT(ReplayedCopy, (), (index, message_id, transaction_id, queue_name, status, offset))
 struct Replayed {
-  const broker::DeadLetter& source;
+  const query::DeadLetter& source;
   const ReplayTarget& target;
   bool success = true;
   std::string_view result{};
@@ -283,23 +283,23 @@ http::Response replay_error(const RequestError& error) {
 
 // Dead-lettered timers cannot be replayed: the copy would be rejected for the same reason as the timer, and
 // the stored payload may differ from the scheduled one.
-bool was_timer(const broker::DeadLetter& dead_letter) {
+bool was_timer(const query::DeadLetter& dead_letter) {
   return dead_letter.row.offset < 0;
 }
 
 // Whether the payload is the envelope of a lost key. A copy would stay ciphertext even if the key is found.
-bool has_lost_key(const Context& context, const broker::DeadLetter& dead_letter) {
+bool has_lost_key(const Context& context, const query::DeadLetter& dead_letter) {
   JsonValue value;
   if (!dead_letter.stored_encrypted || !JsonScanner(dead_letter.row.payload).value(value)) return false;
   const auto envelope = string_of(value);
   const auto key_id = envelope ? crypto::key_id_of(*envelope) : std::nullopt;
-  return key_id && context.encryption_keys().state_of(*key_id) == broker::KeyState::lost;
+  return key_id && context.encryption_keys().state_of(*key_id) == query::KeyState::lost;
 }
 
 // Several groups may have dead-lettered the same message. Returns the oldest dead letter, skipping
 // dead-lettered timers with the same id.
-std::optional<broker::DeadLetter> find_by_message(const Request& request) {
-  std::optional<broker::DeadLetter> found;
+std::optional<query::DeadLetter> find_by_message(const Request& request) {
+  std::optional<query::DeadLetter> found;
   for (const Uuid& id : of_message(request).ids) {
     if (auto one = dead_letters(request).by_id(request.tenant, id)) found = std::move(one);
     if (found && !was_timer(*found)) break;
@@ -307,13 +307,13 @@ std::optional<broker::DeadLetter> find_by_message(const Request& request) {
   return found;
 }
 
-std::optional<broker::DeadLetter> find_by_id(const Request& request) {
+std::optional<query::DeadLetter> find_by_id(const Request& request) {
   const auto id = Uuid::parse(request.param("id"));
   return id ? dead_letters(request).by_id(request.tenant, *id) : std::nullopt;
 }
 
 std::optional<RequestError> authorize_source(const Request& request,
-                                             const std::optional<broker::DeadLetter>& found) {
+                                             const std::optional<query::DeadLetter>& found) {
   const auto id = request.find_param("id");
   if (!id) return authorize_partition(request, Action::manage, request.param("partitionId"));
   std::optional<Resource> source;
@@ -324,7 +324,7 @@ std::optional<RequestError> authorize_source(const Request& request,
 
 // Every group gets the copy. Elsewhere, it is also shown to those who may not read the original.
 void require_target(Decision& decision, const Request& request, const Replayed& replay) {
-  const broker::DeadLetter& source = replay.source;
+  const query::DeadLetter& source = replay.source;
   const bool moves = replay.queue != source.queue || replay.partition != source.partition;
   if (moves) decision.require(Action::read, Resource::messages(source.queue, source.partition));
   if (!moves && decision.rights().allows(Action::manage, Resource::queue(replay.queue, replay.partition)))
@@ -338,7 +338,7 @@ void require_target(Decision& decision, const Request& request, const Replayed& 
 }
 
 std::optional<http::Response> check_replay(const Request& request, const Replayed& replay) {
-  const broker::DeadLetter& dead_letter = replay.source;
+  const query::DeadLetter& dead_letter = replay.source;
   if (was_timer(dead_letter))
     return conflict("timer_dead_letter", "a dead-lettered timer cannot be replayed; schedule it again");
   if (!names_fit(request.tenant, replay.queue, replay.partition)) return error_response(name_too_long());
@@ -372,7 +372,7 @@ Bytes with_original_id(const store::DeadLetterRow& row) {
 
 // Encodes the copy, whose producer is the caller, and notes its id in `replay`.
 machine::DeadLetterReplayCommand prepare(const Request& request, Replayed& replay) {
-  const broker::DeadLetter& dead_letter = replay.source;
+  const query::DeadLetter& dead_letter = replay.source;
   broker::PushItem item;
   item.queue = replay.queue;
   item.partition = replay.partition;

@@ -7,9 +7,9 @@
 
 #include "api/visibility.h"
 #include "base/text.h"
-#include "broker/query/state/erasure_reads.h"
 #include "machine/model/topic.h"
 #include "placement/agent.h"
+#include "query/state/erasure_reads.h"
 #include "store/schema/tables.h"
 
 namespace queen::api::erasure_routes {
@@ -69,8 +69,8 @@ std::string wait_for_replica(const placement::Replica& replica, std::size_t grou
 
 std::vector<std::string> waits_of(const Context& context, const store::ErasureRow& row) {
   broker::Broker& self = context.broker;
-  const broker::ErasureReads reads(self.queries().state());
-  const broker::ErasureReads::InCluster in_cluster{self.cluster() != nullptr};
+  const query::ErasureReads reads(self.queries().state());
+  const query::ErasureReads::InCluster in_cluster{self.cluster() != nullptr};
   std::vector<std::string> out;
   if (!row.files_purged)
     for (const std::uint64_t node : reads.nodes_behind(row.index, in_cluster))
@@ -163,7 +163,7 @@ Task<Reply<Erasure>> erase_partition(Request& request, Query<EraseQuery> in) {
   machine::EraseCommand command{request.param("queue"), request.param("partition")};
   command.whole_partition = in.whole_partition;
   // The leader checks this too, unless it runs release 0.1, which also cannot decode the flag.
-  const broker::StateReads& state = request.broker().queries().state();
+  const query::StateReads& state = request.broker().queries().state();
   if (in.whole_partition)
     error = state.require_data_version("wholePartition", machine::kErasureRow2Version);
   else
@@ -182,7 +182,7 @@ Reply<Erasure> get_erasure(Request& request) {
   if (auto refusal = request.authorize(any_action(request, {Action::read, Action::manage}, entity), entity))
     return *refusal;
   const auto row =
-      broker::ErasureReads(request.broker().queries().state()).find(request.tenant, queue, partition);
+      query::ErasureReads(request.broker().queries().state()).find(request.tenant, queue, partition);
   if (row) return describe_erasure(request, queue, *row);
   return RequestError{ErrorCode::not_found,
                       fmt::format("partition {} of queue {} has no erasure", partition, queue)};
@@ -203,11 +203,11 @@ BOOST_DESCRIBE_STRUCT(ErasureList, (), (erasures, total))
 
 Reply<ErasureList> list_erasures(Request& request, Query<ErasuresQuery> in) {
   if (in.partition && !in.queue) return bad_request("partition needs queue");
-  const broker::Visibility visible = visible_to(request);
+  const query::Visibility visible = visible_to(request);
   ErasureList out;
   std::multimap<std::pair<bool, std::int64_t>, std::pair<std::string, store::ErasureRow>, std::greater<>>
       first;
-  const broker::ErasureReads reads(request.broker().queries().state());
+  const query::ErasureReads reads(request.broker().queries().state());
   for (const store::ErasureStage stage : store::kErasureStages) {
     Bytes prefix = in.queue ? store::kErasures.prefix(stage, request.tenant, *in.queue)
                             : store::kErasures.prefix(stage, request.tenant);

@@ -81,7 +81,7 @@ struct Record {
 };
 BOOST_DESCRIBE_STRUCT(Record, (), (offset, transaction_id, payload, ts, content, decoding))
 
-Record record_of(const broker::Message& message) {
+Record record_of(const query::Message& message) {
   const MessageContent content = MessageContent::of(message.payload);
   Record out{message.offset, message.transaction_id, wire::raw(content.json()), message.ts_us};
   if (content.is_extended()) out.content = wire::ContentFields::of(content);
@@ -108,16 +108,16 @@ struct FetchResponse {
 BOOST_DESCRIBE_STRUCT(FetchResponse, (), (entries))
 
 struct FetchPlan {
-  std::vector<broker::FetchEntry> entries;
-  broker::FetchLimits limits;
+  std::vector<query::FetchEntry> entries;
+  query::FetchLimits limits;
   bool decode = false;
 };
-using Results = broker::FetchResults;
+using Results = query::FetchResults;
 
 // Empties the entries that the budget does not admit. Returns false if that leaves no records.
 bool withhold_large_records(const ResponseBudget& budget, Results& results) {
   bool withheld = false, kept = false;
-  for (broker::FetchEntryResponse& result : results) {
+  for (query::FetchEntryResponse& result : results) {
     if (!budget.admits(result.messages.bytes())) {
       result.messages = {};
       withheld = true;
@@ -130,11 +130,11 @@ bool withhold_large_records(const ResponseBudget& budget, Results& results) {
 // Returns true if an entry would fail for a reason that a lagging follower may have: its queue is unknown or
 // its offset is above the high watermark. Reads memory only.
 bool is_ahead_of_node(broker::Broker& broker, const std::string& tenant,
-                      std::vector<broker::FetchEntry> entries) {
-  for (broker::FetchEntry& entry : entries) entry.bounds_only = true;
+                      std::vector<query::FetchEntry> entries) {
+  for (query::FetchEntry& entry : entries) entry.bounds_only = true;
   const auto bounds = broker.queries().fetch(tenant, entries);
   for (std::size_t i = 0; bounds && i < entries.size(); ++i) {
-    const broker::FetchEntryResponse& result = (*bounds)[i];
+    const query::FetchEntryResponse& result = (*bounds)[i];
     if (!result.error.empty() && entries[i].offset >= result.log_start) return true;
   }
   return false;
@@ -143,7 +143,7 @@ bool is_ahead_of_node(broker::Broker& broker, const std::string& tenant,
 // Returns true if the long poll can end: an entry has an error, or `bytes_min` bytes were read.
 bool is_satisfied(const Results& results, std::uint64_t bytes_min) {
   std::uint64_t bytes = 0;
-  for (const broker::FetchEntryResponse& result : results) {
+  for (const query::FetchEntryResponse& result : results) {
     if (!result.error.empty()) return true;
     bytes += result.payload_bytes();
   }
@@ -154,11 +154,11 @@ http::Response render_fetch(const Request& request, const FetchPlan& plan, const
   PageDecoder decoder(request);
   FetchResponse body;
   std::size_t bytes = 64, count = 0;
-  for (const broker::FetchEntryResponse& result : results) {
-    const broker::FetchEntry& entry = plan.entries[body.entries.size()];
+  for (const query::FetchEntryResponse& result : results) {
+    const query::FetchEntry& entry = plan.entries[body.entries.size()];
     std::vector<Record> records;
     records.reserve(result.messages.messages.size());
-    for (const broker::Message& message : result.messages.messages) {
+    for (const query::Message& message : result.messages.messages) {
       if (decoder.is_full()) break;
       records.push_back(record_of(message));
       if (plan.decode)
@@ -188,7 +188,7 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
     if (const auto turn = co_await request.next_step(); !turn) co_return error_response(turn.error());
   ResponseBudget& budget = *request.settings().responses;
   const std::uint64_t allowance = std::min(request.settings().fetch_bytes_max, budget.allowance());
-  broker::FetchLimits limits = plan.limits;
+  query::FetchLimits limits = plan.limits;
   limits.bytes_max = std::min(limits.bytes_max, allowance);
   // Beyond the allowance there is room for metadata, and for the first records of the remaining entries.
   limits.response_bytes_max = std::min(limits.response_bytes_max, 2 * budget.allowance());
@@ -197,7 +197,7 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
   if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) co_return std::nullopt;
 
   // The read of an entry counts stored bytes, which JSON can multiply.
-  for (broker::FetchEntryResponse& result : *results) result.messages.shorten_to(limits.response_bytes_max);
+  for (query::FetchEntryResponse& result : *results) result.messages.shorten_to(limits.response_bytes_max);
   if (!withhold_large_records(budget, *results)) co_return error_response(response_budget_error());
   co_return render_fetch(request, plan, *results);
 }
@@ -290,8 +290,8 @@ struct OffsetsResponse {
 BOOST_DESCRIBE_STRUCT(OffsetsResponse, (), (entries))
 
 // A lookup may read the log.
-Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> find_offsets(
-    Request& request, std::span<const broker::OffsetEntry> entries) {
+Task<RequestResult<std::vector<query::OffsetEntryResponse>>> find_offsets(
+    Request& request, std::span<const query::OffsetEntry> entries) {
   broker::QueryService& queries = request.broker().queries();
   if (entries.size() <= kInlineEntriesMax) {
     co_await resume_on(queries);
@@ -299,8 +299,8 @@ Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> find_offsets(
   }
   request.size.result_bytes = entries.size() * kFetchEntryBytes;
   if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
-  std::vector<broker::OffsetEntryResponse> out;
-  for (const broker::OffsetEntry& entry : entries) {
+  std::vector<query::OffsetEntryResponse> out;
+  for (const query::OffsetEntry& entry : entries) {
     if (const auto turn = co_await request.next_step(); !turn) co_return turn.error();
     auto one = co_await queries.offsets(request.tenant, std::span(&entry, 1));
     if (!one) co_return one;
@@ -311,15 +311,15 @@ Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> find_offsets(
 
 Task<Reply<OffsetsResponse>> offsets(Request& request, Body<OffsetsRequest> in) {
   if (auto refusal = authorize_entries(request, in.entries)) co_return *refusal;
-  std::vector<broker::OffsetEntry> entries;
+  std::vector<query::OffsetEntry> entries;
   entries.reserve(in.entries.size());
   for (const OffsetEntry& one : in.entries)
     entries.push_back({one.queue, one.partition.text, one.since_us()});
   const auto results = co_await find_offsets(request, entries);
   if (!results) co_return results.error();
   OffsetsResponse out;
-  for (const broker::OffsetEntryResponse& result : *results) {
-    const broker::OffsetEntry& entry = entries[out.entries.size()];
+  for (const query::OffsetEntryResponse& result : *results) {
+    const query::OffsetEntry& entry = entries[out.entries.size()];
     const auto time = result.offset ? std::optional(result.ts_us) : std::nullopt;
     out.entries.push_back({entry.queue, entry.partition, unless_empty(result.error), result.offset, time,
                            result.high_watermark, result.log_start});

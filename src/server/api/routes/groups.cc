@@ -1,30 +1,30 @@
 // Consumer groups: their lag and positions, seeks, subscriptions and deletion.
-#include "broker/query/stats/groups.h"
+#include "query/groups.h"
 
 #include <set>
 
 #include "api/visibility.h"
 #include "base/time_units.h"
-#include "broker/query/state/state_reads.h"
+#include "query/state/state_reads.h"
 
 namespace queen::api::group_routes {
 namespace {
 
-std::optional<std::string> lease_text(const broker::GroupCursor& cursor) {
+std::optional<std::string> lease_text(const query::GroupCursor& cursor) {
   return cursor.lease_id ? std::optional(cursor.lease_id->str()) : std::nullopt;
 }
 
-RowPlace place_of(const broker::GroupCursor& cursor) {
+RowPlace place_of(const query::GroupCursor& cursor) {
   return {cursor.queue, cursor.partition, cursor.group};
 }
 
 constexpr std::int64_t kLaggingSeconds = 300;
 
-bool conflates(const broker::GroupOnQueue& group) {
+bool conflates(const query::GroupOnQueue& group) {
   return group.registration && group.registration->conflation;
 }
 
-store::GroupKind kind_of(const broker::GroupOnQueue& group) {
+store::GroupKind kind_of(const query::GroupOnQueue& group) {
   return group.registration ? group.registration->kind : store::GroupKind::queen;
 }
 
@@ -39,7 +39,7 @@ struct ConsumerGroup {
   std::optional<std::string_view> subscription_mode{};
   std::optional<Instant> subscription_timestamp{}, subscription_created_at{};
   bool conflation;
-  Omitted<broker::Limit> limited_by;
+  Omitted<query::Limit> limited_by;
   static constexpr std::array kFields{
       field("limited_by", "A limit that some of its messages wait for."),
       field("max_time_lag", "The age in seconds of the oldest message that it has not consumed."),
@@ -52,7 +52,7 @@ BOOST_DESCRIBE_STRUCT(ConsumerGroup, (),
                        max_time_lag, state, storage, kind, subscription_mode, subscription_timestamp,
                        subscription_created_at, conflation, limited_by))
 
-ConsumerGroup summarize(const broker::GroupOnQueue& group) {
+ConsumerGroup summarize(const query::GroupOnQueue& group) {
   ConsumerGroup out{.name = group.group,
                     .topics = {group.queue},
                     .members = group.partitions,
@@ -94,7 +94,7 @@ struct GroupPartition {
   wire::Null last_consumed_at;
   std::uint64_t total_consumed, offset_lag;
   std::int64_t time_lag_seconds;
-  Omitted<broker::Limit> limited_by;
+  Omitted<query::Limit> limited_by;
   bool lease_active = worker_id.has_value();
 };
 BOOST_DESCRIBE_STRUCT(GroupPartition, (),
@@ -116,10 +116,10 @@ Reply<GroupByQueue> get_group(Request& request) {
   });
   if (queues.empty()) return not_found("Consumer group not found");
   GroupByQueue out;
-  for (const broker::GroupOnQueue& queue : queues) {
+  for (const query::GroupOnQueue& queue : queues) {
     auto& partitions =
         out.emplace_back(queue.queue, GroupQueue{conflates(queue), kind_of(queue)}).second.partitions;
-    for (const broker::GroupCursor& at : queue.cursors)
+    for (const query::GroupCursor& at : queue.cursors)
       partitions.push_back(
           {at.partition, lease_text(at), {}, at.total_consumed, at.lag, at.lag_us / kSecondUs, at.limit});
   }
@@ -146,7 +146,7 @@ struct LaggingCursor {
   std::int64_t time_lag_seconds;
   Hours lag_hours;
   wire::InstantMs oldest_unconsumed_at;
-  Omitted<broker::Limit> limited_by;
+  Omitted<query::Limit> limited_by;
   wire::Null last_consumed_at{};
   static constexpr bool kSnakeCase = true;
 };
@@ -159,7 +159,7 @@ Reply<std::vector<LaggingCursor>> lagging(Request& request, Query<LaggingQuery> 
   all = visible_rows(request, std::move(all), place_of);
   std::vector<LaggingCursor> out;
   out.reserve(all.size());
-  for (const broker::GroupCursor& at : all)
+  for (const query::GroupCursor& at : all)
     out.push_back({at.group, at.queue, at.partition, at.partition_id, lease_text(at), at.kind, at.lag,
                    at.lag_us / kSecondUs, Hours{at.lag_us}, at.oldest_us, at.limit});
   return out;
@@ -198,7 +198,7 @@ Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
     return rights.allows(any_action(request, {Action::consume, Action::read, Action::manage}, cursor),
                          cursor);
   };
-  std::optional<std::vector<broker::PositionRequest>> wanted;
+  std::optional<std::vector<query::PositionRequest>> wanted;
   if (in.entries) {
     // Every repetition copies the position's metadata into the response.
     constexpr std::size_t kRepeatsMax = 1024;
@@ -222,7 +222,7 @@ Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
   if (!ready) co_return ready.error();
   const auto found = request.broker().admin().groups().positions(request.tenant, in.consumer_group, wanted);
   Positions out{in.consumer_group};
-  for (const broker::PositionResponse& position : found) {
+  for (const query::PositionResponse& position : found) {
     if (!is_allowed(position)) continue;
     out.entries.push_back({position.queue, position.partition, position.offset});
     if (position.offset) out.entries.back().metadata = position.metadata;

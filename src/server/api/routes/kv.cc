@@ -4,11 +4,11 @@
 #include <set>
 
 #include "api/resources.h"
-#include "broker/query/state/kv_reads.h"
 #include "machine/model/decimal.h"
 #include "machine/model/erasures.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/system_namespaces.h"
+#include "query/state/kv_reads.h"
 #include "store/schema/tables.h"
 #include "wire/client_forms.h"
 
@@ -352,7 +352,7 @@ Task<Reply<KvNamespaces>> namespaces(Request& request) {
     return rights.allows(Action::read, Resource::kv(ns, key));
   };
   KvNamespaces out;
-  for (auto& found : broker::KvReads(request.broker().queries().state()).namespaces(request.tenant, readable))
+  for (auto& found : query::KvReads(request.broker().queries().state()).namespaces(request.tenant, readable))
     if (!check_namespace(request, found.name, KvKind::get))
       out.namespaces.push_back({std::move(found.name), found.keys});
   co_return out;
@@ -386,7 +386,7 @@ struct KvList {
 };
 BOOST_DESCRIBE_STRUCT(KvList, (), (rows, truncated, next_after, bytes))
 
-Rejection read_list_query(const Request& request, broker::KvListQuery& out) {
+Rejection read_list_query(const Request& request, query::KvListQuery& out) {
   if (auto rejection = check_no_query(request)) return rejection;
   const auto fields = body_fields(request.http.body);
   if (!fields) return invalid("kv_bad_body", "the body must be an object");
@@ -399,7 +399,7 @@ Rejection read_list_query(const Request& request, broker::KvListQuery& out) {
 }
 
 Task<Reply<KvList>> list(Request& request) {
-  broker::KvListQuery query;
+  query::KvListQuery query;
   if (const auto rejection = read_list_query(request, query)) co_return rejection_response(*rejection);
   if (auto refusal = request.authorize(Action::read, Resource::kv(query.ns, Names::some())))
     co_return *refusal;
@@ -413,8 +413,8 @@ Task<Reply<KvList>> list(Request& request) {
   const auto ready = co_await read_barrier(request, Cost::scan);
   if (!ready) co_return ready.error();
 
-  const broker::KvReads reads(request.broker().queries().state());
-  const broker::KvListPage page = reads.list(request.tenant, query, request.context->clock.wall_us());
+  const query::KvReads reads(request.broker().queries().state());
+  const query::KvListPage page = reads.list(request.tenant, query, request.context->clock.wall_us());
   KvList out{.truncated = page.truncated, .bytes = page.bytes};
   for (const auto& [key, row, expired] : page.rows) {
     out.rows.push_back({key, {}, row.version, row.expires_at, row.updated});

@@ -1,7 +1,7 @@
 // The history of this node's counters and gauges. These routes need no leader. The fields that are always
 // null describe a database and thread pools that this broker does not have; clients expect them.
 #include "api/routes/views.h"
-#include "broker/query/stats/resources.h"
+#include "query/resources.h"
 
 namespace queen::api::node_metrics_routes {
 namespace {
@@ -81,7 +81,7 @@ BOOST_DESCRIBE_STRUCT(StatusPoint, (),
                        queen_cpu_user_pct, queen_cpu_sys_pct, queen_rss_mb, db_pool_active, db_pool_idle,
                        db_pool_size))
 struct StatusQueue {
-  const broker::QueueActivity& source;
+  const query::QueueActivity& source;
   Uuid id = source.row.uuid;
   std::string_view name = source.name;
   std::optional<std::string_view> namespace_ = source.row.namespace_name, task = source.row.task;
@@ -98,7 +98,7 @@ struct MessagesPerRequest {
 };
 BOOST_DESCRIBE_STRUCT(MessagesPerRequest, (), (push, pop, ack))
 struct StatusMessages {
-  const broker::MessageStats& stats;
+  const query::MessageStats& stats;
   const broker::OpCounts& ops;
   std::int64_t total = stats.total, pending = stats.unconsumed, processing = stats.processing;
   std::int64_t completed = stats.completed(), failed = 0, dead_letter = stats.dead_letter;
@@ -151,7 +151,7 @@ BOOST_DESCRIBE_STRUCT(StatusJob, (),
                        last_error_at))
 struct NodeStatus : History {
   const StatsByBucket& buckets;
-  const broker::MessageStats& totals;
+  const query::MessageStats& totals;
   const broker::OpCounts ops = total_of(buckets);
   std::size_t point_count = buckets.size();
   std::vector<StatusPoint> throughput = newest_first<StatusPoint>(buckets, range);
@@ -196,11 +196,11 @@ Reply<NodeStatus> status(Request& request, Query<StatusQuery> in) {
   StatsByBucket buckets = node_buckets(admin.metrics(), range);
   if (in.queue || in.namespace_ || in.task)
     buckets = queue_buckets(queue_history(admin.metrics(), request.tenant, current.queues, range), buckets);
-  broker::MessageStats totals;
-  for (const broker::QueueActivity& queue : current.queues) totals += queue.stats;
+  query::MessageStats totals;
+  for (const query::QueueActivity& queue : current.queues) totals += queue.stats;
 
   NodeStatus out{{range}, buckets, totals};
-  for (const broker::QueueActivity& queue : current.queues) {
+  for (const query::QueueActivity& queue : current.queues) {
     out.leases.active += queue.leases;
     out.leases.partitions_with_leases += queue.leased_partitions;
     out.leases.total_batch_size += queue.leased_messages;
@@ -407,7 +407,7 @@ BOOST_DESCRIBE_STRUCT(SharedState, (), (enabled, reason, applied_index, durable_
 Reply<SharedState> shared_state(Request& request) {
   broker::AdminService& admin = request.broker().admin();
   const broker::ReplicaGauges now = admin.metrics().gauges();
-  const std::size_t queues = admin.queues(request.tenant, broker::QueueDetail::names).queues.size();
+  const std::size_t queues = admin.queues(request.tenant, query::QueueDetail::names).queues.size();
   return SharedState{.applied_index = now.applied, .durable_index = now.durable, .queues = queues};
 }
 

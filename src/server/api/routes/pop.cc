@@ -110,7 +110,7 @@ void append_length_prefixed(Bytes& out, const Append& append_content) {
   store_le(&out[start - sizeof(std::uint32_t)], static_cast<std::uint32_t>(out.size() - start));
 }
 
-void append_wire_frame(Bytes& out, const broker::Message& message) {
+void append_wire_frame(Bytes& out, const query::Message& message) {
   constexpr int kHasTraceId = 1, kHasProducer = 2;
   out += static_cast<char>((message.trace_id ? kHasTraceId : 0) | (message.producer_sub ? kHasProducer : 0));
   out += message.id.view();
@@ -120,19 +120,19 @@ void append_wire_frame(Bytes& out, const broker::Message& message) {
   if (!message.null_payload) out += message.payload;
 }
 
-void append_wire_record(Bytes& out, std::span<const broker::Message> messages) {
+void append_wire_record(Bytes& out, std::span<const query::Message> messages) {
   append_le<std::uint64_t>(out, messages.front().offset);
   append_le<std::int64_t>(out, messages.front().ts_us);
   append_le(out, static_cast<std::uint32_t>(messages.size()));
   out += '\0';  // uncompressed
   append_length_prefixed(out, [&] {
-    for (const broker::Message& message : messages)
+    for (const query::Message& message : messages)
       append_length_prefixed(out, [&] { append_wire_frame(out, message); });
   });
 }
 
 // Appends the number of records, and the records. Each holds consecutive messages with one timestamp.
-void append_wire_records(Bytes& out, std::span<const broker::Message> messages) {
+void append_wire_records(Bytes& out, std::span<const query::Message> messages) {
   const std::size_t start = out.size();
   std::uint32_t records = 0;
   append_le(out, records);
@@ -177,7 +177,7 @@ std::size_t message_count(const broker::PopResponse& result) {
 // The binary response has no place for a key, headers or a binary value. Its clients also accept JSON.
 bool fits_frames(const broker::PopResponse& result) {
   for (const broker::PopPart& part : result.parts)
-    for (const broker::Message& message : part.messages)
+    for (const query::Message& message : part.messages)
       if (is_extended_payload(message.payload)) return false;
   return true;
 }
@@ -197,7 +197,7 @@ void append_part_tail(std::string& text, const PopEcho& echo, const machine::Pop
   text += R"(,"offset":)";
 }
 
-void append_message_head(std::string& text, const broker::Message& message) {
+void append_message_head(std::string& text, const query::Message& message) {
   text += R"({"id":")";
   message.id.append_to(text);
   text += R"(","transactionId":)";
@@ -230,7 +230,7 @@ void append_message_head(std::string& text, const broker::Message& message) {
   bool first = true;
   for (const broker::PopPart& part : result.parts) {
     std::size_t tail_at = 0, tail_bytes = 0;  // in `text`, once the first message has it
-    for (const broker::Message& message : part.messages) {
+    for (const query::Message& message : part.messages) {
       if (!first) text += ',';
       first = false;
       append_message_head(text, message);
@@ -252,7 +252,7 @@ std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& resul
   std::size_t bytes = 512;
   for (const broker::PopPart& part : result.parts) {
     const std::size_t names = json_escaped_bytes(part.claim.partition) + json_escaped_bytes(echo.group);
-    for (const broker::Message& message : part.messages)
+    for (const query::Message& message : part.messages)
       bytes += kMessageBytes + names + message.rendered_bytes();
   }
   return bytes;

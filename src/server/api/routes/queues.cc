@@ -1,17 +1,17 @@
 // Lists queues and partitions with their message counts.
 #include "api/routes/views.h"
-#include "broker/query/stats/resources.h"
+#include "query/resources.h"
 
 namespace queen::api::queue_routes {
 namespace {
 
 constexpr std::string_view kNoQueue = "Queue not found";
 
-broker::Resources& resources(const Request& request) {
+query::Resources& resources(const Request& request) {
   return request.broker().admin().resources();
 }
 
-broker::QueuesResponse queues_of(const Request& request, broker::QueueDetail detail) {
+query::QueuesResponse queues_of(const Request& request, query::QueueDetail detail) {
   auto all = request.broker().admin().queues(request.tenant, detail);
   all.queues = visible_queues(request, std::move(all.queues));
   return all;
@@ -48,7 +48,7 @@ struct ListedCounts {
 };
 BOOST_DESCRIBE_STRUCT(ListedCounts, (), (total, pending, processing, completed, dead_letter))
 struct ListedQueue {
-  const broker::QueueSummary& source;
+  const query::QueueSummary& source;
   Uuid id = source.row.uuid;
   std::string_view name = source.name, queue = name;
   std::optional<std::string_view> namespace_ = source.row.namespace_name, task = source.row.task;
@@ -65,7 +65,7 @@ BOOST_DESCRIBE_STRUCT(ListedQueue, (),
                       (id, name, queue, namespace_, task, storage, partitions, segments, messages,
                        retained_bytes, options, created_at))
 struct QueueLanes {
-  const broker::QueueSummary& source;
+  const query::QueueSummary& source;
   Uuid id = source.row.uuid;
   std::string_view name = source.name, queue = name;
   Omitted<std::uint64_t> partitions;
@@ -82,11 +82,11 @@ struct QueueList {
 BOOST_DESCRIBE_STRUCT(QueueList, (), (queues, total, stats, kv_rows, kv_bytes, timer_rows, timer_bytes))
 
 template <class View>
-QueueList select_queues(const broker::QueuesResponse& all, const QueueSelection& in) {
+QueueList select_queues(const query::QueuesResponse& all, const QueueSelection& in) {
   const std::string search = lower_ascii(in.search.value_or(""));
   QueueList out;
   std::int64_t total = 0;
-  for (const broker::QueueSummary& queue : all.queues) {
+  for (const query::QueueSummary& queue : all.queues) {
     if (lower_ascii(queue.name).find(search) == std::string::npos) continue;
     const std::int64_t index = total++ - in.offset.value_or(0);
     if (index < 0 || index >= in.limit.value_or(INT64_MAX)) continue;
@@ -99,7 +99,7 @@ QueueList select_queues(const broker::QueuesResponse& all, const QueueSelection&
 
 Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
   if (in.stats == "lanes") {
-    const auto all = queues_of(request, broker::QueueDetail::partitions);
+    const auto all = queues_of(request, query::QueueDetail::partitions);
     QueueList out = select_queues<QueueLanes>(all, in);
     out.stats = "lanes";
     return out;
@@ -107,7 +107,7 @@ Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
   IgnoredInput ignored;
   if (in.stats) ignored.add("query", "stats");
   request.report(ignored);
-  const auto all = queues_of(request, broker::QueueDetail::counts);
+  const auto all = queues_of(request, query::QueueDetail::counts);
   QueueList out = select_queues<ListedQueue>(all, in);
   if (request.rights().allows(Action::read, Resource::kv(Names::every(), Names::every()))) {
     out.kv_rows = all.kv_rows;
@@ -121,7 +121,7 @@ Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
 }
 
 Reply<QueueList> queue_statistics(Request& request, Query<QueueSelection> in) {
-  const auto all = queues_of(request, broker::QueueDetail::stats);
+  const auto all = queues_of(request, query::QueueDetail::stats);
   return select_queues<ListedQueue>(all, in);
 }
 
@@ -132,7 +132,7 @@ struct QueueQuery {
 BOOST_DESCRIBE_STRUCT(QueueQuery, (), (include_partitions))
 
 struct MessageCounts {
-  const broker::MessageStats& stats;
+  const query::MessageStats& stats;
   std::int64_t total = stats.total, pending = stats.unconsumed, processing = stats.processing;
   std::int64_t completed = stats.completed();
   Null failed{};
@@ -145,7 +145,7 @@ struct CursorTotals {
 };
 BOOST_DESCRIBE_STRUCT(CursorTotals, (), (total_consumed, batches_consumed))
 struct PartitionDetail {
-  const broker::PartitionView& source;
+  const query::PartitionView& source;
   Uuid id = source.id;
   std::string_view name = source.name;
   Instant created_at = source.created_at;
@@ -168,7 +168,7 @@ struct QueueIdentity {
 };
 BOOST_DESCRIBE_STRUCT(QueueIdentity, (), (id, name, namespace_, task))
 struct QueueDetail {
-  const broker::QueueView& source;
+  const query::QueueView& source;
   QueueIdentity identity;
   Instant created_at = source.row.created_at;
   QueueOptions options{source.row};
@@ -194,7 +194,7 @@ struct QueueTotals {
 };
 BOOST_DESCRIBE_STRUCT(QueueTotals, (), (messages))
 struct QueueStatus {
-  const broker::QueueView& source;
+  const query::QueueView& source;
   const QueueIdentity& identity;
   QueueConfiguration queue{identity};
   std::vector<PartitionDetail> partitions = views_of<PartitionDetail>(source.partitions);
@@ -306,9 +306,9 @@ Reply<BusyPartitions> busiest(Request& request, Query<BusiestQuery> in) {
       request.tenant, in.queue, in.limit, request.settings().partitions_listed_max, visible_to(request));
   if (!found) return found.error();
   if (!*found) return not_found(kNoQueue);
-  const broker::BusyView& busy = **found;
+  const query::BusyView& busy = **found;
   BusyPartitions out{{}, only_if(busy.truncated, true)};
-  for (const broker::BusyPartition& one : busy.partitions) {
+  for (const query::BusyPartition& one : busy.partitions) {
     out.partitions.push_back({one.queue, one.name, one.id, one.pending, one.processing});
     if (one.oldest_unconsumed_at)
       out.partitions.back().lag_seconds = seconds_between(*one.oldest_unconsumed_at, busy.now_us);
@@ -339,7 +339,7 @@ std::vector<LabelTotals> totals_by(const Request& request,
                                    std::optional<std::string> store::QueueRow::* label,
                                    Omitted<std::string> LabelTotals::* shown_as) {
   std::map<std::string, LabelTotals> sums;
-  for (const auto& queue : queues_of(request, broker::QueueDetail::stats).queues) {
+  for (const auto& queue : queues_of(request, query::QueueDetail::stats).queues) {
     const std::string name = (queue.row.*label).value_or("");
     if (name.empty()) continue;
     LabelTotals& sum = sums[name];
@@ -362,7 +362,7 @@ Reply<TaskList> tasks(Request& request) {
 }
 
 struct OverviewCounts {
-  const broker::MessageStats& stats;
+  const query::MessageStats& stats;
   std::int64_t total = stats.total, pending = stats.waiting(), processing = stats.processing;
   std::int64_t completed = stats.completed(), failed = 0, dead_letter = stats.dead_letter;
 };
@@ -377,7 +377,7 @@ struct OverviewLag {
 };
 BOOST_DESCRIBE_STRUCT(OverviewLag, (), (time, offset))
 struct Overview {
-  const broker::OverviewView& source;
+  const query::OverviewView& source;
   std::uint64_t queues = source.queues, partitions = source.partitions;
   std::uint64_t namespaces = source.namespaces, tasks = source.tasks;
   OverviewCounts messages{source.totals};
@@ -404,7 +404,7 @@ struct SummaryQuery {
 BOOST_DESCRIBE_STRUCT(SummaryQuery, (), (queue))
 
 struct Backlog {
-  const broker::Backlog& source;
+  const query::Backlog& source;
   const std::int64_t& counted_at;
   std::int64_t pending = source.messages - source.processing, processing = source.processing;
   std::uint64_t partitions_pending = source.partitions;
@@ -416,20 +416,20 @@ struct Backlog {
 };
 BOOST_DESCRIBE_STRUCT(Backlog, (), (pending, processing, partitions_pending, lag_seconds, oldest_partition))
 struct GroupBacklog {
-  const std::pair<const std::string, broker::Backlog>& group;
+  const std::pair<const std::string, query::Backlog>& group;
   const std::int64_t& counted_at;
   std::string_view name = group.first;
   Backlog backlog{group.second, counted_at};
   bool paused = false;
   Omitted<store::GroupKind> kind{};
-  Omitted<broker::Limit> limited_by{};
+  Omitted<query::Limit> limited_by{};
   static constexpr std::array kFields{field("kind", "Only for a Kafka consumer group or share group."),
                                       field("limited_by", "A limit that some of its messages wait for."),
                                       field("backlog").flatten()};
 };
 BOOST_DESCRIBE_STRUCT(GroupBacklog, (), (name, paused, kind, limited_by, backlog))
 struct QueueCounts {
-  const broker::QueueCounts& source;
+  const query::QueueCounts& source;
   std::int64_t age_seconds;
   std::uint64_t partitions = source.partitions;
   std::int64_t retained = source.retained;
@@ -450,7 +450,7 @@ struct QueueTopic {
 };
 BOOST_DESCRIBE_STRUCT(QueueTopic, (), (partitioning, partitions))
 struct QueueSummary {
-  const broker::QueueSummaryView& source;
+  const query::QueueSummaryView& source;
   std::string_view name = source.name;
   std::optional<std::string_view> namespace_ = source.row.namespace_name, task = source.row.task;
   std::int64_t dead_letters = source.dead_letters, retained_bytes = source.retained_bytes;
@@ -461,7 +461,7 @@ struct QueueSummary {
   std::optional<QueueRates> rates{};
   Omitted<QueueOptions> options{};
   Omitted<QueueTopic> topic{};
-  Omitted<broker::BoundedSize> size = source.size;
+  Omitted<query::BoundedSize> size = source.size;
   static constexpr std::array kFields{
       field("dropped_messages", "Those that used up their retries while the queue kept no dead letters."),
       field("removed_dead_letters", "By deadLetterRetentionSeconds and maxDeadLetters."),
@@ -477,7 +477,7 @@ struct QueueSummaries {
 };
 BOOST_DESCRIBE_STRUCT(QueueSummaries, (), (queues))
 
-void hide_groups(const broker::Visibility& visible, broker::QueueSummaryView& queue) {
+void hide_groups(const query::Visibility& visible, query::QueueSummaryView& queue) {
   if (queue.counts)
     std::erase_if(queue.counts->groups,
                   [&](const auto& one) { return !visible({queue.name, {}, one.first}); });
@@ -488,7 +488,7 @@ Reply<QueueSummaries> summary(Request& request, Query<SummaryQuery> in) {
   auto queues = visible_queues(request, resources(request).summaries(request.tenant, in.queue));
   const std::int64_t now_us = request.context->clock.wall_us();
   QueueSummaries out;
-  for (broker::QueueSummaryView& source : queues) {
+  for (query::QueueSummaryView& source : queues) {
     hide_groups(visible_to(request), source);
     QueueSummary& queue = out.queues.emplace_back(source);
     if (const auto& counts = queue.source.counts)

@@ -1,7 +1,7 @@
 // Starts, lists and cancels redrives.
 #include "api/routes/views.h"
-#include "broker/query/browse/redrive_selection.h"
-#include "broker/query/state/state_reads.h"
+#include "query/browse/redrive_selection.h"
+#include "query/state/state_reads.h"
 #include "store/typed/lookups.h"
 
 namespace queen::api::redrive_routes {
@@ -120,7 +120,7 @@ Task<Reply<Redrive, RedriveCount>> start_redrive(Request& request, Body<RedriveR
     co_return *refusal;
   if (auto error = check_names(request, in)) co_return *std::move(error);
   store::RedriveFilter filter = filter_of(in);
-  const auto found = broker::select_for_redrive(rows_of(request), request.tenant, in.queue, filter, 0);
+  const auto found = query::select_for_redrive(rows_of(request), request.tenant, in.queue, filter, 0);
   if (in.dry_run) co_return RedriveCount{found.later, found.skipped};
   Start command{in.queue, request.new_id(), std::move(filter), in.rate, found.later, found.skipped};
   const auto outcome = co_await request.submit(std::move(command));

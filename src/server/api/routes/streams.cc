@@ -4,8 +4,8 @@
 #include "api/routes/messages.h"
 #include "api/routes/operations.h"
 #include "base/time_units.h"
-#include "broker/query/state/streams_reads.h"
 #include "broker/quota/tenant_footprint.h"
+#include "query/state/streams_reads.h"
 #include "store/schema/tables.h"
 
 namespace queen::api::stream_routes {
@@ -183,7 +183,7 @@ Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) 
   const auto ready = co_await read_barrier(request, cost, kWriteTimeout);
   if (!ready) co_return ready.error();
 
-  const broker::StreamsReads reads(request.broker().queries().state());
+  const query::StreamsReads reads(request.broker().queries().state());
   const auto pid = reads.resolve_partition(request.tenant, *query, in.partition_id);
   const auto owner = [&](Decision& decision) {
     const std::string group = require_query(decision, request, *query, Names::some());
@@ -194,7 +194,7 @@ Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) 
   const auto bytes_max =
       std::max(request.settings().responses->large_bytes_left(), ResponseBudget::kSmallBytesMax);
   const auto rows = reads.state(request.tenant, *query, *pid, {std::move(in.keys), in.key_prefix, bytes_max});
-  if (!rows && rows.error() == broker::StreamsStateError::not_found) co_return not_found("not found");
+  if (!rows && rows.error() == query::StreamsStateError::not_found) co_return not_found("not found");
   if (!rows)
     co_return RequestError{
         ErrorCode::memory_pressure,
@@ -247,7 +247,7 @@ BOOST_DESCRIBE_STRUCT(StreamsPartitions, (), (success, partitions, next))
 Task<Reply<StreamsPartitions>> partitions(Request& request, Body<StreamsPartitionsRequest> in) {
   const auto query = in.query();
   if (!query) co_return query.error();
-  broker::StreamsPartitionFilter filter{in.after.pid, std::nullopt, in.limit};
+  query::StreamsPartitionFilter filter{in.after.pid, std::nullopt, in.limit};
   if (in.untouched_for_ms > 0)
     filter.untouched_since_us = request.context->clock.wall_us() - in.untouched_for_ms * kMsUs;
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
@@ -257,7 +257,7 @@ Task<Reply<StreamsPartitions>> partitions(Request& request, Body<StreamsPartitio
   if (auto refusal = request.authorize(source)) co_return *refusal;
 
   const auto page =
-      broker::StreamsReads(request.broker().queries().state()).partitions(request.tenant, *query, filter);
+      query::StreamsReads(request.broker().queries().state()).partitions(request.tenant, *query, filter);
   if (!page) co_return missing("query not found");
   StreamsPartitions out;
   for (const auto& one : page->partitions)  // a query keeps its state when it gets another source
@@ -472,7 +472,7 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
     auto ready = co_await request.catch_up();
     if (ready) ready = co_await request.scan();
     if (!ready) co_return ready.error();
-    const broker::StreamsReads reads(request.broker().queries().state());
+    const query::StreamsReads reads(request.broker().queries().state());
     pid = reads.resolve_partition(request.tenant, base->query_id, in.partition_id);
   }
   const auto parts = [&](Decision& decision) {

@@ -23,7 +23,7 @@ Task<RequestResult<void>> set_switch(Request& request, std::string_view name, bo
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
   request.timeout_text = kWriteTimeout;
   auto command =
-      request.command(machine::FlagCommand{std::string(name), only_if(!on, Bytes(broker::kSwitchedOff))});
+      request.command(machine::FlagCommand{std::string(name), only_if(!on, Bytes(query::kSwitchedOff))});
   command.tenant = kDefaultTenant;
   if (const auto stored = co_await request.submit(std::move(command)); !stored) co_return stored.error();
   request.context->log.warn("switch", {{"name", name}, {"on", on}});
@@ -62,9 +62,9 @@ Reply<KvTimersSwitches> get_kv_timers(Request& request) {
 Task<Reply<KvTimersSwitches>> set_kv_timers(Request& request, Body<KvTimersChange> in) {
   if (!in.kv && !in.timers_schedule && !in.timers_fire)
     co_return bad_request("at least one of kv, timersSchedule, timersFire is required");
-  const std::array changes{std::pair(broker::kKvSwitch, in.kv),
-                           std::pair(broker::kTimersScheduleSwitch, in.timers_schedule),
-                           std::pair(broker::kTimersFireSwitch, in.timers_fire)};
+  const std::array changes{std::pair(query::kKvSwitch, in.kv),
+                           std::pair(query::kTimersScheduleSwitch, in.timers_schedule),
+                           std::pair(query::kTimersFireSwitch, in.timers_fire)};
   for (const auto& [name, on] : changes) {
     if (!on) continue;
     if (const auto set = co_await set_switch(request, name, *on); !set) co_return set.error();
@@ -89,7 +89,7 @@ Reply<EphemeralSwitch> get_ephemeral(Request& request) {
 }
 
 Task<Reply<EphemeralSwitch>> set_ephemeral(Request& request, Body<EphemeralChange> in) {
-  const auto set = co_await set_switch(request, broker::kEphemeralSwitch, in.enabled);
+  const auto set = co_await set_switch(request, query::kEphemeralSwitch, in.enabled);
   if (!set) co_return set.error();
   co_return EphemeralSwitch{current_switches(request).ephemeral, true};
 }
@@ -109,11 +109,11 @@ struct EncryptionKeys {
 BOOST_DESCRIBE_STRUCT(EncryptionKeys, (), (node_key_ids, keys))
 
 Reply<EncryptionKeys> list_keys(Request& request) {
-  const broker::EncryptionKeys keys = request.context->encryption_keys();
+  const query::EncryptionKeys keys = request.context->encryption_keys();
   EncryptionKeys out;
   if (keys.cipher() != nullptr) out.node_key_ids = keys.cipher()->key_ids();
   for (const auto& key : keys.recorded())
-    out.keys.push_back({key.id, key.state == broker::KeyState::in_use ? "inUse" : "lost"});
+    out.keys.push_back({key.id, key.state == query::KeyState::in_use ? "inUse" : "lost"});
   return out;
 }
 
@@ -129,16 +129,16 @@ struct KeyStateChange {
 BOOST_DESCRIBE_STRUCT(KeyStateChange, (), (key_id, state))
 
 Task<Reply<KeyStateChange>> set_key_state(Request& request, Body<KeyStateChange> in) {
-  using enum broker::KeyState;
+  using enum query::KeyState;
   if (!crypto::is_key_id(in.key_id)) co_return bad_request(in.kBadId);
-  const broker::KeyState state = in.state == NewKeyState::lost ? lost : retired;
-  const broker::EncryptionKeys keys = request.context->encryption_keys();
+  const query::KeyState state = in.state == NewKeyState::lost ? lost : retired;
+  const query::EncryptionKeys keys = request.context->encryption_keys();
   if (keys.cipher() != nullptr && in.key_id == keys.cipher()->current_key_id())
     co_return bad_request("keyId is the QUEEN_ENCRYPTION_KEY of this node; replace that first");
   if (state == lost && keys.state_of(in.key_id) == retired && keys.recorded().size() >= kRecordedKeysMax)
     co_return bad_request(fmt::format("{} keys are recorded; retire one first", kRecordedKeysMax));
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
-  auto command = broker::internal_command(broker::EncryptionKeys::set_state(in.key_id, state),
+  auto command = broker::internal_command(query::EncryptionKeys::set_state(in.key_id, state),
                                           request.context->clock, request.context->random);
   command.deadline_mono_us = request.deadline_us();
   if (const auto stored = co_await request.submit(std::move(command)); !stored) co_return stored.error();

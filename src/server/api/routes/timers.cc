@@ -8,9 +8,9 @@
 #include "api/resources.h"
 #include "base/time_units.h"
 #include "broker/jobs/timer_firing.h"
-#include "broker/query/payload_decryptor.h"
-#include "broker/query/state/timer_reads.h"
 #include "compression/decompress.h"
+#include "query/read/payload_decryptor.h"
+#include "query/state/timer_reads.h"
 #include "store/schema/tables.h"
 
 namespace queen::api::timer_routes {
@@ -251,7 +251,7 @@ BOOST_DESCRIBE_STRUCT(PendingTimer, (),
                        encrypted, producer_sub, attempts, last_error, claimed, created_at, updated_at, binary,
                        content))
 
-PendingTimer pending_timer(std::string_view queue, const broker::TimerView& timer) {
+PendingTimer pending_timer(std::string_view queue, const query::TimerView& timer) {
   const store::TimerRow& row = timer.row;
   return {.queue = queue,
           .timer_key = timer.key,
@@ -277,17 +277,17 @@ Task<Reply<PendingTimer, NoTimer>> peek(Request& request) {
   if (const auto rejection = check_path(request)) co_return reject(*rejection);
   const auto ready = co_await read_barrier(request, Cost::bounded);
   if (!ready) co_return ready.error();
-  const broker::StateReads& state = request.broker().queries().state();
+  const query::StateReads& state = request.broker().queries().state();
   const std::string_view queue = request.param("queue"), key = request.param("timerKey");
   if (auto refusal = request.authorize(Action::read, Resource::timers(queue, key))) co_return *refusal;
-  auto timer = broker::TimerReads(state).peek(request.tenant, queue, key);
+  auto timer = query::TimerReads(state).peek(request.tenant, queue, key);
   if (!timer) co_return NoTimer{false, queue, key};
 
   PendingTimer out = pending_timer(queue, *timer);
   Bytes& payload = timer->row.payload;
   if (out.encrypted) {
     auto text =
-        broker::PayloadDecryptor(request.settings().cipher, state.rows()).plaintext(request.tenant, payload);
+        query::PayloadDecryptor(request.settings().cipher, state.rows()).plaintext(request.tenant, payload);
     if (!text) co_return text.error();
     out.encrypted = !*text;
     if (*text) payload = **std::move(text);
@@ -362,11 +362,11 @@ Task<Reply<TimerPage, TimerCount>> list(Request& request) {
   const Cost cost = counts || !readable(Names::every()) ? Cost::scan : Cost::bounded;
   const auto ready = co_await read_barrier(request, cost);
   if (!ready) co_return ready.error();
-  const broker::TimerReads reads(request.broker().queries().state());
+  const query::TimerReads reads(request.broker().queries().state());
   if (counts) co_return TimerCount{queue, query.prefix, reads.count(request.tenant, queue, query.prefix)};
-  const broker::TimerPage page = reads.page(request.tenant, queue, query.after, query.limit, readable);
+  const query::TimerPage page = reads.page(request.tenant, queue, query.after, query.limit, readable);
   TimerPage out{.truncated = page.truncated};
-  for (const broker::TimerView& timer : page.timers) out.rows.push_back(pending_timer(queue, timer));
+  for (const query::TimerView& timer : page.timers) out.rows.push_back(pending_timer(queue, timer));
   if (fit_page(request, out.rows)) out.truncated = true;
   if (out.truncated) out.next_after = out.rows.back().timer_key;
   co_return out;

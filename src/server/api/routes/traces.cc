@@ -1,5 +1,5 @@
 // Traces: events that consumers record about a message.
-#include "broker/query/browse/traces.h"
+#include "query/browse/traces.h"
 
 #include <set>
 
@@ -107,7 +107,7 @@ Task<Reply<TraceStored>> append(Request& request, Body<NewTrace> in) {
 
 // Clients read either spelling.
 struct TraceEvent {
-  const broker::TraceEvent& source;
+  const query::TraceEvent& source;
   Uuid traceId = source.row.trace_id, trace_id = traceId;
   std::string_view transactionId = source.transaction_id, transaction_id = transactionId;
   std::optional<wire::Digits> partitionId = only_if(source.pid.has_value(), source.pid.value_or(Pid{}).value),
@@ -135,7 +135,7 @@ struct TracePage {
 };
 BOOST_DESCRIBE_STRUCT(TracePage, (), (traces, events, total, pagination))
 
-Reply<TracePage> page_of(const Request& request, const PageQuery<200>& in, const broker::TracePage& page) {
+Reply<TracePage> page_of(const Request& request, const PageQuery<200>& in, const query::TracePage& page) {
   std::vector<TraceEvent> events = views_of<TraceEvent>(page.events);
   const Pagination pagination = in.paginate(request, events, page.ended_early, /*copies=*/2);
   return TracePage{.traces = events, .events = events, .total = page.total, .pagination = pagination};
@@ -144,8 +144,8 @@ Reply<TracePage> page_of(const Request& request, const PageQuery<200>& in, const
 Reply<TracePage> of_message(Request& request, Query<PageQuery<200>> in) {
   if (auto refusal = authorize_partition(request, Action::read, request.param("partitionId"), Names::some()))
     return *refusal;
-  const broker::Traces& traces = request.broker().admin().traces();
-  broker::TracePage page;
+  const query::Traces& traces = request.broker().admin().traces();
+  query::TracePage page;
   if (const auto pid = traces.partition(request.tenant, request.param("partitionId")))
     page = traces.of_message(request.tenant, *pid, request.param("transactionId"), in.range(request));
   return page_of(request, in, page);
@@ -158,7 +158,7 @@ Reply<TracePage> by_name(Request& request, Query<PageQuery<200>> in) {
 }
 
 struct TraceName {
-  const broker::TraceName& source;
+  const query::TraceName& source;
   std::string_view trace_name = source.name;
   std::uint64_t trace_count = source.traces, message_count = source.messages;
   Instant last_seen = source.last_seen;

@@ -9,7 +9,7 @@
 #include "api/routes/queue_options.h"
 #include "api/visibility.h"
 #include "broker/metrics/time_buckets.h"
-#include "broker/query/page_range.h"
+#include "query/page_range.h"
 
 namespace queen::api {
 
@@ -65,8 +65,8 @@ struct PageQuery {
   BOOST_DESCRIBE_CLASS(PageQuery, (), (limit, offset), (), ())
 
   // The page gets only visible rows, and no more bytes than the response budget allows.
-  broker::PageRange range(const Request& request) const {
-    broker::PageRange out{.limit = limit, .offset = offset, .visible = visible_to(request)};
+  query::PageRange range(const Request& request) const {
+    query::PageRange out{.limit = limit, .offset = offset, .visible = visible_to(request)};
     out.bytes_max = std::min<std::size_t>(out.bytes_max, request.settings().responses->allowance());
     return out;
   }

@@ -19,8 +19,8 @@ bool has(const std::string& text, std::string_view part) {
   return text.find(part) != std::string::npos;
 }
 
-broker::QueueActivity make_activity(const std::string& name, std::int64_t created_at = 0) {
-  broker::QueueActivity out;
+query::QueueActivity make_activity(const std::string& name, std::int64_t created_at = 0) {
+  query::QueueActivity out;
   out.name = name;
   out.row.created_at = created_at;
   out.row.namespace_name = "acme";
@@ -58,7 +58,7 @@ broker::NodeRow node_row(std::int64_t from, std::uint64_t pushed) {
 }
 // Adds a queue to the fake broker's listings.
 void add_queue(ApiHarness& harness, const std::string& name, std::int64_t created_at = 0) {
-  broker::QueueSummary queue;
+  query::QueueSummary queue;
   queue.name = name;
   queue.row.created_at = created_at;
   harness.broker.queues_response.queues.push_back(queue);
@@ -272,10 +272,10 @@ TEST(StatusSubroutes, HasTheDocumentedShapes) {
       R"(200 {"dataPoints":[{"timestamp":"2023-11-14T22:13:20Z","messages":10}],"interval":"hour","from":"2023-11-13T22:13:20Z","to":"2023-11-14T22:13:20Z"})");
   const std::string queues = response_of(harness.get("/api/v1/status/queues"));
   EXPECT_TRUE(has(queues, R"("name":"orders")"));
-  EXPECT_EQ(harness.broker.queues_detail, broker::QueueDetail::stats);
+  EXPECT_EQ(harness.broker.queues_detail, query::QueueDetail::stats);
   EXPECT_FALSE(has(queues, "kvRows"));
   EXPECT_EQ(response_of(harness.get("/api/v1/status/queues/none")), R"(404 {"error":"Queue not found"})");
-  broker::QueueView view;
+  query::QueueView view;
   view.row.priority = 4;
   view.totals = {9, 4, 1, 2, 77};
   harness.broker.fake_resources.queue_view = view;

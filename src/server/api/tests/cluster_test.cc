@@ -166,7 +166,7 @@ TEST_F(ClusterRoutes, ReadWaitsForTheBarrierAndNeverFallsBackToStaleData) {
 }
 
 TEST_F(ClusterRoutes, FetchNeedsABarrierOnlyIfThisNodeMayBeBehind) {
-  broker::FetchEntryResponse& result = harness.broker.fetch_response;
+  query::FetchEntryResponse& result = harness.broker.fetch_response;
   const std::string body = R"({"entries":[{"queue":"q","offset":5}]})";
   EXPECT_THAT(response_of(harness.post("/api/v1/fetch", body)), StartsWith("200 "));
   result = {"OFFSET_OUT_OF_RANGE", {}, 9, 7};

@@ -131,10 +131,10 @@ TEST(ErrorSignature, ReplacesNumbersDatesAndIds) {
       {"v2 took 3.5 s,  really\n42", "v2 took <n>.<n> s, really <n>"},
       {"a42 42a _42 42", "a42 42a _42 <n>"},
   };
-  for (const auto& [error, folded] : cases) EXPECT_EQ(broker::error_signature(error), folded) << error;
+  for (const auto& [error, folded] : cases) EXPECT_EQ(query::error_signature(error), folded) << error;
   std::string long_text;
   for (int i = 0; i < 200; ++i) long_text += "é";
-  EXPECT_EQ(broker::error_signature(long_text), long_text.substr(0, 240));  // 120 characters of two bytes
+  EXPECT_EQ(query::error_signature(long_text), long_text.substr(0, 240));  // 120 characters of two bytes
 }
 
 TEST(DeadLetterSignatures, SummarizeTheNewestDeadLetters) {

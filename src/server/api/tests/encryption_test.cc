@@ -18,10 +18,10 @@ constexpr crypto::Binding kPayload{crypto::Purpose::payload, kDefaultTenant};
 struct EncryptionHarness : ApiHarness {
   EncryptionHarness() {
     context->settings.cipher = cipher.get();
-    set_key(cipher->current_key_id(), broker::KeyState::in_use);
+    set_key(cipher->current_key_id(), query::KeyState::in_use);
   }
-  void set_key(std::string_view key_id, broker::KeyState state) {
-    const machine::FlagCommand set = broker::EncryptionKeys::set_state(key_id, state);
+  void set_key(std::string_view key_id, query::KeyState state) {
+    const machine::FlagCommand set = query::EncryptionKeys::set_state(key_id, state);
     const auto store_lock = broker.store.write_lock();
     ASSERT_TRUE(
         machine::run_effect(broker.store, machine::FlagSet{set.name, set.value}, EntryIndex{1}, 0, 1));
@@ -124,14 +124,14 @@ TEST(PayloadEncryption, TimerIsEncryptedAndResubmitted) {
 TEST(PayloadEncryption, NewKeyIsRecordedBeforeItsFirstUse) {
   EncryptionHarness harness;
   harness.flag(true);
-  harness.set_key(harness.cipher->current_key_id(), broker::KeyState::retired);
+  harness.set_key(harness.cipher->current_key_id(), query::KeyState::retired);
   harness.post("/api/v1/push", kPush);
   EXPECT_FALSE(pushed(harness.broker.commands.at(0)).batches.at(0).encrypted);
   harness.broker.pushes.at(0)(RequestError{ErrorCode::encryption_required, ""});
   ASSERT_EQ(harness.broker.commands.size(), 2U);
   EXPECT_EQ(std::get<machine::FlagCommand>(harness.broker.commands[1].body).name,
             "encryption_key/" + harness.cipher->current_key_id());
-  harness.set_key(harness.cipher->current_key_id(), broker::KeyState::in_use);
+  harness.set_key(harness.cipher->current_key_id(), query::KeyState::in_use);
   harness.broker.outcomes.at(0)(machine::Outcome{});
   EXPECT_TRUE(pushed(harness.broker.commands.at(2)).batches.at(0).encrypted);
 }

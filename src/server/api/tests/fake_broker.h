@@ -11,69 +11,69 @@
 #include "base/async/fair_pool.h"
 #include "base/async/pool.h"
 #include "broker/consume/consumers.h"
-#include "broker/query/browse/dead_letters.h"
-#include "broker/query/browse/message_search.h"
-#include "broker/query/browse/traces.h"
-#include "broker/query/state/state_reads.h"
-#include "broker/query/stats/groups.h"
-#include "broker/query/stats/partition_report.h"
 #include "http/detail/responder_impl.h"
+#include "query/browse/dead_letters.h"
+#include "query/browse/message_search.h"
+#include "query/browse/traces.h"
+#include "query/groups.h"
+#include "query/state/state_reads.h"
+#include "query/stats/partition_report.h"
 #include "support/manual_jobs.h"
 
 namespace queen::api {
 
 // Returns the values that the test has set.
-class FakeResources final : public broker::Resources {
+class FakeResources final : public query::Resources {
  public:
   template <class T>
   RequestResult<T> result_or_error(T value) const {
     if (fail_reads) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
     return value;
   }
-  Task<RequestResult<broker::SearchPage>> search(const broker::SearchQuery&, const broker::Resume&) override {
-    co_return result_or_error(broker::SearchPage());
+  Task<RequestResult<query::SearchPage>> search(const query::SearchQuery&, const query::Resume&) override {
+    co_return result_or_error(query::SearchPage());
   }
-  std::optional<broker::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
+  std::optional<query::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
     last_request = queue;
     return queue_view;
   }
-  RequestResult<std::optional<broker::DepthView>> depth(const std::string&, const std::string& queue,
-                                                        const std::optional<std::string>& group) override {
+  RequestResult<std::optional<query::DepthView>> depth(const std::string&, const std::string& queue,
+                                                       const std::optional<std::string>& group) override {
     last_request = queue + "/" + group.value_or("-");
     return result_or_error(depth_view);
   }
-  RequestResult<broker::PartitionReport> partition(const broker::PartitionQuery&) override {
-    return result_or_error(broker::PartitionReport{});
+  RequestResult<query::PartitionReport> partition(const query::PartitionQuery&) override {
+    return result_or_error(query::PartitionReport{});
   }
-  std::optional<broker::SizesView> sizes(const std::string&, const std::string&, std::size_t) override {
+  std::optional<query::SizesView> sizes(const std::string&, const std::string&, std::size_t) override {
     return sizes_view;
   }
-  RequestResult<std::optional<broker::BusyView>> busiest(const std::string&,
-                                                         const std::optional<std::string>& queue,
-                                                         std::size_t limit, std::size_t,
-                                                         const broker::Visibility&) override {
+  RequestResult<std::optional<query::BusyView>> busiest(const std::string&,
+                                                        const std::optional<std::string>& queue,
+                                                        std::size_t limit, std::size_t,
+                                                        const query::Visibility&) override {
     last_request = queue.value_or("-") + " " + std::to_string(limit);
     return result_or_error(busy_view);
   }
-  RequestResult<broker::OverviewView> overview(const std::string&, const broker::Visibility&) override {
+  RequestResult<query::OverviewView> overview(const std::string&, const query::Visibility&) override {
     return result_or_error(overview_view);
   }
-  std::vector<broker::QueueSummaryView> summaries(const std::string&,
-                                                  const std::optional<std::string>&) override {
+  std::vector<query::QueueSummaryView> summaries(const std::string&,
+                                                 const std::optional<std::string>&) override {
     return {};
   }
-  broker::StatusView queue_status(const std::string&, const broker::QueueFilter& filter) override {
+  query::StatusView queue_status(const std::string&, const query::QueueFilter& filter) override {
     filtered = filter;
-    broker::StatusView out = status_view;
+    query::StatusView out = status_view;
     std::erase_if(out.queues, [&](const auto& queue) { return !filter.matches(queue.name, queue.row); });
     return out;
   }
-  std::vector<broker::QueueActivity> activity(const std::string&, const broker::QueueFilter&) override {
+  std::vector<query::QueueActivity> activity(const std::string&, const query::QueueFilter&) override {
     return status_view.queues;
   }
   // A query of the queue `lake` waits until the test calls the callback that it adds to `lake_reads`.
-  Task<RequestResult<broker::MessagesView>> messages(const std::string&, const broker::MessageQuery& query,
-                                                     const broker::Resume& resume) override {
+  Task<RequestResult<query::MessagesView>> messages(const std::string&, const query::MessageQuery& query,
+                                                    const query::Resume& resume) override {
     browsed = query;
     if (query.queue == "lake") {
       if (!resume.post) co_return RequestError{ErrorCode::lake_unavailable, "must wait"};
@@ -82,11 +82,11 @@ class FakeResources final : public broker::Resources {
     }
     co_return result_or_error(messages_view);
   }
-  Task<RequestResult<std::optional<broker::MessageDetail>>> message(const std::string&,
-                                                                    std::string_view partition,
-                                                                    std::string_view transaction_id,
-                                                                    std::int64_t,
-                                                                    const broker::Resume&) override {
+  Task<RequestResult<std::optional<query::MessageDetail>>> message(const std::string&,
+                                                                   std::string_view partition,
+                                                                   std::string_view transaction_id,
+                                                                   std::int64_t,
+                                                                   const query::Resume&) override {
     last_request = std::string(partition) + " " + std::string(transaction_id);
     co_return result_or_error(message_view);
   }
@@ -94,38 +94,38 @@ class FakeResources final : public broker::Resources {
   std::deque<Completer<void>> lake_reads;
   bool fail_reads = false;
   std::string last_request;
-  std::optional<broker::QueueView> queue_view;
-  std::optional<broker::DepthView> depth_view;
-  std::optional<broker::SizesView> sizes_view;
-  std::optional<broker::BusyView> busy_view;
-  broker::OverviewView overview_view;
-  std::optional<broker::QueueFilter> filtered;
-  broker::StatusView status_view;
-  std::optional<broker::MessageQuery> browsed;
-  broker::MessagesView messages_view;
-  std::optional<broker::MessageDetail> message_view;
+  std::optional<query::QueueView> queue_view;
+  std::optional<query::DepthView> depth_view;
+  std::optional<query::SizesView> sizes_view;
+  std::optional<query::BusyView> busy_view;
+  query::OverviewView overview_view;
+  std::optional<query::QueueFilter> filtered;
+  query::StatusView status_view;
+  std::optional<query::MessageQuery> browsed;
+  query::MessagesView messages_view;
+  std::optional<query::MessageDetail> message_view;
 };
 
-class FakeGroups final : public broker::Groups {
+class FakeGroups final : public query::Groups {
  public:
-  std::vector<broker::GroupOnQueue> all(const std::string&) override { return found; }
-  std::vector<broker::GroupOnQueue> one(const std::string&, const std::string&) override { return found; }
-  std::vector<broker::GroupCursor> lagging(const std::string&, std::int64_t longer_than_us) override {
+  std::vector<query::GroupOnQueue> all(const std::string&) override { return found; }
+  std::vector<query::GroupOnQueue> one(const std::string&, const std::string&) override { return found; }
+  std::vector<query::GroupCursor> lagging(const std::string&, std::int64_t longer_than_us) override {
     lagging_requests.push_back(longer_than_us);
     return cursors;
   }
-  std::vector<broker::PositionResponse> positions(
+  std::vector<query::PositionResponse> positions(
       const std::string&, const std::string& group,
-      const std::optional<std::vector<broker::PositionRequest>>& last_request) override {
+      const std::optional<std::vector<query::PositionRequest>>& last_request) override {
     positions_requests.emplace_back(group, last_request);
     return stored_positions;
   }
 
-  std::vector<broker::GroupOnQueue> found;
+  std::vector<query::GroupOnQueue> found;
   std::vector<std::int64_t> lagging_requests;
-  std::vector<broker::GroupCursor> cursors;
-  std::vector<std::pair<std::string, std::optional<std::vector<broker::PositionRequest>>>> positions_requests;
-  std::vector<broker::PositionResponse> stored_positions;
+  std::vector<query::GroupCursor> cursors;
+  std::vector<std::pair<std::string, std::optional<std::vector<query::PositionRequest>>>> positions_requests;
+  std::vector<query::PositionResponse> stored_positions;
 };
 
 class FakeMetrics final : public broker::Metrics {
@@ -206,22 +206,22 @@ class FakeBroker final : public broker::Broker,
   void drain() override { released = true; }
   bool draining() const override { return released; }
 
-  RequestResult<std::vector<broker::FetchEntryResponse>> fetch(
-      const std::string&, std::span<const broker::FetchEntry> entries) override {
+  RequestResult<std::vector<query::FetchEntryResponse>> fetch(
+      const std::string&, std::span<const query::FetchEntry> entries) override {
     fetched.emplace_back(entries.begin(), entries.end());
     if (reads_fail) return tl::unexpected(RequestError{ErrorCode::internal, "damaged"});
-    std::vector<broker::FetchEntryResponse> out;
+    std::vector<query::FetchEntryResponse> out;
     for (std::size_t i = 0; i < entries.size(); ++i) out.push_back(fetch_response);
     return out;
   }
-  Task<RequestResult<broker::FetchResults>> read(const std::string& tenant,
-                                                 std::span<const broker::FetchEntry> entries,
-                                                 const broker::FetchLimits& limits) override {
+  Task<RequestResult<query::FetchResults>> read(const std::string& tenant,
+                                                std::span<const query::FetchEntry> entries,
+                                                const query::FetchLimits& limits) override {
     fetch_limits = limits;
     co_return fetch(tenant, entries);
   }
-  Task<RequestResult<std::vector<broker::OffsetEntryResponse>>> offsets(
-      const std::string&, std::span<const broker::OffsetEntry> entries) override {
+  Task<RequestResult<std::vector<query::OffsetEntryResponse>>> offsets(
+      const std::string&, std::span<const query::OffsetEntry> entries) override {
     offsets_requests.assign(entries.begin(), entries.end());
     if (reads_fail) co_return RequestError{ErrorCode::internal, "damaged"};
     co_return offsets_response;
@@ -231,7 +231,7 @@ class FakeBroker final : public broker::Broker,
     changed_requests.assign(entries.begin(), entries.end());
     return changed_response;
   }
-  broker::QueuesResponse queues(const std::string&, broker::QueueDetail detail) override {
+  query::QueuesResponse queues(const std::string&, query::QueueDetail detail) override {
     queues_detail = detail;
     return queues_response;
   }
@@ -240,26 +240,26 @@ class FakeBroker final : public broker::Broker,
     group_deletions.push_back(std::move(deletion));
     co_return group_deleted;
   }
-  const broker::DeadLetters& dead_letters() const override { return dead_letter_reads; }
-  const broker::Traces& traces() const override { return stored_traces; }
-  const broker::StateReads& state() const override { return state_reads; }
-  WaitId on_partition_append(const std::string&, std::span<const broker::FetchEntry> entries,
+  const query::DeadLetters& dead_letters() const override { return dead_letter_reads; }
+  const query::Traces& traces() const override { return stored_traces; }
+  const query::StateReads& state() const override { return state_reads; }
+  WaitId on_partition_append(const std::string&, std::span<const query::FetchEntry> entries,
                              UniqueFunction<void()> wake) override {
     std::vector<std::string>& names = waited_partitions.emplace_back();
-    for (const broker::FetchEntry& entry : entries) names.push_back(entry.queue + "/" + entry.partition);
+    for (const query::FetchEntry& entry : entries) names.push_back(entry.queue + "/" + entry.partition);
     wakes.push_back(std::move(wake));
     return wakes.size();
   }
   void cancel_wait(WaitId id) override { cancelled_waits.push_back(id); }
   Task<RequestResult<void>> barrier() override { return completed_by_test(barriers); }
-  broker::Resources& resources() override { return fake_resources; }
-  broker::Groups& groups() override { return group_reads; }
+  query::Resources& resources() override { return fake_resources; }
+  query::Groups& groups() override { return group_reads; }
   broker::Consumers& consumers() override { return recorded_consumers; }
   void post(UniqueFunction<void()> work) override {
     if (!holds_work) return work();
     held_work.push_back(std::move(work));
   }
-  std::vector<broker::ReadFailure> read_failures(const std::string&) const override { return {}; }
+  std::vector<query::ReadFailure> read_failures(const std::string&) const override { return {}; }
   const broker::Metrics& metrics() const override { return fake_metrics; }
   broker::HeldMemory& held_memory() override { return held; }
   broker::Health health() override { return {}; }
@@ -280,9 +280,9 @@ class FakeBroker final : public broker::Broker,
   FakeMetrics fake_metrics;
   std::deque<broker::Callback<void>> barriers;
   store::Store store;  // populated by the test
-  broker::DeadLetters dead_letter_reads{store};
-  broker::Traces stored_traces{store};
-  broker::StateReads state_reads{store};
+  query::DeadLetters dead_letter_reads{store};
+  query::Traces stored_traces{store};
+  query::StateReads state_reads{store};
   ManualClock consumer_clock;
   broker::HeldMemory held{store, {}};
   broker::Consumers recorded_consumers{store, held, consumer_clock};
@@ -295,17 +295,17 @@ class FakeBroker final : public broker::Broker,
   std::vector<std::int64_t> pop_deadlines;
   std::vector<std::uint64_t> cancelled_pops;  // positions in `pops`, from 1
   std::vector<std::string> released_groups;
-  std::vector<std::vector<broker::FetchEntry>> fetched;
-  broker::FetchEntryResponse fetch_response;
-  broker::FetchLimits fetch_limits;
+  std::vector<std::vector<query::FetchEntry>> fetched;
+  query::FetchEntryResponse fetch_response;
+  query::FetchLimits fetch_limits;
   bool reads_fail = false;
-  std::vector<broker::OffsetEntry> offsets_requests;
-  std::vector<broker::OffsetEntryResponse> offsets_response;
+  std::vector<query::OffsetEntry> offsets_requests;
+  std::vector<query::OffsetEntryResponse> offsets_response;
   bool released = false;
   std::vector<broker::ChangedEntry> changed_requests;
   broker::ChangedResponse changed_response;
-  broker::QueueDetail queues_detail = broker::QueueDetail::counts;
-  broker::QueuesResponse queues_response;
+  query::QueueDetail queues_detail = query::QueueDetail::counts;
+  query::QueuesResponse queues_response;
   std::vector<broker::GroupDeletion> group_deletions;
   broker::GroupDeleted group_deleted;
   std::vector<std::vector<std::string>> waited_partitions;  // as queue/partition

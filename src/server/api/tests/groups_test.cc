@@ -36,7 +36,7 @@ auto parse_seek(std::string_view body) {
       .value()
       .since_us;
 }
-std::string render_groups(std::vector<broker::GroupOnQueue> groups) {
+std::string render_groups(std::vector<query::GroupOnQueue> groups) {
   ApiHarness harness;
   harness.broker.group_reads.found = std::move(groups);
   return harness.get("/api/v1/consumer-groups")->responses.at(0).body;
@@ -184,8 +184,8 @@ TEST(GroupDeleteRoute, ReportsDeletionsAndHonorsDeleteMetadata) {
   }
 }
 
-broker::GroupOnQueue billing() {
-  broker::GroupOnQueue group;
+query::GroupOnQueue billing() {
+  query::GroupOnQueue group;
   group.queue = "meters";
   group.group = "billing";
   group.partitions = 12;
@@ -210,7 +210,7 @@ TEST(GroupList, HasARowPerGroupAndQueue) {
 }
 
 TEST(GroupList, ReportsStateAndPolicy) {
-  const auto has = [](const broker::GroupOnQueue& group, std::string_view part) {
+  const auto has = [](const query::GroupOnQueue& group, std::string_view part) {
     return render_groups({group}).find(part) != std::string::npos;
   };
   auto group = billing();
@@ -243,7 +243,7 @@ TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
   ApiHarness harness;
   EXPECT_EQ(response_of(call(harness, kGroup, {"nobody"})), R"(404 {"error":"Consumer group not found"})");
   auto first = billing();
-  broker::GroupCursor cursor;
+  query::GroupCursor cursor;
   cursor.partition = "unit-7";
   cursor.total_consumed = 41;
   first.cursors = {cursor};
@@ -265,7 +265,7 @@ TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
 
 TEST(Lagging, PassesTheThresholdAndRendersCursors) {
   ApiHarness harness;
-  broker::GroupCursor cursor;
+  query::GroupCursor cursor;
   cursor.queue = "meters";
   cursor.group = "billing";
   cursor.partition = "unit-9";
@@ -319,7 +319,7 @@ TEST(Positions, RejectsInvalidRequests) {
 
 TEST(Positions, PreservesOrderAndOmitsMissingMetadata) {
   ApiHarness harness;
-  broker::PositionResponse known{"meters", "unit-7", 42, "at noon"};
+  query::PositionResponse known{"meters", "unit-7", 42, "at noon"};
   harness.broker.group_reads.stored_positions = {known, {"meters", "Default", {}, {}}};
   const auto sent = call(
       harness, kPositions, {},

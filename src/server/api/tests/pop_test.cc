@@ -198,14 +198,14 @@ broker::PopResponse one_message(std::string_view payload = R"({"kwh": 12.50})") 
   broker::PopPart part;
   part.claim.pid = Pid{318};
   part.claim.partition = "unit-7";
-  broker::Message message;
+  query::Message message;
   message.offset = 41;
   message.ts_us = *parse_iso_micros_strict("2031-04-05T06:07:08.000123Z");
   message.id = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
   message.transaction_id = "read-7-0412";
   message.payload = payload;
   message.null_payload = payload.empty();
-  response.read = std::make_shared<broker::Messages>(broker::Messages{{message}, {}});
+  response.read = std::make_shared<query::Messages>(query::Messages{{message}, {}});
   part.messages = response.read->messages;
   response.parts.push_back(part);
   response.batch = 100;

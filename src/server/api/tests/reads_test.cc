@@ -66,9 +66,9 @@ TEST(FetchParse, FillsDefaultsAndClamps) {
   EXPECT_EQ(parsed->at(0)[2].bytes_max, 8'388'608U);
 }
 
-broker::FetchEntryResponse one_record() {
-  broker::FetchEntryResponse response;
-  broker::Message message;
+query::FetchEntryResponse one_record() {
+  query::FetchEntryResponse response;
+  query::Message message;
   message.offset = 40;
   message.ts_us = *parse_iso_micros_strict("2031-04-05T06:07:07.900001Z");
   message.transaction_id = "read-7-0411";
@@ -199,7 +199,7 @@ TEST(FetchReads, GetTheLimitsOfTheNodeThePolicyAndTheClient) {
   };
   http::Request request;
   request.principal = std::make_shared<SmallResponses>();
-  const broker::FetchLimits& limits = harness.broker.fetch_limits;
+  const query::FetchLimits& limits = harness.broker.fetch_limits;
   harness.call(Method::post, "/api/v1/fetch", R"({"entries":[{"queue":"q","offset":0}]})", request);
   EXPECT_EQ(std::tuple(limits.bytes_max, limits.strict, limits.response_bytes_max),
             std::tuple(30U, false, 500U));
@@ -247,14 +247,14 @@ TEST(OffsetsParse, ReadsBothKindsOfTimeToTheMillisecond) {
 
 TEST(OffsetsRoute, HasTheDocumentedShape) {
   ApiHarness harness;
-  broker::OffsetEntryResponse found;
+  query::OffsetEntryResponse found;
   found.offset = 38;
   found.ts_us = *parse_iso_micros_strict("2031-04-05T06:00:00.250000Z");
   found.high_watermark = 42;
-  broker::OffsetEntryResponse late;
+  query::OffsetEntryResponse late;
   late.high_watermark = 42;
   late.log_start = 3;
-  broker::OffsetEntryResponse unknown;
+  query::OffsetEntryResponse unknown;
   unknown.error = "UNKNOWN_TOPIC_OR_PARTITION";
   harness.broker.offsets_response = {found, late, unknown};
   EXPECT_EQ(
@@ -314,8 +314,8 @@ TEST(ChangedRoute, HasTheDocumentedShape) {
 
 TEST(QueuesResponse, HasBothShapes) {
   ApiHarness harness;
-  broker::QueuesResponse& response = harness.broker.queues_response;
-  broker::QueueSummary queue;
+  query::QueuesResponse& response = harness.broker.queues_response;
+  query::QueueSummary queue;
   queue.name = "meters";
   queue.row.uuid = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
   queue.row.namespace_name = "meters";

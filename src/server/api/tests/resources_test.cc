@@ -9,8 +9,8 @@ namespace {
 const Uuid kId = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
 constexpr std::int64_t kTimestampUs = 1'932'876'428'000'123;  // 2031-04-02T00:00:28.000123Z
 
-broker::PartitionView a_partition() {
-  broker::PartitionView out;
+query::PartitionView a_partition() {
+  query::PartitionView out;
   out.name = "unit-7";
   out.id = kId;
   out.created_at = out.last_write_at = kTimestampUs;
@@ -23,7 +23,7 @@ broker::PartitionView a_partition() {
 TEST(QueueDetailRoute, HasTheDocumentedShape) {
   ApiHarness harness;
   EXPECT_EQ(response_of(harness.get("/api/v1/resources/queues/none")), R"(404 {"error":"Queue not found"})");
-  broker::QueueView view;
+  query::QueueView view;
   view.row.uuid = kId;
   view.row.namespace_name = "acme";
   view.row.created_at = kTimestampUs;
@@ -54,7 +54,7 @@ TEST(QueueDetailRoute, HasTheDocumentedShape) {
 
 TEST(DepthRoute, WaitsForTheBarrierAndCountsPartitionsWhenConflating) {
   ApiHarness harness;
-  broker::DepthView view;
+  query::DepthView view;
   view.partitions = {{"a", 5, 2}, {"b", 3, 3}, {"c", 0, 0}};
   harness.broker.fake_resources.depth_view = view;
   const auto sent = harness.get("/api/v1/resources/queues/q/depth?group=g");
@@ -97,7 +97,7 @@ TEST(SizesRoute, NamesEveryPartition) {
   ApiHarness harness;
   EXPECT_EQ(response_of(harness.get("/api/v1/resources/queues/q/sizes")),
             R"(404 {"error":"Queue not found"})");
-  harness.broker.fake_resources.sizes_view = broker::SizesView{{{"unit-7", 20480}, {"a\"b", 0}}, false};
+  harness.broker.fake_resources.sizes_view = query::SizesView{{{"unit-7", 20480}, {"a\"b", 0}}, false};
   EXPECT_EQ(response_of(harness.get("/api/v1/resources/queues/q/sizes")),
             R"(200 {"queue":"q","partitions":{"unit-7":20480,"a\"b":0}})");
   harness.broker.fake_resources.sizes_view->truncated = true;
@@ -110,7 +110,7 @@ TEST(PartitionsRoute, ClampsItsLimitAndShowsLag) {
   EXPECT_EQ(response_of(harness.get("/api/v1/resources/partitions?queue=q")),
             R"(404 {"error":"Queue not found"})");
   EXPECT_EQ(harness.broker.fake_resources.last_request, "q 610");
-  broker::BusyView view;
+  query::BusyView view;
   view.now_us = kTimestampUs;
   view.partitions = {{"q", "a", kId, 4, 1, kTimestampUs - 7'900'000}, {"q", "b", kId, 0, 0, {}}};
   view.truncated = true;
@@ -129,7 +129,7 @@ TEST(LabelRoutes, SumUpQueuesAndLeaveEmptyLabelsOut) {
   ApiHarness harness;
   const auto queue = [](std::optional<std::string> label, std::optional<std::string> task,
                         std::int64_t total) {
-    broker::QueueSummary out;
+    query::QueueSummary out;
     out.row.namespace_name = std::move(label);
     out.row.task = std::move(task);
     out.partitions = 2;
@@ -142,7 +142,7 @@ TEST(LabelRoutes, SumUpQueuesAndLeaveEmptyLabelsOut) {
   EXPECT_EQ(
       response_of(harness.get("/api/v1/resources/namespaces")),
       R"(200 {"namespaces":[{"namespace":"a","queues":1,"partitions":2,"messages":{"total":6,"pending":1}},{"namespace":"b","queues":2,"partitions":4,"messages":{"total":12,"pending":2}}]})");
-  EXPECT_EQ(harness.broker.queues_detail, broker::QueueDetail::stats);
+  EXPECT_EQ(harness.broker.queues_detail, query::QueueDetail::stats);
   EXPECT_EQ(response_of(harness.get("/api/v1/resources/tasks")),
             R"(200 {"tasks":[{"task":"t","queues":1,"partitions":2,"messages":{"total":5,"pending":1}}]})");
 }
@@ -169,7 +169,7 @@ TEST(OverviewRoute, HasTheDocumentedShape) {
       std::string::npos);
 }
 
-broker::MessageQuery browsed(ApiHarness& harness, const std::string& query) {
+query::MessageQuery browsed(ApiHarness& harness, const std::string& query) {
   EXPECT_TRUE(response_of(harness.get("/api/v1/messages?" + query)).starts_with("200 "));
   return *harness.broker.fake_resources.browsed;
 }
@@ -189,7 +189,7 @@ TEST(MessagesRoute, HasItsDefaultsAndClamps) {
                             "queue=q&partition=p&namespace=n&task=t&status=dead_letter&from=2031-04-05T06:04:"
                             "00.123456Z&to=2031-04-05T06:04:00Z&offset=9");
   EXPECT_EQ(*full.queue + *full.partition + *full.namespace_name + *full.task, "qpnt");
-  EXPECT_EQ(full.status, broker::MessageStatus::dead_letter);
+  EXPECT_EQ(full.status, query::MessageStatus::dead_letter);
   EXPECT_EQ(iso_micros(full.from_us), "2031-04-05T06:04:00.123000Z");
   EXPECT_EQ(iso_micros(full.to_us), "2031-04-05T06:05:00.000000Z");
   EXPECT_EQ(full.offset, 9U);
@@ -209,12 +209,12 @@ TEST(MessagesRoute, ReportsInvalidQueriesAndReadErrors) {
   EXPECT_TRUE(response_of(harness.get("/api/v1/messages")).starts_with("500 "));
 }
 
-broker::MessageView a_message() {
-  auto facts = std::make_shared<broker::QueueInfo>();
+query::MessageView a_message() {
+  auto facts = std::make_shared<query::QueueInfo>();
   facts->name = "meters";
   facts->row.namespace_name = "acme";
   facts->row.task = "read";
-  broker::MessageView out;
+  query::MessageView out;
   out.queue = std::move(facts);
   out.partition = "unit-7";
   out.partition_id = kId;
@@ -225,7 +225,7 @@ broker::MessageView a_message() {
   out.transaction_id = "read-7-0412";
   out.payload_available = true;
   out.payload = R"({"kwh":12.50})";
-  out.queue_status = broker::MessageStatus::pending;
+  out.queue_status = query::MessageStatus::pending;
   out.groups = 1;
   return out;
 }
@@ -256,7 +256,7 @@ TEST(MessagesRoute, RendersMissingFieldsAsNull) {
   auto empty = a_message();
   empty.null_payload = true;
   empty.payload.clear();
-  empty.status = broker::MessageStatus::processing;
+  empty.status = query::MessageStatus::processing;
   empty.lease_expires_at = kTimestampUs;
   harness.broker.fake_resources.messages_view = {{damaged, empty}, {false, 0}};
   const std::string text = response_of(harness.get("/api/v1/messages"));
@@ -278,9 +278,9 @@ TEST(MessageRoute, HasTheDocumentedShape) {
   EXPECT_EQ(response_of(harness.get("/api/v1/messages/318/read-7-0412")),
             R"(404 {"error":"Message not found"})");
   EXPECT_EQ(harness.broker.fake_resources.last_request, "318 read-7-0412");
-  broker::MessageDetail detail;
+  query::MessageDetail detail;
   detail.message = a_message();
-  detail.message.status = broker::MessageStatus::dead_letter;
+  detail.message.status = query::MessageStatus::dead_letter;
   detail.error = "bad \"kwh\"";
   detail.retry_count = 3;
   detail.groups = {{"billing", 40, false, kTimestampUs}, {"audit", 41, true, {}}};

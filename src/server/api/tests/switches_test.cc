@@ -49,7 +49,7 @@ void store_flag(ApiHarness& harness, std::string_view name, std::string_view val
 
 TEST(KvTimersSwitches, ReportStoredFlags) {
   ApiHarness harness;
-  store_flag(harness, broker::kTimersFireSwitch, "0");
+  store_flag(harness, query::kTimersFireSwitch, "0");
   EXPECT_EQ(response_of(harness.get("/api/v1/system/kv-timers")),
             R"(200 {"kvEnabled":true,"timersScheduleEnabled":true,"timersFireEnabled":false,)"
             R"("quotaTenants":0,"quotaAgeMs":0,"quotaHot":false})");
@@ -57,7 +57,7 @@ TEST(KvTimersSwitches, ReportStoredFlags) {
 
 TEST(KvTimersSwitches, PausedKvIs503) {
   ApiHarness harness;
-  store_flag(harness, broker::kKvSwitch, "0");
+  store_flag(harness, query::kKvSwitch, "0");
   const auto sent = harness.post("/api/v1/kv", R"([{"op":"nothing"}])");  // the switch is checked first
   EXPECT_EQ(response_of(sent),
             R"(503 {"error":"kv_disabled","detail":"an operator has paused this feature"})");
@@ -73,7 +73,7 @@ TEST(EphemeralSwitch, SetsItsFlag) {
             R"(400 {"error":"at least one of enabled is required"})");
   EXPECT_EQ(response_of(harness.get("/api/v1/system/ephemeral")), R"(200 {"ephemeralEnabled":true})");
   const auto sent = harness.post("/api/v1/system/ephemeral", R"({"enabled":false})");
-  store_flag(harness, broker::kEphemeralSwitch, "0");
+  store_flag(harness, query::kEphemeralSwitch, "0");
   harness.broker.outcomes.at(0)(machine::Outcome{});
   EXPECT_EQ(response_of(sent), R"(200 {"ephemeralEnabled":false,"mirrored":true})");
   EXPECT_EQ(response_of(harness.get("/api/v1/system/ephemeral")), R"(200 {"ephemeralEnabled":false})");

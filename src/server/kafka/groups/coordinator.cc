@@ -114,7 +114,7 @@ Reply<void> check_group_id(std::string_view group) {
                              machine::kQueueMode)};
 }
 
-Task<broker::OffsetReads::Groups> stored_groups(const Call& call) {
+Task<query::OffsetReads::Groups> stored_groups(const Call& call) {
   co_await resume_on(call.broker().admin());
   auto groups = call.offsets().groups();
   constexpr std::size_t kGroupBytes = 256;  // also in a list of their names

@@ -6,11 +6,11 @@
 
 #include <variant>
 
-#include "broker/query/state/offset_reads.h"
 #include "kafka/call.h"
 #include "kafka/groups/assigned_group.h"
 #include "kafka/groups/classic_group.h"
 #include "kafka/share/share_session.h"
+#include "query/state/offset_reads.h"
 
 namespace queen::kafka {
 
@@ -86,6 +86,6 @@ Code check_transactional_commit(Call& call, const TxnOffsetCommitRequest& reques
 // Returns how operators see the sender. It borrows from the call.
 broker::ConsumerView consumer_of(const Call& call);
 // Reads the tenant's stored groups on an admin thread, charges them, and continues on Context::executor.
-Task<broker::OffsetReads::Groups> stored_groups(const Call& call);
+Task<query::OffsetReads::Groups> stored_groups(const Call& call);
 
 }  // namespace queen::kafka

@@ -9,7 +9,7 @@ namespace group_admin {
 namespace {
 
 using Listed = list_groups_response::ListedGroup;
-using Stored = broker::OffsetReads::Groups;
+using Stored = query::OffsetReads::Groups;
 
 // Kafka answers for a group once. Ends on Context::executor.
 Task<Reply<std::vector<const std::string*>>> distinct(Call& call, const std::vector<std::string>& ids) {

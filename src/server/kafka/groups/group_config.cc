@@ -5,10 +5,10 @@
 
 #include "base/strings.h"
 #include "base/text.h"
-#include "broker/query/state/topic_reads.h"
 #include "kafka/groups/coordinator.h"
 #include "machine/model/queue_options.h"
 #include "machine/model/system_namespaces.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 namespace {

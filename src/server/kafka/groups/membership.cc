@@ -3,11 +3,11 @@
 
 #include "base/text.h"
 #include "broker/consume/consumers.h"
-#include "broker/query/state/topic_reads.h"
 #include "kafka/groups/coordinator.h"
 #include "kafka/groups/group_config.h"
 #include "kafka/pattern.h"
 #include "kafka/topics/topics.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 namespace membership {

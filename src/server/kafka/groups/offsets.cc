@@ -2,8 +2,8 @@
 #include <numeric>
 
 #include "api/names.h"
-#include "broker/query/state/topic_reads.h"
 #include "kafka/groups/coordinator.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 namespace group_offsets {
@@ -110,7 +110,7 @@ struct OffsetFetcher {
   Call& call;
   bool require_stable;
   Turns turns{call};
-  std::optional<broker::OffsetReads::Groups> stored{};       // read on first use
+  std::optional<query::OffsetReads::Groups> stored{};        // read on first use
   std::set<std::pair<std::string, std::int32_t>> pending{};  // of the current group
 
   // `asked` is null for all topics in which the group has offsets.
@@ -152,7 +152,7 @@ struct OffsetFetcher {
       Code code = topic.found ? Code::none : topic.found.error().code;
       if (code == Code::unknown_topic_or_partition) code = Code::none;
       if (topic.found && pending.contains({topic.found->name, number})) code = Code::unstable_offset_commit;
-      broker::OffsetReads::Committed committed;
+      query::OffsetReads::Committed committed;
       if (code == Code::none && valid) committed = call.offsets().committed(group, topic.found->name, number);
       if (missing == Missing::listed || code != Code::none || committed.offset >= 0)
         result.partitions.add(call.memory,

@@ -1,8 +1,8 @@
 // Turns a ShareFetch into pops, and their messages into records.
-#include "broker/query/state/topic_reads.h"
 #include "kafka/groups/group_config.h"
 #include "kafka/protocol/record_batch.h"
 #include "kafka/share/share_call.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 namespace share_pops {
@@ -159,7 +159,7 @@ std::size_t remember(ShareCall& share, const Source& source, std::int64_t bytes_
   const std::int64_t now_us = share.call.context.clock.mono_us();
   std::size_t count = 0;
   for (const broker::PopPart& part : source.popped.parts) {
-    const broker::Message& message = part.messages.front();
+    const query::Message& message = part.messages.front();
     bytes_left -=
         kRecordBytes + static_cast<std::int64_t>(message.payload.size() + part.claim.partition.size());
     if (bytes_left < 0 && count > 0) break;
@@ -182,7 +182,7 @@ void write_records(const Call& call, const Source& source, std::int64_t number,
   if (source.append_time) batch.use_append_time(compression);
   share_fetch_response::AcquiredRecords* range = nullptr;
   for (const broker::PopPart& part : source.popped.parts) {
-    const broker::Message& message = part.messages.front();
+    const query::Message& message = part.messages.front();
     const std::string offset = std::to_string(message.offset);
     const std::array headers{MessageHeader{"queen-partition", part.claim.partition.view()},
                              MessageHeader{"queen-offset", offset}};

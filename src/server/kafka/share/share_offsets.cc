@@ -2,10 +2,10 @@
 // offset is the group's cursor in a numbered partition, not the delivery number that a share fetch reports.
 #include "api/names.h"
 #include "base/strings.h"
-#include "broker/query/state/topic_reads.h"
-#include "broker/query/stats/partition_stats.h"
 #include "kafka/groups/coordinator.h"
 #include "kafka/groups/group_config.h"
+#include "query/state/partition_stats.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 namespace share_offsets {
@@ -35,7 +35,7 @@ Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, c
   if (!kind || kind == store::GroupKind::kafka) co_return out;
   out.resize(static_cast<std::size_t>(topic.partitions));
   const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row,
-                         const broker::CursorStates& cursors) {
+                         const query::CursorStates& cursors) {
     const auto cursor = std::ranges::find_if(cursors, [&](const auto& one) { return one.group == group; });
     const bool has_cursor = cursor != cursors.end();
     const auto number = number_of(topic, view.partition_name(pid));
@@ -48,7 +48,7 @@ Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, c
       progress = {-1, -1};
     return true;
   };
-  broker::CursorScan scan(call.state().rows(), call.context.clock, call.tenant, topic.name);
+  query::CursorScan scan(call.state().rows(), call.context.clock, call.tenant, topic.name);
   while (scan.step(visit))
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
   co_return out;
@@ -130,10 +130,10 @@ Task<Reply<std::vector<std::string>>> topics_to_change(Call& call, const std::st
 bool has_only_numbers(const Call& call, const broker::Topic& topic) {
   bool numbers = !topic.keyed;
   if (numbers && !topic.declared)
-    broker::each_partition(call.state().rows(), call.tenant, topic.name,
-                           [&](const store::View& view, Pid pid, const store::Partition&) {
-                             return numbers = number_of(topic, view.partition_name(pid)).has_value();
-                           });
+    query::each_partition(call.state().rows(), call.tenant, topic.name,
+                          [&](const store::View& view, Pid pid, const store::Partition&) {
+                            return numbers = number_of(topic, view.partition_name(pid)).has_value();
+                          });
   return numbers;
 }
 

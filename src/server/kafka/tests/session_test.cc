@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "broker/query/state/topic_reads.h"
 #include "broker/quota/tenant_footprint.h"
+#include "query/state/topic_reads.h"
 #include "support/kafka_node.h"
 
 namespace queen::kafka {
@@ -193,7 +193,7 @@ TEST_F(KafkaSession, NoLimitOfMemoryHidesAWrite) {
     const bool created =
         !client.closed &&
         read_response<CreateTopicsRequest>(client.responses.at(0))->topics.at(0).error_code == Code::none;
-    const broker::TopicReads topics(node_.broker().queries().state(), kDefaultTenant);
+    const query::TopicReads topics(node_.broker().queries().state(), kDefaultTenant);
     EXPECT_EQ(topics.find(request.topics[0].name).has_value(), created) << limit;
     outcomes.insert(client.closed ? "closed" : created ? "created" : "rejected");
   }
@@ -241,7 +241,7 @@ TEST_F(KafkaSession, FetchDoesNotWaitWithRecordsWhileMemoryIsShort) {
 
 TEST_F(KafkaSession, OnlyAnAppendToItsPartitionEndsAWait) {
   int wakes = 0;
-  const broker::FetchEntry entry{"t", "0"};
+  const query::FetchEntry entry{"t", "0"};
   node_.broker().queries().on_partition_append(std::string(kDefaultTenant), {&entry, 1}, [&] { ++wakes; });
   node_.call(produce_request_for("t", batch_, 1));
   EXPECT_EQ(wakes, 0);
@@ -430,7 +430,7 @@ TEST(KafkaLogin, ARelayedRequestIsAdmittedOnceAndForItsTenant) {
   admissions = 0;
   node.call(CreateTopicsRequest{{{"t", 1, -1}}}, &client);
   EXPECT_EQ(admissions, 1);
-  EXPECT_TRUE(broker::TopicReads(node.broker().queries().state(), tenant).find("t"));
+  EXPECT_TRUE(query::TopicReads(node.broker().queries().state(), tenant).find("t"));
   EXPECT_EQ(front.metrics_text().find("CreateTopics"), std::string::npos);
   revoked = true;
   client.request(CreateTopicsRequest());

@@ -3,8 +3,8 @@
 
 #include <map>
 
-#include "broker/query/state/topic_reads.h"
 #include "kafka/call.h"
+#include "query/state/topic_reads.h"
 
 namespace queen::kafka {
 

@@ -5,11 +5,12 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "broker/broker.h"
-#include "broker/encryption_keys.h"
+#include "broker/pipeline/key_activation.h"
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
 #include "machine/model/system_namespaces.h"
 #include "proxy/control/control.h"
+#include "query/state/encryption_keys.h"
 #include "sink/config/tenant_document.h"
 
 namespace queen::proxy {
@@ -165,9 +166,9 @@ Task<OrResponse<void>> activate_key(const Services& proxy) {
     command.deadline_mono_us = context.clock.mono_us() + kKeyActivationUs;
     return owner.writes().submit(std::move(command));
   };
-  const broker::EncryptionKeys keys(proxy.sinks.cipher, owner.queries().state());
+  const query::EncryptionKeys keys(proxy.sinks.cipher, owner.queries().state());
   const Uuid request_id = make_uuid_v7(context.clock.wall_us(), context.random);
-  const auto active = co_await return_to(context.executor, keys.activate(submit, request_id));
+  const auto active = co_await return_to(context.executor, broker::activate_key(keys, submit, request_id));
   if (active) co_return OrResponse<void>();
   const auto& [code, text] = active.error();
   co_return refuse(code == ErrorCode::encryption_key_missing ? code : ErrorCode::unavailable, text);
@@ -189,7 +190,7 @@ OrResponse<std::string> seal_registry_password(const Services& proxy, const std:
                                                const std::optional<sink::StoredSink>& stored) {
   // Every node is a member of the proxy's group, so all can read what its version allows.
   const auto local = proxy.context.broker_of(tenant);
-  const broker::StateReads& state = (local ? *local : proxy.context.own_broker).queries().state();
+  const query::StateReads& state = (local ? *local : proxy.context.own_broker).queries().state();
   if (const auto old = state.require_data_version("registryUrl", machine::kSchemaDecodingVersion);
       old && !registry.url.empty())
     return refuse(old->code, old->error);

@@ -47,8 +47,8 @@ class BrokerKv final : public ProxyKv {
     co_return RequestResult<void>();
   }
 
-  broker::KvListPage list(const broker::KvListQuery& query) override {
-    return broker::KvReads(broker_.queries().state()).list(tenant_, query, 0);
+  query::KvListPage list(const query::KvListQuery& query) override {
+    return query::KvReads(broker_.queries().state()).list(tenant_, query, 0);
   }
 
  private:

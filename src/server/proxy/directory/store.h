@@ -11,10 +11,10 @@
 #include "base/async/job.h"
 #include "base/request_error.h"
 #include "base/result.h"
-#include "broker/query/state/kv_reads.h"
 #include "http/server.h"
 #include "machine/commands/kv.h"
 #include "proxy/directory/directory.h"
+#include "query/state/kv_reads.h"
 
 namespace queen::broker {
 class Broker;
@@ -38,7 +38,7 @@ class ProxyKv {
   // Completes once list() sees every write that was acknowledged, on any node, before the call.
   virtual Task<RequestResult<void>> barrier() = 0;
   // Reads this node's store. Needs no leader.
-  virtual broker::KvListPage list(const broker::KvListQuery& query) = 0;
+  virtual query::KvListPage list(const query::KvListQuery& query) = 0;
 };
 
 // Returns an operation without conditions.

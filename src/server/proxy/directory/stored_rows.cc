@@ -75,7 +75,7 @@ std::string slot_of(std::uint64_t revision) {
 }
 
 std::optional<std::string> read_value(ProxyKv& kv, std::string_view ns, const std::string& key) {
-  broker::KvListPage page = kv.list({.ns = std::string(ns), .prefix = key, .after = {}, .limit = 1});
+  query::KvListPage page = kv.list({.ns = std::string(ns), .prefix = key, .after = {}, .limit = 1});
   if (page.rows.empty() || page.rows[0].key != key) return std::nullopt;
   return std::move(page.rows[0].row.value);
 }
@@ -121,11 +121,11 @@ bool replay_changes(ProxyKv& kv, std::uint64_t since, std::uint64_t until, RowTe
 
 RowTexts scan_rows(ProxyKv& kv) {
   RowTexts rows;
-  broker::KvListQuery query{
+  query::KvListQuery query{
       .ns = std::string(machine::kProxyDirectoryNamespace), .prefix = {}, .after = {}, .limit = 1000};
   while (true) {
-    const broker::KvListPage page = kv.list(query);
-    for (const broker::KvListed& listed : page.rows) rows[listed.key] = listed.row.value;
+    const query::KvListPage page = kv.list(query);
+    for (const query::KvListed& listed : page.rows) rows[listed.key] = listed.row.value;
     if (!page.truncated) return rows;
     query.after = page.rows.back().key;
   }

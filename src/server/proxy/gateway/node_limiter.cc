@@ -2,10 +2,10 @@
 
 #include "broker/broker.h"
 #include "broker/metrics/metrics.h"
-#include "broker/query/browse/dead_letters.h"
 #include "broker/quota/held_memory.h"
 #include "broker/quota/tenant_memory.h"
 #include "placement/relay.h"
+#include "query/browse/dead_letters.h"
 #include "wire/binary.h"
 
 namespace queen::proxy {

@@ -27,8 +27,8 @@ class HookedKv final : public ProxyKv {
     co_return tl::unexpected(unknown);
   }
   Task<RequestResult<void>> barrier() override { return kv_->barrier(); }
-  broker::KvListPage list(const broker::KvListQuery& query) override {
-    broker::KvListPage page = kv_->list(query);
+  query::KvListPage list(const query::KvListQuery& query) override {
+    query::KvListPage page = kv_->list(query);
     if (query.ns != "px.directory") return page;
     ++pages_scanned;
     if (after_next_page) std::exchange(after_next_page, nullptr)();

@@ -21,8 +21,8 @@ class KvUsageStore final : public UsageStore {
   }
 
   Page read(const std::string& prefix, const std::string& after) const override {
-    const broker::KvReads reads(context_.own_broker.queries().state());
-    const broker::KvListQuery query{std::string(machine::kProxyUsageNamespace), prefix, after, kPageRows};
+    const query::KvReads reads(context_.own_broker.queries().state());
+    const query::KvListQuery query{std::string(machine::kProxyUsageNamespace), prefix, after, kPageRows};
     Page page;
     for (auto& listed : reads.list(std::string(broker::kProxyTenant), query, context_.clock.wall_us()).rows)
       page.emplace_back(std::move(listed.key), std::move(listed.row.value));

@@ -67,7 +67,7 @@ void require_acked(const Turn& turn, const Lease& lease, const machine::AckOutco
 machine::AckCommand ack_for(const Turn& turn, const Lease& lease, std::size_t completed, AckStatus status) {
   machine::AckCommand ack;
   ack.group = turn.group;
-  for (const broker::Message& message : lease.part.messages) {
+  for (const query::Message& message : lease.part.messages) {
     if (ack.items.size() > completed && status != AckStatus::dlq) break;
     machine::AckItem& item = ack.items.emplace_back();
     item.partition_id = std::to_string(lease.part.claim.pid.value);
@@ -241,7 +241,7 @@ void receive(const Turn& turn, const broker::PopPart& part, std::int64_t began_u
              turn.where.partition, part.claim.deliver_from);
   if (part.claim.deliver_from > part.claim.first) turn.count(MixedEvent::conflated);
 
-  for (std::uint64_t next = part.claim.deliver_from; const broker::Message& message : part.messages) {
+  for (std::uint64_t next = part.claim.deliver_from; const query::Message& message : part.messages) {
     if (message.offset != next++) trace.violate("delivered in order", "offset {}", message.offset);
     turn.model().delivered(turn.where, turn.group, message, began_us);
   }
@@ -501,7 +501,7 @@ Task<std::int64_t> fetch_from(Turn turn, std::int64_t from) {
   from = turn.model().next_readable(turn.where, from);
   if (from >= turn.partition().end) co_return from;
   const std::int64_t began_us = turn.now_us();
-  const broker::FetchEntry entry{turn.where.queue, turn.where.partition, static_cast<std::uint64_t>(from)};
+  const query::FetchEntry entry{turn.where.queue, turn.where.partition, static_cast<std::uint64_t>(from)};
   Client::Start<Fetched> start = [entry, &harness = turn.stage.harness](SimNode& node,
                                                                         UniqueFunction<void(Fetched)> done) {
     queen::start(fetch_on(node, entry, harness.sink_scenarios), std::move(done));
@@ -516,7 +516,7 @@ Task<std::int64_t> fetch_from(Turn turn, std::int64_t from) {
   }
   if (reply->value->error == "OFFSET_OUT_OF_RANGE") turn.model().denied(turn.where, from, began_us);
   if (reply->value->compacted && from < turn.partition().start) turn.count(MixedEvent::base_fetched);
-  for (const broker::Message& message : reply->value->messages.messages) {
+  for (const query::Message& message : reply->value->messages.messages) {
     const auto offset = static_cast<std::int64_t>(message.offset);
     if (offset < from) turn.client.trace().violate("delivered in order", "offset {} after {}", offset, from);
     actor::skip_offsets(turn, std::exchange(from, offset + 1), offset, began_us);

@@ -1,0 +1,56 @@
+// Serves the planner's lookups below the start of the log (machine/model/cold_read.h), and reads the messages
+// that it then leases. A pop reads them before it claims them, so an outage costs no delivery attempt.
+#pragma once
+
+#include "broker/cold/ack_reads.h"
+#include "broker/replica_context.h"
+#include "machine/model/commands.h"
+#include "query/history/replay_order.h"
+
+namespace queen::broker {
+
+// Thread-safe. Tasks borrow their arguments, may end on the reader's thread, and have the errors of
+// LakeReader.
+class ColdLake {
+ public:
+  // The arguments outlive it.
+  ColdLake(const ReplicaContext& context, const query::History& history)
+      : context_(context), history_(history) {}
+
+  // Returns the partition if a part of the lookup is below its log.
+  std::optional<query::PartitionHistory> history_for(const machine::ColdRead& lookup) const;
+
+  // These three add what the lake has to the command's facts, and leave in `lookups` what the log must add.
+  // After an error, a pop can still be submitted: it passes over the partitions that failed. The error is
+  // that of the last one.
+  Task<RequestResult<void>> serve(machine::PopCommand& pop, const machine::PopOutcome& asked,
+                                  std::vector<machine::ColdRead>& lookups);
+  // Also attaches the messages that may become dead letters, which the log cannot keep for them.
+  Task<RequestResult<void>> serve(machine::AckCommand& ack, std::vector<machine::ColdRead>& lookups);
+  // Only searches by time.
+  Task<RequestResult<void>> serve(machine::ColdData& facts, std::vector<machine::ColdRead>& lookups);
+
+  // Does the part of ColdLog::look_back() that only the lake can. Starts and ends on the broker's readers.
+  Task<void> look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome);
+
+  // Returns the messages of the claims that start below the log, in about `bytes_max`.
+  using Claimed = std::map<Pid, RequestResult<query::Messages>>;
+  Task<Claimed> read_claims(const std::string& group, std::span<const machine::PopClaim> claims,
+                            std::uint64_t bytes_max);
+  // Returns the message for its dead letter: from the lake with a copy of its payload, or else from the log.
+  // Starts on the broker's readers. Errors: also conflict (it is in neither).
+  Task<RequestResult<machine::UnblockCommand::Message>> dead_letter(Pid pid, std::uint64_t queue_id,
+                                                                    std::int64_t offset);
+
+ private:
+  Task<RequestResult<void>> serve_sizes(machine::PopCommand& pop, std::vector<machine::ColdRead>& lookups);
+  Task<void> skip_expired_after(machine::PopCommand& pop, const query::PartitionHistory& expired);
+  Task<RequestResult<void>> serve_hashes(machine::AckCommand& ack, query::PartitionHistory partition,
+                                         DeadLetterCopies& copies);
+
+  const ReplicaContext& context_;
+  const query::History& history_;
+  query::ReplayOrder order_{context_.store, history_, context_.settings.bounds.reads};
+};
+
+}  // namespace queen::broker

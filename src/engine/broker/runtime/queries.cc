@@ -1,0 +1,114 @@
+#include "broker/runtime/queries.h"
+
+#include "base/strings.h"
+#include "machine/apply/apply.h"
+#include "machine/model/row_lookup.h"
+#include "query/store_scan.h"
+
+namespace queen::broker {
+
+Task<RequestResult<std::vector<query::OffsetEntryResponse>>> Queries::offsets(
+    const std::string& tenant, std::span<const query::OffsetEntry> entries) {
+  std::vector<query::OffsetEntryResponse> out;
+  out.reserve(entries.size());
+  for (const query::OffsetEntry& entry : entries) {
+    auto response = co_await query::in_loop(reader_.offset_of(tenant, entry, on_readers_));
+    if (!response) co_return response.error();
+    out.push_back(*std::move(response));
+  }
+  co_return out;
+}
+
+ChangedEntryResponse Queries::changed_one(const std::string& tenant, const ChangedEntry& entry) {
+  ChangedEntryResponse out;
+  if (machine::detail::queue_row(store_.read(), tenant, entry.queue) == nullptr) {
+    out.error = "UNKNOWN_TOPIC_OR_PARTITION";
+    return out;
+  }
+  std::uint64_t after = 0;  // pids start at 1
+  if (!entry.after.empty()) {
+    after = to_number<std::uint64_t>(entry.after.substr(1)).value_or(0);
+    if (entry.after[0] != 'p' || after == 0) {
+      out.error = "BAD_CURSOR";
+      return out;
+    }
+  }
+  const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row) {
+    if (out.partitions.size() == entry.limit) return false;
+    after = pid.value;
+    if (entry.since_us && row.last_write_at < *entry.since_us) return true;
+    out.partitions.push_back({std::string(view.partition_name(pid)), row.uuid, row.last_offset,
+                              static_cast<std::uint64_t>(row.log_start), row.last_write_at, row.created_at});
+    return true;
+  };
+  query::PartitionScan scan(store_, tenant, entry.queue);
+  scan.start_at(Pid{after + 1});
+  scan.skip_older_than(entry.since_us);
+  scan.run(visit);
+  if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
+  return out;
+}
+
+ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
+  ChangedResponse out;
+  // Read the safe time first: anything applied during the scan gets a later timestamp.
+  out.safe_time_us = machine::safe_time_us(store_.read());
+  for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
+  return out;
+}
+
+Queries::WaitId Queries::on_partition_append(const std::string& tenant,
+                                             std::span<const query::FetchEntry> entries,
+                                             UniqueFunction<void()> wake) {
+  Wait wait{.partitions = {}, .wake = std::move(wake)};
+  wait.partitions.reserve(entries.size());
+  for (const query::FetchEntry& entry : entries)
+    wait.partitions.push_back(PartitionKey::of(tenant, entry.queue, entry.partition));
+
+  const MutexLock lock(mutex_);
+  const WaitId id = ++last_wait_;
+  for (const PartitionKey& key : wait.partitions) waits_by_partition_.emplace(key, id);
+  waits_.emplace(id, std::move(wait));
+  return id;
+}
+
+// Returns null if the wait has ended.
+UniqueFunction<void()> Queries::take_wait(WaitId id) {
+  const MutexLock lock(mutex_);
+  const auto found = waits_.extract(id);
+  if (found.empty()) return nullptr;
+
+  Wait& wait = found.mapped();
+  for (const PartitionKey& key : wait.partitions) waits_by_partition_.erase({key, id});
+  return std::move(wait.wake);
+}
+
+bool Queries::has_waits() const {
+  const MutexLock lock(mutex_);
+  return !waits_.empty();
+}
+
+void Queries::wake(std::span<const WakeUp> wake_ups) {
+  std::vector<WaitId> ids;
+  MutexLock lock(mutex_);
+  for (const WakeUp& wake_up : wake_ups) {
+    if (wake_up.group) continue;  // a fetch has no cursor
+    auto at = waits_by_partition_.lower_bound({wake_up.first_key(), 0});
+    for (; at != waits_by_partition_.end() && wake_up.covers(at->first); at = waits_by_partition_.erase(at))
+      ids.push_back(at->second);
+  }
+  lock.unlock();
+
+  for (const WaitId id : ids)
+    if (auto callback = take_wait(id)) callback();
+}
+
+void Queries::wake_all() {
+  MutexLock lock(mutex_);
+  auto waits = std::exchange(waits_, {});
+  waits_by_partition_.clear();
+  lock.unlock();
+  for (auto& [id, wait] : waits) wait.wake();
+}
+
+}  // namespace queen::broker

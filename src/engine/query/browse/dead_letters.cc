@@ -1,0 +1,251 @@
+#include "query/browse/dead_letters.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "machine/apply/apply.h"
+#include "machine/model/leased_range.h"
+#include "query/dead_letter_payload.h"
+#include "query/partition_lookup.h"
+#include "query/read/reader.h"
+#include "query/store_scan.h"
+#include "store/schema/tables.h"
+
+namespace queen::query {
+namespace {
+
+using StoredDeadLetter = store::Stored<store::DlqKey, store::DeadLetterRow>;
+
+store::DeadLetterHead head_of(BytesView value) {
+  return store::kDlq.row_of<store::DeadLetterHead>(value);
+}
+
+// Offsets below log_start whose records stay in the log.
+struct PinnedOffsets {
+  Pid pid;
+  std::int64_t first = 0, last = 0;  // both inclusive
+  std::uint64_t queue_id = 0;
+  auto operator<=>(const PinnedOffsets&) const = default;
+};
+
+void add_pins_of_dead_letters(const store::SharedStore& rows, const std::string& tenant,
+                              std::vector<PinnedOffsets>& pins) {
+  const auto visit = [&](const store::View& view, const StoredDeadLetter& stored) {
+    const auto head = head_of(stored.value);
+    const auto partition = head.in_log ? view.partition(head.pid) : std::nullopt;
+    if (!partition || head.offset >= partition->log_start) return;
+    const std::uint64_t queue_id = view.queue(partition->queue)->hash;
+    pins.push_back({.pid = head.pid, .first = head.offset, .last = head.offset, .queue_id = queue_id});
+  };
+  each_row(rows, store::kDlq, store::kDlq.prefix(tenant), visit);
+}
+
+// The keys name no tenant, so this seeks past the partitions of others, and past retained offsets.
+void add_pins_of_redriven(const store::SharedStore& rows, const std::string& tenant,
+                          std::vector<PinnedOffsets>& pins) {
+  for (std::optional<Bytes> next = Bytes(); next;) {
+    RowScan scan(rows, store::kRedriven, {});
+    scan.start_at(*std::exchange(next, std::nullopt));
+    const auto visit = [&](const store::View& view, const store::DlqByPosKey& at) {
+      const store::Queue* queue = queue_of_partition(view, at.pid);
+      if (queue != nullptr && queue->tenant == tenant && at.offset < view.partition(at.pid)->log_start)
+        pins.push_back({.pid = at.pid, .first = at.offset, .last = at.offset, .queue_id = queue->hash});
+      else
+        next = after_name(store::kRedriven.prefix(at.pid, at.group));
+      return !next;
+    };
+    scan.run(visit);
+  }
+}
+
+void add_pins_of_leases(const store::SharedStore& rows, const std::string& tenant,
+                        std::vector<PinnedOffsets>& pins) {
+  const auto visit = [&pins](const store::View& view, Pid pid, const store::Partition& partition) {
+    if (partition.log_start == 0) return;
+    view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
+      const auto range =
+          cursor.worker ? machine::pinned_range(cursor, machine::safe_time_us(view)) : std::nullopt;
+      if (range && range->first < partition.log_start)
+        pins.push_back({.pid = pid,
+                        .first = range->first,
+                        .last = std::min(range->last, partition.log_start - 1),
+                        .queue_id = view.queue(partition.queue)->hash});
+      return true;
+    });
+  };
+
+  std::vector<std::string> queues;
+  each_queue(rows, tenant, [&queues](const store::QueueKey& name) { queues.push_back(name.queue); });
+  for (const std::string& queue : queues) each_partition(rows, tenant, queue, visit);
+}
+
+}  // namespace
+
+// Fills in the message's id and payload, as a row of version 1 has them. Returns false if it is unreadable.
+bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& row, LastAppend& last) const {
+  const auto offset = static_cast<std::uint64_t>(row.offset);
+  const auto& messages = last.messages.messages;
+  const auto has_message = [&] {
+    return last.pid == row.pid && !messages.empty() && offset - messages.front().offset < messages.size();
+  };
+  if (!has_message() && reader_ != nullptr) {
+    last = {row.pid, {}};  // frees the previous append first
+    last.messages =
+        reader_->whole_append(row.pid, qlog::Layout::queue_id(name.tenant, name.queue).value, offset);
+  }
+  if (!has_message()) return false;
+  const Message& message = messages[offset - messages.front().offset];
+  row.message_id = message.id;
+  row.payload =
+      DeadLetterPayload{message.null_payload ? "null" : message.payload, message.encrypted}.encode();
+  return true;
+}
+
+// A dead letter that was created while the node lacked the key still holds the envelope.
+std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) const {
+  const auto name = store::kDlq.fields_of(key);
+  DeadLetter dead_letter{name.dlq_id, name.queue, std::nullopt, {}};
+  {
+    const auto view = store_.read();
+    auto row = store::kDlq.get(view, store::Encoded{key});
+    if (!row) return std::nullopt;
+    dead_letter.row = *std::move(row);
+    if (const Pid pid = dead_letter.row.pid; view->partition(pid))
+      dead_letter.partition = view->partition_name(pid);
+  }
+  if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
+    if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;  // deleted and reclaimed meanwhile
+    dead_letter.key_error = RequestError{
+        ErrorCode::internal,
+        fmt::format(
+            "the message of dead letter {} cannot be read from the log: offset {} of partition {} is damaged",
+            name.dlq_id.str(), dead_letter.row.offset, dead_letter.row.pid.value)};
+    return dead_letter;
+  }
+  const auto [stored, encrypted] = DeadLetterPayload::decode(dead_letter.row.payload);
+  if (!encrypted) return dead_letter;
+  auto text = decryptor_.decrypt(name.tenant, stored);
+  dead_letter.stored_encrypted = true;
+  if (!text) dead_letter.key_error = text.error();
+  dead_letter.row.payload = std::move(text).value_or(Bytes());
+  return dead_letter;
+}
+
+bool DeadLetterFilter::matches(const store::View& view, const store::DeadLetterHead& head,
+                               BytesView row) const {
+  if (group && head.group != *group) return false;
+  if ((from_us && head.failed_at < *from_us) || (to_us && head.failed_at > *to_us)) return false;
+  if (partition && (!view.partition(head.pid) || view.partition_name(head.pid) != *partition)) return false;
+  return !error || error(store::kDlq.row_of(row).error);
+}
+
+DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
+                                 const PageRange& range) const {
+  DeadLetterPage out;
+  // Dead letters of one entry have the same time. Their offsets order them, so that a client that replays a
+  // page from its end keeps the order of each partition.
+  std::set<std::tuple<std::int64_t, Pid, std::int64_t, Bytes>, std::greater<>> newest;
+  const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
+  each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {
+    const auto head = head_of(stored.value);
+    if (!filter.matches(view, head, stored.value)) return;
+    if (!range.visible.everything()) {
+      const auto partition =
+          view.partition(head.pid) ? std::optional(view.partition_name(head.pid)) : std::nullopt;
+      if (!range.visible({stored.key().queue, partition, head.group})) return;
+    }
+    ++out.total;
+    newest.emplace(head.failed_at, head.pid, head.offset, stored.encoded_key);
+    if (newest.size() > range.offset + range.limit) newest.erase(std::prev(newest.end()));
+  });
+  std::size_t bytes = 0;
+  LastAppend last;
+  const auto first =
+      std::next(newest.begin(), static_cast<std::ptrdiff_t>(std::min(range.offset, newest.size())));
+  for (auto at = first; at != newest.end(); ++at) {
+    out.ended_early = bytes > range.bytes_max;
+    if (out.ended_early) break;
+
+    auto dead_letter = read(std::get<Bytes>(*at), last);
+    if (!dead_letter) continue;  // deleted meanwhile
+    bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +
+             dead_letter->row.transaction_id.size();
+    out.dead_letters.push_back(std::move(*dead_letter));
+  }
+  return out;
+}
+
+// An id does not identify its queue, so this tries every queue that has dead letters.
+std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uuid& id) const {
+  std::optional<Bytes> key;
+  const auto visit = [&](const store::View& view, const std::string& queue) {
+    if (store::kDlq.contains(view, {tenant, queue, id})) key = store::kDlq.key(tenant, queue, id);
+    return !key;
+  };
+  each_name(store_, store::kDlq, tenant, &store::DlqKey::queue, visit);
+  LastAppend last;
+  return key ? read(*key, last) : std::nullopt;
+}
+
+// Leases count too, because they pin records in the same way, for as long as their holder likes.
+std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
+  if (reader_ == nullptr) return 0;
+  std::vector<PinnedOffsets> pins;
+  add_pins_of_dead_letters(store_, tenant, pins);
+  add_pins_of_redriven(store_, tenant, pins);
+  add_pins_of_leases(store_, tenant, pins);
+  std::ranges::sort(pins);
+
+  std::uint64_t bytes = 0;
+  Pid pid;
+  std::int64_t next = 0;  // the first offset of `pid` whose append is not counted
+  for (const PinnedOffsets& pin : pins) {
+    if (std::exchange(pid, pin.pid) != pin.pid) next = 0;
+    for (next = std::max(next, pin.first); next <= pin.last;) {
+      const auto append =
+          reader_->locate_append(pid, pin.queue_id, static_cast<std::uint64_t>(next)).value_or(std::nullopt);
+      if (!append) break;
+      bytes += append->stored_bytes;
+      next = static_cast<std::int64_t>(append->end);
+    }
+  }
+  return bytes;
+}
+
+std::vector<Uuid> DeadLetters::of_queue(const std::string& tenant, const std::string& queue,
+                                        const std::optional<std::string>& group) const {
+  std::vector<Uuid> ids;
+  each_row(store_, store::kDlq, store::kDlq.prefix(tenant, queue), [&](const StoredDeadLetter& stored) {
+    if (!group || head_of(stored.value).group == *group) ids.push_back(stored.key().dlq_id);
+  });
+  return ids;
+}
+
+std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string& tenant,
+                                                              std::string_view partition,
+                                                              std::string_view transaction_id) const {
+  const auto pid = find_partition(store_, tenant, partition);
+  if (!pid) return std::nullopt;
+  OfMessage out;
+  {
+    const auto view = store_.read();
+    const store::Queue* queue = queue_of_partition(view, *pid);
+    if (queue == nullptr) return std::nullopt;
+    out.queue = queue->name;
+  }
+  const auto visit = [&](const store::View& view, const std::vector<Uuid>& ids) {
+    for (const Uuid& id : ids) {
+      const auto row = store::kDlq.find(view, {tenant, out.queue, id});
+      if (row && head_of(*row).transaction_id == transaction_id) out.ids.push_back(id);
+    }
+  };
+  each_row(store_, store::kDlqByPos, store::kDlqByPos.prefix(*pid), visit);
+  std::sort(out.ids.begin(), out.ids.end());
+  return out;
+}
+
+}  // namespace queen::query

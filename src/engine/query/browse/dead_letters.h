@@ -1,0 +1,89 @@
+// Lists, finds and deletes dead letters.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "query/message.h"
+#include "query/page_range.h"
+#include "query/read/payload_decryptor.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+#include "store/store.h"
+
+namespace queen::query {
+
+class Reader;
+
+struct DeadLetter {
+  Uuid id;
+  std::string queue;
+  std::optional<std::string> partition;  // its name; empty if it does not exist
+  store::DeadLetterRow row;              // `payload` is decrypted; read it with MessageContent::of()
+  bool stored_encrypted = false;
+  std::optional<RequestError> key_error{};  // the key is missing or the record damaged; `payload` is empty
+};
+struct DeadLetterFilter {
+  std::optional<std::string> queue, group;  // empty = any
+  std::optional<std::string> partition{};
+  std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
+  std::function<bool(std::string_view error)> error{};
+
+  // Checks all but `queue`. `head` is that of the encoded `row`.
+  bool matches(const store::View& view, const store::DeadLetterHead& head, BytesView row) const;
+};
+struct DeadLetterPage {
+  std::vector<DeadLetter> dead_letters;  // newest first
+  std::uint64_t total = 0;               // all that match
+  bool ended_early = false;              // at PageRange::bytes_max
+};
+
+// Replaces the numbers, dates and ids in an error message with placeholders: `job <n> died at <date>`.
+std::string error_signature(std::string_view error);
+
+// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
+class DeadLetters {
+ public:
+  // The arguments must outlive this. `cipher` is null on a node without a key. Without `reader`, only dead
+  // letters that hold their payload can be read.
+  explicit DeadLetters(const store::SharedStore& store, const crypto::PayloadCipher* cipher = nullptr,
+                       const Reader* reader = nullptr)
+      : store_(store), decryptor_(cipher, store), reader_(reader) {}
+
+  DeadLetterPage page(const std::string& tenant, const DeadLetterFilter& filter,
+                      const PageRange& range) const;
+  std::optional<DeadLetter> by_id(const std::string& tenant, const Uuid& id) const;
+  // Returns the ids of a queue's dead letters, oldest first.
+  std::vector<Uuid> of_queue(const std::string& tenant, const std::string& queue,
+                             const std::optional<std::string>& group) const;
+  // The result of of_message(): the dead letters of all groups that have this partition and transactionId,
+  // oldest first. `partition` is a number or a UUID; the result is nullopt if it does not exist.
+  struct OfMessage {
+    std::string queue;
+    std::vector<Uuid> ids;
+  };
+  std::optional<OfMessage> of_message(const std::string& tenant, std::string_view partition,
+                                      std::string_view transaction_id) const;
+  // Returns the bytes of the log records that only the tenant's dead letters and redriven messages keep from
+  // reclamation.
+  std::uint64_t pinned_bytes(const std::string& tenant) const;
+
+ private:
+  // The append that was read last, since neighbouring dead letters often share one.
+  struct LastAppend {
+    Pid pid;
+    Messages messages;
+  };
+  std::optional<DeadLetter> read(BytesView key, LastAppend& last) const;
+  bool read_message(const store::DlqKey& name, store::DeadLetterRow& row, LastAppend& last) const;
+
+  const store::SharedStore& store_;
+  PayloadDecryptor decryptor_;
+  const Reader* reader_;
+};
+
+}  // namespace queen::query

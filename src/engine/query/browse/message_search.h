@@ -1,0 +1,114 @@
+// Searches the retained messages of a queue, partition by partition. There is no index, so a search is a scan
+// in short steps. All its state is in a cursor that the client holds, with which any node can continue.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/async/pacer.h"
+#include "base/function_ref.h"
+#include "base/time_units.h"
+#include "json/reader.h"
+#include "machine/model/decimal.h"
+#include "query/read/reader.h"
+#include "query/resources.h"
+
+namespace queen::query {
+
+struct SearchCursor {
+  Pid pid;
+  std::int64_t offset = 0;      // the next to examine
+  std::int64_t until_us = 0;    // when the search began; later messages are left out, so that it ends
+  std::int64_t bytes_done = 0;  // of the partitions before `pid`
+
+  std::string text() const;
+  // Returns nullopt if `text` is malformed. A forged cursor reaches only the queue that is searched.
+  static std::optional<SearchCursor> parse(std::string_view text);
+};
+
+// A message matches if it meets every condition that is set.
+struct SearchQuery {
+  std::string tenant, queue;
+  std::optional<std::string> partition;
+  std::int64_t from_us = 0, to_us = INT64_MAX;  // `to_us` is exclusive
+  std::optional<std::string> id;                // the transaction id, or the message id
+  std::optional<std::string> key, header, header_value;
+  std::optional<std::vector<std::string>> pointer;  // from parse_json_pointer()
+  std::optional<std::string> value;  // at `pointer`: the text of a string, or a number, true, false or null
+  // Returns the JSON that `pointer` applies to for a binary value, or an empty string. May be null.
+  std::function<std::string(BytesView value)> decode{};
+
+  std::optional<SearchCursor> cursor;
+  // A step ends once it has reached one of these.
+  std::uint64_t limit = 100, payload_bytes_max = 8 << 20;
+  std::int64_t step_us = 50 * kMsUs;
+};
+
+struct SearchPage {
+  std::vector<MessageView> messages;
+  std::optional<SearchCursor> next;           // empty at the end
+  double progress = 1;                        // 0..1, estimated from the sizes of the partitions
+  std::uint64_t scanned = 0, unreadable = 0;  // messages of this step; the latter are in damaged records
+};
+
+// The thread that a replica's searches share.
+struct SearchThread {
+  Executor& executor;
+  Pacer& pacer;
+};
+
+// One step, on the search thread. It blocks on the disk, holds the store lock for one partition's row at a
+// time, and keeps about Bounds::search_read_bytes of messages in memory, or one larger append.
+class MessageSearch {
+ public:
+  // Returns the view of a decrypted match, or nullopt if its partition has been deleted.
+  using Describe = FunctionRef<std::optional<MessageView>(Pid pid, const Message& message)>;
+
+  // The arguments outlive it.
+  MessageSearch(const Reader& reader, SearchThread& thread, const Resume& resume, const SearchQuery& query,
+                Describe describe);
+
+  // Call it once. The cursor always advances. Errors: not_found (the queue or partition),
+  // encryption_key_missing, internal (the log cannot be read), those of LakeReader.
+  Task<RequestResult<SearchPage>> run();
+
+ private:
+  struct Scope {
+    store::QueueId queue;
+    std::optional<Pid> only;
+    std::int64_t bytes = 0;
+  };
+
+  RequestResult<void> begin();
+  std::optional<store::Partition> next_partition();
+  Task<RequestResult<void>> search_partition(const store::Partition& row);
+  Task<RequestResult<std::int64_t>> offset_at(const store::Partition& row, std::int64_t time_us) const;
+  Task<RequestResult<void>> read_next(std::int64_t end);
+  // Returns whether it has called SearchQuery::decode.
+  bool add_if_match(const Message& decrypted);
+  // Sets `decoded` if it needs the JSON of a binary value.
+  bool matches_content(BytesView payload, std::optional<std::string>& decoded) const;
+  bool matches_value(const JsonValue& found) const;
+  Task<void> pace();
+  bool is_full() const;
+  bool must_stop() const { return is_full() || clock_.mono_us() >= deadline_mono_us_; }
+
+  const Reader& reader_;
+  SearchThread& thread_;
+  const Resume& resume_;
+  Clock& clock_;
+  const SearchQuery& query_;
+  const Describe describe_;
+  const std::int64_t deadline_mono_us_;
+  const std::optional<Uuid> message_id_;
+  const std::optional<machine::Decimal> number_;
+  std::int64_t turn_mono_us_ = clock_.mono_us();  // the end of the last pace()
+  Scope scope_;
+  SearchCursor at_;
+  SearchPage page_;
+  std::uint64_t payload_bytes_ = 0;
+};
+
+}  // namespace queen::query

@@ -1,0 +1,47 @@
+#include "query/browse/redrive_selection.h"
+
+#include <algorithm>
+#include <queue>
+
+#include "machine/commands/redrive.h"
+#include "query/browse/dead_letters.h"
+#include "query/store_scan.h"
+
+namespace queen::query {
+
+RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
+                                    std::string_view queue, const store::RedriveFilter& filter,
+                                    std::size_t oldest_max) {
+  constexpr std::size_t kRowsPerLock = 128;  // apply waits for that long
+  DeadLetterFilter wanted{std::nullopt, filter.group, filter.partition, filter.from_us, filter.to_us};
+  if (filter.error || filter.signature)
+    wanted.error = [&filter](std::string_view error) {
+      return (!filter.error || error.find(*filter.error) != std::string_view::npos) &&
+             (!filter.signature || error_signature(error) == filter.signature);
+    };
+  RedriveSelection out;
+  // Ids do not give the order: they are random within a millisecond, and come from the clocks of all nodes.
+  std::priority_queue<std::tuple<std::int64_t, Pid, std::int64_t, Uuid>> oldest;
+  const auto visit = [&](const store::View& view,
+                         const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
+    const Uuid id = store::kDlq.parse_last(stored.encoded_key).value();
+    if (!filter.ids.empty() && !std::ranges::binary_search(filter.ids, id)) return true;
+    const auto head = stored.row<store::DeadLetterHead>();
+    if (!wanted.matches(view, head, stored.value)) return true;
+    if (!machine::can_redrive(view, head)) {
+      ++out.skipped;
+      return true;
+    }
+    oldest.emplace(head.failed_at, head.pid, head.offset, id);
+    if (oldest.size() <= oldest_max) return true;
+    oldest.pop();
+    ++out.later;
+    return true;
+  };
+  RowScan(store, store::kDlq, store::kDlq.prefix(tenant, queue), kRowsPerLock).run(visit);
+  for (out.oldest.resize(oldest.size()); !oldest.empty(); oldest.pop())
+    out.oldest[oldest.size() - 1] = std::get<Uuid>(oldest.top());
+  return out;
+}
+
+}  // namespace queen::query

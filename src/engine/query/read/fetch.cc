@@ -1,0 +1,226 @@
+// The reads of Reader that name their partitions: fetches, and offsets by time.
+#include "base/hash.h"
+#include "query/read/reader.h"
+
+namespace queen::query {
+namespace {
+
+constexpr std::string_view kUnknownQueue = "UNKNOWN_TOPIC_OR_PARTITION";
+
+std::uint64_t bytes_left(std::uint64_t limit, std::uint64_t used) {
+  return limit - std::min(limit, used);
+}
+
+std::uint64_t payload_bytes_of(const FetchResults& results) {
+  std::uint64_t bytes = 0;
+  for (const FetchEntryResponse& result : results) bytes += result.payload_bytes();
+  return bytes;
+}
+
+// A client that sets a strict limit decides the order. Otherwise the start varies as the offsets advance, so
+// that a partition with a backlog cannot starve those behind it.
+std::size_t first_entry_to_read(std::span<const FetchEntry> entries, const FetchLimits& limits) {
+  if (limits.strict || entries.size() < 2) return 0;
+  std::uint64_t offsets = 0;
+  for (const FetchEntry& entry : entries) offsets += entry.offset;
+  return offsets == 0 ? 0 : xxh3_64(std::to_string(offsets)) % entries.size();
+}
+
+// Measures the processor time of a loop over the entries of a fetch, which must stay on one thread.
+class ReadTime {
+ public:
+  ReadTime(const FetchLimits& limits, std::size_t entries)
+      : clock_(entries > 1 ? limits.clock : nullptr),
+        start_us_(clock_ != nullptr ? clock_->thread_cpu_us() : 0) {}
+  bool spent() const {
+    return clock_ != nullptr && clock_->thread_cpu_us() - start_us_ >= FetchLimits::kCpuUsMax;
+  }
+
+ private:
+  Clock* const clock_;
+  const std::int64_t start_us_;
+};
+
+void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, FetchEntryResponse& result) {
+  if (!found) {
+    result.error = found.error().code == ErrorCode::lake_range_lost ? "LAKE_RANGE_LOST" : "LAKE_UNAVAILABLE";
+    result.detail = found.error().error;
+  } else if (found->start > entry.offset) {
+    result.first_readable = found->start;  // it stays out of range
+  } else {
+    result.error.clear();
+    result.messages = std::move(found->read);
+  }
+}
+
+}  // namespace
+
+// A partition that does not exist is empty.
+void Reader::describe(const std::optional<Offsets>& at, const FetchEntry& entry, FetchEntryResponse& result) {
+  result = {};
+  if (at) result = {"", {}, at->end, at->log_start, at->first_readable, at->id};
+  result.compacted = at && at->base;
+  if (entry.offset < (result.compacted ? result.first_readable : result.log_start) ||
+      entry.offset > result.high_watermark)
+    result.error = "OFFSET_OUT_OF_RANGE";
+}
+
+RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntry& entry,
+                                      std::uint64_t bytes_max, const FetchLimits& limits,
+                                      std::optional<Offsets> at, FetchEntryResponse& result) const {
+  const qlog::ReadLimits most{at->end, bounds_.read_messages, bytes_max, entry.whole_appends,
+                              entry.stored_batches ? at->log_start : UINT64_MAX};
+  auto batch = limits.log_only ? read_log(at, entry.offset, most) : read_with_base(at, entry.offset, most);
+  if (!batch) return log_error(batch.error());
+  if (!*batch) {
+    describe(at, entry, result);
+    return {};
+  }
+  result.high_watermark = at->end;
+  append_messages(result.messages, std::move(**batch));
+  decryptor_.decrypt(tenant, result.messages);
+  if (result.messages.key_error) return *std::exchange(result.messages, {}).key_error;
+  return {};
+}
+
+RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<const FetchEntry> entries,
+                                          const FetchLimits& limits) const {
+  FetchResults out(entries.size());
+  std::vector<std::optional<Offsets>> offsets(entries.size());
+  {
+    // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
+    const auto view = store_.read();
+    for (std::size_t i = 0; i < entries.size(); ++i) {
+      const store::Queue* queue = view->find_queue(tenant, entries[i].queue);
+      if (queue == nullptr || !queue->row) {
+        out[i].error = kUnknownQueue;
+        continue;
+      }
+      offsets[i] = offsets_in(view, view->find_partition(queue->id, entries[i].partition));
+      if (!limits.log_only) offsets[i] = with_base(view, std::move(offsets[i]));
+      describe(offsets[i], entries[i], out[i]);
+    }
+  }
+  // The entries may request up to 8 GiB, or each a message of any size, so they share the limits.
+  std::uint64_t left = limits.bytes_max, response_left = limits.response_bytes_max;
+  const std::size_t first = first_entry_to_read(entries, limits);
+  const ReadTime time(limits, entries.size());
+  for (std::size_t n = 0; n < out.size() && response_left > 0 && (left > 0 || !limits.strict); ++n) {
+    const std::size_t i = (first + n) % out.size();
+    const FetchEntry& entry = entries[i];
+    if (!out[i].error.empty() || entry.bounds_only || entry.offset == out[i].high_watermark) continue;
+    const std::uint64_t bytes_max =
+        std::max<std::uint64_t>(std::min({left, response_left, entry.bytes_max}), 1);
+    if (const auto fetched = fetch_one(tenant, entry, bytes_max, limits, offsets[i], out[i]); !fetched) {
+      // A fetch of one queue fails as a whole, which sends the client to a node that may have the key.
+      const auto same_queue = [&entry](const FetchEntry& other) { return other.queue == entry.queue; };
+      if (fetched.error().code != ErrorCode::encryption_key_missing ||
+          std::ranges::all_of(entries, same_queue))
+        return fetched.error();
+      out[i].error = "ENCRYPTION_KEY_MISSING";
+    } else if (n + 1 < out.size()) {
+      left = bytes_left(left, out[i].payload_bytes());
+      response_left = time.spent() ? 0 : bytes_left(response_left, out[i].rendered_bytes());
+    }
+  }
+  return out;
+}
+
+// Appends what the log has to an entry that the lake has served up to there, within its `bytes_max`.
+void Reader::continue_in_log(const std::string& tenant, FetchEntry entry, FetchEntryResponse& result,
+                             std::uint64_t& left) const {
+  std::vector<Message>& messages = result.messages.messages;
+  if (messages.empty() || messages.back().offset + 1 < result.log_start) return;
+  entry.offset = messages.back().offset + 1;
+  entry.stored_batches = false;  // one could begin among the messages of the lake
+  entry.bytes_max = std::min(left, bytes_left(entry.bytes_max, result.payload_bytes()));
+  if (entry.bytes_max == 0) return;
+  const auto more = fetch(tenant, std::span(&entry, 1));
+  if (!more || more->front().partition_id != result.partition_id) return;  // the next fetch reports it
+  left = bytes_left(left, more->front().rendered_bytes());
+  for (const Message& message : more->front().messages.messages) {
+    if (message.offset >= result.high_watermark || message.payload.size() > entry.bytes_max) break;
+    entry.bytes_max -= message.payload.size();
+    messages.push_back(message);
+  }
+  std::ranges::copy(more->front().messages.buffers, std::back_inserter(result.messages.buffers));
+}
+
+Task<RequestResult<FetchResults>> Reader::read(const std::string& tenant, std::span<const FetchEntry> entries,
+                                               const FetchLimits& limits, const Resume& resume) const {
+  auto out = fetch(tenant, entries, limits);
+  if (!out) co_return out;
+  std::vector<PartitionHistory> partitions;
+  std::vector<std::size_t> indexes;  // of their entries
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    const FetchEntry& entry = entries[i];
+    FetchEntryResponse& result = (*out)[i];
+    if (result.compacted) continue;
+    if (limits.log_only || history_ == nullptr) result.first_readable = result.log_start;
+    if (entry.offset < result.first_readable || entry.offset >= result.log_start) continue;
+    if (entry.bounds_only) {
+      result.error.clear();
+    } else if (const auto history = history_->of(tenant, entry.queue, entry.partition);
+               history && history->row.uuid == result.partition_id) {
+      partitions.push_back(history->only(entry.offset, result.high_watermark - 1));
+      partitions.back().range.bytes_max = entry.bytes_max;
+      indexes.push_back(i);
+    } else {
+      result.first_readable = result.log_start;
+    }
+  }
+  if (partitions.empty()) co_return out;
+
+  const std::uint64_t used = payload_bytes_of(*out);
+  const std::uint64_t bytes_max = std::min(limits.bytes_max, limits.response_bytes_max / 2);
+  // Without a strict limit, a backlog in the log must not starve the lake.
+  const std::uint64_t share = std::max(bytes_left(bytes_max, used), limits.strict ? 0 : bytes_max / 4 + 1);
+  const ResponseBudget::Charge charge = limits.budget != nullptr ? limits.budget->charge(used) : nullptr;
+  auto found = co_await history_->read(partitions, share);
+  co_await resume_on(resume);
+  if (found.size() == entries.size() &&
+      std::ranges::none_of(found, [](const auto& one) { return bool(one); }))
+    co_return found.front().error();
+  for (std::size_t n = 0; n < found.size(); ++n)
+    take_from_lake(std::move(found[n]), entries[indexes[n]], (*out)[indexes[n]]);
+  std::uint64_t left = bytes_left(bytes_max, payload_bytes_of(*out));
+  const ReadTime time(limits, indexes.size());
+  for (const std::size_t i : indexes)
+    if (!time.spent()) continue_in_log(tenant, entries[i], (*out)[i], left);
+  co_return out;
+}
+
+Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& tenant,
+                                                           const OffsetEntry& entry,
+                                                           const Resume& resume) const {
+  OffsetEntryResponse out;
+  std::optional<Offsets> at;
+  {
+    const auto view = store_.read();
+    const store::Queue* queue = view->find_queue(tenant, entry.queue);
+    if (queue != nullptr && queue->row)
+      at = with_base(view, offsets_in(view, view->find_partition(queue->id, entry.partition)));
+    else
+      out.error = kUnknownQueue;
+  }
+  if (!at) co_return out;
+  out.high_watermark = at->end;
+  out.log_start = at->base ? at->first_readable : at->log_start;
+  const auto history = history_of(at->pid);
+  if (entry.start_only && !history) co_return out;
+  const auto in_log = co_await first_at_or_after(at->pid, 0, entry.since_us, resume);
+  if (!in_log) co_return in_log.error();
+  const auto found = earlier_in_base(at, entry.since_us, *in_log);
+  if (!found) co_return log_error(found.error());
+  // Only a search from the beginning shows where the history starts.
+  if (history)
+    out.log_start =
+        entry.since_us <= history->range.times.from ? std::min(found->offset, history->range.end) : 0;
+  if (found->ts_us && found->offset < at->end) {
+    out.offset = found->offset;
+    out.ts_us = *found->ts_us;
+  }
+  co_return out;
+}
+
+}  // namespace queen::query

@@ -1,0 +1,253 @@
+// The searches of Reader that return where messages are: the newest ones, and one by its transaction id.
+#include <algorithm>
+#include <map>
+
+#include "query/read/reader.h"
+#include "query/store_scan.h"
+
+namespace queen::query {
+namespace {
+
+bool is_newer(const MessageLocation& a, const MessageLocation& b) {
+  return std::tie(a.timestamp, a.offset, a.pid) > std::tie(b.timestamp, b.offset, b.pid);
+}
+
+}  // namespace
+
+// Keeps the newest locations in a bounded heap. Those in the log come from the append rows and the index.
+class Reader::NewestScan {
+ public:
+  NewestScan(const Reader& reader, const NewestQuery& query, const Resume& resume)
+      : reader_(reader), query_(query), resume_(resume) {}
+
+  Task<RequestResult<std::vector<MessageLocation>>> run() {
+    for (const std::string& queue : query_.queues)
+      if (const Status added = add_queue(queue); !added) co_return log_error(added.error());
+    // The lakes come last, since the logs usually fill the heap.
+    for (const auto& lake : latest_) {
+      const auto added = co_await in_loop(add_lake(lake.second.second));
+      if (!added) co_return added.error();
+    }
+    std::sort_heap(heap_.begin(), heap_.end(), is_newer);
+    // Retention may have moved a message to the lake while both were searched.
+    const auto place = [](const MessageLocation& one) { return std::pair(one.pid, one.offset); };
+    heap_.erase(std::ranges::unique(heap_, {}, place).begin(), heap_.end());
+    co_return std::move(heap_);
+  }
+
+ private:
+  // Returns false if the heap is full and the message is older than everything in it.
+  bool add(const MessageLocation& location) {
+    if (heap_.size() == query_.count) {
+      if (!is_newer(location, heap_.front())) return false;
+      std::pop_heap(heap_.begin(), heap_.end(), is_newer);
+      heap_.pop_back();
+    }
+    heap_.push_back(location);
+    std::push_heap(heap_.begin(), heap_.end(), is_newer);
+    return true;
+  }
+  // No earlier message can still enter the heap.
+  std::int64_t oldest_wanted() const {
+    return heap_.size() < query_.count ? query_.times.from : heap_.front().timestamp;
+  }
+  OffsetRanges wanted(Pid pid, OffsetRange offsets) const {
+    return query_.filter ? query_.filter(pid, offsets) : OffsetRanges{offsets};
+  }
+
+  void note_history(const store::View& view, Pid pid, const store::Partition& row) {
+    if (store::first_readable(view, row) == row.log_start) return;
+    auto& latest = latest_[row.queue.value];
+    latest = std::max(latest, std::pair(row.oldest_live_at.value_or(row.last_created_at), pid));
+  }
+
+  Status add_queue(const std::string& queue) {
+    std::vector<std::pair<Pid, store::Partition>> found;
+    const auto take = [&](const store::View& view, Pid pid, const store::Partition& row) {
+      note_history(view, pid, row);
+      if (row.log_start <= row.last_offset && row.last_created_at >= oldest_wanted())
+        found.emplace_back(pid, row);
+      return true;
+    };
+    if (query_.partition) {
+      const auto view = reader_.store_.read();
+      if (const auto pid = store::pid_of(view, query_.tenant, queue, *query_.partition))
+        take(view, *pid, *view->partition(*pid));
+    }
+    const std::uint64_t queue_id = qlog::Layout::queue_id(query_.tenant, queue).value;
+    PartitionScan partitions(reader_.store_, query_.tenant, queue);
+    for (bool more = true; more; found.clear()) {
+      more = !query_.partition && partitions.step(take);
+      for (const auto& [pid, row] : found)
+        if (Status added = add_partition(pid, queue_id, row); !added) return added;
+    }
+    return {};
+  }
+
+  Status add_partition(Pid pid, std::uint64_t queue_id, const store::Partition& row) {
+    OffsetRange all{row.log_start, row.last_offset};
+    if (row.last_created_at > query_.times.to) {
+      const auto end = reader_.first_in_log(pid, queue_id, all.first, all.last + 1, query_.times.to + 1);
+      if (!end) return end.error();
+      all.last = *end - 1;
+    }
+    const OffsetRanges ranges = wanted(pid, all);
+    for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
+      for (std::int64_t offset = range->last; offset >= range->first;) {
+        const auto append = reader_.append_at(pid, queue_id, offset);
+        if (!append) return append.error();
+        if (!*append) {
+          if (!is_damaged(pid, offset--)) return {};
+          continue;
+        }
+        const auto [base, created_at] = **append;
+        if (created_at < query_.times.from) return {};
+        for (; offset >= std::max(base, range->first); --offset)
+          if (!add({created_at, offset, pid, static_cast<std::uint32_t>(offset - base)})) return {};
+      }
+    }
+    return {};
+  }
+
+  // Returns false if the missing message has left the log since its partition was read.
+  bool is_damaged(Pid pid, std::int64_t offset) {
+    const auto view = reader_.store_.read();
+    const auto row = view->partition(pid);
+    if (row) note_history(view, pid, *row);
+    return row && offset >= row->log_start;
+  }
+
+  Task<RequestResult<void>> add_lake(Pid pid) {
+    const auto latest = reader_.history_of(pid);
+    if (!latest) co_return RequestResult<void>();
+    const TimeSpan times = TimeSpan{oldest_wanted(), query_.times.to}.within({0, latest->newest_us});
+    if (times.empty()) co_return RequestResult<void>();
+    if (query_.partition) co_return co_await add_history(*latest);
+    const LakeReader::Visit visit = [&](std::string_view name, std::span<const Message> messages) {
+      if (const auto partition = reader_.history_->of(latest->tenant, latest->queue, name))
+        add_run(*partition, messages);
+      return oldest_wanted();
+    };
+    co_return co_await from_lake(reader_.history_->visit_newest(*latest, times, visit), resume_);
+  }
+
+  void add_run(const PartitionHistory& partition, std::span<const Message> messages) {
+    const auto offset_of = [](const Message& message) { return static_cast<std::int64_t>(message.offset); };
+    const OffsetRanges ranges = wanted(partition.pid, {0, partition.row.log_start - 1});
+    for (auto message = messages.rbegin(); message != messages.rend(); ++message) {
+      if (!partition.range.times.contains(message->ts_us) || !in_ranges(ranges, offset_of(*message)))
+        continue;
+      if (!add({message->ts_us, offset_of(*message), partition.pid})) return;
+    }
+  }
+
+  // In one partition a higher offset is newer, so only the messages that can enter the heap are read.
+  Task<RequestResult<void>> add_history(const PartitionHistory& partition) {
+    const Pid pid = partition.pid;
+    const auto first = co_await reader_.first_at_or_after(pid, 0, query_.times.from, resume_);
+    if (!first) co_return first.error();
+    const auto end = co_await reader_.first_at_or_after(pid, 0, query_.times.to + 1, resume_);
+    if (!end) co_return end.error();
+    const OffsetRanges ranges =
+        wanted(pid, {static_cast<std::int64_t>(first->offset),
+                     static_cast<std::int64_t>(std::min(end->offset, partition.range.end)) - 1});
+    const auto visit = [this, pid](const Message& message, Payload) {
+      add({message.ts_us, static_cast<std::int64_t>(message.offset), pid});
+      return true;
+    };
+    auto left = static_cast<std::int64_t>(query_.count);
+    for (auto range = ranges.rbegin(); range != ranges.rend() && left > 0; ++range) {
+      const std::int64_t from = std::max(range->first, range->last + 1 - left);
+      left -= range->last + 1 - from;
+      for (ScanRange part{static_cast<std::uint64_t>(from), static_cast<std::uint64_t>(range->last + 1)};
+           part.from < part.end;) {
+        const auto scanned = co_await in_loop(reader_.scan(pid, part, resume_, visit));
+        if (!scanned) co_return scanned.error();
+        part.from = scanned->next;
+      }
+    }
+    co_return RequestResult<void>();
+  }
+
+  const Reader& reader_;
+  const NewestQuery& query_;
+  const Resume& resume_;
+  std::vector<MessageLocation> heap_;  // its front is the oldest
+  // By queue id: the partition whose history may reach furthest, after the time at which its log starts.
+  std::map<std::uint64_t, std::pair<std::int64_t, Pid>> latest_;
+};
+
+Task<RequestResult<std::vector<MessageLocation>>> Reader::newest(const NewestQuery& query,
+                                                                 const Resume& resume) const {
+  NewestScan search(*this, query, resume);
+  co_return co_await search.run();
+}
+
+// Searches the append rows first, because the evicted ones must be read from the log.
+RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Offsets& at,
+                                                               std::string_view transaction_id,
+                                                               FunctionRef<bool()> is_late) const {
+  std::optional<std::int64_t> found;
+  const auto search = [&, hash = xxh3_128(transaction_id)](std::int64_t base, BytesView hashes) {
+    if (const auto index = AppendIds{hashes}.find(transaction_id, hash))
+      found = base + static_cast<std::int64_t>(*index);
+  };
+  std::int64_t evicted_end = 0;
+  for (std::optional next = static_cast<std::int64_t>(at.log_start); next && !found;) {
+    const auto view = store_.read();
+    for (std::size_t i = 0; i < bounds_.find_append_rows && next && !found; ++i) {
+      const auto append = view->next_append(at.pid, *next);
+      if (append) search(append->base, append->hashes);
+      next = append ? std::optional(append->end + 1) : std::nullopt;
+    }
+    if (const auto row = view->partition(at.pid)) evicted_end = row->rows_start;
+  }
+  const LogId log = log_of(at.pid, at.queue_id);
+  for (std::uint64_t next = at.log_start; !found && std::cmp_less(next, evicted_end);) {
+    if (is_late()) return RequestError{ErrorCode::timeout, "timed out searching the partition's log"};
+    const auto appends = logs_.locate(log, at.pid, next, bounds_.read_appends);
+    if (!appends) return log_error(appends.error());
+    if (appends->empty()) break;
+    for (auto append = appends->begin(); append != appends->end() && !found; ++append) {
+      const auto stored = logs_.hashes_at(log, at.pid, append->base_offset);
+      // A damaged record hides its own messages only.
+      if (!stored && stored.error().code != Errc::corrupt) return log_error(stored.error());
+      if (stored && *stored) search(static_cast<std::int64_t>(append->base_offset), (*stored)->hashes);
+    }
+    next = appends->back().end;
+  }
+  return found;
+}
+
+Task<RequestResult<std::optional<MessageLocation>>> Reader::find(Pid pid, std::string_view transaction_id,
+                                                                 FunctionRef<bool()> is_late,
+                                                                 const Resume& resume) const {
+  std::optional<MessageLocation> out;
+  const auto at = offsets_of(pid);
+  if (!at) co_return out;
+  const auto offset = find_in_log(*at, transaction_id, is_late);
+  if (!offset) co_return offset.error();
+  if (*offset) {
+    const auto append = append_at(pid, at->queue_id, **offset);
+    if (!append) co_return log_error(append.error());
+    if (*append)
+      out = {(*append)->created_at, **offset, pid, static_cast<std::uint32_t>(**offset - (*append)->base)};
+  }
+  const auto visit = [&](const Message& message, Payload) {
+    if (message.transaction_id == transaction_id)
+      out = {message.ts_us, static_cast<std::int64_t>(message.offset), pid};
+    return !out;
+  };
+  // The lake has no index of transaction ids, so the partition's history is read from its start.
+  const auto history = history_of(pid);
+  for (ScanRange range{0, history ? history->range.end : 0}; !out && range.from < range.end;) {
+    if (is_late())
+      co_return RequestError{ErrorCode::timeout, "timed out searching the partition's history; use a search"};
+    const auto scanned = co_await in_loop(scan(pid, range, resume, visit));
+    if (!scanned) co_return scanned.error();
+    range.from = scanned->next;
+  }
+  co_return out;
+}
+
+}  // namespace queen::query

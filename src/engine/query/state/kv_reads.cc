@@ -1,0 +1,51 @@
+#include "query/state/kv_reads.h"
+
+#include <algorithm>
+
+#include "machine/apply/apply.h"
+#include "machine/model/system_namespaces.h"
+#include "query/store_scan.h"
+#include "store/schema/tables.h"
+
+namespace queen::query {
+namespace {
+
+constexpr std::size_t kPageValueBytesMax = 4ULL << 20;
+
+}  // namespace
+
+std::vector<KvNamespace> KvReads::namespaces(
+    const std::string& tenant, const std::function<bool(std::string_view, std::string_view)>& keep) const {
+  std::vector<KvNamespace> out;
+  each_row(store_, store::kKv, store::kKv.prefix(tenant), [&](store::KvKey name) {
+    const bool hidden = machine::access_to(name.ns).read == machine::KvCallers::nobody;
+    if (hidden || (keep && !keep(name.ns, name.key))) return;
+    if (out.empty() || out.back().name != name.ns) out.push_back({std::move(name.ns), 0});
+    ++out.back().keys;
+  });
+  return out;
+}
+
+KvListPage KvReads::list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const {
+  KvListPage out;
+  const Bytes ns = store::kKv.prefix(tenant, query.ns);
+  const std::int64_t now = std::max(wall_us, machine::safe_time_us(store_.read()));
+  RowScan scan(store_, store::kKv, ns + query.prefix);
+  // The first key above `after` is `after` with a zero byte.
+  if (!query.after.empty() && query.after >= query.prefix) scan.start_at(ns + query.after + '\0');
+  scan.run([&](const store::Stored<store::KvKey, store::KvRow>& stored) {
+    if (query.keep && !query.keep(stored.encoded_key.substr(ns.size()))) return true;
+    auto row = stored.row();
+    const bool expired = !row.live_at(now);
+    if (expired && !query.include_expired) return true;
+    out.truncated = out.rows.size() == query.limit || out.bytes >= kPageValueBytesMax;
+    if (out.truncated) return false;
+    if (!query.values) row.value.clear();
+    out.rows.push_back({Bytes(stored.encoded_key.substr(ns.size())), std::move(row), expired});
+    out.bytes += out.rows.back().key.size() + out.rows.back().row.value.size();
+    return true;
+  });
+  return out;
+}
+
+}  // namespace queen::query

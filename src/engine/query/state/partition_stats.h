@@ -1,0 +1,137 @@
+// Derives a partition's statistics from its cursors.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "base/small_vector.h"
+#include "qlog/queue_logs.h"
+#include "query/log_time.h"
+#include "query/resources.h"
+#include "query/store_scan.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+#include "store/store.h"
+
+namespace queen::query {
+
+struct OffsetRange {
+  std::int64_t first = 0, last = 0;  // both inclusive
+};
+using OffsetRanges = SmallVector<OffsetRange, 2>;
+// Sorts the ranges, and joins those that overlap or are adjacent.
+void coalesce(OffsetRanges& ranges);
+// `ranges` are disjoint and ascending.
+bool in_ranges(const OffsetRanges& ranges, std::int64_t offset);
+
+// Where a group stands in a partition. Every count and status of messages is derived from these.
+struct CursorState {
+  SharedBytes group;
+  std::int64_t committed = -1;
+  bool implied = false;  // the group is registered and has unread messages, but no cursor yet
+  std::optional<std::int64_t> lease_expires{};   // of a live lease
+  std::int64_t leased_from = 0, leased_to = -1;  // the unsettled offsets of a lease, which may have expired
+  bool on_redriven = false;                      // they are of redriven messages
+  std::int64_t redriven = 0;                     // unsettled messages at or below `committed`
+  std::uint64_t consumed = 0;
+  bool beyond_log = false;  // the group can read below log_start, in the lake or in the base
+  bool held = false;        // see CursorRow::held()
+
+  bool queue_mode() const;
+  // The next offset to read. It may be beyond the end.
+  std::int64_t next(const store::Partition& row) const {
+    return std::max(committed + 1, beyond_log ? 0 : row.log_start);
+  }
+  // These count messages. The first two include leased ones.
+  std::int64_t unread(const store::Partition& row) const {
+    return std::max<std::int64_t>(0, row.last_offset + 1 - next(row));
+  }
+  std::int64_t backlog(const store::Partition& row) const { return unread(row) + redriven; }
+  std::int64_t processing() const {
+    return lease_expires ? std::max<std::int64_t>(0, leased_to + 1 - leased_from) : 0;
+  }
+  bool leases(std::int64_t offset) const {
+    return lease_expires && offset >= leased_from && offset <= leased_to;
+  }
+};
+using CursorStates = std::vector<CursorState>;
+
+// Reads the cursors of a queue's partitions. It knows the groups that were registered when it was made.
+class CursorReader {
+ public:
+  struct Registered {
+    SharedBytes group;
+    std::int64_t since_us = 0;
+  };
+
+  CursorReader(const store::View& view, const store::Queue& queue);
+  // The result is ordered by group, and valid until the next call. A lease is live if it ends after `now_us`.
+  const CursorStates& read(const store::View& view, Pid pid, const store::Partition& partition,
+                           std::int64_t now_us);
+  const std::vector<Registered>& registered() const { return registered_; }
+
+ private:
+  std::vector<Registered> registered_;
+  CursorStates cursors_;
+};
+
+// Returns null if the group has no cursor, or only an implied one.
+const CursorState* find_cursor(const CursorStates& cursors, std::string_view group);
+// Returns the last offset consumed by the slowest named group, else by queue mode, else -1.
+std::int64_t consumed_to(const CursorStates& cursors);
+// Returns the offset after that, or the first retained one.
+inline std::int64_t first_unconsumed(const store::Partition& row, const CursorStates& cursors) {
+  return std::max(consumed_to(cursors) + 1, row.log_start);
+}
+// Returns the unconsumed offsets that are inside any live lease, coalesced.
+OffsetRanges leased_ranges(const CursorStates& cursors);
+// Returns zeros unless `offset` is next for the cursor, or in its last batch.
+Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition, std::int64_t offset,
+                     std::int64_t now_us);
+
+// Counts the log files of a set of partitions. A shared log is counted once.
+class QueueSegments {
+ public:
+  explicit QueueSegments(const qlog::QueueLogs& logs) : layout_(logs.layout()), files_(logs.files()) {}
+  void add(LogId queue_id, Pid pid);
+  std::uint64_t count() const { return count_; }
+
+ private:
+  const qlog::Layout layout_;
+  const std::map<LogId, std::vector<std::uint32_t>> files_;
+  std::vector<LogId> counted_;
+  std::uint64_t count_ = 0;
+};
+
+// Does not set dead_letter or retained_bytes, which callers may read for the whole queue instead.
+MessageStats message_stats(const store::Partition& row, const CursorStates& cursors);
+std::int64_t dead_letters_of(const store::View& view, Pid pid);
+// Returns zeros if the queue does not exist.
+store::QueueCounters counters_of(const store::View& view, std::string_view tenant, std::string_view queue);
+
+// Scans the partitions of a queue together with their cursors.
+class CursorScan {
+ public:
+  // `store` and `clock` outlive it.
+  CursorScan(const store::SharedStore& store, Clock& clock, std::string_view tenant, std::string_view queue)
+      : clock_(clock), partitions_(store, tenant, queue) {}
+
+  using Visit = FunctionRef<bool(const store::View& view, Pid pid, const store::Partition& partition,
+                                 const CursorStates& cursors)>;
+  // As RowScan::step().
+  bool step(Visit visit);
+  // Runs all remaining steps.
+  void run(Visit visit);
+  // During a visit, the log_time_us() of its step.
+  std::int64_t now_us() const { return now_us_; }
+
+ private:
+  Clock& clock_;
+  PartitionScan partitions_;
+  std::optional<CursorReader> reader_;
+  std::int64_t now_us_ = 0;
+};
+
+}  // namespace queen::query

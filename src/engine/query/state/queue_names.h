@@ -1,0 +1,39 @@
+// Finds queues by their UUID, which the store does not index.
+#pragma once
+
+#include <map>
+
+#include "base/mutex.h"
+#include "query/store_scan.h"
+
+namespace queen::query {
+
+// Thread-safe. Scans a tenant's queues when it misses an id, unless no queue has been created since the last
+// scan.
+class QueueNames {
+ public:
+  // Returns the name that the queue has or had, or an empty one.
+  std::string find(const store::SharedStore& store, std::string_view tenant, const Uuid& id) {
+    const MutexLock lock(mutex_);
+    if (std::string name = cached(tenant, id); !name.empty()) return name;
+    const std::uint64_t next_id = store.read()->next_id();
+    if (std::exchange(next_id_, next_id) != next_id) tenants_.clear();
+    if (const auto added = tenants_.try_emplace(std::string(tenant)); added.second)
+      each_queue(store, tenant, [&](const store::QueueKey& key, const store::QueueRow& row) {
+        added.first->second.emplace(row.uuid, key.queue);
+      });
+    return cached(tenant, id);
+  }
+
+ private:
+  std::string cached(std::string_view tenant, const Uuid& id) const REQUIRES(mutex_) {
+    const auto names = tenants_.find(tenant);
+    return names != tenants_.end() && names->second.contains(id) ? names->second.at(id) : std::string();
+  }
+
+  Mutex mutex_;                                   // taken before the store's lock
+  std::uint64_t next_id_ GUARDED_BY(mutex_) = 0;  // of the store, before the scans
+  std::map<std::string, std::map<Uuid, std::string>, std::less<>> tenants_ GUARDED_BY(mutex_);
+};
+
+}  // namespace queen::query

@@ -1,0 +1,92 @@
+#include "query/state/streams_reads.h"
+
+#include <algorithm>
+
+#include "machine/model/row_lookup.h"
+#include "query/partition_lookup.h"
+#include "query/store_scan.h"
+
+namespace queen::query {
+
+bool StreamsReads::tenant_owns(const store::View& view, const std::string& tenant, const Uuid& query,
+                               Pid pid) const {
+  return store::kStreamsQueries.contains(view, {tenant, query}) &&
+         machine::detail::tenants_queue_of(view, tenant, pid) != nullptr;
+}
+
+std::optional<Pid> StreamsReads::resolve_partition(const std::string& tenant, const Uuid& query,
+                                                   std::string_view text) const {
+  const auto pid = find_partition(store_, tenant, text);
+  if (!pid) return std::nullopt;
+  const auto view = store_.read();
+  return tenant_owns(view, tenant, query, *pid) ? pid : std::nullopt;
+}
+
+tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
+    const std::string& tenant, const Uuid& query, Pid pid, const StreamsStateFilter& filter) const {
+  std::vector<std::string> keys = filter.keys;
+  std::erase_if(keys, [&](const std::string& key) { return !key.starts_with(filter.key_prefix); });
+  std::ranges::sort(keys);
+  keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+
+  std::vector<StreamsState> out;
+  std::uint64_t bytes = 0;
+  const auto add = [&](std::string key, BytesView row) {
+    bytes += sizeof(StreamsState) + key.size() + row.size();
+    if (bytes > filter.bytes_max && !out.empty()) return false;
+    out.push_back({std::move(key), store::kStreamsState.row_of(row)});
+    return true;
+  };
+  const auto view = store_.read();
+  if (!tenant_owns(view, tenant, query, pid)) return tl::unexpected(StreamsStateError::not_found);
+  if (!filter.keys.empty()) {
+    for (std::string& key : keys) {
+      const auto row = store::kStreamsState.find(view, {query, pid, key});
+      if (row && !add(std::move(key), *row)) return tl::unexpected(StreamsStateError::too_large);
+    }
+    return out;
+  }
+  // Remove the name's two-byte terminator to get a key prefix.
+  Bytes start = store::kStreamsState.key(query, pid, filter.key_prefix);
+  start.resize(start.size() - 2);
+  bool fits = true;
+  store::kStreamsState.each(view, start,
+                            [&](const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& stored) {
+                              fits = add(stored.key().key, stored.value);
+                              return fits;
+                            });
+  if (!fits) return tl::unexpected(StreamsStateError::too_large);
+  return out;
+}
+
+std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& tenant, const Uuid& query,
+                                                             const StreamsPartitionFilter& filter) const {
+  if (!store::kStreamsQueries.contains(store_.read(), {tenant, query})) return std::nullopt;
+  StreamsPartitionPage page;
+  std::optional<Pid> skipped = filter.after;
+  const auto visit = [&](const store::View& view,
+                         const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& stored) {
+    const Pid pid = stored.key().pid;
+    if (pid == skipped) return true;
+    if (page.partitions.empty() || page.partitions.back().pid != pid) {
+      page.more = page.partitions.size() == filter.limit;
+      if (page.more) return false;
+      auto row = store::named_partition(view, pid);
+      if (!row) return true;  // its queue is being deleted
+      page.partitions.push_back({pid, std::move(row->queue), std::move(row->partition), 0});
+    }
+    std::int64_t& newest = page.partitions.back().updated_us;
+    newest = std::max(newest, stored.row().updated);
+    if (filter.untouched_since_us && newest > *filter.untouched_since_us) {
+      page.partitions.pop_back();
+      skipped = pid;
+    }
+    return true;
+  };
+  RowScan scan(store_, store::kStreamsState, store::kStreamsState.prefix(query));
+  if (filter.after) scan.start_at(store::kStreamsState.prefix(query, *filter.after));
+  scan.run(visit);
+  return page;
+}
+
+}  // namespace queen::query

@@ -1,0 +1,174 @@
+#include "query/stats/queue_counter.h"
+
+#include <algorithm>
+
+#include "machine/model/compaction.h"
+#include "machine/model/mirrors.h"
+#include "query/state/partition_stats.h"
+#include "query/stats/stalls.h"
+#include "query/store_scan.h"
+
+namespace queen::query {
+
+QueueCounter::QueueCounter(const store::SharedStore& store, const Reader& reader, Clock& clock,
+                           std::string tenant, std::string queue)
+    : store_(store),
+      reader_(reader),
+      clock_(clock),
+      tenant_(std::move(tenant)),
+      queue_(std::move(queue)),
+      queue_id_(qlog::Layout::queue_id(tenant_, queue_).value),
+      scan_(store, clock, tenant_, queue_) {
+  each_group(store_, tenant_, queue_, [this](const store::View& view, const store::GroupKey& key) {
+    const std::string& name = key.group;
+    const store::Group& group = *store::group_of(view, tenant_, queue_, name);
+    registrations_.push_back({group.id, &backlog_of(name), std::nullopt});
+    if (group.row->kind != store::GroupKind::queen) counts_.kafka_groups[name] = group.row->kind;
+    if (group.row->mode != store::GroupMode::all)
+      registrations_.back().since_us = store::subscription_start_us(*group.row);
+  });
+  const auto view = store_.read();
+  const store::Queue* counted = view->find_queue(tenant_, queue_);
+  counts_.compacted = counted != nullptr && machine::cleaning_policy(view, *counted).compacts;
+  if (!counts_.compacted) return;
+  for (const std::string& sink : machine::sinks_mirroring(view, tenant_, queue_))
+    sinks_.push_back({{},
+                      &counts_.sinks[sink],
+                      machine::mirrored_before_us(view, tenant_, queue_, sink, clock_.wall_us())});
+}
+
+Backlog& QueueCounter::backlog_of(std::string_view group) {
+  const auto found = counts_.groups.find(group);
+  return found != counts_.groups.end() ? found->second : counts_.groups[std::string(group)];
+}
+
+std::optional<QueueCounts> QueueCounter::step() {
+  const bool more = scan_.step(
+      [this](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+        add_partition(view, pid, row, cursors);
+        return true;
+      });
+  for (Deferred& deferred : deferred_) resolve(deferred);
+  deferred_.clear();
+  if (more) return std::nullopt;
+
+  const auto view = store_.read();
+  counts_.counted_at = clock_.wall_us();
+  counts_.pushed = counters_of(view, tenant_, queue_).pushed;
+  return std::move(counts_);
+}
+
+void QueueCounter::add_partition(const store::View& view, Pid pid, const store::Partition& row,
+                                 const CursorStates& cursors) {
+  const MessageStats stats = message_stats(row, cursors);
+  ++counts_.partitions;
+  counts_.retained += stats.total;
+  counts_.backlog.processing += stats.processing;
+  add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
+  for (const CursorState& cursor : cursors) {
+    if (cursor.implied) continue;  // add_unread() is exact even for evicted appends
+    Backlog& backlog = backlog_of(cursor.group);
+    const std::int64_t first = cursor.next(row);
+    counts_.consumed += static_cast<std::int64_t>(cursor.consumed);
+    backlog.processing += cursor.processing();
+    add_backlog(view, backlog, pid, row, first, cursor.backlog(row));
+    if (cursor.backlog(row) > 0 || cursor.held) add_flow(view, pid, row, cursor);
+  }
+  for (const Registration& sink : sinks_)
+    if (row.last_created_at >= sink.since_us) add_unread(view, *sink.backlog, sink, pid, row);
+  for (const Registration& registration : registrations_) {
+    const store::Group* group = view.group(registration.group);
+    if (group == nullptr || find_cursor(cursors, group->name) != nullptr) continue;
+    if (!store::has_unread(view, pid, *group)) continue;
+    add_unread(view, *registration.backlog, registration, pid, row);
+    GroupFlow* flow = flow_of(view, group->name, pid, row);
+    if (flow == nullptr) continue;
+    if (is_stuck_in_base(view, pid, row, *group)) {
+      add_stall(*flow, {.cause = StallCause::compacted}, view.partition_name(pid));
+      continue;
+    }
+    const CursorState unread{.group = group->name, .beyond_log = row.log_start > row.last_offset};
+    const auto limit = limits_.find(view, pid, row, unread, scan_.now_us());
+    add_unread(view, limit ? flow->limited[*limit] : flow->backlog, registration, pid, row);
+  }
+}
+
+// Returns null for a paused partition.
+GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group, Pid pid,
+                                 const store::Partition& row) {
+  if (const auto& options = view.queue(row.queue)->row; options && options->pauses.stops(pid)) return nullptr;
+  const auto found = counts_.flows.find(group);
+  return found != counts_.flows.end() ? &found->second : &counts_.flows[std::string(group)];
+}
+
+void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Partition& row,
+                            const CursorState& cursor) {
+  GroupFlow* flow = flow_of(view, cursor.group, pid, row);
+  const auto stored = store::cursor_of(view, pid, cursor.group);
+  if (flow == nullptr || !stored) return;
+  if (is_stuck_in_base(view, pid, row, *view.find_group(row.queue, cursor.group)))
+    return add_stall(*flow, {.cause = StallCause::compacted}, view.partition_name(pid));
+  auto stall = find_stall(row, cursor, *stored, scan_.now_us());
+  const auto limit =
+      stall && !cursor.held ? std::nullopt : limits_.find(view, pid, row, cursor, scan_.now_us());
+  // A held message counts even if retention has removed it.
+  if (limit)
+    add_backlog(view, flow->limited[*limit], pid, row, cursor.next(row),
+                std::max<std::int64_t>(cursor.backlog(row), 1));
+  if (stall) return add_stall(*flow, *std::move(stall), view.partition_name(pid));
+  if (limit) return;
+  if (stored->retry_at > scan_.now_us()) return;  // no consumer can shorten a retry delay
+  flow->leased_partitions += cursor.lease_expires ? 1 : 0;
+  add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
+}
+
+// Adds the messages of a partition in which the group has no cursor.
+void QueueCounter::add_unread(const store::View& view, Backlog& backlog, const Registration& registration,
+                              Pid pid, const store::Partition& row) {
+  if (const std::int64_t first = store::first_readable(view, row); registration.since_us <= row.created_at)
+    return add_backlog(view, backlog, pid, row, first, row.last_offset + 1 - first);
+  if (row.log_start > row.last_offset || row.oldest_live_at >= registration.since_us)
+    return add_backlog(view, backlog, pid, row, row.log_start, row.last_offset + 1 - row.log_start);
+  deferred_.push_back({&backlog, pid, row.log_start, row.last_offset + 1, registration.since_us});
+}
+
+void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pid,
+                               const store::Partition& row, std::int64_t first, std::int64_t messages) {
+  if (messages == 0) return;
+  backlog.messages += messages;
+  ++backlog.partitions;
+  first = std::max(first, row.log_start);  // the age is that of what the log has
+  if (first > row.last_offset) return;     // redriven messages do not count towards the age
+  // Most partitions have no message that is older than the oldest so far, and need no lookup.
+  if (backlog.oldest_at && row.oldest_live_at >= backlog.oldest_at) return;
+  if (first == row.log_start && row.oldest_live_at)
+    keep_oldest(view, backlog, *row.oldest_live_at, pid);
+  else if (const auto append = store::append_at(view, pid, first))
+    keep_oldest(view, backlog, append->created_at, pid);
+  else
+    deferred_.push_back({&backlog, pid, first, row.last_offset + 1, std::nullopt});
+}
+
+void QueueCounter::keep_oldest(const store::View& view, Backlog& backlog, std::int64_t timestamp,
+                               Pid pid) const {
+  if (backlog.oldest_at && *backlog.oldest_at <= timestamp) return;
+  backlog.oldest_at = timestamp;
+  backlog.oldest_partition = view.partition_name(pid);
+}
+
+// An index that cannot be read leaves its partition out of the age. /health reports the damage.
+void QueueCounter::resolve(Deferred& deferred) {
+  if (deferred.since_us) {
+    deferred.first =
+        reader_.first_in_log(deferred.pid, queue_id_, deferred.first, deferred.end, *deferred.since_us)
+            .value_or(deferred.first);
+    if (deferred.first == deferred.end) return;
+    deferred.backlog->messages += deferred.end - deferred.first;
+    ++deferred.backlog->partitions;
+  }
+  const auto timestamp = reader_.timestamp(deferred.pid, queue_id_, deferred.first);
+  if (!timestamp || !*timestamp) return;
+  keep_oldest(store_.read(), *deferred.backlog, **timestamp, deferred.pid);
+}
+
+}  // namespace queen::query

@@ -1,0 +1,61 @@
+#include "query/stats/stalls.h"
+
+#include <algorithm>
+
+#include "base/time_units.h"
+#include "machine/model/compaction.h"
+
+namespace queen::query {
+namespace {
+
+// One failure, or the restart of one consumer, is routine.
+constexpr std::uint32_t kStallAttemptsMin = 2;
+
+// A lease that keeps other messages waiting is reported sooner, and sooner still if it is far from expiring.
+std::int64_t tolerated_lease_us(bool others_wait, std::int64_t left_us) {
+  if (!others_wait) return 5 * kMinuteUs;
+  return left_us > 10 * kMinuteUs ? 2 * kSecondUs : kMinuteUs;
+}
+
+}  // namespace
+
+std::optional<Stall> find_stall(const store::Partition& partition, const CursorState& cursor,
+                                const store::CursorRow& row, std::int64_t now_us) {
+  const std::int64_t head = row.on_redriven() || row.held() ? row.held_offset() : cursor.next(partition);
+  const Attempts attempts = attempts_at(row, partition, head, now_us);
+  const std::int64_t held_us = now_us - row.lease_acquired.value_or(now_us);
+  const std::int64_t left_us = cursor.lease_expires.value_or(now_us) - now_us;
+  const std::int64_t messages = cursor.backlog(partition);
+  const auto stall = [&](StallCause cause, std::uint32_t count) {
+    return Stall{cause, 1,       "",      static_cast<std::uint64_t>(messages),
+                 count, held_us, left_us, attempts.last_error.value_or("")};
+  };
+  if (row.held()) return stall(StallCause::hold, attempts.failures);
+  if (attempts.expired_leases >= kStallAttemptsMin)
+    return stall(StallCause::expired_leases, attempts.expired_leases);
+  if (cursor.lease_expires && held_us >= tolerated_lease_us(messages > cursor.processing(), left_us))
+    return stall(StallCause::held_lease, 0);
+  if (attempts.failures >= (row.retry_at > now_us + kMinuteUs ? 1 : kStallAttemptsMin))
+    return stall(StallCause::failures, attempts.failures);
+  return std::nullopt;
+}
+
+bool is_stuck_in_base(const store::View& view, Pid pid, const store::Partition& partition,
+                      const store::Group& group) {
+  if (partition.log_start == 0 || machine::reads_compacted(&group)) return false;
+  if (const auto cursor = view.cursor(pid, group.id))
+    return cursor->committed + 1 < partition.log_start &&
+           machine::starts_in_base(view, pid, {.offset = cursor->committed + 1});
+  return group.row &&
+         machine::starts_in_base(view, pid, {.since_us = store::subscription_start_us(*group.row)});
+}
+
+void add_stall(GroupFlow& flow, Stall stall, std::string_view partition) {
+  stall.partition = partition;
+  const auto same = std::ranges::find(flow.stalls, stall.cause, &Stall::cause);
+  if (same == flow.stalls.end()) return flow.stalls.push_back(std::move(stall));
+  stall.partitions = ++same->partitions;
+  if (stall.messages > same->messages) *same = std::move(stall);
+}
+
+}  // namespace queen::query

@@ -1,0 +1,149 @@
+// Scans of the store that release its lock between batches of rows, so that apply is not blocked for long.
+// A visitor runs under the lock, and may take the store::View as its first parameter.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+
+#include "store/schema/tables.h"
+#include "store/store.h"
+#include "store/typed/lookups.h"
+
+namespace queen::query {
+
+// Returns null for a deleted partition.
+inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) {
+  const auto partition = view.partition(pid);
+  return partition ? view.queue(partition->queue) : nullptr;
+}
+
+// Scans an ordered table. Rows that are added or removed during the scan may or may not be seen.
+template <class Key, class Row>
+class RowScan {
+ public:
+  // A step visits at most store::Bounds::scan_rows. `rows_per_step` lowers that, for large rows.
+  RowScan(const store::SharedStore& store, const store::Table<Key, Row>& table, BytesView prefix,
+          std::size_t rows_per_step = SIZE_MAX)
+      : store_(store),
+        table_(table),
+        rows_per_step_(std::min(rows_per_step, store.bounds().scan_rows.get())),
+        prefix_(prefix),
+        from_(prefix) {}
+  // The first row is at or above `from`.
+  void start_at(BytesView from) { from_ = Bytes(from); }
+
+  // Visits the next batch as store::Table::each() does. Returns false when the scan has ended, because no
+  // rows remain or `visit` returned false.
+  bool step(const auto& visit) {
+    bool more = false;
+    std::size_t scanned = 0;
+    const auto view = store_.read();
+    view->scan(table_.keyspace, prefix_, from_, [&](BytesView key, BytesView value) {
+      more = scanned++ == rows_per_step_;
+      if (more) from_ = Bytes(key);
+      return !more && table_.visit_one(view, visit, key, value);
+    });
+    return more;
+  }
+  // Runs all remaining steps.
+  void run(const auto& visit) {
+    while (step(visit)) {
+    }
+  }
+
+ private:
+  const store::SharedStore& store_;
+  const store::Table<Key, Row>& table_;
+  const std::size_t rows_per_step_;
+  const Bytes prefix_;
+  Bytes from_;
+};
+
+// Scans partitions in creation order: those of all queues, or of one.
+class PartitionScan {
+ public:
+  explicit PartitionScan(const store::SharedStore& store) : store_(store) {}
+  PartitionScan(const store::SharedStore& store, store::QueueId queue) : store_(store), queue_(queue) {}
+  // The scan ends if the queue is deleted, even if another gets its name.
+  PartitionScan(const store::SharedStore& store, std::string_view tenant, std::string_view queue)
+      : store_(store) {
+    const auto view = store.read();
+    const store::Queue* found = view->find_queue(tenant, queue);
+    queue_ = found != nullptr ? found->id : store::QueueId{};
+  }
+
+  // The first partition is at or above `from`.
+  void start_at(Pid from) { from_ = from; }
+  // Lets the scan of a queue pass over partitions that were last written before this time.
+  void skip_older_than(std::optional<std::int64_t> us) { since_us_ = us; }
+
+  // As RowScan::step(), with `visit(pid, partition)`.
+  template <class Visit>
+  bool step(const Visit& visit) {
+    const auto view = store_.read();
+    for (std::size_t scanned = 0;; ++scanned) {
+      const auto pid = next(*view);
+      if (!pid || scanned == store_.bounds().scan_partitions) return pid.has_value();
+      from_ = Pid{pid->value + 1};
+      if (const auto partition = view->partition(*pid);
+          partition && !store::call_visitor(view, visit, *pid, *partition))
+        return false;
+    }
+  }
+  void run(const auto& visit) {
+    while (step(visit)) {
+    }
+  }
+
+ private:
+  std::optional<Pid> next(const store::Store& rows) const {
+    if (!queue_) return rows.next_pid(from_);
+    return since_us_ ? rows.next_written(*queue_, from_, *since_us_) : rows.next_partition(*queue_, from_);
+  }
+
+  const store::SharedStore& store_;
+  std::optional<store::QueueId> queue_;
+  std::optional<std::int64_t> since_us_;
+  Pid from_;
+};
+
+// Returns the first key above all keys that start with `prefix`, which must end with an encoded name.
+inline Bytes after_name(Bytes prefix) {
+  prefix.back() = '\1';  // 00 00 ends a name; a longer name has 00 FF or a non-zero byte there
+  return prefix;
+}
+
+// Visits the distinct values of `field`, the name that follows the tenant in the table's key, until `visit`
+// returns false. It seeks past the other rows of each name.
+template <class Key, class Row>
+void each_name(const store::SharedStore& store, const store::Table<Key, Row>& table, std::string_view tenant,
+               std::string Key::* field, const auto& visit) {
+  const Bytes prefix = table.prefix(tenant);
+  for (Bytes from = prefix;;) {
+    const auto view = store.read();
+    for (std::size_t step = 0; step < store.bounds().scan_rows; ++step) {
+      const auto key = table.first(view, prefix, from);
+      if (!key || !store::call_visitor(view, visit, (*key).*field)) return;
+      from = after_name(table.prefix(tenant, (*key).*field));
+    }
+  }
+}
+
+// These run a scan to its end.
+void each_row(const store::SharedStore& store, const auto& table, BytesView prefix, const auto& visit) {
+  RowScan(store, table, prefix).run(visit);
+}
+void each_partition(const store::SharedStore& store, std::string_view tenant, std::string_view queue,
+                    const auto& visit) {
+  PartitionScan(store, tenant, queue).run(visit);
+}
+void each_queue(const store::SharedStore& store, std::string_view tenant, const auto& visit) {
+  each_row(store, store::kQueues, store::kQueues.prefix(tenant), visit);
+}
+void each_group(const store::SharedStore& store, std::string_view tenant, std::string_view queue,
+                const auto& visit) {
+  each_row(store, store::kGroups, store::kGroups.prefix(tenant, queue), visit);
+}
+
+}  // namespace queen::query
