@@ -15,7 +15,7 @@
 #include <thread>
 
 #include "base/async/pool.h"
-#include "broker/pipeline/log_routing.h"
+#include "broker/sequencer/log_routing.h"
 #include "command_line.h"
 #include "machine/apply/apply.h"
 #include "machine/plan/planner.h"

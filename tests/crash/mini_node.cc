@@ -1,6 +1,6 @@
 #include "crash/mini_node.h"
 
-#include "broker/pipeline/log_routing.h"
+#include "broker/sequencer/log_routing.h"
 #include "machine/apply/apply.h"
 #include "qlog/verify/scrub.h"
 #include "store/scrub.h"

@@ -9,10 +9,10 @@
 
 #include "base/async/executor.h"
 #include "base/log.h"
-#include "broker/boot.h"
+#include "broker/boot/boot.h"
 #include "broker/jobs/reclaimer.h"
-#include "broker/pipeline/checkpointer.h"
-#include "broker/pipeline/log_clock.h"
+#include "broker/sequencer/checkpointer.h"
+#include "broker/sequencer/log_clock.h"
 #include "broker/settings.h"
 #include "crash/disk_checkpoint.h"
 #include "machine/model/commands.h"

@@ -1,12 +1,14 @@
 queen_add_module(broker
-  boot.cc
-  ephemeral_queues.cc
+  directory_lock.cc
+  metrics.cc
   settings.cc
   tenant_groups.cc
   backup/backups.cc
   backup/manifest.cc
   backup/restore.cc
   backup/snapshot_source.cc
+  boot/boot.cc
+  boot/store_check.cc
   cluster/broker_message.cc
   cluster/cluster_replica.cc
   cluster/command_intake.cc
@@ -26,6 +28,7 @@ queen_add_module(broker
   dedup/id_reader.cc
   dedup/id_run.cc
   dedup/run_chain.cc
+  ephemeral/ephemeral_queues.cc
   jobs/cleaning_pass.cc
   jobs/eraser.cc
   jobs/jobs.cc
@@ -43,25 +46,14 @@ queen_add_module(broker
   jobs/timer_firing.cc
   locks/lock_protocol.cc
   metrics/history_files.cc
-  metrics/metrics.cc
   metrics/replica_metrics.cc
   metrics/request_metrics.cc
   metrics/state_sample.cc
   metrics/time_buckets.cc
-  pipeline/admission.cc
-  pipeline/applier.cc
-  pipeline/checkpointer.cc
-  pipeline/command_queue.cc
-  pipeline/disk_limit.cc
-  pipeline/growth.cc
   pipeline/key_activation.cc
-  pipeline/log_routing.cc
-  pipeline/memory_limit.cc
   pipeline/pipeline.cc
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
-  pipeline/sequencer.cc
-  pipeline/step_meter.cc
   pipeline/stepped.cc
   pipeline/submitter.cc
   pipeline/unreadable_queues.cc
@@ -70,7 +62,17 @@ queen_add_module(broker
   quota/tenant_footprint.cc
   quota/tenant_limiter.cc
   runtime/queries.cc
-  runtime/replica.cc)
+  runtime/replica.cc
+  sequencer/admission.cc
+  sequencer/applier.cc
+  sequencer/checkpointer.cc
+  sequencer/command_queue.cc
+  sequencer/disk_limit.cc
+  sequencer/growth.cc
+  sequencer/log_routing.cc
+  sequencer/memory_limit.cc
+  sequencer/sequencer.cc
+  sequencer/step_meter.cc)
 target_link_libraries(queen_broker
   PUBLIC queen_crypto queen_ephemeral queen_machine queen_qlog queen_query queen_replica queen_store
   PRIVATE queen_config queen_json PkgConfig::sodium simdjson::simdjson)

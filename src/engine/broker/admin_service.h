@@ -7,7 +7,7 @@
 
 #include "base/unique_function.h"
 #include "broker/health.h"
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 #include "query/queue_list.h"
 
 namespace queen::query {

@@ -9,7 +9,7 @@
 #include "base/crash_points.h"
 #include "base/response_budget.h"
 #include "broker/bounds.h"
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 #include "machine/bounds.h"
 #include "qlog/queue_logs.h"
 #include "qlog/reclamation/reclamation.h"

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "base/hash.h"
-#include "broker/boot.h"
+#include "broker/directory_lock.h"
 #include "broker/proxy_tenant.h"
 #include "json/writer.h"
 #include "wire/json.h"

@@ -12,6 +12,7 @@
 #include "base/response_budget.h"
 #include "broker/response.h"
 #include "machine/model/commands.h"
+#include "query/message.h"
 
 namespace queen::broker {
 

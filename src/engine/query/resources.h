@@ -11,6 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "base/async/task.h"
+#include "base/request_error.h"
+#include "query/message.h"
 #include "query/visibility.h"
 #include "store/schema/rows.h"
 

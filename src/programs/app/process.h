@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 
 namespace queen::app {
 

@@ -13,7 +13,7 @@
 #include "api/ignored_input.h"
 #include "api/scan_queue.h"
 #include "auth/audit.h"
-#include "broker/ephemeral_queues.h"
+#include "broker/ephemeral/ephemeral_queues.h"
 #include "broker/pipeline/push_encoder.h"
 #include "broker/quota/tenant_limiter.h"
 

@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "broker/boot.h"
+#include "broker/boot/boot.h"
 #include "broker/cluster/snapshot_storage.h"
 #include "config/address.h"
 #include "machine/apply/apply.h"
@@ -101,16 +101,6 @@ Status sync_directories(disk::Disk& disk, const std::string& root) {
 }
 
 }  // namespace
-
-Status check_no_unfinished_restore(disk::Disk& disk, const std::string& directory) {
-  const auto unfinished = disk.exists(fmt::format("{}/{}", directory, kRestoreStagingName));
-  if (!unfinished) return unfinished.error();
-  if (!*unfinished) return {};
-  return Error{Errc::corrupt,
-               fmt::format("{} holds an unfinished restore: if `queenctl restore` is no longer "
-                           "running, empty the directory and restore again",
-                           directory)};
-}
 
 Status make_data_directory(const RestoreParts& parts, const std::string& directory,
                            const BackupManifest& manifest, const std::optional<replica::Peer>& first_member) {

@@ -15,11 +15,6 @@ class CheckpointFactory;
 
 namespace queen::broker {
 
-// A restore builds the data directory in this subdirectory of it, and removes the subdirectory last.
-inline constexpr std::string_view kRestoreStagingName = "restore.unfinished";
-// Errors: corrupt (`directory` has that subdirectory), unavailable.
-Status check_no_unfinished_restore(disk::Disk& disk, const std::string& directory);
-
 // The references are borrowed for one call.
 struct RestoreParts {
   disk::Disk& disk;

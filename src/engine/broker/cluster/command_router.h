@@ -13,7 +13,7 @@
 
 #include "base/mutex.h"
 #include "broker/cluster/broker_message.h"
-#include "broker/pipeline/sequencer.h"
+#include "broker/sequencer/sequencer.h"
 
 namespace queen::broker {
 

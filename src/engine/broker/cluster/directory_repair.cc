@@ -1,6 +1,6 @@
 #include "broker/cluster/directory_repair.h"
 
-#include "broker/boot.h"
+#include "broker/boot/boot.h"
 #include "replica/raft/repair/log_repair.h"
 
 namespace queen::broker {

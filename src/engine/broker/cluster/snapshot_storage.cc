@@ -6,9 +6,9 @@
 #include <fmt/format.h>
 
 #include "base/async/task.h"
-#include "broker/boot.h"
-#include "broker/jobs/store_scrub.h"
-#include "broker/pipeline/log_routing.h"
+#include "broker/boot/boot.h"
+#include "broker/boot/store_check.h"
+#include "broker/sequencer/log_routing.h"
 #include "machine/model/row_lookup.h"
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"

@@ -4,8 +4,8 @@
 
 #include <memory>
 
-#include "broker/pipeline/checkpointer.h"
 #include "broker/replica_context.h"
+#include "broker/sequencer/checkpointer.h"
 #include "replica/raft/snapshot/snapshots.h"
 
 namespace queen::broker {

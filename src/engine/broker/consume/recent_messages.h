@@ -13,6 +13,7 @@
 #include "broker/response.h"
 #include "machine/commands/pop.h"
 #include "qlog/queue_logs.h"
+#include "query/message.h"
 
 namespace queen::broker {
 

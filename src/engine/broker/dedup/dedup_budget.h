@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "store/store.h"
+
 namespace queen::broker {
 
 struct DedupBudget {
@@ -18,5 +20,10 @@ struct DedupBudget {
     return (total - sort_bytes() - std::min(2 * filter_bytes, filter_bytes_max())) / 4;
   }
 };
+
+// Returns the memory that the append rows are charged with. Takes the store's read lock.
+inline std::uint64_t append_row_bytes(const store::SharedStore& store) {
+  return store.read()->typed_size(store::Keyspace::txns).bytes;
+}
 
 }  // namespace queen::broker

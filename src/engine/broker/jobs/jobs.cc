@@ -1,5 +1,6 @@
 #include "broker/jobs/jobs.h"
 
+#include "broker/boot/store_check.h"
 #include "broker/jobs/redrive_runner.h"
 #include "broker/jobs/store_scrub.h"
 #include "broker/pipeline/key_activation.h"

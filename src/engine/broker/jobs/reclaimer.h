@@ -7,7 +7,7 @@
 #include "base/async/job.h"
 #include "base/log.h"
 #include "broker/jobs/release_tracker.h"
-#include "broker/pipeline/checkpointer.h"
+#include "broker/sequencer/checkpointer.h"
 #include "qlog/reclamation/reclamation.h"
 #include "store/store.h"
 

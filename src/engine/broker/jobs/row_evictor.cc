@@ -18,10 +18,6 @@ constexpr std::int64_t kIndexRetryUs = kSecondUs;
 
 }  // namespace
 
-std::uint64_t append_row_bytes(const store::SharedStore& store) {
-  return store.read()->typed_size(store::Keyspace::txns).bytes;
-}
-
 Task<void> RowEvictor::run(Job& job) {
   for (std::int64_t rest_us = 0;;) {
     co_await job.rest(std::exchange(rest_us, kIndexRetryUs));

@@ -9,9 +9,6 @@
 
 namespace queen::broker {
 
-// Returns the memory that the append rows are charged with. Takes the store's read lock.
-std::uint64_t append_row_bytes(const store::SharedStore& store);
-
 class RowEvictor {
  public:
   // All are thread-safe.

@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 #include "disk/disk.h"
 
 namespace queen::broker {

@@ -5,7 +5,7 @@
 #include <map>
 #include <string_view>
 
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 
 namespace queen::broker {
 

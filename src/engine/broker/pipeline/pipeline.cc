@@ -1,8 +1,8 @@
 #include "broker/pipeline/pipeline.h"
 
-#include "broker/jobs/row_evictor.h"
-#include "broker/jobs/store_scrub.h"
-#include "broker/pipeline/growth.h"
+#include "broker/boot/store_check.h"
+#include "broker/dedup/dedup_budget.h"
+#include "broker/sequencer/growth.h"
 #include "replica/local/local_replicator.h"
 
 namespace queen::broker {

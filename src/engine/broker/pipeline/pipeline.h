@@ -2,13 +2,13 @@
 // checkpoints behind it.
 #pragma once
 
-#include "broker/boot.h"
+#include "broker/boot/boot.h"
 #include "broker/cluster/cluster_replica.h"
-#include "broker/pipeline/memory_limit.h"
-#include "broker/pipeline/sequencer.h"
 #include "broker/pipeline/submitter.h"
 #include "broker/quota/held_memory.h"
 #include "broker/replica_context.h"
+#include "broker/sequencer/memory_limit.h"
+#include "broker/sequencer/sequencer.h"
 
 namespace queen::broker {
 

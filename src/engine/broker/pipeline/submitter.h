@@ -4,10 +4,10 @@
 #include <functional>
 #include <span>
 
-#include "broker/pipeline/command_queue.h"
 #include "broker/pipeline/submit.h"
 #include "broker/pipeline/unreadable_queues.h"
 #include "broker/replica_context.h"
+#include "broker/sequencer/command_queue.h"
 
 namespace queen::broker {
 

@@ -1,5 +1,6 @@
 #include "broker/quota/tenant_footprint.h"
 
+#include "machine/commands/command.h"
 #include "query/state/partition_stats.h"
 #include "query/store_scan.h"
 #include "store/schema/topic_rows.h"

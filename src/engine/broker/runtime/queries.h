@@ -7,6 +7,7 @@
 #include "base/mutex.h"
 #include "broker/consume/wake_ups.h"
 #include "broker/pipeline/submitter.h"
+#include "broker/query_service.h"
 #include "query/read/reader.h"
 #include "query/state/queue_names.h"
 #include "query/state/state_reads.h"

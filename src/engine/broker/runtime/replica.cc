@@ -5,7 +5,7 @@
 
 #include "base/async/shared_threads.h"
 #include "broker/backup/snapshot_source.h"
-#include "broker/boot.h"
+#include "broker/boot/boot.h"
 #include "broker/broker.h"
 #include "broker/cold/cold_lake.h"
 #include "broker/consume/ack_flow.h"

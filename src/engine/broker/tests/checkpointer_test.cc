@@ -1,5 +1,5 @@
 // Tests checkpoints with manually driven executors.
-#include "broker/pipeline/checkpointer.h"
+#include "broker/sequencer/checkpointer.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 
 #include <filesystem>
 
-#include "broker/pipeline/log_routing.h"
+#include "broker/sequencer/log_routing.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "support/manual_executor.h"

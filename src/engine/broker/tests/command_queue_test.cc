@@ -1,4 +1,4 @@
-#include "broker/pipeline/command_queue.h"
+#include "broker/sequencer/command_queue.h"
 
 #include <gtest/gtest.h>
 

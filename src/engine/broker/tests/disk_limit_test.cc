@@ -1,5 +1,5 @@
 // Tests the disk limit and the reserve.
-#include "broker/pipeline/disk_limit.h"
+#include "broker/sequencer/disk_limit.h"
 
 #include <gtest/gtest.h>
 

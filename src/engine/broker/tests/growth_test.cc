@@ -1,5 +1,5 @@
 // Tests which commands are subject to the disk and memory limits and admission control.
-#include "broker/pipeline/growth.h"
+#include "broker/sequencer/growth.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "broker/pipeline/log_clock.h"
+#include "broker/sequencer/log_clock.h"
 
 #include <gtest/gtest.h>
 

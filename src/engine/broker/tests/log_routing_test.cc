@@ -1,5 +1,5 @@
 // Tests which logs an entry is written to.
-#include "broker/pipeline/log_routing.h"
+#include "broker/sequencer/log_routing.h"
 
 #include <gtest/gtest.h>
 

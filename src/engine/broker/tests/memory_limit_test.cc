@@ -1,4 +1,4 @@
-#include "broker/pipeline/memory_limit.h"
+#include "broker/sequencer/memory_limit.h"
 
 #include <gmock/gmock.h>
 

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "broker/pipeline/log_routing.h"
+#include "broker/sequencer/log_routing.h"
 #include "machine/model/effects.h"
 #include "store/schema/tables.h"
 #include "support/manual_jobs.h"

@@ -3,9 +3,9 @@
 
 #include <gtest/gtest.h>
 
-#include "broker/pipeline/log_routing.h"
 #include "broker/pipeline/submitter.h"
 #include "broker/replica_context.h"
+#include "broker/sequencer/log_routing.h"
 #include "support/manual_executor.h"
 #include "support/memory_checkpoint.h"
 #include "support/ram_disk.h"

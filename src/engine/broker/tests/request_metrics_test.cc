@@ -1,7 +1,7 @@
 // Tests the request counters of a broker on real files.
 #include <gtest/gtest.h>
 
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 #include "broker/tests/test_broker.h"
 
 namespace queen::broker::testing::request_metrics_test {

@@ -1,4 +1,4 @@
-#include "broker/pipeline/step_meter.h"
+#include "broker/sequencer/step_meter.h"
 
 #include <gtest/gtest.h>
 

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
+#include "broker/boot/store_check.h"
 #include "broker/tests/replica_context_fixture.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/schema/keys.h"

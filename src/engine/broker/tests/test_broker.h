@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "broker/broker.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
 #include "query/resources.h"

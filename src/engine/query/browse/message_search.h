@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "base/async/executor.h"
 #include "base/async/pacer.h"
 #include "base/function_ref.h"
 #include "base/time_units.h"

@@ -4,6 +4,7 @@
 #include <functional>
 #include <span>
 
+#include "base/async/task.h"
 #include "base/time_span.h"
 #include "query/message.h"
 

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "base/async/task.h"
 #include "base/function_ref.h"
 #include "qlog/queue_logs.h"
 #include "query/bounds.h"

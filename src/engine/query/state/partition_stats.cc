@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "machine/commands/command.h"
 #include "machine/model/lease_expiry.h"
 #include "machine/model/retry_policy.h"
 

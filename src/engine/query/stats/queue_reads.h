@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "query/browse/message_reads.h"
+#include "query/queue_list.h"
 #include "query/read/reader.h"
 #include "query/resources.h"
 #include "query/stats/partition_report.h"

@@ -4,8 +4,8 @@
 #include <span>
 
 #include "base/function_ref.h"
-#include "broker/response.h"
 #include "lake/record_writer.h"
+#include "query/message.h"
 
 namespace queen::sink {
 

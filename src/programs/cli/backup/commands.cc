@@ -22,6 +22,7 @@
 #include "base/time_units.h"
 #include "broker/backup/manifest.h"
 #include "broker/backup/restore.h"
+#include "broker/directory_lock.h"
 #include "cli/backup/archive_format.h"
 #include "cli/backup/archive_reader.h"
 #include "cli/commands/groups.h"

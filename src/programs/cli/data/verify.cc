@@ -11,8 +11,9 @@
 
 #include "base/finding.h"
 #include "broker/backup/restore.h"
-#include "broker/boot.h"
-#include "broker/pipeline/log_routing.h"
+#include "broker/boot/boot.h"
+#include "broker/directory_lock.h"
+#include "broker/sequencer/log_routing.h"
 #include "broker/tenant_groups.h"
 #include "cli/data/directory.h"
 #include "machine/model/effects.h"

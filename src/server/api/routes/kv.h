@@ -2,6 +2,7 @@
 #pragma once
 
 #include "api/routes/operations.h"
+#include "broker/pipeline/submit.h"
 
 namespace queen::api::kv_routes {
 

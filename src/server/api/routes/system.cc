@@ -1,6 +1,7 @@
 // The operator's routes: switches that pause features, encryption keys, quotas, and the purge of a tenant.
 #include "api/relayed.h"
 #include "api/routes/views.h"
+#include "broker/pipeline/submit.h"
 #include "broker/proxy_tenant.h"
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"

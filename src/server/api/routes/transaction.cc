@@ -7,6 +7,7 @@
 #include "api/routes/kv.h"
 #include "api/routes/messages.h"
 #include "api/routes/timers.h"
+#include "broker/pipeline/submit.h"
 #include "wire/client_forms.h"
 
 namespace queen::api::transaction_routes {

@@ -1,7 +1,7 @@
 #include "proxy/gateway/node_limiter.h"
 
 #include "broker/broker.h"
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 #include "broker/quota/held_memory.h"
 #include "broker/quota/tenant_memory.h"
 #include "placement/relay.h"

@@ -1,4 +1,4 @@
-#include "broker/pipeline/checkpointer.h"
+#include "broker/sequencer/checkpointer.h"
 
 #include <algorithm>
 

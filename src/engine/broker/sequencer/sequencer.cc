@@ -1,4 +1,4 @@
-#include "broker/pipeline/sequencer.h"
+#include "broker/sequencer/sequencer.h"
 
 #include <fmt/format.h>
 
@@ -8,9 +8,9 @@
 #include "base/invariant.h"
 #include "base/reuse.h"
 #include "base/small_vector.h"
-#include "broker/pipeline/log_routing.h"
 #include "broker/quota/held_memory.h"
 #include "broker/quota/tenant_memory.h"
+#include "broker/sequencer/log_routing.h"
 
 namespace queen::broker {
 namespace {

@@ -1,4 +1,4 @@
-#include "broker/pipeline/growth.h"
+#include "broker/sequencer/growth.h"
 
 namespace queen::broker {
 

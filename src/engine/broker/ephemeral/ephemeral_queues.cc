@@ -1,4 +1,4 @@
-#include "broker/ephemeral_queues.h"
+#include "broker/ephemeral/ephemeral_queues.h"
 
 #include "base/time_units.h"
 #include "broker/broker.h"

@@ -1,4 +1,4 @@
-#include "broker/pipeline/admission.h"
+#include "broker/sequencer/admission.h"
 
 #include <algorithm>
 #include <deque>

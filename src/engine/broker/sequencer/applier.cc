@@ -1,4 +1,4 @@
-#include "broker/pipeline/applier.h"
+#include "broker/sequencer/applier.h"
 
 #include <fmt/format.h>
 

@@ -25,8 +25,6 @@ struct OpenedStorage {
   std::optional<replica::RecoveredRaft> raft = std::nullopt;
 };
 
-// Creates the directory durably if it does not exist, and locks it. Errors: invalid.
-Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk);
 // Returns the state of the logs as recorded by the checkpoint loaded into `store`. Errors: corrupt (the meta
 // rows are malformed or inconsistent).
 Result<qlog::DurableState> durable_state(const store::Store& store);

@@ -9,8 +9,8 @@
 
 #include "base/mutex.h"
 #include "broker/health.h"
-#include "broker/pipeline/checkpointer.h"
 #include "broker/replica_context.h"
+#include "broker/sequencer/checkpointer.h"
 #include "machine/apply/apply.h"
 #include "replica/log_entry.h"
 

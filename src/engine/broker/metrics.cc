@@ -1,4 +1,4 @@
-#include "broker/metrics/metrics.h"
+#include "broker/metrics.h"
 
 #include <algorithm>
 

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "broker/pipeline/admission.h"
 #include "broker/response.h"
+#include "broker/sequencer/admission.h"
 #include "machine/model/commands.h"
 
 namespace queen::broker {

@@ -1,13 +1,13 @@
-#include "broker/boot.h"
+#include "broker/boot/boot.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 
-#include "broker/backup/restore.h"
-#include "broker/jobs/store_scrub.h"
-#include "broker/pipeline/disk_limit.h"
-#include "broker/pipeline/log_routing.h"
+#include "broker/boot/store_check.h"
+#include "broker/directory_lock.h"
+#include "broker/sequencer/disk_limit.h"
+#include "broker/sequencer/log_routing.h"
 #include "disk/paths.h"
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
@@ -88,28 +88,6 @@ Status check_moved_tenants(const Settings& settings, const store::View& store, q
 }
 
 }  // namespace
-
-Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk) {
-  const auto failed = [&](const Error& error) {
-    return unusable_directory(fmt::format("{}: {}", directory, error.what));
-  };
-  const auto existed = disk.exists(directory);
-  if (!existed) return failed(existed.error());
-  if (auto created = disk.make_dirs(directory + "/store"); !created)
-    return unusable_directory(failed(created.error()).what +
-                              "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
-  if (auto synced = disk.sync_dir(directory); !synced) return failed(synced.error());
-  if (!*existed) {
-    if (auto synced = disk.sync_dir(disk::parent_directory(directory)); !synced)
-      return failed(synced.error());
-  }
-  if (auto restored = check_no_unfinished_restore(disk, directory); !restored)
-    return unusable_directory(restored.error().what);
-  auto lock = disk.lock(directory + "/LOCK");
-  if (lock) return std::move(*lock);
-  if (lock.error().code != Errc::busy) return failed(lock.error());
-  return unusable_directory(fmt::format("{} is locked by another process", directory));
-}
 
 Result<qlog::DurableState> durable_state(const store::Store& store) {
   qlog::DurableState out;

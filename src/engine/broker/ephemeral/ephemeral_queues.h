@@ -9,7 +9,7 @@
 #include "base/async/task.h"
 #include "base/request_error.h"
 #include "base/response_budget.h"
-#include "broker/pipeline/admission.h"
+#include "broker/sequencer/admission.h"
 #include "ephemeral/cluster/calls.h"
 #include "peer/node_id.h"
 #include "store/schema/rows.h"

@@ -1,4 +1,4 @@
-#include "broker/pipeline/log_routing.h"
+#include "broker/sequencer/log_routing.h"
 
 #include <algorithm>
 

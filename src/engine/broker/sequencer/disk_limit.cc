@@ -1,4 +1,4 @@
-#include "broker/pipeline/disk_limit.h"
+#include "broker/sequencer/disk_limit.h"
 
 namespace queen::broker {
 namespace {
