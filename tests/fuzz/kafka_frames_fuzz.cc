@@ -1,5 +1,6 @@
 // Sequences of Kafka requests, as a client writes them to its socket, through the handlers and the broker.
 // The node has the numbered topic `t` and the keyed topic `k`.
+#include "broker/health.h"
 #include "support/kafka_node.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

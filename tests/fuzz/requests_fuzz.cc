@@ -6,6 +6,7 @@
 #include "base/async/fair_pool.h"
 #include "base/async/pool.h"
 #include "base/invariant.h"
+#include "broker/health.h"
 #include "broker/settings.h"
 #include "crash/disk_checkpoint.h"
 #include "crypto/payload_cipher.h"

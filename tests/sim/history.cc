@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "base/invariant.h"
+#include "broker/health.h"
 #include "sim/cluster/history.h"
 #include "sim/offline_verify.h"
 #include "sim/placement/history.h"

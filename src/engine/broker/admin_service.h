@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "base/async/job.h"
 #include "base/unique_function.h"
-#include "broker/health.h"
 #include "broker/metrics.h"
 #include "query/queue_list.h"
 
@@ -23,6 +23,7 @@ namespace queen::broker {
 class Consumers;
 class HeldMemory;
 class SnapshotSource;
+struct Health;
 
 // Thread-safe and read-only. The objects that it returns live as long as the broker.
 class AdminService {
@@ -41,7 +42,7 @@ class AdminService {
   virtual std::vector<query::ReadFailure> read_failures(const std::string& tenant) const = 0;
 
   virtual const Metrics& metrics() const = 0;
-  virtual Health health() = 0;
+  virtual Health health() = 0;  // include broker/health.h to call it
   // The accounts of memory, for those who show them or keep state for a tenant.
   virtual HeldMemory& held_memory() = 0;
   // For the background work of other modules, and the lane for those of its jobs that scan the store.

@@ -2,6 +2,7 @@
 
 #include "broker/broker.h"
 #include "broker/cluster_service.h"
+#include "broker/health.h"
 #include "broker/quota/held_memory.h"
 #include "broker/settings.h"
 #include "broker/tenant_groups.h"

@@ -3,6 +3,7 @@
 #include <set>
 
 #include "base/time_units.h"
+#include "broker/health.h"
 #include "kafka/node_directory.h"
 #include "kafka/topics/topics.h"
 #include "store/schema/tables.h"

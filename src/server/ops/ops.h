@@ -8,6 +8,7 @@
 
 #include "auth/access.h"
 #include "broker/broker.h"
+#include "broker/health.h"
 #include "broker/replicas.h"
 #include "http/server.h"
 #include "placement/agent.h"

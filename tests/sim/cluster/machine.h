@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "broker/cluster/directory_repair.h"
+#include "broker/health.h"
 #include "sim/cluster/observer.h"
 #include "sim/cluster/peer_network.h"
 

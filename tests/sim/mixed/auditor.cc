@@ -1,6 +1,7 @@
 #include "sim/mixed/auditor.h"
 
 #include "base/varint.h"
+#include "broker/health.h"
 #include "iceberg/file_names.h"
 #include "iceberg/table_metadata.h"
 #include "query/browse/dead_letters.h"

@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/message_content.h"
 #include "base/strings.h"
+#include "broker/health.h"
 #include "sim/runtime/registry.h"
 
 namespace queen::sim {

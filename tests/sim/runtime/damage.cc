@@ -5,6 +5,7 @@
 #include <fstream>
 
 #include "base/invariant.h"
+#include "broker/health.h"
 #include "query/state/state_reads.h"
 #include "sim/offline_verify.h"
 

@@ -16,6 +16,7 @@
 #include "broker/cold/cold_lake.h"
 #include "broker/consume/pop_waiters.h"
 #include "broker/consume/recent_messages.h"
+#include "broker/health.h"
 #include "broker/pipeline/submitter.h"
 #include "query/read/reader.h"
 

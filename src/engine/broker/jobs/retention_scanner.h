@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/mutex.h"
 #include "broker/broker.h"
+#include "broker/health.h"
 #include "broker/jobs/retention_schedule.h"
 #include "broker/pipeline/submit.h"
 #include "broker/settings.h"

@@ -10,6 +10,7 @@
 #include <map>
 #include <thread>
 
+#include "broker/health.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
 

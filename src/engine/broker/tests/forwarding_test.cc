@@ -9,6 +9,7 @@
 
 #include "broker/broker.h"
 #include "broker/cluster_service.h"
+#include "broker/health.h"
 #include "broker/settings.h"
 #include "broker/tests/memory_network.h"
 #include "broker/tests/result_waiter.h"

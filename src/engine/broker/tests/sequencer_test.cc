@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "broker/broker.h"
+#include "broker/health.h"
 #include "broker/settings.h"
 #include "support/blocking_disk.h"
 

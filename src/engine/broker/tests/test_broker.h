@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "broker/broker.h"
+#include "broker/health.h"
 #include "broker/settings.h"
 #include "broker/tests/result_waiter.h"
 #include "query/resources.h"

@@ -1,6 +1,7 @@
 // Tests the broker adapter, backoff, the memory budget and health tracking.
 #include <gtest/gtest.h>
 
+#include "broker/health.h"
 #include "sink/broker_adapter.h"
 #include "sink/context/memory_budget.h"
 #include "sink/io/backoff.h"

@@ -5,6 +5,7 @@
 
 #include "api/routes/views.h"
 #include "base/strings.h"
+#include "broker/health.h"
 #include "config/address.h"
 #include "placement/agent.h"
 

@@ -7,6 +7,7 @@
 
 #include "api/visibility.h"
 #include "base/text.h"
+#include "broker/health.h"
 #include "machine/model/topic.h"
 #include "placement/agent.h"
 #include "query/state/erasure_reads.h"

@@ -11,6 +11,7 @@
 #include "base/async/fair_pool.h"
 #include "base/async/pool.h"
 #include "broker/consume/consumers.h"
+#include "broker/health.h"
 #include "http/detail/responder_impl.h"
 #include "query/browse/dead_letters.h"
 #include "query/browse/message_search.h"

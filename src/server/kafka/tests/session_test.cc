@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "broker/health.h"
 #include "broker/quota/tenant_footprint.h"
 #include "query/state/topic_reads.h"
 #include "support/kafka_node.h"
