@@ -2,8 +2,8 @@ import collections
 import gc
 import os
 import pathlib
-import tempfile
 import shutil
+import tempfile
 
 import pytest
 

@@ -20,7 +20,7 @@ from queen.builders.transaction_builder import (
 )
 from queen.streams.runtime.runner import Runner
 
-import wire
+import queue_ops
 from harness import ROOT
 from published_client import collector, make, payloads, pinned, push, with_client
 
@@ -288,7 +288,7 @@ def test_closing_the_client_flushes_its_buffer(broker, queue):
         await client.close()
 
     asyncio.run(body())
-    assert wire.data_of(broker.pop(queue)) == [1]
+    assert queue_ops.data_of(broker.pop(queue)) == [1]
 
 
 # ---- KV, alone and in a transaction ----

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-import wire
+import queue_ops
 from published_client import collector, make, payloads, pinned, push, with_client
 from waiting import async_wait_until
 
@@ -172,4 +172,4 @@ async def test_a_stopped_consumer_leases_no_message(client, queue, broker):
     await asyncio.gather(running, return_exceptions=True)
     await asyncio.to_thread(broker.wait_parked, queue, 0)
     await client.queue(queue).push({"data": 1})
-    assert wire.data_of(await asyncio.to_thread(broker.pop, queue, wait="true", timeout=20000)) == [1]
+    assert queue_ops.data_of(await asyncio.to_thread(broker.pop, queue, wait="true", timeout=20000)) == [1]

@@ -5,18 +5,18 @@ import threading
 import pytest
 import requests
 
-import wire
+import queue_ops
 from waiting import wait_until
 
 ALL = {"subscriptionMode": "all"}
 
 
 def test_a_claim_excludes_its_group_and_no_other(broker, queue):
-    wire.push(broker, queue, 1, 2)
+    queue_ops.push(broker, queue, 1, 2)
     assert len(broker.pop(queue, "p", consumerGroup="one", **ALL)["messages"]) == 2
     assert broker.pop(queue, "p", consumerGroup="one", **ALL) is None
     assert broker.pop(queue, consumerGroup="one", **ALL) is None
-    assert wire.data_of(broker.pop(queue, consumerGroup="two", **ALL)) == [1, 2]
+    assert queue_ops.data_of(broker.pop(queue, consumerGroup="two", **ALL)) == [1, 2]
 
 
 def test_twenty_workers_get_each_head_once(broker, queue):
@@ -24,74 +24,74 @@ def test_twenty_workers_get_each_head_once(broker, queue):
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": [p, n]} for p in range(8) for n in range(3)])
     got = []
     for _ in range(20):
-        got += wire.data_of(broker.pop(queue, batch=2, partitions=3))
+        got += queue_ops.data_of(broker.pop(queue, batch=2, partitions=3))
     assert sorted(got) == [[p, n] for p in range(8) for n in range(2)]
 
 
 def test_a_batch_spans_pushes(broker, queue):
     for payloads in ([0, 1], [2], [3, 4]):
-        wire.push(broker, queue, *payloads)
+        queue_ops.push(broker, queue, *payloads)
     first = broker.pop(queue, batch=4)
-    assert wire.offsets_of(first) == [0, 1, 2, 3]
-    assert wire.acked(wire.ack(broker, first["messages"]))
-    assert wire.offsets_of(broker.pop(queue, batch=4)) == [4]
+    assert queue_ops.offsets_of(first) == [0, 1, 2, 3]
+    assert queue_ops.acked(queue_ops.ack(broker, first["messages"]))
+    assert queue_ops.offsets_of(broker.pop(queue, batch=4)) == [4]
 
 
 def test_the_attempt_counts_expiries_and_retries(broker, queue, clock):
     """test_contract_ack.py covers a response that is never read."""
-    wire.configure(broker, queue, leaseTime=1)
-    wire.push(broker, queue, "m")
+    queue_ops.configure(broker, queue, leaseTime=1)
+    queue_ops.push(broker, queue, "m")
     for attempt in (1, 2, 3):
         clock.advance(1.1)
         got = broker.pop(queue)
         assert [message["deliveryAttempt"] for message in got["messages"]] == [attempt]
-    wire.ack(broker, got["messages"], "retry")
+    queue_ops.ack(broker, got["messages"], "retry")
     assert broker.pop(queue)["messages"][0]["deliveryAttempt"] == 4
 
 
 @pytest.mark.parametrize("stop", ["kill9", "terminate"])
 def test_a_group_registered_by_an_empty_pop_survives_a_restart(make_broker, stop):
     broker = make_broker().start()
-    wire.push(broker, "q", "backlog", partition="old")
+    queue_ops.push(broker, "q", "backlog", partition="old")
     assert broker.pop("q", consumerGroup="g", subscriptionMode="new", partitions=64) is None
     getattr(broker, stop)()
     broker.start()
-    wire.push(broker, "q", "fresh", partition="later")
-    assert wire.data_of(broker.pop("q", consumerGroup="g", partitions=64)) == ["fresh"]
+    queue_ops.push(broker, "q", "fresh", partition="later")
+    assert queue_ops.data_of(broker.pop("q", consumerGroup="g", partitions=64)) == ["fresh"]
 
 
 def test_a_stored_mode_wins_over_that_of_a_pop(broker, queue):
-    wire.push(broker, queue, 0, 1, 2)
+    queue_ops.push(broker, queue, 0, 1, 2)
     first = broker.pop(queue, batch=1, consumerGroup="g", **ALL)
-    assert wire.acked(wire.ack(broker, first["messages"], group="g"))
-    assert wire.data_of(broker.pop(queue, batch=10, consumerGroup="g", subscriptionMode="new")) == [1, 2]
+    assert queue_ops.acked(queue_ops.ack(broker, first["messages"], group="g"))
+    assert queue_ops.data_of(broker.pop(queue, batch=10, consumerGroup="g", subscriptionMode="new")) == [1, 2]
 
 
 def test_a_pinned_pop_before_the_registration_hides_no_backlog(broker, queue):
     broker.push([{"queue": queue, "partition": name, "payload": name} for name in "abc"])
-    assert wire.data_of(broker.pop(queue, "a", consumerGroup="g", **ALL)) == ["a"]
-    assert sorted(wire.data_of(broker.pop(queue, partitions=64, consumerGroup="g", **ALL))) == ["b", "c"]
+    assert queue_ops.data_of(broker.pop(queue, "a", consumerGroup="g", **ALL)) == ["a"]
+    assert sorted(queue_ops.data_of(broker.pop(queue, partitions=64, consumerGroup="g", **ALL))) == ["b", "c"]
 
 
 def test_a_pop_begins_where_retention_ended(make_broker, clock):
     """Retention removes two of four messages, then all of them."""
     broker = make_broker(RETENTION_INTERVAL="50").start()
-    wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=2)
-    wire.push(broker, "q", 0, 1)
+    queue_ops.configure(broker, "q", retentionEnabled=True, retentionSeconds=2)
+    queue_ops.push(broker, "q", 0, 1)
     clock.advance(1.2)
-    wire.push(broker, "q", 2, 3)
+    queue_ops.push(broker, "q", 2, 3)
     clock.advance(1.1)
-    wait_until(lambda: wire.bounds(broker, "q") == (2, 4))
-    assert wire.offsets_of(broker.pop("q", batch=1, leaseSeconds=1)) == [2]
+    wait_until(lambda: queue_ops.bounds(broker, "q") == (2, 4))
+    assert queue_ops.offsets_of(broker.pop("q", batch=1, leaseSeconds=1)) == [2]
     clock.advance(1.1)
-    wait_until(lambda: wire.bounds(broker, "q") == (4, 4))
-    wait_until(lambda: broker.pop("q", "p") is None and wire.next_offset(broker, "q") == 4)
-    assert wire.depth(broker, "q")["pending"] == 0
+    wait_until(lambda: queue_ops.bounds(broker, "q") == (4, 4))
+    wait_until(lambda: broker.pop("q", "p") is None and queue_ops.next_offset(broker, "q") == 4)
+    assert queue_ops.depth(broker, "q")["pending"] == 0
 
 
 def test_two_groups_polling_during_partition_creation_both_get_its_first_message(broker, queue):
     """Twenty partitions are created while both groups poll."""
-    wire.configure(broker, queue)
+    queue_ops.configure(broker, queue)
     got: dict[str, list] = {"one": [], "two": []}
     for group in got:
         assert broker.pop(queue, consumerGroup=group, subscriptionMode="new") is None
@@ -115,7 +115,7 @@ def test_two_groups_polling_during_partition_creation_both_get_its_first_message
     for poller in pollers:
         poller.start()
     for n in range(20):
-        wire.push(broker, queue, n, partition=f"p{n}")
+        queue_ops.push(broker, queue, n, partition=f"p{n}")
     try:
         wait_until(lambda: all(len(rows) == 20 for rows in got.values()))
     finally:
@@ -127,20 +127,20 @@ def test_two_groups_polling_during_partition_creation_both_get_its_first_message
 
 def test_a_renewal_after_a_restart_finds_the_lease(make_broker):
     broker = make_broker().start()
-    wire.push(broker, "q", "m")
+    queue_ops.push(broker, "q", "m")
     got = broker.pop("q", leaseSeconds=50)
     broker.kill9()
     broker.start()
     response = broker.post(f"/api/v1/lease/{got['leaseId']}/extend", {"seconds": 60}).json()
     assert response["success"] is True and response["renewed"] == 1
-    assert wire.acked(wire.ack(broker, got["messages"])) and wire.nothing_deliverable(broker, "q")
+    assert queue_ops.acked(queue_ops.ack(broker, got["messages"])) and queue_ops.nothing_deliverable(broker, "q")
 
 
 def test_an_ack_immediately_after_the_pop_finds_the_partition(broker, queue):
     """Each of fifty partitions is acked immediately on another connection."""
     for n in range(50):
         name = f"p{n}"
-        wire.push(broker, queue, n, partition=name)
+        queue_ops.push(broker, queue, n, partition=name)
         message = broker.pop(queue, name)["messages"][0]
         response = requests.post(
             broker.url("/api/v1/ack"),
@@ -158,14 +158,14 @@ def test_an_ack_immediately_after_the_pop_finds_the_partition(broker, queue):
 def test_a_dead_letter_carries_its_payload(make_broker, payload):
     """The payload survives both the removal of the message and a crash."""
     broker = make_broker(RETENTION_INTERVAL="50").start()
-    wire.push(broker, "q", payload, ids=["t"])
-    wire.ack(broker, broker.pop("q")["messages"], "dlq")
+    queue_ops.push(broker, "q", payload, ids=["t"])
+    queue_ops.ack(broker, broker.pop("q")["messages"], "dlq")
     # Set last, so that no message expires during the steps above.
-    wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
-    wait_until(lambda: wire.bounds(broker, "q") == (1, 1))
+    queue_ops.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: queue_ops.bounds(broker, "q") == (1, 1))
     broker.kill9()
     broker.start()
-    dead_letters = wire.dead_letters(broker, "q")
+    dead_letters = queue_ops.dead_letters(broker, "q")
     assert [
         (dead_letter["transactionId"], dead_letter["data"], dead_letter["payload"]) for dead_letter in dead_letters
     ] == [("t", payload, payload)]
@@ -182,32 +182,32 @@ def test_a_batch_ack_with_one_wrong_lease_acks_the_other_partition(broker, queue
     results = broker.post("/api/v1/ack/batch", {"acknowledgments": rows[::-1]}).json()
     assert [row["success"] for row in results] == [False, True]
     assert [row["transactionId"] for row in results] == [messages[1]["transactionId"], messages[0]["transactionId"]]
-    assert wire.acked(wire.ack(broker, messages[1:]))
+    assert queue_ops.acked(queue_ops.ack(broker, messages[1:]))
 
 
 def test_a_transaction_whose_lease_went_to_another_worker_pushes_nothing(broker, queue, other):
-    wire.configure(broker, queue, leaseTime=1)
-    wire.push(broker, queue, "m")
+    queue_ops.configure(broker, queue, leaseTime=1)
+    queue_ops.push(broker, queue, "m")
     mine = broker.pop(queue)["messages"][0]
     theirs = broker.pop(queue, wait="true", timeout=20000, leaseSeconds=60)["messages"][0]
-    response = wire.transaction(broker, wire.ack_operation(mine), wire.push_operation(other, "out"))
+    response = queue_ops.transaction(broker, queue_ops.ack_operation(mine), queue_ops.push_operation(other, "out"))
     assert response["success"] is False and response["reason"] == "rejected_ack" and response["results"] == []
-    assert wire.nothing_deliverable(broker, other)
-    assert wire.acked(wire.ack(broker, [theirs]))
+    assert queue_ops.nothing_deliverable(broker, other)
+    assert queue_ops.acked(queue_ops.ack(broker, [theirs]))
 
 
 @pytest.mark.parametrize("fenced,reason", [(True, "rejected_ack"), (False, "duplicate")])
 def test_a_repeated_transaction_reports_why_it_fails(broker, queue, other, fenced, reason):
-    wire.push(broker, queue, "m")
+    queue_ops.push(broker, queue, "m")
     message = broker.pop(queue)["messages"][0]
     parts = (
-        wire.ack_operation(message, **({} if fenced else {"leaseId": None})),
-        wire.push_operation(other, "out", ids=["out-m"]),
+        queue_ops.ack_operation(message, **({} if fenced else {"leaseId": None})),
+        queue_ops.push_operation(other, "out", ids=["out-m"]),
     )
-    assert wire.transaction(broker, *parts)["success"] is True
-    again = wire.transaction(broker, *parts)
+    assert queue_ops.transaction(broker, *parts)["success"] is True
+    again = queue_ops.transaction(broker, *parts)
     assert again["success"] is False and again["reason"] == reason
-    assert wire.data_of(broker.pop(other, batch=10)) == ["out"]
+    assert queue_ops.data_of(broker.pop(other, batch=10)) == ["out"]
 
 
 def test_one_partition_too_large_fails_alone(make_broker):

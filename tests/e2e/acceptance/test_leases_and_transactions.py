@@ -8,7 +8,7 @@ import pytest
 import requests
 
 import qlog_file
-import wire
+import queue_ops
 
 TIMES = ("newExpiresAt", "expiresAt", "lease_expires_at")
 NO_LEASE = "01b7c0df-1111-7222-8333-444455556666"
@@ -47,7 +47,7 @@ def test_an_extension_never_shortens(broker, queue, clock):
 )
 def test_an_extension_defaults_and_clamps_its_seconds(broker, queue, body, least, most, clock):
     """The default is 60 seconds, and values below 1 are treated as 1."""
-    wire.push(broker, queue, 1)
+    queue_ops.push(broker, queue, 1)
     lease = broker.pop(queue, leaseSeconds=10)["leaseId"]
     assert least < seconds_left(clock, extend(broker, lease, raw=body)) < most
 
@@ -56,7 +56,7 @@ def test_the_earliest_new_expiry_is_reported(broker, queue, clock):
     """One of the partitions of the lease was acked, so two are left."""
     broker.push([{"queue": queue, "partition": name, "payload": 1} for name in "abc"])
     got = broker.pop(queue, partitions=3, leaseSeconds=30)
-    wire.ack(broker, got["messages"][:1])
+    queue_ops.ack(broker, got["messages"][:1])
     row = extend(broker, got["leaseId"], {"seconds": 60})
     assert row["renewed"] == 2 and 55 < seconds_left(clock, row) < 61
 
@@ -64,33 +64,33 @@ def test_the_earliest_new_expiry_is_reported(broker, queue, clock):
 @pytest.mark.parametrize("how", ["unknown", "no-uuid", "expired", "released"])
 def test_a_lease_that_is_gone_is_not_renewed(broker, queue, how, clock):
     """An expired lease cannot be renewed, even if its messages have not been claimed again."""
-    wire.push(broker, queue, 1)
+    queue_ops.push(broker, queue, 1)
     got = broker.pop(queue, leaseSeconds=1)
     lease = {"unknown": NO_LEASE, "no-uuid": "some-lease"}.get(how, got["leaseId"])
     if how == "expired":
         clock.advance(1.3)
     if how == "released":
-        wire.ack(broker, got["messages"])
+        queue_ops.ack(broker, got["messages"])
     row = extend(broker, lease, {"seconds": 60})
     assert row["success"] is False and row["renewed"] == 0 and row["expiresAt"] is None
     if how == "expired":
-        assert wire.ack(broker, got["messages"])[0]["success"] is False
+        assert queue_ops.ack(broker, got["messages"])[0]["success"] is False
 
 
 def test_an_extension_changes_no_cursor_counter_or_attempt(broker, queue, clock):
-    wire.configure(broker, queue, retryLimit=1, retryDelay=0)
-    wire.push(broker, queue, "a", "b")
-    wire.ack(broker, broker.pop(queue)["messages"], "failed")
+    queue_ops.configure(broker, queue, retryLimit=1, retryDelay=0)
+    queue_ops.push(broker, queue, "a", "b")
+    queue_ops.ack(broker, broker.pop(queue)["messages"], "failed")
     got = broker.pop(queue, leaseSeconds=1)
-    assert wire.acked(wire.ack(broker, got["messages"][:1]))
+    assert queue_ops.acked(queue_ops.ack(broker, got["messages"][:1]))
     for _ in range(3):
         assert extend(broker, got["leaseId"], {"seconds": 2})["success"] is True
     clock.advance(1.2)
-    assert wire.next_offset(broker, queue) == 1 and wire.nothing_deliverable(broker, queue)
+    assert queue_ops.next_offset(broker, queue) == 1 and queue_ops.nothing_deliverable(broker, queue)
     clock.advance(1)
     again = broker.pop(queue)
     assert [(message["data"], message["deliveryAttempt"]) for message in again["messages"]] == [("b", 3)]
-    assert wire.ack(broker, again["messages"], "failed")[0]["dlq"] is True  # the earlier failure still counts
+    assert queue_ops.ack(broker, again["messages"], "failed")[0]["dlq"] is True  # the earlier failure still counts
 
 
 def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker, clock):
@@ -98,7 +98,7 @@ def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker, clock)
     broker = make_broker().start()
     marks = [f"mark-{uuid.uuid4()}" for _ in range(3)]
     for mark in marks:
-        wire.push(broker, "q", mark)
+        queue_ops.push(broker, "q", mark)
     places = [
         (path, at)
         for path in broker.directory.rglob("*.qlog")
@@ -107,43 +107,43 @@ def test_delivery_stops_before_a_message_that_cannot_be_read(make_broker, clock)
     assert len(places) == 1, "the payload of one message is in one place"
     qlog_file.flip(*places[0])
     got = broker.pop("q", batch=10, leaseSeconds=1)
-    assert wire.data_of(got) == marks[:1]
-    assert wire.acked(wire.ack(broker, got["messages"]))
+    assert queue_ops.data_of(got) == marks[:1]
+    assert queue_ops.acked(queue_ops.ack(broker, got["messages"]))
     clock.advance(1.1)
     assert broker.get("/api/v1/pop/queue/q", wait="true", timeout=20000).status_code == 500
-    assert wire.next_offset(broker, "q") == 1
+    assert queue_ops.next_offset(broker, "q") == 1
 
 
 # ---- transactions ----
 
 
 def popped(broker, queue, *payloads, **params):
-    wire.push(broker, queue, *payloads)
+    queue_ops.push(broker, queue, *payloads)
     return broker.pop(queue, batch=100, **params)["messages"]
 
 
 def test_a_rolled_back_transaction_leaves_no_trace(broker, queue, other):
     """A rollback creates no message, queue or partition, uses no offset and leaves the lease unchanged."""
     messages = popped(broker, queue, 1, 2)
-    wire.push(broker, other, "before")
-    response = wire.transaction(
+    queue_ops.push(broker, other, "before")
+    response = queue_ops.transaction(
         broker,
-        wire.push_operation(other, "x"),
-        wire.push_operation(f"new-{queue}", "x"),
-        wire.ack_operation(messages[1]),
-        wire.ack_operation(messages[0], transactionId="never"),
+        queue_ops.push_operation(other, "x"),
+        queue_ops.push_operation(f"new-{queue}", "x"),
+        queue_ops.ack_operation(messages[1]),
+        queue_ops.ack_operation(messages[0], transactionId="never"),
     )
     assert response["success"] is False and response["reason"] == "rejected_ack" and response["results"] == []
-    assert wire.push(broker, other, "after")[0]["offset"] == 1
+    assert queue_ops.push(broker, other, "after")[0]["offset"] == 1
     assert f"new-{queue}" not in [row["name"] for row in broker.get("/api/v1/resources/queues").json()["queues"]]
-    assert wire.next_offset(broker, queue) is None
-    assert wire.acked(wire.ack(broker, messages))
+    assert queue_ops.next_offset(broker, queue) is None
+    assert queue_ops.acked(queue_ops.ack(broker, messages))
 
 
 def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue):
     """Transactions and acks race for cursors. Each succeeds or gets a retryable error; no message is lost or duplicated."""
     for n in range(30):
-        wire.push(broker, queue, n, partition=f"p{n}")
+        queue_ops.push(broker, queue, n, partition=f"p{n}")
     messages = broker.pop(queue, partitions=64, batch=100)["messages"]
     seen: dict[str, list] = {"plain": [], "bundle": []}
 
@@ -167,7 +167,9 @@ def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue
             assert response.json()["code"] == "retry" and response.headers["Retry-After"] == "1"
 
     def bundle(message):
-        body = {"operations": [wire.ack_operation(message), wire.push_operation(f"out-{queue}", message["data"])]}
+        body = {
+            "operations": [queue_ops.ack_operation(message), queue_ops.push_operation(f"out-{queue}", message["data"])]
+        }
         while True:
             response = requests.post(broker.url("/api/v1/transaction"), timeout=30, json=body).json()
             if response["success"] or response["reason"] != "reserved":
@@ -184,18 +186,20 @@ def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue
     # A repeated plain ack succeeds, whereas a repeated transactional ack rolls back.
     assert seen["plain"] == [True] * 30
     out = broker.pop(f"out-{queue}", batch=100)
-    assert len(wire.data_of(out)) == sum(seen["bundle"]) and wire.nothing_deliverable(broker, queue)
+    assert len(queue_ops.data_of(out)) == sum(seen["bundle"]) and queue_ops.nothing_deliverable(broker, queue)
 
 
 def test_transactional_pushes_behave_like_plain_pushes(broker, queue):
     """Checks the labels and defaults of a new queue, deduplication and increasing timestamps."""
     name = f"ns{queue}.task"
-    assert wire.transaction(broker, wire.push_operation(name, 1, 2, ids=["a", "b"]))["success"] is True
+    assert queue_ops.transaction(broker, queue_ops.push_operation(name, 1, 2, ids=["a", "b"]))["success"] is True
     row = next(row for row in broker.get("/api/v1/resources/queues").json()["queues"] if row["name"] == name)
     assert (row["namespace"], row["task"], row["options"]["leaseTime"]) == (f"ns{queue}", "task", 60)
-    again = wire.transaction(broker, wire.push_operation(name, 3, ids=["c"]), wire.push_operation(name, 1, ids=["a"]))
+    again = queue_ops.transaction(
+        broker, queue_ops.push_operation(name, 3, ids=["c"]), queue_ops.push_operation(name, 1, ids=["a"])
+    )
     assert again["success"] is False and again["reason"] == "duplicate"
-    inside = wire.transaction(broker, wire.push_operation(name, 3, 4, ids=["c", "c"]))
+    inside = queue_ops.transaction(broker, queue_ops.push_operation(name, 3, 4, ids=["c", "c"]))
     assert [row.get("duplicate", False) for row in inside["results"]] == [False, True]
     assert len({row["messageId"] for row in inside["results"]}) == 1
     records = broker.fetch_all(name, "p")
@@ -206,7 +210,9 @@ def test_transactional_pushes_behave_like_plain_pushes(broker, queue):
 def test_readers_see_all_pushes_of_a_transaction_or_none(broker, queue):
     """One fetch reads two partitions while transactions push a number to both."""
     stop, seen = threading.Event(), []
-    wire.transaction(broker, wire.push_operation(queue, 0, partition="a"), wire.push_operation(queue, 0, partition="b"))
+    queue_ops.transaction(
+        broker, queue_ops.push_operation(queue, 0, partition="a"), queue_ops.push_operation(queue, 0, partition="b")
+    )
 
     def poll():
         fetch_body = {"entries": [{"queue": queue, "partition": name, "offset": 0} for name in "ab"]}
@@ -217,8 +223,8 @@ def test_readers_see_all_pushes_of_a_transaction_or_none(broker, queue):
     polling = threading.Thread(target=poll)
     polling.start()
     for n in range(1, 60):
-        wire.transaction(
-            broker, wire.push_operation(queue, n, partition="a"), wire.push_operation(queue, n, partition="b")
+        queue_ops.transaction(
+            broker, queue_ops.push_operation(queue, n, partition="a"), queue_ops.push_operation(queue, n, partition="b")
         )
     stop.set()
     polling.join()
@@ -242,8 +248,8 @@ def test_a_pop_gets_all_pushes_of_a_transaction_or_none(broker, queue):
     taking = threading.Thread(target=take)
     taking.start()
     for n in range(60):
-        wire.transaction(
-            broker, wire.push_operation(queue, n, partition="a"), wire.push_operation(queue, n, partition="b")
+        queue_ops.transaction(
+            broker, queue_ops.push_operation(queue, n, partition="a"), queue_ops.push_operation(queue, n, partition="b")
         )
     taking.join()
     assert sum(len(each) for each in got) == 120
@@ -283,9 +289,9 @@ def test_malformed_transactions_are_rejected(broker, body):
 )
 def test_an_invalid_operation_rolls_the_transaction_back(broker, queue, operation):
     """Returns 200 with `bad_request`. A valid push in the same transaction is not stored."""
-    response = wire.transaction(broker, wire.push_operation(queue, 1), operation)
+    response = queue_ops.transaction(broker, queue_ops.push_operation(queue, 1), operation)
     assert response["success"] is False and response["reason"] == "bad_request" and response["results"] == []
-    assert wire.nothing_deliverable(broker, queue)
+    assert queue_ops.nothing_deliverable(broker, queue)
 
 
 def test_invalid_json_returns_the_error_envelope(broker):
@@ -295,34 +301,34 @@ def test_invalid_json_returns_the_error_envelope(broker):
 
 def test_a_position_moves_a_group_and_ends_its_lease(broker, queue):
     """A position sets the next offset to read, and null clears it. An unknown group is registered."""
-    wire.push(broker, queue, *range(5))
-    wire.ack(broker, broker.pop(queue, batch=1, consumerGroup="g", subscriptionMode="all")["messages"], group="g")
+    queue_ops.push(broker, queue, *range(5))
+    queue_ops.ack(broker, broker.pop(queue, batch=1, consumerGroup="g", subscriptionMode="all")["messages"], group="g")
     held = broker.pop(queue, consumerGroup="g")
-    response = wire.transaction(
+    response = queue_ops.transaction(
         broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": 3}]
     )
     assert response["success"] is True and response["results"] == [
         {"index": 0, "opIndex": 0, "type": "position", "success": True}
     ]
-    assert "lease" in wire.ack(broker, held["messages"], group="g")[0]["error"]
-    assert wire.data_of(broker.pop(queue, consumerGroup="g")) == [3, 4]
-    missing = wire.transaction(broker, positions=[{"queue": f"none-{queue}", "consumerGroup": "g", "offset": 0}])
+    assert "lease" in queue_ops.ack(broker, held["messages"], group="g")[0]["error"]
+    assert queue_ops.data_of(broker.pop(queue, consumerGroup="g")) == [3, 4]
+    missing = queue_ops.transaction(broker, positions=[{"queue": f"none-{queue}", "consumerGroup": "g", "offset": 0}])
     assert missing["success"] is False and missing["reason"] == "queue_not_found"
     assert (
-        wire.transaction(broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": None}])[
-            "success"
-        ]
+        queue_ops.transaction(
+            broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": None}]
+        )["success"]
         is True
     )
-    assert wire.next_offset(broker, queue, group="g") is None
+    assert queue_ops.next_offset(broker, queue, group="g") is None
 
 
 def test_the_required_lease_fences_an_ack_without_a_lease_id(broker, queue, clock):
     """The ack uses the single lease id in `requiredLeases`."""
-    wire.configure(broker, queue, leaseTime=1)
+    queue_ops.configure(broker, queue, leaseTime=1)
     message = popped(broker, queue, "m")[0]
     clock.advance(1.3)
-    bare = wire.ack_operation(message, leaseId=None)
-    fenced = wire.transaction(broker, bare, requiredLeases=[message["leaseId"]])
+    bare = queue_ops.ack_operation(message, leaseId=None)
+    fenced = queue_ops.transaction(broker, bare, requiredLeases=[message["leaseId"]])
     assert fenced["success"] is False and fenced["reason"] == "rejected_ack"
-    assert wire.transaction(broker, bare)["success"] is True
+    assert queue_ops.transaction(broker, bare)["success"] is True

@@ -2,7 +2,7 @@
 
 import asyncio
 
-import wire
+import queue_ops
 from published_client import make, payloads, pinned, push, with_client
 
 
@@ -45,9 +45,9 @@ async def test_an_unacked_message_is_redelivered_after_its_lease(client, queue, 
 
 
 def test_three_partitions_share_the_lease_of_one_pop(broker, queue):
-    wire.configure(broker, queue)
+    queue_ops.configure(broker, queue)
     for name in "abc":
-        wire.push(broker, queue, 1, 2, partition=name)
+        queue_ops.push(broker, queue, 1, 2, partition=name)
     got = broker.pop(queue, partitions=3, batch=100)
     assert len(got["messages"]) == 6 and got["partitionsClaimed"] == 3
     assert len({message["partitionId"] for message in got["messages"]}) == 3
@@ -55,16 +55,18 @@ def test_three_partitions_share_the_lease_of_one_pop(broker, queue):
 
 
 def test_batch_limits_the_whole_response(broker, queue):
-    wire.configure(broker, queue)
+    queue_ops.configure(broker, queue)
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(5) for n in range(100)])
     assert len(broker.pop(queue, partitions=5, batch=10)["messages"]) == 10
 
 
 def test_without_partitions_one_partition_is_drained(broker, queue):
-    wire.configure(broker, queue)
+    queue_ops.configure(broker, queue)
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(4) for n in range(5)])
     got = broker.pop(queue, batch=100)
-    assert wire.data_of(got) == [0, 1, 2, 3, 4] and len({message["partitionId"] for message in got["messages"]}) == 1
+    assert (
+        queue_ops.data_of(got) == [0, 1, 2, 3, 4] and len({message["partitionId"] for message in got["messages"]}) == 1
+    )
 
 
 @with_client()

@@ -7,7 +7,7 @@ import uuid
 
 import pytest
 
-import wire
+import queue_ops
 from published_client import make, payloads, pinned, push, statuses, with_client
 
 
@@ -67,8 +67,8 @@ async def test_of_eight_concurrent_pushes_one_wins(client, queue):
 
 def test_a_hundred_items_without_an_id_are_a_hundred_messages(broker, queue):
     """Uses raw HTTP because the client generates missing ids itself."""
-    wire.configure(broker, queue)
-    results = wire.push(broker, queue, *range(100))
+    queue_ops.configure(broker, queue)
+    results = queue_ops.push(broker, queue, *range(100))
     assert statuses(results) == ["queued"] * 100
     assert len({result["message_id"] for result in results}) == 100
     assert all(result["transaction_id"] == result["message_id"] for result in results)
@@ -134,10 +134,10 @@ async def test_a_window_holds_its_messages_together(client, queue, clock):
 
 def test_an_encrypted_queue_without_a_key_stores_no_plaintext(broker, queue):
     """The push is rejected."""
-    wire.configure(broker, queue, encryptionEnabled=True)
+    queue_ops.configure(broker, queue, encryptionEnabled=True)
     response = broker.post("/api/v1/push", {"items": [{"queue": queue, "payload": "secret"}]})
     assert response.status_code == 400 and response.json()["code"] == "encryption_required"
-    assert wire.nothing_deliverable(broker, queue)
+    assert queue_ops.nothing_deliverable(broker, queue)
 
 
 @with_client()

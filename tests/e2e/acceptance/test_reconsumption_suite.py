@@ -4,7 +4,7 @@ import datetime
 
 import pytest
 
-import wire
+import queue_ops
 from published_client import collector, payloads, pinned, with_client
 
 
@@ -65,9 +65,9 @@ async def test_a_group_deleted_on_one_queue_starts_over_there(client, queue, oth
 def test_a_group_seeks_in_one_partition(broker, queue, partition):
     broker.push([{"queue": queue, "partition": f"p{n}", "payload": n} for n in range(10)])
     params = {"consumerGroup": "g", "subscriptionMode": "all", "partitions": 64}
-    assert wire.acked(wire.ack(broker, broker.pop(queue, **params)["messages"], group="g"))
+    assert queue_ops.acked(queue_ops.ack(broker, broker.pop(queue, **params)["messages"], group="g"))
     response = broker.post(
         f"/api/v1/consumer-groups/g/queues/{queue}/partitions/{partition}/seek", {"timestamp": "1970-01-01T00:00:00Z"}
     )
     assert response.status_code == 200 and response.json()["partitionName"] == partition, response.text
-    assert wire.data_of(broker.pop(queue, **params)) == [int(partition[1:])]
+    assert queue_ops.data_of(broker.pop(queue, **params)) == [int(partition[1:])]

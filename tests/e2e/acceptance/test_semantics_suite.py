@@ -2,13 +2,13 @@
 
 import time
 
-import wire
+import queue_ops
 from published_client import make, payloads, pinned, push, with_client
 
 
 def leased(broker, queue, *payloads, **params):
     """Pushes to one partition and leases all of it."""
-    wire.push(broker, queue, *payloads)
+    queue_ops.push(broker, queue, *payloads)
     messages = broker.pop(queue, batch=100, **params)["messages"]
     assert [message["data"] for message in messages] == list(payloads)
     return messages
@@ -16,74 +16,74 @@ def leased(broker, queue, *payloads, **params):
 
 def redelivered(broker, queue, **params):
     """Returns what is redelivered after the one-second lease expires."""
-    return wire.data_of(broker.pop(queue, batch=100, wait="true", timeout=20000, **params))
+    return queue_ops.data_of(broker.pop(queue, batch=100, wait="true", timeout=20000, **params))
 
 
 def test_the_last_ack_finishes_the_batch(broker, queue, clock):
-    wire.configure(broker, queue, leaseTime=1)
+    queue_ops.configure(broker, queue, leaseTime=1)
     messages = leased(broker, queue, *range(5))
-    assert wire.acked(wire.ack(broker, messages[4:]))
+    assert queue_ops.acked(queue_ops.ack(broker, messages[4:]))
     clock.advance(1.3)
-    assert wire.nothing_deliverable(broker, queue)
+    assert queue_ops.nothing_deliverable(broker, queue)
 
 
 def test_an_ack_in_the_middle_leaves_the_rest(broker, queue, clock):
-    wire.configure(broker, queue, leaseTime=1)
+    queue_ops.configure(broker, queue, leaseTime=1)
     messages = leased(broker, queue, "a", "b", "c")
-    assert wire.acked(wire.ack(broker, messages[1:2]))
-    assert wire.nothing_deliverable(broker, queue)
+    assert queue_ops.acked(queue_ops.ack(broker, messages[1:2]))
+    assert queue_ops.nothing_deliverable(broker, queue)
     clock.advance(1.1)
     assert redelivered(broker, queue) == ["c"]
 
 
 def test_failed_acks_dead_letter_and_retry_acks_do_not(broker, queue):
     """Uses the default queue options."""
-    wire.push(broker, queue, "m")
+    queue_ops.push(broker, queue, "m")
     for _ in range(6):
-        assert wire.acked(wire.ack(broker, broker.pop(queue)["messages"], "retry"))
-    assert wire.dead_letters(broker, queue) == []
+        assert queue_ops.acked(queue_ops.ack(broker, broker.pop(queue)["messages"], "retry"))
+    assert queue_ops.dead_letters(broker, queue) == []
     for failure in range(1, 5):
-        [result] = wire.ack(broker, broker.pop(queue, wait="true")["messages"], "failed")
+        [result] = queue_ops.ack(broker, broker.pop(queue, wait="true")["messages"], "failed")
         assert result["success"] is True and result["dlq"] is (failure == 4)
-    assert broker.pop(queue) is None and [dead_letter["data"] for dead_letter in wire.dead_letters(broker, queue)] == [
-        "m"
-    ]
+    assert broker.pop(queue) is None and [
+        dead_letter["data"] for dead_letter in queue_ops.dead_letters(broker, queue)
+    ] == ["m"]
 
 
 def test_a_dlq_ack_dead_letters_on_the_first_delivery(broker, queue):
     messages = leased(broker, queue, "m")
-    assert wire.ack(broker, messages, "dlq", error="meter offline")[0]["dlq"] is True
-    dead_letters = wire.dead_letters(broker, queue)
+    assert queue_ops.ack(broker, messages, "dlq", error="meter offline")[0]["dlq"] is True
+    dead_letters = queue_ops.dead_letters(broker, queue)
     assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters] == [
         ("m", "meter offline")
     ]
-    assert wire.nothing_deliverable(broker, queue)
+    assert queue_ops.nothing_deliverable(broker, queue)
 
 
 def test_lease_expiry_does_not_use_the_retry_budget(broker, queue, clock):
-    wire.configure(broker, queue, leaseTime=1, retryLimit=2, retryDelay=0)
+    queue_ops.configure(broker, queue, leaseTime=1, retryLimit=2, retryDelay=0)
     leased(broker, queue, "m")
     for _ in range(4):
         clock.advance(1.1)
         assert redelivered(broker, queue) == ["m"]
-    assert wire.dead_letters(broker, queue) == []
+    assert queue_ops.dead_letters(broker, queue) == []
     clock.advance(1.1)
     for failure in range(3):
         got = broker.pop(queue, wait="true", timeout=20000, leaseSeconds=60)
         assert got is not None, f"dead-lettered before failure {failure}"
-        wire.ack(broker, got["messages"], "failed")
-    assert wire.nothing_deliverable(broker, queue)
-    assert len(wire.dead_letters(broker, queue)) == 1
+        queue_ops.ack(broker, got["messages"], "failed")
+    assert queue_ops.nothing_deliverable(broker, queue)
+    assert len(queue_ops.dead_letters(broker, queue)) == 1
 
 
 def test_an_expired_lease_id_is_fenced_and_an_ack_without_one_is_not(broker, queue, other, clock):
     for name in (queue, other):
-        wire.configure(broker, name, leaseTime=1)
+        queue_ops.configure(broker, name, leaseTime=1)
     bare, fenced = leased(broker, queue, "bare"), leased(broker, other, "fenced")
     clock.advance(1.3)
-    assert wire.acked(wire.ack(broker, bare, leaseId=None))
-    assert wire.nothing_deliverable(broker, queue)
-    rejected = wire.ack(broker, fenced)[0]
+    assert queue_ops.acked(queue_ops.ack(broker, bare, leaseId=None))
+    assert queue_ops.nothing_deliverable(broker, queue)
+    rejected = queue_ops.ack(broker, fenced)[0]
     assert rejected["success"] is False and "lease" in rejected["error"]
     assert redelivered(broker, other) == ["fenced"]
 
@@ -105,8 +105,8 @@ async def test_queue_mode_ignores_subscription_mode_new(client, queue):
 
 def test_an_expired_lease_goes_to_the_next_worker(broker, queue):
     """The waiting worker is woken without a new push."""
-    wire.configure(broker, queue, leaseTime=1)
-    wire.push(broker, queue, "m")
+    queue_ops.configure(broker, queue, leaseTime=1)
+    queue_ops.push(broker, queue, "m")
     params = {"consumerGroup": "workers", "subscriptionMode": "all"}
     started = time.monotonic()
     held = broker.pop(queue, **params)["messages"][0]
@@ -181,7 +181,7 @@ async def test_statuses_keep_their_meaning_in_a_transaction(client, queue):
 
 
 def test_the_lease_time_of_a_pop_overrides_the_queue_option(broker, queue, clock):
-    wire.configure(broker, queue, leaseTime=60)
+    queue_ops.configure(broker, queue, leaseTime=60)
     leased(broker, queue, "m", leaseSeconds=1)
     clock.advance(1.1)
     assert redelivered(broker, queue) == ["m"]

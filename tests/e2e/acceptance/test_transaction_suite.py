@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from queen import Queen
 
-import wire
+import queue_ops
 from published_client import make, payloads, pinned, push, with_client
 
 
@@ -154,5 +154,5 @@ def test_an_empty_transaction_is_rejected(broker):
                 await client.transaction().commit()
 
     asyncio.run(body())
-    response = wire.transaction(broker)
+    response = queue_ops.transaction(broker)
     assert response["success"] is False and response["reason"] == "bad_request" and response["results"] == []

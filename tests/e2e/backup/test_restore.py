@@ -17,6 +17,7 @@ import pytest
 import kv_ops
 from backups import back_up, incompressible, queenctl, restore, spawn_queenctl
 from harness import TENANT, Broker
+from queue_ops import configure
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("restore")
@@ -226,7 +227,7 @@ def test_an_interrupted_restore_changes_nothing(archive, work):
 def test_leases_timers_keys_and_ephemeral_queues_are_as_the_guide_says(make_broker, work):
     key = {"QUEEN_ENCRYPTION_KEY": "5a" * 32}
     node = make_broker(**key).start()
-    assert node.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}}).ok
+    configure(node, "secret", encryptionEnabled=True)
     node.push(
         [
             {"queue": "secret", "partition": "p", "payload": "4111-1111"},

@@ -8,6 +8,7 @@ import pytest
 
 from ctl_runner import Ctl
 from harness import QUEENCTL
+from queue_ops import configure
 from tokens import SECRET, bearer, token
 from waiting import wait_until
 
@@ -23,13 +24,13 @@ def expect(node, queue, *rules, lag=0) -> list[dict]:
     )
 
 
-def push(node, queue, *partitions) -> None:
+def push_to_each(node, queue, *partitions) -> None:
     node.push([{"queue": queue, "partition": partition, "payload": "private"} for partition in partitions])
 
 
 def test_a_held_lease_is_not_blamed_on_the_number_of_consumers(broker):
     ctl = Ctl(broker.url(""))
-    push(broker, "q", *["ada"] * 30)
+    push_to_each(broker, "q", *["ada"] * 30)
     broker.pop("q", leaseSeconds=3600, **GROUP)
     expect(broker, "q", "held_lease")
     shown = ctl("doctor", "--lag", 0, "-o", "table").stdout
@@ -43,7 +44,7 @@ def test_a_held_lease_is_not_blamed_on_the_number_of_consumers(broker):
 
 
 def test_a_crashing_message_is_not_blamed_on_missing_consumers(ctl, node, queue):
-    push(node, queue, "ada")
+    push_to_each(node, queue, "ada")
     for _ in range(2):
         assert node.pop(queue, leaseSeconds=1, wait="true", **GROUP)
     assert "expired 2 times" in expect(node, queue, "crashing_message")[0]["remedy"]
@@ -52,12 +53,12 @@ def test_a_crashing_message_is_not_blamed_on_missing_consumers(ctl, node, queue)
 
 
 def test_more_consumers_are_suggested_only_if_there_are_partitions_for_them(ctl, node, queue):
-    push(node, queue, "a", "a")
+    push_to_each(node, queue, "a", "a")
     expect(node, queue, lag=300)
     assert expect(node, queue, "no_consumer")[0]["group"] is None
     node.pop(queue, **GROUP)
     assert "more partitions" in expect(node, queue, "slow_consumers")[0]["remedy"]
-    push(node, queue, "b")
+    push_to_each(node, queue, "b")
     wait_until(lambda: "Add consumers" in expect(node, queue, "slow_consumers")[0]["remedy"])
     ctl("partition", "seek", queue, "a", "--cg", "absent", "--offset", 0, "--create", "-y")
     assert expect(node, queue, "no_consumer", "slow_consumers")[0]["group"] == "absent"
@@ -75,12 +76,12 @@ def test_more_consumers_are_suggested_only_if_there_are_partitions_for_them(ctl,
 )
 def test_a_limit_is_named_instead_of_the_consumers(ctl, node, queue, option, value, rule, limit):
     assert node.post("/api/v1/configure", {"queue": queue, "options": {option: value}}).ok
-    push(node, queue, "a", "a")
+    push_to_each(node, queue, "a", "a")
     popped = node.pop(queue, **GROUP)
     waiting = "a" if limit == "partition_rate" else "b"
     if limit != "concurrency":
         node.ack_all(popped, "g")
-    push(node, queue, waiting)
+    push_to_each(node, queue, waiting)
     [advice] = expect(node, queue, rule)
     assert option in advice["title"] and "more consumers do not help" in advice["remedy"]
     expect(node, queue, lag=300)
@@ -103,10 +104,8 @@ def test_a_limit_is_named_instead_of_the_consumers(ctl, node, queue, option, val
 
 
 def test_a_hold_that_fills_its_queue_is_reported_with_it(ctl, node, queue):
-    assert node.post(
-        "/api/v1/configure", {"queue": queue, "options": {"onExhausted": "hold", "retryLimit": 0, "maxSize": 2}}
-    ).ok
-    push(node, queue, "ada", "ada")
+    configure(node, queue, onExhausted="hold", retryLimit=0, maxSize=2)
+    push_to_each(node, queue, "ada", "ada")
     node.ack_all(node.pop(queue, **GROUP), "g", "failed")
     full, held = expect(node, queue, "queue_full", "held_partition")
     assert (full["severity"], "group g" in full["remedy"], held["partition"]) == ("failure", True, "ada")
@@ -118,7 +117,7 @@ def test_a_hold_that_fills_its_queue_is_reported_with_it(ctl, node, queue):
 
 def test_a_pause_explains_the_backlog_and_its_command_ends_it(ctl, node, queue):
     hostile = "-it's $(exit 1); x"
-    push(node, queue, hostile, hostile)
+    push_to_each(node, queue, hostile, hostile)
     node.ack_all(node.pop(queue, **GROUP), "g")
     for words in (["queue", "pause", queue], ["cg", "pause", "g", queue], ["partition", "pause", "--", queue, hostile]):
         ctl(*words)
@@ -139,7 +138,7 @@ def test_a_bundle_has_no_secret_or_payload(make_broker, work):
     admin = token(role="admin", iss=issuer)
     broker.session.headers.update(bearer(admin))
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retryDelay": 600_000}})
-    push(broker, "q", "ada")
+    push_to_each(broker, "q", "ada")
     message = broker.pop("q")["messages"][0]
     broker.post(
         "/api/v1/ack",

@@ -5,17 +5,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from ctl_runner import Ctl
+from queue_ops import pop_as, push_numbered
 from waiting import wait_until
 
 
-def push(node, queue, count, partition="p"):
-    node.push([{"queue": queue, "partition": partition, "transactionId": f"m{n}", "payload": n} for n in range(count)])
-
-
-def take(node, queue, **params):
-    return node.pop(
-        queue, **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 1, "leaseSeconds": 3600, **params}
-    )
+def lease_one(node, queue, **params):
+    return pop_as(node, queue, **{"leaseSeconds": 3600, **params})
 
 
 def offset_of(popped):
@@ -23,28 +18,28 @@ def offset_of(popped):
 
 
 def test_each_control_frees_a_held_partition_and_rejects_the_late_ack(ctl, node, queue):
-    push(node, queue, 30)
-    held, where = take(node, queue), (queue, "p", "--cg", "g")
+    push_numbered(node, queue, 30)
+    held, where = lease_one(node, queue), (queue, "p", "--cg", "g")
     for control, head in (
         (lambda: ctl("partition", "release", *where), 0),
         (lambda: ctl("partition", "skip", *where, "--offset", 0, "--yes"), 1),
         (lambda: ctl("partition", "dead-letter", *where, "--error", "poison"), 2),
         (lambda: ctl("partition", "seek", *where, "--offset", 29, "--yes"), 29),
     ):
-        assert take(node, queue) is None
+        assert lease_one(node, queue) is None
         control()
         assert node.ack_all(held, "g")[0]["error"] == "invalid or expired lease"
-        assert offset_of(held := take(node, queue)) == head
+        assert offset_of(held := lease_one(node, queue)) == head
     [dead] = node.get("/api/v1/dlq", queue=queue).json()["messages"]
     assert (dead["transactionId"], dead["data"], dead["errorMessage"]) == ("m1", 1, "poison")
-    assert offset_of(take(node, queue, consumerGroup="other")) == 0
+    assert offset_of(lease_one(node, queue, consumerGroup="other")) == 0
     assert "message_skipped" in node.log()
 
 
 def test_pauses_are_independent_and_survive_a_crash_and_the_last_resume_wakes_a_pop(broker):
     ctl = Ctl(broker.url(""))
-    take(broker, "q")
-    push(broker, "q", 1)
+    lease_one(broker, "q")
+    push_numbered(broker, "q", 1)
     ctl("queue", "pause", "q")
     ctl("cg", "pause", "g", "q")
     ctl("partition", "pause", "q", "p")
@@ -54,25 +49,25 @@ def test_pauses_are_independent_and_survive_a_crash_and_the_last_resume_wakes_a_
     assert [(each["consumerGroup"], each["partition"]) for each in pauses] == [(None, None), ("g", None), (None, "p")]
     assert ctl.json("queue", "depth", "q", "--cg", "g")["pending"] == 1
     with ThreadPoolExecutor() as pool:
-        waiting = pool.submit(take, broker, "q", wait="true", timeout=60000)
+        waiting = pool.submit(lease_one, broker, "q", wait="true", timeout=60000)
         wait_until(lambda: 'queen_queue_pauses{queue="q"} 3' in broker.get("/metrics/prometheus").text)
         ctl("partition", "resume", "q", "p")
         ctl("queue", "resume", "q")
-        assert take(broker, "q", consumerGroup="other") and not waiting.done()
+        assert lease_one(broker, "q", consumerGroup="other") and not waiting.done()
         ctl("cg", "resume", "g", "q")
         assert offset_of(waiting.result(timeout=20)) == 0
 
 
 def test_a_purge_and_a_deletion_of_several_steps(ctl, node, queue):
-    push(node, queue, 600)
-    node.ack_all(take(node, queue, batch=600), "g", "dlq")
+    push_numbered(node, queue, 600)
+    node.ack_all(lease_one(node, queue, batch=600), "g", "dlq")
     node.push([{"queue": queue, "partition": str(n), "payload": n} for n in range(600)])
     assert ctl.json("queue", "purge", queue, "--yes")["messages"] == 1200
-    assert take(node, queue) is None
+    assert lease_one(node, queue) is None
     assert node.get("/api/v1/dlq", queue=queue).json()["messages"][0]["data"] in range(600)
     assert ctl.json("partition", "delete", queue, "p", "--yes")["deadLetters"] == 600
-    push(node, queue, 1)
-    assert offset_of(take(node, queue)) == 0
+    push_numbered(node, queue, 1)
+    assert offset_of(lease_one(node, queue)) == 0
 
 
 def test_backoff_outlasts_an_outage_of_a_minute(broker, clock):
@@ -90,13 +85,13 @@ def test_backoff_outlasts_an_outage_of_a_minute(broker, clock):
         "--retry-jitter",
         0.05,
     )
-    push(broker, "q", 1)
+    push_numbered(broker, "q", 1)
     for seconds in (20, 50, 80):
-        broker.ack_all(take(broker, "q"), "g", "failed")
+        broker.ack_all(lease_one(broker, "q"), "g", "failed")
         clock.advance(seconds - 15)
-        assert take(broker, "q") is None
+        assert lease_one(broker, "q") is None
         clock.advance(16)
-    assert broker.ack_all(take(broker, "q"), "g")[0]["success"]
+    assert broker.ack_all(lease_one(broker, "q"), "g")[0]["success"]
 
 
 @pytest.mark.parametrize(
@@ -119,9 +114,9 @@ def test_backoff_outlasts_an_outage_of_a_minute(broker, clock):
     ],
 )
 def test_bad_input_is_named_and_changes_nothing(node, queue, path, body, status, text):
-    push(node, queue, 2)
-    held = take(node, queue)
+    push_numbered(node, queue, 2)
+    held = lease_one(node, queue)
     response = node.post("/api/v1/" + path.format(queue=queue, group=f"consumer-groups/g/queues/{queue}"), body)
     assert response.status_code == status and text in response.text, response.text
     assert node.ack_all(held, "g")[0]["success"]
-    assert offset_of(take(node, queue)) == 1
+    assert offset_of(lease_one(node, queue)) == 1

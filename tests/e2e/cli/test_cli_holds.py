@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 from ctl_runner import Ctl
+from queue_ops import pop_as
 from waiting import wait_until
 
 
@@ -17,12 +18,8 @@ def fill(node, queue, partitions="p", count=2, **options):
     )
 
 
-def take(node, queue, partition="p", **params):
-    return node.pop(queue, partition, **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 1, **params})
-
-
 def fail(node, queue, partition="p"):
-    [message] = take(node, queue, partition)["messages"]
+    [message] = pop_as(node, queue, partition=partition)["messages"]
     ack = {name: message[name] for name in ("transactionId", "partitionId", "leaseId")}
     assert node.post(
         "/api/v1/ack", {**ack, "consumerGroup": "g", "status": "failed", "error": f"no account {partition}"}
@@ -43,7 +40,7 @@ def test_holds_survive_a_crash_and_each_action_ends_one(broker):
         fail(broker, "q", name)
     broker.kill9()
     ctl = Ctl(broker.start().url(""))
-    assert take(broker, "q", None) is None
+    assert pop_as(broker, "q", partition=None) is None
     listed = ctl.json("queue", "holds", "q", "--limit", 2)
     assert listed["total"] == 3
     assert [
@@ -54,13 +51,13 @@ def test_holds_survive_a_crash_and_each_action_ends_one(broker):
     assert broker.get("/api/v1/resources/queues/missing/holds").status_code == 404
 
     with ThreadPoolExecutor() as pool:
-        waiting = pool.submit(take, broker, "q", None, wait="true", timeout=60000)
+        waiting = pool.submit(pop_as, broker, "q", wait="true", timeout=60000)
         broker.wait_parked("q")
         ctl("partition", "release", "q", "a", "--cg", "g")
         assert [(one["partition"], one["data"]) for one in waiting.result(timeout=20)["messages"]] == [("a", 0)]
     ctl("partition", "skip", "q", "b", "--cg", "g", "--offset", 0, "--yes")
     ctl("partition", "dead-letter", "q", "c", "--cg", "g")
-    assert [take(broker, "q", name)["messages"][0]["data"] for name in "bc"] == [1, 1]
+    assert [pop_as(broker, "q", partition=name)["messages"][0]["data"] for name in "bc"] == [1, 1]
     [dead] = broker.get("/api/v1/dlq", queue="q").json()["messages"]
     assert (dead["data"], dead["errorMessage"]) == (0, "dead-lettered by an operator: no account c")
     assert ctl.json("queue", "holds", "q")["total"] == 0
@@ -68,17 +65,17 @@ def test_holds_survive_a_crash_and_each_action_ends_one(broker):
 
 def test_max_deliveries_holds_a_message_that_crashes_its_worker(ctl, node, queue):
     fill(node, queue, onExhausted="hold", maxDeliveries=1)
-    assert take(node, queue, leaseSeconds=1)
+    assert pop_as(node, queue, partition="p", leaseSeconds=1)
 
     def holds():
-        assert take(node, queue) is None
+        assert pop_as(node, queue, partition="p") is None
         return node.get(f"/api/v1/resources/queues/{queue}/holds").json()["holds"]
 
     [hold] = wait_until(holds, interval=0.1)
     assert hold["offset"] == 0 and hold["error"].startswith("maxDeliveries reached")
     assert summary(node, queue)["deadLetters"] == 0
     ctl("partition", "release", queue, "p", "--cg", "g")
-    assert take(node, queue)["messages"][0]["data"] == 0
+    assert pop_as(node, queue, partition="p")["messages"][0]["data"] == 0
 
 
 def test_drops_are_counted_and_advised_against_and_dead_letters_are_bounded(make_broker):
@@ -91,14 +88,14 @@ def test_drops_are_counted_and_advised_against_and_dead_letters_are_bounded(make
     fill(broker, "lossy", deadLetterQueue=False, dlqAfterMaxRetries=False)
     assert advised() == []
     fail(broker, "lossy")
-    assert take(broker, "lossy")["messages"][0]["data"] == 1
+    assert pop_as(broker, "lossy", partition="p")["messages"][0]["data"] == 1
     assert advised() == ["lossy has dropped 1 message that failed"]
     Ctl(broker.url(""))("queue", "configure", "--on-exhausted", "hold", "lossy")
     assert advised() == []
 
     for queue, options in (("few", {"maxDeadLetters": 10}), ("recent", {"deadLetterRetentionSeconds": 1}), ("all", {})):
         fill(broker, queue, count=600, **options)
-        broker.ack_all(take(broker, queue, batch=600), "g", "dlq")
+        broker.ack_all(pop_as(broker, queue, partition="p", batch=600), "g", "dlq")
 
     def counts():
         return [

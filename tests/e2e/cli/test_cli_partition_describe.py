@@ -1,15 +1,12 @@
 """Finding out with queenctl why a partition is stuck, and freeing it."""
 
 from ctl_runner import Ctl
+from queue_ops import push_numbered
 from waiting import wait_until
 
 
-def push(broker, queue, count):
-    broker.push([{"queue": queue, "partition": "p", "transactionId": f"m{i}", "payload": i} for i in range(count)])
-
-
 def test_a_held_lease_is_shown_with_its_holder_and_can_be_released(ctl, node, queue):
-    push(node, queue, 30)
+    push_numbered(node, queue, 30)
     [leased] = ctl.lines("pop", queue, "--lease", "1h", "--consumer", "w\x1b1")
     text = ctl("partition", "describe", queue, "p", "-o", "table").stdout
     for part in (
@@ -31,7 +28,7 @@ def test_a_held_lease_is_shown_with_its_holder_and_can_be_released(ctl, node, qu
 def test_a_message_that_crashes_its_worker_is_shown_and_can_be_dead_lettered(make_broker, clock):
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
     ctl = Ctl(broker.url(""))
-    push(broker, "q", 2)
+    push_numbered(broker, "q", 2)
     for _ in range(3):
         broker.pop("q", batch=1, leaseSeconds=1)
         clock.advance(2)

@@ -9,6 +9,7 @@ import pytest
 import requests
 
 from ctl_runner import Ctl, ndjson, scripted_server
+from queue_ops import stored_payloads
 from waiting import wait_until
 
 PAYLOADS = [
@@ -20,10 +21,6 @@ PAYLOADS = [
     "-1e+400",
     '{"a":1,"a":2}',
 ]
-
-
-def stored(node, queue: str, partition: str = "Default") -> list:
-    return [record["payload"] for record in node.fetch_all(queue, partition)]
 
 
 @pytest.mark.parametrize("options", [[], ["--trace-id", "6f1d3c548a574a0e9a532f0a4c1b7e11"]], ids=["binary", "json"])
@@ -84,7 +81,7 @@ def test_a_stream_keeps_the_order_of_each_partition_and_can_be_repeated(ctl, nod
     assert (first["queued"], first["duplicate"]) == (3000, 0)
     assert ctl.json("push", *words, "--transaction-id", first["transactionId"])["duplicate"] == 3000
     for key in (0, 1, 2, 4):
-        assert stored(node, queue, str(key)) == [record for record in records if record["key"]["id"] == key]
+        assert stored_payloads(node, queue, str(key)) == [record for record in records if record["key"]["id"] == key]
 
 
 @pytest.mark.parametrize(
@@ -138,7 +135,7 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
     with scripted_server(forward) as url:
         counts = Ctl(url).json("push", queue, "--batch", 10, stdin=ndjson(range(50)))
     assert counts["queued"] + counts["duplicate"] == 50 and counts["duplicate"] > 0
-    assert stored(node, queue) == list(range(50))
+    assert stored_payloads(node, queue, "Default") == list(range(50))
 
 
 def test_a_push_is_not_repeated_if_the_token_cannot_read_the_window():
@@ -160,7 +157,7 @@ def test_a_push_to_a_queue_without_deduplication_is_not_repeated(ctl, node, queu
     ctl("queue", "configure", queue, "--dedup-window", 0)
     with scripted_server(lose_responses_to_pushes) as url:
         assert "does not deduplicate" in Ctl(url).error("push", queue, stdin=ndjson(range(3)), status=2)
-    assert stored(node, queue) == [0, 1, 2]
+    assert stored_payloads(node, queue, "Default") == [0, 1, 2]
 
 
 @pytest.mark.parametrize("options", [[], ["--trace-id", "6f1d3c548a574a0e9a532f0a4c1b7e11"]], ids=["binary", "json"])
@@ -187,7 +184,7 @@ def test_waiting_batches_are_combined_unless_the_server_rejects_that(node, queue
         assert push.wait(60) == 0 and json.load(push.stdout)["queued"] == lines
     combined = [size for size in sizes if size > 1000]
     assert len(combined) == 1 if reject else combined
-    assert stored(node, queue) == list(range(lines))
+    assert stored_payloads(node, queue, "Default") == list(range(lines))
 
 
 def test_a_slow_producer_is_not_held_back_and_ctrl_c_reports_the_count(ctl, node, queue):
@@ -197,7 +194,7 @@ def test_a_slow_producer_is_not_held_back_and_ctrl_c_reports_the_count(ctl, node
         wait_until(lambda: node.pop(queue))
         push.send_signal(signal.SIGINT)
         assert push.wait(60) == 130 and "messages were acknowledged" in push.stderr.read()
-    assert stored(node, queue) == [1]
+    assert stored_payloads(node, queue, "Default") == [1]
 
 
 def test_tail_into_push_copies_a_queue(ctl, queue):

@@ -3,11 +3,14 @@
 import re
 import uuid
 
+from queue_ops import dead_letters, push
 from waiting import wait_until
 
 
-def push(node, queue: str, ids, partition: str = "p") -> None:
-    node.push([{"queue": queue, "partition": partition, "transactionId": str(one), "payload": one} for one in ids])
+def push_values_as_ids(node, queue: str, values, partition: str = "p") -> None:
+    """The transaction id of each message is its payload as text."""
+    values = list(values)
+    push(node, queue, *values, partition=partition, ids=map(str, values))
 
 
 def consume(node, queue: str, group: str, status: str = "completed", **more) -> list[dict]:
@@ -16,16 +19,12 @@ def consume(node, queue: str, group: str, status: str = "completed", **more) -> 
     return popped["messages"] if popped else []
 
 
-def dead_letters(node, queue: str) -> list[dict]:
-    return node.get("/api/v1/dlq", queue=queue).json()["messages"][::-1]
-
-
 def test_only_the_group_that_failed_gets_the_message_again(node, ctl, queue):
-    push(node, queue, ["order-1"])
+    push_values_as_ids(node, queue, ["order-1"])
     consume(node, queue, "ship")
     [failed] = consume(node, queue, "bill", "dlq")
     assert "Redrove 1 of 1" in ctl("dlq", "redrive", queue, "-o", "table").stdout
-    assert consume(node, queue, "ship") == [] and dead_letters(node, queue) == []
+    assert consume(node, queue, "ship") == [] and dead_letters(node, queue)[::-1] == []
     [again] = consume(node, queue, "bill")
     assert {**again, "leaseId": None} == {**failed, "leaseId": None}
     assert consume(node, queue, "bill") == [] and len(node.fetch_all(queue, "p")) == 1
@@ -34,7 +33,7 @@ def test_only_the_group_that_failed_gets_the_message_again(node, ctl, queue):
 
 
 def test_sixty_dead_letters_arrive_in_order_and_only_once_if_they_fail_again(node, ctl, queue):
-    push(node, queue, range(60))
+    push_values_as_ids(node, queue, range(60))
     consume(node, queue, "g", "dlq")
     ctl("dlq", "redrive", queue, "--rate", 300, "--detach")
     seen = []
@@ -44,15 +43,15 @@ def test_sixty_dead_letters_arrive_in_order_and_only_once_if_they_fail_again(nod
         seen += [message["data"] for message in batch]
     [job] = ctl.json("dlq", "redrives", "--queue", queue)["redrives"]
     assert seen == list(range(60)) and (job["state"], job["redriven"], job["total"]) == ("completed", 60, 60)
-    assert len(dead_letters(node, queue)) == 60
+    assert len(dead_letters(node, queue)[::-1]) == 60
 
 
 def test_filters_and_cancellation(node, ctl, queue):
     for partition, count in (("a", 1), ("b", 40)):
-        push(node, queue, range(count), partition)
+        push_values_as_ids(node, queue, range(count), partition)
         for group in ("g", "h"):
             consume(node, queue, group, "dlq")
-    letters = dead_letters(node, queue)
+    letters = dead_letters(node, queue)[::-1]
     for total, words in [
         (82, []),
         (41, ["--cg", "g"]),
@@ -78,7 +77,7 @@ def test_filters_and_cancellation(node, ctl, queue):
 
 
 def test_bad_input_names_the_field_and_starts_nothing(node, queue):
-    push(node, queue, [1])
+    push_values_as_ids(node, queue, [1])
     for status, field, value in [
         (404, "queue", "missing"),
         (404, "partition", "missing"),

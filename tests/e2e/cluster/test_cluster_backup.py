@@ -6,6 +6,7 @@ import pytest
 
 from backups import COMPACTING, Load, back_up, held_backups, queenctl, restore, spawn_queenctl
 from harness import Broker
+from queue_ops import stored_ids
 from test_cluster_groups import GROUPS, TENANTS, push_everywhere, stored, wait_stored
 from waiting import wait_until
 
@@ -16,13 +17,9 @@ def restore_member(archive, node) -> dict:
     )
 
 
-def push(node, name: str) -> None:
+def push_until_accepted(node, name: str) -> None:
     item = {"queue": "q", "partition": "p", "transactionId": name, "payload": 1}
     wait_until(lambda: node.post("/api/v1/push", {"items": [item]}).status_code == 201, explain=node.log_tail)
-
-
-def names(node) -> list[str]:
-    return [record["transactionId"] for record in node.fetch_all("q", "p")]
 
 
 def test_one_node_becomes_three_which_survive_their_leader_and_become_one_again(make_cluster, work):
@@ -34,18 +31,18 @@ def test_one_node_becomes_three_which_survive_their_leader_and_become_one_again(
     acknowledged.check(cluster.start()[1])
     cluster.add_node()
     cluster.add_node()
-    push(cluster[1], "in the cluster")
+    push_until_accepted(cluster[1], "in the cluster")
     cluster.leader().kill9()
     survivor = cluster.running()[0]
-    push(survivor, "after the failover")
+    push_until_accepted(survivor, "after the failover")
     acknowledged.check(survivor)
 
     with contextlib.closing(Broker(work / "single again")) as again:
         restore(back_up(survivor, work / "cluster.tar"), again)
         acknowledged.check(again.start())
-        push(again, "alone")
+        push_until_accepted(again, "alone")
         again.kill9()
-        assert names(again.start()) == ["in the cluster", "after the failover", "alone"]
+        assert stored_ids(again.start(), "q") == ["in the cluster", "after the failover", "alone"]
         back_up(again, work / "again.tar")
     queenctl("data", "verify", again.directory)
     cluster.close()
@@ -54,7 +51,7 @@ def test_one_node_becomes_three_which_survive_their_leader_and_become_one_again(
     last = make_cluster(1)
     restore_member(work / "again.tar", last[1])
     last.start()
-    assert names(last.add_node()) == ["in the cluster", "after the failover", "alone"]
+    assert stored_ids(last.add_node(), "q") == ["in the cluster", "after the failover", "alone"]
 
 
 @pytest.mark.full
@@ -62,7 +59,7 @@ def test_a_follower_that_is_behind_catches_up_before_its_backup(make_cluster, wo
     cluster = make_cluster(proxied=True).start()
     leader, follower, other = cluster.roles()
     cluster.cut([leader, other], [follower])
-    push(leader, "not on the follower")
+    push_until_accepted(leader, "not on the follower")
     backup = spawn_queenctl("backup", work / "follower.tar", "--server", follower.url(""))
     wait_until(lambda: held_backups(follower) or backup.poll() is not None)
     cluster.heal()
@@ -70,21 +67,21 @@ def test_a_follower_that_is_behind_catches_up_before_its_backup(make_cluster, wo
     assert backup.returncode == 0, errors
     with contextlib.closing(Broker(work / "restored")) as restored:
         restore(work / "follower.tar", restored)
-        assert names(restored.start()) == ["not on the follower"]
+        assert stored_ids(restored.start(), "q") == ["not on the follower"]
 
 
 def test_a_member_restored_in_place_and_the_old_cluster_refuse_each_other(cluster, work):
     leader, node, other = cluster.roles()
-    push(leader, "before")
+    push_until_accepted(leader, "before")
     archive = back_up(leader, work / "leader.tar")
     node.wipe()
     restore_member(archive, node)
     node.start()
-    push(node, "new cluster")
-    push(leader, "old cluster")
+    push_until_accepted(node, "new cluster")
+    push_until_accepted(leader, "old cluster")
     assert node.membership()["voters"] == [node.id]
-    wait_until(lambda: names(other), lambda found: found == ["before", "old cluster"])
-    assert names(node) == ["before", "new cluster"]
+    wait_until(lambda: stored_ids(other, "q"), lambda found: found == ["before", "old cluster"])
+    assert stored_ids(node, "q") == ["before", "new cluster"]
 
 
 @pytest.mark.full

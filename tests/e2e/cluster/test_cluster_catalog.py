@@ -26,7 +26,7 @@ def wait_owner(cluster, unreachable: list[int]):
     return cluster[owner]
 
 
-def push(pushed: PushRecorder, node, batch: str) -> None:
+def push_batch_until_accepted(pushed: PushRecorder, node, batch: str) -> None:
     def attempt() -> bool:
         try:
             pushed.push(node, [(f"p{n % 3}", f"{batch}.{n}", "1") for n in range(9)])
@@ -45,7 +45,7 @@ def test_a_reader_sees_only_whole_windows_while_another_node_takes_over(make_clu
     pushed = PushRecorder("q")
     with PollingReader(cluster, bucket, "q") as reader:
         for batch in "ab":
-            push(pushed, cluster[1], batch)
+            push_batch_until_accepted(pushed, cluster[1], batch)
             k = wait_committed(cluster[1], "q", len(pushed.records))
             for node in cluster:  # no node is behind one that has shown the commit
                 loaded = wait_until(lambda: node.get(f"{TABLES}/q"), lambda response: response.status_code != 503)
@@ -55,10 +55,10 @@ def test_a_reader_sees_only_whole_windows_while_another_node_takes_over(make_clu
         owner = wait_owner(cluster, [])
         survivor, held = cluster.others(owner)[0], DelayRequest("PUT", ".metadata.json", 1, 2)
         s3.inject(held)
-        push(pushed, survivor, "c")
+        push_batch_until_accepted(pushed, survivor, "c")
         wait_until(lambda: held.hits)
         owner.kill9()
-        push(pushed, survivor, "d")
+        push_batch_until_accepted(pushed, survivor, "d")
         wait_owner(cluster, [owner.id])
         reader.wait_rows(len(pushed.records))
         owner.start()

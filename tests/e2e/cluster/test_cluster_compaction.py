@@ -6,6 +6,7 @@ from confluent_kafka import TopicPartition
 from backups import queenctl
 from compacted import PROMPT, RECLAIMING, Updates, cleaner_metric, row_of
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from queue_ops import configure
 from waiting import wait_until
 
 
@@ -17,7 +18,7 @@ def test_a_consumer_inside_the_base_gets_the_last_record_of_each_key(make_cluste
         node.settings |= kafka_env()
     kafka = Kafka(bootstrap_of(*cluster.start()))
     topic = kafka.topic(config=PROMPT)
-    assert cluster.leader().post("/api/v1/configure", {"queue": topic, "options": {"dedupWindowSeconds": 0}}).ok
+    configure(cluster.leader(), topic, dedupWindowSeconds=0)
     updates, sent, seen = Updates(kafka, topic, 1000), [], []
     sent += updates.send(4000, size=3000)  # a pass over the base takes about 3 s
     updates.wait_compacted()

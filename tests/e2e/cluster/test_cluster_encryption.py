@@ -8,8 +8,9 @@ import pytest
 from campaign.runner import wait_for_lake
 from envelopes import key_id, stored_envelopes
 from harness import data_keys, lines_of
+from queue_ops import dead_letters, stored_payloads
 from sink_settings import FAST
-from test_encryption import KEY, MARK, OTHER, assert_nowhere, dead_letters, fetched, payload, push, set_encryption
+from test_encryption import KEY, MARK, OTHER, assert_nowhere, payload, push_marked, set_encryption
 from test_encryption_keys import KEYS, PUSH, assert_key_missing, set_state
 from waiting import wait_until
 
@@ -25,7 +26,7 @@ def test_a_key_is_rotated_by_rolling_restarts_and_no_node_stores_plaintext(make_
     cluster = make_cluster(QUEEN_ENCRYPTION_KEY=KEY).start()
     follower = cluster.followers()[0]
     set_encryption(follower, "vault")
-    push(follower, "vault", 0)
+    push_marked(follower, "vault", 0)
     follower.ack_all(follower.pop("vault", "p"), status="dlq")
     replayed = follower.post(f"/api/v1/dlq/{dead_letters(follower)[0]['id']}/replay", {"queue": "open"})
     assert replayed.json()["result"] == "moved", replayed.text
@@ -35,10 +36,10 @@ def test_a_key_is_rotated_by_rolling_restarts_and_no_node_stores_plaintext(make_
         for restarted in cluster:
             restart(cluster, restarted, *keys)
             for node in cluster:
-                push(node, "vault", len(sent))
+                push_marked(node, "vault", len(sent))
                 sent.append(payload(len(sent)))
             cluster.wait_applied()
-            assert all(fetched(node, "vault") == sent for node in cluster)
+            assert all(stored_payloads(node, "vault") == sent for node in cluster)
     assert {key["keyId"] for key in follower.get(KEYS).json()["keys"]} == {key_id(KEY), key_id(OTHER)}
     for node in cluster:
         node.kill9()
@@ -55,10 +56,10 @@ def test_a_node_with_the_wrong_key_stays_a_member_and_serves_only_plain_queues(m
     restart(cluster, wrong, OTHER)
     assert_key_missing(wrong.post("/api/v1/push", PUSH), key_id(KEY))
     assert key_id(KEY) in wrong.get("/health").text and "encryption_key" not in leader.get("/health").text
-    push(leader, "vault", 1)
+    push_marked(leader, "vault", 1)
     assert_key_missing(wrong.get("/api/v1/pop/queue/vault"), key_id(KEY))
     assert leader.pop("vault")["messages"][0]["data"] == payload(1)
-    push(wrong, "open", 2)
+    push_marked(wrong, "open", 2)
     assert wrong.pop("open")["messages"][0]["data"] == payload(2)
 
 
@@ -74,7 +75,7 @@ def test_the_sink_of_a_node_with_the_wrong_key_leaves_the_queue_to_the_others(ma
     cluster = make_cluster(QUEEN_ENCRYPTION_KEY=KEY).start()
     leader, wrong, right = cluster.roles()
     set_encryption(leader, "vault")
-    push(leader, "vault", 1, 2)
+    push_marked(leader, "vault", 1, 2)
     sink = bucket.settings("vault", **FAST)
     wrong.restart(QUEEN_ENCRYPTION_KEY=OTHER, **sink).wait_sink("vault", lambda row: row["state"] == "failed")
     right.restart(**sink)
@@ -93,7 +94,7 @@ def test_only_one_of_two_keys_is_recorded_in_a_race(make_cluster):
     set_encryption(leader, "vault")
     cluster.wait_applied()
     with ThreadPoolExecutor() as pool:
-        pool.submit(push, leader, "open", 0)
+        pool.submit(push_marked, leader, "open", 0)
         time.sleep(0.05)
         responses = list(pool.map(lambda node: node.post("/api/v1/push", PUSH), racers))
     [recorded] = leader.get(KEYS).json()["keys"]

@@ -30,14 +30,14 @@ def post(node, tenant: str, path: str, body):
     return node.session.post(node.url(path), json=body, headers={"x-queen-tenant": tenant}, timeout=60)
 
 
-def push(node, tenant: str, name: str) -> None:
+def push_as_tenant(node, tenant: str, name: str) -> None:
     body = {"items": [{"queue": "q", "partition": "p", "transactionId": name, "payload": {"tenant": tenant}}]}
     wait_until(lambda: post(node, tenant, "/api/v1/push", body).status_code == 201, explain=node.log_tail)
 
 
 def push_everywhere(node, name: str) -> None:
     for tenant in TENANTS:
-        push(node, tenant, name)
+        push_as_tenant(node, tenant, name)
 
 
 def stored(node, tenant: str) -> list[str]:
@@ -191,7 +191,7 @@ def test_only_a_tenant_without_data_can_move(make_cluster, stop):
     for group in (0, 1, 2):
         getattr(node, stop)()
         node.start(QUEEN_TENANT_GROUPS=f"{PINS},{NEW_TENANT}={group}")
-    push(node, NEW_TENANT, "new")
+    push_as_tenant(node, NEW_TENANT, "new")
     getattr(node, stop)()
     assert_refused(node, f"moves tenant {NEW_TENANT}", QUEEN_TENANT_GROUPS=f"{PINS},{NEW_TENANT}=1")
     node.start(QUEEN_TENANT_GROUPS=f"{PINS},{NEW_TENANT}=2")

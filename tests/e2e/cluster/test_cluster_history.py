@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from eviction import metric
-from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
+from history import HISTORY, configure_history, drain, empty_the_log, numbers_of, push_history
 from waiting import wait_until
 
 
@@ -16,12 +16,12 @@ def test_a_new_group_gets_every_message_once_and_in_order_across_bucket_and_log(
     wait_until(
         lambda: leader.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}}).ok
     )
-    configure(leader)
+    configure_history(leader)
     names = [f"p{n}" for n in range(30)]
     for first in range(0, 9, 3):
-        push(leader, names, range(first, first + 3))
+        push_history(leader, names, range(first, first + 3))
     empty_the_log(leader)
-    push(leader, names, range(9, 12))
+    push_history(leader, names, range(9, 12))
     messages = drain(popping, "g", acking, pops=5, batch=20)
     leader.kill9()
     cluster.leader()
@@ -39,7 +39,7 @@ def test_consumers_that_race_retention_and_compaction_miss_and_repeat_nothing(ma
     wait_until(
         lambda: leader.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}}).ok
     )
-    configure(leader, retentionEnabled=True, retentionSeconds=1)
+    configure_history(leader, retentionEnabled=True, retentionSeconds=1)
     names, count, messages = [f"p{n}" for n in range(40)], 150, []
     rounds, pushing, failed = iter(range(count)), threading.Lock(), threading.Event()
 
@@ -47,7 +47,7 @@ def test_consumers_that_race_retention_and_compaction_miss_and_repeat_nothing(ma
         while len(messages) < count * len(names) and not failed.is_set():
             with pushing:
                 if (n := next(rounds, None)) is not None:
-                    push(node, names, range(n, n + 1))
+                    push_history(node, names, range(n, n + 1))
             if popped := node.pop("orders", consumerGroup="g", subscriptionMode="all", batch=15, partitions=4):
                 messages.extend(popped["messages"])
                 assert all(result["success"] for result in node.ack_all(popped, "g"))

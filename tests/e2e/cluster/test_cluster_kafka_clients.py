@@ -12,7 +12,7 @@ import time
 import pytest
 from confluent_kafka import Producer, TopicPartition
 
-from cluster import Cluster, Node
+from cluster import Node
 from kafka_support import Kafka, bootstrap_of, java, kafka_env
 from waiting import wait_until
 

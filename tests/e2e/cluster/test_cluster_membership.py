@@ -4,13 +4,10 @@ import concurrent.futures
 
 import pytest
 
+from api_errors import status_and_code
 from ledger import SHORT_DEADLINES, Ledger, try_push, wait_log, wait_problem
 from replicas import check_replicas_equal
 from waiting import wait_until
-
-
-def refusal(response) -> tuple[int, str]:
-    return response.status_code, response.json().get("code")
 
 
 @pytest.mark.long
@@ -59,7 +56,7 @@ def test_a_second_change_is_refused_while_one_is_in_flight(make_cluster):
         calls = [pool.submit(leader.change_members, "DELETE", f"/members/{node.id}") for node in followers]
         first = next(concurrent.futures.as_completed(calls)).result()
         cluster.heal()
-    assert refusal(first) == (409, "in_flight")
+    assert status_and_code(first) == (409, "in_flight")
     assert sorted(call.result().status_code for call in calls) == [200, 409]
     assert len(cluster.leader().membership()["voters"]) == 2
 
@@ -70,7 +67,10 @@ def test_a_change_that_would_leave_no_live_majority_writes_nothing(cluster):
     wait_until(lambda: not cluster.leader().membership()["members"][down.id - 1]["live"], interval=0.2)
     leader = cluster.leader()
     last = leader.get("/api/v1/raft/status").json()["lastLogIndex"]
-    assert refusal(leader.change_members("PUT", "/voters", {"voters": [leader.id, down.id]})) == (409, "no_quorum")
+    assert status_and_code(leader.change_members("PUT", "/voters", {"voters": [leader.id, down.id]})) == (
+        409,
+        "no_quorum",
+    )
     assert leader.membership()["voters"] == [1, 2, 3]
     assert leader.get("/api/v1/raft/status").json()["lastLogIndex"] == last
 
@@ -79,10 +79,10 @@ def test_invalid_changes_are_refused(make_cluster):
     cluster = make_cluster(1).start()
     node, absent = cluster[1], cluster.new_node()
     addresses = {"raft": absent.raft_address, "http": absent.http_address}
-    assert refusal(node.change_members("DELETE", "/members/1")) == (409, "last_voter")
-    assert refusal(node.change_members("POST", "/promote", {"ids": [7]})) == (409, "not_a_member")
-    assert refusal(node.change_members("POST", "/learners", {"id": 2, **addresses}))[1] == "learner_unreachable"
-    assert refusal(node.change_members("POST", "/learners", {"id": 0, **addresses})) == (400, "bad_request")
+    assert status_and_code(node.change_members("DELETE", "/members/1")) == (409, "last_voter")
+    assert status_and_code(node.change_members("POST", "/promote", {"ids": [7]})) == (409, "not_a_member")
+    assert status_and_code(node.change_members("POST", "/learners", {"id": 2, **addresses}))[1] == "learner_unreachable"
+    assert status_and_code(node.change_members("POST", "/learners", {"id": 0, **addresses})) == (400, "bad_request")
     assert (node.membership()["voters"], node.membership()["learners"]) == ([1], [])
 
 

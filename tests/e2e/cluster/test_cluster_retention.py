@@ -2,6 +2,7 @@
 
 import pytest
 
+from queue_ops import configure
 from waiting import wait_until
 
 KEYS_PER_REQUEST = 500
@@ -32,7 +33,7 @@ def test_each_key_keeps_its_last_three_messages_across_a_failover(make_cluster, 
                     assert entry["logStartOffset"] == end - 3
                     assert [record["payload"] for record in entry["records"]] == [[key, n] for n in range(end - 3, end)]
 
-    assert cluster.leader().post("/api/v1/configure", {"queue": "q", "options": {"retentionMessages": 3}}).ok
+    configure(cluster.leader(), "q", retentionMessages=3)
     push(range(10))
     check(10)
     # The old leader dies with the knowledge of which partitions are over their limit.

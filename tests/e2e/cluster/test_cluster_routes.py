@@ -5,6 +5,7 @@ import concurrent.futures
 import requests
 
 from cluster import MEMBERSHIP
+from queue_ops import configure
 from waiting import wait_until
 
 KEY = "5ec4e7" * 10 + "5ec4"
@@ -110,7 +111,7 @@ def test_a_lagging_follower_never_responds_with_stale_data(make_cluster):
     popped = leader.pop("orders", batch=1)
     message = f"{popped['messages'][0]['partitionId']}/t0"
     leader.ack_all(popped, status="dlq")
-    assert leader.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}}).ok
+    configure(leader, "secret", encryptionEnabled=True)
     assert leader.post("/api/v1/system/ephemeral", {"enabled": False}).ok
     assert request(leader, "PUT", "/api/v1/kv/space/key", {"value": "fresh", "forever": True}).ok
     expected = [

@@ -22,6 +22,7 @@ from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from lake import LakeLocation
 from ledger import Ledger
+from queue_ops import configure
 from replicas import SHORT_HOLD, check_replicas_equal, write_until_purged
 from test_lake_verify import ctl as lake_ctl
 from waiting import wait_until
@@ -277,7 +278,7 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
             explain=cluster.log_tails,
         )
         options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
-        assert cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": options}).ok
+        configure(cluster[1], QUEUES[0], **options)
         refused = cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": {"retentionBytes": 1}})
         assert refused.status_code == 400 and "readBeyondRetention needs retention by age" in refused.text
         load.wait_progress()
@@ -337,8 +338,8 @@ def test_a_follower_of_the_other_version_makes_a_dead_letter_from_the_lake(bucke
     for node in cluster:
         node.binary = BASELINE / "queen"
     leader, follower, other = cluster.start().roles()
-    history.configure(leader)
-    history.push(leader, ["ada"], range(2))
+    history.configure_history(leader)
+    history.push_history(leader, ["ada"], range(2))
     history.empty_the_log(leader)
     time.sleep(2)  # until the ids are forgotten too
 

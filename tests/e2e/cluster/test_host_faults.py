@@ -9,6 +9,7 @@ import time
 import pytest
 
 from campaign.host import Host, build_library
+from queue_ops import configure
 from waiting import wait_until
 
 
@@ -85,9 +86,9 @@ def test_retention_frees_the_disk_after_the_clock_was_set_back(host, make_broker
     ).start()
     host.control.clock_offset_us = 86400 * 1_000_000
     options = {"retentionEnabled": True, "retentionSeconds": 3600, "dedupWindowSeconds": 1}
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    configure(broker, "q", **options)
     host.control.clock_offset_us = 0
     assert push_one(broker, "expires").status_code == 201
     assert broker.files_with("qlog", "expires")
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionSeconds": 2}}).ok
+    configure(broker, "q", retentionSeconds=2)
     wait_until(lambda: not broker.files_with("qlog", "expires"))

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
-from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
+from history import HISTORY, configure_history, drain, empty_the_log, numbers_of, push_history
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
 from lake_check import check_lake, records_of
 from proxy import Proxy, proxy_settings
@@ -127,8 +127,8 @@ def test_a_replica_leaves_and_returns_while_it_mirrors_and_reads_the_lake(one_gr
     cluster = one_group(4, **bucket.settings("orders", **HISTORY))
     spare, leader = cluster.outsider(1), cluster.holders(1)[0]
     assert spare.get("/status").json()["s3"]["sinks"] == []
-    configure(leader)
-    push(leader, ["a", "b"], range(5))
+    configure_history(leader)
+    push_history(leader, ["a", "b"], range(5))
     empty_the_log(leader)
     owner = wait_until(
         lambda: next((node for node in cluster.holders(1) if (node.sink_row("orders") or {}).get("ownedHere")), None)
@@ -171,7 +171,7 @@ def index_of(node, kind: str) -> int:
 def test_a_replica_that_owns_a_queue_is_reopened_to_load_a_snapshot(one_group, bucket):
     short_hold = {"QUEEN_RAFT_PURGE_HOLD_S": "1", "QUEEN_RAFT_LOG_KEEP": "16", "QUEEN_RAFT_DURABLE_EVERY_MS": "100"}
     cluster = one_group(3, proxied=True, **bucket.settings("orders", **HISTORY), **short_hold)
-    push(cluster[1], ["a"], range(1))
+    push_history(cluster[1], ["a"], range(1))
     wait_table(cluster[1], lambda queue: queue["contents"]["rows"] == 1)
     owner = wait_until(
         lambda: next((node for node in cluster if (node.sink_row("orders") or {}).get("ownedHere")), None)
@@ -180,7 +180,7 @@ def test_a_replica_that_owns_a_queue_is_reopened_to_load_a_snapshot(one_group, b
     cluster.isolate(owner)
     cluster.wait_settled(cluster.others(owner))
     last, numbers = index_of(owner, "log"), itertools.count(1)
-    with repeating(lambda: push(other, ["a"], [next(numbers)])):
+    with repeating(lambda: push_history(other, ["a"], [next(numbers)])):
         wait_until(lambda: min(index_of(node, "purged") for node in cluster.others(owner)) > last + 16, interval=0.3)
     cluster.heal(drop=True)
     wait_until(lambda: "replica_closed" in owner.log(), interval=0.2, explain=owner.log_tail)

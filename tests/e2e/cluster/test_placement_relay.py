@@ -12,9 +12,11 @@ import struct
 
 import pytest
 
-from login import PASSWORD, SESSION_SECRET, log_in, outcome
+from api_errors import status_and_code
+from login import PASSWORD, SESSION_SECRET, log_in
 from placed import PLACEMENT, PlacedCluster
 from proxy import Proxy, start_proxies
+from queue_ops import configure
 from tokens import HMAC_SETTINGS, bearer, call, token
 from waiting import wait_until
 
@@ -91,7 +93,7 @@ def wait_for_response(connection: http.client.HTTPConnection) -> int:
 
 def park(placed, entry, queue: str):
     """Returns the connection of a long poll, and the node on which it waits."""
-    assert as_root(entry).post("/api/v1/configure", {"queue": queue, "options": {}}).ok
+    configure(as_root(entry), queue)
     poll = send(as_root(entry), f"/api/v1/pop/queue/{queue}?wait=true&timeout=60000&leaseSeconds=600")
     return poll, wait_until(lambda: next((node for node in placed if node.parked_pops().get(queue)), None))
 
@@ -151,7 +153,7 @@ def test_routes_reach_named_groups_nodes_and_tenants(placed):
     for holder in placed.holders(1):
         assert node.get("/api/v1/raft/status", group=1, node=holder.id).json()["nodeId"] == holder.id
     assert node.get("/api/v1/raft/status", group=1).json()["nodeId"] != node.id
-    assert outcome(node.get("/api/v1/raft/status", group=1, node=node.id)) == (503, "no_leader")
+    assert status_and_code(node.get("/api/v1/raft/status", group=1, node=node.id)) == (503, "no_leader")
     assert node.get("/api/v1/system/settings").json()["settings"]["PORT"] == str(node.port)
 
     assert node.post("/api/v1/system/encryption-keys", {"keyId": "3fa85f64", "state": "lost"}).ok
@@ -176,7 +178,7 @@ def test_the_proxy_limits_meters_and_purges_a_remote_tenant(placed):
     wait_until(
         lambda: admin.get("/api/console/overview").json(), lambda view: view["storage"]["over_quota"], interval=0.25
     )
-    assert outcome(tenant.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1}]})) == (
+    assert status_and_code(tenant.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1}]})) == (
         403,
         "storage_quota_exceeded",
     )
@@ -189,7 +191,7 @@ def test_the_proxy_limits_meters_and_purges_a_remote_tenant(placed):
     assert [(row["reqs"], row["msgs"]) for row in rows if row["op"] == "push"] == [(1, 1)]
 
     assert tenant.request("PUT", f"/api/v1/access/rules/user:admin@{tenant.slug}.example", {"grants": []}).ok
-    assert outcome(admin.get("/api/console/keys")) == (403, "scope_denied")
+    assert status_and_code(admin.get("/api/console/keys")) == (403, "scope_denied")
     tenant.proxy.purge(tenant.slug)
     left = call(
         placed.holders(1)[0],
@@ -265,11 +267,11 @@ def test_remote_rules_guard_the_routes_of_a_node_and_never_fail_open(placed, ent
     limited, path = token(role="admin", sub="limited"), "/api/v1/system/settings"
     assert call(entry, limited, path=path).ok
     assert call(entry, ROOT, "PUT", "/api/v1/access/rules/limited", json={"grants": []}).ok
-    assert outcome(call(entry, limited, path=path)) == (403, "scope_denied")
+    assert status_and_code(call(entry, limited, path=path)) == (403, "scope_denied")
     for node in placed.others(entry):
         node.kill9()
-    assert outcome(call(entry, token(role="admin", sub="other"), path=path)) == (503, "unavailable")
-    assert outcome(call(entry, ROOT)) == (503, "no_leader")
+    assert status_and_code(call(entry, token(role="admin", sub="other"), path=path)) == (503, "unavailable")
+    assert status_and_code(call(entry, ROOT)) == (503, "no_leader")
 
 
 def test_only_an_operator_drains_while_the_default_tenant_has_no_replica(make_cluster):

@@ -17,6 +17,7 @@ from kafka_support import bootstrap_of, kafka_env
 from lake import micros
 from ledger import Ledger
 from test_cluster_tenant_sinks import change_secret
+from test_erasure import wait_rows
 from test_lake_maintenance import findings, wait_table
 from waiting import wait_until
 
@@ -37,10 +38,6 @@ def data_through(node) -> dict[int, float]:
 
 def stored(node) -> list[dict]:
     return node.fetch_all("orders", "p")
-
-
-def wait_rows(node, count: int) -> None:
-    wait_table(node, lambda queue: queue["contents"]["rows"] == count)
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 import shop
 from browser import PHONE
 from cluster import Cluster
+from queue_ops import configure, pop_as
 from waiting import wait_until
 
 pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
@@ -43,7 +44,7 @@ def orders(*bounds: int) -> list[str]:
     return [f"order-{n}" for n in range(*bounds)]
 
 
-def push(node, queue: str, count: int) -> None:
+def push_orders_of_ada(node, queue: str, count: int) -> None:
     node.push(
         [
             {"queue": queue, "partition": "ada", "transactionId": name, "payload": {"name": name}}
@@ -52,14 +53,10 @@ def push(node, queue: str, count: int) -> None:
     )
 
 
-def pop(node, queue: str, group: str = "ship", batch: int = 1, **params) -> dict | None:
-    return node.pop(queue, consumerGroup=group, subscriptionMode="all", batch=batch, **params)
-
-
 def drain(node, queue: str, group: str = "ship", status: str = "completed") -> list[str]:
     """Acknowledges all that the group can receive now, and returns the transaction ids."""
     received = []
-    while popped := pop(node, queue, group, batch=100 if status == "completed" else 1):
+    while popped := pop_as(node, queue, group, batch=100 if status == "completed" else 1):
         assert all(ack["success"] for ack in node.ack_all(popped, group, status))
         received += [message["transactionId"] for message in popped["messages"]]
     return received
@@ -77,8 +74,8 @@ def expect_solved(tab, queue: str) -> None:
 
 
 def test_a_held_lease_is_found_and_released_from_a_phone(phone, node):
-    push(node, "parcels", 30)
-    held = pop(node, "parcels", leaseSeconds=3600, consumer="worker-7")
+    push_orders_of_ada(node, "parcels", 30)
+    held = pop_as(node, "parcels", "ship", leaseSeconds=3600, consumer="worker-7")
     advice = problem(phone.open(), "parcels", "lease")
     expect(advice).not_to_contain_text("Add consumers")
     advice.get_by_role("link").click()
@@ -104,8 +101,8 @@ def test_a_held_lease_is_found_and_released_from_a_phone(phone, node):
 def test_a_full_queue_is_traced_to_a_hold_and_then_to_a_rate_limit(tab, node):
     options = {"onExhausted": "hold", "retryLimit": 0, "maxSize": 3, "rateLimit": {"messages": 1, "seconds": 3600}}
     wait_until(lambda: node.post("/api/v1/configure", {"queue": "hooks", "options": options}).ok, interval=0.1)
-    push(node, "hooks", 3)
-    node.ack_all(pop(node, "hooks"), "ship", "failed")
+    push_orders_of_ada(node, "hooks", 3)
+    node.ack_all(pop_as(node, "hooks", "ship"), "ship", "failed")
     expect(tab.open("queues").row("hooks")).to_contain_text("Full")
     expect(problem(tab.open(), "hooks", "is full")).to_contain_text("group ship")
     problem(tab, "hooks", "is held").get_by_role("link").click()
@@ -114,16 +111,16 @@ def test_a_full_queue_is_traced_to_a_hold_and_then_to_a_rate_limit(tab, node):
     expect(tab.card("ship")).to_contain_text(re.compile(r"Throttled.*rateLimit.*Next delivery", re.S))
     expect(tab.open("groups").row("hooks")).to_contain_text("At rateLimit")
 
-    assert node.post("/api/v1/configure", {"queue": "hooks", "options": {"rateLimit": None}}).ok
+    configure(node, "hooks", rateLimit=None)
     assert drain(node, "hooks") == orders(3)
     expect_solved(tab, "hooks")
 
 
 def test_a_message_that_crashes_its_worker_is_dead_lettered(tab, node):
-    push(node, "labels", 3)
+    push_orders_of_ada(node, "labels", 3)
     shop.consume(node, "labels", "audit", 1)  # the link must lead past this group's buttons
     for _ in range(2):
-        wait_until(lambda: pop(node, "labels", leaseSeconds=1), interval=0.1)
+        wait_until(lambda: pop_as(node, "labels", "ship", leaseSeconds=1), interval=0.1)
     problem(tab.open(), "labels", "crash").get_by_role("link").click()
     expect(tab.card("ship")).to_contain_text(re.compile(r"2 \(2 expired leases\)\s*Last error.*expired"))
     tab.button("Show message").click()
@@ -138,7 +135,7 @@ def test_a_message_that_crashes_its_worker_is_dead_lettered(tab, node):
 
 
 def test_held_partitions_are_listed_and_each_action_ends_one(tab, node):
-    assert node.post("/api/v1/configure", {"queue": "ledger", "options": {"retryLimit": 0, "onExhausted": "hold"}}).ok
+    configure(node, "ledger", retryLimit=0, onExhausted="hold")
     names = ("ada", "bob", "cyd")
     node.push(
         [
@@ -161,7 +158,7 @@ def test_held_partitions_are_listed_and_each_action_ends_one(tab, node):
 
 
 def test_a_redrive_reaches_only_the_group_that_failed_with_the_original_id(tab, node):
-    push(node, "sales", 1)
+    push_orders_of_ada(node, "sales", 1)
     assert drain(node, "sales", "ship") == drain(node, "sales", "bill", "dlq") == ["order-0"]
     problem(tab.open(), "sales", "dead letter").get_by_role("link").click()
     tab.button("Select page").click()
@@ -173,7 +170,7 @@ def test_a_redrive_reaches_only_the_group_that_failed_with_the_original_id(tab, 
 
 
 def test_more_than_a_page_of_dead_letters_is_redriven_in_order_across_a_stop(tab, node):
-    push(node, "invoices", 60)
+    push_orders_of_ada(node, "invoices", 60)
     assert drain(node, "invoices", "bill", "dlq") == orders(60)
     shop.dead_letter(node, "invoices", "audit", "not this group")
     tab.open("dead-letters", queue="invoices").button("Redrive all").click()
@@ -221,7 +218,7 @@ def test_a_message_is_found_by_its_id_or_a_field_without_its_partition(tab, node
 
 
 def test_backoff_outlasts_a_dependency_that_is_down(tab, node):
-    push(node, "charges", 3)
+    push_orders_of_ada(node, "charges", 3)
     tab.open("queues", queue="charges", tab="options")
     for name, value in {
         "retryDelay": "600000",
@@ -234,7 +231,7 @@ def test_backoff_outlasts_a_dependency_that_is_down(tab, node):
 
     for delay in (r"\d+ min", "5 h", "10 h"):
         shop.fail(node, "charges", "ship", "the bank is down")
-        assert pop(node, "charges") is None
+        assert pop_as(node, "charges", "ship") is None
         tab.open("tenants").open("partition", queue="charges", partition="ada")  # sooner than the next poll
         expect(tab.card("ship")).to_contain_text(
             re.compile(rf"Waiting to retry.*the bank is down.*\(in {delay}\)", re.S)
@@ -258,7 +255,7 @@ def test_headers_a_key_and_a_binary_value_are_pushed_found_and_shown(tab, node):
     tab.open("queues", queue="traced", tab="messages").button("Push").click()
     tab.button("Base64").click()
     tab.fill(Payload=value, Key="ada", Headers="via: a:1\nvia: <b>").confirm("Push", "Pushed")
-    first, second = pop(node, "traced", batch=2)["messages"]
+    first, second = pop_as(node, "traced", "ship", batch=2)["messages"]
     assert first["headers"] == {"traceparent": TRACEPARENT, "data": "x"}
     assert (second["payloadBase64"], second["key"]) == (value, "ada")
     tab.row("(binary, 256 B)").get_by_role("button").click()
@@ -271,7 +268,7 @@ def test_headers_a_key_and_a_binary_value_are_pushed_found_and_shown(tab, node):
 )
 def test_a_pause_stops_delivery_and_the_overview_leads_to_its_end(tab, node, page, params):
     queue = f"stopped-{page}"
-    push(node, queue, 2)
+    push_orders_of_ada(node, queue, 2)
     shop.consume(node, queue, "ship", 1)
     tab.open(page, queue=queue, **params).act("Pause", "Paused")
     assert drain(node, queue) == []
@@ -281,8 +278,8 @@ def test_a_pause_stops_delivery_and_the_overview_leads_to_its_end(tab, node, pag
 
 
 def test_skip_affects_only_the_message_that_was_shown_and_seek_and_purge_follow(tab, node):
-    push(node, "returns", 5)
-    held = pop(node, "returns")
+    push_orders_of_ada(node, "returns", 5)
+    held = pop_as(node, "returns", "ship")
     tab.open("queues", queue="returns", tab="partitions").fill(Partition_name="ada").button("Open").click()
     tab.button("Skip").click()
     node.ack_all(held, "ship")

@@ -9,7 +9,8 @@ import lake_query
 import shop
 from iceberg_readers import ICEBERG
 from kafka_support import Kafka, bootstrap_of, kafka_env
-from test_decoded_views import ADA, ORDER, UNKNOWN_ID, guide_query, push
+from sink_status import lake_queue_status
+from test_decoded_views import ADA, ORDER, UNKNOWN_ID, guide_query, push_encoded
 from waiting import wait_until
 
 pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
@@ -31,12 +32,10 @@ def node(make_broker, bucket):
     return make_broker(**bucket.settings("orders", **MAINTAINED)).start()
 
 
-def status(node) -> dict:
-    return node.get("/api/v1/lake").json()["queues"][0]
-
-
 def wait_for_table(node, **contents) -> None:
-    wait_until(lambda: status(node)["contents"] or {}, lambda now: contents.items() <= now.items(), interval=0.1)
+    wait_until(
+        lambda: lake_queue_status(node)["contents"] or {}, lambda now: contents.items() <= now.items(), interval=0.1
+    )
 
 
 def test_a_partition_is_erased_and_the_lake_page_shows_the_table(visit, node):
@@ -72,7 +71,7 @@ def test_a_table_is_configured_repaired_and_dropped(visit, node, bucket):
     expect(tab.main.get_by_label("retentionSinkHold", exact=True)).to_have_value("default")
 
     tab.open("lake", queue="orders").act("Set retention", "Set the retention", Days="30", **NAME)
-    assert status(node)["retentionSeconds"] == 30 * 86_400
+    assert lake_queue_status(node)["retentionSeconds"] == 30 * 86_400
     tab.act("Compact", "Compacting")
 
     lost = wait_until(
@@ -131,7 +130,7 @@ def test_avro_values_are_shown_and_found_and_become_columns(visit, make_broker, 
     tab = visit(node.url("/")).open("lake", queue="orders")
     latest = tab.card("Query").locator("pre").last
     expect(latest).to_have_text(guide_query("partition"))
-    push(node, registry.avro("orders", ORDER).encode(ADA), UNKNOWN_ID, key="ada")
+    push_encoded(node, registry.avro("orders", ORDER).encode(ADA), UNKNOWN_ID, key="ada")
     expect(latest).to_have_text(guide_query("key"))
     tab.button("Partition", tab.card("Query")).click()
     expect(latest).to_have_text(

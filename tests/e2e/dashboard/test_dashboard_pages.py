@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 import lake_query
 import shop
 from cluster import Cluster
+from queue_ops import configure
 from s3_proxy import Proxy
 from sink_settings import FAST
 from waiting import wait_until
@@ -145,7 +146,7 @@ def test_a_queue_is_created_configured_filled_and_deleted(tab, node):
     tab.dialog.get_by_label("Name").fill("drafts")
     tab.confirm("Create queue", "Created drafts")
     tab.main.get_by_label("leaseTime").fill("17")
-    assert node.post("/api/v1/configure", {"queue": "drafts", "options": {"retryLimit": 9}}).ok
+    configure(node, "drafts", retryLimit=9)
     tab.button("Save").click()
     tab.confirm("Save", "Saved")
     options = node.get("/api/v1/resources/queues/drafts").json()["options"]
@@ -170,7 +171,7 @@ def test_a_queue_is_created_configured_filled_and_deleted(tab, node):
 
 
 def test_a_queue_is_not_polled_while_its_deletion_is_unanswered(visit, node):
-    assert node.post("/api/v1/configure", {"queue": "doomed", "options": {}}).ok
+    configure(node, "doomed")
     tab = visit(node.url("/"))
     tab.page.clock.install()
     tab.open("queues", queue="doomed").button("Delete queue").click()

@@ -9,6 +9,7 @@ import boto3
 import duckdb
 import pytest
 
+from guides import code_blocks
 from harness import ROOT, Bucket, data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from s3_proxy import Proxy
@@ -19,13 +20,9 @@ from waiting import wait_until
 GUIDE = (ROOT / "docs/guides/s3-sink.md").read_text()
 
 
-def blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.M | re.S)
-
-
 def guide_settings(bucket: Bucket) -> dict[str, str]:
     """Returns the guide's settings with the test server's address, key and bucket."""
-    settings = dict(line.split("=", 1) for line in blocks("ini")[0].splitlines())
+    settings = dict(line.split("=", 1) for line in code_blocks(GUIDE, "ini")[0].splitlines())
     return {
         **settings,
         "QUEEN_S3_ENDPOINT": bucket.server_info["endpoint"],
@@ -81,7 +78,7 @@ def test_the_query_reads_the_lake(shipped):
 
 def test_complete_through_reaches_the_end_of_an_hour_without_new_records(shipped, work):
     broker, _, _ = shipped
-    ask = next(block for block in blocks("bash") if "completeThrough" in block)
+    ask = next(block for block in code_blocks(GUIDE, "bash") if "completeThrough" in block)
     end = broker.sink_row("orders")["tEnd"]
     found = wait_until(lambda: shell(ask, broker, work).strip(), lambda through: through > end, interval=0.2)
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z", found)
@@ -130,7 +127,7 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
 @pytest.mark.full
 def test_the_minimal_policy_is_sufficient(make_broker):
     """Checks only the actions, because this server ignores a policy's resources and conditions."""
-    bucket = Bucket(kind="moto", policy=json.loads(blocks("json")[0]))
+    bucket = Bucket(kind="moto", policy=json.loads(code_blocks(GUIDE, "json")[0]))
     try:
         pushed = PushRecorder("orders")
         with pytest.raises(boto3.exceptions.botocore.exceptions.ClientError, match="AccessDenied"):

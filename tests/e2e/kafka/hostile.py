@@ -10,7 +10,6 @@ from proxy import TenantClient
 from schemas import Encoded, Layout, call, error_codes
 from test_kafka_frames import Connection, batch, frame, record, sized
 
-
 # ---- requests that ask for much memory or work ----
 # Each returns the response, which `Layout.response` of the constant beside it reads, or None if the node has closed the connection.
 

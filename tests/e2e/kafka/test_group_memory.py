@@ -25,13 +25,13 @@ def account_of(tenant) -> float:
     return metric(tenant.proxy.broker, f'queen_tenant_memory_bytes{{tenant="{tenant.ids["broker_tenant_uuid"]}"}}')
 
 
-def put(tenant, key: str, size: int = 60_000):
+def try_put_large_value(tenant, key: str, size: int = 60_000):
     return tenant.post(
         "/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": key, "value": "x" * size, "forever": True}]}
     )
 
 
-def push_ephemeral(tenant):
+def try_push_large_ephemeral(tenant):
     return tenant.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": "x" * 100_000}]})
 
 
@@ -65,10 +65,10 @@ def test_a_member_takes_the_room_of_new_data_until_it_leaves_or_is_purged(tenant
     with kafka_connections(tenant, 1) as [connection]:
         code, member = join_group(connection, "g", 2 * MIB)
         assert code == 0 and account_of(tenant) > rows + 2 * MIB
-        assert put(tenant, "k").json()["code"] == "memory_quota_exceeded"
-        assert push_ephemeral(tenant).json()["code"] == "ephemeral_quota_exceeded"
+        assert try_put_large_value(tenant, "k").json()["code"] == "memory_quota_exceeded"
+        assert try_push_large_ephemeral(tenant).json()["code"] == "ephemeral_quota_exceeded"
         assert connection.call(frame(13, 0, sized(b"g", 2) + sized(member, 2)))[4:] == bytes(2)
-        assert put(tenant, "k").ok and push_ephemeral(tenant).ok
+        assert try_put_large_value(tenant, "k").ok and try_push_large_ephemeral(tenant).ok
         assert rows + 160_000 < account_of(tenant) < rows + 200_000
         assert join_group(connection, "g", 2 * MIB)[0] == 0
     tenant.pop("orders")
@@ -87,7 +87,7 @@ def test_a_member_takes_the_room_of_new_data_until_it_leaves_or_is_purged(tenant
 
 
 def test_a_tenant_that_is_full_of_rows_can_still_consume(tenant):
-    assert [put(tenant, str(number)).status_code for number in range(40)][-1] == 403
+    assert [try_put_large_value(tenant, str(number)).status_code for number in range(40)][-1] == 403
     with kafka_connections(tenant, 1) as [connection]:
         assert join_group(connection, "g", 2 * MIB)[0] == COORDINATOR_NOT_AVAILABLE
     assert any(

@@ -11,7 +11,17 @@ from hostile import TOPIC, create_topic
 from kafka_support import Kafka, apache_kafka, bootstrap_of, java, kafka_env, poll
 from schemas import call, error_codes
 from test_kafka_frames import Connection, batch, record
-from test_kafka_grants import LAYOUTS, REFUSALS, TOPIC_REFUSED, connect, leaves, log_in, produce, secured, set_rules  # noqa: F401
+from test_kafka_grants import (  # noqa: F401
+    LAYOUTS,
+    REFUSALS,
+    TOPIC_REFUSED,
+    connect,
+    leaves,
+    log_in,
+    produce,
+    secured,
+    set_rules,
+)
 from test_request_limits import INVALID_REQUEST, State
 from tokens import HMAC_SETTINGS, token
 from waiting import wait_until

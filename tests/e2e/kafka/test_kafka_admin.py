@@ -10,7 +10,7 @@ from aiokafka.record.util import calc_crc32c
 
 import hostile
 from cluster import Cluster
-from kafka_support import bootstrap_of, kafka_env
+from kafka_support import bootstrap_of, kafka_env, now_ms
 from node_load import lift_rate_limits, small_node
 from proxy import start_proxy
 from schemas import Layout, call, error_codes
@@ -140,10 +140,6 @@ def client(queen_kafka):
     with Client(queen_kafka.bootstrap) as connected:
         connected.create(b"t", 3)
         yield connected
-
-
-def now_ms() -> int:
-    return int(time.time() * 1000)
 
 
 def test_producers_are_described_with_their_last_batch_and_open_transaction(client):

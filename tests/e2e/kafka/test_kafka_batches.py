@@ -19,6 +19,7 @@ from backups import queenctl
 from eviction import TINY_BUDGET, push_until_evicted
 from iceberg_readers import DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from queue_ops import configure
 from schemas import call, varint
 from test_kafka_frames import CODECS, Connection, produce_frame, sized
 from test_kafka_transactions import begin
@@ -92,7 +93,7 @@ def test_a_record_written_each_way_reads_the_same_everywhere(make_broker, bucket
     broker = make_broker(**kafka_env(**settings)).start()
     kafka = Kafka(bootstrap_of(broker))
     kafka.topic(name="orders")
-    history.configure(broker, retryLimit=0)
+    history.configure_history(broker, retryLimit=0)
     payload = {"text": "compressible " * 40}
     value = json.dumps(payload).encode()
     record = {"value": value, "key": b"ada", "headers": [("type", b"paid")], "timestamp": NOW}
@@ -275,7 +276,7 @@ def test_a_topic_stops_keeping_batches_once_it_is_encrypted_or_names_a_compressi
     kafka.topic(name="t"), kafka.topic(name="gzip", config={"compression.type": "gzip"})
     with Connection(kafka.bootstrap) as connection:
         connection.produced(produce_frame("t", batch_of(records_of([b"before"]), 1)))
-        assert broker.post("/api/v1/configure", {"queue": "t", "options": {"encryptionEnabled": True}}).ok
+        configure(broker, "t", encryptionEnabled=True)
         connection.produced(produce_frame("t", batch_of(records_of([b"afterwards"]), 1)))
         assert read(fetch(connection, "t", 0)) == [(0, b"before"), (1, b"afterwards")] and not broker.files_with(
             "qlog", "afterwards"

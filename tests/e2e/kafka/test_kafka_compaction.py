@@ -15,21 +15,12 @@ from compacted import FIRST_MS, PROMPT, RECLAIMING, Updates, cleaner_metric, set
 from erasures import erasure_path, files_of, marker_of, wait_erasure
 from harness import GO_ENVIRONMENT, QUEENCTL, ROOT
 from iceberg_readers import ICEBERG, DuckDb
-from kafka_support import Kafka, bootstrap_of, kafka_env
-from test_kafka_share_groups import REJECT, ask, dead_letters, receive, worker
+from kafka_support import Kafka, bootstrap_of, kafka_env, start_kafka
+from queue_ops import configure
+from test_kafka_share_groups import REJECT, ask, dead_letter_errors, receive, worker
 from waiting import wait_until
 
 INVALID_REQUEST = 42
-
-
-def start(make_broker, name: str = "data", **settings: str) -> Kafka:
-    broker = make_broker(name, **kafka_env(**settings)).start()
-    return Kafka(bootstrap_of(broker), broker)
-
-
-def configure(kafka: Kafka, topic: str, **options) -> None:
-    response = kafka.queen.post("/api/v1/configure", {"queue": topic, "options": options})
-    assert response.ok, response.text
 
 
 def list_offset(kafka: Kafka, topic: str, spec) -> int:
@@ -57,12 +48,12 @@ def test_updates_and_then_their_tombstone_are_compacted(queen_kafka):
 
 
 def test_a_subscription_among_compacted_records_stops_no_other_queue_and_is_reported(make_broker):
-    kafka = start(make_broker)
+    kafka = start_kafka(make_broker)
     node, topic = kafka.queen, kafka.topic(config=PROMPT)
     kafka.produce(topic, [{"key": key, "value": "1"} for key in "aabc"], {"linger.ms": 100})
     wait_until(lambda: kafka.read(topic, 1)[0].offset() == 1, interval=0.1)
     for queue in (topic, "other"):
-        configure(kafka, queue, namespace="shop")
+        configure(kafka.queen, queue, namespace="shop")
     assert node.get("/api/v1/pop", namespace="shop", consumerGroup="g").status_code == 204
     assert node.post("/api/v1/consumer-groups/g/subscription", {"subscriptionTimestamp": "2020-01-01T00:00:00Z"}).ok
     node.push([{"queue": "other", "payload": "served"}])
@@ -81,10 +72,10 @@ def test_a_subscription_among_compacted_records_stops_no_other_queue_and_is_repo
 
 
 def test_a_share_consumer_rejects_a_record_that_was_deleted_during_its_lease(make_broker):
-    kafka = start(make_broker, **RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1")
+    kafka = start_kafka(make_broker, **RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1")
     topic = kafka.topic()
     kafka.configure_group(topic, {"share.auto.offset.reset": "earliest"})
-    configure(kafka, topic, dedupWindowSeconds=0, leaseTime=3600)
+    configure(kafka.queen, topic, dedupWindowSeconds=0, leaseTime=3600)
     for value in ("leased", "not-delivered"):
         kafka.produce(topic, [{"key": "k", "value": value}])
 
@@ -95,7 +86,7 @@ def test_a_share_consumer_rejects_a_record_that_was_deleted_during_its_lease(mak
         wait_until(lambda: not kafka.queen.files_with("qlog", "not-delivered"), interval=0.1)
         consumer.acknowledge(record, REJECT)
         assert not any(consumer.commit_sync().values())
-        assert len(dead_letters(kafka, topic)) == 1
+        assert len(dead_letter_errors(kafka, topic)) == 1
 
         assert kafka.queen.post("/api/v1/redrives", {"queue": topic}).ok
         assert [(again.key(), again.value()) for again in receive(consumer)] == [(b"k", b"leased")]
@@ -108,7 +99,7 @@ def test_a_record_without_a_key_is_refused(kafka):
 
 
 def test_every_read_by_offset_or_time_covers_the_base_also_after_a_restore(make_broker, work):
-    kafka = start(make_broker)
+    kafka = start_kafka(make_broker)
     topic = kafka.topic(config={"cleanup.policy": "delete"})
     updates = Updates(kafka, topic, 50, {"compression.type": "lz4"})
     for _ in range(3):
@@ -199,9 +190,9 @@ def test_a_share_group_that_would_start_among_compacted_records_is_told_the_reme
 @pytest.mark.full
 def test_an_encrypted_topic_is_compacted_across_a_rotation_and_waits_for_a_missing_key(make_broker):
     first, second = "ab" * 32, "cd" * 32
-    kafka = start(make_broker, QUEEN_ENCRYPTION_KEY=first)
+    kafka = start_kafka(make_broker, QUEEN_ENCRYPTION_KEY=first)
     topic, broker = kafka.topic(config=PROMPT), kafka.queen
-    configure(kafka, topic, encryptionEnabled=True)
+    configure(kafka.queen, topic, encryptionEnabled=True)
     updates = Updates(kafka, topic, 20)
     updates.send(100)
     updates.wait_compacted()
@@ -248,7 +239,7 @@ def test_verify_and_fetch_report_a_damaged_block(queen_kafka):
 
 
 def test_after_an_erasure_during_a_pass_no_file_has_the_erased_bytes(make_broker):
-    kafka = start(make_broker, QUEEN_LOG_CLEANER_MB_PER_S="1", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0")
+    kafka = start_kafka(make_broker, QUEEN_LOG_CLEANER_MB_PER_S="1", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0")
     topic, broker = kafka.topic(name="orders", config=PROMPT), kafka.queen
 
     def send(keys: range) -> None:
@@ -268,7 +259,7 @@ def test_after_an_erasure_during_a_pass_no_file_has_the_erased_bytes(make_broker
 
 @pytest.mark.full
 def test_the_table_has_every_record_and_a_later_sink_says_what_it_lacks(make_broker, bucket):
-    kafka = start(make_broker)
+    kafka = start_kafka(make_broker)
     early, broker = Updates(kafka, kafka.topic(name="early", config=PROMPT), 5), kafka.queen
     early.send(20)
     early.wait_compacted()
@@ -304,9 +295,9 @@ def test_the_table_has_every_record_and_a_later_sink_says_what_it_lacks(make_bro
 @pytest.mark.full
 @pytest.mark.long
 def test_a_million_updates_of_a_thousand_keys_leave_the_last_of_each(make_broker):
-    kafka = start(make_broker, **RECLAIMING)
+    kafka = start_kafka(make_broker, **RECLAIMING)
     topic, broker = kafka.topic(config={"cleanup.policy": "compact"}), kafka.queen
-    configure(kafka, topic, dedupWindowSeconds=0)
+    configure(kafka.queen, topic, dedupWindowSeconds=0)
     updates = Updates(kafka, topic, 1000)
 
     def disk_bytes() -> int:

@@ -16,6 +16,7 @@ from erasures import erase
 from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env, poll
+from queue_ops import configure
 from test_kafka_transactions import begin
 from waiting import wait_until
 
@@ -133,7 +134,7 @@ def test_settings_choose_the_advertised_address_and_how_topics_appear(make_broke
 def test_an_encrypted_queue_stores_no_plaintext(make_broker):
     broker = make_broker(**kafka_env(QUEEN_ENCRYPTION_KEY="7" * 64)).start()
     server = Kafka(bootstrap_of(broker))
-    assert broker.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}}).ok
+    configure(broker, "secret", encryptionEnabled=True)
     for topic in ("secret", "open"):
         assert server.produce(topic, [{"value": f"{topic}-value", "key": f"{topic}-key"}]) == [0]
     assert server.read("secret", 1)[0].value() == b"secret-value"

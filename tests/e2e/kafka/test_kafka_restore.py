@@ -7,14 +7,9 @@ from confluent_kafka import Producer
 from backups import back_up, queenctl
 from compacted import PROMPT, read_to_end
 from iceberg_readers import ICEBERG
-from kafka_support import Kafka, bootstrap_of, kafka_env
+from kafka_support import Kafka, bootstrap_of, kafka_env, start_kafka
 from test_lake_verify import ctl
 from waiting import wait_until
-
-
-def start(make_broker, name: str = "data", **settings: str) -> Kafka:
-    broker = make_broker(name, **kafka_env(**settings)).start()
-    return Kafka(bootstrap_of(broker), broker)
 
 
 def start_from(archive, make_broker, **settings: str) -> Kafka:
@@ -25,7 +20,7 @@ def start_from(archive, make_broker, **settings: str) -> Kafka:
 
 
 def start_mirrored(make_broker, bucket) -> Kafka:
-    return start(make_broker, **bucket.settings("*", **ICEBERG))
+    return start_kafka(make_broker, **bucket.settings("*", **ICEBERG))
 
 
 def stop_when_mirrored(kafka: Kafka, records: int) -> None:
@@ -42,7 +37,7 @@ def values(kafka: Kafka, partition: int = 0) -> list[bytes]:
 
 
 def test_idempotent_producers_go_on_after_a_restore(make_broker, work):
-    old, errors = start(make_broker), []
+    old, errors = start_kafka(make_broker), []
     old.topic(name="orders")
     options = {**old.options, "enable.idempotence": True, "reconnect.backoff.max.ms": 100}
 
@@ -105,7 +100,7 @@ def test_a_restore_from_the_lake_keeps_the_white_space_around_a_value(make_broke
     old.produce(old.topic(name="orders"), [{"key": "k", "value": value} for value in sent])
     stop_when_mirrored(old, len(sent))
 
-    new = start(make_broker, "empty")
+    new = start_kafka(make_broker, "empty")
     done = restore_lake(bucket, new)
     assert done.returncode == 0, done.stderr
     assert values(new) == sent

@@ -11,6 +11,7 @@ import history
 from cluster import Cluster
 from harness import BASELINE, BINARY
 from kafka_support import AGAINST_APACHE, Kafka, bootstrap_of, kafka_env
+from queue_ops import dead_letters
 from requirements import require
 from schemas import call, error_codes
 from test_kafka_frames import Connection
@@ -143,19 +144,19 @@ def test_closing_releases_what_was_not_acknowledged(kafka):
         assert settle(consumer) == {"a0": 2}
 
 
-def dead_letters(kafka: Kafka, topic: str) -> list[str]:
-    return [one["errorMessage"] for one in kafka.queen.get("/api/v1/dlq", queue=topic).json()["messages"]]
+def dead_letter_errors(kafka: Kafka, topic: str) -> list[str]:
+    return [letter["errorMessage"] for letter in dead_letters(kafka.queen, topic)]
 
 
 @pytest.mark.parametrize("options, limit", [({}, 5), ({"maxDeliveries": 2}, 2)])
 def test_a_record_that_consumers_close_on_becomes_a_dead_letter_at_the_limit(queen_kafka, options, limit):
     topic, got = keyed_topic(queen_kafka, "a0 a1", **options), []
     for _ in range(limit + 1):
-        assert not dead_letters(queen_kafka, topic) or len(got) == limit
+        assert not dead_letter_errors(queen_kafka, topic) or len(got) == limit
         with worker(queen_kafka, topic) as consumer:
             got += [(record.value(), record.delivery_count()) for record in receive(consumer)]
     assert got == [(b"a0", count + 1) for count in range(limit)] + [(b"a1", 1)]
-    [error] = dead_letters(queen_kafka, topic)
+    [error] = dead_letter_errors(queen_kafka, topic)
     assert error.startswith(f"delivery limit of {limit} reached")
 
 
@@ -184,7 +185,7 @@ def test_the_delivery_limit_holds_a_key_but_a_rejection_does_not(queen_kafka):
             f"/api/v1/consumer-groups/{topic}/queues/{topic}/partitions/{hold['partition']}/release", {}
         ).json()["released"]
         assert [settle(consumer, a0=REJECT) for _ in range(2)] == [{"a0": 1}, {"a1": 1}]
-    assert dead_letters(queen_kafka, topic) == ["rejected by a share consumer"]
+    assert dead_letter_errors(queen_kafka, topic) == ["rejected by a share consumer"]
 
 
 @pytest.mark.full
@@ -199,7 +200,7 @@ def test_the_count_of_deliveries_survives_expiries_and_a_crash_of_the_broker(mak
         broker.start()
         assert [record.delivery_count() for record in receive(second)] == [2]
         assert settle(third) == {"a1": 1}
-        assert dead_letters(kafka, topic) == ["delivery limit of 2 reached: not acknowledged by a share consumer"]
+        assert dead_letter_errors(kafka, topic) == ["delivery limit of 2 reached: not acknowledged by a share consumer"]
 
 
 def test_an_acknowledgement_after_the_end_of_the_lease_is_refused(queen_kafka):
@@ -253,10 +254,10 @@ def test_a_group_reads_from_the_lake_what_retention_has_removed(make_broker, buc
     broker = make_broker(**kafka_env(), **bucket.settings("orders", **history.HISTORY)).start()
     kafka = Kafka(bootstrap_of(broker), broker)
     kafka.configure_group("orders", {"share.auto.offset.reset": "earliest"})
-    history.configure(broker)
-    history.push(broker, ["ada"], range(2))
+    history.configure_history(broker)
+    history.push_history(broker, ["ada"], range(2))
     history.empty_the_log(broker)
-    history.push(broker, ["ada"], range(2, 3))
+    history.push_history(broker, ["ada"], range(2, 3))
     with worker(kafka, "orders") as consumer:
         assert [settle(consumer) for _ in range(3)] == [{f'{{"n": {n}}}': 1} for n in range(3)]
 

@@ -5,7 +5,6 @@ import contextlib
 import os
 import random
 import struct
-import time
 
 import pytest
 from aiokafka.record.util import calc_crc32c
@@ -16,17 +15,14 @@ import history
 from cluster import Cluster
 from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
-from kafka_support import Kafka, bootstrap_of, kafka_env
+from kafka_support import Kafka, bootstrap_of, kafka_env, now_ms
+from queue_ops import configure
 from test_kafka_frames import Connection, frame, produce_frame, record, sized
 from test_kafka_share_groups import receive, worker
 from waiting import wait_until
 
 HOUR = 3_600_000
 LOG_APPEND_TIME = {"message.timestamp.type": "LogAppendTime"}
-
-
-def now_ms() -> int:
-    return int(time.time() * 1000)
 
 
 def offsets_at(kafka: Kafka, topic: str, *times: int | None) -> list[tuple[int, int]]:
@@ -72,7 +68,7 @@ def test_offsets_are_found_by_the_time_of_the_record(kafka):
 def test_lookups_agree_with_fetch_however_a_record_was_written(make_broker, encrypted):
     broker = make_broker(**kafka_env(QUEEN_ENCRYPTION_KEY="7" * 64)).start()
     kafka, rng, first = Kafka(bootstrap_of(broker)), random.Random(1), now_ms() - 24 * HOUR
-    assert broker.post("/api/v1/configure", {"queue": "t", "options": {"encryptionEnabled": encrypted}}).ok
+    configure(broker, "t", encryptionEnabled=encrypted)
 
     def push(*times) -> int:
         items = [{"queue": "t", "partition": "0", "payload": 1, **({"timestamp": at} if at else {})} for at in times]
@@ -198,9 +194,9 @@ def test_pops_search_and_the_table_have_the_log_append_time(make_broker, bucket)
 def test_lookups_continue_into_the_lake(make_broker, bucket):
     broker = make_broker(**kafka_env(), **bucket.settings("orders", **history.HISTORY)).start()
     kafka = Kafka(bootstrap_of(broker))
-    history.configure(broker)
+    history.configure_history(broker)
     produce_at(kafka, "orders", [1000 + 10 * n + n % 3 * 20 for n in range(60)], 50_000, {"batch.num.messages": 5})
-    history.push(broker, ["0"], range(1100))
+    history.push_history(broker, ["0"], range(1100))
     history.empty_the_log(broker)
     produce_at(kafka, "orders", [5, now_ms() + HOUR])
     assert_lookups_match_fetch(kafka, "orders", 0, 1162)

@@ -6,9 +6,10 @@ import subprocess
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Producer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
-from kafka import KafkaProducer
 
+from kafka import KafkaProducer
 from kafka_support import Kafka, bootstrap_of, java, kafka_env
+from queue_ops import configure
 from waiting import wait_until
 
 
@@ -102,7 +103,7 @@ def test_the_limits_of_a_queue_are_topic_configs(queen_kafka):
         AdminClient(queen_kafka.options),
         queen_kafka.topic(config={"queen.rate.limit": "100/s:10", "queen.on.exhausted": "hold"}),
     )
-    assert queen_kafka.queen.post("/api/v1/configure", {"queue": topic, "options": {"maxSize": 7}}).ok
+    configure(queen_kafka.queen, topic, maxSize=7)
     for name, good, bad in [
         ("queen.priority", "-3", "high"),
         ("queen.max.concurrency", "2", "-1"),

@@ -8,7 +8,7 @@ from waiting import wait_until
 GROUP = "billing"
 
 
-def dead_letters(broker, topic: str) -> list:
+def dead_letter_payloads(broker, topic: str) -> list:
     return [letter["data"] for letter in broker.get("/api/v1/dlq", queue=topic).json()["messages"]]
 
 
@@ -17,7 +17,7 @@ def fail_one_message(kafka) -> str:
     topic, broker = kafka.topic(), kafka.queen
     broker.push([{"queue": topic, "partition": "0", "payload": "the only copy"}])
     broker.ack_all(broker.pop(topic, consumerGroup=GROUP, subscriptionMode="all"), GROUP, status="dlq")
-    assert dead_letters(broker, topic) == ["the only copy"]
+    assert dead_letter_payloads(broker, topic) == ["the only copy"]
     return topic
 
 
@@ -44,14 +44,14 @@ def test_a_redrive_skips_the_dead_letters_of_an_earlier_group(queen_kafka, reuse
 
     redrive = broker.post("/api/v1/redrives", {"queue": topic}).json()
     assert (redrive["total"], redrive["skipped"]) == (0, 1)
-    assert dead_letters(broker, topic) == ["the only copy"]
+    assert dead_letter_payloads(broker, topic) == ["the only copy"]
 
 
 def test_redriven_messages_become_dead_letters_when_their_group_is_deleted(queen_kafka):
     broker, topic = queen_kafka.queen, fail_one_message(queen_kafka)
     assert broker.post("/api/v1/redrives", {"queue": topic}).json()["total"] == 1
-    wait_until(lambda: dead_letters(broker, topic) == [])
+    wait_until(lambda: dead_letter_payloads(broker, topic) == [])
 
     delete_group(broker, topic)
     commit_an_offset(queen_kafka, topic)
-    assert dead_letters(broker, topic) == ["the only copy"]
+    assert dead_letter_payloads(broker, topic) == ["the only copy"]

@@ -7,9 +7,11 @@ import uuid
 
 import pytest
 import zstandard
-from published_client import payloads, pinned, push, statuses, with_client
 from queen.http.pop_frames import decode_pop_frames
 from queen.http.push_binary import PushBatch, encode_push_binary, encode_push_frames, encode_transaction_frames
+
+from api_errors import assert_error
+from published_client import payloads, pinned, push, statuses, with_client
 from test_encryption import KEY, assert_nowhere, set_encryption
 
 PUSH, TRANSACTION = "/api/v1/push", "/api/v1/transaction"
@@ -34,10 +36,6 @@ def framed_body(frames: bytes, count: int = 1, queue: bytes = b"q") -> bytes:
 
 def frame(flags: int = 0, transaction_id: bytes = b"t", message_id: bytes = bytes(16)) -> bytes:
     return sized(bytes([flags]) + message_id + sized(transaction_id, "H") + b"1")
-
-
-def assert_rejected(response, status: int, text: str):
-    assert response.status_code == status and text in response.json()["error"], response.text
 
 
 async def push_pop_and_forward(client):
@@ -65,9 +63,9 @@ async def test_client_with_compressed_push(client):
 @every_form
 def test_payloads_are_validated_like_json_pushes(broker, path, encode):
     for payload in (b"", b"{", b'1,"offset":7', b"1 2", b'"\xff"', b'"\n"', b"[" * 1025 + b"]" * 1025):
-        assert_rejected(broker.post(path, encode([PushBatch("q", "", [b"1", payload])])), 400, "payload of message 1")
-    assert_rejected(broker.post(path, encode([PushBatch("", "p", [b"1"])])), 400, "queue must not be empty")
-    assert_rejected(broker.post(path, encode([PushBatch("q" * 500, "p", [b"1"])])), 413, "447")
+        assert_error(broker.post(path, encode([PushBatch("q", "", [b"1", payload])])), 400, "payload of message 1")
+    assert_error(broker.post(path, encode([PushBatch("", "p", [b"1"])])), 400, "queue must not be empty")
+    assert_error(broker.post(path, encode([PushBatch("q" * 500, "p", [b"1"])])), 413, "447")
     assert broker.post(path, encode([PushBatch("q", "", [b' {"a": 1.0}\n', b"null"])])).ok
     response = broker.get("/api/v1/pop/queue/q/partition/Default")
     assert '"data":{"a": 1.0},' in response.text and payloads(response.json()["messages"]) == [{"a": 1}, None]
@@ -106,7 +104,7 @@ def test_frames_are_checked_and_keep_their_message_id(broker):
         (framed_body(frame(transaction_id=b"\xff")), "transactionId"),
         (framed_body(frame(), queue=b"\xff"), "queue"),
     ]:
-        assert_rejected(broker.post(PUSH, body), 400, text)
+        assert_error(broker.post(PUSH, body), 400, text)
     chosen = uuid.uuid4()
     assert broker.post(PUSH, framed_body(frame(message_id=chosen.bytes))).json()[0]["message_id"] == str(chosen)
     assert broker.pop("q")["messages"][0]["id"] == str(chosen)
@@ -117,13 +115,13 @@ def test_decompressed_size_and_message_count_are_bounded(make_broker):
     half = PushBatch("q", "p", [b'"' + b"x" * 600_000 + b'"'])
     for path, encode in (FORMS[name] for name in ("zstd", "framed", "transaction")):
         assert broker.post(path, encode([half])).ok
-        assert_rejected(broker.post(path, encode([half, half])), 413, "QUEEN_MAX_BODY_BYTES")
+        assert_error(broker.post(path, encode([half, half])), 413, "QUEEN_MAX_BODY_BYTES")
     understated = b"QPB1\x01" + struct.pack("<I", 100) + zstandard.compress(bytes(1 << 26))
-    assert_rejected(broker.post(PUSH, understated), 400, "more than 100 bytes")
-    assert_rejected(
+    assert_error(broker.post(PUSH, understated), 400, "more than 100 bytes")
+    assert_error(
         broker.post(PUSH, encode_push_binary([PushBatch("q", "p", [b"1"] * 50_001)] * 2)), 413, "100000 messages"
     )
-    assert_rejected(broker.post(PUSH, b"QPB1\0\xff\xff\xff\xff"), 413, "100000 groups")
+    assert_error(broker.post(PUSH, b"QPB1\0\xff\xff\xff\xff"), 413, "100000 groups")
 
 
 def test_decompressed_bytes_count_against_the_body_budget(make_broker):
@@ -162,7 +160,7 @@ def test_counts_replace_the_results(broker):
     assert [(r["type"], r["index"]) for r in result["results"]] == [("kv", 4)]
     assert response.headers["Queen-Ignored"] == "body.kv.x"
     acks = {"acknowledgments": [second, {**second, "transactionId": "unknown"}]}
-    assert_rejected(broker.post("/api/v1/ack/batch", {**acks, "answer": "count"}), 400, "answer")
+    assert_error(broker.post("/api/v1/ack/batch", {**acks, "answer": "count"}), 400, "answer")
     counts = broker.post("/api/v1/ack/batch", {**acks, "answer": "counts"}).json()
     assert counts.pop("error") and counts == {"count": 2, "success": 1, "failed": 1}
 
@@ -219,4 +217,4 @@ def test_a_frame_of_empty_blocks_is_rejected(broker):
         lambda blocks: b"QPB1\x08" + group + sized(padded(frame(), blocks)),
     ):
         assert broker.session.post(broker.url(PUSH), data=body(100)).ok
-        assert_rejected(broker.session.post(broker.url(PUSH), data=body(100_000)), 400, "too many frames or blocks")
+        assert_error(broker.session.post(broker.url(PUSH), data=body(100_000)), 400, "too many frames or blocks")

@@ -9,7 +9,6 @@ from queen import Queen
 
 from published_client import collector, make, pinned, push, statuses, with_client
 
-
 # ---- push suite ----
 
 

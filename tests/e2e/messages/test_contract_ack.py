@@ -7,14 +7,11 @@ import time
 
 import pytest
 
+from queue_ops import ids_of, item, message_counts
 from waiting import wait_until
 
 IDS = "abc"
 NO_LEASE = object()
-
-
-def item(queue="q", partition="p", payload=1, **more):
-    return {"queue": queue, "partition": partition, "payload": payload, **more}
 
 
 def options(broker, **values):
@@ -29,7 +26,7 @@ def leased(broker, ids=IDS, **params):
     return got
 
 
-def ack(broker, popped, items, group=None, lease=None):
+def ack_by_id(broker, popped, items, group=None, lease=None):
     """Acks `items`, which are (transaction id, status) pairs. Returns the results in the same order."""
     lease = popped["leaseId"] if lease is None else lease
     body = {
@@ -55,14 +52,6 @@ def ack(broker, popped, items, group=None, lease=None):
     return rows
 
 
-def ids_of(response):
-    return [m["transactionId"] for m in response["messages"]] if response else []
-
-
-def counts(broker):
-    return broker.get("/api/v1/resources/queues").json()["queues"][0]["messages"]
-
-
 # retryLimit, dead letters on, items, cursor, lease released, dead letters
 TABLE = [
     (3, True, [("c", "completed")], 2, True, 0),
@@ -86,42 +75,42 @@ TABLE = [
 def test_ack_status_combinations(broker, limit, dead, items, cursor, released, dead_lettered):
     options(broker, retryDelay=0, retryLimit=limit, deadLetterQueue=dead, dlqAfterMaxRetries=dead)
     got = leased(broker, leaseSeconds=60)
-    rows = ack(broker, got, items)
+    rows = ack_by_id(broker, got, items)
     assert {r["leaseReleased"] for r in rows} == {released}
     assert (
         sum(r["dlq"] for r in {r["transactionId"]: r for r in rows}.values())
         == dead_lettered
-        == counts(broker)["deadLetter"]
+        == message_counts(broker)["deadLetter"]
     )
     if released:
         assert ids_of(broker.pop("q", "p")) == list(IDS[cursor + 1 :])
     else:
         assert broker.pop("q", "p") is None
-        rest = ack(broker, got, [("c", "completed")])[0]
+        rest = ack_by_id(broker, got, [("c", "completed")])[0]
         assert rest["success"] and rest["leaseReleased"]
 
 
 def test_acking_an_earlier_message_after_a_later_one_is_a_noop(broker):
     got = leased(broker)
-    ack(broker, got, [("b", "completed")])
-    row = ack(broker, got, [("a", "completed")])[0]
+    ack_by_id(broker, got, [("b", "completed")])
+    row = ack_by_id(broker, got, [("a", "completed")])[0]
     assert (row["success"], row["noop"], row["error"]) == (True, True, None)
 
 
 @pytest.mark.parametrize("status", ["failed", "retry", "dlq"])
 def test_a_nack_behind_the_cursor_is_unresolvable(broker, status):
     got = leased(broker)
-    ack(broker, got, [("b", "completed")])
-    row = ack(broker, got, [("a", status)])[0]
+    ack_by_id(broker, got, [("b", "completed")])
+    row = ack_by_id(broker, got, [("a", status)])[0]
     assert row["success"] is False and "unresolvable" in row["error"] and row["leaseReleased"] is False
-    assert ack(broker, got, [("c", "completed")])[0]["leaseReleased"] is True
+    assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True
 
 
 def test_an_ack_without_a_lease_id_keeps_the_lease(broker):
     got = leased(broker, leaseSeconds=60)
-    row = ack(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
+    row = ack_by_id(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
     assert row["success"] is True and row["leaseReleased"] is False and broker.pop("q", "p") is None
-    assert ack(broker, got, [("c", "completed")], lease="")[0]["leaseReleased"] is True
+    assert ack_by_id(broker, got, [("c", "completed")], lease="")[0]["leaseReleased"] is True
 
 
 def test_body_forms_and_status_values(broker):
@@ -197,7 +186,7 @@ def test_a_foreign_partition_is_an_unknown_one(make_broker):
 def test_an_item_outside_the_batch_fails_alone(broker):
     broker.push([item(transactionId=t) for t in "abcd"])
     got = broker.pop("q", "p", batch=2)
-    rows = ack(broker, got, [("a", "completed"), ("d", "completed"), ("b", "completed")])
+    rows = ack_by_id(broker, got, [("a", "completed"), ("d", "completed"), ("b", "completed")])
     assert [r["success"] for r in rows] == [True, False, True] and "unresolvable" in rows[1]["error"]
     assert ids_of(broker.pop("q", "p")) == ["c", "d"]
 
@@ -205,25 +194,25 @@ def test_an_item_outside_the_batch_fails_alone(broker):
 def test_an_expired_lease_is_fenced_and_a_bare_ack_is_not(broker, clock):
     got = leased(broker, leaseSeconds=1)
     clock.advance(1.1)
-    assert ack(broker, got, [("c", "completed")])[0]["error"] == "invalid or expired lease"
-    row = ack(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
+    assert ack_by_id(broker, got, [("c", "completed")])[0]["error"] == "invalid or expired lease"
+    row = ack_by_id(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
     assert row["success"] is True and ids_of(broker.pop("q", "p")) == ["c"]
 
 
 def test_a_bare_nack_without_a_lease_does_nothing(broker, clock):
     got = leased(broker, leaseSeconds=1)
     clock.advance(1.1)
-    row = ack(broker, got, [("a", "dlq")], lease=NO_LEASE)[0]
+    row = ack_by_id(broker, got, [("a", "dlq")], lease=NO_LEASE)[0]
     assert row["success"] is True and row["dlq"] is False
-    assert ids_of(broker.pop("q", "p")) == list(IDS) and counts(broker)["deadLetter"] == 0
+    assert ids_of(broker.pop("q", "p")) == list(IDS) and message_counts(broker)["deadLetter"] == 0
 
 
 def test_a_repeated_ack_returns_the_same_result(broker):
     got = leased(broker)
     for _ in range(3):
-        rows = ack(broker, got, [(t, "completed") for t in IDS])
+        rows = ack_by_id(broker, got, [(t, "completed") for t in IDS])
         assert [(r["success"], r["leaseReleased"]) for r in rows] == [(True, True)] * 3
-    stale = ack(broker, got, [("never", "completed")])[0]
+    stale = ack_by_id(broker, got, [("never", "completed")])[0]
     assert stale["success"] is False
 
 
@@ -231,32 +220,36 @@ def test_a_repeated_ack_that_created_dead_letters(broker):
     options(broker, retryLimit=0)
     got = leased(broker)
     body = [("a", "failed"), ("b", "completed"), ("c", "dlq")]
-    ack(broker, got, body)
-    assert [r["success"] for r in ack(broker, got, body)] == [True] * 3 and counts(broker)["deadLetter"] == 2
+    ack_by_id(broker, got, body)
+    assert [r["success"] for r in ack_by_id(broker, got, body)] == [True] * 3 and message_counts(broker)[
+        "deadLetter"
+    ] == 2
 
 
 def test_a_release_for_redelivery_is_not_remembered(broker):
     got = leased(broker)
-    ack(broker, got, [("a", "retry")])
-    assert ack(broker, got, [("a", "retry")])[0]["error"] == "invalid or expired lease"
+    ack_by_id(broker, got, [("a", "retry")])
+    assert ack_by_id(broker, got, [("a", "retry")])[0]["error"] == "invalid or expired lease"
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
 def test_a_repeated_ack_is_recognised_after_a_restart(broker, how):
     got = leased(broker)
     body = [(t, "completed") for t in IDS]
-    ack(broker, got, body)
+    ack_by_id(broker, got, body)
     getattr(broker, how)()
     broker.start()
-    assert all(r["success"] and r["leaseReleased"] for r in ack(broker, got, body)) and broker.pop("q", "p") is None
+    assert (
+        all(r["success"] and r["leaseReleased"] for r in ack_by_id(broker, got, body)) and broker.pop("q", "p") is None
+    )
 
 
 def test_a_finished_message_is_recognised(broker):
     got = leased(broker)
-    ack(broker, got, [("c", "completed")])
-    row = ack(broker, got, [("a", "completed")], lease=NO_LEASE)[0]
+    ack_by_id(broker, got, [("c", "completed")])
+    row = ack_by_id(broker, got, [("a", "completed")], lease=NO_LEASE)[0]
     assert (row["success"], row["noop"]) == (True, True)
-    row = ack(broker, got, [("a", "failed")], lease=NO_LEASE)[0]
+    row = ack_by_id(broker, got, [("a", "failed")], lease=NO_LEASE)[0]
     assert row["success"] is False and "unresolvable" in row["error"]
 
 
@@ -277,7 +270,7 @@ def test_targets_are_independent(broker):
     rows = broker.post("/api/v1/ack/batch", body).json()
     assert [r["success"] for r in rows] == [m["partition"] == "x" for m in got["messages"]]
     nack = [m for m in got["messages"] if m["partition"] == "y"][0]
-    assert ack(broker, nack, [("y0", "failed")])[0]["success"] is True
+    assert ack_by_id(broker, nack, [("y0", "failed")])[0]["success"] is True
 
 
 def max_push_latency_during(broker, call):
@@ -300,9 +293,11 @@ def test_an_ack_of_many_unknown_ids_does_not_delay_pushes(broker):
         broker.push([item(transactionId=f"m{part}-{i}") for i in range(10_000)])
     broker.pop("q", "p", batch=199_000, commitOnDelivery="true")
     got = broker.pop("q", "p", batch=1000)
-    worst = max_push_latency_during(broker, lambda: ack(broker, got, [(f"never{i}", "completed") for i in range(5000)]))
+    worst = max_push_latency_during(
+        broker, lambda: ack_by_id(broker, got, [(f"never{i}", "completed") for i in range(5000)])
+    )
     assert worst < 0.5, f"a push waited {worst:.2f} s behind one ack"
-    assert ack(broker, got, [(got["messages"][-1]["transactionId"], "completed")])[0]["success"] is True
+    assert ack_by_id(broker, got, [(got["messages"][-1]["transactionId"], "completed")])[0]["success"] is True
 
 
 @pytest.mark.full
@@ -312,7 +307,7 @@ def test_a_large_batch_is_nacked_promptly(broker, status):
     """The cost of a nack is linear in the number of items."""
     got = leased(broker, [f"m{i}" for i in range(10_000)], batch=10_000)
     started = time.monotonic()
-    rows = ack(broker, got, [(m["transactionId"], status) for m in got["messages"]])
+    rows = ack_by_id(broker, got, [(m["transactionId"], status) for m in got["messages"]])
     assert all(r["success"] for r in rows) and time.monotonic() - started < 3
 
 
@@ -354,19 +349,19 @@ def test_random_acks_follow_the_rules(broker, limit, files):
         broker.push([item(partition=part, transactionId=t) for t in ids])
         got = broker.pop("q", part, leaseSeconds=60)
         if limit == 1 and case % 2:
-            ack(broker, got, [("a", "failed")])
+            ack_by_id(broker, got, [("a", "failed")])
             got, counter = broker.pop("q", part, leaseSeconds=60), 1
         items = [
             (rng.randrange(4), rng.choice(["completed", "completed", "failed", "retry", "dlq"]))
             for _ in range(rng.randint(1, 6))
         ]
-        rows = ack(broker, got, [(ids[o], s) for o, s in items])
+        rows = ack_by_id(broker, got, [(ids[o], s) for o, s in items])
         cursor, released, dead_lettered = model(items, 4, limit, counter, files)
         dead += dead_lettered
         assert all(r["success"] and r["leaseReleased"] == released for r in rows), (case, items, rows)
-        assert counts(broker)["deadLetter"] == dead, (case, items, rows)
+        assert message_counts(broker)["deadLetter"] == dead, (case, items, rows)
         if not released:
-            ack(broker, got, [(t, "retry") for t in ids[cursor + 1 : cursor + 2]])
+            ack_by_id(broker, got, [(t, "retry") for t in ids[cursor + 1 : cursor + 2]])
         assert ids_of(broker.pop("q", part)) == list(ids[cursor + 1 :]), (case, items)
 
 
@@ -408,11 +403,11 @@ def test_delivery_attempt(broker, clock):
         clock.advance(1.1)
         got = broker.pop("q", "p", leaseSeconds=1)
         attempts.append(got["messages"][0]["deliveryAttempt"])
-    ack(broker, got, [("a", "retry")])
+    ack_by_id(broker, got, [("a", "retry")])
     got = broker.pop("q", "p", leaseSeconds=1)
     attempts.append(got["messages"][0]["deliveryAttempt"])
     assert attempts == [1, 2, 3, 4]
-    ack(broker, got, [("a", "completed")])
+    ack_by_id(broker, got, [("a", "completed")])
     clock.advance(1.1)
     assert broker.pop("q", "p")["messages"][0]["deliveryAttempt"] == 5
 
@@ -425,9 +420,9 @@ def test_expiry_spends_no_budget(broker, clock):
         got = broker.pop("q", "p", leaseSeconds=1)
     dead_lettered = []
     for _ in range(3):
-        dead_lettered.append(ack(broker, got, [("a", "failed")])[0]["dlq"])
+        dead_lettered.append(ack_by_id(broker, got, [("a", "failed")])[0]["dlq"])
         got = broker.pop("q", "p") or got
-    assert dead_lettered == [False, False, True] and counts(broker)["deadLetter"] == 1
+    assert dead_lettered == [False, False, True] and message_counts(broker)["deadLetter"] == 1
 
 
 def test_retry_spends_no_budget(broker):
@@ -435,20 +430,20 @@ def test_retry_spends_no_budget(broker):
     got = leased(broker, "a")
     dead_lettered = []
     for status in ["retry"] * 6 + ["failed"] * 4:
-        row = ack(broker, got, [("a", status)])[0]
+        row = ack_by_id(broker, got, [("a", status)])[0]
         dead_lettered.append(row["dlq"])
         delayed = status == "failed" and not row["dlq"]
         got = broker.pop("q", "p", wait="true" if delayed else "false") or got
-    assert dead_lettered == [False] * 9 + [True] and counts(broker)["deadLetter"] == 1
+    assert dead_lettered == [False] * 9 + [True] and message_counts(broker)["deadLetter"] == 1
 
 
 def test_a_conflated_lease_settles_by_its_message(broker):
     """Only an ack of the delivered message settles the conflated range."""
     broker.push([item(transactionId=str(i)) for i in range(5)])
     got = broker.pop("q", consumerGroup="g", conflation="true", subscriptionMode="all")
-    assert ack(broker, got, [("3", "completed")], "g")[0]["success"] is False
-    row = ack(broker, got, [("4", "completed")], "g")[0]
-    assert row["success"] and row["leaseReleased"] and counts(broker)["pending"] == 0
+    assert ack_by_id(broker, got, [("3", "completed")], "g")[0]["success"] is False
+    row = ack_by_id(broker, got, [("4", "completed")], "g")[0]
+    assert row["success"] and row["leaseReleased"] and message_counts(broker)["pending"] == 0
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
@@ -461,15 +456,15 @@ def test_leases_survive_a_restart(broker, how, clock):
     clock.advance(0.2)
     again = broker.pop("q", "p")
     assert again["messages"][0]["deliveryAttempt"] == 2
-    assert ack(broker, got, [("a", "completed")])[0]["error"] == "invalid or expired lease"
+    assert ack_by_id(broker, got, [("a", "completed")])[0]["error"] == "invalid or expired lease"
 
 
 def test_a_live_lease_can_be_acked_after_kill9(broker):
     got = leased(broker)
-    ack(broker, got, [("a", "completed")])
+    ack_by_id(broker, got, [("a", "completed")])
     broker.kill9()
     broker.start()
-    assert ack(broker, got, [("c", "completed")])[0]["leaseReleased"] is True and broker.pop("q", "p") is None
+    assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True and broker.pop("q", "p") is None
 
 
 @pytest.mark.serial

@@ -8,18 +8,12 @@ import time
 
 import pytest
 
+from memory import resident_bytes
+from queue_ops import data_of, item
 from waiting import wait_until
 
 TIMESTAMP = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$")
 UUID7 = re.compile(r"^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$")
-
-
-def item(queue="q", partition="p", payload=1, **more):
-    return {"queue": queue, "partition": partition, "payload": payload, **more}
-
-
-def data_of(response):
-    return [m["data"] for m in response["messages"]] if response else []
 
 
 def raw(broker, request: bytes, seconds: float = 20) -> bytes:
@@ -482,9 +476,8 @@ def test_commit_at_delivery(broker, name):
     assert data_of(broker.pop("q", batch=2)) == [2, 3]
 
 
-def resident_mib(broker):
-    with open(f"/proc/{broker.process.pid}/status") as status:
-        return [int(line.split()[1]) // 1024 for line in status if line.startswith("VmRSS")][0]
+def resident_mib(broker) -> int:
+    return resident_bytes(broker) >> 20
 
 
 @pytest.mark.full

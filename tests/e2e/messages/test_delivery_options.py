@@ -4,26 +4,12 @@ import uuid
 
 import pytest
 
+from queue_ops import configure, data_of, push
+
 
 @pytest.fixture
 def queue():
     return f"time-{uuid.uuid4()}"
-
-
-def push(broker, queue, *payloads, partition="p", ids=None):
-    items = [{"queue": queue, "partition": partition, "payload": payload} for payload in payloads]
-    for item, given in zip(items, ids or []):
-        item["transactionId"] = given
-    return broker.push(items)
-
-
-def configure(broker, queue, **options):
-    response = broker.post("/api/v1/configure", {"queue": queue, "options": options})
-    assert response.status_code == 200, response.text
-
-
-def data(popped):
-    return [message["data"] for message in popped["messages"]] if popped else []
 
 
 def conflating(broker, queue, **more):
@@ -34,23 +20,23 @@ def test_a_nack_of_a_conflated_message_delivers_the_newest_message(broker, queue
     configure(broker, queue, retryDelay=0)
     push(broker, queue, 1, 2, 3)
     first = conflating(broker, queue)
-    assert data(first) == [3] and first["messages"][0]["deliveryAttempt"] == 1
+    assert data_of(first) == [3] and first["messages"][0]["deliveryAttempt"] == 1
     push(broker, queue, 4)
     assert broker.ack_all(first, group="g", status="failed")[0]["success"] is True
     again = conflating(broker, queue)
-    assert data(again) == [4] and again["messages"][0]["deliveryAttempt"] == 2
+    assert data_of(again) == [4] and again["messages"][0]["deliveryAttempt"] == 2
     broker.ack_all(again, group="g")
-    assert data(conflating(broker, queue)) == []
+    assert data_of(conflating(broker, queue)) == []
 
 
 def test_conflation_affects_only_the_conflating_group(broker, queue):
     push(broker, queue, *range(1000))
     only = conflating(broker, queue)
-    assert data(only) == [999] and only["conflation"] is True
+    assert data_of(only) == [999] and only["conflation"] is True
     broker.ack_all(only, group="g")
-    assert data(conflating(broker, queue)) == []
+    assert data_of(conflating(broker, queue)) == []
     other = broker.pop(queue, consumerGroup="h", subscriptionMode="all", batch=1000)
-    assert data(other) == list(range(1000)) and "conflation" not in other
+    assert data_of(other) == list(range(1000)) and "conflation" not in other
     assert len(broker.fetch_all(queue, "p")) == 1000
 
 
@@ -58,26 +44,26 @@ def test_a_conflated_claim_counts_once_towards_the_batch(broker, queue):
     for name in ("a", "b", "c"):
         push(broker, queue, f"{name}1", f"{name}2", partition=name)
     popped = broker.pop(queue, consumerGroup="g", conflation="true", subscriptionMode="all", batch=2, partitions=3)
-    assert len(data(popped)) == 2 and all(payload.endswith("2") for payload in data(popped))
+    assert len(data_of(popped)) == 2 and all(payload.endswith("2") for payload in data_of(popped))
 
 
 def test_an_expired_lease_inside_a_window_waits_for_the_window(broker, queue, clock):
     """The window is checked before the lease, so an expired lease is not redelivered until the window ends."""
     configure(broker, queue, leaseTime=1, windowBuffer=0)
     push(broker, queue, 1)
-    assert data(broker.pop(queue, "p")) == [1]
+    assert data_of(broker.pop(queue, "p")) == [1]
     configure(broker, queue, leaseTime=1, windowBuffer=3)
     push(broker, queue, 2)
     clock.advance(1.5)
     assert broker.pop(queue, "p") is None
     clock.advance(1.6)
-    assert data(broker.pop(queue, "p", batch=9)) == [1, 2]
+    assert data_of(broker.pop(queue, "p", batch=9)) == [1, 2]
 
 
 def test_an_active_lease_outlasts_the_delay(broker, queue, clock):
     configure(broker, queue, leaseTime=30)
     push(broker, queue, 1)
-    assert data(broker.pop(queue, "p")) == [1]
+    assert data_of(broker.pop(queue, "p")) == [1]
     configure(broker, queue, leaseTime=30, delayedProcessing=1)
     push(broker, queue, 2)
     clock.advance(1.3)
@@ -98,7 +84,7 @@ def test_partitions_of_an_autopilot_pop_share_one_lease(broker, queue):
     for name in ("a", "b", "c"):
         push(broker, queue, name, partition=name)
     popped = broker.pop(queue, autopilot="true")
-    assert sorted(data(popped)) == ["a", "b", "c"] and popped["partitionsClaimed"] == 3
+    assert sorted(data_of(popped)) == ["a", "b", "c"] and popped["partitionsClaimed"] == 3
     assert {message["leaseId"] for message in popped["messages"]} == {popped["leaseId"]}
 
 
@@ -106,14 +92,14 @@ def test_a_value_that_was_sent_is_never_changed_by_autopilot(broker, queue):
     for name in ("a", "b", "c"):
         push(broker, queue, 1, 2, 3, partition=name)
     popped = broker.pop(queue, autopilot="true", batch=2, partitions=1)
-    assert len(data(popped)) == 2 and popped["partitionsClaimed"] == 1
+    assert len(data_of(popped)) == 2 and popped["partitionsClaimed"] == 1
 
 
 def test_a_pinned_pop_ignores_autopilot(broker, queue):
     push(broker, queue, *range(300))
     plain = broker.pop(queue, "p", consumerGroup="plain", subscriptionMode="all")
     popped = broker.pop(queue, "p", consumerGroup="asks", subscriptionMode="all", autopilot="true")
-    assert data(popped) == data(plain) and "autopilot" not in popped
+    assert data_of(popped) == data_of(plain) and "autopilot" not in popped
     assert broker.get(f"/api/v1/pop/queue/{queue}-none", autopilot="true").content == b""
 
 
@@ -122,7 +108,7 @@ def test_dedup_ignores_the_payload(broker, queue):
     second = push(broker, queue, "two", ids=["x"])[0]
     assert (first["status"], second["status"]) == ("queued", "duplicate")
     assert (second["message_id"], second["offset"]) == (first["message_id"], 0)
-    assert data(broker.pop(queue, "p", batch=9)) == ["one"]
+    assert data_of(broker.pop(queue, "p", batch=9)) == ["one"]
 
 
 def test_messages_without_an_id_are_not_deduplicated(broker, queue):
@@ -153,4 +139,4 @@ def test_an_id_repeated_in_a_transaction_is_stored_once(broker, queue):
         "/api/v1/transaction", {"operations": [{"type": "push", "items": [item, {**item, "payload": 2}]}]}
     ).json()
     assert response["success"] is True and response["results"][1]["duplicate"] is True
-    assert data(broker.pop(queue, "p", batch=9)) == [1]
+    assert data_of(broker.pop(queue, "p", batch=9)) == [1]

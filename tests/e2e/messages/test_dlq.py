@@ -19,7 +19,7 @@ def delete(broker, path: str, **kwargs) -> requests.Response:
     return broker.session.delete(broker.url(path), timeout=60, **kwargs)
 
 
-def dead_letters(broker, **params) -> dict:
+def dead_letter_page(broker, **params) -> dict:
     response = broker.get("/api/v1/dlq", **params)
     assert response.status_code == 200, response.text
     return response.json()
@@ -87,21 +87,26 @@ def test_the_list_is_newest_first_filtered_and_paged(broker):
     push_dead_letters(broker, "a", ["1", "2", "3"])
     push_dead_letters(broker, "b", ["4"])
     pop_and_dead_letter(broker, "a", ["1"], "h")
-    assert [m["transactionId"] for m in dead_letters(broker)["messages"]] == ["1", "4", "3", "2", "1"]
-    assert [m["transactionId"] for m in dead_letters(broker, queue="a", consumerGroup="g")["messages"]] == [
+    assert [m["transactionId"] for m in dead_letter_page(broker)["messages"]] == ["1", "4", "3", "2", "1"]
+    assert [m["transactionId"] for m in dead_letter_page(broker, queue="a", consumerGroup="g")["messages"]] == [
         "3",
         "2",
         "1",
     ]
-    page = dead_letters(broker, queue="a", limit=2, offset=1)
+    page = dead_letter_page(broker, queue="a", limit=2, offset=1)
     assert [m["transactionId"] for m in page["messages"]] == ["3", "2"]
     assert page["total"] == 4 and page["pagination"] == {"limit": 2, "offset": 1}
-    assert dead_letters(broker, queue="none") == {"messages": [], "total": 0, "pagination": {"limit": 100, "offset": 0}}
+    assert dead_letter_page(broker, queue="none") == {
+        "messages": [],
+        "total": 0,
+        "pagination": {"limit": 100, "offset": 0},
+    }
     # Values are clamped. Extra parameters and empty filters are ignored.
-    assert dead_letters(broker, limit=0, offset=-5)["pagination"] == {"limit": 1, "offset": 0}
-    assert dead_letters(broker, limit=9999)["pagination"] == {"limit": 1000, "offset": 0}
+    assert dead_letter_page(broker, limit=0, offset=-5)["pagination"] == {"limit": 1, "offset": 0}
+    assert dead_letter_page(broker, limit=9999)["pagination"] == {"limit": 1000, "offset": 0}
     assert (
-        dead_letters(broker, **{"partition": "", "from": "", "to": "", "queue": "", "consumerGroup": ""})["total"] == 5
+        dead_letter_page(broker, **{"partition": "", "from": "", "to": "", "queue": "", "consumerGroup": ""})["total"]
+        == 5
     )
     for bad in ({"limit": "x"}, {"offset": "1.5"}, {"to": "x"}):
         assert broker.get("/api/v1/dlq", **bad).status_code == 400
@@ -117,11 +122,11 @@ def test_a_purge_covers_a_queue_or_one_group(broker):
         200,
         {"success": True, "queue": "a", "consumerGroup": "h", "deleted": 2},
     )
-    assert dead_letters(broker)["total"] == 3
+    assert dead_letter_page(broker)["total"] == 3
     response = delete(broker, "/api/v1/dlq?queue=a")
     assert response.json() == {"success": True, "queue": "a", "consumerGroup": None, "deleted": 2}
     assert delete(broker, "/api/v1/dlq?queue=a").json()["deleted"] == 0
-    assert [m["queue"] for m in dead_letters(broker)["messages"]] == ["b"]
+    assert [m["queue"] for m in dead_letter_page(broker)["messages"]] == ["b"]
     assert len(broker.fetch_all("a", "p")) == 2
     for path in ("/api/v1/dlq", "/api/v1/dlq?queue=", "/api/v1/dlq?consumerGroup=g"):
         response = delete(broker, path)
@@ -140,9 +145,9 @@ def test_a_purge_of_more_than_one_step(broker):
     broker.push([{"queue": "a", "partition": "p", "transactionId": i, "payload": 1} for i in ids])
     popped = broker.pop("a", "p", batch=1_500, consumerGroup="g", subscriptionMode="all")
     broker.ack_all(popped, "g", "dlq")
-    assert dead_letters(broker, queue="a", limit=1)["total"] == 1_500
+    assert dead_letter_page(broker, queue="a", limit=1)["total"] == 1_500
     assert delete(broker, "/api/v1/dlq?queue=a").json()["deleted"] == 1_500
-    assert dead_letters(broker)["total"] == 0
+    assert dead_letter_page(broker)["total"] == 0
 
 
 def test_a_message_is_deleted_from_the_dead_letters_only(broker):
@@ -177,7 +182,7 @@ def test_a_replay_moves_the_message_to_the_end_of_its_partition(broker):
     broker.push([{"queue": "meters", "partition": "unit-7", "transactionId": "read-7", "payload": {"kwh": 12.5}}])
     pop_and_dead_letter(broker, "meters", ["read-7"], "billing", "unit-7")
     broker.push([{"queue": "meters", "partition": "unit-7", "transactionId": "later", "payload": 1}])
-    row = dead_letters(broker)["messages"][0]
+    row = dead_letter_page(broker)["messages"][0]
     response = broker.post(f"/api/v1/dlq/{row['id']}/replay", "")
     assert response.status_code == 200
     body = response.json()
@@ -202,7 +207,7 @@ def test_a_replay_moves_the_message_to_the_end_of_its_partition(broker):
     }
     records = broker.fetch_all("meters", "unit-7")
     assert [r["transactionId"] for r in records] == ["read-7", "later", f"dlq:{row['id']}"]
-    assert dead_letters(broker)["total"] == 0
+    assert dead_letter_page(broker)["total"] == 0
     for group in ("billing", "other"):
         popped = broker.pop("meters", "unit-7", consumerGroup=group, subscriptionMode="all")["messages"]
         assert popped[-1]["transactionId"] == f"dlq:{row['id']}" and popped[-1]["data"] == {"kwh": 12.5}
@@ -221,7 +226,7 @@ def test_a_replayed_payload_is_the_same_text(broker, payload):
         "/api/v1/push", f'{{"items":[{{"queue":"a","partition":"p","transactionId":"t","payload":{payload}}}]}}'
     )
     pop_and_dead_letter(broker, "a", ["t"], "g")
-    row = dead_letters(broker)["messages"][0]
+    row = dead_letter_page(broker)["messages"][0]
     assert broker.post(f"/api/v1/dlq/{row['id']}/replay", {}).json()["result"] == "moved"
     response = broker.post("/api/v1/fetch", {"entries": [{"queue": "a", "partition": "p", "offset": 0}]})
     assert [r["payload"] for r in response.json()["entries"][0]["records"]] == [json.loads(payload)] * 2
@@ -231,7 +236,7 @@ def test_a_replayed_payload_is_the_same_text(broker, payload):
 def test_a_replay_can_override_the_destination(broker):
     """The queue and the partition can be overridden. Each defaults to the original."""
     push_dead_letters(broker, "a", ["1", "2", "3"])
-    ids = {m["transactionId"]: m["id"] for m in dead_letters(broker)["messages"]}
+    ids = {m["transactionId"]: m["id"] for m in dead_letter_page(broker)["messages"]}
     body = broker.post(f"/api/v1/dlq/{ids['1']}/replay", {"queue": "b"}).json()
     assert (body["queue"], body["partition"], body["replayedAs"]["queueName"]) == ("b", "p", "b")
     body = broker.post(f"/api/v1/dlq/{ids['2']}/replay", {"partition": "x", "queue": None}).json()
@@ -240,13 +245,13 @@ def test_a_replay_can_override_the_destination(broker):
     assert [r["payload"] for r in broker.fetch_all("b", "p")] == [{"id": "1"}]
     assert [r["payload"] for r in broker.fetch_all("a", "x")] == [{"id": "2"}]
     assert [r["payload"] for r in broker.fetch_all("b", "x")] == [{"id": "3"}]
-    assert dead_letters(broker)["total"] == 0
+    assert dead_letter_page(broker)["total"] == 0
 
 
 def test_a_duplicate_replay_stores_nothing(broker):
     """Reports a duplicate with the existing offset and keeps the dead letter."""
     push_dead_letters(broker, "a", ["1"])
-    row = dead_letters(broker)["messages"][0]
+    row = dead_letter_page(broker)["messages"][0]
     broker.push([{"queue": "a", "partition": "p", "transactionId": f"dlq:{row['id']}", "payload": 1}])
     body = broker.post(f"/api/v1/dlq/{row['id']}/replay", {}).json()
     assert body["success"] is True and body["result"] == "duplicate" and body["dlqRowRemoved"] is False
@@ -258,14 +263,14 @@ def test_a_duplicate_replay_stores_nothing(broker):
         "status": "duplicate",
         "offset": 1,
     }
-    assert dead_letters(broker)["total"] == 1
+    assert dead_letter_page(broker)["total"] == 1
     assert len(broker.fetch_all("a", "p")) == 2
 
 
 def test_bad_replays_change_nothing(broker):
     """Covers empty and malformed overrides, unknown ids, overlong names and rejected pushes."""
     popped = push_dead_letters(broker, "a", ["1"])
-    row = dead_letters(broker)["messages"][0]
+    row = dead_letter_page(broker)["messages"][0]
     addresses = [f"/api/v1/dlq/{row['id']}/replay", f"/api/v1/messages/{popped[0]['partitionId']}/1/retry"]
     for address in addresses:
         for bad in (
@@ -299,7 +304,7 @@ def test_bad_replays_change_nothing(broker):
     ):
         response = broker.post(address, {})
         assert (response.status_code, response.json()["result"]) == (404, "gone"), address
-    assert dead_letters(broker)["total"] == 1
+    assert dead_letter_page(broker)["total"] == 1
     assert len(broker.fetch_all("a", "p")) == 1
 
 
@@ -321,13 +326,13 @@ def test_retry_by_address_replays_one_dead_letter_after_the_other(broker):
 def test_a_full_disk_rejects_replays_and_allows_deletions(make_broker):
     broker = make_broker().start()
     pid = push_dead_letters(broker, "a", ["1", "2"])[0]["partitionId"]
-    row = dead_letters(broker)["messages"][0]
+    row = dead_letter_page(broker)["messages"][0]
     broker.terminate()
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     for address in (f"/api/v1/dlq/{row['id']}/replay", f"/api/v1/messages/{pid}/1/retry"):
         response = broker.post(address, {})
         assert (response.status_code, response.json()["code"]) == (507, "storage_full")
-    assert dead_letters(broker)["total"] == 2
+    assert dead_letter_page(broker)["total"] == 2
     assert delete(broker, f"/api/v1/messages/{pid}/1").json()["deleted"] == 1
     assert delete(broker, "/api/v1/dlq?queue=a").json()["deleted"] == 1
 
@@ -335,24 +340,24 @@ def test_a_full_disk_rejects_replays_and_allows_deletions(make_broker):
 def test_another_tenants_dead_letters_are_invisible(make_broker):
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
     pid = push_dead_letters(broker, "a", ["1"])[0]["partitionId"]
-    row = dead_letters(broker)["messages"][0]
+    row = dead_letter_page(broker)["messages"][0]
     broker.session.headers["x-queen-tenant"] = OTHER
-    assert dead_letters(broker)["total"] == 0
+    assert dead_letter_page(broker)["total"] == 0
     assert delete(broker, "/api/v1/dlq?queue=a").json()["deleted"] == 0
     assert delete(broker, f"/api/v1/messages/{pid}/1").status_code == 404
     assert broker.post(f"/api/v1/dlq/{row['id']}/replay", {}).status_code == 404
     assert broker.post(f"/api/v1/messages/{pid}/1/retry", {}).status_code == 404
     del broker.session.headers["x-queen-tenant"]
-    assert dead_letters(broker)["total"] == 1
+    assert dead_letter_page(broker)["total"] == 1
 
 
 def test_dead_letters_survive_a_restart(make_broker):
     broker = make_broker().start()
     push_dead_letters(broker, "a", ["1", "2"])
-    before = dead_letters(broker)
+    before = dead_letter_page(broker)
     broker.kill9()
     broker.start()
-    assert dead_letters(broker) == before
+    assert dead_letter_page(broker) == before
 
 
 def test_the_published_client(broker):
@@ -399,7 +404,7 @@ def test_a_replay_is_atomic_across_crashes(make_broker):
     broker = make_broker(QUEEN_RAFT_DURABLE_EVERY_MS="50", QUEEN_TEST_FSYNC_DELAY_MS="5").start()
     broker.push([{"queue": "a", "partition": "p", "transactionId": str(n), "payload": n} for n in range(count)])
     broker.ack_all(broker.pop("a", "p", batch=count, consumerGroup="g", subscriptionMode="all"), "g", "dlq")
-    dead = {m["id"]: m["transactionId"] for m in dead_letters(broker, limit=1000)["messages"]}
+    dead = {m["id"]: m["transactionId"] for m in dead_letter_page(broker, limit=1000)["messages"]}
     assert sorted(dead.values(), key=int) == [str(n) for n in range(count)]
     payload_of = {dlq_id: int(transaction) for dlq_id, transaction in dead.items()}
     reported: dict[str, int] = {}
@@ -419,7 +424,7 @@ def test_a_replay_is_atomic_across_crashes(make_broker):
         copies = broker.fetch_all("a", "p")[count:]
         moved = {r["transactionId"].removeprefix("dlq:"): r for r in copies}
         assert len(moved) == len(copies), "a copy is there twice"
-        dead = {m["id"]: m["transactionId"] for m in dead_letters(broker, limit=1000)["messages"]}
+        dead = {m["id"]: m["transactionId"] for m in dead_letter_page(broker, limit=1000)["messages"]}
         assert moved.keys() | dead.keys() == payload_of.keys(), "a message is lost"
         assert not moved.keys() & dead.keys(), "a message is at both places"
         assert reported.keys() <= moved.keys(), "an acknowledged replay was undone"

@@ -14,7 +14,10 @@ import time
 import pytest
 import queen as published
 import requests
+
 from harness import Broker
+from memory import cpu_seconds
+from queue_ops import payloads_of
 from requirements import require
 from waiting import async_wait_until, wait_until
 
@@ -51,30 +54,26 @@ def queue(request):
     return f"q-{request.node.name[:60]}-{os.getpid()}"
 
 
-def push(broker, queue, *payloads, status=201, **more):
+def push_ephemeral(broker, queue, *payloads, status=201, **more):
     response = broker.post(f"{E}/push", {"queue": queue, "messages": [{"payload": p} for p in payloads], **more})
     assert response.status_code == status, response.text
     return response.json()
 
 
-def pop(broker, queue, **params):
+def pop_ephemeral(broker, queue, **params):
     response = requests.get(broker.url(f"{E}/pop"), params={"queue": queue, **params}, timeout=90)
     assert response.status_code == 200, response.text
     return response.json()["messages"]
 
 
-def payloads(messages):
-    return [message["payload"] for message in messages]
-
-
-def ack(broker, queue, messages, status=None, group=None):
+def ack_ephemeral(broker, queue, messages, status=None, group=None):
     acks = [{"id": m["id"], **({"status": status} if status else {})} for m in messages]
     response = broker.post(f"{E}/ack", {"queue": queue, "acks": acks, **({"group": group} if group else {})})
     assert response.status_code == 200, response.text
     return [result["outcome"] for result in response.json()["results"]]
 
 
-def configure(broker, queue, **options):
+def configure_ephemeral(broker, queue, **options):
     response = broker.post(f"{E}/configure", {"queue": queue, "options": options})
     assert response.status_code == 201, response.text
     return response.json()
@@ -116,130 +115,134 @@ def test_payloads_come_back_byte_for_byte(shared, queue):
 
 
 def test_an_empty_push_is_a_noop(shared, queue):
-    assert push(shared, queue) == {"pushed": 0}
+    assert push_ephemeral(shared, queue) == {"pushed": 0}
     assert listed(shared, queue) is None
 
 
 def test_groups_have_their_own_copy_and_workers_compete(shared, queue):
-    push(shared, queue, 1, 2, 3)
-    assert payloads(pop(shared, queue, group="a", batch=2)) == [1, 2]
-    assert payloads(pop(shared, queue, group="a", batch=9)) == [3]
-    assert payloads(pop(shared, queue, group="b", batch=9)) == [1, 2, 3]
-    assert payloads(pop(shared, queue, batch=9)) == [1, 2, 3]
+    push_ephemeral(shared, queue, 1, 2, 3)
+    assert payloads_of(pop_ephemeral(shared, queue, group="a", batch=2)) == [1, 2]
+    assert payloads_of(pop_ephemeral(shared, queue, group="a", batch=9)) == [3]
+    assert payloads_of(pop_ephemeral(shared, queue, group="b", batch=9)) == [1, 2, 3]
+    assert payloads_of(pop_ephemeral(shared, queue, batch=9)) == [1, 2, 3]
 
 
 def test_memory_is_freed_when_every_group_passed(shared, queue):
-    push(shared, queue, 1)
-    a, b = pop(shared, queue, group="a"), pop(shared, queue, group="b")
-    assert ack(shared, queue, a, group="a") == ["acked"] and listed(shared, queue)["depth"] == 1
-    assert ack(shared, queue, b, group="b") == ["acked"] and listed(shared, queue)["depth"] == 0
+    push_ephemeral(shared, queue, 1)
+    a, b = pop_ephemeral(shared, queue, group="a"), pop_ephemeral(shared, queue, group="b")
+    assert ack_ephemeral(shared, queue, a, group="a") == ["acked"] and listed(shared, queue)["depth"] == 1
+    assert ack_ephemeral(shared, queue, b, group="b") == ["acked"] and listed(shared, queue)["depth"] == 0
 
 
 def test_two_parked_groups_both_get_the_first_message(shared, queue):
-    waits = [in_background(lambda g=g: pop(shared, queue, group=g, wait="true", timeout=20000)) for g in ("a", "b")]
+    waits = [
+        in_background(lambda g=g: pop_ephemeral(shared, queue, group=g, wait="true", timeout=20000)) for g in ("a", "b")
+    ]
     wait_groups(shared, queue, 2)
-    push(shared, queue, "first", partition="anywhere")
+    push_ephemeral(shared, queue, "first", partition="anywhere")
     for thread, out in waits:
         thread.join(20)
-        assert payloads(out["value"]) == ["first"]
+        assert payloads_of(out["value"]) == ["first"]
 
 
 def test_request_and_reply_through_an_inbox(shared, queue):
     inbox = queue + "-inbox"
-    thread, out = in_background(lambda: pop(shared, inbox, wait="true", timeout=20000, commitOnDelivery="true"))
-    push(shared, queue, {"replyTo": inbox, "n": 20})
-    request = pop(shared, queue, wait="true", timeout=20000)[0]
-    push(shared, request["payload"]["replyTo"], request["payload"]["n"] + 1)
-    assert ack(shared, queue, [request]) == ["acked"]
+    thread, out = in_background(
+        lambda: pop_ephemeral(shared, inbox, wait="true", timeout=20000, commitOnDelivery="true")
+    )
+    push_ephemeral(shared, queue, {"replyTo": inbox, "n": 20})
+    request = pop_ephemeral(shared, queue, wait="true", timeout=20000)[0]
+    push_ephemeral(shared, request["payload"]["replyTo"], request["payload"]["n"] + 1)
+    assert ack_ephemeral(shared, queue, [request]) == ["acked"]
     thread.join(20)
-    assert payloads(out["value"]) == [21]
+    assert payloads_of(out["value"]) == [21]
 
 
 def test_a_partition_can_be_named_and_all_are_served_by_name(shared, queue):
-    push(shared, queue, "b", partition="b")
-    push(shared, queue, "a", partition="a")
-    assert payloads(pop(shared, queue, group="g", batch=9)) == ["a", "b"]
-    assert payloads(pop(shared, queue, group="h", partition="b", batch=9)) == ["b"]
+    push_ephemeral(shared, queue, "b", partition="b")
+    push_ephemeral(shared, queue, "a", partition="a")
+    assert payloads_of(pop_ephemeral(shared, queue, group="g", batch=9)) == ["a", "b"]
+    assert payloads_of(pop_ephemeral(shared, queue, group="h", partition="b", batch=9)) == ["b"]
 
 
 def test_a_nack_redelivers_immediately_until_attempts_run_out(shared, queue):
-    configure(shared, queue, retryLimit=2)
-    push(shared, queue, "x")
-    first = pop(shared, queue)
-    thread, out = in_background(lambda: pop(shared, queue, wait="true", timeout=20000))
+    configure_ephemeral(shared, queue, retryLimit=2)
+    push_ephemeral(shared, queue, "x")
+    first = pop_ephemeral(shared, queue)
+    thread, out = in_background(lambda: pop_ephemeral(shared, queue, wait="true", timeout=20000))
     time.sleep(0.3)
     assert thread.is_alive(), "the message is leased, so the pop waits"
-    assert ack(shared, queue, first, "failed") == ["redelivered"]
+    assert ack_ephemeral(shared, queue, first, "failed") == ["redelivered"]
     thread.join(20)
     second = out["value"]
     assert second[0]["attempts"] == 2 and second[0]["id"] == first[0]["id"]
-    assert ack(shared, queue, second, "failed") == ["acked"]
+    assert ack_ephemeral(shared, queue, second, "failed") == ["acked"]
     assert listed(shared, queue)["drops"] == {"bounds": 0, "ttl": 0, "retry": 1}
 
 
 def test_ack_status_values(shared, queue):
-    push(shared, queue, *range(6))
-    messages = pop(shared, queue, batch=6)
+    push_ephemeral(shared, queue, *range(6))
+    messages = pop_ephemeral(shared, queue, batch=6)
     words = ["completed", "success", "acked", "ok", "retry", "failed"]
     acks = [{"id": m["id"], "status": word, "error": {"any": 1}} for m, word in zip(messages, words)]
     response = shared.post(f"{E}/ack", {"queue": queue, "acks": acks}).json()["results"]
     assert [r["outcome"] for r in response] == ["acked"] * 4 + ["redelivered"] * 2
-    assert ack(shared, queue, messages[:1]) == ["unknown"]
-    assert ack(shared, queue, [{"id": "e:1:Default:0"}, {"id": "nonsense"}]) == ["stale", "stale"]
+    assert ack_ephemeral(shared, queue, messages[:1]) == ["unknown"]
+    assert ack_ephemeral(shared, queue, [{"id": "e:1:Default:0"}, {"id": "nonsense"}]) == ["stale", "stale"]
 
 
 def test_an_expired_lease_is_redelivered(shared, queue):
-    configure(shared, queue, leaseSeconds=1)
-    push(shared, queue, "x")
+    configure_ephemeral(shared, queue, leaseSeconds=1)
+    push_ephemeral(shared, queue, "x")
     began = time.monotonic()
-    assert pop(shared, queue)[0]["attempts"] == 1
-    assert pop(shared, queue, wait="true", timeout=20000)[0]["attempts"] == 2
+    assert pop_ephemeral(shared, queue)[0]["attempts"] == 1
+    assert pop_ephemeral(shared, queue, wait="true", timeout=20000)[0]["attempts"] == 2
     assert time.monotonic() - began > 0.9
 
 
 def test_commit_on_delivery_holds_no_lease(shared, queue):
-    push(shared, queue, 1, 2)
-    taken = pop(shared, queue, autoAck="true")
-    assert listed(shared, queue)["depth"] == 1 and ack(shared, queue, taken) == ["unknown"]
+    push_ephemeral(shared, queue, 1, 2)
+    taken = pop_ephemeral(shared, queue, autoAck="true")
+    assert listed(shared, queue)["depth"] == 1 and ack_ephemeral(shared, queue, taken) == ["unknown"]
 
 
 def test_bounds_reject_or_drop_the_oldest(shared, queue):
-    configure(shared, queue, maxLength=3)
-    push(shared, queue, 1, 2)
+    configure_ephemeral(shared, queue, maxLength=3)
+    push_ephemeral(shared, queue, 1, 2)
     rejected = shared.post(f"{E}/push", {"queue": queue, "messages": [{"payload": 3}, {"payload": 4}]})
     assert (rejected.status_code, rejected.json()["code"]) == (429, "queue_full")
     assert listed(shared, queue)["depth"] == 2
-    configure(shared, queue, maxLength=3, policy="dropOldest")
-    pop(shared, queue, group="g")
-    push(shared, queue, 3, 4, 5)
-    assert payloads(pop(shared, queue, group="new", batch=9)) == [3, 4, 5]
+    configure_ephemeral(shared, queue, maxLength=3, policy="dropOldest")
+    pop_ephemeral(shared, queue, group="g")
+    push_ephemeral(shared, queue, 3, 4, 5)
+    assert payloads_of(pop_ephemeral(shared, queue, group="new", batch=9)) == [3, 4, 5]
     depth = shared.get(f"{E}/queues/{queue}/depth", group="g").json()
     assert [g for g in depth["groups"] if g["group"] == "g"] == [{"group": "g", "pending": 3, "skipped": 1}]
 
 
 def test_ttl_drops_unread_messages(shared, queue):
-    configure(shared, queue, ttlSeconds=1)
-    push(shared, queue, "old")
+    configure_ephemeral(shared, queue, ttlSeconds=1)
+    push_ephemeral(shared, queue, "old")
     time.sleep(1.2)
-    assert pop(shared, queue) == [] and listed(shared, queue)["drops"]["ttl"] == 1
+    assert pop_ephemeral(shared, queue) == [] and listed(shared, queue)["drops"]["ttl"] == 1
 
 
 @pytest.mark.serial
 def test_the_window_batches_messages_for_a_waiting_pop(shared, queue):
-    configure(shared, queue, windowBuffer={"ms": 500, "count": 3})
-    thread, out = in_background(lambda: pop(shared, queue, batch=10, wait="true", timeout=20000))
+    configure_ephemeral(shared, queue, windowBuffer={"ms": 500, "count": 3})
+    thread, out = in_background(lambda: pop_ephemeral(shared, queue, batch=10, wait="true", timeout=20000))
     wait_groups(shared, queue, 1)
-    push(shared, queue, 1)
+    push_ephemeral(shared, queue, 1)
     time.sleep(0.1)
-    push(shared, queue, 2)
+    push_ephemeral(shared, queue, 2)
     thread.join(20)
-    assert payloads(out["value"]) == [1, 2]
-    push(shared, queue, 3)
-    assert payloads(pop(shared, queue, batch=10)) == [3]
+    assert payloads_of(out["value"]) == [1, 2]
+    push_ephemeral(shared, queue, 3)
+    assert payloads_of(pop_ephemeral(shared, queue, batch=10)) == [3]
 
 
 def test_configure_rejects_unknown_options(shared, queue):
-    stored = configure(shared, queue, maxBytes=1 << 40, ttlSeconds=3)
+    stored = configure_ephemeral(shared, queue, maxBytes=1 << 40, ttlSeconds=3)
     assert stored == {
         "queue": queue,
         "tier": "declared",
@@ -321,24 +324,24 @@ def test_bad_input_is_400_and_changes_nothing(shared, queue):
 
 
 def test_reset_and_delete(shared, queue):
-    push(shared, queue, 1, 2)
-    taken = pop(shared, queue)
+    push_ephemeral(shared, queue, 1, 2)
+    taken = pop_ephemeral(shared, queue)
     assert shared.post(f"{E}/reset", {"queue": queue}).json() == {"queue": queue, "dropped": 2}
     assert shared.post(f"{E}/reset", {"queue": queue + "x"}).json() == {"queue": queue + "x", "dropped": 0}
-    assert ack(shared, queue, taken) == ["unknown"] and pop(shared, queue) == []
+    assert ack_ephemeral(shared, queue, taken) == ["unknown"] and pop_ephemeral(shared, queue) == []
     delete = lambda: requests.delete(shared.url(f"{E}/queue/{queue}"), timeout=60).json()
     assert delete() == {"queue": queue, "deleted": True, "declared": False}
     assert delete() == {"queue": queue, "deleted": False, "declared": False}
-    configure(shared, queue)
+    configure_ephemeral(shared, queue)
     assert delete() == {"queue": queue, "deleted": True, "declared": True}
     missing = shared.get(f"{E}/queues/{queue}/depth")
     assert (missing.status_code, missing.json()["code"]) == (404, "ephemeral_queue_not_found")
 
 
 def test_listing_and_depth_have_their_shapes(shared, queue):
-    push(shared, queue, "ab", "c", partition="p1")
-    push(shared, queue, "d", partition="p2")
-    pop(shared, queue, group="g", partition="p1")
+    push_ephemeral(shared, queue, "ab", "c", partition="p1")
+    push_ephemeral(shared, queue, "d", partition="p2")
+    pop_ephemeral(shared, queue, group="g", partition="p1")
     row = listed(shared, queue)
     assert list(row) == ["queue", "tier", "depth", "bytes", "partitions", "groups", "drops", "options"]
     assert (row["depth"], row["bytes"], row["partitions"], row["groups"]) == (3, 10, 2, 1)
@@ -369,10 +372,10 @@ def test_calls_between_nodes_are_rejected(shared):
 
 def test_an_unused_implicit_queue_is_collected(make, queue):
     broker = make(QUEEN_EPHEMERAL_IMPLICIT_IDLE_S="1")
-    configure(broker, queue + "-declared")
-    push(broker, queue + "-full", 1)
+    configure_ephemeral(broker, queue + "-declared")
+    push_ephemeral(broker, queue + "-full", 1)
     began = time.monotonic()
-    pop(broker, queue)
+    pop_ephemeral(broker, queue)
     wait_until(lambda: broker.get(f"{E}/queues").json()["count"] < 3)
     assert time.monotonic() - began > 0.9
     assert [row["queue"] for row in broker.get(f"{E}/queues").json()["queues"]] == [
@@ -383,22 +386,22 @@ def test_an_unused_implicit_queue_is_collected(make, queue):
 
 def test_a_restart_keeps_the_declaration_and_nothing_else(make, queue):
     broker = make()
-    configure(broker, queue, maxLength=7)
-    push(broker, queue, 1)
-    taken = pop(broker, queue)
-    push(broker, queue + "-implicit", 1)
+    configure_ephemeral(broker, queue, maxLength=7)
+    push_ephemeral(broker, queue, 1)
+    taken = pop_ephemeral(broker, queue)
+    push_ephemeral(broker, queue + "-implicit", 1)
     broker.kill9()
     broker.start()
     rows = broker.get(f"{E}/queues").json()["queues"]
     assert [(row["queue"], row["depth"], row["options"]["maxLength"]) for row in rows] == [(queue, 0, 7)]
-    push(broker, queue, 2)
-    assert ack(broker, queue, taken) == ["stale"]
-    assert payloads(pop(broker, queue)) == [2]
+    push_ephemeral(broker, queue, 2)
+    assert ack_ephemeral(broker, queue, taken) == ["stale"]
+    assert payloads_of(pop_ephemeral(broker, queue)) == [2]
 
 
 def test_the_node_the_tenant_and_the_rate_have_limits(make, queue):
     broker = make(QUEEN_EPHEMERAL_MAX_BYTES="20000", QUEEN_EPHEMERAL_RATE="10", QUEEN_EPHEMERAL_BURST="20")
-    push(broker, queue, *range(20))
+    push_ephemeral(broker, queue, *range(20))
     limited = broker.post(f"{E}/push", {"queue": queue, "messages": [{"payload": 0}] * 20})
     assert (limited.status_code, limited.json()["code"], limited.headers["Retry-After"]) == (429, "rate_limited", "2")
     quota = {"kind": "ephemeral", "maxBytes": 15000, "maxQueues": 1, "maxMessagesPerSecond": 1000000}
@@ -430,7 +433,7 @@ def test_a_tenant_needs_a_grant_when_the_tenant_header_is_enabled(make, queue):
     tenant = {"x-queen-tenant": "01b7c0de-0001-7aaa-8bbb-00000000000a"}
     send_pop = lambda: requests.get(broker.url(f"{E}/pop"), params={"queue": queue}, headers=tenant, timeout=60)
     assert (send_pop().status_code, send_pop().json()["code"]) == (403, "feature_gated")
-    push(broker, queue, 1)
+    push_ephemeral(broker, queue, 1)
     grant = {"kind": "ephemeral", "tenant": tenant["x-queen-tenant"]}
     assert broker.post("/api/v1/resources/quota", grant).status_code == 200
     assert send_pop().json() == {"queue": queue, "messages": []}  # each tenant has its own queue
@@ -444,8 +447,8 @@ def test_a_client_that_leaves_takes_no_message(shared, queue):
         gone.settimeout(30)
         while gone.recv(4096):  # until the broker has noticed and closed its end
             pass
-    push(shared, queue, "x")
-    assert payloads(pop(shared, queue)) == ["x"]
+    push_ephemeral(shared, queue, "x")
+    assert payloads_of(pop_ephemeral(shared, queue)) == ["x"]
 
 
 @pytest.mark.full
@@ -479,19 +482,19 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
                 await async_wait_until(lambda: not any(broker.unread_bytes_by_port().values()), interval=0.1)
             waiting += await asyncio.gather(*(send_pop(n) for n in range(start, start + 100)))
         await async_wait_until(lambda: broker.get(f"{E}/queues").json()["count"] == PARKED // 2 + 1, interval=0.2)
-        before = ticks(broker.process.pid)
+        before = cpu_seconds(broker.process.pid)
         await asyncio.sleep(3)
-        idle = ticks(broker.process.pid) - before
+        idle = cpu_seconds(broker.process.pid) - before
         loop = asyncio.get_running_loop()
         for n in range(0, PARKED // 2, 2):
-            await loop.run_in_executor(None, lambda: push(broker, f"inbox-{n}", n))
+            await loop.run_in_executor(None, lambda: push_ephemeral(broker, f"inbox-{n}", n))
         for n in range(0, PARKED // 2, 2):
-            assert payloads(await messages_of(waiting[n][0])) == [n]
-        push(broker, "shared", *range(100))  # every group has its own copy of each
+            assert payloads_of(await messages_of(waiting[n][0])) == [n]
+        push_ephemeral(broker, "shared", *range(100))  # every group has its own copy of each
         got = {}
         for n in range(1, PARKED, 2):
             if (n // 10) < 100:
-                (payload,) = payloads(await messages_of(waiting[n][0]))
+                (payload,) = payloads_of(await messages_of(waiting[n][0]))
                 got.setdefault(n % 10, []).append(payload)
         assert {group: sorted(values) for group, values in got.items()} == {
             g: list(range(100)) for g in (1, 3, 5, 7, 9)
@@ -505,11 +508,6 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
         return idle
 
     assert asyncio.run(run()) < 0.3  # CPU seconds used in 3 s
-
-
-def ticks(pid):
-    fields = open(f"/proc/{pid}/stat").read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def test_calls_of_the_published_client(shared, queue):

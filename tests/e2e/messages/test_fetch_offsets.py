@@ -1,10 +1,10 @@
 """POST /api/v1/fetch/offsets: the first message at or after a time."""
 
-import datetime
 import time
 
 import pytest
 
+from lake import micros
 from waiting import wait_until
 
 
@@ -12,11 +12,6 @@ def offsets(broker, *entries: dict) -> list[dict]:
     response = broker.post("/api/v1/fetch/offsets", {"entries": list(entries)})
     assert response.status_code == 200, response.text
     return response.json()["entries"]
-
-
-def micros(text: str) -> int:
-    moment = datetime.datetime.strptime(text, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=datetime.timezone.utc)
-    return (moment - datetime.datetime.fromtimestamp(0, datetime.timezone.utc)) // datetime.timedelta(microseconds=1)
 
 
 def expected(records: list[dict], millis: int) -> tuple[int | None, str | None]:

@@ -4,22 +4,17 @@ import asyncio
 import collections
 import http.client
 import json
-import os
 import resource
 import threading
 import time
 
 import pytest
 
+from memory import cpu_seconds
 from requirements import require
 from waiting import async_wait_until, wait_until
 
 CLIENT_COUNT = 5000
-
-
-def cpu_seconds(pid: int) -> float:
-    fields = open(f"/proc/{pid}/stat").read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 @pytest.fixture

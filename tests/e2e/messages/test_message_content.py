@@ -1,19 +1,16 @@
 """Headers, keys, producer timestamps and binary values, through every route that takes or returns a message."""
 
-import base64
 import struct
 
 import pytest
+
 from backups import back_up, restore
 from envelopes import files_with
+from queue_ops import b64, configure
 from waiting import wait_until
 
 ORIGINAL = "queen-original-transaction-id"
 MARK = "plain-as-day"
-
-
-def b64(data: bytes) -> str:
-    return base64.b64encode(data).decode()
 
 
 EVERY_BYTE = b64(bytes(range(256)))
@@ -128,7 +125,7 @@ def test_keys_and_headers_are_encrypted_and_backed_up(make_broker, work):
     node, restored = (make_broker(name, QUEEN_ENCRYPTION_KEY="ab" * 32) for name in ("node", "restored"))
     node.start()
     for queue in ("q", "timed"):
-        assert node.post("/api/v1/configure", {"queue": queue, "options": {"encryptionEnabled": True}}).ok
+        configure(node, queue, encryptionEnabled=True)
     node.push(items("q"))
     check_timers(node, "timed")
     restore(back_up(node, work / "backup.tar"), restored)

@@ -10,14 +10,11 @@ import requests
 from queen import Queen
 
 from qlog_file import MESSAGE, Logs, flip, records
+from queue_ops import item
 from waiting import wait_until
 
 MILLIS = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$")
 OTHER = "00000000-0000-0000-0000-0000000000aa"
-
-
-def item(queue="q", partition="p", payload=1, **more):
-    return {"queue": queue, "partition": partition, "payload": payload, **more}
 
 
 def browse(broker, **params):
@@ -26,7 +23,7 @@ def browse(broker, **params):
     return response.json()
 
 
-def ids(broker, **params):
+def browsed_ids(broker, **params):
     return [row["transactionId"] for row in browse(broker, **params)["messages"]]
 
 
@@ -127,15 +124,20 @@ def test_newest_first_filters_and_pages(broker):
     for n in range(6):
         broker.push([item("a.x" if n % 2 else "b.y", f"p{n % 3}", transactionId=f"{n}-{k}") for k in range(2)])
     everything = [f"{n}-{k}" for n in range(5, -1, -1) for k in (1, 0)]
-    assert ids(broker) == everything
-    assert ids(broker, limit=5) + ids(broker, limit=5, offset=5) + ids(broker, limit=5, offset=10) == everything
-    assert ids(broker, offset=99) == [] and len(ids(broker, limit=0)) == 1
-    assert ids(broker, queue="a.x", limit=3, offset=1) == ["5-0", "3-1", "3-0"]
-    assert ids(broker, queue="a.x", partition="p1") == ["1-1", "1-0"] and ids(
+    assert browsed_ids(broker) == everything
+    assert (
+        browsed_ids(broker, limit=5) + browsed_ids(broker, limit=5, offset=5) + browsed_ids(broker, limit=5, offset=10)
+        == everything
+    )
+    assert browsed_ids(broker, offset=99) == [] and len(browsed_ids(broker, limit=0)) == 1
+    assert browsed_ids(broker, queue="a.x", limit=3, offset=1) == ["5-0", "3-1", "3-0"]
+    assert browsed_ids(broker, queue="a.x", partition="p1") == ["1-1", "1-0"] and browsed_ids(
         broker, partition="p0", namespace="b"
     ) == ["0-1", "0-0"]
-    assert ids(broker, task="y") == [t for t in everything if int(t[0]) % 2 == 0]
-    assert ids(broker, queue="a") == ids(broker, queue="none") == ids(broker, namespace="A") == []
+    assert browsed_ids(broker, task="y") == [t for t in everything if int(t[0]) % 2 == 0]
+    assert (
+        browsed_ids(broker, queue="a") == browsed_ids(broker, queue="none") == browsed_ids(broker, namespace="A") == []
+    )
 
 
 def iso(seconds):
@@ -147,26 +149,26 @@ def test_time_range_filter(broker):
     broker.push([item(transactionId="t")])
     created = browse(broker)["messages"][0]["createdAt"]
     at = time.time()
-    assert ids(broker, **{"from": created, "to": created}) == ["t"]
-    assert ids(broker, **{"from": iso(at + 2) + ".000Z"}) == []
+    assert browsed_ids(broker, **{"from": created, "to": created}) == ["t"]
+    assert browsed_ids(broker, **{"from": iso(at + 2) + ".000Z"}) == []
     minute = created[:17]
-    assert ids(broker, to=minute + "00Z") == ["t"] and ids(broker, to=minute + "59.999Z") == ["t"]
-    assert ids(broker, to=iso(at - 65) + "Z") == []
-    assert ids(broker, **{"from": "1970-01-01T00:00:00Z", "to": "2999-01-01T00:00:00Z"}) == ["t"]
-    assert ids(broker, **{"from": "2999-01-01T00:00:00Z", "to": "1970-01-01T00:00:00Z"}) == []
+    assert browsed_ids(broker, to=minute + "00Z") == ["t"] and browsed_ids(broker, to=minute + "59.999Z") == ["t"]
+    assert browsed_ids(broker, to=iso(at - 65) + "Z") == []
+    assert browsed_ids(broker, **{"from": "1970-01-01T00:00:00Z", "to": "2999-01-01T00:00:00Z"}) == ["t"]
+    assert browsed_ids(broker, **{"from": "2999-01-01T00:00:00Z", "to": "1970-01-01T00:00:00Z"}) == []
 
 
 def test_delay_and_window_buffer_hide_nothing(broker):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 600, "windowBuffer": 600}})
     broker.push([item(transactionId="t")])
-    assert broker.pop("q") is None and ids(broker, status="pending") == ["t"]
+    assert broker.pop("q") is None and browsed_ids(broker, status="pending") == ["t"]
 
 
 def test_statuses(broker, clock):
     broker.push([item(transactionId=str(n), payload=n) for n in range(6)])
 
     def by(status):
-        return ids(broker, status=status)
+        return browsed_ids(broker, status=status)
 
     broker.ack_all(broker.pop("q", batch=2))
     assert by("completed") == ["1", "0"] and by("pending") == ["5", "4", "3", "2"]
@@ -186,7 +188,7 @@ def test_statuses(broker, clock):
     broker.pop("q", batch=3, consumerGroup="g", leaseSeconds=1)
     rows = browse(broker, status="processing")["messages"]
     assert [row["transactionId"] for row in rows] == ["4", "3", "2"] and MILLIS.match(rows[0]["leaseExpiresAt"])
-    assert by("pending") == ["5"] and ids(broker, status="processing", limit=2, offset=1) == ["3", "2"]
+    assert by("pending") == ["5"] and browsed_ids(broker, status="processing", limit=2, offset=1) == ["3", "2"]
     clock.advance(1.2)
     assert by("processing") == [] and by("pending") == ["5", "4", "3", "2"]
     # A second group has consumed nothing.
@@ -209,7 +211,7 @@ def test_the_offset_has_a_bound(broker):
     assert (response.status_code, response.json()["code"]) == (400, "bad_request") and "1000000" in response.json()[
         "error"
     ]
-    assert ids(broker, offset=1_000_000) == []
+    assert browsed_ids(broker, offset=1_000_000) == []
 
 
 def test_large_payloads_are_left_out_of_a_page_that_is_full(broker):

@@ -4,15 +4,16 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from queue_ops import configure, pop_as
+
 HOURLY = {"messages": 1, "seconds": 3600}
 
 
-def configure(broker, queue, **options):
-    response = broker.post("/api/v1/configure", {"queue": queue, "options": {"retryDelay": 0, **options}})
-    assert response.ok, response.text
+def configure_without_retry_delay(broker, queue, **options):
+    configure(broker, queue, **{"retryDelay": 0, **options})
 
 
-def push(broker, queue, partitions, count):
+def fill_partitions(broker, queue, partitions, count):
     broker.push(
         [
             {"queue": queue, "partition": partition, "payload": f"{partition}{n}"}
@@ -22,16 +23,12 @@ def push(broker, queue, partitions, count):
     )
 
 
-def take(broker, queue, partition=None, **params):
-    return broker.pop(
-        queue,
-        partition,
-        **{"consumerGroup": "g", "subscriptionMode": "all", "batch": 100, "leaseSeconds": 3600, **params},
-    )
+def lease_batch(broker, queue, partition=None, **params):
+    return pop_as(broker, queue, partition=partition, **{"batch": 100, "leaseSeconds": 3600, **params})
 
 
 def wait(broker, queue, partition=None, **params):
-    return take(broker, queue, partition, wait="true", timeout=60_000, **params)
+    return lease_batch(broker, queue, partition, wait="true", timeout=60_000, **params)
 
 
 def values(popped):
@@ -39,18 +36,22 @@ def values(popped):
 
 
 def test_every_kind_of_pop_shares_the_rate_of_its_group(broker):
-    configure(broker, "q", namespace="q", rateLimit={**HOURLY, "burst": 7})
-    push(broker, "q", "abcde", 2)
-    assert values(take(broker, "q", "a", autoAck="true")) == ["a0", "a1"]
+    configure_without_retry_delay(broker, "q", namespace="q", rateLimit={**HOURLY, "burst": 7})
+    fill_partitions(broker, "q", "abcde", 2)
+    assert values(lease_batch(broker, "q", "a", autoAck="true")) == ["a0", "a1"]
     by_namespace = {"namespace": "q", "consumerGroup": "g", "subscriptionMode": "all", "batch": 2}
     assert values(broker.get("/api/v1/pop", **by_namespace).json()) == ["b0", "b1"]
-    assert values(take(broker, "q", partitions=10)) == ["c0", "c1", "d0"]
-    assert (take(broker, "q"), take(broker, "q", "e"), broker.get("/api/v1/pop", **by_namespace).status_code) == (
+    assert values(lease_batch(broker, "q", partitions=10)) == ["c0", "c1", "d0"]
+    assert (
+        lease_batch(broker, "q"),
+        lease_batch(broker, "q", "e"),
+        broker.get("/api/v1/pop", **by_namespace).status_code,
+    ) == (
         None,
         None,
         204,
     )
-    assert len(values(take(broker, "q", consumerGroup="other", partitions=10))) == 7
+    assert len(values(lease_batch(broker, "q", consumerGroup="other", partitions=10))) == 7
 
 
 def test_the_limits_survive_a_crash_and_a_restart(broker):
@@ -59,58 +60,60 @@ def test_the_limits_survive_a_crash_and_a_restart(broker):
         ("b", {"rateLimit": HOURLY}),
         ("c", {"partitionRateLimit": HOURLY}),
     ):
-        configure(broker, queue, **limit)
-        push(broker, queue, "pq", 2)
-        popped = take(broker, queue, partitions=2)
+        configure_without_retry_delay(broker, queue, **limit)
+        fill_partitions(broker, queue, "pq", 2)
+        popped = lease_batch(broker, queue, partitions=2)
         if queue != "a":
             broker.ack_all(popped, "g", "failed")
     for stop in (broker.kill9, broker.terminate):
         stop()
         broker.start()
-        assert [take(broker, queue) for queue in "abc"] == [None] * 3
-    push(broker, "c", "r", 2)
-    assert values(take(broker, "c")) == ["r0"]
+        assert [lease_batch(broker, queue) for queue in "abc"] == [None] * 3
+    fill_partitions(broker, "c", "r", 2)
+    assert values(lease_batch(broker, "c")) == ["r0"]
 
 
 @pytest.mark.parametrize("partition", [None, "b"])
 @pytest.mark.parametrize("event", ["ack", "expiry", "raise"])
 def test_a_waiting_pop_gets_the_place_that_becomes_free(broker, event, partition):
-    configure(broker, "q", maxConcurrency=1)
-    push(broker, "q", "ab", 1)
-    held = take(broker, "q", leaseSeconds=1 if event == "expiry" else 3600)
+    configure_without_retry_delay(broker, "q", maxConcurrency=1)
+    fill_partitions(broker, "q", "ab", 1)
+    held = lease_batch(broker, "q", leaseSeconds=1 if event == "expiry" else 3600)
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(wait, broker, "q", partition)
         if event != "expiry":
             broker.wait_parked("q")
-            broker.ack_all(held, "g") if event == "ack" else configure(broker, "q", maxConcurrency=2)
+            broker.ack_all(held, "g") if event == "ack" else configure_without_retry_delay(
+                broker, "q", maxConcurrency=2
+            )
         assert values(waiting.result(timeout=20)) == ["b0"]
 
 
 @pytest.mark.parametrize("partition", [None, "a"])
 @pytest.mark.parametrize("option", ["rateLimit", "partitionRateLimit"])
 def test_a_higher_rate_wakes_a_waiting_pop(broker, option, partition):
-    configure(broker, "q", **{option: HOURLY})
-    push(broker, "q", "a", 3)
-    take(broker, "q", autoAck="true")
+    configure_without_retry_delay(broker, "q", **{option: HOURLY})
+    fill_partitions(broker, "q", "a", 3)
+    lease_batch(broker, "q", autoAck="true")
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(wait, broker, "q", partition)
         broker.wait_parked("q")
-        configure(broker, "q", **{option: {"messages": 2, "seconds": 1}})
+        configure_without_retry_delay(broker, "q", **{option: {"messages": 2, "seconds": 1}})
         assert values(waiting.result(timeout=20)) == ["a1"]
 
 
 @pytest.mark.parametrize("pinned", [False, True])
 def test_twenty_waiting_workers_each_get_a_turn_and_no_partition_starves(broker, pinned):
-    configure(broker, "q", rateLimit=HOURLY)
+    configure_without_retry_delay(broker, "q", rateLimit=HOURLY)
     partitions = "abcdefghijklmnopqrst"
-    push(broker, "q", "z" + partitions, 3)
-    take(broker, "q")
+    fill_partitions(broker, "q", "z" + partitions, 3)
+    lease_batch(broker, "q")
     with ThreadPoolExecutor(20) as pool:
         waiting = [
             pool.submit(wait, broker, "q", partition if pinned else None, autoAck="true") for partition in partitions
         ]
         broker.wait_parked("q", 20)
-        configure(broker, "q", rateLimit={"messages": 50, "seconds": 1})
+        configure_without_retry_delay(broker, "q", rateLimit={"messages": 50, "seconds": 1})
         assert sorted(value for one in waiting for value in values(one.result(timeout=20))) == [
             f"{p}0" for p in partitions
         ]

@@ -3,18 +3,12 @@
 import collections
 
 import pytest
+
+from queue_ops import pop_as, push_numbered
 from tokens import HMAC_SETTINGS, bearer, token
 from waiting import wait_until
 
 QUEUE = "/api/v1/resources/queues/q"
-
-
-def push(broker, count, partition="p"):
-    broker.push([{"queue": "q", "partition": partition, "transactionId": f"m{i}", "payload": i} for i in range(count)])
-
-
-def pop(broker, name="g", **params):
-    return broker.pop("q", **{"consumerGroup": name, "subscriptionMode": "all", "batch": 1, **params})
 
 
 def group(broker, name="g"):
@@ -43,39 +37,39 @@ def check_counts(broker, pending, processing, completed):
 
 
 def test_only_the_leased_messages_are_processing_and_each_counts_once(broker):
-    push(broker, 30)
-    first = pop(broker, leaseSeconds=3600)
+    push_numbered(broker, "q", 30)
+    first = pop_as(broker, "q", leaseSeconds=3600)
     check_counts(broker, 29, 1, 0)
-    pop(broker, "other", batch=2)
+    pop_as(broker, "q", "other", batch=2)
     check_counts(broker, 28, 2, 0)
     broker.ack_all(first, "g")
-    broker.ack_all(pop(broker, batch=9), "g")
-    pop(broker, batch=3)
+    broker.ack_all(pop_as(broker, "q", batch=9), "g")
+    pop_as(broker, "q", batch=3)
     check_counts(broker, 25, 5, 0)
 
 
 def test_a_message_is_not_completed_while_a_group_has_yet_to_reach_its_partition(broker):
-    assert pop(broker, "late", subscriptionMode="new") is None
-    push(broker, 3)
-    broker.ack_all(pop(broker, batch=3), "g")
+    assert pop_as(broker, "q", "late", subscriptionMode="new") is None
+    push_numbered(broker, "q", 3)
+    broker.ack_all(pop_as(broker, "q", batch=3), "g")
     check_counts(broker, 3, 0, 0)
     [lagging] = broker.get("/api/v1/consumer-groups/lagging", minLagSeconds=-1).json()
     assert (lagging["consumer_group"], lagging["offset_lag"], group(broker, "late")["pending"]) == ("late", 3, 3)
-    broker.ack_all(pop(broker, "late", batch=3), "late")
-    assert pop(broker, "later", subscriptionMode="new") is None
+    broker.ack_all(pop_as(broker, "q", "late", batch=3), "late")
+    assert pop_as(broker, "q", "later", subscriptionMode="new") is None
     check_counts(broker, 0, 0, 3)
     assert group(broker, "later")["state"] == "caught_up"
 
 
 def test_redriven_messages_are_pending_again(broker):
-    push(broker, 4)
-    broker.ack_all(pop(broker, batch=2), "g", "dlq")
-    broker.ack_all(pop(broker), "g")
+    push_numbered(broker, "q", 4)
+    broker.ack_all(pop_as(broker, "q", batch=2), "g", "dlq")
+    broker.ack_all(pop_as(broker, "q"), "g")
     assert broker.post("/api/v1/redrives", {"queue": "q"}).status_code == 200
     waiting = wait_until(lambda: group(broker), lambda g: g["pending"] == 3)
     assert waiting["head"].items() >= {"transactionId": "m0", "redriven": True}.items()
     check_counts(broker, 3, 0, 1)
-    leased = pop(broker)
+    leased = pop_as(broker, "q")
     check_counts(broker, 2, 1, 1)
     assert group(broker).items() >= {"state": "leased", "attempts": 1, "processing": 1}.items()
     broker.ack_all(leased, "g")
@@ -91,11 +85,11 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
         return found["state"], found["attempts"], found["expiredLeases"], found["failures"], message["retryCount"]
 
     broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 5, "leaseTime": 10}})
-    push(broker, 1)
-    assert pop(broker) is None and state() == ("delayed", 0, 0, 0, 0)
+    push_numbered(broker, "q", 1)
+    assert pop_as(broker, "q") is None and state() == ("delayed", 0, 0, 0, 0)
     clock.advance(6)
     for attempt in (1, 2):
-        pop(broker, consumer=f"w{attempt}")
+        pop_as(broker, "q", consumer=f"w{attempt}")
         assert state() == ("leased", attempt, attempt - 1, 0, attempt - 1)
         clock.advance(11)
         assert state() == ("ready", attempt, attempt, 0, attempt)
@@ -107,7 +101,7 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
         {
             "transactionId": "m0",
             "partitionId": "1",
-            "leaseId": pop(broker)["leaseId"],
+            "leaseId": pop_as(broker, "q")["leaseId"],
             "consumerGroup": "g",
             "status": "failed",
             "error": "no route",
@@ -127,7 +121,7 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
 
 def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
     broker.push([{"queue": "q", "partition": "p", "transactionId": "damaged-head", "payload": 1}])
-    push(broker, 1)
+    push_numbered(broker, "q", 1)
     [log] = [path for path in broker.directory.rglob("*.qlog") if b"damaged-head" in path.read_bytes()]
     with log.open("r+b") as file:
         file.seek(file.read().index(b"damaged-head"))
@@ -138,15 +132,15 @@ def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
         "unreadable_message"
     ]
     assert broker.post("/api/v1/consumer-groups/g/queues/q/partitions/p/skip", {}).status_code == 200
-    assert group(broker)["state"] == "ready" and pop(broker)["messages"][0]["transactionId"] == "m0"
+    assert group(broker)["state"] == "ready" and pop_as(broker, "q")["messages"][0]["transactionId"] == "m0"
     assert (damaged["state"], damaged["head"]["id"]) == ("unreadable", None)
 
 
 def test_the_holder_has_the_address_subject_and_name_of_the_pop(make_broker):
     broker = make_broker(**HMAC_SETTINGS).start()
     broker.session.headers.update({**bearer(token(sub="billing", role="admin")), "Queen-Consumer": "pod-7"})
-    push(broker, 2)
-    lease_id = pop(broker)["leaseId"]
+    push_numbered(broker, "q", 2)
+    lease_id = pop_as(broker, "q")["leaseId"]
     holder = {"name": "pod-7", "address": "127.0.0.1", "subject": "billing"}
     assert group(broker)["lease"].items() >= {"id": lease_id, "lastOffset": 0, "holder": holder}.items()
     [consumer] = broker.get("/api/v1/consumer-groups/g/consumers").json()["consumers"]
@@ -167,8 +161,8 @@ def test_lag_history_survives_a_restart_but_not_the_queue(make_broker):
         return [point["lag"] for point in broker.get("/api/v1/consumer-groups/g/queues/q/lag").json()["series"]]
 
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
-    push(broker, 5)
-    leased = pop(broker, batch=3)
+    push_numbered(broker, "q", 5)
+    leased = pop_as(broker, "q", batch=3)
     wait_until(lambda: lags().count(5) >= 2)
     broker.ack_all(leased, "g")
     broker.terminate()
@@ -176,7 +170,7 @@ def test_lag_history_survives_a_restart_but_not_the_queue(make_broker):
     assert wait_until(lags, lambda seen: seen[-1:] == [2])[0] == 5
     assert group(broker)["state"] == "no_consumer"
     assert broker.session.delete(broker.url(QUEUE)).status_code == 200
-    push(broker, 1)
+    push_numbered(broker, "q", 1)
     assert 5 not in lags()
 
 
@@ -193,7 +187,7 @@ def test_lag_history_survives_a_restart_but_not_the_queue(make_broker):
     ],
 )
 def test_bad_input_is_named_and_changes_nothing(broker, path, status, text):
-    push(broker, 1)
+    push_numbered(broker, "q", 1)
     response = broker.get(path)
     assert response.status_code == status and text in response.text
     assert broker.get(f"{QUEUE}/partitions/p").json()["groups"] == []

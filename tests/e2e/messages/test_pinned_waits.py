@@ -7,14 +7,11 @@ import concurrent.futures
 import pytest
 
 from harness import new_session
+from queue_ops import push
 
 GROUP = {"consumerGroup": "g", "subscriptionMode": "all"}
 QUEUE = "/api/v1/resources/queues/q"
 CURSOR = "/api/v1/consumer-groups/g/queues/q/partitions/mine"
-
-
-def push(broker, partition: str = "mine", id: str = "m") -> None:
-    broker.push([{"queue": "q", "partition": partition, "transactionId": id, "payload": 1}])
 
 
 def post(broker, path: str, body: dict | None = None) -> None:
@@ -47,30 +44,30 @@ def park(broker):
 
 
 def test_the_push_that_creates_the_partition(broker, park):
-    push(broker, "other")
+    push(broker, "q", 1, partition="other", ids=["m"])
     received = park()
 
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
 
     assert received() == ["m"]
 
 
 @pytest.mark.parametrize("deleted", [f"{QUEUE}/partitions/mine", QUEUE])
 def test_a_push_after_a_deletion(broker, park, deleted):
-    push(broker, id="old")
+    push(broker, "q", 1, partition="mine", ids=["old"])
     broker.pop("q", "mine", autoAck="true", **GROUP)
     received = park()
 
     delete(broker, deleted)
-    push(broker, id="new")
+    push(broker, "q", 1, partition="mine", ids=["new"])
 
     assert received() == ["new"]
 
 
 def test_the_ack_that_frees_the_partition(broker, park):
-    push(broker, id="first")
+    push(broker, "q", 1, partition="mine", ids=["first"])
     leased = broker.pop("q", "mine", **GROUP)
-    push(broker, id="second")
+    push(broker, "q", 1, partition="mine", ids=["second"])
     received = park()
 
     broker.ack_all(leased, "g")
@@ -79,7 +76,7 @@ def test_the_ack_that_frees_the_partition(broker, park):
 
 
 def test_the_expiry_of_a_lease(broker):
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
     broker.pop("q", "mine", leaseSeconds=2, **GROUP)
 
     response = broker.pop("q", "mine", wait="true", timeout=30_000, **GROUP)
@@ -91,13 +88,13 @@ def test_the_end_of_a_delay(broker, park):
     post(broker, "/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 1}})
     received = park()
 
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
 
     assert received() == ["m"]
 
 
 def test_a_seek(broker, park):
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
     broker.pop("q", "mine", autoAck="true", **GROUP)
     received = park()
 
@@ -107,7 +104,7 @@ def test_a_seek(broker, park):
 
 
 def test_a_redrive(broker, park):
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
     broker.ack_all(broker.pop("q", "mine", **GROUP), "g", status="dlq")
     received = park()
 
@@ -117,7 +114,7 @@ def test_a_redrive(broker, park):
 
 
 def test_the_end_of_a_pause(broker, park):
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
     post(broker, f"{QUEUE}/partitions/mine/pause")
     received = park()
 
@@ -127,7 +124,7 @@ def test_the_end_of_a_pause(broker, park):
 
 
 def test_the_deletion_of_its_group(broker, park):
-    push(broker)
+    push(broker, "q", 1, partition="mine", ids=["m"])
     broker.pop("q", "mine", autoAck="true", **GROUP)
     received = park()
 

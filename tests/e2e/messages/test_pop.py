@@ -7,21 +7,10 @@ import time
 
 import pytest
 
+from queue_ops import configure, ids_of, push_id_objects
 from waiting import wait_until
 
 LEASE = "00000000-0000-7000-8000-000000000000"
-
-
-def configure(broker, queue: str, **options) -> dict:
-    response = broker.post("/api/v1/configure", {"queue": queue, "options": options})
-    assert response.status_code == 200, response.text
-    return response.json()
-
-
-def push(broker, queue: str, partition: str, *ids: str) -> list[dict]:
-    return broker.push(
-        [{"queue": queue, "partition": partition, "transactionId": i, "payload": {"id": i}} for i in ids]
-    )
 
 
 def discover(broker, **params) -> dict | None:
@@ -32,11 +21,9 @@ def discover(broker, **params) -> dict | None:
     return response.json()
 
 
-def ids(popped: dict | None) -> list[str]:
-    return [] if popped is None else [m["transactionId"] for m in popped["messages"]]
-
-
-def ack(broker, message: dict, status: str = "completed", lease: str | None = None, group: str | None = None) -> dict:
+def ack_one(
+    broker, message: dict, status: str = "completed", lease: str | None = None, group: str | None = None
+) -> dict:
     body = {
         "transactionId": message["transactionId"],
         "partitionId": message["partitionId"],
@@ -54,20 +41,20 @@ def ack(broker, message: dict, status: str = "completed", lease: str | None = No
 
 
 def test_discovery_reads_every_queue_with_the_labels(broker):
-    push(broker, "acme.bill.x", "p", "a")
-    push(broker, "acme.ship.x", "p", "b")
-    push(broker, "other.bill.x", "p", "c")
-    assert ids(discover(broker, namespace="acme", task="bill")) == ["a"]
+    push_id_objects(broker, "acme.bill.x", "a")
+    push_id_objects(broker, "acme.ship.x", "b")
+    push_id_objects(broker, "other.bill.x", "c")
+    assert ids_of(discover(broker, namespace="acme", task="bill")) == ["a"]
     got = discover(broker, namespace="acme", partitions=64)
-    assert ids(got) == ["b"]
+    assert ids_of(got) == ["b"]
     assert got["queue"] == "" and got["partitionsClaimed"] == 1 and "queue" not in got["messages"][0]
-    assert ids(discover(broker, task="bill")) == ["c"]
+    assert ids_of(discover(broker, task="bill")) == ["c"]
     assert discover(broker, namespace="nobody") is None
 
 
 def test_discovery_shares_batch_and_partitions(broker):
     for queue in ("ns.a", "ns.b", "ns.c"):
-        push(broker, queue, "p", *(f"{queue}-{n}" for n in range(3)))
+        push_id_objects(broker, queue, *(f"{queue}-{n}" for n in range(3)))
     got = discover(broker, namespace="ns", batch=5, partitions=3)
     assert len(got["messages"]) == 5 and got["partitionsClaimed"] == 2
     assert len({m["leaseId"] for m in got["messages"]}) == 1 and len({m["partitionId"] for m in got["messages"]}) == 2
@@ -77,8 +64,8 @@ def test_discovery_shares_batch_and_partitions(broker):
 def test_discovery_serves_every_queue_in_turn(broker):
     for queue in ("ns.a", "ns.b", "ns.c"):
         for partition in ("p", "q"):
-            push(broker, queue, partition, f"{queue}")
-    assert sorted(sum((ids(discover(broker, namespace="ns")) for _ in range(3)), [])) == ["ns.a", "ns.b", "ns.c"]
+            push_id_objects(broker, queue, f"{queue}", partition=partition)
+    assert sorted(sum((ids_of(discover(broker, namespace="ns")) for _ in range(3)), [])) == ["ns.a", "ns.b", "ns.c"]
 
 
 def test_discovery_serves_higher_priorities_first_unless_they_are_paused(broker):
@@ -87,10 +74,10 @@ def test_discovery_serves_higher_priorities_first_unless_they_are_paused(broker)
             "/api/v1/configure", {"queue": queue, "namespace": "ns", "options": {"priority": priority}}
         ).ok
         for partition in ("p", "q"):
-            push(broker, queue, partition, queue)
-    assert ids(discover(broker, namespace="ns")) == ["ns.d"]
+            push_id_objects(broker, queue, queue, partition=partition)
+    assert ids_of(discover(broker, namespace="ns")) == ["ns.d"]
     assert broker.post("/api/v1/resources/queues/ns.d/pause", {}).ok
-    assert sum((ids(discover(broker, namespace="ns")) for _ in range(5)), []) == [
+    assert sum((ids_of(discover(broker, namespace="ns")) for _ in range(5)), []) == [
         "ns.b",
         "ns.c",
         "ns.b",
@@ -110,11 +97,11 @@ def test_discovery_creates_no_queue_and_does_not_wait(broker):
 def test_discovery_registers_the_group(broker):
     """A group that starts at its registration gets what is pushed from then on, in every queue with the label."""
     for queue in ("ns.a", "ns.b"):
-        push(broker, queue, "p", "old")
+        push_id_objects(broker, queue, "old")
     assert discover(broker, namespace="ns", consumerGroup="g") is None
     for queue in ("ns.a", "ns.b"):
-        push(broker, queue, "p", f"new-{queue}")
-    assert sorted(ids(discover(broker, namespace="ns", consumerGroup="g", partitions=2))) == ["new-ns.a", "new-ns.b"]
+        push_id_objects(broker, queue, f"new-{queue}")
+    assert sorted(ids_of(discover(broker, namespace="ns", consumerGroup="g", partitions=2))) == ["new-ns.a", "new-ns.b"]
 
 
 @pytest.mark.shares_broker
@@ -137,7 +124,7 @@ def test_discovery_errors(broker, params, status):
 
 
 def test_discovery_has_no_autopilot(broker):
-    push(broker, "ns.a", "p", "a")
+    push_id_objects(broker, "ns.a", "a")
     assert "autopilot" not in discover(broker, namespace="ns", autopilot="true")
 
 
@@ -147,10 +134,10 @@ def test_discovery_has_no_autopilot(broker):
 def test_a_window_releases_messages_although_pushes_continue(broker, clock):
     configure(broker, "q", windowBuffer=2, windowBufferMaxSeconds=3)
     for name in "abcd":
-        push(broker, "q", "p", name)
+        push_id_objects(broker, "q", name)
         assert broker.pop("q") is None
         clock.advance(0.9)
-    assert ids(broker.pop("q")) == list("abcd")
+    assert ids_of(broker.pop("q")) == list("abcd")
 
 
 def test_the_window_limit_is_a_queue_option(broker):
@@ -170,14 +157,14 @@ def test_the_window_limit_is_a_queue_option(broker):
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
 def test_a_repeated_ack_accounts_for_earlier_acks(make_broker, how):
     broker = make_broker().start()
-    push(broker, "q", "p", "a", "b", "c", "d")
+    push_id_objects(broker, "q", "a", "b", "c", "d")
     got = broker.pop("q")
     first, _, third, last = got["messages"]
-    assert ack(broker, first)["leaseReleased"] is False
+    assert ack_one(broker, first)["leaseReleased"] is False
     getattr(broker, how)()
     broker.start()
-    assert ack(broker, third)["leaseReleased"] is False
-    assert ack(broker, last)["leaseReleased"] is True
+    assert ack_one(broker, third)["leaseReleased"] is False
+    assert ack_one(broker, last)["leaseReleased"] is True
     getattr(broker, how)()
     broker.start()
     assert [(r["success"], r["leaseReleased"]) for r in broker.ack_all(got)] == [(True, True)] * 4
@@ -187,24 +174,24 @@ def test_a_repeated_ack_accounts_for_earlier_acks(make_broker, how):
 
 
 def test_a_lease_excludes_its_group_alone(broker):
-    push(broker, "q", "p", "a")
-    assert ids(broker.pop("q", "p", consumerGroup="g", subscriptionMode="all")) == ["a"]
+    push_id_objects(broker, "q", "a")
+    assert ids_of(broker.pop("q", "p", consumerGroup="g", subscriptionMode="all")) == ["a"]
     assert broker.pop("q", "p", consumerGroup="g") is None
     assert broker.pop("q", consumerGroup="g", subscriptionMode="all") is None
-    assert ids(broker.pop("q", consumerGroup="other", subscriptionMode="all")) == ["a"]
+    assert ids_of(broker.pop("q", consumerGroup="other", subscriptionMode="all")) == ["a"]
 
 
 def test_twenty_pops_deliver_each_first_batch_once(broker):
     for p in range(8):
-        push(broker, "q", f"p{p}", *(f"{p}-{n}" for n in range(3)))
-    seen = sum((ids(broker.pop("q", batch=2, partitions=3)) for _ in range(20)), [])
+        push_id_objects(broker, "q", *(f"{p}-{n}" for n in range(3)), partition=f"p{p}")
+    seen = sum((ids_of(broker.pop("q", batch=2, partitions=3)) for _ in range(20)), [])
     # A pop of two takes two of one partition, so every pop serves one.
     assert sorted(seen) == sorted(f"{p}-{n}" for p in range(8) for n in range(2))
 
 
 def test_a_batch_spans_appends(broker):
     for batch in (("a", "b"), ("c",), ("d", "e")):
-        push(broker, "q", "p", *batch)
+        push_id_objects(broker, "q", *batch)
     got = broker.pop("q", batch=4)
     assert [m["offset"] for m in got["messages"]] == [0, 1, 2, 3]
     broker.ack_all(got)
@@ -218,7 +205,7 @@ def test_attempts_count_expiries_and_retries_but_not_lost_responses(broker, cloc
         clock.advance(1.1)
         got = broker.pop("q", leaseSeconds=1)
         attempts.append(got["messages"][0]["deliveryAttempt"])
-    ack(broker, got["messages"][0], "retry")
+    ack_one(broker, got["messages"][0], "retry")
     with socket.socket() as lost:
         lost.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         lost.connect(("127.0.0.1", broker.port))
@@ -230,7 +217,7 @@ def test_attempts_count_expiries_and_retries_but_not_lost_responses(broker, cloc
 
 @pytest.mark.serial  # the connection must close within the delay of a sync
 def test_a_claim_in_flight_is_released_when_its_connection_closes(broker):
-    push(broker, "q", "p", "a")
+    push_id_objects(broker, "q", "a")
     assert broker.terminate() == 0
     broker.start(QUEEN_TEST_FSYNC_DELAY_MS="300")
     with socket.create_connection(("127.0.0.1", broker.port)) as lost:
@@ -245,35 +232,35 @@ def test_a_claim_in_flight_is_released_when_its_connection_closes(broker):
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
 def test_a_group_registered_by_an_empty_pop_survives(make_broker, how):
     broker = make_broker().start()
-    push(broker, "q", "old", "a")
+    push_id_objects(broker, "q", "a", partition="old")
     assert broker.pop("q", consumerGroup="g", subscriptionMode="new") is None
     getattr(broker, how)()
     broker.start()
-    push(broker, "q", "young", "b")
-    assert ids(broker.pop("q", consumerGroup="g")) == ["b"]
+    push_id_objects(broker, "q", "b", partition="young")
+    assert ids_of(broker.pop("q", consumerGroup="g")) == ["b"]
 
 
 def test_a_stored_mode_all_overrides_the_mode_of_a_pop(broker):
-    push(broker, "q", "p", "a", "b")
+    push_id_objects(broker, "q", "a", "b")
     got = broker.pop("q", consumerGroup="g", subscriptionMode="all", batch=1)
     broker.ack_all(got, group="g")
-    assert ids(broker.pop("q", consumerGroup="g", subscriptionMode="new")) == ["b"]
+    assert ids_of(broker.pop("q", consumerGroup="g", subscriptionMode="new")) == ["b"]
 
 
 def test_a_pinned_pop_first_leaves_the_other_partitions_their_backlog(broker):
-    push(broker, "q", "p1", "a")
-    push(broker, "q", "p2", "b")
+    push_id_objects(broker, "q", "a", partition="p1")
+    push_id_objects(broker, "q", "b", partition="p2")
     assert broker.pop("q", "p1", consumerGroup="g", subscriptionMode="new") is None
     got = broker.pop("q", consumerGroup="g", subscriptionMode="all", partitions=64)
-    assert ids(got) == ["b"]
+    assert ids_of(got) == ["b"]
 
 
 def test_retention_moves_the_start_and_an_emptied_partition_the_cursor(make_broker, clock):
     broker = make_broker(RETENTION_INTERVAL="50").start()
     configure(broker, "q", retentionEnabled=True, retentionSeconds=2)
-    push(broker, "q", "p", "a", "b")
+    push_id_objects(broker, "q", "a", "b")
     clock.advance(1.5)
-    push(broker, "q", "p", "c", "d")
+    push_id_objects(broker, "q", "c", "d")
 
     def start() -> int:
         return broker.post(
@@ -297,21 +284,21 @@ def test_two_groups_both_get_the_first_message_of_a_new_partition(broker):
     def wait_for(group: str):
         own = type(broker)(broker.directory)
         own.port = broker.port
-        responses[group] = ids(own.pop("q", consumerGroup=group, wait="true", timeout=20000))
+        responses[group] = ids_of(own.pop("q", consumerGroup=group, wait="true", timeout=20000))
 
     threads = [threading.Thread(target=wait_for, args=(group,)) for group in ("one", "two")]
     for thread in threads:
         thread.start()
     broker.wait_parked("q", 2)
-    push(broker, "q", "made-now", "a")
+    push_id_objects(broker, "q", "a", partition="made-now")
     for thread in threads:
         thread.join()
     assert responses == {"one": ["a"], "two": ["a"]}
 
 
 def test_one_wrong_lease_fails_its_partition_alone(broker):
-    push(broker, "q", "p1", "a")
-    push(broker, "q", "p2", "b")
+    push_id_objects(broker, "q", "a", partition="p1")
+    push_id_objects(broker, "q", "b", partition="p2")
     one, two = broker.pop("q", partitions=2)["messages"]
     body = {
         "acknowledgments": [
@@ -338,7 +325,7 @@ def test_a_partition_over_the_entry_limit_fails_alone(make_broker):
 
 def test_messages_above_the_entry_limit_can_be_dead_lettered(make_broker):
     broker = make_broker().start()
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"maxDeliveries": 1, "leaseTime": 1}}).ok
+    configure(broker, "q", maxDeliveries=1, leaseTime=1)
     broker.push(
         [
             {"queue": queue, "partition": p, "payload": "x" * 5000}
@@ -358,9 +345,9 @@ def test_messages_above_the_entry_limit_can_be_dead_lettered(make_broker):
 
 
 def test_a_full_scan_returns_each_partition_once_during_concurrent_creation(broker):
-    push(broker, "q", "seed", "x")
+    push_id_objects(broker, "q", "x", partition="seed")
     for n in range(150):
-        push(broker, "q", f"before{n}", "x")
+        push_id_objects(broker, "q", "x", partition=f"before{n}")
     stop = threading.Event()
 
     def create():
@@ -368,7 +355,7 @@ def test_a_full_scan_returns_each_partition_once_during_concurrent_creation(brok
         own.port = broker.port
         n = 0
         while not stop.is_set():
-            push(own, "q", f"during{n}", "x")
+            push_id_objects(own, "q", "x", partition=f"during{n}")
             n += 1
 
     thread = threading.Thread(target=create)
@@ -397,12 +384,12 @@ def test_a_full_scan_returns_each_partition_once_during_concurrent_creation(brok
 
 
 def test_an_empty_response_with_a_conflation_flag_is_200(broker):
-    push(broker, "q", "p", "a", "b")
+    push_id_objects(broker, "q", "a", "b")
     got = broker.pop("q", consumerGroup="g", subscriptionMode="all", conflation="true")
-    assert ids(got) == ["b"] and got["conflation"] is True and "conflationConflict" not in got
+    assert ids_of(got) == ["b"] and got["conflation"] is True and "conflationConflict" not in got
     again = broker.pop("q", consumerGroup="g", conflation="false")
     assert again["messages"] == [] and again["conflation"] is True and again["conflationConflict"] is True
-    assert ack(broker, got["messages"][0], group="g")["leaseReleased"] is True
+    assert ack_one(broker, got["messages"][0], group="g")["leaseReleased"] is True
 
 
 # ---- clients that do not read ----

@@ -6,7 +6,9 @@ import threading
 
 import pytest
 import requests
+
 from harness import TENANT
+from queue_ops import message_counts
 from test_client import make, pinned, push, with_client
 
 UNKNOWN = "01b7c0df-1111-7222-8333-444455556666"
@@ -392,10 +394,6 @@ def test_acks_of_several_groups_partitions_and_queues(broker):
     assert len(broker.pop("a", consumerGroup="g3", subscriptionMode="all", partitions=2)["messages"]) == 2
 
 
-def counts(broker, queue):
-    return next(q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == queue)["messages"]
-
-
 def test_statuses_keep_their_meaning(broker):
     """`retry` uses no retry budget, `failed` does, and `dlq` dead-letters immediately."""
     broker.post("/api/v1/configure", {"queue": "in", "options": {"retryLimit": 1, "retryDelay": 0}})
@@ -404,13 +402,13 @@ def test_statuses_keep_their_meaning(broker):
         assert commit(broker, operations=[ack_of(message, status="retry")])[0]["dlq"] is False
         message = broker.pop("in", "p")["messages"][0]
     assert commit(broker, operations=[ack_of(message, status="failed")])[0]["dlq"] is False
-    assert counts(broker, "in")["deadLetter"] == 0
+    assert message_counts(broker, "in")["deadLetter"] == 0
     message = broker.pop("in", "p")["messages"][0]
     assert commit(broker, operations=[ack_of(message, status="FAILED", error="no"), PUSH])[0]["dlq"] is True
-    assert counts(broker, "in")["deadLetter"] == 1 and broker.pop("in", "p") is None
+    assert message_counts(broker, "in")["deadLetter"] == 1 and broker.pop("in", "p") is None
     message = leased(broker, "b")[0]
     assert commit(broker, operations=[ack_of(message, status="dlq")])[0]["dlq"] is True
-    assert counts(broker, "in")["deadLetter"] == 2 and broker.pop("in", "p") is None
+    assert message_counts(broker, "in")["deadLetter"] == 2 and broker.pop("in", "p") is None
 
 
 def test_dead_letters_of_a_transaction_carry_their_messages(broker):
@@ -441,7 +439,7 @@ def test_a_rollback_leaves_the_lease_and_the_budget(broker):
         "queue_not_found",
     )
     assert_nothing_pushed(broker)
-    assert broker.pop("in", "p") is None and counts(broker, "in")["deadLetter"] == 0
+    assert broker.pop("in", "p") is None and message_counts(broker, "in")["deadLetter"] == 0
     commit(broker, operations=[ack_of(message)])
 
 

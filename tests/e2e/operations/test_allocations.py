@@ -47,7 +47,7 @@ def send_together(make_broker, counter):
         yield send
 
 
-def push(send_together, batches: list[list[str]]) -> int:
+def push_together(send_together, batches: list[list[str]]) -> int:
     """Pushes a message to each partition of each batch, and returns their number."""
     bodies = [
         {
@@ -103,7 +103,7 @@ def assert_allocations_per_message(counter: AllocationCounter, run_round, limit:
 
 def test_a_single_push_allocates_at_most_ten_times(counter, send_together):
     assert_allocations_per_message(
-        counter, lambda: push(send_together, [[partition] for partition in PARTITIONS[:64]]), 10
+        counter, lambda: push_together(send_together, [[partition] for partition in PARTITIONS[:64]]), 10
     )
 
 
@@ -111,8 +111,8 @@ def test_push_pop_and_ack_over_a_thousand_partitions_allocate_at_most_once_per_m
     chooser = random.Random(1)
 
     def run_round() -> int:
-        push(send_together, [chooser.sample(PARTITIONS, 100) for _ in range(8)])
+        push_together(send_together, [chooser.sample(PARTITIONS, 100) for _ in range(8)])
         return pop_and_ack(send_together, 8)
 
-    push(send_together, [PARTITIONS[start::10] for start in range(10)])  # a backlog, so that no pop waits
+    push_together(send_together, [PARTITIONS[start::10] for start in range(10)])  # a backlog, so that no pop waits
     assert_allocations_per_message(counter, run_round, 1)

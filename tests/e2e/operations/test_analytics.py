@@ -15,7 +15,7 @@ def broker(make_broker):
     return make_broker(RETENTION_INTERVAL="50", QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
 
 
-def configure(broker, queue: str, namespace: str = "", task: str = "", **options) -> None:
+def configure_with_labels(broker, queue: str, namespace: str = "", task: str = "", **options) -> None:
     response = broker.post(
         "/api/v1/configure", {"queue": queue, "namespace": namespace, "task": task, "options": options}
     )
@@ -30,9 +30,9 @@ def analytics(broker, route: str, **params) -> dict:
 
 def fill(broker) -> None:
     """`orders` has 5 messages in two partitions: one is acknowledged and one leased. `bills` has 2, and `idle` none."""
-    configure(broker, "orders", "shop", "ship")
-    configure(broker, "bills", "shop", "charge")
-    configure(broker, "idle")
+    configure_with_labels(broker, "orders", "shop", "ship")
+    configure_with_labels(broker, "bills", "shop", "charge")
+    configure_with_labels(broker, "idle")
     broker.push(items("orders", 3, "a") + items("orders", 2, "b") + items("bills", 2))
     broker.ack_all(broker.pop("orders", "a", consumerGroup="g", subscriptionMode="all", batch=1), "g")
     broker.pop("orders", "a", consumerGroup="g", batch=1)
@@ -77,9 +77,9 @@ def test_workload_filters_its_rows_but_not_the_tenant(broker):
 
 
 def test_retention_counts_each_rule(broker):
-    configure(broker, "aged", "a", retentionEnabled=True, retentionSeconds=1)
-    configure(broker, "done", "b", retentionEnabled=True, completedRetentionSeconds=1)
-    configure(broker, "waited", "b", maxWaitTimeSeconds=1)
+    configure_with_labels(broker, "aged", "a", retentionEnabled=True, retentionSeconds=1)
+    configure_with_labels(broker, "done", "b", retentionEnabled=True, completedRetentionSeconds=1)
+    configure_with_labels(broker, "waited", "b", maxWaitTimeSeconds=1)
     broker.push(items("aged", 4) + items("done", 2) + items("waited", 3) + items("kept", 9))
     broker.ack_all(broker.pop("done", batch=10))
     totals = {"retentionMsgs": 4, "completedRetentionMsgs": 2, "evictionMsgs": 3, "totalMsgs": 9, "eventCount": 3}
@@ -91,7 +91,7 @@ def test_retention_counts_each_rule(broker):
     assert [(row["key"], row["queues"], row["totals"]["totalMsgs"]) for row in rows] == [("b", 2, 5), ("a", 1, 4)]
     assert analytics(broker, "retention", queue="done")["totals"]["totalMsgs"] == 2
     broker.session.headers["x-queen-tenant"] = OTHER
-    configure(broker, "aged")
+    configure_with_labels(broker, "aged")
     assert analytics(broker, "retention")["totals"]["totalMsgs"] == 0
 
 
@@ -133,7 +133,7 @@ def test_another_tenant_sees_none_of_the_queues(broker):
 
 def test_invalid_queries_name_the_parameter(broker):
     for number in range(6):
-        configure(broker, f"q{number}")
+        configure_with_labels(broker, f"q{number}")
     for route, params, text in (
         ("workload", {"groupBy": "x"}, "bad groupBy"),
         ("retention", {"groupBy": "x"}, "bad groupBy"),

@@ -5,24 +5,18 @@ import json
 import os
 import re
 import signal
-import socket
 import subprocess
 
 import pytest
 
 from harness import BINARY, ROOT
 from kafka_support import Kafka
-from ports import free_port, free_port_block
+from ports import free_port, free_port_block, is_listening
 from waiting import wait_until
 
 
 def queen(*options):
     return subprocess.run([BINARY, *options], capture_output=True, text=True, timeout=60)
-
-
-def listens(port, host="127.0.0.1"):
-    with socket.socket() as probe:
-        return probe.connect_ex((host, port)) == 0
 
 
 @pytest.fixture(autouse=True)
@@ -111,8 +105,8 @@ def test_options_override_the_environment(work):
         PORT="0",
         QUEEN_BIND_ADDR="127.0.0.1",
     ):
-        wait_until(lambda: listens(port, "127.0.0.2") and (work / "option/qlog").exists())
-        assert not listens(port)
+        wait_until(lambda: is_listening(port, "127.0.0.2") and (work / "option/qlog").exists())
+        assert not is_listening(port)
         assert not (work / "variable").exists()
 
 
@@ -158,7 +152,7 @@ def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
         shell(push)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
         wait_until(lambda: '"total":42' in shell(query), interval=0.5)
-    assert process.returncode == 0 and not listens(port) and not listens(s3_port)
+    assert process.returncode == 0 and not is_listening(port) and not is_listening(s3_port)
 
 
 @pytest.mark.full
@@ -175,7 +169,7 @@ def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(wo
         assert any("started node 3 again" in line for line in process.stdout)
         wait_until(lambda: '"total":42' in shell(pop), interval=0.5)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
-    assert process.returncode == 0 and not any(map(listens, [*range(first, first + 10), s3_port]))
+    assert process.returncode == 0 and not any(map(is_listening, [*range(first, first + 10), s3_port]))
     moved = subprocess.run(
         [*map(str, command), "--peer-port", str(first + 6)], capture_output=True, text=True, timeout=60
     )
@@ -189,7 +183,7 @@ def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):
         second = subprocess.run([*command, str(free_port()), "--lake"], capture_output=True, text=True, timeout=60)
         assert "--data-dir" in second.stderr and not (work / "lake.env").exists()
         process.kill()
-        wait_until(lambda: not listens(port))
+        wait_until(lambda: not is_listening(port))
 
 
 def test_installed_programs_run(work):

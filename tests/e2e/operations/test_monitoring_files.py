@@ -15,6 +15,7 @@ import test_timers as timers
 from cluster import Cluster
 from harness import ROOT, new_session
 from ports import free_port
+from queue_ops import push_numbered
 from requirements import require
 from sink_settings import FAST
 from test_metrics import items
@@ -164,7 +165,7 @@ def use_every_feature(node) -> None:
     query = streams.query_of(node)
     streams.push(node, 1)
     partition, lease, _ = streams.take(node)
-    streams.committed(node, query, partition, state_ops=[streams.upsert("a", 1)], ack=streams.ack(lease, 1))
+    streams.committed(node, query, partition, state_ops=[streams.upsert("a", 1)], ack=streams.ack_leg(lease, 1))
     assert wait_until(
         lambda: node.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 1}]}).ok, interval=0.1
     )

@@ -3,6 +3,7 @@
 import socket
 
 import pytest
+
 from harness import Broker
 from waiting import wait_until
 

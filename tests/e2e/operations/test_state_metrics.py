@@ -4,6 +4,7 @@ import pytest
 
 import test_streams as streams
 import test_timers as timers
+from queue_ops import configure, push_numbered
 from test_metrics import OTHER, items, samples
 from test_timers_operator import switch
 from waiting import wait_until
@@ -107,16 +108,16 @@ def test_timers_are_pending_then_late_then_fired(broker):
 
 def test_streams_report_their_state_and_cycles(broker):
     query = streams.query_of(broker)
-    streams.push(broker, 2)
+    push_numbered(broker, "in", 2)
     partition, lease, _ = streams.take(broker)
     streams.committed(
         broker,
         query,
         partition,
         state_ops=[streams.upsert("a", "x" * 1000), streams.upsert("b", 1)],
-        ack=streams.ack(lease, 2),
+        ack=streams.ack_leg(lease, 2),
     )
-    streams.assert_rejected(broker, query, partition, "bad_lease", ack=streams.ack(lease, 2))
+    streams.assert_rejected(broker, query, partition, "bad_lease", ack=streams.ack_leg(lease, 2))
     assert family(broker, "queen_stream_cycles_total") == {'result="committed"': 1, 'result="rejected"': 1}
     wait_family(broker, "queen_stream_state_rows", {'query="sales"': 2})
     assert 1000 < family(broker, "queen_stream_state_bytes")['query="sales"'] < 1200
@@ -164,7 +165,7 @@ def test_a_large_idle_queue_is_counted_again_after_a_write(broker):
 
 def test_limits_holds_and_a_full_queue_have_series(broker):
     options = {"maxConcurrency": 1, "onExhausted": "hold", "retryLimit": 0, "maxSize": 6}
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    configure(broker, "q", **options)
     broker.push(items("q", 1, "a"))
     broker.ack_all(subscribe(broker, "q", "g"), "g", "failed")
     broker.push(items("q", 2, "b", start=1))
@@ -184,7 +185,7 @@ def test_limits_holds_and_a_full_queue_have_series(broker):
 
 
 def test_a_replay_into_a_full_queue_is_refused_and_counted(broker):
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"maxSize": 1}}).ok
+    configure(broker, "q", maxSize=1)
     broker.push(items("q", 1, "a"))
     broker.ack_all(subscribe(broker, "q", "g"), "g", "dlq")
     broker.push(items("q", 1, "a", start=1))

@@ -1,7 +1,6 @@
 """Clients that send malformed or partial requests, or never read, are rejected or disconnected without affecting others."""
 
 import json
-import pathlib
 import re
 import resource
 import select
@@ -10,6 +9,8 @@ import struct
 import time
 
 import pytest
+
+from memory import resident_bytes
 
 PUSH = b'{"items":[{"queue":"q","payload":1}]}'
 HEAD = b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
@@ -210,11 +211,6 @@ def test_a_body_above_the_limit_is_413_by_its_length_and_by_its_chunks(make_brok
     assert len(fits) <= 10000 and broker.post("/api/v1/push", fits).status_code == 201
 
 
-def memory_of(broker) -> int:
-    text = pathlib.Path(f"/proc/{broker.process.pid}/status").read_text()
-    return int(re.search(r"VmRSS:\s+(\d+) kB", text)[1]) * 1024
-
-
 @pytest.mark.full
 @pytest.mark.serial
 def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
@@ -223,7 +219,7 @@ def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     clients: list[socket.socket] = []
     try:
-        before = memory_of(broker)
+        before = resident_bytes(broker)
         for _ in range(count):
             clients.append(connect(broker))
         slowest = 0.0
@@ -231,7 +227,7 @@ def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
             started = time.monotonic()
             broker.push([{"queue": "q", "partition": f"p{number % 4}", "payload": number}])
             slowest = max(slowest, time.monotonic() - started)
-        each = (memory_of(broker) - before) / count
+        each = (resident_bytes(broker) - before) / count
         print(f"{count} connections, {each:.0f} bytes each, slowest push {slowest * 1000:.1f} ms")
         assert slowest < 1 and each < 16384
         for client in (clients[0], clients[count // 2], clients[-1]):

@@ -4,6 +4,7 @@ import gzip
 
 import test_streams as streams
 from published_client import with_client
+from queue_ops import push_numbered
 from waiting import wait_until
 
 ITEM = {"queue": "q", "payload": {"any": {"field": 1}}}
@@ -111,13 +112,13 @@ def test_a_mistyped_value_neither_registers_nor_deletes_a_group(broker):
 def test_a_failed_cycle_waits_for_retry_delay_and_dlq_is_rejected(broker):
     broker.post("/api/v1/configure", {"queue": "in", "options": {"retryDelay": 600_000}})
     query = streams.query_of(broker)
-    streams.push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, lease, _ = streams.take(broker)
-    response = streams.cycle(broker, query, partition, ack=streams.ack(lease, 1, "dlq"))
+    response = streams.cycle(broker, query, partition, ack=streams.ack_leg(lease, 1, "dlq"))
     assert response.status_code == 400 and "dlq" in response.json()["error"]
-    streams.committed(broker, query, partition, ack=streams.ack(lease, 1, "retry"))
+    streams.committed(broker, query, partition, ack=streams.ack_leg(lease, 1, "retry"))
     _, lease, _ = streams.take(broker)
-    streams.committed(broker, query, partition, ack=streams.ack(lease, 1, "failed"))
+    streams.committed(broker, query, partition, ack=streams.ack_leg(lease, 1, "failed"))
     assert streams.take(broker) is None
 
 

@@ -19,8 +19,10 @@ import uuid
 from collections.abc import Callable, Iterator
 
 import pytest
+
 from node_load import LIMIT_MIB, REQUEST_MIB_MAX, lift_rate_limits, small_node
 from openapi_values import Schemas, operations_of
+from queue_ops import configure
 
 MIB = 1 << 20
 BODY_BYTES_MAX, HEAD_BYTES_MAX = 16 * MIB, 60_000
@@ -342,9 +344,7 @@ def test_the_largest_push_that_is_accepted_stays_within_the_limit(work, variant)
             "/clusters/large/overrides",
             dict.fromkeys(["max_req_per_sec", "max_msgs_per_sec", "max_partitions_per_queue"]),
         )
-        assert tenant.post(
-            "/api/v1/configure", {"queue": "q", "options": {"encryptionEnabled": variant == "encrypted"}}
-        ).ok
+        configure(tenant, "q", encryptionEnabled=variant == "encrypted")
         tenant.push(
             [
                 {

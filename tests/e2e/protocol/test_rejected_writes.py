@@ -3,18 +3,12 @@
 import pytest
 
 import test_streams as streams
+from api_errors import assert_error
+from queue_ops import push_numbered, queue_names
 
 ITEM = {"queue": "out", "payload": 1}
 PUSH = {"type": "push", "items": [ITEM]}
 PUT = {"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}
-
-
-def assert_rejected(response, named: str) -> None:
-    assert response.status_code == 400 and named in response.json()["error"], response.text
-
-
-def queues(broker) -> list[str]:
-    return [queue["name"] for queue in broker.get("/api/v1/resources/queues").json()["queues"]]
 
 
 @pytest.mark.parametrize(
@@ -32,16 +26,16 @@ def queues(broker) -> list[str]:
 )
 def test_a_cycle_does_not_ack_its_input_and_drop_its_output(broker, parts, named):
     query = streams.query_of(broker)
-    streams.push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, lease, _ = streams.take(broker)
-    assert_rejected(streams.cycle(broker, query, partition, ack=streams.ack(lease, 1), **parts), named)
-    assert queues(broker) == ["in"]
-    streams.committed(broker, query, partition, ack=streams.ack(lease, 1))
+    assert_error(streams.cycle(broker, query, partition, ack=streams.ack_leg(lease, 1), **parts), 400, named)
+    assert queue_names(broker) == ["in"]
+    streams.committed(broker, query, partition, ack=streams.ack_leg(lease, 1))
 
 
 def test_a_cycle_does_not_push_its_output_and_drop_its_ack(broker):
     query = streams.query_of(broker)
-    streams.push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = streams.take(broker)
     body = {
         "query_id": query,
@@ -51,7 +45,7 @@ def test_a_cycle_does_not_push_its_output_and_drop_its_ack(broker):
         "ack": {"count": 1},
     }
     assert broker.post("/streams/v1/cycle", body).json().get("reason") == "no_batch"
-    assert queues(broker) == ["in"]
+    assert queue_names(broker) == ["in"]
 
 
 @pytest.mark.shares_broker
@@ -72,8 +66,8 @@ def test_a_cycle_does_not_push_its_output_and_drop_its_ack(broker):
     ],
 )
 def test_other_writes_are_rejected_whole(broker, path, body, named):
-    assert_rejected(broker.post("/api/v1/" + path, body), named)
-    assert queues(broker) == []
+    assert_error(broker.post("/api/v1/" + path, body), 400, named)
+    assert queue_names(broker) == []
 
 
 def test_a_failure_is_not_taken_for_a_completion_and_a_narrowed_deletion_deletes_nothing(broker):
@@ -85,8 +79,8 @@ def test_a_failure_is_not_taken_for_a_completion_and_a_narrowed_deletion_deletes
         {"acknowledgments": [{**ack, "stauts": "failed"}]},
         {"acknowledgments": [ack], "status": "failed"},
     ):
-        assert_rejected(broker.post("/api/v1/ack", body), "status")
+        assert_error(broker.post("/api/v1/ack", body), 400, "status")
     assert broker.post("/api/v1/ack", {**ack, "status": "dlq"}).json()[0]["dlq"]
     for target in ("dlq?queue=q&partition=other", "resources/queues/q?partition=other"):
-        assert_rejected(broker.session.delete(broker.url("/api/v1/" + target)), "partition")
+        assert_error(broker.session.delete(broker.url("/api/v1/" + target)), 400, "partition")
     assert broker.get("/api/v1/dlq").json()["total"] == 1

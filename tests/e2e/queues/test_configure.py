@@ -3,6 +3,8 @@
 import pytest
 import requests
 
+from queue_ops import item
+
 INTEGERS = {
     "leaseTime": 300,
     "retryLimit": 3,
@@ -40,11 +42,7 @@ OTHERS = {
 }
 
 
-def item(queue="q", **more):
-    return {"queue": queue, "partition": "p", "payload": 1, **more}
-
-
-def configure(broker, queue="q", **body):
+def post_configuration(broker, queue="q", **body):
     response = broker.post("/api/v1/configure", {"queue": queue, **body})
     assert response.status_code == 200, response.text
     return response.json()
@@ -56,13 +54,13 @@ def row(broker, queue="q"):
 
 def test_defaults_by_configure_and_by_push(broker):
     """The default lease is 300 s for a configured queue and 60 s for one created by a push. Other defaults are equal."""
-    assert configure(broker)["options"] == {**INTEGERS, **BOOLEANS, **OTHERS}
+    assert post_configuration(broker)["options"] == {**INTEGERS, **BOOLEANS, **OTHERS}
     broker.push([item("ns.task.more")])
     made = row(broker, "ns.task.more")
     assert made["options"] == {**INTEGERS, **BOOLEANS, **OTHERS, "leaseTime": 60}
     assert (made["namespace"], made["task"]) == ("ns", "task")
     # A later configure call keeps the existing values.
-    assert configure(broker, "ns.task.more", options={"retryLimit": 1})["options"]["leaseTime"] == 60
+    assert post_configuration(broker, "ns.task.more", options={"retryLimit": 1})["options"]["leaseTime"] == 60
 
 
 @pytest.mark.sample(4)
@@ -70,8 +68,8 @@ def test_defaults_by_configure_and_by_push(broker):
 def test_every_integer_is_kept_restored_and_checked(broker, name):
     """Merge keeps, null restores the default, anything but a 32-bit JSON integer is refused and changes nothing."""
     value = 61 if name == "retentionSinkHoldMaxSeconds" else 7
-    assert configure(broker, options={name: value})["options"][name] == value
-    assert configure(broker, options={})["options"][name] == value
+    assert post_configuration(broker, options={name: value})["options"][name] == value
+    assert post_configuration(broker, options={})["options"][name] == value
     for wrong in (1.5, "7", True, [7], {}, 2**31, -(2**31) - 1):
         beside = {"encryptionEnabled": True}
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {**beside, name: wrong}})
@@ -79,30 +77,30 @@ def test_every_integer_is_kept_restored_and_checked(broker, name):
             "error"
         ], wrong
     assert row(broker)["options"][name] == value and row(broker)["options"]["encryptionEnabled"] is False
-    assert configure(broker, options={name: None})["options"][name] == INTEGERS[name]
+    assert post_configuration(broker, options={name: None})["options"][name] == INTEGERS[name]
 
 
 @pytest.mark.parametrize("name", BOOLEANS)
 def test_every_boolean_is_kept_restored_and_checked(broker, name):
     other = not BOOLEANS[name]
-    assert configure(broker, options={name: other})["options"][name] is other
+    assert post_configuration(broker, options={name: other})["options"][name] is other
     for wrong in (0, 1, "true", []):
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {name: wrong}})
         assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()[
             "error"
         ]
     assert row(broker)["options"][name] is other
-    assert configure(broker, options={name: None})["options"][name] is BOOLEANS[name]
+    assert post_configuration(broker, options={name: None})["options"][name] is BOOLEANS[name]
 
 
 def test_string_options(broker):
     """Non-empty top-level labels apply unless `options` overrides them. Null restores the default. Sink names are validated."""
-    first = configure(
+    first = post_configuration(
         broker, namespace="top", task="t", options={"namespace": "inside", "retentionSinkHold": "A-z_0.9"}
     )
     assert (first["namespace"], first["task"], first["options"]["retentionSinkHold"]) == ("inside", "t", "A-z_0.9")
-    assert configure(broker, namespace="", task=None)["namespace"] == "inside"
-    again = configure(broker, options={"namespace": None, "retentionSinkHold": None})
+    assert post_configuration(broker, namespace="", task=None)["namespace"] == "inside"
+    again = post_configuration(broker, options={"namespace": None, "retentionSinkHold": None})
     assert (again["namespace"], again["task"], again["options"]["retentionSinkHold"]) == ("", "t", "")
     for wrong in (
         {"namespace": 7},
@@ -118,8 +116,8 @@ def test_string_options(broker):
 
 def test_unknown_names_are_ignored(broker):
     """This includes top-level names when `options` is absent."""
-    assert configure(broker, leaseTime=7, nonsense=[1], options=None)["options"]["leaseTime"] == 7
-    assert configure(broker, leaseTime=9, options={"nonsense": {}})["options"]["leaseTime"] == 7
+    assert post_configuration(broker, leaseTime=7, nonsense=[1], options=None)["options"]["leaseTime"] == 7
+    assert post_configuration(broker, leaseTime=9, options={"nonsense": {}})["options"]["leaseTime"] == 7
 
 
 @pytest.mark.shares_broker
@@ -147,21 +145,21 @@ def test_invalid_bodies_are_rejected(broker, body, status, code):
 
 def test_configure_is_idempotent(broker):
     """This also holds with `replace` and across a restart."""
-    first = configure(broker, options={"leaseTime": 9})
+    first = post_configuration(broker, options={"leaseTime": 9})
     created = row(broker)["createdAt"]
     for body in ({"options": {"leaseTime": 9}}, {"mode": "replace"}, {"options": {"ttl": 1}}):
-        assert configure(broker, **body)["queueId"] == first["queueId"]
+        assert post_configuration(broker, **body)["queueId"] == first["queueId"]
     broker.kill9()
     broker.start()
-    assert configure(broker)["queueId"] == first["queueId"] and row(broker)["createdAt"] == created
+    assert post_configuration(broker)["queueId"] == first["queueId"] and row(broker)["createdAt"] == created
     assert row(broker)["partitions"] == []
 
 
 def test_changes_apply_to_existing_messages_but_not_active_leases(broker, clock):
-    configure(broker, options={"leaseTime": 2})
+    post_configuration(broker, options={"leaseTime": 2})
     broker.push([item(payload=n) for n in range(2)])
     broker.pop("q", batch=1)
-    configure(broker, options={"leaseTime": 3600})
+    post_configuration(broker, options={"leaseTime": 3600})
     clock.advance(2.1)
     assert broker.pop("q")["messages"][0]["deliveryAttempt"] == 2
     assert broker.pop("q") is None
@@ -169,7 +167,7 @@ def test_changes_apply_to_existing_messages_but_not_active_leases(broker, clock)
 
 def test_numbers_below_the_minimum_are_clamped(broker, clock):
     """leaseTime < 1 is 1, retryLimit < 0 is 0, dedupWindowSeconds < 0 is off, minPopWaitTime is clamped."""
-    options = configure(
+    options = post_configuration(
         broker, options={"leaseTime": -5, "retryLimit": -1, "dedupWindowSeconds": -1, "minPopWaitTime": -1}
     )["options"]
     assert (options["dedupWindowSeconds"], options["minPopWaitTime"]) == (0, 0)
@@ -185,7 +183,7 @@ def test_numbers_below_the_minimum_are_clamped(broker, clock):
 def test_dead_letters_are_off_only_when_both_switches_are(broker):
     for n, (one, two, kept) in enumerate(((True, False, 1), (False, True, 1), (False, False, 0))):
         queue = f"q{n}"
-        configure(broker, queue, options={"retryLimit": 0, "deadLetterQueue": one, "dlqAfterMaxRetries": two})
+        post_configuration(broker, queue, options={"retryLimit": 0, "deadLetterQueue": one, "dlqAfterMaxRetries": two})
         broker.push([item(queue)])
         broker.ack_all(broker.pop(queue), status="failed")
         assert row(broker, queue)["totals"]["deadLetter"] == kept and broker.pop(queue) is None
@@ -193,12 +191,12 @@ def test_dead_letters_are_off_only_when_both_switches_are(broker):
 
 def test_a_deleted_queue_has_no_options_left(broker):
     """A recreated queue has the default options, a new id and fresh counts."""
-    first = configure(broker, options={"leaseTime": 9})
+    first = post_configuration(broker, options={"leaseTime": 9})
     broker.push([item(payload=n) for n in range(3)])
     old = row(broker)["partitions"][0]["id"]
     requests.delete(broker.url("/api/v1/resources/queues/q"), timeout=30)
     assert broker.get("/api/v1/resources/queues/q").status_code == 404
-    again = configure(broker)
+    again = post_configuration(broker)
     assert again["queueId"] != first["queueId"] and again["options"]["leaseTime"] == 300
     broker.push([item()])
     new = row(broker)
@@ -207,7 +205,7 @@ def test_a_deleted_queue_has_no_options_left(broker):
 
 def test_a_rate_limit_is_kept_replaced_as_a_whole_and_turned_off(broker):
     limit = {"messages": 100, "seconds": 0.5, "burst": 10}
-    options = configure(
+    options = post_configuration(
         broker,
         options={"rateLimit": limit, "partitionRateLimit": {"messages": 1, "seconds": 60}, "onExhausted": "hold"},
     )["options"]
@@ -215,8 +213,13 @@ def test_a_rate_limit_is_kept_replaced_as_a_whole_and_turned_off(broker):
     broker.kill9()
     broker.start()
     assert row(broker)["options"] == options and options["onExhausted"] == "hold"
-    assert configure(broker, options={"rateLimit": {"messages": 5, "seconds": 1}})["options"]["rateLimit"]["burst"] == 1
-    options = configure(
+    assert (
+        post_configuration(broker, options={"rateLimit": {"messages": 5, "seconds": 1}})["options"]["rateLimit"][
+            "burst"
+        ]
+        == 1
+    )
+    options = post_configuration(
         broker, options={"rateLimit": None, "partitionRateLimit": {"messages": 0}, "onExhausted": None}
     )["options"]
     assert options == {**INTEGERS, **BOOLEANS, **OTHERS}
@@ -245,7 +248,7 @@ def test_a_limit_out_of_range_is_refused_with_its_field_and_range(broker):
 def test_the_limits_of_a_group_apply_from_its_first_pop_and_do_not_register_it(broker):
     route = "/api/v1/consumer-groups/g/queues/q/limits"
     assert broker.post(route, {"maxConcurrency": 1}).status_code == 404
-    configure(broker, options={"rateLimit": {"messages": 1, "seconds": 3600}})
+    post_configuration(broker, options={"rateLimit": {"messages": 1, "seconds": 3600}})
     own = {"consumerGroup": "g", "maxConcurrency": 2, "rateLimit": {"messages": 0}, "partitionRateLimit": None}
     assert broker.post(route, {"maxConcurrency": 2}).ok
     assert broker.post(route, {"rateLimit": {"messages": 0}}).json() == own

@@ -5,8 +5,9 @@ import json
 import pytest
 
 from compacted import RECLAIMING
-from test_retention import QUICK, configure, push
-from test_retention_limits import ids, wait_start
+from queue_ops import configure, ids_of, push_id_objects
+from test_retention import QUICK
+from test_retention_limits import wait_start
 from waiting import wait_until
 
 GROUP = {"consumerGroup": "g", "subscriptionMode": "all"}
@@ -14,12 +15,12 @@ GROUP = {"consumerGroup": "g", "subscriptionMode": "all"}
 
 def pass_the_cursor(broker, removed: int) -> None:
     """Group g completes one message. Of the following ones, only "x", "y" and "z" are retained."""
-    push(broker, "first")
+    push_id_objects(broker, "q", "first")
     broker.ack_all(broker.pop("q", **GROUP), "g")
     for start in range(0, removed, 10_000):
         broker.push([{"queue": "q", "partition": "p", "payload": 0}] * min(10_000, removed - start))
-    push(broker, *"xyz")
-    configure(broker, retentionMessages=3)
+    push_id_objects(broker, "q", *"xyz")
+    configure(broker, "q", retentionMessages=3)
     wait_start(broker, removed + 1)
 
 
@@ -44,7 +45,7 @@ def test_a_stream_gets_each_input_once_after_retention_has_passed_its_cursor(mak
 
     processed = []
     while popped := broker.pop("q", **GROUP):
-        processed.append(ids(popped)[0])
+        processed.append(ids_of(popped)[0])
         cycle = {
             "query_id": query,
             "partition_id": popped["partitionId"],
@@ -62,13 +63,13 @@ def test_a_stream_gets_each_input_once_after_retention_has_passed_its_cursor(mak
 def lease_and_remove(make_broker, **options):
     """Returns the broker and its lease of "a" and "b", once compaction has taken the later message "unleased" from the disk."""
     broker = make_broker(**RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1", QUEEN_ENCRYPTION_KEY="7" * 64).start()
-    configure(broker, retentionMessages=3, dedupWindowSeconds=0, leaseTime=3600, **options)
-    push(broker, "a", "b")
+    configure(broker, "q", retentionMessages=3, dedupWindowSeconds=0, leaseTime=3600, **options)
+    push_id_objects(broker, "q", "a", "b")
     leased = broker.pop("q", **GROUP)
-    push(broker, "unleased")
+    push_id_objects(broker, "q", "unleased")
     assert broker.files_with("qlog", "unleased")
 
-    push(broker, *"xyz")
+    push_id_objects(broker, "q", *"xyz")
     wait_until(lambda: not broker.files_with("qlog", "unleased"), interval=0.1)
     return broker, leased
 
@@ -88,7 +89,7 @@ def test_a_lease_outlasts_its_messages_and_a_restart(make_broker):
         **{name: second[name] for name in ("transactionId", "partitionId", "leaseId")},
     }
     assert broker.post("/api/v1/transaction", {"operations": [ack]}).json()["success"]
-    assert ids(broker.pop("q", **GROUP)) == ["x", "y", "z"]
+    assert ids_of(broker.pop("q", **GROUP)) == ["x", "y", "z"]
 
 
 @pytest.mark.parametrize("encrypted", [False, True])

@@ -4,7 +4,8 @@ import asyncio
 import base64
 
 from published_client import with_client
-from test_retention import QUICK, bounds, configure, push
+from queue_ops import configure, ids_of, push_id_objects
+from test_retention import QUICK, fetch_entry
 from waiting import wait_until
 
 
@@ -18,42 +19,38 @@ def assert_full(response) -> None:
     assert (response.status_code, response.json()["code"], response.headers["Retry-After"]) == (429, "queue_full", "1")
 
 
-def ids(popped) -> list[str]:
-    return [message["transactionId"] for message in popped["messages"]]
-
-
 def test_a_full_queue_takes_only_duplicates_until_its_slowest_group_acknowledges(make_broker):
     broker = make_broker().start()
-    configure(broker, maxSize=3)
+    configure(broker, "q", maxSize=3)
     too_many = try_push(broker, *"abcd")
     assert (too_many.status_code, too_many.json()["code"]) == (400, "too_large") and "maxSize is 3" in too_many.text
-    push(broker, *"abc")
+    push_id_objects(broker, "q", *"abc")
     leased = broker.pop("q", consumerGroup="slow", subscriptionMode="all", batch=2)
     broker.ack_all(broker.pop("q", consumerGroup="fast", subscriptionMode="all", batch=3), "fast")
     for restart in (broker.kill9, broker.terminate):
         restart()
         broker.start()
         assert_full(try_push(broker, "d"))
-    assert push(broker, "c")[0]["status"] == "duplicate"
+    assert push_id_objects(broker, "q", "c")[0]["status"] == "duplicate"
     broker.ack_all(leased, "slow")
     assert_full(try_push(broker, *"def"))
-    assert [one["offset"] for one in push(broker, *"de")] == [3, 4]
+    assert [one["offset"] for one in push_id_objects(broker, "q", *"de")] == [3, 4]
 
 
 def test_without_a_group_retention_makes_room(make_broker):
     broker = make_broker(**QUICK).start()
-    configure(broker, maxSize=3)
-    push(broker, *"abc")
+    configure(broker, "q", maxSize=3)
+    push_id_objects(broker, "q", *"abc")
     assert_full(try_push(broker, "d"))
-    configure(broker, retentionMessages=1)
-    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)
-    push(broker, *"de")
+    configure(broker, "q", retentionMessages=1)
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 2)
+    push_id_objects(broker, "q", *"de")
 
 
 def test_a_transaction_may_push_as_many_as_it_acknowledges(make_broker):
     broker = make_broker().start()
-    configure(broker, maxSize=2)
-    push(broker, *"ab")
+    configure(broker, "q", maxSize=2)
+    push_id_objects(broker, "q", *"ab")
     message = broker.pop("q", batch=1)["messages"][0]
 
     def commit(*pushed):
@@ -67,7 +64,7 @@ def test_a_transaction_may_push_as_many_as_it_acknowledges(make_broker):
 
     assert_full(commit("c", "d"))
     assert commit("c").json()["success"]
-    assert ids(broker.pop("q", batch=10)) == ["b", "c"]
+    assert ids_of(broker.pop("q", batch=10)) == ["b", "c"]
 
 
 def test_due_timers_wait_in_order_and_do_not_delay_those_of_other_queues(make_broker):
@@ -87,17 +84,17 @@ def test_due_timers_wait_in_order_and_do_not_delay_those_of_other_queues(make_br
         ]
         broker.post("/api/v1/timers", {"operations": operations}).raise_for_status()
 
-    configure(broker, maxSize=100)
+    configure(broker, "q", maxSize=100)
     keys = [f"{number:03}" for number in range(500)]  # more than one step takes
     for first in range(0, len(keys), 50):
         schedule("q", keys[first : first + 50])
     schedule("other", ["late"])
-    assert ids(wait_until(lambda: broker.pop("other"))) == ["late"]
+    assert ids_of(wait_until(lambda: broker.pop("other"))) == ["late"]
     received = []
     while len(received) < len(keys):
         popped = wait_until(lambda: broker.pop("q", batch=500))
         assert len(popped["messages"]) <= 100
-        received += ids(popped)
+        received += ids_of(popped)
         broker.ack_all(popped)
     assert received == keys
 
@@ -106,7 +103,7 @@ def test_due_timers_wait_in_order_and_do_not_delay_those_of_other_queues(make_br
 async def test_the_published_client_repeats_a_push_until_there_is_room(client, broker):
     queue = "bounded-for-the-client"
     configure(broker, queue, maxSize=1)
-    push(broker, "a", queue=queue)
+    push_id_objects(broker, queue, "a")
     leased = broker.pop(queue)
 
     async def send():
@@ -123,11 +120,11 @@ def test_a_large_queue_is_counted_and_searched_to_its_last_partition(make_broker
     broker = make_broker().start()
     broker.push([{"queue": "q", "partition": str(number), "payload": 1} for number in range(9_000)])
     assert broker.post("/api/v1/resources/queues/q/purge", {}).ok
-    push(broker, "a")
-    configure(broker, maxSize=1)
+    push_id_objects(broker, "q", "a")
+    configure(broker, "q", maxSize=1)
     assert_full(try_push(broker, "b"))
-    assert ids(broker.pop("q", consumerGroup="late", subscriptionMode="all", wait="false")) == ["a"]
+    assert ids_of(broker.pop("q", consumerGroup="late", subscriptionMode="all", wait="false")) == ["a"]
     assert_full(try_push(broker, "b"))
-    configure(broker, maxSize=2)
+    configure(broker, "q", maxSize=2)
     wait_until(lambda: try_push(broker, "b").ok)
     assert_full(try_push(broker, "c"))

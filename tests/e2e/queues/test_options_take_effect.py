@@ -4,25 +4,12 @@ import time
 
 import pytest
 
+from queue_ops import configure, ids_of, push_id_objects
 from waiting import wait_until
 
 
-def configure(broker, **options):
-    response = broker.post("/api/v1/configure", {"queue": "q", "options": options})
-    assert response.status_code == 200, response.text
-    return response.json()
-
-
-def push(broker, *ids):
-    broker.push([{"queue": "q", "transactionId": text, "payload": {"id": text}} for text in ids])
-
-
-def ids_of(popped):
-    return [message["transactionId"] for message in popped["messages"]]
-
-
 def test_an_unknown_ack_status_is_rejected_on_every_route_and_changes_nothing(broker):
-    push(broker, "a")
+    push_id_objects(broker, "q", "a", partition=None)
     popped = broker.pop("q")
     ack = {
         "status": "failure",
@@ -42,8 +29,8 @@ def test_an_unknown_ack_status_is_rejected_on_every_route_and_changes_nothing(br
 
 
 def test_retry_delay_holds_a_failed_message_across_a_restart(broker):
-    configure(broker, retryDelay=3000)
-    push(broker, "a")
+    configure(broker, "q", retryDelay=3000)
+    push_id_objects(broker, "q", "a", partition=None)
     popped, failed_at = broker.pop("q"), time.monotonic()
     broker.ack_all(popped, status="failed")
     broker.kill9()
@@ -52,7 +39,7 @@ def test_retry_delay_holds_a_failed_message_across_a_restart(broker):
 
 
 def test_a_window_ends_although_pushes_continue(broker, clock):
-    configure(broker, windowBuffer=2)
+    configure(broker, "q", windowBuffer=2)
 
     def push_and_pop():
         clock.advance(0.5)
@@ -63,8 +50,8 @@ def test_a_window_ends_although_pushes_continue(broker, clock):
 
 
 def test_max_deliveries_dead_letters_the_message_that_kills_its_worker_and_no_other(broker, clock):
-    configure(broker, maxDeliveries=3)
-    push(broker, "a", "poison", "c")
+    configure(broker, "q", maxDeliveries=3)
+    push_id_objects(broker, "q", "a", "poison", "c", partition=None)
     for expected in (["a", "poison", "c"], ["a"], ["poison"], ["poison"], ["c"]):
         if expected == ["c"]:
             broker.kill9()
@@ -80,7 +67,7 @@ def test_max_deliveries_dead_letters_the_message_that_kills_its_worker_and_no_ot
 
 
 def test_repeated_expiry_is_logged_and_counted_without_max_deliveries(broker):
-    push(broker, "a", "b")
+    push_id_objects(broker, "q", "a", "b", partition=None)
     for _ in range(3):
         assert ids_of(
             broker.pop("q", wait="true", timeout=30000, leaseSeconds=1, consumerGroup="g", subscriptionMode="all")
@@ -102,7 +89,7 @@ def test_the_default_tenant_has_no_rate_limit_by_default(broker):
 
 @pytest.mark.parametrize("metadata", ["m", ""])
 def test_a_position_at_offset_zero_reads_back(broker, metadata):
-    push(broker, "a")
+    push_id_objects(broker, "q", "a", partition=None)
     position = {"queue": "q", "consumerGroup": "g", "offset": 0, "metadata": metadata}
     assert broker.post("/api/v1/transaction", {"positions": [position]}).json()["success"]
     [read] = broker.post(
@@ -117,15 +104,15 @@ def test_conflation_without_a_group_has_an_error_code(broker):
 
 
 def test_an_unreadable_subscription_time_does_not_register_the_group_at_the_end(broker):
-    push(broker, "a")
+    push_id_objects(broker, "q", "a", partition=None)
     response = broker.get("/api/v1/pop/queue/q", consumerGroup="g", subscriptionFrom="1 Jan 2020")
     assert response.status_code == 400 and "subscriptionFrom" in response.text
     assert ids_of(broker.pop("q", consumerGroup="g", subscriptionFrom="2020-01-01T00:00:00Z")) == ["a"]
 
 
 def test_configure_names_the_fields_that_have_no_effect(broker):
-    assert "warnings" not in configure(broker, leaseTime=5, priority=1, maxSize=1)
-    ttl, wait = configure(broker, ttl=60, minPopWaitTime=5)["warnings"]
+    assert "warnings" not in configure(broker, "q", leaseTime=5, priority=1, maxSize=1)
+    ttl, wait = configure(broker, "q", ttl=60, minPopWaitTime=5)["warnings"]
     assert "use retentionSeconds" in ttl and "use windowBuffer" in wait
     response = broker.post(
         "/api/v1/configure", {"queue": "q", "retryLimit": 1, "options": {"leaseTme": 5, "ttl": 60}}

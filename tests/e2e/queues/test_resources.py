@@ -9,13 +9,10 @@ import pytest
 import requests
 from queen import Queen
 
+from queue_ops import item
 from waiting import wait_until
 
 OTHER = "00000000-0000-0000-0000-0000000000aa"
-
-
-def item(queue="q", partition="p", payload=1, **more):
-    return {"queue": queue, "partition": partition, "payload": payload, **more}
 
 
 def read(broker, path, **params):
@@ -24,7 +21,7 @@ def read(broker, path, **params):
     return response.json()
 
 
-def depth(broker, queue="q", **params):
+def depth_counts(broker, queue="q", **params):
     body = read(broker, f"queues/{queue}/depth", **params)
     assert body["ready"] == body["pending"] - body["processing"]
     return body["pending"], body["processing"], body["ready"]
@@ -118,7 +115,7 @@ def test_depth(broker):
     ]
     assert (body["group"], body["partitionsPending"], body["partitionsReady"]) == ("g", 2, 1)
     assert (body["conflation"], body["effectivePending"], body["effectiveReady"]) == (False, 2, 1)
-    assert depth(broker, group="nobody") == (4, 0, 4)
+    assert depth_counts(broker, group="nobody") == (4, 0, 4)
 
 
 def test_depth_of_a_conflating_group_counts_partitions(broker):
@@ -269,7 +266,7 @@ def nothing_left(broker, group):
     counts = read(broker, "queues")["queues"][0]["messages"]
     lag = read(broker, "overview")["lag"]
     return (
-        depth(broker, group=group) == depth(broker) == (0, 0, 0)
+        depth_counts(broker, group=group) == depth_counts(broker) == (0, 0, 0)
         and (counts["pending"], counts["processing"]) == (0, 0)
         and all(row["pending"] == row["processing"] == 0 and row["lagSeconds"] is None for row in rows)
         and totals(broker)["pending"] == 0
@@ -283,9 +280,9 @@ def test_all_counts_are_zero_when_everything_is_acked(broker, clock):
     broker.push([item(partition=p, payload=n) for p in "ab" for n in range(3)])
     group = {"consumerGroup": "g", "subscriptionMode": "all", "partitions": 2, "batch": 100}
     broker.pop("q", leaseSeconds=1, **group)
-    assert depth(broker, group="g") == (6, 6, 0) and not nothing_left(broker, "g")
+    assert depth_counts(broker, group="g") == (6, 6, 0) and not nothing_left(broker, "g")
     clock.advance(1.2)
-    assert depth(broker, group="g") == (6, 0, 6)
+    assert depth_counts(broker, group="g") == (6, 0, 6)
     broker.ack_all(broker.pop("q", **group), group="g", status="failed")
     broker.ack_all(broker.pop("q", **{**group, "batch": 1}), group="g", status="dlq")
     while (popped := broker.pop("q", **group)) is not None:
@@ -329,7 +326,7 @@ def test_retention_leaves_a_depth_of_zero(make_broker):
     broker.ack_all(broker.pop("q", batch=2))
     # Set last, so that no message expires during the steps above.
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
-    wait_until(lambda: depth(broker) == (0, 0, 0), explain=lambda: read(broker, "queues/q"))
+    wait_until(lambda: depth_counts(broker) == (0, 0, 0), explain=lambda: read(broker, "queues/q"))
     detail = read(broker, "queues/q")
     assert detail["totals"]["total"] == detail["retainedBytes"] == 0
     assert detail["partitions"][0]["oldestMessage"] is None and detail["partitions"][0]["newestMessage"] is None
@@ -339,9 +336,9 @@ def test_depth_sees_every_acknowledged_write(broker):
     """A thousand pushes and acks, each followed by a depth."""
     for n in range(100):
         broker.push([item(payload=n)])
-        assert depth(broker, group="__QUEUE_MODE__") == (1, 0, 1)
+        assert depth_counts(broker, group="__QUEUE_MODE__") == (1, 0, 1)
         broker.ack_all(broker.pop("q"))
-        assert depth(broker, group="__QUEUE_MODE__") == (0, 0, 0)
+        assert depth_counts(broker, group="__QUEUE_MODE__") == (0, 0, 0)
 
 
 @pytest.mark.full
@@ -352,7 +349,7 @@ def test_stats_of_many_partitions_do_not_delay_pushes(broker):
         broker.push([item(partition=f"p{n}") for n in range(start, start + 2_000)])
     began = time.monotonic()
     assert read(broker, "queues/q")["totals"]["total"] == 20_000
-    assert depth(broker) == (20_000, 0, 20_000) and len(read(broker, "partitions")["partitions"]) == 610
+    assert depth_counts(broker) == (20_000, 0, 20_000) and len(read(broker, "partitions")["partitions"]) == 610
     assert time.monotonic() - began < 20
 
 

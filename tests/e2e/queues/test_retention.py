@@ -4,27 +4,17 @@ import time
 
 import pytest
 
+from queue_ops import configure, push_id_objects
 from waiting import wait_until
 
 QUICK = {"RETENTION_INTERVAL": "50"}
-
-
-def configure(broker, queue="q", **options):
-    response = broker.post("/api/v1/configure", {"queue": queue, "options": options})
-    assert response.status_code in (200, 201), response.text
 
 
 def row(broker, queue="q"):
     return next(each for each in broker.get("/api/v1/resources/queues").json()["queues"] if each["name"] == queue)
 
 
-def push(broker, *ids, queue="q"):
-    return broker.push(
-        [{"queue": queue, "partition": "p", "transactionId": one, "payload": {"id": one}} for one in ids]
-    )
-
-
-def bounds(broker, offset=0, queue="q"):
+def fetch_entry(broker, offset=0, queue="q"):
     return broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": offset}]}).json()[
         "entries"
     ][0]
@@ -32,52 +22,52 @@ def bounds(broker, offset=0, queue="q"):
 
 def test_retention_removes_the_payload_and_dedup_keeps_the_id(make_broker):
     broker = make_broker(**QUICK).start()
-    configure(broker, retentionEnabled=True, retentionSeconds=1)
-    push(broker, "a", "b")
-    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)
-    entry = bounds(broker)
+    configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
+    push_id_objects(broker, "q", "a", "b")
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 2)
+    entry = fetch_entry(broker)
     assert entry["error"] == "OFFSET_OUT_OF_RANGE" and entry["records"] == []
     assert broker.pop("q", subscriptionMode="all", consumerGroup="g") is None
-    again = push(broker, "a")[0]
+    again = push_id_objects(broker, "q", "a")[0]
     assert again["status"] == "duplicate" and again["offset"] == 0
     broker.terminate()
     broker.start()
-    assert push(broker, "b")[0]["status"] == "duplicate"
-    assert push(broker, "c")[0]["offset"] == 2
+    assert push_id_objects(broker, "q", "b")[0]["status"] == "duplicate"
+    assert push_id_objects(broker, "q", "c")[0]["offset"] == 2
 
 
 def test_completed_retention_waits_for_every_group(make_broker):
     broker = make_broker(**QUICK).start()
-    configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
-    push(broker, "a", "b", "c")
+    configure(broker, "q", retentionEnabled=True, completedRetentionSeconds=1)
+    push_id_objects(broker, "q", "a", "b", "c")
     wait_for_retention(broker)
-    assert bounds(broker)["logStartOffset"] == 0  # no group: nothing is completed
+    assert fetch_entry(broker)["logStartOffset"] == 0  # no group: nothing is completed
     first = broker.pop("q", subscriptionMode="all", consumerGroup="one")
     broker.pop("q", subscriptionMode="all", consumerGroup="two", batch=1)
     broker.ack_all(first, group="one")
     wait_for_retention(broker)
-    assert bounds(broker)["logStartOffset"] == 0  # group two has finished nothing
+    assert fetch_entry(broker)["logStartOffset"] == 0  # group two has finished nothing
     lone = make_broker("other", **QUICK).start()
-    configure(lone, retentionEnabled=True, completedRetentionSeconds=1)
-    push(lone, "a", "b", "c")
+    configure(lone, "q", retentionEnabled=True, completedRetentionSeconds=1)
+    push_id_objects(lone, "q", "a", "b", "c")
     lone.ack_all(lone.pop("q", subscriptionMode="all", consumerGroup="one"), group="one")
-    wait_until(lambda: bounds(lone)["logStartOffset"] == 3)
+    wait_until(lambda: fetch_entry(lone)["logStartOffset"] == 3)
 
 
 def test_max_wait_time_removes_messages_without_retention_enabled(make_broker):
     broker = make_broker(**QUICK).start()
-    configure(broker, maxWaitTimeSeconds=1)
-    push(broker, "a")
-    wait_until(lambda: bounds(broker)["logStartOffset"] == 1)
+    configure(broker, "q", maxWaitTimeSeconds=1)
+    push_id_objects(broker, "q", "a")
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 1)
 
 
 def test_retention_reduces_the_queue_stats(make_broker):
     broker = make_broker(**QUICK).start()
-    push(broker, *[str(i) for i in range(50)])
+    push_id_objects(broker, "q", *[str(i) for i in range(50)])
     before = row(broker)
     assert before["retainedBytes"] > 0
-    configure(broker, retentionEnabled=True, retentionSeconds=1)
-    wait_until(lambda: bounds(broker)["logStartOffset"] == 50)
+    configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 50)
     after = row(broker)
     assert after["retainedBytes"] == 0
     assert after["messages"]["total"] == 0 and after["messages"]["pending"] == 0
@@ -86,11 +76,11 @@ def test_retention_reduces_the_queue_stats(make_broker):
 # Rows are evicted after the one-second window, but their messages are still served.
 def test_messages_with_evicted_rows_are_delivered_and_acked(make_broker):
     broker = make_broker(**QUICK, QUEEN_RAFT_TXN_WINDOW_MIN_S="1").start()
-    configure(broker, dedupWindowSeconds=1)
+    configure(broker, "q", dedupWindowSeconds=1)
     for i in range(20):
-        push(broker, str(i))
+        push_id_objects(broker, "q", str(i))
     time.sleep(2.5)
-    assert push(broker, "0")[0]["status"] == "queued"  # the window is over
+    assert push_id_objects(broker, "q", "0")[0]["status"] == "queued"  # the window is over
     got = broker.pop("q", subscriptionMode="all", consumerGroup="g", batch=30)
     assert [each["transactionId"] for each in got["messages"]] == [str(i) for i in range(20)] + ["0"]
     assert all(item["success"] for item in broker.ack_all(got, group="g"))
@@ -101,7 +91,7 @@ def test_messages_with_evicted_rows_are_delivered_and_acked(make_broker):
     assert again[0]["success"] and again[0]["noop"]
 
 
-def take(broker, group, queue="q", **query):
+def pop_and_ack(broker, group, queue="q", **query):
     broker.ack_all(broker.pop(queue, consumerGroup=group, **query), group=group)
 
 
@@ -124,14 +114,14 @@ def empty_pinned_pop(broker):
 
 def ack_of_a_later_message(broker):
     empty_pop(broker)
-    push(broker, "later")
-    take(broker, "g")
+    push_id_objects(broker, "q", "later")
+    pop_and_ack(broker, "g")
 
 
 def replay_of_a_later_message(broker):
     ack_of_a_later_message(broker)
-    seek(broker, "g", timestamp=bounds(broker)["records"][1]["ts"])
-    take(broker, "g")
+    seek(broker, "g", timestamp=fetch_entry(broker)["records"][1]["ts"])
+    pop_and_ack(broker, "g")
 
 
 def seek_to_the_end(broker):
@@ -147,8 +137,8 @@ def wait_for_retention(broker):
     configure(broker, "clock", retentionEnabled=True, completedRetentionSeconds=1)
     for _ in range(2):
         count = broker.push([{"queue": "clock", "partition": "p", "payload": 1}])[0]["offset"] + 1
-        take(broker, "g", "clock", subscriptionMode="all")
-        wait_until(lambda: bounds(broker, queue="clock")["logStartOffset"] == count)
+        pop_and_ack(broker, "g", "clock", subscriptionMode="all")
+        wait_until(lambda: fetch_entry(broker, queue="clock")["logStartOffset"] == count)
 
 
 @pytest.mark.sample(2)
@@ -165,25 +155,25 @@ def wait_for_retention(broker):
 )
 def test_completed_retention_keeps_a_message_until_a_group_has_acknowledged_it(make_broker, pass_by):
     broker = make_broker(**QUICK).start()
-    configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
-    push(broker, "job")
+    configure(broker, "q", retentionEnabled=True, completedRetentionSeconds=1)
+    push_id_objects(broker, "q", "job")
     time.sleep(0.002)  # a seek names a millisecond
     pass_by(broker)
     wait_for_retention(broker)
-    assert bounds(broker)["logStartOffset"] == 0
-    take(broker, "worker", subscriptionMode="all")
-    wait_until(lambda: bounds(broker)["logStartOffset"] == bounds(broker)["highWatermark"])
+    assert fetch_entry(broker)["logStartOffset"] == 0
+    pop_and_ack(broker, "worker", subscriptionMode="all")
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == fetch_entry(broker)["highWatermark"])
 
 
 def test_a_seek_does_not_acknowledge_what_it_skips_and_a_position_does(make_broker):
     broker = make_broker(**QUICK).start()
-    configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
-    push(broker, "read")
-    take(broker, "g", subscriptionMode="all")
-    wait_until(lambda: bounds(broker)["logStartOffset"] == 1)
-    push(broker, "skipped")
+    configure(broker, "q", retentionEnabled=True, completedRetentionSeconds=1)
+    push_id_objects(broker, "q", "read")
+    pop_and_ack(broker, "g", subscriptionMode="all")
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 1)
+    push_id_objects(broker, "q", "skipped")
     seek_to_the_end(broker)
     wait_for_retention(broker)
-    assert bounds(broker)["logStartOffset"] == 1
+    assert fetch_entry(broker)["logStartOffset"] == 1
     set_position(broker, 2)
-    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)
+    wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 2)

@@ -1,6 +1,7 @@
 """Push, pop, ack, lease renewal, and the reads by offset."""
 
 from queen.http.push_binary import PushBatch, encode_push_binary
+
 from recording import MALFORMED, variants
 
 LONG = "n" * 450

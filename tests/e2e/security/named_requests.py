@@ -7,8 +7,9 @@ import json
 import urllib.parse
 from collections.abc import Iterator
 
-from openapi_values import Schemas
 from queen.http.push_binary import PushBatch
+
+from openapi_values import Schemas
 from test_binary_formats import FORMS
 
 # What a field may name, by its name in lower case without `_` and a plural's `s`. Each kind is tried.

@@ -12,6 +12,7 @@ import urllib.parse
 import pytest
 
 import kv_ops
+from api_errors import status_and_code
 from backups import queenctl, restore
 from cluster import Cluster
 from harness import TENANT, Broker
@@ -34,10 +35,6 @@ def on(*queues: str) -> list[dict]:
     return [{"queue": queue, "ops": ["produce", "consume"]} for queue in queues]
 
 
-def outcome(response) -> tuple[int, str | None]:
-    return response.status_code, response.json().get("code")
-
-
 def put_rules(node, subject: str, grants, by: str | None = ROOT, **fields):
     return call(node, by, "PUT", f"{RULES}/{subject}", json={"grants": grants, **fields})
 
@@ -48,14 +45,14 @@ def set_rules(node, subject: str, grants: list[dict], by: str = ROOT, **fields) 
     return response.json()
 
 
-def push(node, credential: str, queue: str):
+def try_push_as(node, credential: str, queue: str):
     return call(node, credential, "POST", "/api/v1/push", json={"items": [{"queue": queue, "payload": 1}]})
 
 
 def reachable(node, credential: str = WORKER) -> str:
     """Returns those of the queues a, b and c to which the credential may push."""
-    responses = {queue: push(node, credential, queue) for queue in "abc"}
-    assert all(response.ok or outcome(response) == DENIED for response in responses.values()), responses
+    responses = {queue: try_push_as(node, credential, queue) for queue in "abc"}
+    assert all(response.ok or status_and_code(response) == DENIED for response in responses.values()), responses
     return "".join(queue for queue in responses if responses[queue].ok)
 
 
@@ -141,7 +138,7 @@ def test_a_request_needs_the_role_and_the_claim_and_the_rules(node):
     set_rules(node, "worker", on("a", "b"))
     both = token(role="read-write", sub="worker", grants=on("b", "c"))
     assert reachable(node, both) == "b"
-    assert push(node, token(role="read-only", sub="worker", grants=on("b")), "b").status_code == 403
+    assert try_push_as(node, token(role="read-only", sub="worker", grants=on("b")), "b").status_code == 403
     assert call(node, both, path="/api/v1/access/self").json() == {
         "subject": "worker",
         "restricted": True,
@@ -175,7 +172,7 @@ def test_a_check_names_the_deciding_grant_of_each_list(node):
 def test_rules_are_listed_in_pages_and_a_stale_version_changes_nothing(node):
     assert call(node, ROOT, path=f"{RULES}/x").json() == {"subject": "x", "grants": [], "version": 0}
     stored = [set_rules(node, subject, on("a"), version=0) for subject in "xyz"]
-    assert outcome(put_rules(node, "x", [], version=0)) == (409, "conflict")
+    assert status_and_code(put_rules(node, "x", [], version=0)) == (409, "conflict")
     assert call(node, ROOT, path=f"{RULES}?limit=2").json() == {"default": "role", "subjects": stored[:2], "next": "y"}
     assert call(node, ROOT, path=f"{RULES}?limit=1&after=y").json() == {
         "default": "role",
@@ -193,12 +190,12 @@ def test_rules_are_listed_in_pages_and_a_stale_version_changes_nothing(node):
 
 
 def test_an_administrator_can_neither_lock_itself_out_nor_widen_its_rules(node):
-    assert outcome(put_rules(node, "root", on("a"))) == (409, "conflict") and reachable(node, ROOT) == "abc"
+    assert status_and_code(put_rules(node, "root", on("a"))) == (409, "conflict") and reachable(node, ROOT) == "abc"
     set_rules(node, "*", [EDIT_RULES])
     set_rules(node, "root", on("a"))
-    assert outcome(put_rules(node, "*", [])) == (409, "conflict")
+    assert status_and_code(put_rules(node, "*", [])) == (409, "conflict")
     set_rules(node, "*", [], by=token(role="admin", sub="colleague"))
-    assert outcome(put_rules(node, "root", [EDIT_RULES])) == DENIED
+    assert status_and_code(put_rules(node, "root", [EDIT_RULES])) == DENIED
 
 
 def test_rules_are_refused_without_authentication(broker):
@@ -279,14 +276,14 @@ def test_nobody_reaches_rules_as_keys(node):
     ids=["pop", "ephemeral", "fetch"],
 )
 def test_a_change_of_rules_ends_a_long_poll(node, method, path, body):
-    assert push(node, WORKER, "a").ok
+    assert try_push_as(node, WORKER, "a").ok
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.port, timeout=25)) as poll:
         poll.request(method, path, body and json.dumps(body), {**bearer(WORKER), "Content-Type": "application/json"})
         node.wait_read(poll.sock)
         assert not select.select([poll.sock], [], [], 0.7)[0], "it outlasts a check of unchanged rules"
         set_rules(node, "worker", [])
         assert poll.getresponse().status in (200, 204)
-    assert outcome(call(node, WORKER, method, path, json=body)) == DENIED
+    assert status_and_code(call(node, WORKER, method, path, json=body)) == DENIED
 
 
 def test_rules_survive_a_kill_and_a_restore(node, make_broker, work):
@@ -333,16 +330,17 @@ def test_a_device_cannot_decide_where_a_group_starts_for_the_others(node):
             call(node, device, "POST", "/api/v1/transaction", json=position).status_code,
         ]
 
-    assert push(node, ROOT, "a").ok and statuses() == [403, 403]
+    assert try_push_as(node, ROOT, "a").ok and statuses() == [403, 403]
     assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=g").ok and statuses() == [200, 200]
 
 
 def test_refusals_tell_a_writer_neither_a_group_nor_a_value(node):
     writer = token(role="read-write", grants=[{"queue": "a", "ops": ["produce"]}, {"kv": "n", "ops": ["write"]}])
     assert call(node, ROOT, "POST", "/api/v1/configure", json={"queue": "a", "options": {"maxSize": 1}}).ok
-    assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=payroll").ok and push(node, writer, "a").ok
+    assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=payroll").ok and try_push_as(node, writer, "a").ok
     assert [
-        (full.status_code, "payroll" in full.text) for full in (push(node, ROOT, "a"), push(node, writer, "a"))
+        (full.status_code, "payroll" in full.text)
+        for full in (try_push_as(node, ROOT, "a"), try_push_as(node, writer, "a"))
     ] == [(429, True), (429, False)]
     increment = {"op": "incr", "ns": "n", "key": "k", "delta": 1, "forever": True}
     assert [
@@ -361,11 +359,13 @@ def test_access_can_be_taken_away_on_a_full_disk():
     ):
         set_rules(node, "worker", on("a"))
         (volume / "ballast").write_bytes(bytes(13 << 20))
-        wait_until(lambda: push(node, WORKER, "a").status_code == 507, interval=0.1)
+        wait_until(lambda: try_push_as(node, WORKER, "a").status_code == 507, interval=0.1)
         assert put_rules(node, "worker", on("a", "b")).status_code == 507
         for subject in ("worker", "without-rules"):
             set_rules(node, subject, [])
-            assert outcome(call(node, token(role="read-write", sub=subject), path="/api/v1/pop/queue/a")) == DENIED
+            assert (
+                status_and_code(call(node, token(role="read-write", sub=subject), path="/api/v1/pop/queue/a")) == DENIED
+            )
 
 
 @pytest.mark.full
@@ -376,7 +376,7 @@ def test_rules_hold_on_three_nodes_and_after_a_leader_change(work):
         wait_until(lambda: [reachable(node) for node in cluster] == ["a"] * 3)
         for queue in (f"a{number}" for number in range(20)):
             second.pause()  # so that it is behind when it is asked about the new partition and lease
-            assert push(first, WORKER, queue).ok
+            assert try_push_as(first, WORKER, queue).ok
             [message] = call(first, WORKER, path=f"/api/v1/pop/queue/{queue}").json()["messages"]
             second.resume()
             if queue.endswith(("0", "5")):
@@ -396,7 +396,7 @@ def test_rules_hold_on_three_nodes_and_after_a_leader_change(work):
             assert acked.ok and acked.json()[0]["success"], acked.text
 
         leader.kill9()
-        wait_until(lambda: push(first, ROOT, "a").ok and push(second, ROOT, "a").ok)
+        wait_until(lambda: try_push_as(first, ROOT, "a").ok and try_push_as(second, ROOT, "a").ok)
         assert reachable(first) == reachable(second) == "a"
         set_rules(second, "worker", on("b"))
         leader.start()

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from api_errors import status_and_code
 from harness import Broker
 
 CHROME = {
@@ -26,16 +27,12 @@ def call(broker, method: str, path: str, headers: dict[str, str], body=None):
     return broker.session.request(method, broker.url(path), headers=headers, data=body and json.dumps(body), timeout=60)
 
 
-def refusal(response) -> tuple[int, str]:
-    return response.status_code, response.json()["code"]
-
-
 @pytest.mark.parametrize("origin", ["https://other.example", "null"])
 def test_another_site_cannot_configure_a_queue(server, origin):
     server.push([{"queue": "orders", "payload": 1}])
     body = {"queue": "orders", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
     response = call(server, "POST", "/api/v1/configure", {"Origin": origin, "Content-Type": "text/plain"}, body)
-    assert refusal(response) == (403, "cross_site_request")
+    assert status_and_code(response) == (403, "cross_site_request")
     assert "QUEEN_ALLOWED_ORIGINS" in response.json()["error"]
     assert "Access-Control-Allow-Origin" not in response.headers
     assert (
@@ -47,7 +44,7 @@ def test_an_image_cannot_pop(server):
     server.push([{"queue": "images", "payload": 1}])
     for source in ({"Sec-Fetch-Site": "cross-site"}, {"Referer": "http://other.example/"}, {}):
         response = call(server, "GET", "/api/v1/pop/queue/images?autoAck=true", {**CHROME, **source})
-        assert refusal(response) == (403, "cross_site_request")
+        assert status_and_code(response) == (403, "cross_site_request")
     assert len(server.pop("images")["messages"]) == 1
 
 
@@ -69,13 +66,16 @@ def test_an_allowed_origin_can_call_the_api(server):
 @pytest.mark.parametrize("client", [CHROME, NODE, {}], ids=["browser", "node", "other"])
 def test_on_loopback_a_rebound_name_is_refused_whatever_the_user_agent(server, client):
     response = call(server, "GET", "/api/v1/resources/queues", {**client, "Host": f"rebound.example:{server.port}"})
-    assert refusal(response) == (403, "host_not_allowed")
+    assert status_and_code(response) == (403, "host_not_allowed")
 
 
 def test_beyond_loopback_a_rebound_name_is_refused_for_browsers_only(make_broker):
     server = make_broker(QUEEN_BIND_ADDR="0.0.0.0").start()
     host = {"Host": f"rebound.example:{server.port}"}
-    assert refusal(call(server, "GET", "/api/v1/resources/queues", {**CHROME, **host})) == (403, "host_not_allowed")
+    assert status_and_code(call(server, "GET", "/api/v1/resources/queues", {**CHROME, **host})) == (
+        403,
+        "host_not_allowed",
+    )
     for client in ({}, NODE):
         response = call(server, "GET", "/api/v1/resources/queues", {**client, **host})
         assert response.status_code == 200
@@ -88,7 +88,7 @@ def test_beyond_loopback_a_rebound_name_is_refused_for_browsers_only(make_broker
 def test_allowed_hosts_apply_to_every_client(make_broker):
     broker = make_broker(QUEEN_ALLOWED_HOSTS="queen.example").start()
     assert call(broker, "GET", "/api/v1/resources/queues", {**CHROME, "Host": "queen.example"}).status_code == 200
-    assert refusal(call(broker, "GET", "/api/v1/resources/queues", {"Host": "rebound.example"})) == (
+    assert status_and_code(call(broker, "GET", "/api/v1/resources/queues", {"Host": "rebound.example"})) == (
         403,
         "host_not_allowed",
     )

@@ -6,6 +6,7 @@ import signal
 import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
 from login import PASSWORD, log_in
 from proxy import start_proxy
 from test_sink_requests import cores  # noqa: F401 (a fixture)

@@ -1,6 +1,5 @@
 """Where a node listens, and what it shows to strangers. src/programs/app/tests/exposure_test.cc has the full table of settings."""
 
-import socket
 import subprocess
 
 import pytest
@@ -8,7 +7,7 @@ import pytest
 from ctl_runner import Ctl
 from harness import BINARY
 from kafka_support import kafka_env
-from ports import free_port
+from ports import free_port, is_listening
 from tokens import HMAC_SETTINGS, SECRET, bearer, token
 from waiting import wait_until
 
@@ -24,11 +23,6 @@ def check_config(**settings: str) -> subprocess.CompletedProcess:
     return subprocess.run([BINARY, "--check-config"], env=settings, capture_output=True, text=True, timeout=60)
 
 
-def accepts(host: str, port: int) -> bool:
-    with socket.socket() as client:
-        return client.connect_ex((host, port)) == 0
-
-
 def test_every_port_binds_only_its_own_address_by_default(make_broker):
     peer_port = free_port()
     broker = make_broker(**kafka_env(), QUEEN_RAFT_REPLICATOR="raft")
@@ -38,8 +32,8 @@ def test_every_port_binds_only_its_own_address_by_default(make_broker):
     broker.start()
 
     for port in (broker.port, int(broker.settings["QUEEN_KAFKA_PORT"]), peer_port):
-        assert accepts("127.0.0.1", port)
-        assert not accepts("127.0.0.2", port)  # a listener on 0.0.0.0 would
+        assert is_listening(port, "127.0.0.1")
+        assert not is_listening(port, "127.0.0.2")  # a listener on 0.0.0.0 would
     assert "no_authentication" not in broker.log()
 
 

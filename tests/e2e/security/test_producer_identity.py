@@ -14,7 +14,7 @@ def node(make_broker):
     return broker
 
 
-def item(queue: str) -> dict:
+def forged_item(queue: str) -> dict:
     return {"queue": queue, "payload": 1, "producerSub": "mallory"}
 
 
@@ -23,16 +23,19 @@ def timer(queue: str) -> dict:
 
 
 def test_every_kind_of_write_records_the_subject(node):
-    node.push([item("source")])
+    node.push([forged_item("source")])
     source = node.pop("source")
     query = node.post("/streams/v1/queries", {"name": "s", "source_queue": "source", "config_hash": "h"}).json()[
         "query_id"
     ]
     writes = {
-        "push": ("/api/v1/push", {"items": [item("push")]}),
+        "push": ("/api/v1/push", {"items": [forged_item("push")]}),
         "binary": ("/api/v1/push", encode_push_binary([PushBatch("binary", "", [b"1"])])),
         "framed": ("/api/v1/push", encode_push_frames([PushBatch("framed", "", [b"1"])])),
-        "transaction": ("/api/v1/transaction", {"operations": [{"type": "push", "items": [item("transaction")]}]}),
+        "transaction": (
+            "/api/v1/transaction",
+            {"operations": [{"type": "push", "items": [forged_item("transaction")]}]},
+        ),
         "attached": ("/api/v1/transaction", encode_transaction_frames(None, [PushBatch("attached", "", [b"1"])])),
         "timer": ("/api/v1/timers", [timer("timer")]),
         "transaction-timer": ("/api/v1/transaction", {"timers": [timer("transaction-timer")]}),
@@ -42,7 +45,7 @@ def test_every_kind_of_write_records_the_subject(node):
                 "query_id": query,
                 "partition_id": source["partitionId"],
                 "consumer_group": "s",
-                "push_items": [item("stream")],
+                "push_items": [forged_item("stream")],
             },
         ),
     }
@@ -53,7 +56,7 @@ def test_every_kind_of_write_records_the_subject(node):
 
 
 def test_a_replayed_dead_letter_records_who_replayed_it(node):
-    node.push([item("q")])
+    node.push([forged_item("q")])
     popped = node.pop("q")
     node.ack_all(popped, status="dlq")
     message = popped["messages"][0]
@@ -66,5 +69,5 @@ def test_a_replayed_dead_letter_records_who_replayed_it(node):
 
 @pytest.mark.parametrize("claims", [{}, {"sub": ""}])
 def test_a_token_without_a_subject_records_null(node, claims):
-    assert call(node, token(role="write-only", **claims), "POST", "/api/v1/push", json={"items": [item("q")]}).ok
+    assert call(node, token(role="write-only", **claims), "POST", "/api/v1/push", json={"items": [forged_item("q")]}).ok
     assert node.pop("q")["messages"][0]["producerSub"] is None

@@ -8,6 +8,7 @@ import json
 
 import pytest
 
+from api_errors import status_and_code
 from harness import Broker, new_session
 from iceberg_readers import ICEBERG, TABLES, wait_committed
 from lake import LakeLocation
@@ -57,10 +58,6 @@ def iceberg_error(response) -> tuple[int, str]:
     error = response.json()["error"]
     assert error["code"] == response.status_code and error["message"]
     return response.status_code, error["type"]
-
-
-def api_error(response) -> tuple[int, str]:
-    return response.status_code, response.json()["code"]
 
 
 @contextlib.contextmanager
@@ -227,15 +224,15 @@ def test_columns_keep_their_type_and_are_dropped_only_with_the_version(node):
         {"columns": [second]},
         {"columns": [TOTAL, second], "version": 0},
     ):
-        assert api_error(put(**body)) == (409, "columns_conflict"), body
+        assert status_and_code(put(**body)) == (409, "columns_conflict"), body
     for body in (
         {},
         {"columns": [{**TOTAL, "name": "ts"}]},
         {"columns": [{**TOTAL, "type": "int"}]},
         {"columns": [TOTAL], "version": -1},
     ):
-        assert api_error(put(**body)) == (400, "bad_request"), body
-    assert api_error(put("none", columns=[TOTAL])) == (404, "queue_not_mirrored")
+        assert status_and_code(put(**body)) == (400, "bad_request"), body
+    assert status_and_code(put("none", columns=[TOTAL])) == (404, "queue_not_mirrored")
 
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         responses = list(
@@ -268,7 +265,7 @@ def test_a_dead_bucket_shows_in_the_status_and_gives_503(node, store, s3):
     s3.stop()
     try:
         assert iceberg_error(node.get(f"{TABLES}/outage")) == (503, "ServiceUnavailableException")
-        assert api_error(node.get("/api/v1/lake/queues/outage/windows")) == (503, "lake_unavailable")
+        assert status_and_code(node.get("/api/v1/lake/queues/outage/windows")) == (503, "lake_unavailable")
         assert node.get(f"{TABLES}/a").ok, "it is cached"
         node.push([{"queue": "outage", "payload": 2}])
         wait_until(
@@ -284,7 +281,7 @@ def test_a_dead_bucket_shows_in_the_status_and_gives_503(node, store, s3):
 def test_without_a_table_the_errors_say_what_to_set(make_broker, store):
     broker = make_broker().start()
     assert broker.get("/api/v1/lake").json() == {"configured": False, "queues": []}
-    assert api_error(broker.get("/api/v1/lake/queues/q/windows")) == (404, "lake_not_configured")
+    assert status_and_code(broker.get("/api/v1/lake/queues/q/windows")) == (404, "lake_not_configured")
     broker.kill9()
     broker.start(**store.settings("q", prefix="jsonl"))
     assert (
@@ -292,7 +289,7 @@ def test_without_a_table_the_errors_say_what_to_set(make_broker, store):
         and broker.get("/iceberg/v1/namespaces").json()["namespaces"] == []
     )
     assert "QUEEN_S3_TABLE" in broker.get(f"{TABLES}/q").text
-    assert api_error(call(broker, "PUT", "/api/v1/lake/queues/q/columns", json={"columns": [TOTAL]})) == (
+    assert status_and_code(call(broker, "PUT", "/api/v1/lake/queues/q/columns", json={"columns": [TOTAL]})) == (
         409,
         "lake_not_parquet",
     )

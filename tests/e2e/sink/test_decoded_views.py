@@ -12,8 +12,9 @@ from harness import ROOT
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from proxy import start_proxy
+from queue_ops import b64, configure
+from schema_registry import avro_record
 from tenant_sinks import NODE_SETTINGS, sink_body
-from test_message_columns import b64
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("readers")
@@ -24,14 +25,10 @@ UNKNOWN_ID = b"\0\0\0\x7f\0\0"
 SEARCH = "/api/v1/resources/queues/orders/search"
 
 
-def record(name: str, /, **fields) -> dict:
-    return {"type": "record", "name": name, "fields": [{"name": field, "type": kind} for field, kind in fields.items()]}
+ORDER = avro_record("Order", name="string", total="long")
 
 
-ORDER = record("Order", name="string", total="long")
-
-
-def push(client, *values: bytes, queue: str = "orders", **fields) -> None:
+def push_encoded(client, *values: bytes, queue: str = "orders", **fields) -> None:
     client.push([{"queue": queue, "payloadBase64": b64(value), **fields} for value in values])
 
 
@@ -62,13 +59,13 @@ def test_every_view_decodes_before_the_first_window_and_none_waits_for_the_regis
         QUEEN_S3_DECODE_QUEUES="orders",
         QUEEN_ENCRYPTION_KEY="a1" * 32,
     ).start()
-    assert node.post("/api/v1/configure", {"queue": "orders", "options": {"encryptionEnabled": True}}).ok
+    configure(node, "orders", encryptionEnabled=True)
     encode = registry.avro("orders", ORDER).encode
     values = [encode(ADA), encode(BOB), encode(BOB)[:-2], UNKNOWN_ID, b"\xff"]
     expected = [ADA, BOB, "damaged", "unknown_schema", None]
     registry.answering.clear()
-    push(node, *values)
-    push(node, values[0], queue="other")
+    push_encoded(node, *values)
+    push_encoded(node, values[0], queue="other")
     assert shown(browse(node)) == ["unknown_schema"] * 4 + [None]
     registry.answering.set()
 
@@ -90,13 +87,13 @@ def test_every_view_decodes_before_the_first_window_and_none_waits_for_the_regis
 def test_queenctl_waits_for_a_new_schema(make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **NO_WINDOW), **registry.settings).start()
     ctl, value = Ctl(node.url("")), registry.avro("orders", ORDER).encode(ADA)
-    push(node, value)
+    push_encoded(node, value)
     assert [(line["data"], line["payloadBase64"], line["decoded"]) for line in ctl.lines("tail", "orders")] == [
         (None, b64(value), ADA)
     ]
-    push(node, registry.json_schema("json", {"title": "Order", "type": "object"}).encode(BOB))
+    push_encoded(node, registry.json_schema("json", {"title": "Order", "type": "object"}).encode(BOB))
     assert "bob" in ctl("messages", "search", "orders", "--field", "/total=5", "-o", "table").stdout
-    push(node, registry.avro("cities", record("Place", city="string")).encode({"city": "Oslo"}))
+    push_encoded(node, registry.avro("cities", avro_record("Place", city="string")).encode({"city": "Oslo"}))
     assert [column["name"] for column in ctl.json("lake", "suggest-columns", "orders")["suggested"]] == [
         "city",
         "name",
@@ -109,7 +106,7 @@ def test_queenctl_waits_for_a_new_schema(make_broker, bucket, registry):
 def test_queenctl_reports_a_schema_that_never_arrives(make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **NO_WINDOW), **registry.settings).start()
     ctl = Ctl(node.url(""))
-    push(node, UNKNOWN_ID, UNKNOWN_ID)
+    push_encoded(node, UNKNOWN_ID, UNKNOWN_ID)
     assert shown(ctl.lines("tail", "orders")) == ["unknown_schema"] * 2
     assert "2 values could not be decoded" in ctl.error("messages", "search", "orders", "--field", "/total", status=2)
     assert "has not supplied 1" in ctl.error("lake", "suggest-columns", "orders", "--apply", status=2)
@@ -119,14 +116,14 @@ def test_queenctl_reports_a_schema_that_never_arrives(make_broker, bucket, regis
 def test_values_that_expand_fill_a_response_only_to_its_limit(make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **NO_WINDOW), **registry.settings).start()
     ctl, item = Ctl(node.url("")), {"x" * 200: True}
-    encode = registry.avro("orders", {"type": "array", "items": record("Item", **{"x" * 200: "boolean"})}).encode
+    encode = registry.avro("orders", {"type": "array", "items": avro_record("Item", **{"x" * 200: "boolean"})}).encode
     large = [item] * 4000  # 4 kB of Avro, and 840 kB of JSON
-    push(node, *[encode(large)] * 24)
+    push_encoded(node, *[encode(large)] * 24)
     assert ctl.lines("tail", "orders", "--from", "beginning", "--payloads") == [large] * 24
     assert len(ctl.json("messages", "search", "orders", "--field", "/0")["messages"]) == 24
     for rows in (fetch(node, decode=True), node.get(SEARCH, pointer="/0").json()["messages"]):
         assert 1 <= shown(rows).count(large) == len(rows) <= 10
-    push(node, encode(large * 2))
+    push_encoded(node, encode(large * 2))
     page = shown(browse(node))
     assert page[:14] == ["page_full"] * 14 and page[-2:] == [large, "too_large"]
 
@@ -135,7 +132,7 @@ def test_values_that_expand_fill_a_response_only_to_its_limit(make_broker, bucke
 def test_every_node_decodes_with_stored_schemas_while_the_registry_is_down(work, bucket, registry):
     with contextlib.closing(Cluster(work, **bucket.settings("orders", **ICEBERG), **registry.settings)) as cluster:
         leader = cluster.start().leader()
-        push(leader, registry.avro("orders", ORDER).encode(ADA))
+        push_encoded(leader, registry.avro("orders", ORDER).encode(ADA))
         wait_committed(leader, "orders", 1)
         registry.stop()
         assert [shown(browse(node)) for node in cluster] == [[ADA]] * 3
@@ -159,7 +156,7 @@ def test_a_tenant_does_not_get_the_schemas_of_another(make_broker, bucket, regis
                 registryPassword=password,
             ),
         )
-        push(tenant, registry.avro("orders", ORDER).encode(ADA))
+        push_encoded(tenant, registry.avro("orders", ORDER).encode(ADA))
     wait_committed(acme, "orders", 1)
     assert shown(browse(acme)) == [ADA]
     assert wait_until(lambda: shown(browse(neighbour)), any) == ["unknown_schema"]
@@ -171,7 +168,9 @@ def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, 
     node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings).start()
     ctl, price = Ctl(node.url("")), decimal.Decimal("12.50")
     money = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
-    value = registry.avro("orders", record("Order", name="string", price=money)).encode({"name": "ada", "price": price})
+    value = registry.avro("orders", avro_record("Order", name="string", price=money)).encode(
+        {"name": "ada", "price": price}
+    )
     items = [
         {"queue": "orders", "payloadBase64": b64(value)},
         {

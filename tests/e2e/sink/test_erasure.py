@@ -19,6 +19,7 @@ from cluster import Cluster
 from erasures import ONE_OF_EACH, erase, files_of, marker_of, populate, wait_erasure
 from harness import ROOT
 from iceberg_readers import PyIceberg
+from queue_ops import push_ids
 from s3_proxy import DelayRequest, Proxy
 from s3_servers import on_directory_and
 from test_lake_maintenance import MAINTAINED, PLAIN, ROUTES, data_files, findings, wait_table
@@ -49,10 +50,6 @@ def objects_of(bucket, partition: str, work) -> list[str]:
     return found
 
 
-def push(broker, partition: str, *ids: str) -> None:
-    broker.push([{"queue": "orders", "partition": partition, "transactionId": one, "payload": one} for one in ids])
-
-
 def wait_rows(broker, count: int) -> dict:
     return wait_table(broker, lambda queue: queue["contents"]["rows"] == count)
 
@@ -81,9 +78,9 @@ def test_after_a_failover_the_marker_is_in_no_object_and_no_file_of_any_node(buc
         assert {key.rsplit(".")[-1] for key in objects_of(bucket, "cust-7", work)} == {"parquet", "json", "avro"}
         assert all(files_of(one, "cust-7") for one in cluster)
 
-        push(node, "cust-7", marker_of("cust-7"))
+        push_ids(node, "orders", marker_of("cust-7"), partition="cust-7")
         erase(node, "cust-7")
-        push(node, "cust-7", "later")
+        push_ids(node, "orders", "later", partition="cust-7")
         leader.kill9()
         waiting = wait_erasure(node, "cust-7", lambda erasure: erasure["lake"]["state"] == "erased")
         assert waiting["state"] == "running" and f"Node {leader.id} has to rewrite its files." in waiting["waitingFor"]
@@ -102,14 +99,14 @@ def test_after_a_failover_the_marker_is_in_no_object_and_no_file_of_any_node(buc
 def test_without_maintenance_the_lake_keeps_the_records_until_it_is_turned_on(make_broker, bucket, work, layout):
     broker = make_broker(**bucket.settings("*", **PLAIN, QUEEN_S3_LAYOUT=layout)).start()
     populate(broker, "cust-7")
-    push(broker, "cust-8", "other")
+    push_ids(broker, "orders", "other", partition="cust-8")
     wait_rows(broker, 4)
     broker.terminate()
-    push(broker.start(QUEEN_S3_CRASH_AT="after_intent"), "cust-7", "in an intent")
+    push_ids(broker.start(QUEEN_S3_CRASH_AT="after_intent"), "orders", "in an intent", partition="cust-7")
     broker.wait_exit()
-    push(broker.start(QUEEN_S3_EMBEDDED="false"), "cust-7", "never read")
+    push_ids(broker.start(QUEEN_S3_EMBEDDED="false"), "orders", "never read", partition="cust-7")
     erase(broker, "cust-7")
-    push(broker, "cust-7", "later")
+    push_ids(broker, "orders", "later", partition="cust-7")
     broker.terminate()
 
     receipt = wait_erasure(broker.start(), "cust-7")
@@ -131,7 +128,7 @@ def test_without_maintenance_the_lake_keeps_the_records_until_it_is_turned_on(ma
 @pytest.mark.full
 def test_the_receipt_mentions_the_lake_of_a_retired_sink(make_broker, bucket):
     broker = make_broker(**bucket.settings("*", **MAINTAINED)).start()
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     broker.terminate()
     retire = {"operations": [{"op": "delete", "ns": "queen-s3", "key": "mirror:*:default"}]}
@@ -151,7 +148,7 @@ def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintena
 ):
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
     for count, partition in enumerate(("other", "cust-7", "cust-7"), 1):
-        push(broker, partition, f"{marker_of(partition)} {count}")
+        push_ids(broker, "orders", f"{marker_of(partition)} {count}", partition=partition)
         wait_rows(broker, count)
     broker.terminate()
     bucket.client.delete_object(Bucket=bucket.name, Key=[key for key in bucket.keys() if "/windows/" in key][1])
@@ -167,7 +164,7 @@ def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintena
 def test_a_damaged_file_holds_up_only_the_erasure_that_needs_it(make_broker, bucket):
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
     for count, partition in enumerate(("a", "b"), 1):
-        push(broker, partition, "one")
+        push_ids(broker, "orders", "one", partition=partition)
         wait_rows(broker, count)
     broker.terminate()
     key = data_files(bucket)[0]
@@ -199,7 +196,7 @@ def test_a_restored_node_repeats_the_erasures_of_the_bucket_but_no_forged_one(ma
     bucket.client.put_object(
         Bucket=bucket.name, Key=forged, Body=json.dumps({**json.loads(bucket.get(forged)), "signature": "0" * 64})
     )
-    push(restored.start(QUEEN_S3_EMBEDDED="false"), "cust-7", "after the restore")
+    push_ids(restored.start(QUEEN_S3_EMBEDDED="false"), "orders", "after the restore", partition="cust-7")
     restored.terminate()
 
     assert wait_erasure(restored.start(), "cust-7", bool)["removed"] == ONE_OF_EACH
@@ -219,7 +216,7 @@ def test_a_restored_node_repeats_the_erasures_of_the_bucket_but_no_forged_one(ma
 def test_one_command_continues_the_table_after_restoring_an_older_backup(make_broker, bucket, work, settings, crash):
     settings = bucket.settings("orders", **settings) | {"QUEEN_S3_CHECKPOINT_EVERY": "1"}
     broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
-    push(broker, "p", "old")
+    push_ids(broker, "orders", "old")
     wait_rows(broker, 1)
     table_id = PyIceberg(broker.url(""), settings).catalog.load_table(("queen", "orders")).metadata.table_uuid
     assert broker.post("/api/v1/resources/queues/orders/purge", {}).ok
@@ -227,16 +224,16 @@ def test_one_command_continues_the_table_after_restoring_an_older_backup(make_br
         "QUEEN_S3_MAINTENANCE" in settings
     )
     broker.terminate()
-    push(broker.start(QUEEN_S3_EMBEDDED="false"), "p", "kept")
+    push_ids(broker.start(QUEEN_S3_EMBEDDED="false"), "orders", "kept")
     restore(back_up(broker, work / "backup"), restored)
     broker.terminate()
     wait_rows(broker.start(), 2)
     if crash:
         broker.terminate()
-        push(broker.start(QUEEN_S3_CRASH_AT=crash), "p", "late")
+        push_ids(broker.start(QUEEN_S3_CRASH_AT=crash), "orders", "late")
         broker.wait_exit()
     else:
-        push(broker, "p", "late")
+        push_ids(broker, "orders", "late")
         wait_table(
             broker,
             lambda queue: (
@@ -245,7 +242,7 @@ def test_one_command_continues_the_table_after_restoring_an_older_backup(make_br
         )
         broker.terminate()
 
-    push(restored.start(), "p", "new")
+    push_ids(restored.start(), "orders", "new")
     continue_lake(restored)
 
     status = wait_rows(restored, 4)
@@ -269,10 +266,10 @@ def test_a_lake_that_another_broker_still_writes_is_not_continued(make_broker, b
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
     restore(back_up(broker, work / "backup"), restored)
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
-    push(restored.start(), "p", "would be left out")
-    push(broker, "p", "two")
+    push_ids(restored.start(), "orders", "would be left out")
+    push_ids(broker, "orders", "two")
     wait_rows(broker, 2)
     continue_lake(restored)
     wait_until(lambda: "another broker wrote it" in restored.get("/api/v1/lake").text, explain=restored.log_tail)
@@ -282,7 +279,7 @@ def test_a_lake_that_another_broker_still_writes_is_not_continued(make_broker, b
 def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     timers = [
         {
@@ -325,7 +322,7 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
 def test_an_overdue_timer_of_a_disk_snapshot_does_not_bring_an_erased_entity_back(make_broker, bucket):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     timers = [
         {
@@ -381,7 +378,7 @@ def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_
         {"QUEEN_RAFT_TIMER_TICK_MS": "0"},
     )
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     schedule(broker, "erased")
     shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
@@ -390,7 +387,7 @@ def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_
     broker.terminate()
 
     fire_without_the_bucket(2)
-    push(restored.start(**away, **held), "cust-7", "later")
+    push_ids(restored.start(**away, **held), "orders", "later", partition="cust-7")
     schedule(restored, "new")
     fire_without_the_bucket(4)
     assert wait_erasure(restored.start(), "cust-7")["removed"]["messages"] == 1
@@ -403,7 +400,7 @@ def test_a_timer_from_after_the_restore_does_not_extend_a_repeated_erasure(make_
 def test_an_extended_repetition_keeps_the_rows_that_the_restore_abandoned(make_broker, bucket):
     settings, held = bucket.settings("orders", **PLAIN), {"QUEEN_RAFT_TIMER_TICK_MS": "0"}
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     timer = {
         "op": "schedule",
@@ -419,7 +416,7 @@ def test_an_extended_repetition_keeps_the_rows_that_the_restore_abandoned(make_b
     shutil.copytree(broker.directory, restored.directory, dirs_exist_ok=True)
     erase(broker.start(**held), "cust-7")
     wait_erasure(broker, "cust-7")
-    push(broker, "cust-7", "abandoned")
+    push_ids(broker, "orders", "abandoned", partition="cust-7")
     wait_rows(broker, 2)
     broker.terminate()
 
@@ -441,7 +438,7 @@ def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_a
         {"QUEEN_RAFT_TIMER_TICK_MS": "0"},
     )
     broker, restored = make_broker(**settings).start(**held), make_broker("restored", **settings)
-    push(broker, "cust-7", "one")
+    push_ids(broker, "orders", "one", partition="cust-7")
     wait_rows(broker, 1)
     timer = {
         "op": "schedule",
@@ -459,7 +456,7 @@ def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_a
     wait_erasure(broker, "cust-7")
     broker.terminate()
 
-    push(restored.start(**away, **held), "cust-7", "between")
+    push_ids(restored.start(**away, **held), "orders", "between", partition="cust-7")
     restored.terminate()
     restored.start(**away)
     wait_until(lambda: restored.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
@@ -485,7 +482,7 @@ def test_a_second_restore_does_not_promise_to_have_erased_what_the_first_one_kep
         make_broker("first", **settings),
         make_broker("second", **settings),
     )
-    push(broker, "cust-7", "one")
+    push_ids(broker, "orders", "one", partition="cust-7")
     wait_rows(broker, 1)
     timer = {
         "op": "schedule",
@@ -505,7 +502,7 @@ def test_a_second_restore_does_not_promise_to_have_erased_what_the_first_one_kep
     broker.terminate()
 
     # The erased timer fires behind a newer message, so it stays and reaches the table.
-    push(first.start(**away, **held), "cust-7", "between")
+    push_ids(first.start(**away, **held), "orders", "between", partition="cust-7")
     first.terminate()
     first.start(**away)
     wait_until(lambda: first.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
@@ -526,7 +523,7 @@ def test_a_second_restore_does_not_promise_to_have_erased_what_the_first_one_kep
 def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snapshot_returns(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(QUEEN_RAFT_TIMER_TICK_MS="0"), make_broker("restored", **settings)
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     timers = [
         {
@@ -551,7 +548,7 @@ def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snap
     restored.ack_all(
         wait_until(lambda: restored.pop("orders", "cust-7"), interval=0.2, explain=restored.log_tail), status="dlq"
     )
-    push(restored, "cust-7", "later")
+    push_ids(restored, "orders", "later", partition="cust-7")
     restored.terminate()
     proxy = Proxy(settings["QUEEN_S3_ENDPOINT"]).start()
     try:
@@ -578,7 +575,7 @@ def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bu
         make_broker("restored", **settings | {"QUEEN_S3_PREFIX": "new", "QUEEN_S3_SINK": "new"}),
     )
     for partition in "ab":
-        push(broker, partition, "one")
+        push_ids(broker, "orders", "one", partition=partition)
     wait_rows(broker, 2)
     restore(back_up(broker, work / "backup"), restored)
     erase(broker, "a")
@@ -603,7 +600,7 @@ def test_lake_restore_refuses_a_forged_erasure_or_says_that_it_cannot_check(make
         )
 
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     erase(broker, "p")
     wait_erasure(broker, "p")
@@ -663,13 +660,13 @@ def test_records_that_an_intent_only_counts_are_lost_if_deleted_but_not_if_erase
 def test_continuing_counts_the_old_brokers_losses_and_refuses_a_queue_filled_from_the_lake(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored, refilled = (make_broker(name, **settings) for name in ("old", "restored", "refilled"))
-    push(broker.start(), "p", "one")
+    push_ids(broker.start(), "orders", "one")
     wait_rows(broker, 1)
     broker.terminate()
-    push(broker.start(QUEEN_S3_EMBEDDED="false"), "p", "never mirrored")
+    push_ids(broker.start(QUEEN_S3_EMBEDDED="false"), "orders", "never mirrored")
     restore(back_up(broker, work / "backup"), restored)
     assert broker.post("/api/v1/resources/queues/orders/purge?force=true", {}).ok
-    push(broker, "p", "late")
+    push_ids(broker, "orders", "late")
     broker.terminate()
     wait_rows(broker.start(), 2)
     broker.terminate()
@@ -689,14 +686,14 @@ def test_continuing_counts_the_old_brokers_losses_and_refuses_a_queue_filled_fro
 def test_a_continued_lake_verifies_if_the_queue_was_recreated_after_the_backup(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
-    push(broker, "p", "a", "b", "c")
+    push_ids(broker, "orders", "a", "b", "c")
     wait_rows(broker, 3)
     restore(back_up(broker, work / "backup"), restored)
     assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
-    push(broker, "p", "late")
+    push_ids(broker, "orders", "late")
     wait_rows(broker, 4)
     broker.terminate()
-    push(restored.start(), "p", "new")
+    push_ids(restored.start(), "orders", "new")
     continue_lake(restored)
     wait_rows(restored, 5)
     assert findings(bucket, "--url", restored.url("")) == []
@@ -706,17 +703,17 @@ def test_a_continued_lake_verifies_if_the_queue_was_recreated_after_the_backup(m
 @pytest.mark.parametrize("partitions", [2, 200])  # an intent lists fewer than 200
 def test_erasing_a_counted_loss_before_a_redo_hides_no_other_loss(make_broker, bucket, partitions):
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
-    push(broker, "erased", *map(str, range(300)))
+    push_ids(broker, "orders", *map(str, range(300)), partition="erased")
     wait_rows(broker, 300)
     broker.terminate()
-    push(broker.start(QUEEN_S3_EMBEDDED="false"), "erased", "a", "b", "c")
+    push_ids(broker.start(QUEEN_S3_EMBEDDED="false"), "orders", "a", "b", "c", partition="erased")
     assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
     broker.push([{"queue": "orders", "partition": f"{number:0100}", "payload": 1} for number in range(partitions)])
     broker.terminate()
     broker.start(QUEEN_S3_CRASH_AT="after_intent").wait_exit()
     erase(broker.start(QUEEN_S3_EMBEDDED="false"), "erased")
     assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
-    push(broker, "later", "one")
+    push_ids(broker, "orders", "one", partition="later")
     broker.terminate()
     broker.start()
     wait_rows(broker, 301)
@@ -726,13 +723,13 @@ def test_erasing_a_counted_loss_before_a_redo_hides_no_other_loss(make_broker, b
 @pytest.mark.full
 def test_erasing_a_counted_loss_before_any_intent_hides_no_other_loss(make_broker, bucket):
     def lose(partition: str, *ids: str) -> None:
-        push(broker, partition, *ids)
+        push_ids(broker, "orders", *ids, partition=partition)
         assert broker.session.delete(
             broker.url(f"/api/v1/resources/queues/orders/partitions/{partition}?force=true")
         ).ok
 
     broker = make_broker(**bucket.settings("orders", **PLAIN)).start()
-    push(broker, "p", "one")
+    push_ids(broker, "orders", "one")
     wait_rows(broker, 1)
     broker.terminate()
     broker.start(QUEEN_S3_EMBEDDED="false")
@@ -747,7 +744,7 @@ def test_erasing_a_counted_loss_before_any_intent_hides_no_other_loss(make_broke
     broker.terminate()
     erase(broker.start(QUEEN_S3_EMBEDDED="false"), "erased")
     lose("new", "a", "b")
-    push(broker, "p", "two")
+    push_ids(broker, "orders", "two")
     broker.terminate()
     wait_rows(broker.start(), 2)
     assert wait_table(broker, lambda queue: queue["recordsLost"] > 4)["recordsLost"] == 6
@@ -758,14 +755,14 @@ def test_erasing_a_counted_loss_before_any_intent_hides_no_other_loss(make_broke
 def test_the_bucket_alone_explains_the_jump_to_the_offsets_of_a_backup(make_broker, bucket, work, settings):
     settings = bucket.settings("orders", **settings)
     broker, restored = make_broker(**settings).start(), make_broker("restored", **settings)
-    push(broker, "p", "a", "b", "c")
+    push_ids(broker, "orders", "a", "b", "c")
     wait_rows(broker, 3)
     restore(back_up(broker, work / "backup"), restored)
     assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
-    push(broker, "p", "recreated")
+    push_ids(broker, "orders", "recreated")
     wait_rows(broker, 4)
     broker.terminate()
-    push(restored.start(), "p", "d")
+    push_ids(restored.start(), "orders", "d")
     continue_lake(restored)
     wait_table(
         restored,

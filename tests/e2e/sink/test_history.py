@@ -14,7 +14,7 @@ import requests
 from compacted import RECLAIMING
 from eviction import metric
 from harness import QUEENCTL, ROOT
-from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
+from history import HISTORY, configure_history, drain, empty_the_log, numbers_of, push_history
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from s3_proxy import ErrorResponse, Fault, Proxy
 from s3_servers import on_directory_and
@@ -50,10 +50,10 @@ def search(broker, **params) -> list[dict]:
 def test_every_read_returns_the_same_after_retention(start):
     broker = start(QUEEN_ENCRYPTION_KEY="7" * 64)
     subprocess.run([QUEENCTL, *EXAMPLES["bash"].split()[1:], "--server", broker.url("")], check=True)
-    configure(broker, encryptionEnabled=True)
-    push(broker, ["ada", "bob"], range(3), traceId="01890a5d-ac96-774b-bcce-b302099a8057")
+    configure_history(broker, encryptionEnabled=True)
+    push_history(broker, ["ada", "bob"], range(3), traceId="01890a5d-ac96-774b-bcce-b302099a8057")
     broker.wait_sink("orders", lambda row: row["windowsCommitted"])
-    push(broker, ["ada", "bob"], range(3, 6), key="k", headers=[{"name": "h", "value": "v"}], timestamp=5)
+    push_history(broker, ["ada", "bob"], range(3, 6), key="k", headers=[{"name": "h", "value": "v"}], timestamp=5)
     broker.push(
         [{"queue": "orders", "partition": "odd", **value} for value in ({"payload": None}, {"payloadBase64": "Af8="})]
     )
@@ -93,7 +93,7 @@ def test_every_read_returns_the_same_after_retention(start):
     assert read_all() == before
     assert fetch(broker, "ada", localOnly=True).json()["entries"][0]["error"] == "OFFSET_OUT_OF_RANGE"
 
-    push(broker, ["ada"], range(6, 8))
+    push_history(broker, ["ada"], range(6, 8))
     [entry] = broker.post("/api/v1/fetch", json.loads(EXAMPLES["json"])).json()["entries"]
     assert [record["payload"]["n"] for record in entry["records"]] == list(range(8))
     assert len(drain(broker, "g", subscriptionFrom=middle)) == 10
@@ -107,8 +107,8 @@ def test_every_read_returns_the_same_after_retention(start):
 
 def test_failures_purges_and_erasures_reach_the_history(start):
     broker = start(QUEEN_ENCRYPTION_KEY="7" * 64)
-    configure(broker, encryptionEnabled=True, retryLimit=1, retryDelay=0)
-    push(broker, ["ada", "bob"], range(5), key="marker-of-plaintext")
+    configure_history(broker, encryptionEnabled=True, retryLimit=1, retryDelay=0)
+    push_history(broker, ["ada", "bob"], range(5), key="marker-of-plaintext")
 
     def pop() -> dict:
         return broker.pop("orders", "ada", consumerGroup="g", subscriptionMode="all", batch=1)
@@ -136,7 +136,7 @@ def test_failures_purges_and_erasures_reach_the_history(start):
     assert (entry["error"], entry["logStartOffset"]) == ("OFFSET_OUT_OF_RANGE", 5)
     assert numbers_of(drain(broker, "second")) == {"ada": list(range(5))}
     assert broker.post(f"{QUEUE}/purge", {}).ok
-    push(broker, ["ada"], range(5, 6))
+    push_history(broker, ["ada"], range(5, 6))
     assert numbers_of(drain(broker, "third")) == {"ada": [5]}
 
 
@@ -144,10 +144,10 @@ def test_an_outage_or_a_lost_file_is_an_error_and_stops_no_other_partition(start
     proxy = Proxy(bucket.server_info["endpoint"]).start()
     try:
         broker = start(QUEEN_S3_ENDPOINT=proxy.endpoint)
-        configure(broker)
-        push(broker, ["ada"], range(3))
+        configure_history(broker)
+        push_history(broker, ["ada"], range(3))
         empty_the_log(broker)
-        push(broker, ["bob"], range(1))
+        push_history(broker, ["bob"], range(1))
         for fault, status, code in (
             ((403, "AccessDenied"), 503, "lake_unavailable"),
             ((404, "NoSuchKey"), 410, "lake_range_lost"),
@@ -181,8 +181,8 @@ def test_a_queue_whose_history_cannot_be_read_stops_no_other_and_is_reported(sta
     proxy = Proxy(bucket.server_info["endpoint"]).start()
     try:
         broker = start(QUEEN_S3_ENDPOINT=proxy.endpoint)
-        configure(broker, namespace="shop", priority=1)
-        push(broker, [f"p{n}" for n in range(200)], range(1))
+        configure_history(broker, namespace="shop", priority=1)
+        push_history(broker, [f"p{n}" for n in range(200)], range(1))
         empty_the_log(broker)
         broker.push([{"queue": "shop.mail", "payload": "served"}])
         proxy.inject(ErrorResponse("GET", ".parquet", 10**6, *fault))
@@ -200,9 +200,9 @@ def test_a_queue_whose_history_cannot_be_read_stops_no_other_and_is_reported(sta
 
 def test_leases_are_settled_after_the_table_has_expired_their_messages(start):
     broker = start(**RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1")
-    configure(broker, leaseTime=3600)
-    push(broker, ["ada"], range(2))
-    push(broker, ["bob"], range(2), key="marker-of-bob")
+    configure_history(broker, leaseTime=3600)
+    push_history(broker, ["ada"], range(2))
+    push_history(broker, ["bob"], range(2), key="marker-of-bob")
     from_log = broker.pop("orders", "ada", consumerGroup="log", subscriptionMode="all")
     assert broker.files_with("qlog", "marker-of-bob")
     empty_the_log(broker)
@@ -238,8 +238,8 @@ def test_a_slow_bucket_delays_no_read_of_the_log(start, bucket):
     broker = start(QUEEN_S3_ENDPOINT=proxy.endpoint)
     with ThreadPoolExecutor(4) as clients:
         try:
-            configure(broker)
-            push(broker, ["ada"], range(3))
+            configure_history(broker)
+            push_history(broker, ["ada"], range(3))
             empty_the_log(broker)
             broker.push([{"queue": "other", "payload": {"n": 7}}])
             proxy.inject(hold)
@@ -268,8 +268,8 @@ def test_the_option_needs_a_maintained_table(broker):
 @pytest.mark.parametrize("remedy", ["retention", "earliest"])
 def test_the_option_is_refused_while_the_log_has_messages_that_the_sink_skipped(start, remedy):
     broker = start(QUEEN_S3_EMBEDDED="false", QUEEN_S3_START="latest")
-    push(broker, ["ada"], range(2))
-    push(broker, ["bob"], range(1))
+    push_history(broker, ["ada"], range(2))
+    push_history(broker, ["bob"], range(1))
     broker.terminate()
     broker.start(QUEEN_S3_EMBEDDED="true").wait_sink("orders", lambda row: row["recordsSkipped"])
 
@@ -284,7 +284,7 @@ def test_the_option_is_refused_while_the_log_has_messages_that_the_sink_skipped(
         broker.terminate()
         broker.start(QUEEN_S3_EMBEDDED="true", QUEEN_S3_START="earliest")
     wait_until(lambda: set_options(readBeyondRetention=True).ok)
-    push(broker, ["ada"], range(2, 3))
+    push_history(broker, ["ada"], range(2, 3))
     empty_the_log(broker)
     assert numbers_of(drain(broker, "g"))["ada"] == ([2] if remedy == "retention" else [0, 1, 2])
 
@@ -292,15 +292,15 @@ def test_the_option_is_refused_while_the_log_has_messages_that_the_sink_skipped(
 @pytest.mark.full
 def test_a_loss_from_before_the_option_is_an_error_until_the_group_seeks_past_it(start):
     broker = start()
-    push(broker, ["ada"], range(1))
+    push_history(broker, ["ada"], range(1))
     broker.wait_sink("orders", lambda row: row["windowsCommitted"])
     broker.terminate()
     broker.start(QUEEN_S3_ENDPOINT="http://127.0.0.1:1")
-    push(broker, ["bob"], range(3))
+    push_history(broker, ["bob"], range(3))
     assert broker.post(f"{QUEUE}/purge?force=true", {}).ok
-    push(broker, ["bob"], range(3, 4))
+    push_history(broker, ["bob"], range(3, 4))
     broker.kill9()
-    configure(broker.start())
+    configure_history(broker.start())
     empty_the_log(broker)
     assert numbers_of(drain(broker, "g", pops=1)) == {"ada": [0]}
     for response in (fetch(broker, "bob"), broker.get("/api/v1/pop/queue/orders", consumerGroup="g")):
@@ -312,14 +312,14 @@ def test_a_loss_from_before_the_option_is_an_error_until_the_group_seeks_past_it
 @pytest.mark.full
 def test_a_lost_file_of_many_partitions_does_not_hold_up_live_messages(start, bucket):
     broker = start()
-    configure(broker)
-    push(broker, [f"p{n}" for n in range(200)], range(1))
+    configure_history(broker)
+    push_history(broker, [f"p{n}" for n in range(200)], range(1))
     empty_the_log(broker)
     for key in bucket.keys():
         if key.endswith(".parquet"):
             bucket.client.delete_object(Bucket=bucket.name, Key=key)
     for n in range(2):
-        push(broker, ["live"], range(n, n + 1))
+        push_history(broker, ["live"], range(n, n + 1))
         assert numbers_of(drain(broker, "g", pops=1, partitions=1)) == {"live": [n]}
         assert broker.get("/api/v1/pop/queue/orders", consumerGroup="g").status_code == 410
     assert broker.post(f"{GROUP}/seek", {"timestamp": broker.fetch_all("orders", "live")[1]["ts"]}).ok
@@ -329,12 +329,12 @@ def test_a_lost_file_of_many_partitions_does_not_hold_up_live_messages(start, bu
 @pytest.mark.full
 def test_a_new_group_passes_partitions_that_have_expired(start):
     broker = start()
-    configure(broker)
-    push(broker, [f"p{n}" for n in range(5000)], range(1))
+    configure_history(broker)
+    push_history(broker, [f"p{n}" for n in range(5000)], range(1))
     empty_the_log(broker)
     assert broker.session.put(broker.url("/api/v1/lake/queues/orders/retention"), json={"retentionSeconds": 1}).ok
     wait_until(lambda: fetch(broker, "p4999").json()["entries"][0]["logStartOffset"] == 1)
-    push(broker, ["p4000"], range(1, 2))
+    push_history(broker, ["p4000"], range(1, 2))
     assert numbers_of(drain(broker, "g", partitions=1)) == {"p4000": [1]}
 
 
@@ -342,7 +342,7 @@ def test_a_new_group_passes_partitions_that_have_expired(start):
 @pytest.mark.long
 def test_a_replay_downloads_a_table_that_exceeds_the_cache_about_once(start):
     broker = start(QUEEN_S3_READ_CACHE_MB="16")
-    configure(broker)
+    configure_history(broker)
     rng = random.Random(1)
     names = [rng.randbytes(6).hex() for _ in range(5000)]
     for n in range(8):
@@ -365,10 +365,10 @@ def test_a_replay_downloads_a_table_that_exceeds_the_cache_about_once(start):
 @pytest.mark.long
 def test_one_entity_among_many_takes_few_requests_even_with_a_cold_index(start, bucket):
     broker = start()
-    configure(broker)
+    configure_history(broker)
     for first in range(0, 150_000, 10_000):
         last_push_us = time.time_ns() // 1000
-        push(broker, [f"p{n}" for n in range(first, first + 10_000)], range(1))
+        push_history(broker, [f"p{n}" for n in range(first, first + 10_000)], range(1))
     empty_the_log(broker)
 
     def complete_indexes() -> list[dict]:
@@ -392,7 +392,7 @@ def test_a_kafka_consumer_starts_in_the_bucket(start):
     broker = start(**kafka_env())
     kafka = Kafka(bootstrap_of(broker), broker)
     kafka.topic(name="orders")
-    configure(broker)
+    configure_history(broker)
     records = [{"key": b"k", "value": bytes([255, n])} for n in range(5)]
     kafka.produce("orders", records[:3])
     empty_the_log(broker)

@@ -2,7 +2,6 @@
 
 import decimal
 
-
 import lake_query
 from iceberg_readers import ICEBERG, keys_of, static_table
 from lake import LakeLocation, PushRecorder, encoded

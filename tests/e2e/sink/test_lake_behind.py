@@ -8,9 +8,11 @@ from backups import queenctl
 from iceberg_readers import ICEBERG
 from lake import LakeLocation
 from lake_directory import LakeDirectory
+from queue_ops import configure, push_ids
 from s3_proxy import Fault, Proxy
 from sink_settings import FAST
-from test_erasure import push, rows, wait_rows
+from sink_status import lake_queue_status
+from test_erasure import rows, wait_rows
 from test_lake_copies import copy
 from test_lake_maintenance import MAINTAINED
 from waiting import wait_until
@@ -25,7 +27,7 @@ def store(request, work):
 
 def mirror(broker, store, message: str) -> dict[str, bytes]:
     """Runs the broker for one window, and returns the lake."""
-    push(broker.start(), "ada", message)
+    push_ids(broker.start(), "orders", message, partition="ada")
     broker.wait_sink("orders", lambda row: row["records"] == 1)
     assert broker.terminate() == 0
     return store.objects()
@@ -39,13 +41,9 @@ def replace(store, objects: dict[str, bytes]) -> None:
     copy(objects, store, "queen")
 
 
-def status(broker) -> dict:
-    return broker.get("/api/v1/lake").json()["queues"][0]
-
-
 def wait_behind(broker) -> str:
     message = broker.wait_sink("orders", lambda row: row["state"] == "failed")["lastError"]["message"]
-    assert "the lake is behind" in message and status(broker)["healthy"] is False
+    assert "the lake is behind" in message and lake_queue_status(broker)["healthy"] is False
     return message
 
 
@@ -54,9 +52,9 @@ def test_the_queue_and_its_retention_wait_for_the_current_lake(make_broker, stor
     broker = make_broker(**store.settings("orders", **settings), RETENTION_INTERVAL="50")
     older, current = mirror(broker, store, "1"), mirror(broker, store, "2")
     replace(store, older)
-    push(broker.start(), "ada", "3")
+    push_ids(broker.start(), "orders", "3", partition="ada")
     options = {"retentionEnabled": True, "retentionSeconds": 1, "retentionSinkHold": "default"}
-    assert broker.post("/api/v1/configure", {"queue": "orders", "options": options}).ok
+    configure(broker, "orders", **options)
     assert LakeLocation("orders").manifest_key(2) in wait_behind(broker)
     broker.wait_sink("orders", lambda row: row["lagSeconds"] > 2)
     assert broker.terminate() == 0 and store.objects() == older
@@ -79,13 +77,13 @@ def test_an_operator_gives_up_the_earlier_windows(make_broker, store, settings):
 
     broker.start()
     wait_until(lambda: broker.get("/api/v1/lake").text, lambda text: "the table omits" in text)
-    push(broker, "ada", "3")
+    push_ids(broker, "orders", "3", partition="ada")
     broker.wait_sink("orders", lambda row: row["records"] == 1)
     assert ("3",) in rows(broker, "transaction_id")
-    queue = wait_until(lambda: status(broker), lambda queue: queue["lossUnknown"])
+    queue = wait_until(lambda: lake_queue_status(broker), lambda queue: queue["lossUnknown"])
     assert not queue["healthy"] and queue["contents"]["windowsOmitted"] >= 2
     assert broker.session.delete(broker.url("/api/v1/lake/queues/orders/loss")).json()["lossUnknown"]
-    wait_until(lambda: status(broker)["healthy"])
+    wait_until(lambda: lake_queue_status(broker)["healthy"])
 
 
 @pytest.mark.parametrize("settings", [FAST, ICEBERG], ids=["jsonl", "iceberg"])
@@ -99,13 +97,13 @@ def test_a_running_owner_commits_nothing_in_an_older_copy(make_broker, store, se
             (store.path / key).unlink()
         else:
             store.client.delete_object(Bucket=store.name, Key=key)
-    push(broker, "ada", "3")
+    push_ids(broker, "orders", "3", partition="ada")
     assert LakeLocation("orders").manifest_key(2) in wait_behind(broker)
-    assert status(broker)["lastWindow"]["k"] == 2
+    assert lake_queue_status(broker)["lastWindow"]["k"] == 2
 
     queenctl("lake", "continue", "orders", "--yes", "--server", broker.url(""))
     broker.wait_sink("orders", lambda row: row["k"] == 3)
-    assert status(broker)["lossUnknown"]
+    assert lake_queue_status(broker)["lossUnknown"]
 
 
 def test_a_window_is_written_again_if_a_copy_is_put_back_before_its_manifest(make_broker, bucket, request):
@@ -120,7 +118,7 @@ def test_a_window_is_written_again_if_a_copy_is_put_back_before_its_manifest(mak
             handler.respond(*handler.forward(handler.rfile.read(body_length)))
 
     proxy.inject(PutBack("PUT", "/windows/", 1))
-    push(broker.start(), "ada", "2")
+    push_ids(broker.start(), "orders", "2", partition="ada")
     row = broker.wait_sink("orders", lambda row: row["state"] == "failed")
     assert row["k"] == 1 and "was removed or replaced" in row["lastError"]["message"]
     assert broker.terminate() == 0

@@ -9,7 +9,8 @@ from backups import back_up, queenctl, restore
 from compacted import PROMPT, Updates
 from erasures import erase, erasure_path, wait_erasure
 from kafka_support import Kafka, bootstrap_of, kafka_env
-from test_erasure import continue_lake, push, rows, wait_rows
+from queue_ops import push_ids
+from test_erasure import continue_lake, rows, wait_rows
 from test_lake_maintenance import MAINTAINED, PLAIN, findings, wait_table
 from test_lake_verify import ctl
 from waiting import wait_until
@@ -32,16 +33,16 @@ def verify(bucket, broker) -> dict:
 def test_the_original_returns_with_a_record_that_its_backup_never_had(make_broker, bucket, work):
     settings = bucket.settings("orders", **PLAIN)
     original, backup = make_broker(**settings).start(), make_broker("backup", **settings)
-    push(original, "p", "shared")
+    push_ids(original, "orders", "shared")
     wait_rows(original, 1)
     restore(back_up(original, work / "archive"), backup)
-    push(original, "p", "mirrored")
+    push_ids(original, "orders", "mirrored")
     wait_rows(original, 2)
     original.terminate()
-    push(original.start(QUEEN_S3_EMBEDDED="false"), "new", "unmirrored")
+    push_ids(original.start(QUEEN_S3_EMBEDDED="false"), "orders", "unmirrored", partition="new")
     original.terminate()
 
-    push(backup.start(), "p", "stand-in")
+    push_ids(backup.start(), "orders", "stand-in")
     continue_lake(backup)
     wait_rows(backup, 3)
     backup.terminate()
@@ -52,7 +53,7 @@ def test_the_original_returns_with_a_record_that_its_backup_never_had(make_broke
     assert lake_status(original)["lastWindow"] == last_window  # which a retention hold waits for
 
     queenctl("lake", "continue", "orders", "--accept-loss", "--yes", "--server", original.url(""))
-    push(original, "p", "returned")
+    push_ids(original, "orders", "returned")
     status = wait_rows(original, 4)
     assert (status["recordsLost"], status["lossUnknown"]) == (1, False)
     assert sorted(rows(original, "transaction_id")) == [("mirrored",), ("returned",), ("shared",), ("stand-in",)]

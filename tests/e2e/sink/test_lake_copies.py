@@ -8,8 +8,9 @@ import pytest
 from erasures import erase
 from harness import QUEENCTL
 from lake_directory import LakeDirectory
+from queue_ops import push_ids
 from s3_proxy import Proxy
-from test_erasure import push, wait_rows
+from test_erasure import wait_rows
 from test_lake_maintenance import MAINTAINED, PLAIN, commit, wait_idle
 from test_lake_restore import stored
 from waiting import wait_until
@@ -63,7 +64,7 @@ def test_a_copy_with_an_inventory_and_an_erasure_is_verified_collected_and_resto
     broker.terminate()
     broker.start(QUEEN_S3_MAINTENANCE="false")
     for rows, partition in enumerate(["ada", "bob"], 5):
-        push(broker, partition, partition)
+        push_ids(broker, "orders", partition, partition=partition)
         wait_hint(broker, source, rows)
     erase(broker, "ada")  # without maintenance, the row stays in its file
     wait_until(lambda: any("/erasures/" in key for key in source.keys()))

@@ -14,8 +14,9 @@ from iceberg_readers import ICEBERG, wait_committed
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from lake_directory import LakeDirectory, assert_each_record_is_read_once_after_a_kill
 from mounts import mounted
+from queue_ops import configure, push_ids
 from sink_settings import FAST
-from test_erasure import objects_of, push, rows, wait_rows
+from test_erasure import objects_of, rows, wait_rows
 from test_lake_maintenance import MAINTAINED
 from waiting import wait_until
 
@@ -94,9 +95,7 @@ def assert_an_outage_only_delays_the_lake(make_broker, lake, begin, end, cause: 
         make_broker(**lake.settings("*", **ICEBERG), RETENTION_INTERVAL="50").start(),
         PushRecorder("orders"),
     )
-    assert broker.post(
-        "/api/v1/configure", {"queue": "orders", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
-    ).ok
+    configure(broker, "orders", retentionEnabled=True, retentionSeconds=1)
     pushed.push_generated(broker, 5)
     wait_until(retained, lambda count: count == 0, interval=0.1)
     begin()
@@ -164,7 +163,7 @@ def test_the_tools_work_beside_the_broker_and_on_a_copy(make_broker, lake, work)
 
     broker = make_broker(**lake.settings("orders", **ICEBERG)).start()
     for count in (1, 2, 3):
-        push(broker, "ada", str(count))
+        push_ids(broker, "orders", str(count), partition="ada")
         wait_committed(broker, "orders", count)
     [hint] = lake.path.rglob("version-hint.text")
     wait_until(lambda: hint.read_text().startswith("0000000003"))
@@ -187,7 +186,7 @@ def test_the_tools_work_beside_the_broker_and_on_a_copy(make_broker, lake, work)
 @pytest.mark.full
 def test_a_sink_continues_only_its_own_lake(make_broker, lake, work):
     def mirror(path, count: int, **more: str) -> None:
-        push(broker.start(QUEEN_LAKE_DIR=str(path), **more), "ada", str(count))
+        push_ids(broker.start(QUEEN_LAKE_DIR=str(path), **more), "orders", str(count), partition="ada")
         wait_rows(broker, count)
         assert rows(broker, "partition") == [("ada",)] * count
         assert broker.terminate() == 0
@@ -231,7 +230,7 @@ def test_the_receipt_on_a_copy_says_that_the_original_remains(make_broker, lake,
 @pytest.mark.full
 def test_verify_reports_the_table_of_a_sink_on_a_renamed_prefix(make_broker, lake):
     broker = make_broker(**lake.settings("*", **ICEBERG)).start()
-    push(broker, "ada", "1")
+    push_ids(broker, "orders", "1", partition="ada")
     wait_rows(broker, 1)
     broker.terminate()
     (lake.path / "queen").rename(lake.path / "other")

@@ -2,11 +2,11 @@
 
 import contextlib
 import json
-import re
 import subprocess
 
 import pytest
 
+from guides import code_blocks
 from harness import QUEENCTL, ROOT
 from iceberg_readers import ICEBERG, TABLES, DuckDb, PyIceberg, Spark
 from lake import LakeLocation
@@ -28,20 +28,16 @@ PLAIN = {
 }
 
 
-def blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.M | re.S)
-
-
 MAINTAINED = {
     **PLAIN,
-    **dict(line.split("=") for line in blocks("ini")[0].split()),
+    **dict(line.split("=") for line in code_blocks(GUIDE, "ini")[0].split()),
     "QUEEN_S3_SNAPSHOT_DAYS": "0",
     "QUEEN_S3_DELETE_GRACE_MS": "300",
 }
 
 
 def run_ctl_example(broker, *words: str) -> None:
-    [block] = [block for block in blocks("bash") if " ".join(words) in block]
+    [block] = [block for block in code_blocks(GUIDE, "bash") if " ".join(words) in block]
     for line in block.splitlines():
         subprocess.run([QUEENCTL, *line.split()[1:], "--server", broker.url("")], check=True, capture_output=True)
 
@@ -188,7 +184,7 @@ def test_the_streams_of_the_guide_get_every_row_of_an_older_table_once(make_brok
     broker.start(QUEEN_S3_SNAPSHOT_DAYS="1")
     with contextlib.closing(Spark(broker.url(""), broker.settings, "unchecked")) as spark:
         names = {"spark": spark.session}
-        exec("\n".join(blocks("python")), names)
+        exec("\n".join(code_blocks(GUIDE, "python")), names)
         table = PyIceberg(broker.url(""), broker.settings).catalog.load_table(("queen", "orders"))
         assert table.snapshot_by_id(1) is None
         first, after = names["new_rows"](table)

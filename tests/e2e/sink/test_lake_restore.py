@@ -12,6 +12,7 @@ import pytest
 from harness import QUEENCTL, ROOT
 from iceberg_readers import ICEBERG, wait_committed
 from lake import LakeLocation, PushRecorder, encoded, iso, line_of
+from queue_ops import configure
 from s3_proxy import Fault, Proxy
 from sink_settings import FAST
 from test_lake_verify import ctl, environment
@@ -56,10 +57,6 @@ def spawn(bucket, server) -> subprocess.Popen:
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
     )
-
-
-def configure(broker, queue: str = QUEUE, **options) -> None:
-    assert broker.post("/api/v1/configure", {"queue": queue, "options": options}).ok
 
 
 def stored(broker, queue: str = QUEUE) -> list[Record]:
@@ -158,7 +155,7 @@ def test_push_mirror_destroy_the_data_directory_restore(make_broker, bucket, wor
 def test_a_restore_into_the_mirrored_queue_does_not_read_its_own_copies(make_broker, bucket, work):
     secret = "do not store this in the clear"
     broker = make_broker(**bucket.settings("*", **ICEBERG), QUEEN_ENCRYPTION_KEY="ab" * 32).start()
-    configure(broker, encryptionEnabled=True, dedupWindowSeconds=0)
+    configure(broker, QUEUE, encryptionEnabled=True, dedupWindowSeconds=0)
     records = [("p", "a", json.dumps(secret)), ("p", "b", "2.0")]
     PushRecorder(QUEUE).push(broker, records)
     wait_committed(broker, QUEUE, 2)
@@ -205,7 +202,7 @@ def test_objects_of_every_kind_are_restored(broker, bucket):
     extensions = {"jsonl-gzip": "jsonl.gz", "jsonl-none": "jsonl", "jsonl-zstd": "jsonl.zst"}
     for k, file in enumerate(golden, 1):
         put_window(bucket, k, bytes.fromhex(file.read_text()), 4, extensions.get(file.stem[:-3], "parquet"))
-    configure(broker, dedupWindowSeconds=0)
+    configure(broker, QUEUE, dedupWindowSeconds=0)
     assert restore(bucket, broker)["restored"] == 4 * len(golden) >= 20
     assert len({record[:2] for record in stored(broker)}) == 4
 
@@ -322,7 +319,7 @@ def test_a_repeated_transaction_id_is_never_dropped_silently(broker, bucket):
     put_records(bucket, 1, records)
     assert 'already has the transaction id of the record at offset 3 of partition "p"' in refusal(bucket, broker)
     assert stored(broker) == records[:3]
-    configure(broker, dedupWindowSeconds=0)
+    configure(broker, QUEUE, dedupWindowSeconds=0)
     assert restore(bucket, broker)["restored"] == 5
     assert stored(broker) == records
     report = restore(bucket, broker, "--into", "unique", "--skip-duplicates")
@@ -370,7 +367,7 @@ def test_lost_responses_and_kill_9_of_either_side_store_each_record_once(broker,
     records = [numbered(3500 * k, 3500) for k in range(2)]
     for k, window in enumerate(records, 1):
         put_records(bucket, k, window)
-    configure(broker, dedupWindowSeconds=window_seconds)
+    configure(broker, QUEUE, dedupWindowSeconds=window_seconds)
 
     def run_until(*faults: OnTransaction) -> None:
         relay.inject(*faults)
@@ -398,7 +395,7 @@ def test_lost_responses_and_kill_9_of_either_side_store_each_record_once(broker,
 @pytest.mark.parametrize("window_seconds", [0, 3600])
 def test_a_second_run_takes_over_and_stops_the_first(broker, bucket, relay, window_seconds):
     put_records(bucket, 1, numbered(0, 2500))
-    configure(broker, dedupWindowSeconds=window_seconds)
+    configure(broker, QUEUE, dedupWindowSeconds=window_seconds)
     second = []
     relay.inject(OnTransaction(3, lambda forward: second.append(restore(bucket, broker))))
     assert "another queenctl is running" in refusal(bucket, relay.endpoint)

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from harness import QUEENCTL
-from iceberg_readers import ICEBERG, TABLES, keys_of, static_table
+from iceberg_readers import ICEBERG, keys_of, static_table
 from lake import PushRecorder, encoded
 from s3_proxy import Fault, Proxy
 from test_lake_verify import LOCATION, QUEUE, ctl, environment, reasons, verify
@@ -36,7 +36,7 @@ def gc(bucket, *arguments: str) -> dict:
     return json.loads(done.stdout)
 
 
-def put(bucket, key: str, body: bytes | str | None) -> None:
+def replace_object(bucket, key: str, body: bytes | str | None) -> None:
     if body is None:
         bucket.client.delete_object(Bucket=bucket.name, Key=key)
     else:
@@ -70,10 +70,10 @@ def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
     def findings(changes: dict, *arguments: str) -> str:
         before = bucket.objects()
         for key, body in changes.items():
-            put(bucket, key, body)
+            replace_object(bucket, key, body)
         report = verify(bucket, *arguments)
         for key in changes:
-            put(bucket, key, before.get(key))
+            replace_object(bucket, key, before.get(key))
         return "\n".join(f"{finding['reason']}: {finding['what']}" for finding in report["findings"])
 
     def window(change, **fields) -> dict:
@@ -120,7 +120,9 @@ def test_verify_accepts_omitted_windows_and_checks_partition_values(make_broker,
     report = verify(bucket, "--url", broker.url(""), **hourly)
     assert report["right"] and (report["table"]["files"], report["table"]["windowsOmitted"]) == (1, 1)
     manifest = json.loads(bucket.get(LOCATION.manifest_key(2)))
-    put(bucket, LOCATION.manifest_key(2), json.dumps({**manifest, "minTs": manifest["minTs"] - 3_600_000_000}))
+    replace_object(
+        bucket, LOCATION.manifest_key(2), json.dumps({**manifest, "minTs": manifest["minTs"] - 3_600_000_000})
+    )
     assert "the table has another partition value" in [
         finding["what"] for finding in verify(bucket, **hourly)["findings"]
     ]
@@ -153,7 +155,7 @@ def test_a_restored_backup_under_a_new_prefix_needs_no_metadata_that_gc_of_the_o
     moved = "moved/" + FOLDER.split("/", 1)[1]
     wait_until(lambda: bucket.keys(moved + "version-hint.text"), explain=broker.log_tail)
     for key in bucket.keys(FOLDER):
-        put(bucket, key, None)
+        replace_object(bucket, key, None)
     assert table_at(bucket, moved.removesuffix("/metadata/")).scan().to_arrow().num_rows == 2
 
 
@@ -164,7 +166,7 @@ def test_gc_counts_from_when_a_file_was_superseded_and_deletes_only_metadata(mak
     broker.terminate()
     unfinished, abandoned = (f"{FOLDER}{k:010}-{'0' * 32}.manifest.avro" for k in (5, 1))
     for key in (unfinished, abandoned, FOLDER + "notes.txt", f"{FOLDER}copy/0000000001-0.list.avro"):
-        put(bucket, key, b"x")
+        replace_object(bucket, key, b"x")
     before = bucket.objects()
     assert gc(bucket, "--delete")["files"] == 0
     garbage = {abandoned, file_of(bucket, 1, ".json"), file_of(bucket, 2, ".json")}
@@ -175,9 +177,9 @@ def test_gc_counts_from_when_a_file_was_superseded_and_deletes_only_metadata(mak
     }
 
     current_list = file_of(bucket, 4, ".list.avro")
-    put(bucket, current_list, None)
+    replace_object(bucket, current_list, None)
     assert ctl(bucket, "gc", QUEUE, "--grace", "0s", "--delete").returncode == 1
-    put(bucket, current_list, before[current_list])
+    replace_object(bucket, current_list, before[current_list])
     assert bucket.objects() == before
 
     # If only snapshot 4 is younger than the grace period, a reader may still use snapshot 3 or 2, however old their files are.

@@ -1,6 +1,5 @@
 """All 256 byte values in a value, a key and a header, from the push to pop, to readers of the lake and to `lake restore`."""
 
-import base64
 import json
 import re
 
@@ -10,15 +9,12 @@ import lake_query
 from harness import ROOT
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg, Spark, wait_committed
 from lake import LakeLocation
+from queue_ops import b64
 from test_lake_verify import ctl
 
 pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers
 
 VALUE, KEY, HEADER = bytes(range(256)), bytes(reversed(range(256))), bytes((n + 128) % 256 for n in range(256))
-
-
-def b64(data: bytes) -> str:
-    return base64.b64encode(data).decode()
 
 
 # Three windows. Only the second has more than JSON values.

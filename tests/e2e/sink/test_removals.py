@@ -8,7 +8,7 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
 from harness import QUEENCTL
-from history import HISTORY, configure, drain, empty_the_log, numbers_of, push
+from history import HISTORY, configure_history, drain, empty_the_log, numbers_of, push_history
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from waiting import wait_until
 
@@ -78,8 +78,8 @@ def test_a_purge_waits_for_the_sink_after_delete_records_and_retention(make_brok
 
 def test_a_redrive_delivers_dead_letters_that_are_the_only_copy(make_broker, bucket):
     broker = make_broker(**bucket.settings("orders", **HISTORY), QUEEN_ENCRYPTION_KEY="7" * 64).start()
-    configure(broker, encryptionEnabled=True)
-    push(broker, ["ada", "bob"], range(7000, 7003), key="k")
+    configure_history(broker, encryptionEnabled=True)
+    push_history(broker, ["ada", "bob"], range(7000, 7003), key="k")
     empty_the_log(broker)
     # An erasure rewrites every file of the log, without the records whose ids have been forgotten.
     wait_until(

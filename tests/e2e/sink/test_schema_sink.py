@@ -17,12 +17,12 @@ from iceberg_readers import DuckDb, PyIceberg, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from ports import free_port
 from proxy import start_proxy
-from schema_registry import SchemaRegistry
+from queue_ops import configure
+from schema_registry import SchemaRegistry, avro_record
 from tenant_sinks import ENCRYPTION_KEY, NODE_SETTINGS, sink_body, wait_sink
 from test_erasure import objects_of, rows, wait_rows
 from test_lake_maintenance import MAINTAINED, PLAIN, ROUTES, data_files, findings, run_ctl_example, wait_table
 from test_lake_verify import ctl
-from test_schema_values import record
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("readers")
@@ -34,7 +34,7 @@ COUNTS = {key: n + 1 for n, key in enumerate("qwertyuiop")}
 
 def order(registry, name: str, version: int = 1) -> bytes:
     """Each version is another Avro schema."""
-    schema = record(f"Order{version}", name="string", counts={"type": "map", "values": "int"})
+    schema = avro_record(f"Order{version}", name="string", counts={"type": "map", "values": "int"})
     return registry.avro("orders", schema).encode({"name": name, "counts": COUNTS})
 
 
@@ -43,7 +43,7 @@ def proto_order(registry, name: str) -> bytes:
     return protobuf.encode(protobuf.message(name=name, counts=COUNTS))
 
 
-def push(node, *values: bytes, partition: str = "p", queue: str = "orders") -> None:
+def push_serialized(node, *values: bytes, partition: str = "p", queue: str = "orders") -> None:
     node.push(
         [
             {"queue": queue, "partition": partition, "payloadBase64": base64.b64encode(value).decode()}
@@ -100,7 +100,7 @@ def test_a_redo_writes_the_same_bytes_without_the_registry(start, bucket, regist
     broker.terminate()
     values = [order(registry, "ada"), proto_order(registry, "bob")]
     values.append(b"\0\0\0\0\3" + values[0][5:])
-    push(broker.start(QUEEN_S3_EMBEDDED="false"), *values)
+    push_serialized(broker.start(QUEEN_S3_EMBEDDED="false"), *values)
     broker.terminate()
     assert broker.spawn(QUEEN_S3_CRASH_AT="mid_upload").wait_exit() == -signal.SIGABRT
     first = hashes()
@@ -126,7 +126,7 @@ def test_another_node_redoes_a_window_and_decodes_with_the_replicated_schemas(wo
             node.settings["QUEEN_S3_EMBEDDED"] = "false"
         values = order(registry, "ada"), proto_order(registry, "bob")
         registry.answering.clear()  # so that the push returns before the crash
-        push(cluster.start()[2], *values)
+        push_serialized(cluster.start()[2], *values)
         registry.answering.set()
         assert cluster[1].wait_exit() == -signal.SIGABRT and data_files(bucket) == []
         registry.stop()
@@ -136,7 +136,7 @@ def test_another_node_redoes_a_window_and_decodes_with_the_replicated_schemas(wo
         del cluster[1].settings["QUEEN_S3_CRASH_AT"]
         cluster[1].start()
         cluster.leader().kill9()
-        push(cluster.leader(), *values)
+        push_serialized(cluster.leader(), *values)
         for node in cluster.running():
             wait_committed(node, "orders", 4)
             assert names(node) == ["ada", "bob"] * 2
@@ -155,7 +155,7 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
         registry.avro("nulls", {"type": "array", "items": "null"}).encode([])[:5] + b"\x80\x80\x80\x80\x80\x40\0"
     )  # 2^40 of them
     deep = (
-        registry.avro("deep", record("Link", next=["null", "Link"])).encode({"next": None})[:5]
+        registry.avro("deep", avro_record("Link", next=["null", "Link"])).encode({"next": None})[:5]
         + b"\2" * 100_000
         + b"\0"
     )
@@ -194,10 +194,10 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
 @pytest.mark.long
 def test_an_unavailable_registry_holds_the_window_and_no_producer(start, registry):
     broker = start(QUEEN_S3_QUEUES="orders,known")
-    push(broker, order(registry, "known"), queue="known")
+    push_serialized(broker, order(registry, "known"), queue="known")
     wait_committed(broker, "known", 1)
     registry.stop()
-    push(broker, order(registry, "ada", version=2))
+    push_serialized(broker, order(registry, "ada", version=2))
     wait_cause(broker, "cannot reach the schema registry")
     wait_healthy(broker, False)
     registry.fault = (500, b"")
@@ -206,8 +206,8 @@ def test_an_unavailable_registry_holds_the_window_and_no_producer(start, registr
         registry.fault = (status, body)
         wait_cause(broker, f"HTTP {status}")
     registry.answering.clear()
-    push(broker, order(registry, "bob", version=2))
-    push(broker, order(registry, "known"), queue="known")
+    push_serialized(broker, order(registry, "bob", version=2))
+    push_serialized(broker, order(registry, "known"), queue="known")
     wait_committed(broker, "known", 2)
     assert wait_cause(broker, "cannot reach")["records"] == 0
     assert broker.terminate() == 0
@@ -233,7 +233,7 @@ def test_only_the_chosen_queues_are_decoded_with_a_password_and_a_ca_from_files(
             QUEEN_S3_REGISTRY_CA_FILE=str(registry.tls.ca_file),
         )
         for queue, name in (("orders", "ada"), ("images", None)):
-            push(broker, order(registry, "ada"), queue=queue)
+            push_serialized(broker, order(registry, "ada"), queue=queue)
             wait_committed(broker, queue, 1)
             assert names(broker, queue=queue) == [name]
         assert LOGIN[1] not in broker.log() + broker.get("/status").text + broker.get("/api/v1/lake").text
@@ -267,8 +267,8 @@ def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker
         fields = {"registryUrl": private.url, "registryUser": LOGIN[0], "registryCa": private.tls.ca_file.read_text()}
         values = order(private, "ada"), proto_order(registry, "bob")
         assert values[0][:5] == values[1][:5], "the same id"
-        push(acme, values[0])
-        push(other, values[1])
+        push_serialized(acme, values[0])
+        push_serialized(other, values[1])
         assert put("other", registryUrl=registry.url).ok
         assert put("acme", registryUrl=private.url, registryUser=LOGIN[0], registryPassword=LOGIN[1]).ok
         wait_sink(node, "acme", lambda sink: "certificate" in str(sink["queues"]))
@@ -282,7 +282,7 @@ def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker
         node.terminate()
         node.start()
         proxy.wait_ready()
-        push(acme, order(private, "eve", version=2))
+        push_serialized(acme, order(private, "eve", version=2))
         for tenant, expected in ((acme, ["ada", "eve"]), (other, ["bob"])):
             wait_committed(tenant, "orders", len(expected))
             assert names(tenant, PyIceberg(tenant.url(""), bucket.settings(""), tenant.key)) == expected
@@ -308,7 +308,7 @@ def test_a_fetch_beyond_retention_and_a_restore_return_the_original_bytes(start,
         [order(registry, "ada"), proto_order(registry, "bob"), b"\0\0\0\0\x63", None, b'{"name": "plain"}'],
     )
     kafka.topic(name="orders")
-    history.configure(broker)
+    history.configure_history(broker)
     for count, value in enumerate(values, 1):
         kafka.produce("orders", [{"key": "k", "value": value}])
         wait_rows(broker, count)
@@ -336,11 +336,11 @@ def test_a_fetch_beyond_retention_and_a_restore_return_the_original_bytes(start,
 def test_compaction_fills_older_rows_and_keeps_decoded_ones_without_a_registry(make_broker, bucket, registry):
     broker = make_broker(**bucket.settings("orders", **MAINTAINED)).start()
     values = [order(registry, "ada"), proto_order(registry, "bob"), order(registry, "eve", version=2)]
-    push(broker, *values[:2])
+    push_serialized(broker, *values[:2])
     wait_rows(broker, 2)
     assert names(broker) == [None, None]
     broker.terminate()
-    push(broker.start(**registry.settings, QUEEN_S3_DELETE_GRACE_MS="600000"), values[2])
+    push_serialized(broker.start(**registry.settings, QUEEN_S3_DELETE_GRACE_MS="600000"), values[2])
     wait_rows(broker, 3)
     run_ctl_example(broker, "lake", "compact")
     wait_until(lambda: names(broker), ["ada", "bob", "eve"].__eq__, interval=0.3, explain=broker.log_tail)
@@ -348,7 +348,7 @@ def test_compaction_fills_older_rows_and_keeps_decoded_ones_without_a_registry(m
 
     broker.terminate()
     add_name_column(broker.start(QUEEN_S3_DELETE_GRACE_MS="600000"))
-    push(broker, values[0])
+    push_serialized(broker, values[0])
     wait_rows(broker, 4)
     run_ctl_example(broker, "lake", "compact")
     expected = list(zip(range(4), ["ada", "bob", "eve", None], [*values, values[0]]))
@@ -361,9 +361,9 @@ def test_compaction_fills_older_rows_and_keeps_decoded_ones_without_a_registry(m
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_an_erasure_removes_the_decoded_copy_while_the_registry_is_down(start, bucket, registry, work, encrypted):
     broker = start(**MAINTAINED, QUEEN_ENCRYPTION_KEY=ENCRYPTION_KEY, QUEEN_RAFT_DURABLE_EVERY_MS="100")
-    assert broker.post("/api/v1/configure", {"queue": "orders", "options": {"encryptionEnabled": encrypted}}).ok
+    configure(broker, "orders", encryptionEnabled=encrypted)
     add_name_column(broker)
-    avro, entities = registry.avro("orders", record("Order", name="string")), ("cust-7", "cust-8")
+    avro, entities = registry.avro("orders", avro_record("Order", name="string")), ("cust-7", "cust-8")
     broker.push(
         [
             {
@@ -398,7 +398,7 @@ def test_windows_that_wait_for_the_registry_leave_the_memory_to_other_queues(sta
     broker = start(QUEEN_S3_QUEUES="*", QUEEN_S3_MEMORY_MB="16", QUEEN_S3_EMBEDDED="false")
     value, queues = order(registry, "a" * 100_000), [f"avro{n}" for n in range(6)]
     for queue in queues * 6:
-        push(broker, *[value] * 10, queue=queue)
+        push_serialized(broker, *[value] * 10, queue=queue)
     broker.push([{"queue": "orders", "payload": 1}])
     broker.terminate()
     registry.stop()

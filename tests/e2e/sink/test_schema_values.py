@@ -12,6 +12,7 @@ import pytest
 
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from schema_registry import avro_record
 
 pytestmark = pytest.mark.xdist_group("readers")
 
@@ -109,10 +110,6 @@ def check(make_broker, bucket, registry):
     return run
 
 
-def record(name: str, /, **fields) -> dict:
-    return {"type": "record", "name": name, "fields": [{"name": field, "type": kind} for field, kind in fields.items()]}
-
-
 def logical(kind: str, name: str, **more) -> dict:
     return {"type": kind, "logicalType": name, **more}
 
@@ -123,8 +120,8 @@ def chain(length: int) -> dict | None:
 
 CUSTOMERS = [{"name": name, "address": {"city": "Oslo"}} for name in STRINGS]
 AVRO_REFERENCES = {
-    "geo.Address": record("geo.Address", city="string"),
-    "crm.Customer": record("crm.Customer", name="string", address="geo.Address"),
+    "geo.Address": avro_record("geo.Address", city="string"),
+    "crm.Customer": avro_record("crm.Customer", name="string", address="geo.Address"),
 }
 AVRO_FIELDS = {
     "null": ("null", [None]),
@@ -144,7 +141,7 @@ AVRO_FIELDS = {
         [{}, {key: {"b": "NEW", "a": "PAID"} for key in STRINGS}],
     ),
     "union": (["null", "boolean", "long", "string", "geo.Address"], [None, True, 7, "7", {"city": "Rome"}]),
-    "recursive": (record("Link", next=["null", "Link"]), [chain(1), chain(40)]),
+    "recursive": (avro_record("Link", next=["null", "Link"]), [chain(1), chain(40)]),
     "decimal": (logical("bytes", "decimal", precision=38, scale=2), DECIMALS),
     "fixed_decimal": ({**logical("fixed", "decimal", size=16, precision=38, scale=2), "name": "Amount"}, DECIMALS),
     "named_decimal": (["null", "Amount"], DECIMALS),
@@ -170,7 +167,7 @@ def test_avro(registry, check):
     versions = []
     for fields in (AVRO_FIELDS, second, third):
         avro = registry.avro(
-            "orders", record("shop.Order", **{name: kind for name, (kind, _) in fields.items()}), AVRO_REFERENCES
+            "orders", avro_record("shop.Order", **{name: kind for name, (kind, _) in fields.items()}), AVRO_REFERENCES
         )
         versions.append([(value, avro.decode(value)) for value in map(avro.encode, rotations(fields))])
     for kind, values in (

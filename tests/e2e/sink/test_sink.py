@@ -10,6 +10,7 @@ from harness import TENANT
 from lake import LakeLocation, PushRecorder, assert_lake_valid, inflated, micros
 from s3_servers import alternate_servers, on_both
 from sink_settings import FAST
+from sink_status import sink_state
 from waiting import wait_until
 
 ORDERS = [
@@ -378,16 +379,11 @@ def test_many_partitions_pushed_in_rounds_arrive_exactly_once(make_broker, bucke
     for name, (pushed, partitions) in queues.items():
         row = broker.wait_sink(name, lambda row, want=20 * partitions: row["records"] == want)
         assert row["partitions"] == partitions
-        pointer = kv(broker, f"s3:default:{name}:committed")
+        pointer = sink_state(broker, f"s3:default:{name}:committed")
         assert (pointer["k"], pointer["tEnd"]) == (row["k"], row["tEnd"])
     objects = bucket.objects()
     for name, (pushed, _) in queues.items():
         assert_lake_valid(objects, LakeLocation(name, align="none"), pushed.records)
-
-
-def kv(broker, key: str):
-    response = broker.post("/api/v1/kv", {"operations": [{"op": "get", "ns": "queen-s3", "key": key}]}).json()
-    return response["results"][0].get("value")
 
 
 @alternate_servers("compression", ["zstd", "gzip", "none"])

@@ -12,7 +12,7 @@ import requests
 
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
-from s3_proxy import DelayRequest, Proxy
+from s3_proxy import DelayRequest
 from s3_servers import KINDS, alternate_servers, on_both, on_directory_and
 from sink_settings import FAST
 from waiting import wait_until
@@ -274,13 +274,6 @@ def test_sigterm_leaves_a_young_small_window_to_the_next_run(make_broker, bucket
     broker.start(QUEEN_S3_MAX_WINDOW_MS="1000")
     wait_pointer(broker, pushed, place, bucket)
     assert_lake_valid(bucket.objects(), place, pushed.records)
-
-
-@pytest.fixture
-def proxy(bucket):
-    made = Proxy(bucket.server_info["endpoint"]).start()
-    yield made
-    made.stop()
 
 
 def drain_while_a_put_is_held(make_broker, bucket, proxy, pushed: PushRecorder, hold_s: float, grace_ms: int):

@@ -11,9 +11,9 @@ import s3_server
 from aws_credentials import CredentialServer
 from harness import QUEENCTL
 from lake import PushRecorder
-from s3_proxy import Proxy
 from sink_settings import FAST
-from test_sink_faults import assert_all_shipped, sink_of
+from sink_status import sink_status
+from test_sink_faults import assert_all_shipped
 from waiting import wait_until
 
 CHAIN = {"QUEEN_S3_CREDENTIALS": "chain", "QUEEN_S3_ACCESS_KEY": "", "QUEEN_S3_SECRET_KEY": ""}
@@ -27,13 +27,6 @@ def services(work, monkeypatch):
     yield server
     server.shutdown()
     server.server_close()
-
-
-@pytest.fixture
-def proxy(bucket):
-    made = Proxy(bucket.server_info["endpoint"]).start()
-    yield made
-    made.stop()
 
 
 def assume_role(bucket) -> dict[str, str]:
@@ -77,7 +70,7 @@ def test_temporary_keys_work_with_their_session_token(make_broker, bucket, servi
         "QUEEN_S3_SECRET_KEY": keys["SecretAccessKey"],
     }
     without = make_broker("without", **settings).start()
-    wait_until(lambda: sink_of(without)["bucket"]["error"] or "", lambda error: "QUEEN_S3_SESSION_TOKEN" in error)
+    wait_until(lambda: sink_status(without)["bucket"]["error"] or "", lambda error: "QUEEN_S3_SESSION_TOKEN" in error)
     without.kill9()
     settings["QUEEN_S3_SESSION_TOKEN_FILE"] = services.file("token", keys["SessionToken"] + "\n")
     broker = make_broker(**settings, LOG_LEVEL="debug").start()
@@ -131,7 +124,7 @@ def test_an_empty_chain_is_reported_and_nothing_is_sent_until_a_role_appears(mak
         "QUEEN_S3_ENDPOINT": proxy.endpoint,
     }
     broker = make_broker(**settings).start()
-    error = wait_until(lambda: sink_of(broker)["bucket"]["error"])
+    error = wait_until(lambda: sink_status(broker)["bucket"]["error"])
     assert "no credentials; QUEEN_S3_CREDENTIALS=chain found none" in error
     assert not proxy.requests
     services.keys = assume_role(bucket)

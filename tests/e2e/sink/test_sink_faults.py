@@ -9,9 +9,10 @@ import time
 import pytest
 
 from lake import LakeLocation, PushRecorder, assert_lake_valid
-from s3_proxy import ErrorResponse, CloseInBody, DelayRequest, DropResponse, Proxy
+from s3_proxy import CloseInBody, DelayRequest, DropResponse, ErrorResponse, Proxy
 from s3_servers import on_both
-from sink_settings import FAST
+from sink_settings import FAST, settings_through
+from sink_status import sink_status
 from waiting import wait_until
 
 DATA, MANIFEST = r"/dt=", r"/windows/"
@@ -24,16 +25,8 @@ def proxy(bucket):
     made.stop()
 
 
-def sink_of(broker) -> dict:
-    return broker.get("/status").json()["s3"]["sinks"][0]
-
-
 def wait_bucket(broker, reachable: bool) -> dict:
-    return wait_until(lambda: sink_of(broker), lambda sink: sink["bucket"]["reachable"] is reachable, interval=0.1)
-
-
-def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
-    return {**bucket.settings(queue), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint}
+    return wait_until(lambda: sink_status(broker), lambda sink: sink["bucket"]["reachable"] is reachable, interval=0.1)
 
 
 def assert_all_shipped(broker, bucket, pushed: PushRecorder, timeout: float = 60) -> None:
@@ -77,7 +70,7 @@ def test_an_unreachable_then_slow_then_failing_bucket_loses_nothing(make_broker,
     pushed.push_generated(broker, 20)
     assert_all_shipped(broker, bucket, pushed)
     assert (slow.left, broken.left) == (0, 0)
-    assert sink_of(broker)["ok"] is True and sink_of(broker)["bucket"]["error"] is None
+    assert sink_status(broker)["ok"] is True and sink_status(broker)["bucket"]["error"] is None
     # A checkpoint upload may still be in flight.
     puts = wait_until(lambda: counted_requests(broker, "put"), lambda puts: puts["200"] == len(bucket.keys()))
     assert (puts["503"], puts["500"]) == (4, 2)

@@ -10,11 +10,13 @@ import pytest
 from ctl_runner import Ctl
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
-from s3_proxy import ErrorResponse, HoldRequest, Proxy
+from queue_ops import configure
+from s3_proxy import ErrorResponse, HoldRequest
 from s3_servers import on_moto
 from sink_settings import FAST
+from sink_status import sink_status
 from test_lake_verify import ctl
-from test_sink_scenarios import configure, log_start, metric
+from test_sink_scenarios import log_start, metric
 from waiting import wait_until
 
 LOCATION = LakeLocation("q", align="none")
@@ -26,19 +28,8 @@ def make_sink(make_broker, bucket):
     return lambda queues="q", **settings: make_broker(**{**bucket.settings(queues), **FAST, **settings})
 
 
-@pytest.fixture
-def proxy(bucket):
-    made = Proxy(bucket.server_info["endpoint"]).start()
-    yield made
-    made.stop()
-
-
 def wait_row(broker, queue: str = "q", **fields) -> dict:
     return broker.wait_sink(queue, lambda row: fields.items() <= row.items(), 20)
-
-
-def sink_status(broker) -> dict:
-    return broker.get("/status").json()["s3"]["sinks"][0]
 
 
 def push_without_sink(broker, count: int, partitions: int = 1) -> PushRecorder:

@@ -16,24 +16,13 @@ import pytest
 
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from requirements import require
-from s3_proxy import ErrorResponse, FakeResponse, Proxy
-from sink_settings import FAST
+from s3_proxy import ErrorResponse, FakeResponse
+from sink_settings import FAST, settings_through
 from test_sink_crash import RetryingPusher, push_until_the_abort, wait_pointer
 from test_sink_faults import wait_bucket
 from waiting import wait_until
 
 DATA = r"/dt="
-
-
-@pytest.fixture
-def proxy(bucket):
-    made = Proxy(bucket.server_info["endpoint"]).start()
-    yield made
-    made.stop()
-
-
-def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
-    return {**bucket.settings(queue), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint}
 
 
 def assert_allowed_requests(requests) -> None:

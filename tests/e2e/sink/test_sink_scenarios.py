@@ -8,21 +8,13 @@ import pytest
 
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid, inflated
+from queue_ops import configure
 from s3_servers import alternate_servers, on_both, on_moto
 from sink_settings import FAST
+from sink_status import sink_state
 from waiting import wait_until
 
 SCALE = {"plain": 1100, "with blank/slash": 200, 'q"uote\\back 🚲': 50}
-
-
-def kv(broker, key: str):
-    response = broker.post("/api/v1/kv", {"operations": [{"op": "get", "ns": "queen-s3", "key": key}]}).json()
-    return response["results"][0].get("value")
-
-
-def configure(broker, queue: str, **options) -> None:
-    response = broker.post("/api/v1/configure", {"queue": queue, "options": options})
-    assert response.status_code in (200, 201), response.text
 
 
 def metric(broker, name: str, **labels: str) -> float | None:
@@ -72,7 +64,7 @@ def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_onc
         place = LakeLocation(name, align="none")
         assert_lake_valid(objects, place, pushed.records)
         last = json.loads(objects[place.manifest_key(rows[name]["k"])])
-        pointer = kv(broker, f"s3:default:{place.data.split('/queue=')[1].strip('/')}:committed")
+        pointer = sink_state(broker, f"s3:default:{place.data.split('/queue=')[1].strip('/')}:committed")
         assert (pointer["k"], pointer["tEnd"], pointer["records"], pointer["bytes"]) == (
             rows[name]["k"],
             rows[name]["tEnd"],

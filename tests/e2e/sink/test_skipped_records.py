@@ -6,7 +6,7 @@ from backups import queenctl
 from waiting import wait_until
 
 
-def push(broker, count: int) -> None:
+def push_to_three_partitions(broker, count: int) -> None:
     broker.push([{"queue": "orders", "partition": str(number % 3), "payload": number} for number in range(count)])
 
 
@@ -22,7 +22,7 @@ def late_sink(make_broker, bucket):
             "*", QUEEN_S3_START="latest", QUEEN_S3_MAX_WINDOW_MS="100", QUEEN_S3_DISCOVERY_INTERVAL_MS="30"
         )
     )
-    push(broker.start(QUEEN_S3_EMBEDDED="false"), 800)
+    push_to_three_partitions(broker.start(QUEEN_S3_EMBEDDED="false"), 800)
     broker.terminate()
     broker.start().wait_sink("orders", lambda row: row["recordsSkipped"] == 800)
     return broker
@@ -35,7 +35,7 @@ def test_they_are_shown_with_the_remedy_until_they_are_acknowledged(late_sink):
 
     late_sink.terminate()
     late_sink.start().wait_sink("orders", lambda row: row["recordsSkipped"] == 800)  # counted again
-    push(late_sink, 30)
+    push_to_three_partitions(late_sink, 30)
     late_sink.wait_sink("orders", lambda row: row["records"] == 30)
     late_sink.terminate()
     late_sink.start()

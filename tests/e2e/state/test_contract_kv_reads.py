@@ -8,37 +8,11 @@ import time
 
 import pytest
 
+from kv_ops import delete, get, kv, put
+from queue_ops import item, message_counts
+
 TIMESTAMP = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$")
 KV_TIMESTAMP = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{0,5}[1-9])?\+00:00$")
-
-
-def item(queue="q", partition="p", payload=1, **more):
-    return {"queue": queue, "partition": partition, "payload": payload, **more}
-
-
-def kv(broker, *ops):
-    response = broker.post("/api/v1/kv", {"operations": list(ops)})
-    assert response.status_code == 200, response.text
-    return response.json()["results"]
-
-
-def put(key="k", value=1, **more):
-    return {
-        "op": "put",
-        "ns": "n",
-        "key": key,
-        "value": value,
-        **({} if "ttlSeconds" in more else {"forever": True}),
-        **more,
-    }
-
-
-def get(key="k"):
-    return {"op": "get", "ns": "n", "key": key}
-
-
-def delete(key="k", **more):
-    return {"op": "delete", "ns": "n", "key": key, **more}
 
 
 # ---- KV ----
@@ -458,17 +432,13 @@ def test_list_of_queues(broker):
     ]
 
 
-def counts(broker):
-    return broker.get("/api/v1/resources/queues").json()["queues"][0]["messages"]
-
-
 def test_processing_ends_with_the_lease(broker, clock):
     """On a quiet node an expired lease is no longer `processing`."""
     broker.push([item(), item()])
     broker.pop("q", leaseSeconds=1)
-    assert (counts(broker)["processing"], counts(broker)["pending"]) == (2, 0)
+    assert (message_counts(broker)["processing"], message_counts(broker)["pending"]) == (2, 0)
     clock.advance(1.5)
-    assert (counts(broker)["processing"], counts(broker)["pending"]) == (0, 2)
+    assert (message_counts(broker)["processing"], message_counts(broker)["pending"]) == (0, 2)
 
 
 def test_two_groups_do_not_count_a_message_twice(broker):
@@ -476,7 +446,7 @@ def test_two_groups_do_not_count_a_message_twice(broker):
     broker.push([item(), item()])
     for group in ("g", "h"):
         broker.pop("q", consumerGroup=group, subscriptionMode="all")
-    assert counts(broker)["processing"] == 2
+    assert message_counts(broker)["processing"] == 2
 
 
 def test_counts_are_zero_after_expiry_and_nack(broker):
@@ -484,7 +454,7 @@ def test_counts_are_zero_after_expiry_and_nack(broker):
     broker.pop("q", leaseSeconds=1)
     broker.ack_all(broker.pop("q", wait="true", timeout=20000), status="failed")
     broker.ack_all(broker.pop("q", wait="true", timeout=20000))
-    assert counts(broker) == {"total": 2, "pending": 0, "processing": 0, "completed": 2, "deadLetter": 0}
+    assert message_counts(broker) == {"total": 2, "pending": 0, "processing": 0, "completed": 2, "deadLetter": 0}
 
 
 # ---- operations and settings ----

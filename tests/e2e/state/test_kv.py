@@ -10,7 +10,6 @@ from harness import TENANT
 from kv_ops import applied_index, call, check, error_of, get, incr, kv, one, op, path, put, send
 from waiting import wait_until
 
-
 # ---- semantics ----
 
 

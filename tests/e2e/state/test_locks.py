@@ -8,6 +8,7 @@ import time
 import pytest
 import requests
 
+from kv_ops import applied_index
 from published_client import with_client
 
 TIMESTAMP = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{0,5}[1-9])?\+00:00$")
@@ -41,10 +42,6 @@ def guarded(broker, guard, key="work"):
         "/api/v1/transaction",
         {"operations": [{"type": "push", "items": [{"queue": key, "payload": 1}]}], "kv": [guard]},
     ).json()
-
-
-def applied_index(broker):
-    return broker.get("/health").json()["raft"]["applied"]
 
 
 # ---- semantics ----

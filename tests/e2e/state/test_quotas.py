@@ -6,7 +6,9 @@ import tempfile
 import time
 
 import pytest
+
 from follower import new_broker
+from kv_ops import put
 from waiting import wait_until
 
 TENANT = "01b7c0de-0001-7aaa-8bbb-00000000000a"
@@ -28,11 +30,7 @@ def make():
     shutil.rmtree(directory, ignore_errors=True)
 
 
-def put(key, value=1):
-    return {"op": "put", "ns": "n", "key": key, "value": value, "forever": True}
-
-
-def kv(broker, *ops, tenant=None):
+def try_kv(broker, *ops, tenant=None):
     headers = {"x-queen-tenant": tenant} if tenant else {}
     return broker.session.post(broker.url("/api/v1/kv"), json=list(ops), headers=headers, timeout=60)
 
@@ -48,16 +46,16 @@ def test_switches_pause_kv_and_survive_a_restart(make):
         "quotaHot": False,
     }
     assert broker.post("/api/v1/system/kv-timers", {"kv": False, "timersFire": False}).json()["kvEnabled"] is False
-    paused = kv(broker, put("k"))
+    paused = try_kv(broker, put("k"))
     assert (paused.status_code, paused.json()["error"], paused.headers["Retry-After"]) == (503, "kv_disabled", "1")
     assert broker.get("/api/v1/resources/queues").status_code == 200
     broker.kill9()
     broker.start()
     state = broker.get("/api/v1/system/kv-timers").json()
     assert (state["kvEnabled"], state["timersScheduleEnabled"], state["timersFireEnabled"]) == (False, True, False)
-    assert kv(broker, put("k")).status_code == 503
+    assert try_kv(broker, put("k")).status_code == 503
     assert broker.post("/api/v1/system/kv-timers", {"kv": True}).json()["kvEnabled"] is True
-    assert kv(broker, put("k")).json()["results"][0]["applied"] is True
+    assert try_kv(broker, put("k")).json()["results"][0]["applied"] is True
     assert broker.post("/api/v1/system/kv-timers", {}).status_code == 400
     assert broker.post("/api/v1/system/ephemeral", {"enabled": False}).json() == {
         "ephemeralEnabled": False,
@@ -82,7 +80,7 @@ def test_switches_pause_kv_and_survive_a_restart(make):
 def test_rates_limit_a_named_tenant_always_and_the_default_tenant_when_set(make, tenant, rate, settings):
     broker = make(**settings)
     began = time.monotonic()
-    responses = [kv(broker, {"op": "delete", "ns": "n", "key": "k"}, tenant=tenant) for _ in range(400)]
+    responses = [try_kv(broker, {"op": "delete", "ns": "n", "key": "k"}, tenant=tenant) for _ in range(400)]
     passed = sum(response.status_code == 200 for response in responses)
     assert 200 <= passed <= 200 + rate * (time.monotonic() - began) + 2
     rejected = [response for response in responses if response.status_code != 200]
@@ -100,32 +98,32 @@ def test_rows_and_bytes_stop_at_their_caps(make):
     broker = make()
     response = broker.post("/api/v1/system/quota", {"kind": "kv", "maxRows": 5, "maxBytes": 100})
     assert response.status_code == 200 and response.json()["maxRows"] == 5 and response.json()["success"] is True
-    assert kv(broker, *[put(f"k{i}") for i in range(4)]).status_code == 200
-    assert kv(broker, put("a"), put("b")).json()["error"] == "kv_quota_exceeded"
-    assert kv(broker, {"op": "get", "ns": "n", "key": "k1"}).json()["results"][0]["found"] is True
-    assert kv(broker, *[{"op": "delete", "ns": "n", "key": f"k{i}"} for i in range(4)]).status_code == 200
-    wait_until(lambda: kv(broker, put("a", "x" * 90)).status_code == 200)
-    assert kv(broker, put("b", "x" * 20)).status_code == 403
+    assert try_kv(broker, *[put(f"k{i}") for i in range(4)]).status_code == 200
+    assert try_kv(broker, put("a"), put("b")).json()["error"] == "kv_quota_exceeded"
+    assert try_kv(broker, {"op": "get", "ns": "n", "key": "k1"}).json()["results"][0]["found"] is True
+    assert try_kv(broker, *[{"op": "delete", "ns": "n", "key": f"k{i}"} for i in range(4)]).status_code == 200
+    wait_until(lambda: try_kv(broker, put("a", "x" * 90)).status_code == 200)
+    assert try_kv(broker, put("b", "x" * 20)).status_code == 403
     broker.kill9()
     broker.start()
-    assert kv(broker, put("b", "x" * 20)).status_code in (403, 503)
-    wait_until(lambda: kv(broker, put("b", "x" * 20)).status_code == 403)
+    assert try_kv(broker, put("b", "x" * 20)).status_code in (403, 503)
+    wait_until(lambda: try_kv(broker, put("b", "x" * 20)).status_code == 403)
     assert broker.get("/api/v1/system/kv-timers").json()["quotaTenants"] == 1
     assert broker.post("/api/v1/resources/quota", {"kind": "kv"}).status_code == 200
-    assert kv(broker, put("b", "x" * 20)).status_code == 200
+    assert try_kv(broker, put("b", "x" * 20)).status_code == 200
 
 
 def test_tenants_need_a_grant_when_the_tenant_header_is_enabled(make):
     broker = make(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true")
-    rejected = kv(broker, put("k"), tenant=TENANT)
+    rejected = try_kv(broker, put("k"), tenant=TENANT)
     assert (rejected.status_code, rejected.json()["error"]) == (403, "feature_gated")
-    assert kv(broker, put("k")).status_code == 200
+    assert try_kv(broker, put("k")).status_code == 200
     granted = broker.post("/api/v1/system/quotas", {"kind": "kv", "tenantId": TENANT, "max_writes_per_second": 1})
     assert granted.json()["tenant"] == TENANT and granted.json()["enabled"] is True
-    responses = [kv(broker, put("k"), tenant=TENANT).status_code for _ in range(4)]
+    responses = [try_kv(broker, put("k"), tenant=TENANT).status_code for _ in range(4)]
     assert responses[:2] == [200, 200] and 429 in responses
     assert broker.post("/api/v1/system/quotas", {"kind": "kv", "tenant": TENANT, "enabled": False}).status_code == 200
-    assert kv(broker, put("k"), tenant=TENANT).status_code == 403
+    assert try_kv(broker, put("k"), tenant=TENANT).status_code == 403
 
 
 def test_the_number_of_tracked_tenants_is_bounded(make):
@@ -135,8 +133,8 @@ def test_the_number_of_tracked_tenants_is_bounded(make):
         QUEEN_KV_REQUIRE_GRANT="false",
         QUEEN_KV_MAX_TENANTS="1",
     )
-    assert kv(broker, put("k"), tenant=TENANT).status_code == 200
-    full = kv(broker, put("k"))
+    assert try_kv(broker, put("k"), tenant=TENANT).status_code == 200
+    full = try_kv(broker, put("k"))
     assert (full.status_code, full.json()["error"], full.headers["Retry-After"]) == (503, "kv_unavailable", "1")
 
 

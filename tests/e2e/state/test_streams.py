@@ -7,6 +7,8 @@ import time
 import uuid
 
 import pytest
+
+from queue_ops import push_numbered
 from test_encryption import KEY, assert_nowhere, set_encryption
 from waiting import wait_until
 
@@ -55,15 +57,6 @@ def upsert(key, value):
     return {"type": "upsert", "key": key, "value": value}
 
 
-def push(broker, count, first=0, queue="in", partition="p"):
-    broker.push(
-        [
-            {"queue": queue, "partition": partition, "transactionId": f"m{first + i}", "payload": first + i}
-            for i in range(count)
-        ]
-    )
-
-
 def take(broker, group="streams.sales", **params):
     """Pops for the group and returns (partitionId, leaseId, payloads)."""
     popped = broker.pop("in", "p", consumerGroup=group, subscriptionMode="all", **{"batch": 100, **params})
@@ -72,7 +65,7 @@ def take(broker, group="streams.sales", **params):
     return popped["partitionId"], popped["leaseId"], [m["data"] for m in popped["messages"]]
 
 
-def ack(lease, count=0, status="completed"):
+def ack_leg(lease, count=0, status="completed"):
     return {"transactionId": "informative", "leaseId": lease, "status": status, "count": count}
 
 
@@ -105,9 +98,9 @@ def test_registering_finds_a_query_by_its_name(broker):
 
 def test_a_changed_hash_needs_a_reset_that_drops_state_and_keeps_the_cursor(broker):
     query, other = query_of(broker), query_of(broker, "other")
-    push(broker, 3)
+    push_numbered(broker, "in", 3)
     partition, lease, _ = take(broker)
-    committed(broker, query, partition, state_ops=[upsert("k", 1)], ack=ack(lease))
+    committed(broker, query, partition, state_ops=[upsert("k", 1)], ack=ack_leg(lease))
     committed(broker, other, partition, state_ops=[upsert("k", 2)])
     response = register(broker, config_hash="h2")
     assert response.status_code == 409
@@ -150,7 +143,7 @@ def test_a_tenant_without_a_grant_is_denied(make_broker):
         and response.json()["error"]
     )
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     response = cycle(broker, query, partition, tenant=OTHER, state_ops=[upsert("k", 1)])
     assert (response.status_code, response.json()) == (404, {"success": False, "error": "query or partition not found"})
@@ -173,7 +166,7 @@ def test_other_routes_of_the_prefix_do_not_exist(broker):
 def test_state_is_filtered_and_sorted_by_bytes(broker):
     """Values come back as they were sent."""
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     ops = [
         upsert("b", {"windowEnd": 20}),
@@ -207,7 +200,7 @@ def test_state_is_filtered_and_sorted_by_bytes(broker):
 def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
     broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     keys = [f"{prefix}{n}" for prefix in "ab" for n in range(20)]
     for key in keys:
@@ -223,7 +216,7 @@ def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
 
 def test_the_uuid_of_a_partition_names_it_too(broker):
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     name = broker.get("/api/v1/messages", queue="in").json()["messages"][0]["partitionId"]
     assert len(name) == 36
@@ -238,7 +231,7 @@ def test_the_uuid_of_a_partition_names_it_too(broker):
 
 def test_committed_state_is_immediately_visible(broker):
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     for number in range(50):
         committed(broker, query, partition, state_ops=[upsert("k", number)])
@@ -271,7 +264,7 @@ BROKEN = [
 @pytest.mark.parametrize("broken", BROKEN, ids=json.dumps)
 def test_a_malformed_body_is_400_and_changes_nothing(broker, broken):
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, lease, _ = take(broker)
     whole = {
         "query_id": query,
@@ -279,7 +272,7 @@ def test_a_malformed_body_is_400_and_changes_nothing(broker, broken):
         "consumer_group": "streams.sales",
         "state_ops": [upsert("k", 1)],
         "push_items": [{"queue": "out", "payload": 1}],
-        "ack": ack(lease),
+        "ack": ack_leg(lease),
     }
     response = broker.post("/streams/v1/cycle", {**whole, **broken})
     assert (response.status_code, response.json()["code"]) == (400, "bad_request"), response.text
@@ -288,7 +281,7 @@ def test_a_malformed_body_is_400_and_changes_nothing(broker, broken):
 
 def test_state_pushes_and_ack_commit_together(broker):
     query = query_of(broker)
-    push(broker, 17)
+    push_numbered(broker, "in", 17)
     popped = broker.pop("in", "p", batch=100)
     partition, lease = popped["partitionId"], popped["leaseId"]
     item = str(uuid.uuid4())
@@ -303,7 +296,7 @@ def test_state_pushes_and_ack_commit_together(broker):
             {"queue": "out", "data": [1]},
             {"queue": "out", "messageId": item},
         ],
-        ack=ack(lease, 3),
+        ack=ack_leg(lease, 3),
     )
     body = response.json()
     pushed = body.pop("push_results")
@@ -330,64 +323,64 @@ def test_a_lease_that_is_not_live_rejects_the_whole_cycle(broker, clock):
     """A retry of what was committed is refused too."""
     query = query_of(broker)
     broker.post("/api/v1/configure", {"queue": "in", "options": {"leaseTime": 1}})
-    push(broker, 2)
+    push_numbered(broker, "in", 2)
     partition, lease, _ = take(broker)
     more = {"state_ops": [upsert("k", 1)], "push_items": [{"queue": "out", "payload": 1}]}
-    assert_rejected(broker, query, partition, "bad_lease", ack=ack(UNKNOWN), **more)
-    assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), consumer_group="another", **more)
+    assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(UNKNOWN), **more)
+    assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(lease), consumer_group="another", **more)
     clock.advance(1.2)
-    assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), **more)
+    assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(lease), **more)
     assert state(broker, query, partition) == {} and broker.pop("out") is None
     partition, lease, again = take(broker, leaseSeconds=60)
     assert again == [0, 1]
-    committed(broker, query, partition, ack=ack(lease), **more)
-    assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), **more)
+    committed(broker, query, partition, ack=ack_leg(lease), **more)
+    assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(lease), **more)
     assert len(broker.pop("out", batch=9)["messages"]) == 1
 
 
 def test_a_nack_brings_the_messages_back_and_keeps_the_rest(broker):
     query = query_of(broker)
-    push(broker, 3)
+    push_numbered(broker, "in", 3)
     broker.post("/api/v1/configure", {"queue": "in", "options": {"retryDelay": 0}})
     for status in ("retry", "failed"):
         partition, lease, data = take(broker)
         assert data == [0, 1, 2]
-        body = committed(broker, query, partition, state_ops=[upsert(status, 1)], ack=ack(lease, 3, status))
+        body = committed(broker, query, partition, state_ops=[upsert(status, 1)], ack=ack_leg(lease, 3, status))
         assert body["ack_result"] == {"success": True, "count": 0, "lease_released": True, "dlq": False}
     assert len(state(broker, query, partition)) == 2
     for status in ("acked", "ok", "success", "", None):
         partition, lease, data = take(broker, batch=1)
-        committed(broker, query, partition, ack=ack(lease, 1, status))
-        push(broker, 1, first=10 + len(str(status)))
+        committed(broker, query, partition, ack=ack_leg(lease, 1, status))
+        push_numbered(broker, "in", 1, first=10 + len(str(status)))
     assert take(broker)[2][0] != 0
 
 
 def test_a_kept_lease_moves_by_count_and_no_further(broker, clock):
     query = query_of(broker)
     broker.post("/api/v1/configure", {"queue": "in", "options": {"leaseTime": 2}})
-    push(broker, 5)
+    push_numbered(broker, "in", 5)
     partition, lease, _ = take(broker)
-    assert committed(broker, query, partition, ack=ack(lease, 0), release_lease=False)["ack_result"]["count"] == 0
-    assert committed(broker, query, partition, ack=ack(lease, -1), release_lease=False)["ack_result"]["count"] == 0
-    body = committed(broker, query, partition, ack=ack(lease, 2), release_lease=False)
+    assert committed(broker, query, partition, ack=ack_leg(lease, 0), release_lease=False)["ack_result"]["count"] == 0
+    assert committed(broker, query, partition, ack=ack_leg(lease, -1), release_lease=False)["ack_result"]["count"] == 0
+    body = committed(broker, query, partition, ack=ack_leg(lease, 2), release_lease=False)
     assert body["ack_result"] == {"success": True, "count": 2, "lease_released": False, "dlq": False}
     assert take(broker) is None
     clock.advance(2.2)
     partition, lease, data = take(broker)
     assert data == [2, 3, 4]
-    push(broker, 1, first=9)
-    assert committed(broker, query, partition, ack=ack(lease, 99), release_lease=False)["ack_result"]["count"] == 3
+    push_numbered(broker, "in", 1, first=9)
+    assert committed(broker, query, partition, ack=ack_leg(lease, 99), release_lease=False)["ack_result"]["count"] == 3
     assert take(broker)[2] == [9]
 
 
 def test_without_a_leased_batch_there_is_nothing_to_ack(broker):
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition = broker.pop("in", "p", consumerGroup="someone", subscriptionMode="all")["partitionId"]
-    assert_rejected(broker, query, partition, "no_batch", ack=ack(""), state_ops=[upsert("j", 1)])
+    assert_rejected(broker, query, partition, "no_batch", ack=ack_leg(""), state_ops=[upsert("j", 1)])
     _, lease, _ = take(broker)
-    committed(broker, query, partition, ack=ack(lease), state_ops=[upsert("k", 1)])
-    assert_rejected(broker, query, partition, "no_batch", ack=ack(""), state_ops=[upsert("k", 2)])
+    committed(broker, query, partition, ack=ack_leg(lease), state_ops=[upsert("k", 1)])
+    assert_rejected(broker, query, partition, "no_batch", ack=ack_leg(""), state_ops=[upsert("k", 2)])
     assert state(broker, query, partition) == {"k": 1}
     assert committed(broker, query, partition, state_ops=[upsert("k", 3)], ack=None)["ack_result"] is None
 
@@ -395,15 +388,15 @@ def test_without_a_leased_batch_there_is_nothing_to_ack(broker):
 def test_a_stored_transaction_id_rolls_the_cycle_back(broker):
     """A duplicate within one cycle is stored once."""
     query = query_of(broker)
-    push(broker, 1)
-    push(broker, 1, queue="out", partition="Default")
+    push_numbered(broker, "in", 1)
+    push_numbered(broker, "out", 1, partition="Default")
     partition, lease, _ = take(broker)
     assert_rejected(
         broker,
         query,
         partition,
         "duplicate",
-        ack=ack(lease),
+        ack=ack_leg(lease),
         state_ops=[upsert("k", 1)],
         push_items=[
             {"queue": "out", "transactionId": "new", "payload": 1},
@@ -412,7 +405,7 @@ def test_a_stored_transaction_id_rolls_the_cycle_back(broker):
     )
     assert state(broker, query, partition) == {} and len(broker.pop("out", batch=9)["messages"]) == 1
     twice = [{"queue": "twice", "transactionId": "t", "payload": n} for n in range(2)]
-    results = committed(broker, query, partition, ack=ack(lease), push_items=twice)["push_results"]
+    results = committed(broker, query, partition, ack=ack_leg(lease), push_items=twice)["push_results"]
     assert [r["status"] for r in results] == ["created", "duplicate"] and results[0]["messageId"] == results[1][
         "messageId"
     ]
@@ -424,10 +417,10 @@ def test_pushes_into_an_encrypted_sink_are_encrypted(make_broker):
     broker = make_broker(QUEEN_ENCRYPTION_KEY=KEY, QUEEN_RAFT_QLOG_ZSTD_LEVEL="0").start()
     set_encryption(broker, "out")
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, lease, _ = take(broker)
     items = [{"queue": "out", "partition": "p", "payload": {"secret": "plain-as-day"}}]
-    committed(broker, query, partition, ack=ack(lease), push_items=items)
+    committed(broker, query, partition, ack=ack_leg(lease), push_items=items)
     assert broker.pop("out", "p")["messages"][0]["data"] == {"secret": "plain-as-day"}
     assert broker.terminate() == 0
     assert_nowhere(broker, "plain-as-day")
@@ -439,12 +432,12 @@ def test_pushes_into_an_encrypted_sink_are_encrypted(make_broker):
 
 def test_state_is_deleted_with_its_queue(broker):
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     committed(broker, query, partition, state_ops=[upsert(f"k{n}", n) for n in range(2000)])
     assert broker.session.delete(broker.url("/api/v1/resources/queues/in")).status_code == 200
     assert cycle(broker, query, partition).status_code == 404
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     assert state(broker, query, partition) == {}
 
@@ -460,7 +453,7 @@ def test_state_matches_the_committed_input_across_kills(make_broker):
     broker = make_broker().start()
     broker.post("/api/v1/configure", {"queue": "in", "options": {"leaseTime": 1}})
     query = query_of(broker)
-    push(broker, 300)
+    push_numbered(broker, "in", 300)
     done = threading.Event()
 
     def work(seed):
@@ -479,7 +472,7 @@ def test_state_matches_the_committed_input_across_kills(make_broker):
                     broker,
                     query,
                     partition,
-                    ack=ack(lease, len(used)),
+                    ack=ack_leg(lease, len(used)),
                     release_lease=not kept,
                     state_ops=[upsert("sum", {"n": before["n"] + len(used), "sum": before["sum"] + sum(used)})],
                     push_items=[{"queue": "out", "partition": "p", "payload": n} for n in used],

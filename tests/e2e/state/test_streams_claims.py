@@ -3,9 +3,11 @@
 import concurrent.futures
 import threading
 
-from published_client import with_client
 from queen import Stream
-from test_streams import OTHER, UNKNOWN, ack, committed, push, query_of, assert_rejected, register, state, take, upsert
+
+from published_client import with_client
+from queue_ops import push_numbered
+from test_streams import OTHER, UNKNOWN, ack_leg, assert_rejected, committed, query_of, register, state, take, upsert
 from waiting import async_wait_until, wait_until
 
 
@@ -22,9 +24,9 @@ def claim(broker, query, partition, **more):
 
 def idle_partition(broker):
     query = query_of(broker)
-    push(broker, 1)
+    push_numbered(broker, "in", 1)
     partition, lease, _ = take(broker)
-    committed(broker, query, partition, ack=ack(lease), state_ops=[upsert("open", 1)])
+    committed(broker, query, partition, ack=ack_leg(lease), state_ops=[upsert("open", 1)])
     return query, partition
 
 
@@ -33,7 +35,7 @@ def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker, 
     body = call(broker, "claim", query, partition_ids=[partition, "999"])
     assert [(p["partition"], p["status"]) for p in body["partitions"]] == [("p", "claimed"), ("", "missing")]
     assert body["lease_seconds"] == 30 and abs(body["now_ms"] / 1000 - clock.now()) < 10
-    push(broker, 1, first=1)
+    push_numbered(broker, "in", 1, first=1)
     broker.kill9()
     broker.start()
     assert claim(broker, query, partition)[0] == "busy" and take(broker) is None
@@ -45,7 +47,7 @@ def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker, 
     with concurrent.futures.ThreadPoolExecutor() as pool:
         waiting = pool.submit(broker.pop, "in", consumerGroup="streams.sales", wait="true", timeout=20000)
         broker.wait_parked("in")
-        assert committed(broker, query, partition, ack=ack(body["lease_id"]))["ack_result"]["count"] == 0
+        assert committed(broker, query, partition, ack=ack_leg(body["lease_id"]))["ack_result"]["count"] == 0
         assert [(m["data"], m["deliveryAttempt"]) for m in waiting.result()["messages"]] == [(1, 1)]
 
 
@@ -53,9 +55,9 @@ def test_an_expired_claim_cannot_commit(broker):
     query, partition = idle_partition(broker)
     _, expired = claim(broker, query, partition, lease_seconds=1)
     _, lease = wait_until(lambda: claim(broker, query, partition), lambda got: got[0] == "claimed")
-    assert_rejected(broker, query, partition, "bad_lease", ack=ack(expired), state_ops=[upsert("open", 2)])
-    committed(broker, query, partition, ack=ack(lease))
-    push(broker, 1, first=1)
+    assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(expired), state_ops=[upsert("open", 2)])
+    committed(broker, query, partition, ack=ack_leg(lease))
+    push_numbered(broker, "in", 1, first=1)
     assert claim(broker, query, partition)[0] == "backlog"
     assert state(broker, query, partition) == {"open": 1} and take(broker)[2] == [1]
 
@@ -126,7 +128,7 @@ async def test_a_session_outlives_its_runners_and_is_emitted_once(client, broker
         sessions = state(broker, query, partition)
         together.wait()
         flush = {
-            "ack": ack(lease),
+            "ack": ack_leg(lease),
             "state_ops": [{"type": "delete", "key": key} for key in sessions],
             "push_items": [{"queue": "out", "payload": session["acc"]} for session in sessions.values()],
         }

@@ -10,14 +10,11 @@ from urllib.parse import quote
 import pytest
 import zstandard
 
+from queue_ops import b64, configure, dead_letters
 from waiting import wait_until
 
 FAR = 1_800_000
 FIRE_SECONDS = 20  # allows for a busy machine; test_timers_are_on_time checks punctuality
-
-
-def b64(raw) -> str:
-    return base64.b64encode(raw if isinstance(raw, bytes) else raw.encode()).decode()
 
 
 def schedule_op(key, delay=FAR, queue="due", txn=None, payload='{"n":1}', **more) -> dict:
@@ -77,12 +74,14 @@ def records(broker, queue="due", partition="Default") -> list[dict]:
         found += more
 
 
-def ids(broker, queue="due", partition="Default") -> list[str]:
+def fired_ids(broker, queue="due", partition="Default") -> list[str]:
     return [record["transactionId"] for record in records(broker, queue, partition)]
 
 
 def wait_ids(broker, count, queue="due", partition="Default") -> list[str]:
-    found = wait_until(lambda: ids(broker, queue, partition), lambda found: len(found) >= count, seconds=FIRE_SECONDS)
+    found = wait_until(
+        lambda: fired_ids(broker, queue, partition), lambda found: len(found) >= count, seconds=FIRE_SECONDS
+    )
     assert len(found) == count, found
     return found
 
@@ -123,7 +122,7 @@ def test_a_timer_becomes_one_message_with_the_returned_ids(broker):
     )
     assert peek(broker, "a") == {"found": False, "queue": "due", "timerKey": "a"}
     time.sleep(0.3)
-    assert ids(broker, partition="acct-5") == ["t-1"]
+    assert fired_ids(broker, partition="acct-5") == ["t-1"]
 
 
 def test_a_pending_timer_is_found_and_cancelled(broker):
@@ -253,7 +252,7 @@ def test_pending_timers_survive_a_restart_and_fire_once(make_broker, ends, clock
     getattr(broker, ends)()
     broker.start()
     time.sleep(0.3)
-    assert len(ids(broker)) == 100
+    assert len(fired_ids(broker)) == 100
 
 
 # ---- validation and payloads ----
@@ -365,10 +364,6 @@ def test_fires_are_in_due_order_however_many_steps_they_take(make_broker):
         assert wait_ids(broker, 20, partition=f"p{half}") == [f"txn-{n}" for n in reversed(range(half, 40, 2))]
 
 
-def dead_letters(broker, queue="due") -> list[dict]:
-    return broker.get("/api/v1/dlq", queue=queue).json()["messages"]
-
-
 def dead_letter_a_timer(broker, clock) -> dict:
     """Returns the dead letter of a failing timer, after cancelling another one during its backoff."""
     made = call(
@@ -385,9 +380,9 @@ def dead_letter_a_timer(broker, clock) -> dict:
     for attempts in (1, 2):
         wait_until(lambda: peek(broker, "big")["attempts"] == attempts)
         clock.advance(0.7 * attempts)
-    wait_until(lambda: dead_letters(broker))
+    wait_until(lambda: dead_letters(broker, "due"))
     assert peek(broker, "big")["found"] is False
-    [dead_letter] = dead_letters(broker)
+    [dead_letter] = dead_letters(broker, "due")
     expected = {
         "partition": "p",
         "consumerGroup": "__timer__",
@@ -419,19 +414,16 @@ def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker, clock
         "timer_dead_letter",
         False,
     ), response.text
-    assert len(dead_letters(broker)) == 1
+    assert len(dead_letters(broker, "due")) == 1
     [row] = [q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == "due"]
     assert row["messages"]["deadLetter"] == 1
     response = broker.session.delete(broker.url("/api/v1/dlq"), params={"queue": "due"}, timeout=30)
-    assert response.status_code == 200 and dead_letters(broker) == []
+    assert response.status_code == 200 and dead_letters(broker, "due") == []
 
 
 def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_ones(broker, clock):
     call(broker, schedule_op("before", 1500))
-    assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}}).status_code in (
-        200,
-        201,
-    )
+    configure(broker, "due", encryptionEnabled=True)
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("k", encrypted=True)]), "timers_encrypted_conflict")
     response = broker.post("/api/v1/timers", [schedule_op("k")])
     assert (response.status_code, response.json()["code"]) == (400, "encryption_required")
@@ -439,7 +431,7 @@ def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_o
     assert peek(broker, "k")["found"] is False
     assert peek(broker, "before")["found"] is True
 
-    assert broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": False}}).ok
+    configure(broker, "due", encryptionEnabled=False)
     clock.advance(2)
     assert wait_ids(broker, 1) == ["txn-before"]
 

@@ -7,7 +7,7 @@ import uuid
 from datetime import timedelta
 
 from published_client import with_client
-from test_timers import FAR, call, cancel, cancel_op, peek, assert_rejected, schedule_op, wait_ids
+from test_timers import FAR, assert_rejected, call, cancel, cancel_op, peek, schedule_op, wait_ids
 from waiting import async_wait_until
 
 

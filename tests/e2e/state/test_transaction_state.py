@@ -4,15 +4,13 @@ import uuid
 from datetime import timedelta
 
 import pytest
+
+from kv_ops import put
 from published_client import with_client
-from test_timers import FAR, call, cancel_op, ids, peek, schedule_op, wait_ids
+from test_timers import FAR, call, cancel_op, fired_ids, peek, schedule_op, wait_ids
 from test_transactions import ack_of, commit, leased, rolled_back, send
 
 PUSH = {"type": "push", "items": [{"queue": "out", "transactionId": "p-1", "payload": 1}]}
-
-
-def put(key, value=1, **more) -> dict:
-    return {"op": "put", "ns": "n", "key": key, "value": value, "forever": True, **more}
 
 
 def marker(key, **more) -> dict:
@@ -45,7 +43,7 @@ def test_all_operation_kinds_apply_and_share_one_result_index_space(broker):
         list(timers[2]) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
         and timers[2]["status"] == "scheduled"
     )
-    assert ids(broker, "out") == ["p-1"] and value_of(broker, "a") == 1
+    assert fired_ids(broker, "out") == ["p-1"] and value_of(broker, "a") == 1
     assert wait_ids(broker, 1) == ["t-new"]
     popped = broker.pop("due", subscriptionMode="all")
     assert popped["messages"][0]["id"] == timers[2]["messageId"]
@@ -82,7 +80,7 @@ def test_a_rolled_back_transaction_leaves_timers_as_they_were(broker):
         "version"
     ] > 0
     assert peek(broker, "pending")["txn"] == "was" and not peek(broker, "new")["found"]
-    assert value_of(broker, "a") is None and ids(broker, "out") == []
+    assert value_of(broker, "a") is None and fired_ids(broker, "out") == []
 
 
 def test_a_failed_ack_or_push_rolls_back_the_timers(broker):
@@ -116,7 +114,7 @@ BAD = [
 def test_a_broken_timer_operation_is_400(broker, timers, reason):
     """The rest of the transaction has no effect."""
     rolled_back(send(broker, operations=[PUSH], kv=[put("a")], timers=[schedule_op("good"), *timers]), reason, 400)
-    assert ids(broker, "out") == [] and value_of(broker, "a") is None and not peek(broker, "good")["found"]
+    assert fired_ids(broker, "out") == [] and value_of(broker, "a") is None and not peek(broker, "good")["found"]
 
 
 def test_horizon_and_payload_limits_apply_but_the_count_limit_does_not(make_broker):
@@ -133,7 +131,7 @@ def test_an_encrypted_queue_rejects_plaintext(broker):
     broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}})
     rolled_back(send(broker, operations=[PUSH], timers=[schedule_op("k", encrypted=True)]), "bad_request")
     rolled_back(send(broker, operations=[PUSH], timers=[schedule_op("k")]), "encryption_required")
-    assert ids(broker, "out") == []
+    assert fired_ids(broker, "out") == []
 
 
 KV_SHAPES = [
@@ -148,7 +146,7 @@ KV_SHAPES = [
 @pytest.mark.parametrize("op,reason,status", KV_SHAPES, ids=lambda value: str(value)[:30])
 def test_an_invalid_kv_operation_reports_the_kv_reason(broker, op, reason, status):
     rolled_back(send(broker, operations=[PUSH], kv=[op], timers=[schedule_op("k")]), reason, status)
-    assert ids(broker, "out") == [] and not peek(broker, "k")["found"]
+    assert fired_ids(broker, "out") == [] and not peek(broker, "k")["found"]
 
 
 def test_the_bounds_of_kv_inside_are_64_operations_and_256_keys(broker):
@@ -175,7 +173,7 @@ def test_reads_see_the_transactions_own_writes_and_cause_no_rollback(broker):
     assert results[1]["found"] is False
     assert [row["value"] for row in results[3]["rows"]] == [7] and results[3]["missing"] == ["b"]
     assert (results[4]["applied"], results[4]["reason"]) == (False, "absent")
-    assert ids(broker, "out") == ["p-1"]
+    assert fired_ids(broker, "out") == ["p-1"]
 
 
 def test_counters_checks_and_timers_are_atomic(broker):
@@ -219,7 +217,7 @@ def test_transactional_timer_changes_survive_a_restart(make_broker, ends):
     getattr(broker, ends)()
     broker.start()
     assert [peek(broker, key)["found"] for key in ("old", "kept", "never")] == [False, True, False]
-    assert ids(broker, "out") == ["p-1"] and value_of(broker, "m") is True
+    assert fired_ids(broker, "out") == ["p-1"] and value_of(broker, "m") is True
     assert wait_ids(broker, 1) == ["txn-new"]
 
 

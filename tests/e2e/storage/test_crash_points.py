@@ -6,6 +6,7 @@ import threading
 import time
 
 import pytest
+
 from crash_load import HttpClient, Load
 
 pytestmark = pytest.mark.on_disk

@@ -1,8 +1,10 @@
 """A dead letter keeps its message in the log, after retention has removed the others."""
 
 import pytest
+
 from backups import back_up, queenctl, restore
-from expired_messages import FAILED, SETTINGS, dead_letter_and_expire, dead_letters
+from expired_messages import FAILED, SETTINGS, dead_letter_and_expire, dead_letter_rows
+from queue_ops import configure
 from waiting import wait_until
 
 
@@ -12,23 +14,23 @@ from waiting import wait_until
 def test_a_dead_letter_survives_compaction_a_crash_and_a_backup(make_broker, tmp_path, encrypted):
     broker = make_broker(**SETTINGS).start()
     failed = dead_letter_and_expire(broker, encryptionEnabled=encrypted)
-    assert dead_letters(broker) == failed
+    assert dead_letter_rows(broker) == failed
     assert not broker.files_with("store", "payload-3.") and bool(broker.files_with("qlog", "payload-3.")) != encrypted
 
     restored = make_broker("restored", **SETTINGS)
     restore(back_up(broker, tmp_path / "backup"), restored)
-    assert dead_letters(restored.start()) == failed
+    assert dead_letter_rows(restored.start()) == failed
 
     broker.kill9()
     queenctl("data", "verify", broker.directory)
-    assert dead_letters(broker.start()) == failed
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": False}}).ok
+    assert dead_letter_rows(broker.start()) == failed
+    configure(broker, "q", retentionEnabled=False)
     oldest = broker.get("/api/v1/dlq").json()["messages"][-1]
     [original] = broker.files_with("qlog", "id-3.")  # the copy will have this id too, in a header
     assert broker.post(f"/api/v1/dlq/{oldest['id']}/replay", "").json()["result"] == "moved"
     assert broker.pop("q")["messages"][0]["data"] == failed[0][2]
     wait_until(lambda: original not in broker.files_with("qlog", "id-3."), interval=0.5)
-    assert dead_letters(broker) == failed[1:]
+    assert dead_letter_rows(broker) == failed[1:]
 
 
 @pytest.mark.full
@@ -60,7 +62,7 @@ def test_a_redriven_message_keeps_its_record_until_it_is_settled(make_broker, tm
     broker.kill9()
     queenctl("data", "verify", broker.directory)
     for node in (broker.start(), restored.start()):
-        assert dead_letters(node) == []
+        assert dead_letter_rows(node) == []
         for _ in failed[1:]:
             assert node.ack_all(node.pop("q"), status="dlq")[0]["dlq"]
-        assert dead_letters(node) == failed[1:]
+        assert dead_letter_rows(node) == failed[1:]

@@ -5,6 +5,7 @@ import json
 import time
 
 from envelopes import decrypt, files_with, stored_envelopes
+from queue_ops import dead_letters, push, stored_payloads
 from waiting import wait_until
 
 KEY = "00112233445566778899aabbccddeeff" * 2
@@ -25,18 +26,8 @@ def payload(number):
     return {"n": number, "secret": f"{MARK}-{number}"}
 
 
-def push(broker, queue, *numbers, partition="p"):
-    broker.push(
-        [{"queue": queue, "partition": partition, "transactionId": f"t{n}", "payload": payload(n)} for n in numbers]
-    )
-
-
-def fetched(broker, queue, partition="p"):
-    return [record["payload"] for record in broker.fetch_all(queue, partition)]
-
-
-def dead_letters(broker, **params):
-    return broker.get("/api/v1/dlq", **params).json()["messages"]
+def push_marked(broker, queue, *numbers, partition="p"):
+    push(broker, queue, *map(payload, numbers), partition=partition, ids=[f"t{n}" for n in numbers])
 
 
 def timer(queue, text, delay_ms=0, **more):
@@ -60,7 +51,7 @@ def assert_nowhere(broker, *needles):
 
 def test_the_search_for_plaintext_finds_compressed_payloads(make_broker):
     broker = keyed(make_broker).start()
-    push(broker, "open", *range(200))
+    push_marked(broker, "open", *range(200))
     assert broker.terminate() == 0
     needle = f"{MARK}-199"
     assert files_with(broker, needle)
@@ -100,10 +91,10 @@ def test_disabling_encryption_keeps_old_messages_readable(make_broker):
     """Reads go by the flag of each message, regardless of the queue option."""
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
-    push(broker, "vault", 1)
+    push_marked(broker, "vault", 1)
     set_encryption(broker, "vault", False)
-    push(broker, "vault", 2)
-    assert fetched(broker, "vault") == [payload(1), payload(2)]
+    push_marked(broker, "vault", 2)
+    assert stored_payloads(broker, "vault") == [payload(1), payload(2)]
     rows = broker.get("/api/v1/messages", queue="vault").json()["messages"]
     assert [m["isEncrypted"] for m in rows] == [False, True]
 
@@ -112,7 +103,7 @@ def test_copied_ciphertext_is_never_decrypted(make_broker):
     """The attacker has read a log file, and sends the envelope through every route that stores a payload."""
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
-    push(broker, "vault", 1)
+    push_marked(broker, "vault", 1)
     assert broker.terminate() == 0
     [text] = map(bytes.decode, stored_envelopes(broker))
     broker.start()
@@ -128,14 +119,14 @@ def test_copied_ciphertext_is_never_decrypted(make_broker):
         assert broker.post(
             "/api/v1/transaction", {"timers": [timer(queue, text, timerKey="l", txn="other", **flag)]}
         ).json()["success"]
-        wait_until(lambda: len(fetched(broker, queue)) == 4)
+        wait_until(lambda: len(stored_payloads(broker, queue)) == 4)
         popped = broker.pop(queue, "p", batch=9)
         broker.ack_all(popped, status="dlq")
-        dead = dead_letters(broker, queue=queue)
+        dead = dead_letters(broker, queue)
         assert [one["data"] for one in popped["messages"] + dead] == [json.loads(text)] * 8
         assert broker.post(f"/api/v1/dlq/{dead[0]['id']}/replay", "").ok
         assert broker.post(f"/api/v1/messages/{dead[1]['partitionId']}/{dead[1]['transactionId']}/retry", "").ok
-        assert fetched(broker, queue) == [json.loads(text)] * 6
+        assert stored_payloads(broker, queue) == [json.loads(text)] * 6
         assert MARK not in broker.get("/api/v1/messages", queue=queue).text
 
 
@@ -184,7 +175,7 @@ def test_dead_letters_and_their_copies_stay_encrypted(make_broker):
     target = {"queue": "open", "partition": "p"}
     assert broker.post(f"/api/v1/dlq/{dead[0]['id']}/replay", target).json()["result"] == "moved"
     assert broker.post(f"/api/v1/messages/{dead[1]['partitionId']}/t1/retry", target).json()["result"] == "moved"
-    assert fetched(broker, "open") == [payload(0), payload(1)]
+    assert stored_payloads(broker, "open") == [payload(0), payload(1)]
     assert broker.terminate() == 0
     assert_nowhere(broker, MARK)
 
@@ -199,7 +190,7 @@ def schedule_and_then_encrypt(broker):
 def test_a_timer_from_before_the_option_is_encrypted_when_it_fires(make_broker):
     broker = keyed(make_broker).start()
     schedule_and_then_encrypt(broker)
-    assert wait_until(lambda: fetched(broker, "vault")) == [payload(1)]
+    assert wait_until(lambda: stored_payloads(broker, "vault")) == [payload(1)]
     assert broker.terminate() == 0
     assert len(stored_envelopes(broker)) == 1
 
@@ -209,11 +200,11 @@ def test_a_timer_from_before_the_option_waits_for_a_key(make_broker):
     schedule_and_then_encrypt(broker)
     wait_until(lambda: "timers_held" in broker.get("/health").text, seconds=30, interval=0.2)
     assert "QUEEN_ENCRYPTION_KEY" in broker.log()
-    assert fetched(broker, "vault") == []
+    assert stored_payloads(broker, "vault") == []
 
     assert broker.terminate() == 0
     broker.start(QUEEN_ENCRYPTION_KEY=KEY)
-    assert wait_until(lambda: fetched(broker, "vault")) == [payload(1)]
+    assert wait_until(lambda: stored_payloads(broker, "vault")) == [payload(1)]
 
 
 def test_a_dead_lettered_timer_stays_encrypted(make_broker):
@@ -236,12 +227,12 @@ def test_kill9_keeps_acknowledged_messages_and_leaves_no_plaintext(make_broker):
     set_encryption(broker, "vault")
     sent = []
     for number in range(50):
-        push(broker, "vault", number)
+        push_marked(broker, "vault", number)
         sent.append(payload(number))
     broker.kill9()
     assert_nowhere(broker, MARK, KEY)
     broker.start()
-    assert fetched(broker, "vault") == sent
+    assert stored_payloads(broker, "vault") == sent
 
 
 def test_enabling_encryption_during_concurrent_pushes(make_broker):

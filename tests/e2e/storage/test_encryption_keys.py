@@ -5,10 +5,12 @@ import re
 import signal
 
 import pytest
+
 from envelopes import decrypt, derive, key_id
 from harness import data_keys, lines_of
+from queue_ops import dead_letters, stored_payloads
 from sink_settings import FAST
-from test_encryption import KEY, MARK, OTHER, dead_letters, fetched, keyed, payload, push, set_encryption, timer
+from test_encryption import KEY, MARK, OTHER, keyed, payload, push_marked, set_encryption, timer
 from test_sink_requests import cores  # noqa: F401 (a fixture)
 from waiting import wait_until
 
@@ -66,7 +68,7 @@ def test_a_good_key_is_announced_and_masked(make_broker):
 def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broker):
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault", maxDeliveries=1)
-    push(broker, "vault", 1, 2, 3)
+    push_marked(broker, "vault", 1, 2, 3)
     broker.ack_all(broker.pop("vault", "p", batch=1), status="dlq")
     [dead_letter] = dead_letters(broker)
     for key in (OTHER, ""):
@@ -95,7 +97,7 @@ def test_a_missing_key_fails_no_read_of_other_queues(make_broker):
         broker.post(
             "/api/v1/configure", {"queue": queue, "namespace": "both", "options": {"priority": int(queue == "vault")}}
         )
-        push(broker, queue, 1, 2, 3, 4)
+        push_marked(broker, queue, 1, 2, 3, 4)
         broker.ack_all(broker.pop(queue, "p", batch=1), status="dlq")
     restart(broker, OTHER)
     entries = broker.post(
@@ -119,11 +121,11 @@ def test_a_missing_key_fails_no_read_of_other_queues(make_broker):
 def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(make_broker):
     """A pop delivers the readable messages before the blocked one."""
     broker = keyed(make_broker).start()
-    push(broker, "vault", 1)
+    push_marked(broker, "vault", 1)
     set_encryption(broker, "vault")
-    push(broker, "vault", 2)
+    push_marked(broker, "vault", 2)
     set_state(restart(broker, OTHER), key_id(KEY), "retired")
-    push(broker, "vault", 3)
+    push_marked(broker, "vault", 3)
     popped = broker.pop("vault", "p", batch=9)
     assert [m["data"] for m in popped["messages"]] == [payload(1)]
     broker.ack_all(popped)
@@ -133,8 +135,8 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
     set_state(broker, key_id(KEY), "lost")
     lost, readable = (m["data"] for m in broker.pop("vault", "p", batch=9)["messages"])
     assert (json.loads(decrypt(lost, KEY)), readable) == (payload(2), payload(3))
-    assert fetched(broker, "vault") == [payload(1), lost, payload(3)]
-    assert fetched(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], (
+    assert stored_payloads(broker, "vault") == [payload(1), lost, payload(3)]
+    assert stored_payloads(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], (
         "the key was found again"
     )
     for body in (
@@ -150,7 +152,7 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
 def test_a_timer_and_a_dead_letter_outlast_the_absence_of_their_key(make_broker):
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
-    push(broker, "vault", 1)
+    push_marked(broker, "vault", 1)
     broker.ack_all(broker.pop("vault", "p"), status="dlq")
     replay = f"/api/v1/dlq/{dead_letters(broker)[0]['id']}/replay"
     assert broker.post("/api/v1/timers", [timer("vault", "2", 3_600_000)]).ok
@@ -161,19 +163,19 @@ def test_a_timer_and_a_dead_letter_outlast_the_absence_of_their_key(make_broker)
     refused = broker.post(replay, "")
     assert refused.status_code == 409 and "encryption_key_lost" in refused.text
     assert restart(broker, OTHER, KEY).post(replay, "").ok
-    assert fetched(broker, "vault") == [payload(1)] * 2
+    assert stored_payloads(broker, "vault") == [payload(1)] * 2
 
 
 def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_broker, bucket):
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
-    push(broker, "vault", 1)
+    push_marked(broker, "vault", 1)
     sink = bucket.settings("vault", **FAST)
     row = restart(broker, OTHER, **sink).wait_sink("vault", lambda row: row["state"] == "failed")
     assert key_id(KEY) in json.dumps(row) and data_keys(bucket.keys()) == []
 
     set_state(broker, key_id(KEY), "lost")
-    push(broker, "vault", 2)
+    push_marked(broker, "vault", 2)
     restart(broker, OTHER, **sink).wait_sink("vault", lambda row: row["records"] == 2)
     lost, readable = (
         json.loads(line)["payload"] for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key))
@@ -186,8 +188,8 @@ def test_no_key_is_in_a_core_dump(make_broker, cores):  # noqa: F811
     current, old = (derive(KEY, label).hex() for label in (b"current", b"old"))
     broker = keyed(make_broker, key=current, QUEEN_ENCRYPTION_OLD_KEYS=old).start()
     set_encryption(broker, "vault")
-    push(broker, "vault", 1)
-    assert fetched(broker, "vault") == [payload(1)]
+    push_marked(broker, "vault", 1)
+    assert stored_payloads(broker, "vault") == [payload(1)]
     broker.process.send_signal(signal.SIGABRT)
     assert broker.wait_exit() == -signal.SIGABRT
     core = cores()

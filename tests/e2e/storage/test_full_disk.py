@@ -11,9 +11,11 @@ import time
 
 import pytest
 import requests
+
 from harness import Broker
 from lake_directory import LakeDirectory
 from mounts import mounted, require_root
+from queue_ops import configure
 from requirements import require
 from s3_proxy import Proxy
 from sink_settings import FAST
@@ -143,7 +145,7 @@ def test_removing_messages_frees_a_full_volume_before_the_seal_age(on_volume, re
         assert broker.post("/api/v1/resources/queues/q/purge", {}).ok
     if remedy in ("retention", "purge"):
         options = {"retentionEnabled": remedy == "retention", "retentionSeconds": 1, "dedupWindowSeconds": 1}
-        assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+        configure(broker, "q", **options)
     else:
         assert requests.delete(broker.url("/api/v1/resources/queues/q")).ok
     if remedy == "delete and restart":
@@ -345,7 +347,7 @@ def test_a_volume_filled_by_a_retention_hold_reports_the_cause(on_volume):
     """The sink that the queue waits for does not run."""
     broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="60", QUEEN_RAFT_DISK_LOW_PCT="50", RETENTION_INTERVAL="50").start()
     options = {"retentionEnabled": True, "retentionSeconds": 1, "retentionSinkHold": "default"}
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    configure(broker, "q", **options)
     pusher = Pusher(broker)
     pusher.fill()
     response = wait_until(pusher.push, lambda response: "retention hold" in response.text, interval=0.2)

@@ -8,6 +8,7 @@ import shutil
 import time
 
 import pytest
+
 from crash_load import IDLE_QUEUE, HttpClient, Load
 from harness import window_keys
 from lake_check import check_lake

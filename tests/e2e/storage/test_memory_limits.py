@@ -15,6 +15,7 @@ import pytest
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
 from harness import new_session
 from memory import allocator_arenas, anonymous_mib, large_kv_reads, peak_resident_mib, stalled_clients
+from queue_ops import configure
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -181,7 +182,7 @@ def test_dead_letters_can_be_replayed_but_not_created_under_memory_pressure(make
         ("q", {"retryLimit": 1}),
         ("drops", {"retryLimit": 0, "deadLetterQueue": False, "dlqAfterMaxRetries": False}),
     ):
-        assert broker.post("/api/v1/configure", {"queue": queue, "options": options}).status_code == 200
+        configure(broker, queue, **options)
     broker.push([item(0), item(1), item(0, "drops")])
     broker.ack_all(broker.pop("q", "p0"), status="dlq")
     restart_under_pressure(broker)
@@ -239,7 +240,7 @@ def test_the_workers_of_a_new_group_can_start_together(make_broker):
 @pytest.mark.full
 def test_delayed_rows_are_evicted_under_pressure_without_further_pushes(make_broker):
     broker = make_broker(**TINY_BUDGET).start()
-    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 15}}).status_code == 200
+    configure(broker, "q", delayedProcessing=15)
     for first in range(0, IDS, 4000):
         broker.push([item(number) for number in range(first, first + 4000)])
     restart_under_pressure(broker)

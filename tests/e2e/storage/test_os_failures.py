@@ -6,8 +6,10 @@ import subprocess
 import threading
 
 import pytest
+
 from harness import Broker
 from mounts import mounted
+from queue_ops import stored_ids
 from waiting import wait_until
 
 pytestmark = pytest.mark.on_disk
@@ -54,25 +56,21 @@ def failing_syncs(work):
     return {"LD_PRELOAD": str(library), "SHIM_FAILS_WHILE": str(mark)}, mark
 
 
-def item(queue: str, number: int) -> dict:
+def numbered_item(queue: str, number: int) -> dict:
     return {"queue": queue, "partition": "p", "transactionId": f"{queue}-{number}", "payload": {"n": number}}
-
-
-def ids(broker: Broker, queue: str) -> list[str]:
-    return [record["transactionId"] for record in broker.fetch_all(queue, "p")]
 
 
 def test_a_failed_fsync_blocks_writes_until_a_restart(make_broker, failing_syncs):
     """No further write is acknowledged, and a restart recovers all acknowledged writes."""
     environment, mark = failing_syncs
     broker = make_broker().start(**environment)
-    acknowledged = [f"q-{n}" for n in range(20) if broker.push([item("q", n)])[0]["status"] == "queued"]
+    acknowledged = [f"q-{n}" for n in range(20) if broker.push([numbered_item("q", n)])[0]["status"] == "queued"]
     assert len(acknowledged) == 20
     mark.touch()
-    rejected = broker.post("/api/v1/push", {"items": [item("q", 20)]})
+    rejected = broker.post("/api/v1/push", {"items": [numbered_item("q", 20)]})
     assert rejected.status_code == 503 and rejected.json()["code"] in ("outcome_unknown", "retry"), rejected.text
     mark.unlink()  # a sync that failed once is not tried again
-    for body in ([item("q", 21)], [item("new", 1)]):
+    for body in ([numbered_item("q", 21)], [numbered_item("new", 1)]):
         later = broker.post("/api/v1/push", {"items": body})
         assert later.status_code == 503 and later.json()["code"] == "retry", later.text
         assert later.headers["Retry-After"]
@@ -80,13 +78,13 @@ def test_a_failed_fsync_blocks_writes_until_a_restart(make_broker, failing_syncs
     assert health.status_code == 503 and "fsync" in health.text, health.text
     assert health.json()["raft"]["role"] == "stopped", health.text
     assert broker.process.poll() is None
-    assert ids(broker, "q")[:20] == acknowledged  # durable data is still readable
+    assert stored_ids(broker, "q")[:20] == acknowledged  # durable data is still readable
     assert broker.log().count("log_stopped") == 1
     broker.terminate()
     broker.start()
-    found = ids(broker, "q")
+    found = stored_ids(broker, "q")
     assert found[:20] == acknowledged and set(found[20:]) <= {"q-20"}
-    assert broker.push([item("q", 22)])[0]["status"] == "queued"
+    assert broker.push([numbered_item("q", 22)])[0]["status"] == "queued"
 
 
 def open_descriptors(broker: Broker) -> int:
@@ -113,10 +111,12 @@ class Call(threading.Thread):
 def test_writes_wait_for_free_descriptors_and_then_succeed(make_broker):
     """EMFILE is not treated as a write failure."""
     broker = make_broker(QUEEN_RAFT_QLOG_FD_CACHE="0").start()
-    broker.push([item("q", 1)])
+    broker.push([numbered_item("q", 1)])
     before = resource.prlimit(broker.process.pid, resource.RLIMIT_NOFILE)[0]
     limit(broker, open_descriptors(broker))
-    waiting = Call(broker, [item("new", 1), item("q", 2)])  # creates and syncs a log directory and file
+    waiting = Call(
+        broker, [numbered_item("new", 1), numbered_item("q", 2)]
+    )  # creates and syncs a log directory and file
     wait_until(lambda: "descriptors_exhausted" in broker.log() or "log_write_retrying" in broker.log())
     assert waiting.is_alive(), waiting.response.text
     assert broker.process.poll() is None
@@ -127,16 +127,16 @@ def test_writes_wait_for_free_descriptors_and_then_succeed(make_broker):
     assert broker.get("/health").status_code == 200
     broker.kill9()
     broker.start()
-    assert ids(broker, "new") == ["new-1"] and ids(broker, "q") == ["q-1", "q-2"]
+    assert stored_ids(broker, "new") == ["new-1"] and stored_ids(broker, "q") == ["q-1", "q-2"]
 
 
 @pytest.mark.full
 def test_a_node_without_descriptors_shuts_down_and_acknowledges_only_stored_writes(make_broker):
     """Shutdown cancels the wait for descriptors."""
     broker = make_broker(QUEEN_RAFT_QLOG_FD_CACHE="0").start()
-    broker.push([item("q", 1)])
+    broker.push([numbered_item("q", 1)])
     limit(broker, open_descriptors(broker))
-    waiting = Call(broker, [item("new", 1)])
+    waiting = Call(broker, [numbered_item("new", 1)])
     waiting.join(2)
     assert waiting.is_alive()
     broker.process.terminate()
@@ -145,9 +145,9 @@ def test_a_node_without_descriptors_shuts_down_and_acknowledges_only_stored_writ
     acknowledged = waiting.response is not None and waiting.response.status_code == 201
     broker.session.close()
     broker.start()
-    assert ids(broker, "q") == ["q-1"]
+    assert stored_ids(broker, "q") == ["q-1"]
     if acknowledged:
-        assert ids(broker, "new") == ["new-1"]
+        assert stored_ids(broker, "new") == ["new-1"]
 
 
 @pytest.fixture
@@ -166,7 +166,7 @@ def test_an_unsupported_file_system_logs_one_warning(overlay, work, make_broker)
     broker.log_path = work / "overlay.log"
     try:
         broker.start()
-        broker.push([item("q", 1)])
+        broker.push([numbered_item("q", 1)])
         warnings = [line for line in broker.log().splitlines() if "DATA_DIRECTORY_ON_A_DOUBTFUL_FILE_SYSTEM" in line]
         assert len(warnings) == 1 and "overlay" in warnings[0] and str(overlay / "data") in warnings[0], broker.log()
         assert "WARN" in warnings[0].upper()

@@ -11,9 +11,10 @@ import tempfile
 from dataclasses import replace
 
 import pytest
+
 from harness import QUEENCTL, Broker
 from qlog_file import ENTRY, HEADER, MESSAGE, STUB, Logs, flip, header, put_record, records, write_over
-from test_startup_corruption import SETTINGS, RECOVERABLE_DAMAGE, fatal_line, fill, snapshot
+from test_startup_corruption import RECOVERABLE_DAMAGE, SETTINGS, fatal_line, fill, snapshot
 from waiting import wait_until
 
 # One group, so that the data directories are made once.

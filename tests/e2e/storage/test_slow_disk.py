@@ -8,6 +8,7 @@ import pytest
 
 from crash_load import HttpClient
 from harness import Broker
+from memory import resident_bytes
 from waiting import wait_until
 
 SLOW = {
@@ -19,13 +20,6 @@ SLOW = {
 }
 CLIENTS = 24
 BODY = 400_000
-
-
-def resident_bytes(broker: Broker) -> int:
-    for line in open(f"/proc/{broker.process.pid}/status"):
-        if line.startswith("VmRSS:"):
-            return int(line.split()[1]) * 1024
-    raise AssertionError("no VmRSS")
 
 
 class ConcurrentPushers:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 import pytest
+
 from harness import Broker
 from qlog_file import HEADER, UNUSED, Logs, append_record, end_of, flip, header, put_record, records, write_over
 from waiting import wait_until

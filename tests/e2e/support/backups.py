@@ -14,6 +14,7 @@ import threading
 import kv_ops
 from ctl_runner import Ctl
 from harness import QUEENCTL, Broker
+from queue_ops import configure
 from waiting import wait_until
 
 BACKUPS = "/api/v1/system/backups"
@@ -92,7 +93,7 @@ class Load:
         self.node, self.acknowledged, self.stopping = node, Acknowledged(), threading.Event()
         self.pool = concurrent.futures.ThreadPoolExecutor()
         options = {"retentionEnabled": True, "retentionSeconds": 1, "dedupWindowSeconds": 1}
-        assert node.post("/api/v1/configure", {"queue": "aging", "options": options}).ok
+        configure(node, "aging", **options)
 
     def __enter__(self) -> "Load":
         self.loops = [

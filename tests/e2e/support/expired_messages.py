@@ -1,6 +1,7 @@
 """Makes dead letters whose messages retention has removed."""
 
 from backups import COMPACTING, incompressible
+from queue_ops import configure
 from waiting import wait_until
 
 SETTINGS = {
@@ -12,7 +13,7 @@ SETTINGS = {
 FAILED = (3, 4, 30)
 
 
-def dead_letters(node) -> list[tuple]:
+def dead_letter_rows(node) -> list[tuple]:
     response = node.get("/api/v1/dlq", queue="q")
     assert response.status_code == 200, response.text
     return [
@@ -36,9 +37,7 @@ def dead_letter_and_expire(node, **options) -> list[tuple]:
             for message in popped["messages"]
             if number in FAILED
         ]
-    assert node.post(
-        "/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
-    ).ok
+    configure(node, "q", retentionEnabled=True, retentionSeconds=1)
     wait_until(
         lambda: [number for number in range(36) if node.files_with("qlog", f"id-{number}.")],
         lambda kept: kept == list(FAILED),

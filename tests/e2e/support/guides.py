@@ -150,3 +150,8 @@ class Reader(contextlib.ExitStack):
     def follow(self, page: str) -> int:
         """Returns the number of outputs that it compared."""
         return sum(map(self.perform, steps(page)))
+
+
+def code_blocks(page: str, language: str) -> list[str]:
+    """The contents of the fenced blocks of that language in a Markdown text."""
+    return re.findall(rf"^```{language}\n(.*?)^```$", page, re.M | re.S)

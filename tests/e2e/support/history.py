@@ -1,6 +1,7 @@
 """A queue `orders` that is read beyond its retention."""
 
 from iceberg_readers import ICEBERG
+from queue_ops import configure
 from waiting import wait_until
 
 HISTORY = {
@@ -15,15 +16,11 @@ HISTORY = {
 }
 
 
-def configure(node, **options) -> None:
-    response = node.post(
-        "/api/v1/configure",
-        {"queue": "orders", "options": {"readBeyondRetention": True, "dedupWindowSeconds": 0, **options}},
-    )
-    assert response.ok, response.text
+def configure_history(node, **options) -> None:
+    configure(node, "orders", **{"readBeyondRetention": True, "dedupWindowSeconds": 0, **options})
 
 
-def push(node, partitions, numbers: range, **fields) -> None:
+def push_history(node, partitions, numbers: range, **fields) -> None:
     node.push(
         [
             {"queue": "orders", "partition": name, "transactionId": f"t{n}", "payload": {"n": n}, **fields}
@@ -39,9 +36,9 @@ def empty_the_log(node) -> None:
     def retained() -> int:
         return node.get("/api/v1/resources/queues/orders").json()["totals"]["total"]
 
-    configure(node, retentionEnabled=True, retentionSeconds=1)
+    configure_history(node, retentionEnabled=True, retentionSeconds=1)
     wait_until(retained, lambda count: count == 0, explain=node.log_tail)
-    configure(node, retentionEnabled=False)
+    configure_history(node, retentionEnabled=False)
 
 
 def drain(node, group: str, acking=None, pops: int = 10**6, **params) -> list[dict]:

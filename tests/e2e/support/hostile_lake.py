@@ -47,7 +47,7 @@ def move_to_lake(tenant: TenantClient, bucket: Bucket) -> None:
         lambda response: response.ok,
         interval=0.25,
     )
-    history.push(tenant, ["ada"], range(3))
+    history.push_history(tenant, ["ada"], range(3))
     wait_until(
         lambda: tenant.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 0,
         interval=0.25,

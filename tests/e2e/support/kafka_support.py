@@ -10,6 +10,7 @@ import secrets
 import shutil
 import socket
 import subprocess
+import time
 from collections.abc import Sequence
 
 from confluent_kafka import Consumer, Producer, TopicPartition
@@ -172,3 +173,14 @@ def apache_kafka(directory: pathlib.Path, more: dict | None = None):
             yield f"127.0.0.1:{port}"
         finally:
             process.kill()
+
+
+def start_kafka(make_broker, name: str = "data", **settings: str) -> Kafka:
+    """Starts a broker with a Kafka listener on the data directory `name`."""
+    broker = make_broker(name, **kafka_env(**settings)).start()
+    return Kafka(bootstrap_of(broker), broker)
+
+
+def now_ms() -> int:
+    """The present time as a Kafka timestamp."""
+    return int(time.time() * 1000)

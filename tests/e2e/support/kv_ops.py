@@ -37,6 +37,10 @@ def get(key="k", **more):
     return op("get", key, **more)
 
 
+def delete(key="k", **more):
+    return op("delete", key, **more)
+
+
 def incr(key="k", delta=1, **more):
     return op("incr", key, delta=delta, **more)
 

@@ -31,7 +31,3 @@ def log_in(tenant: TenantClient, email: str | None = None, password: str = PASSW
     response = post_login(tenant, email or f"admin@{tenant.slug}.example", password)
     assert response.status_code == 200, response.text
     return with_headers(tenant, Cookie=cookie_of(response))
-
-
-def outcome(response: requests.Response) -> tuple[int, str | None]:
-    return response.status_code, response.json().get("code")

@@ -1,17 +1,36 @@
-"""Measures a broker's memory, and makes it hold responses."""
+"""Measures a broker's memory and CPU time, and makes it hold responses."""
 
 import contextlib
+import os
 import pathlib
 import re
 import socket
 
 
+def status_kib(broker, field: str) -> int:
+    """A size from /proc/PID/status."""
+    status = pathlib.Path(f"/proc/{broker.process.pid}/status").read_text()
+    return int(re.search(rf"{field}:\s+(\d+)", status)[1])
+
+
+def resident_bytes(broker) -> int:
+    return status_kib(broker, "VmRSS") * 1024
+
+
 def anonymous_mib(broker) -> float:
-    return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
+    return status_kib(broker, "RssAnon") / 1024
 
 
 def peak_resident_mib(broker) -> float:
-    return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
+    return status_kib(broker, "VmHWM") / 1024
+
+
+def cpu_seconds(pid: int) -> float:
+    """The user and system time of all threads of a process."""
+    # The name of the process may contain spaces, so the fields are counted from its closing parenthesis.
+    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    user_ticks, system_ticks = int(fields[11]), int(fields[12])
+    return (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")
 
 
 def allocator_arenas(broker) -> int:

@@ -46,3 +46,9 @@ def free_port_block(count: int = 10) -> int:
         if all(port in CANDIDATES and reserve(port) for port in range(first, first + count)):
             return first
     raise AssertionError(f"no {count} consecutive free ports")
+
+
+def is_listening(port: int, host: str = "127.0.0.1") -> bool:
+    """Whether a server accepts a TCP connection there."""
+    with socket.socket() as probe:
+        return probe.connect_ex((host, port)) == 0

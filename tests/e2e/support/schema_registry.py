@@ -169,3 +169,8 @@ def compile_protobuf(files: dict[str, str]):
     for file in descriptor_pb2.FileDescriptorSet.FromString(compiled).file:
         pool.Add(file)
     return pool
+
+
+def avro_record(name: str, /, **fields) -> dict:
+    """The Avro schema of a record. Each keyword argument is the name of a field, with its type."""
+    return {"type": "record", "name": name, "fields": [{"name": field, "type": kind} for field, kind in fields.items()]}

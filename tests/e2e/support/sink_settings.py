@@ -10,3 +10,8 @@ FAST = {
     "QUEEN_S3_CHECKPOINT_EVERY": "2",
     "QUEEN_S3_REDO_WAIT_MS": "0",
 }
+
+
+def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
+    """Mirrors the queue with the FAST settings, and sends the requests for the bucket to an s3_proxy.Proxy."""
+    return {**bucket.settings(queue), **FAST, "QUEEN_S3_ENDPOINT": proxy.endpoint}

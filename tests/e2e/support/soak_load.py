@@ -10,7 +10,7 @@ import time
 from collections import deque
 from collections.abc import Callable
 
-from crash_load import RECORD, HttpClient, Load, payload_of, read_partition, call_with_retry
+from crash_load import RECORD, HttpClient, Load, call_with_retry, payload_of, read_partition
 from waiting import wait_until
 
 REPEAT_SECONDS = 5  # delay before an acknowledged push is repeated; well within every dedup window

@@ -12,12 +12,14 @@ import time
 import uuid
 
 import pytest
+
+from api_errors import status_and_code
 from backups import back_up, queenctl, restore
 from cluster import Cluster
 from harness import Broker
 from hostile import try_kafka_login
 from kafka_support import bootstrap_of, kafka_env
-from login import PASSWORD, SESSION_SECRET, log_in, outcome
+from login import PASSWORD, SESSION_SECRET, log_in
 from proxy import CP_TOKEN, TenantClient, key_hash, new_key, provision_body, start_proxies, start_proxy
 from test_console import ADMIN_ROUTES, KEYS, MEMBER_ROUTES, OPERATORS, new_member, new_slug, statuses
 from test_kafka_frames import Connection, batch, frame, produce_frame, record, sized
@@ -74,14 +76,14 @@ def mint(key: TenantClient, sub: str = "dev-1", **fields) -> TenantClient:
     return holding(key, response.json()["token"])
 
 
-def push(client: TenantClient, partition: str = "dev-1", queue: str = "telemetry"):
+def push_outcome(client: TenantClient, partition: str = "dev-1", queue: str = "telemetry"):
     response = client.post("/api/v1/push", {"items": [{"queue": queue, "partition": partition, "payload": 1}]})
-    return "ok" if response.ok else outcome(response)
+    return "ok" if response.ok else status_and_code(response)
 
 
-def pop(client: TenantClient):
+def pop_outcome(client: TenantClient):
     response = client.get("/api/v1/pop/queue/telemetry/partition/dev-1", wait="false")
-    return "ok" if response.ok else outcome(response)
+    return "ok" if response.ok else status_and_code(response)
 
 
 def control(key: TenantClient, method: str, path: str, body=None):
@@ -118,27 +120,31 @@ def test_a_token_reaches_its_own_partition_and_signs_its_messages(tenant, fleet)
         time.time() + 3600, abs=60
     )
     assert minted == {"sub": "dev-1", "key": fleet.ids["key_id"], "expiresIn": 3600}
-    assert [push(device), push(device, "dev-12"), push(device, queue="other")] == ["ok", DENIED, DENIED]
-    assert push(fleet) == push(mint(fleet, "*")) == DENIED
+    assert [push_outcome(device), push_outcome(device, "dev-12"), push_outcome(device, queue="other")] == [
+        "ok",
+        DENIED,
+        DENIED,
+    ]
+    assert push_outcome(fleet) == push_outcome(mint(fleet, "*")) == DENIED
     assert [message["producerSub"] for message in device.pop("telemetry", "dev-1")["messages"]] == ["dev-1"]
     assert TOKENS in tenant.get("/openapi.json").json()["paths"]
 
 
 def test_a_token_is_never_more_than_its_key(proxy, tenant, fleet):
-    assert push(mint(fleet, allow=EVERY_QUEUE), "dev-2") == push(mint(fleet, allow=[])) == DENIED
+    assert push_outcome(mint(fleet, allow=EVERY_QUEUE), "dev-2") == push_outcome(mint(fleet, allow=[])) == DENIED
     sender = mint(fleet, allow=[{"queue": "*", "ops": ["produce"]}])
-    assert (push(sender), pop(sender)) == ("ok", DENIED)
-    assert push(mint(tenant.with_new_key(["consume"], grants=OWN_PARTITION))) == FORBIDDEN
-    assert push(holding(proxy.provision(new_slug()), sender.key)) == FORBIDDEN
+    assert (push_outcome(sender), pop_outcome(sender)) == ("ok", DENIED)
+    assert push_outcome(mint(tenant.with_new_key(["consume"], grants=OWN_PARTITION))) == FORBIDDEN
+    assert push_outcome(holding(proxy.provision(new_slug()), sender.key)) == FORBIDDEN
     set_rules(tenant, f"key:{fleet.ids['key_id']}", [])
-    assert push(sender) == DENIED
+    assert push_outcome(sender) == DENIED
 
 
 def test_only_a_key_with_grants_mints(proxy, tenant, fleet):
     for client in (tenant, mint(fleet), proxy.broker):
-        assert outcome(client.post(TOKENS, {"sub": "dev-2"})) == FORBIDDEN
+        assert status_and_code(client.post(TOKENS, {"sub": "dev-2"})) == FORBIDDEN
     assert control(tenant, "PUT", "/policy", {"grants": OWN_PARTITION}).ok
-    assert (push(tenant), push(mint(tenant))) == (DENIED, "ok")
+    assert (push_outcome(tenant), push_outcome(mint(tenant))) == (DENIED, "ok")
 
 
 def test_bad_input_is_refused_with_its_field(proxy, fleet):
@@ -169,7 +175,7 @@ def test_bad_input_is_refused_with_its_field(proxy, fleet):
             control(fleet, "PUT", "/policy", {"grants": grants}),
         ):
             assert response.status_code == 400 and "grants" in response.json()["error"], grants
-    assert outcome(proxy.cp("PUT", f"/keys/{uuid.uuid4()}/policy", {"grants": []})) == (404, "key_unknown")
+    assert status_and_code(proxy.cp("PUT", f"/keys/{uuid.uuid4()}/policy", {"grants": []})) == (404, "key_unknown")
 
 
 def test_forged_and_malformed_tokens_are_refused(tenant, fleet):
@@ -184,7 +190,7 @@ def test_forged_and_malformed_tokens_are_refused(tenant, fleet):
         return f"{text}.{encoded(hmac.digest(secret, text.encode(), 'sha256'))}"
 
     device = mint(fleet)
-    assert push(device) == "ok"  # so that it is cached
+    assert push_outcome(device) == "ok"  # so that it is cached
     header, payload, signature = device.key.removeprefix("qt_").split(".")
     claims, wide, hashed = (
         json.loads(base64.urlsafe_b64decode(payload + "==")),
@@ -211,7 +217,7 @@ def test_forged_and_malformed_tokens_are_refused(tenant, fleet):
         for secret in (b"", hashed.encode(), bytes.fromhex(hashed), SESSION_SECRET.encode())
     ]
     for text in texts:
-        assert push(holding(fleet, "qt_" + text)) == UNAUTHORIZED, text
+        assert push_outcome(holding(fleet, "qt_" + text)) == UNAUTHORIZED, text
 
 
 def test_expiry_ends_a_token_and_its_long_poll(make_broker, clock):
@@ -220,7 +226,7 @@ def test_expiry_ends_a_token_and_its_long_poll(make_broker, clock):
     clock.advance(59)
     with long_poll(device) as poll:
         clock.advance(2)
-        assert outcome(poll.result(20)) == push(device) == push(unused, "dev-2") == UNAUTHORIZED
+        assert status_and_code(poll.result(20)) == push_outcome(device) == push_outcome(unused, "dev-2") == UNAUTHORIZED
 
 
 def test_provisioning_again_keeps_the_grants(proxy, tenant, fleet):
@@ -229,7 +235,7 @@ def test_provisioning_again_keeps_the_grants(proxy, tenant, fleet):
     changes = [{}, {"grants": OWN_PARTITION}, {"grants": EVERY_QUEUE}, {"grants": [], "key_hash": key_hash(tenant.key)}]
     assert [proxy.cp("POST", "/keys", {**again, **change}).status_code for change in changes] == [200, 200, 409, 409]
     proxy.cp_ok("POST", "/provision", provision_body(tenant.slug, fleet.key, user_id=ids["user_id"]))
-    assert (push(fleet), push(device)) == (DENIED, "ok")
+    assert (push_outcome(fleet), push_outcome(device)) == (DENIED, "ok")
     listed = {key["id"]: key for key in proxy.cp_ok("GET", f"/clusters/{tenant.slug}/keys")["keys"]}
     assert {
         name: value for name, value in listed[fleet.ids["key_id"]].items() if name not in listed[ids["key_id"]]
@@ -240,10 +246,14 @@ def test_a_block_stops_one_subject_and_is_audited(proxy, tenant, fleet):
     device = mint(fleet, "eu/1")
     assert [control(fleet, "POST", "/blocks", {"sub": "eu/1"}).json()["existed"] for _ in range(2)] == [False, True]
     assert control(fleet, "PUT", "/policy", {"grants": EVERY_QUEUE}).ok
-    assert (push(device), outcome(fleet.post(TOKENS, {"sub": "eu/1"})), push(mint(fleet))) == (BLOCKED, BLOCKED, "ok")
+    assert (push_outcome(device), status_and_code(fleet.post(TOKENS, {"sub": "eu/1"})), push_outcome(mint(fleet))) == (
+        BLOCKED,
+        BLOCKED,
+        "ok",
+    )
     assert [block["sub"] for block in control(fleet, "GET", "/blocks").json()["blocks"]] == ["eu/1"]
     assert [control(fleet, "DELETE", "/blocks/eu%2F1").json()["existed"] for _ in range(2)] == [True, False]
-    assert push(device) == "ok"
+    assert push_outcome(device) == "ok"
     withdraw(fleet, "block")
     withdraw(fleet, "revoke")
     assert control(fleet, "GET", "/blocks").json() == {"blocks": []}
@@ -284,10 +294,10 @@ def test_minting_is_limited_and_metered(proxy):
 def test_a_quota_does_not_tell_whether_a_queue_exists(proxy):
     tenant = proxy.provision(new_slug(), overrides={"max_queues": 1})
     device = mint(tenant.with_new_key(grants=OWN_PARTITION))
-    assert push(tenant, queue="present") == "ok"
+    assert push_outcome(tenant, queue="present") == "ok"
     for queue in ("present", "absent"):
-        assert push(device, queue=queue) == outcome(device.get(f"/api/v1/pop/queue/{queue}")) == DENIED
-        assert outcome(device.post("/api/v1/configure", {"queue": queue})) == DENIED
+        assert push_outcome(device, queue=queue) == status_and_code(device.get(f"/api/v1/pop/queue/{queue}")) == DENIED
+        assert status_and_code(device.post("/api/v1/configure", {"queue": queue})) == DENIED
 
 
 def test_a_check_uses_the_grants_of_a_key_of_the_same_cluster(proxy, tenant, fleet):
@@ -317,7 +327,7 @@ def test_the_console_is_no_way_around_grants_or_rules(proxy):
         assert statuses(client, [("GET", "/auth/me"), ("GET", "/auth/session-token"), ("GET", "/api/cp/clusters")]) == {
             401
         }
-        assert outcome(client.request("PUT", "/api/v1/access/rules/x", {"grants": []})) == DENIED
+        assert status_and_code(client.request("PUT", "/api/v1/access/rules/x", {"grants": []})) == DENIED
     for op, reads, edits in [("describe", {403}, {403}), ("read", {200}, {403}), ("alter", {403}, {200, 400, 404})]:
         set_rules(tenant, "user:admin@console.example", [*EVERY_QUEUE, {"cluster": "*", "ops": [op]}])
         assert (statuses(admin, MEMBER_ROUTES), statuses(admin, ADMIN_ROUTES)) == (reads, edits)
@@ -327,7 +337,7 @@ def test_the_console_is_no_way_around_grants_or_rules(proxy):
     email, member = new_member(admin, "consumer")
     with long_poll(member) as poll:
         assert admin.request("DELETE", "/api/console/members", {"email": email}).ok
-        assert outcome(poll.result(20)) == UNAUTHORIZED
+        assert status_and_code(poll.result(20)) == UNAUTHORIZED
 
 
 def test_the_console_reads_the_rules_of_every_raft_group(make_broker):
@@ -336,7 +346,7 @@ def test_the_console_reads_the_rules_of_every_raft_group(make_broker):
         admin = log_in(tenant)
         assert admin.get(KEYS).ok
         set_rules(tenant, f"user:admin@{tenant.slug}.example", [])
-        assert outcome(admin.get(KEYS)) == DENIED
+        assert status_and_code(admin.get(KEYS)) == DENIED
 
 
 @pytest.mark.parametrize("how", WITHDRAWALS)
@@ -389,7 +399,7 @@ def test_a_withdrawal_reaches_every_node_and_its_long_polls(work):
                 refusal = withdraw(fleet, how)
                 assert poll.result(20).status_code == (204 if how == "edit" else refusal[0])
             for node in (first, second, third):
-                wait_until(lambda: pop(device.through(node)) == refusal)
+                wait_until(lambda: pop_outcome(device.through(node)) == refusal)
 
 
 def test_tokens_and_blocks_survive_a_restart_and_a_restore(make_broker, work):
@@ -400,7 +410,11 @@ def test_tokens_and_blocks_survive_a_restart_and_a_restore(make_broker, work):
     restore(back_up(proxy.broker, work / "archive"), copy)
     proxy.broker.kill9()
     for node in (start_proxy(proxy.broker), start_proxy(copy)):
-        assert [push(blocked.through(node)), push(device.through(node)), push(device.through(node), "dev-2")] == [
+        assert [
+            push_outcome(blocked.through(node)),
+            push_outcome(device.through(node)),
+            push_outcome(device.through(node), "dev-2"),
+        ] == [
             BLOCKED,
             DENIED,
             "ok",
@@ -428,13 +442,13 @@ def test_queenctl_scopes_mints_and_blocks(make_broker):
         )
     )
     device = holding(tenant, minted["token"])
-    assert (minted["expiresIn"], push(device)) == (7200, DENIED)
+    assert (minted["expiresIn"], push_outcome(device)) == (7200, DENIED)
     ctl("tenant", "set-grants", key["id"], "--grants", json.dumps(EVERY_QUEUE))
     assert b'"queue"' in ctl("tenant", "keys", "acme", "-o", "table")
     ctl("tenant", "block", key["id"], "dev-1")
-    assert push(device) == BLOCKED and b"dev-1" in ctl("tenant", "blocks", key["id"])
+    assert push_outcome(device) == BLOCKED and b"dev-1" in ctl("tenant", "blocks", key["id"])
     ctl("tenant", "unblock", key["id"], "dev-1")
-    assert (push(device), push(device, "dev-2")) == ("ok", DENIED)
+    assert (push_outcome(device), push_outcome(device, "dev-2")) == ("ok", DENIED)
 
 
 def test_rules_need_the_exact_subject_and_only_shrink_above_the_storage_quota(proxy, tenant):
@@ -443,5 +457,5 @@ def test_rules_need_the_exact_subject_and_only_shrink_above_the_storage_quota(pr
 
     assert [put("user:Ada@a.example", []), put("worker", OWN_PARTITION)] == [400, 200]
     assert proxy.cp("PUT", f"/clusters/{tenant.ids['cluster_id']}/overrides", {"max_retained_bytes": 1}).ok
-    wait_until(lambda: push(tenant) == (403, "storage_quota_exceeded"), interval=0.2)
+    wait_until(lambda: push_outcome(tenant) == (403, "storage_quota_exceeded"), interval=0.2)
     assert [put("worker", OWN_PARTITION + EVERY_QUEUE), put("worker", []), put("other", [])] == [403, 200, 200]

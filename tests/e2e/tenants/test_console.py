@@ -7,8 +7,10 @@ import socket
 import uuid
 
 import pytest
+
+from api_errors import status_and_code
 from harness import Broker
-from login import PASSWORD, SESSION_SECRET, log_in, outcome, post_login, with_headers
+from login import PASSWORD, SESSION_SECRET, log_in, post_login, with_headers
 from proxy import TenantClient, key_hash, start_proxy
 
 pytestmark = pytest.mark.xdist_group("console")
@@ -98,7 +100,7 @@ def test_overview_and_usage_show_the_plan_and_the_traffic(proxy, tenant, admin):
 
 
 def test_a_key_is_shown_once_and_works_until_it_is_revoked(proxy, tenant, admin):
-    assert outcome(admin.request("POST", KEYS, {"name": "reader", "scopes": []})) == (400, "invalid")
+    assert status_and_code(admin.request("POST", KEYS, {"name": "reader", "scopes": []})) == (400, "invalid")
     created = admin.request("POST", KEYS, {"name": "reader", "scopes": ["read"]}).json()
     reader = TenantClient(proxy, tenant.slug, created["key"])
     assert reader.request("GET", "/api/v1/resources/queues").status_code == 200
@@ -116,7 +118,7 @@ def test_a_key_is_shown_once_and_works_until_it_is_revoked(proxy, tenant, admin)
 
 def test_the_key_of_another_cluster_cannot_be_revoked(proxy, admin):
     other = proxy.provision(new_slug())
-    assert outcome(admin.request("DELETE", f"{KEYS}/{other.ids['key_id']}")) == (404, "key_unknown")
+    assert status_and_code(admin.request("DELETE", f"{KEYS}/{other.ids['key_id']}")) == (404, "key_unknown")
     assert other.request("GET", "/api/v1/resources/queues").status_code == 200
 
 
@@ -140,8 +142,8 @@ def test_members_are_limited(proxy, tenant, admin):
 
 def test_an_admin_creates_resets_and_removes_a_user(tenant, admin):
     assert (
-        outcome(set_member(admin, "new@example.com"))
-        == outcome(set_member(admin, "new@example.com", password="short"))
+        status_and_code(set_member(admin, "new@example.com"))
+        == status_and_code(set_member(admin, "new@example.com", password="short"))
         == (400, "invalid")
     )
     email, member = new_member(admin, "producer")
@@ -157,14 +159,14 @@ def test_an_admin_creates_resets_and_removes_a_user(tenant, admin):
         == post_login(tenant, email, "another password").status_code
         == 401
     )
-    assert outcome(admin.request("DELETE", MEMBERS, {"email": email})) == (404, "not_found")
+    assert status_and_code(admin.request("DELETE", MEMBERS, {"email": email})) == (404, "not_found")
 
 
 def test_the_last_admin_stays_even_if_two_leave_at_once(tenant, admin):
     first = f"admin@{tenant.slug}.example"
     assert (
-        outcome(admin.request("DELETE", MEMBERS, {"email": first}))
-        == outcome(set_member(admin, first))
+        status_and_code(admin.request("DELETE", MEMBERS, {"email": first}))
+        == status_and_code(set_member(admin, first))
         == (409, "last_admin")
     )
     second, other = new_member(admin, "admin")
@@ -194,8 +196,8 @@ def test_an_admin_who_is_demoted_while_sending_a_body_changes_nothing(proxy, ten
 def test_an_admin_cannot_take_over_a_user_who_has_other_access(proxy, tenant, admin):
     foreign = f"admin@{proxy.provision(new_slug()).slug}.example"
     assert (
-        outcome(set_member(admin, foreign))
-        == outcome(set_member(admin, foreign, password="taken over"))
+        status_and_code(set_member(admin, foreign))
+        == status_and_code(set_member(admin, foreign, password="taken over"))
         == (409, "conflict")
     )
 
@@ -210,15 +212,15 @@ def test_an_admin_cannot_take_over_a_user_who_has_other_access(proxy, tenant, ad
     prepared, _ = new_member(admin, "viewer")
     sibling_admin = log_in(sibling, colleague)
     assert (
-        outcome(set_member(sibling_admin, prepared))
-        == outcome(set_member(sibling_admin, prepared, password="taken over"))
+        status_and_code(set_member(sibling_admin, prepared))
+        == status_and_code(set_member(sibling_admin, prepared, password="taken over"))
         == (409, "conflict")
     )
 
 
 def test_a_cluster_that_is_being_deleted_cannot_be_changed(proxy, tenant, admin):
     proxy.cp_ok("PUT", f"/tenants/{tenant.slug}/status", {"status": "deleting"})
-    assert outcome(admin.request("POST", KEYS, {"name": "k", "scopes": ["read"]})) == (409, "deleting")
+    assert status_and_code(admin.request("POST", KEYS, {"name": "k", "scopes": ["read"]})) == (409, "deleting")
 
 
 def test_an_operator_is_an_admin_of_every_cluster(proxy, tenant, admin):
@@ -227,8 +229,8 @@ def test_an_operator_is_an_admin_of_every_cluster(proxy, tenant, admin):
     identity = operator.request("GET", "/auth/me").json()
     assert identity["operator_live"] and {"ops", tenant.slug} <= {cluster["slug"] for cluster in identity["clusters"]}
     assert statuses(operator, [("GET", KEYS), ("GET", "/api/v1/status")]) == {200}
-    assert outcome(admin.request("GET", "/api/v1/status")) == (404, "route_blocked")
-    assert outcome(set_member(admin, "future@ops.example", password=PASSWORD)) == (409, "conflict")
+    assert status_and_code(admin.request("GET", "/api/v1/status")) == (404, "route_blocked")
+    assert status_and_code(set_member(admin, "future@ops.example", password=PASSWORD)) == (409, "conflict")
 
 
 def test_a_user_created_by_an_admin_does_not_become_an_operator_when_listed_later(make_broker):

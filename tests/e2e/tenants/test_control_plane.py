@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from api_errors import status_and_code
 from cluster import Cluster
 from harness import Broker
 from proxy import (
@@ -43,10 +44,6 @@ def slug():
     return next(SLUGS)
 
 
-def error_of(response) -> tuple[int, str]:
-    return response.status_code, response.json().get("code")
-
-
 def push_result(client: TenantClient) -> int | str:
     """201, or the error code."""
     response = client.post("/api/v1/push", {"items": [ITEM]})
@@ -70,7 +67,7 @@ def set_status(proxy: Proxy, slug: str, status: str):
 def test_a_wrong_token_changes_nothing(proxy, slug, token):
     for path in ("/api/cp/tenants", "/api/cp/unknown"):
         response = proxy.session.post(proxy.url(path), json={"slug": slug}, headers={"x-queen-cp-token": token})
-        assert error_of(response) == (401, "unauthorized")
+        assert status_and_code(response) == (401, "unauthorized")
     assert proxy.cp("POST", "/tenants", {"slug": slug}).status_code == 201
 
 
@@ -81,7 +78,7 @@ def test_the_token_is_checked_before_the_body_arrives(proxy):
 
 
 def test_unknown_routes_and_large_bodies_are_refused(proxy):
-    assert error_of(proxy.cp("GET", "/tenants")) == (404, "not_found")
+    assert status_and_code(proxy.cp("GET", "/tenants")) == (404, "not_found")
     assert proxy.cp("POST", "/tenants", b" " * (1 << 20)).status_code == 400
     assert proxy.cp("POST", "/tenants", b" " * ((1 << 20) + 1)).status_code == 413
 
@@ -121,8 +118,11 @@ def test_bootstrap_returns_its_key_once(proxy, slug):
 def test_a_password_can_be_reset(proxy, slug):
     email = f"admin@{slug}.example"
     user_id = proxy.provision(slug, password="forgotten password").ids["user_id"]
-    assert error_of(proxy.cp("PUT", f"/users/{email}/password", {"password": "short"})) == (400, "invalid")
-    assert error_of(proxy.cp("PUT", f"/users/x{email}/password", {"password": "new password"})) == (404, "user_unknown")
+    assert status_and_code(proxy.cp("PUT", f"/users/{email}/password", {"password": "short"})) == (400, "invalid")
+    assert status_and_code(proxy.cp("PUT", f"/users/x{email}/password", {"password": "new password"})) == (
+        404,
+        "user_unknown",
+    )
     assert proxy.cp_ok("PUT", f"/users/{email}/password", {"password": "new password"}) == {
         "ok": True,
         "user_id": user_id,
@@ -135,7 +135,7 @@ def test_a_deleted_user_cannot_log_in_and_the_email_is_free(proxy, slug):
     email = f"admin@{slug}.example"
     client = proxy.provision(slug, password="the first password")
     other = provision_body(f"{slug}-2", new_key(), email=email)
-    assert error_of(proxy.cp("POST", "/provision", other)) == (409, "conflict")
+    assert status_and_code(proxy.cp("POST", "/provision", other)) == (409, "conflict")
     assert proxy.cp_ok("DELETE", f"/users/{email}") == {"ok": True, "existed": True}
     assert proxy.cp_ok("DELETE", f"/users/{email}") == {"ok": True, "existed": False}
     assert not logs_in(proxy, email, "the first password")
@@ -212,13 +212,13 @@ def test_provision_can_be_repeated_and_changes_the_plan(proxy, slug):
 )
 def test_an_invalid_field_is_named_and_nothing_is_created(proxy, slug, field, value):
     response = proxy.cp("POST", "/provision", provision_body(slug, new_key(), **{field: value}))
-    assert error_of(response) == (400, "invalid") and field in response.json()["error"]
+    assert status_and_code(response) == (400, "invalid") and field in response.json()["error"]
     assert set_status(proxy, slug, "active").status_code == 404
 
 
 @pytest.mark.parametrize("body", [b"", b"[]", b"{", b'{"slug":"\xff"}', b"[" * 10_000])
 def test_a_body_must_be_a_json_object(proxy, body):
-    assert error_of(proxy.cp("POST", "/tenants", body)) == (400, "invalid")
+    assert status_and_code(proxy.cp("POST", "/tenants", body)) == (400, "invalid")
 
 
 @pytest.mark.parametrize("fields", [["cluster_slug"], ["email"], ["user_id"], ["email", "user_id"], ["key_hash"]])
@@ -228,7 +228,7 @@ def test_nothing_of_another_tenant_can_be_claimed(proxy, slug, fields):
     response = proxy.cp(
         "POST", "/provision", provision_body(slug, new_key(), **{field: theirs[field] for field in fields})
     )
-    assert error_of(response) == (409, "conflict")
+    assert status_and_code(response) == (409, "conflict")
     assert set_status(proxy, slug, "active").status_code == 404
 
 
@@ -244,7 +244,7 @@ def test_a_user_made_by_a_cluster_admin_is_taken_over_only_with_a_new_password(p
     )
     assert added.ok, added.text
     body = {"tenant_slug": slug, "cluster_slug": f"{slug}-other", "admin_email": email}
-    assert error_of(proxy.cp("POST", "/bootstrap", body)) == (409, "conflict")
+    assert status_and_code(proxy.cp("POST", "/bootstrap", body)) == (409, "conflict")
     proxy.cp_ok("POST", "/bootstrap", {**body, "password": "known to nobody else"})
     assert logs_in(proxy, email, "known to nobody else")
 
@@ -252,16 +252,16 @@ def test_a_user_made_by_a_cluster_admin_is_taken_over_only_with_a_new_password(p
 def test_tenants_and_clusters_can_be_created_separately(proxy, slug):
     tenant = proxy.cp("POST", "/tenants", {"slug": slug, "name": "Acme"})
     assert tenant.status_code == 201
-    assert error_of(proxy.cp("POST", "/tenants", {"slug": slug})) == (409, "conflict")
+    assert status_and_code(proxy.cp("POST", "/tenants", {"slug": slug})) == (409, "conflict")
     body = {"tenant_slug": slug, "slug": f"{slug}-eu", "cell_id": "eu-1"}
-    assert error_of(proxy.cp("POST", "/clusters", {**body, "cell_id": "us-1"})) == (400, "invalid")
+    assert status_and_code(proxy.cp("POST", "/clusters", {**body, "cell_id": "us-1"})) == (400, "invalid")
     first, again = proxy.cp("POST", "/clusters", body), proxy.cp("POST", "/clusters", body)
     assert (first.status_code, again.status_code, again.json()) == (201, 200, first.json())
     assert (
         first.json().keys() == {"id", "tenant_id", "broker_tenant_uuid", "slug"}
         and first.json()["tenant_id"] == tenant.json()["id"]
     )
-    assert error_of(proxy.cp("POST", "/clusters", {**body, "tenant_slug": next(SLUGS)})) == (409, "conflict")
+    assert status_and_code(proxy.cp("POST", "/clusters", {**body, "tenant_slug": next(SLUGS)})) == (409, "conflict")
 
 
 def test_a_key_works_until_it_is_revoked(proxy, slug):
@@ -269,12 +269,12 @@ def test_a_key_works_until_it_is_revoked(proxy, slug):
     body = {"cluster_id": ids["cluster_id"], "name": "ci", "key_hash": key_hash(key).upper(), "scopes": ["produce"]}
     first, again = proxy.cp("POST", "/keys", body), proxy.cp("POST", "/keys", body)
     assert (first.status_code, again.status_code, again.json()) == (201, 200, first.json())
-    assert error_of(proxy.cp("POST", "/keys", {**body, "cluster_id": NO_ID})) == (404, "cluster_unknown")
+    assert status_and_code(proxy.cp("POST", "/keys", {**body, "cluster_id": NO_ID})) == (404, "cluster_unknown")
     assert push_result(TenantClient(proxy, slug, key)) == 201
     assert [proxy.cp_ok("DELETE", f"/keys/{first.json()['id']}")["already_revoked"] for _ in range(2)] == [False, True]
-    assert error_of(proxy.cp("POST", "/keys", body)) == (409, "conflict")
+    assert status_and_code(proxy.cp("POST", "/keys", body)) == (409, "conflict")
     assert push_result(TenantClient(proxy, slug, key)) == "unauthorized"
-    assert error_of(proxy.cp("DELETE", f"/keys/{NO_ID}")) == (404, "key_unknown")
+    assert status_and_code(proxy.cp("DELETE", f"/keys/{NO_ID}")) == (404, "key_unknown")
 
 
 # ---- clusters ----
@@ -293,7 +293,7 @@ def test_a_key_works_until_it_is_revoked(proxy, slug):
     ],
 )
 def test_an_unknown_cluster_is_404(proxy, method, path, body):
-    assert error_of(proxy.cp(method, f"/clusters/{path}", body)) == (404, "cluster_unknown")
+    assert status_and_code(proxy.cp(method, f"/clusters/{path}", body)) == (404, "cluster_unknown")
 
 
 def test_overrides_replace_single_limits(proxy, slug):
@@ -315,7 +315,7 @@ def test_overrides_replace_single_limits(proxy, slug):
         {"max_queues": "1"},
         {"req_burst": 0},
     ):
-        assert error_of(proxy.cp("PUT", path, body)) == (400, "invalid")
+        assert status_and_code(proxy.cp("PUT", path, body)) == (400, "invalid")
     assert limits() == (200, 2, None)
     proxy.cp_ok("PUT", path, b"null")
     assert limits() == (200, 1 << 20, 1000)
@@ -341,8 +341,8 @@ def test_the_worse_status_applies(proxy, slug):
         }
         proxy.cp_ok("PUT", path, {"status": cluster})
         assert push_result(client) == expected
-    assert error_of(set_status(proxy, slug, "push_blocked")) == (400, "invalid")
-    assert error_of(proxy.cp("PUT", path, {"status": "grace"})) == (400, "invalid")
+    assert status_and_code(set_status(proxy, slug, "push_blocked")) == (400, "invalid")
+    assert status_and_code(proxy.cp("PUT", path, {"status": "grace"})) == (400, "invalid")
 
 
 def test_queues_are_configured_and_listed_in_the_clusters_own_tenant(proxy, slug):
@@ -373,7 +373,7 @@ def test_usage_and_activity_are_reported(proxy, slug):
         None,
     )
     assert missing == {**dict.fromkeys(active), "slug": "none", "exists": False}
-    assert error_of(proxy.cp("POST", "/activity", {"slugs": ["a"] * 257})) == (400, "invalid")
+    assert status_and_code(proxy.cp("POST", "/activity", {"slugs": ["a"] * 257})) == (400, "invalid")
 
 
 # ---- removal ----
@@ -384,17 +384,17 @@ def test_a_tenant_is_purged_and_deleted_in_order(proxy, slug):
     for one in (client, neighbour):
         one.push([ITEM])
     cluster = {"slug": slug, "broker_tenant_uuid": client.ids["broker_tenant_uuid"]}
-    assert error_of(proxy.cp("POST", f"/tenants/{slug}/purge")) == (409, "not_deleting")
-    assert error_of(proxy.cp("DELETE", f"/tenants/{slug}")) == (409, "not_deleting")
+    assert status_and_code(proxy.cp("POST", f"/tenants/{slug}/purge")) == (409, "not_deleting")
+    assert status_and_code(proxy.cp("DELETE", f"/tenants/{slug}")) == (409, "not_deleting")
     set_status(proxy, slug, "deleting")
-    assert error_of(proxy.cp("DELETE", f"/tenants/{slug}")) == (409, "not_purged")
+    assert status_and_code(proxy.cp("DELETE", f"/tenants/{slug}")) == (409, "not_purged")
 
     assert proxy.cp_ok("POST", f"/tenants/{slug}/purge") == {
         "existed": True,
         "done": False,
         "clusters": [{**cluster, "done": False, "partitions_deleted": 1}],
     }
-    assert error_of(set_status(proxy, slug, "active")) == (409, "deleting")
+    assert status_and_code(set_status(proxy, slug, "active")) == (409, "deleting")
     proxy.purge(slug)
     assert proxy.cp_ok("DELETE", f"/tenants/{slug}") == {
         "existed": True,
@@ -420,14 +420,14 @@ def test_nothing_is_added_to_a_tenant_that_is_being_deleted(proxy, slug):
         ("POST", f"/clusters/{slug}/configure", {"queue": "q"}),
         ("GET", f"/clusters/{slug}/queues", None),
     ]:
-        assert error_of(proxy.cp(method, path, body)) == (409, "deleting"), path
+        assert status_and_code(proxy.cp(method, path, body)) == (409, "deleting"), path
 
 
 def test_a_reused_slug_inherits_nothing_from_a_large_tenant_deleted_by_force(proxy, slug):
     old = proxy.provision(slug)
     old.push([ITEM])
     last = [old.with_new_key() for _ in range(210)][-1]  # more rows than one step removes
-    assert error_of(proxy.cp("DELETE", f"/tenants/{slug}", force="yes")) == (400, "invalid")
+    assert status_and_code(proxy.cp("DELETE", f"/tenants/{slug}", force="yes")) == (400, "invalid")
     assert proxy.cp_ok("DELETE", f"/tenants/{slug}", force="true")["existed"]
     new = proxy.provision(slug)
     assert not set(new.ids[name] for name in ("tenant_id", "cluster_id", "broker_tenant_uuid")) & set(
@@ -436,7 +436,7 @@ def test_a_reused_slug_inherits_nothing_from_a_large_tenant_deleted_by_force(pro
     assert new.get("/api/v1/resources/queues").json()["queues"] == []
     for gone in (old, last):
         assert push_result(gone) == "unauthorized"
-        assert error_of(proxy.cp("DELETE", f"/keys/{gone.ids['key_id']}")) == (404, "key_unknown")
+        assert status_and_code(proxy.cp("DELETE", f"/keys/{gone.ids['key_id']}")) == (404, "key_unknown")
 
 
 def test_shared_data_is_never_purged_or_configured(make_broker):
@@ -449,7 +449,7 @@ def test_shared_data_is_never_purged_or_configured(make_broker):
         ("POST", "/tenants/acme/purge"),
         ("DELETE", "/tenants/acme"),
     ]:
-        assert error_of(proxy.cp(method, path)) == (409, "system_tenant")
+        assert status_and_code(proxy.cp(method, path)) == (409, "system_tenant")
     assert proxy.cp_ok("DELETE", "/tenants/acme", force="true")["existed"]
     assert len(proxy.broker.pop("orders")["messages"]) == 1
 

@@ -10,15 +10,18 @@ import socket
 import struct
 import uuid
 
-import kv_ops
 import pytest
 import requests
 import zstandard
+
+import kv_ops
+from api_errors import status_and_code
 from certificates import Authority
 from cluster import Cluster
 from harness import Broker
-from login import outcome, with_headers
+from login import with_headers
 from proxy import CP_TOKEN, Proxy, start_proxies, start_proxy
+from queue_ops import item
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("gateway")
@@ -50,11 +53,7 @@ def new_tenant(proxy, plan: str = "pro", **limits):
     )
 
 
-def item(queue: str = "q", partition: str = "p", payload=1, **more) -> dict:
-    return {"queue": queue, "partition": partition, "payload": payload, **more}
-
-
-def push(tenant, *items: dict):
+def post_items(tenant, *items: dict):
     return tenant.post(PUSH, {"items": list(items) or [item()]})
 
 
@@ -94,7 +93,7 @@ def ways_to_push(tenant) -> dict:
         "query_id"
     ]
     return {
-        "push": lambda items: push(tenant, *items),
+        "push": lambda items: post_items(tenant, *items),
         "repeated, escaped field": lambda items: tenant.post(PUSH, '{"items":[],"\\u0069tems":%s}' % json.dumps(items)),
         "binary": lambda items: tenant.post(PUSH, binary_push(items)),
         "transaction": lambda items: tenant.post(TRANSACTION, {"operations": [{"type": "push", "items": items}]}),
@@ -108,7 +107,7 @@ def ways_to_push(tenant) -> dict:
 
 def outcomes(ways: dict, items: list[dict]) -> set:
     results = {name: way(items) for name, way in ways.items()}
-    return {outcome(response) if not response.ok else f"{name} passed" for name, response in results.items()}
+    return {status_and_code(response) if not response.ok else f"{name} passed" for name, response in results.items()}
 
 
 def dead_letter(tenant) -> str:
@@ -133,7 +132,7 @@ def metric(proxy, name: str) -> float:
     return float(re.search(rf"^{re.escape(name)} (\S+)$", page, re.M)[1])
 
 
-def is_listening(proxy) -> bool:
+def is_serving(proxy) -> bool:
     with contextlib.suppress(requests.ConnectionError):
         return proxy.session.get(proxy.url("/healthz"), timeout=60).ok
     return False
@@ -144,7 +143,7 @@ def test_the_host_selects_the_cluster_and_only_a_valid_key_learns_about_it(proxy
     set_status(other, "suspended")
 
     def on(host: str, client=tenant):
-        return outcome(client.request("GET", "/api/v1/resources/queues", headers={"Host": host}))
+        return status_and_code(client.request("GET", "/api/v1/resources/queues", headers={"Host": host}))
 
     assert on(f"{tenant.slug.upper()}.example:443") == on("shared.example") == on("shared.example.:443") == (200, None)
     assert (on(other.slug), on("nobody.example")) == ((403, "forbidden"), (421, "cluster_unknown"))
@@ -173,12 +172,12 @@ def test_a_push_block_stops_every_way_to_add_data_and_nothing_else(proxy):
         ("/api/v1/kv", {"operations": [kv_ops.get(), kv_ops.put()]}),
         ("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": 1}]}),
     ]:
-        assert outcome(tenant.post(path, body)) == (403, "push_blocked"), path
+        assert status_and_code(tenant.post(path, body)) == (403, "push_blocked"), path
     kv_ops.kv(tenant, kv_ops.get(), kv_ops.op("delete"))
     assert tenant.post("/api/v1/timers", {"operations": [{"op": "cancel", "queue": "q", "timerKey": "k"}]}).ok
     assert tenant.ack_all(tenant.pop("q"))[0]["success"]
     set_status(tenant, "suspended")
-    assert outcome(tenant.get("/api/v1/pop/queue/q")) == (403, "cluster_suspended")
+    assert status_and_code(tenant.get("/api/v1/pop/queue/q")) == (403, "cluster_suspended")
     set_status(tenant, "active")
     assert outcomes(ways, [item()]) == {f"{name} passed" for name in ways}
 
@@ -199,8 +198,8 @@ def test_an_upload_that_began_before_a_suspension_stores_nothing(proxy):
 def test_a_plan_gates_features(proxy):
     tenant = new_tenant(proxy, "free")
     assert (
-        outcome(tenant.post("/streams/v1/queries", {}))
-        == outcome(tenant.post("/api/v1/traces", {}))
+        status_and_code(tenant.post("/streams/v1/queries", {}))
+        == status_and_code(tenant.post("/api/v1/traces", {}))
         == (403, "feature_gated")
     )
 
@@ -222,7 +221,7 @@ def test_each_part_of_a_request_needs_its_own_scope(proxy):
         ("/streams/v1/cycle", {**stream, "ack": {"leaseId": message["leaseId"], "status": "completed"}}),
         ("/streams/v1/claim", {"query_id": stream["query_id"], "partition_ids": [message["partitionId"]]}),
     ]:
-        assert outcome(producer.post(path, body)) == (403, "forbidden"), body
+        assert status_and_code(producer.post(path, body)) == (403, "forbidden"), body
     assert tenant.post(TRANSACTION, {"operations": [ack]}).json()["success"]
     tenant.session.headers["Authorization"] = consumer.key
     assert outcomes(ways, [item()]) == {(403, "forbidden")}
@@ -233,7 +232,9 @@ def test_size_limits_hold_on_every_route(proxy):
     ways = ways_to_push(tenant)
     assert outcomes(ways, [item(payload="x" * 9)]) == outcomes(ways, [item()] * 3) == {(413, "payload_too_large")}
     assert outcomes(ways, [item(payload="x" * 8)] * 2) == {f"{name} passed" for name in ways}
-    assert outcome(tenant.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 9}]})) == (
+    assert status_and_code(
+        tenant.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 9}]})
+    ) == (
         413,
         "payload_too_large",
     )
@@ -241,9 +242,9 @@ def test_size_limits_hold_on_every_route(proxy):
 
 def test_the_body_limit_also_applies_after_decompression(proxy):
     tenant, large = new_tenant(proxy), item(payload="x" * BODY_BYTES_MAX)
-    assert outcome(push(tenant, large)) == (413, "payload_too_large")
+    assert status_and_code(post_items(tenant, large)) == (413, "payload_too_large")
     assert tenant.post(PUSH, binary_push([large])).status_code == 413
-    assert push(tenant, item(payload="x" * (BODY_BYTES_MAX - 1000))).ok
+    assert post_items(tenant, item(payload="x" * (BODY_BYTES_MAX - 1000))).ok
 
 
 def test_queue_and_partition_limits_hold_on_every_route(proxy):
@@ -255,7 +256,7 @@ def test_queue_and_partition_limits_hold_on_every_route(proxy):
     assert outcomes(ways, [item("third")]) == outcomes(ways, [item("q", "third")]) == {(403, "quota_exceeded")}
     position = {"consumerGroup": "g", "queue": "q", "partition": "third", "offset": 0}
     assert {
-        outcome(response)
+        status_and_code(response)
         for response in (
             tenant.get("/api/v1/pop/queue/third"),
             tenant.post("/api/v1/configure", {"queue": "third"}),
@@ -264,34 +265,34 @@ def test_queue_and_partition_limits_hold_on_every_route(proxy):
         )
     } == {(403, "quota_exceeded")}
     assert [queue["name"] for queue in tenant.get("/api/v1/resources/queues").json()["queues"]] == ["q"]
-    assert push(tenant, item("later")).ok
+    assert post_items(tenant, item("later")).ok
 
 
 def test_deleting_a_queue_makes_room_for_another(proxy):
     tenant = new_tenant(proxy, max_queues=1)
-    assert push(tenant).ok and tenant.request("DELETE", "/api/v1/resources/queues/q").ok
-    wait_until(lambda: push(tenant, item("other")).ok, seconds=30)
+    assert post_items(tenant).ok and tenant.request("DELETE", "/api/v1/resources/queues/q").ok
+    wait_until(lambda: post_items(tenant, item("other")).ok, seconds=30)
 
 
 def test_retention_above_the_plan_is_rejected(proxy):
     tenant = new_tenant(proxy, max_retention_seconds=100)
     for option in ("retentionSeconds", "completedRetentionSeconds"):
-        assert outcome(tenant.post("/api/v1/configure", {"queue": "q", "options": {option: 101}})) == (
+        assert status_and_code(tenant.post("/api/v1/configure", {"queue": "q", "options": {option: 101}})) == (
             403,
             "quota_exceeded",
         )
-        assert outcome(tenant.post("/api/v1/configure", {"queue": "q", option: 101})) == (403, "quota_exceeded")
+        assert status_and_code(tenant.post("/api/v1/configure", {"queue": "q", option: 101})) == (403, "quota_exceeded")
         assert tenant.post("/api/v1/configure", {"queue": "q", "options": {option: 100}}).ok
 
 
 def test_rates_are_limited_for_each_cluster(proxy):
     tenant, neighbour = new_tenant(proxy, **ONE_BURST), new_tenant(proxy, **ONE_BURST)
     tenant.push([item()] * 1000)
-    limited = push(tenant)
-    assert (outcome(limited), limited.headers["Retry-After"]) == ((429, "rate_limited"), "60")
-    assert len(tenant.pop("q")["messages"]) > 0 and push(neighbour).ok
+    limited = post_items(tenant)
+    assert (status_and_code(limited), limited.headers["Retry-After"]) == ((429, "rate_limited"), "60")
+    assert len(tenant.pop("q")["messages"]) > 0 and post_items(neighbour).ok
     slow = new_tenant(proxy, max_req_per_sec=1, req_burst=1)
-    wait_until(lambda: outcome(slow.get("/api/v1/dlq")) == (429, "rate_limited"), interval=0)
+    wait_until(lambda: status_and_code(slow.get("/api/v1/dlq")) == (429, "rate_limited"), interval=0)
 
 
 def test_delivered_messages_use_the_message_rate(proxy):
@@ -299,7 +300,7 @@ def test_delivered_messages_use_the_message_rate(proxy):
     tenant.push([item()] * 1000)
     proxy.cp_ok("PUT", f"/clusters/{tenant.ids['cluster_id']}/overrides", ONE_BURST)
     assert len(tenant.pop("q", batch=1000)["messages"]) == 1000
-    assert outcome(push(tenant)) == (429, "rate_limited")
+    assert status_and_code(post_items(tenant)) == (429, "rate_limited")
 
 
 def test_long_polls_are_limited_and_a_client_that_leaves_frees_its_slot(proxy):
@@ -318,7 +319,7 @@ def test_long_polls_are_limited_and_a_client_that_leaves_frees_its_slot(proxy):
                 "/api/v1/fetch", {"maxWaitMs": 1, "entries": [{"queue": "log", "partition": "p", "offset": 1}]}
             ),
         ):
-            assert (outcome(response), response.headers["Retry-After"]) == ((429, "rate_limited"), "5")
+            assert (status_and_code(response), response.headers["Retry-After"]) == ((429, "rate_limited"), "5")
         assert tenant.pop("q") is None
     wait_until(lambda: metric(proxy, "queen_proxy_parked_pops") == 0, seconds=30)
     assert tenant.pop("log", wait="true") and tenant.get("/api/v1/ephemeral/pop", queue="q", wait="true", timeout=1).ok
@@ -327,12 +328,15 @@ def test_long_polls_are_limited_and_a_client_that_leaves_frees_its_slot(proxy):
 def test_the_storage_quota_blocks_pushes_until_data_is_deleted(proxy):
     tenant = new_tenant(proxy, max_retained_bytes=5000)
     tenant.push([item("large", payload="x" * 6000)])
-    wait_until(lambda: push(tenant).status_code == 403)
+    wait_until(lambda: post_items(tenant).status_code == 403)
     wait_until(
-        lambda: outcome(tenant.post("/api/v1/kv", {"operations": [kv_ops.put()]})) == (403, "storage_quota_exceeded")
+        lambda: (
+            status_and_code(tenant.post("/api/v1/kv", {"operations": [kv_ops.put()]}))
+            == (403, "storage_quota_exceeded")
+        )
     )
     assert tenant.pop("large") and tenant.request("DELETE", "/api/v1/resources/queues/large").ok
-    wait_until(lambda: push(tenant).ok)
+    wait_until(lambda: post_items(tenant).ok)
     kv_ops.kv(tenant, kv_ops.put(value="x" * 6000))
     wait_until(lambda: tenant.post("/api/v1/kv", {"operations": [kv_ops.put("other")]}).status_code == 403)
 
@@ -345,13 +349,13 @@ def test_the_monthly_quota_warns_and_then_blocks(proxy):
             tenant.get("/api/v1/dlq").ok and f"monthly_quota_near cluster={tenant.slug} used=9" in proxy.broker.log()
         )
     )
-    assert push(tenant).ok and outcome(push(tenant)) == (403, "quota_exceeded")
+    assert post_items(tenant).ok and status_and_code(post_items(tenant)) == (403, "quota_exceeded")
     assert len(tenant.pop("q")["messages"]) == 10
 
 
 def test_usage_counts_stored_and_delivered_messages(proxy):
     tenant = new_tenant(proxy)
-    pushed = push(tenant, item(transactionId="a"), item(transactionId="a"), item(transactionId="b"))
+    pushed = post_items(tenant, item(transactionId="a"), item(transactionId="a"), item(transactionId="b"))
     operations = [{"type": "push", "items": [item(transactionId="c")]}]
     assert [tenant.post(TRANSACTION, {"operations": operations}).json()["success"] for _ in range(2)] == [True, False]
     tenant.ack_all(tenant.pop("q"))
@@ -385,8 +389,8 @@ def test_administrative_calls_are_audited_with_the_forwarded_address(proxy):
 def test_shadow_mode_logs_rates_and_counts_but_enforces_sizes(make_broker):
     proxy = start_proxy(make_broker())
     tenant = new_tenant(proxy, **ONE_BURST, max_queues=1, max_payload_bytes=10)
-    assert push(tenant, *[item()] * 1000).ok and push(tenant).ok and push(tenant, item("second")).ok
-    assert outcome(push(tenant, item(payload="x" * 10))) == (413, "payload_too_large")
+    assert post_items(tenant, *[item()] * 1000).ok and post_items(tenant).ok and post_items(tenant, item("second")).ok
+    assert status_and_code(post_items(tenant, item(payload="x" * 10))) == (413, "payload_too_large")
     for limit in (
         "max_msgs_per_sec value=1 would_block",
         "max_queues value=1 would_block",
@@ -406,8 +410,8 @@ def test_a_shutdown_ends_long_polls_and_keeps_usage_and_quotas(make_broker):
         wait_until(lambda: metric(proxy, "queen_proxy_parked_pops") == 1)
         assert proxy.broker.terminate() == 0 and poll.result() is None
     proxy = Proxy(proxy.broker.start()).wait_ready()
-    assert outcome(push(monthly.through(proxy))) == (403, "quota_exceeded")
-    assert outcome(push(stored.through(proxy))) == (403, "storage_quota_exceeded")
+    assert status_and_code(post_items(monthly.through(proxy))) == (403, "quota_exceeded")
+    assert status_and_code(post_items(stored.through(proxy))) == (403, "storage_quota_exceeded")
     assert usage(monthly, proxy)["push"]["msgs"] == 2
 
 
@@ -432,8 +436,10 @@ def test_the_proxy_can_replace_the_broker_on_its_tls_port(make_broker, work):
         404,
     ]
     broker.session.headers.update({"Authorization": key, "x-queen-cp-token": CP_TOKEN})
-    assert push(broker).ok and "raft" in broker.get("/health").json() and broker.get("/metrics").ok
-    assert outcome(broker.session.post(broker.url(PUSH), headers={"Origin": "https://other.example"}, timeout=60)) == (
+    assert post_items(broker).ok and "raft" in broker.get("/health").json() and broker.get("/metrics").ok
+    assert status_and_code(
+        broker.session.post(broker.url(PUSH), headers={"Origin": "https://other.example"}, timeout=60)
+    ) == (
         403,
         "cross_site_request",
     )
@@ -449,7 +455,8 @@ def test_nodes_share_keys_and_usage_and_spool_what_they_cannot_store(work):
         for proxy in (second, third):
             # A node gives up waiting for its directory after a second, so only a faster rejection is wrong.
             answer = wait_until(
-                lambda: push(tenant.through(proxy)), lambda pushed: pushed.ok or pushed.elapsed.total_seconds() < 1
+                lambda: post_items(tenant.through(proxy)),
+                lambda pushed: pushed.ok or pushed.elapsed.total_seconds() < 1,
             )
             assert answer.ok
         assert second.broker.terminate() == 0
@@ -460,8 +467,11 @@ def test_nodes_share_keys_and_usage_and_spool_what_they_cannot_store(work):
             node.settings["QUEEN_PROXY_METER_FLUSH_MS"] = "100"
         # Without a leader, a restarted node cannot know whether the key has been revoked.
         third.broker.spawn()
-        wait_until(lambda: is_listening(third))
-        assert outcome(tenant.through(third).get("/openapi.json")) == (503, "unavailable")  # this route needs no leader
+        wait_until(lambda: is_serving(third))
+        assert status_and_code(tenant.through(third).get("/openapi.json")) == (
+            503,
+            "unavailable",
+        )  # this route needs no leader
         cluster.start()
         wait_until(lambda: not list((third.broker.directory / "proxy-spool").iterdir()))
         first = Proxy(first.broker).wait_ready()

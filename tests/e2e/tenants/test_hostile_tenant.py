@@ -5,11 +5,13 @@ import contextlib
 import socket
 import uuid
 
-import kv_ops
 import pytest
 import zstandard
+
+import kv_ops
+from api_errors import status_and_code
 from harness import Broker
-from login import PASSWORD, SESSION_SECRET, log_in, outcome, post_login
+from login import PASSWORD, SESSION_SECRET, log_in, post_login
 from proxy import start_proxy
 from tenant_sinks import NODE_SETTINGS
 from waiting import wait_until
@@ -101,14 +103,14 @@ def ways_to_add_rows(tenant) -> dict:
 def test_deleting_a_queue_does_not_free_the_name_that_a_timer_holds(proxy):
     tenant = new_tenant(proxy, max_queues=1)
     assert tenant.post("/api/v1/timers", [timer("a")]).ok and tenant.request("DELETE", "/api/v1/resources/queues/a").ok
-    assert outcome(tenant.post("/api/v1/timers", [timer("b")])) == (403, "quota_exceeded")
+    assert status_and_code(tenant.post("/api/v1/timers", [timer("b")])) == (403, "quota_exceeded")
 
 
 def test_rows_are_limited_in_size_and_number(proxy):
     ways = ways_to_add_rows(new_tenant(proxy, max_payload_bytes=100, max_batch_items=2))
     for name, way in ways.items():
-        assert outcome(way(["x" * 101])) == TOO_LARGE and way(["x", "x"]).ok, name
-    assert outcome(ways["positions"](["x"] * 3)) == outcome(ways["state"](["x"] * 3)) == TOO_LARGE
+        assert status_and_code(way(["x" * 101])) == TOO_LARGE and way(["x", "x"]).ok, name
+    assert status_and_code(ways["positions"](["x"] * 3)) == status_and_code(ways["state"](["x"] * 3)) == TOO_LARGE
 
 
 def test_rows_are_measured(proxy):
@@ -120,7 +122,7 @@ def test_rows_are_measured(proxy):
     assert tenant.post("/api/v1/ack", ack_of(message, status="dlq", error="x" * 4000)).json()[0]["dlq"]
     # The dead letter is not counted on admission, so only a measurement of all four exceeds this.
     set_limits(tenant, max_retained_bytes=16_000)
-    wait_until(lambda: outcome(tenant.post(TRANSACTION, {})) == OVER_STORAGE)
+    wait_until(lambda: status_and_code(tenant.post(TRANSACTION, {})) == OVER_STORAGE)
 
 
 def test_a_tenant_over_its_storage_adds_no_rows_but_consumes_with_its_groups(proxy):
@@ -136,7 +138,7 @@ def test_a_tenant_over_its_storage_adds_no_rows_but_consumes_with_its_groups(pro
         tenant.post("/api/v1/ephemeral/configure", {"queue": "new"}),
         tenant.post("/api/v1/locks", {"operations": [{"op": "acquire", "name": "l", "ttlSeconds": 60}]}),
     ]
-    assert [outcome(response) for response in refused] == [OVER_STORAGE] * len(refused)
+    assert [status_and_code(response) for response in refused] == [OVER_STORAGE] * len(refused)
     assert tenant.ack_all(tenant.pop("q"))[0]["success"] and tenant.post("/api/v1/configure", {"queue": "q"}).ok
     assert tenant.post("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "h"}).ok
     message = tenant.pop("q", consumerGroup="g0")["messages"][0]
@@ -183,7 +185,7 @@ def test_unread_responses_stop_further_requests(proxy):
         client.sendall(
             f"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: {tenant.slug}\r\nAuthorization: {tenant.key}\r\n\r\n".encode()
         )
-        wait_until(lambda: outcome(tenant.get("/api/v1/dlq")) == (429, "rate_limited"))
+        wait_until(lambda: status_and_code(tenant.get("/api/v1/dlq")) == (429, "rate_limited"))
     assert (
         len(
             wait_until(lambda: tenant.get("/api/v1/pop/queue/q"), lambda popped: popped.status_code == 200).json()[
@@ -203,16 +205,16 @@ def ephemeral_push(tenant, queue: str = "q", partition: str = "p", payload=1, co
 
 def test_ephemeral_queues_are_limited_in_number_and_memory(proxy):
     tenant = new_tenant(proxy, max_queues=1)
-    assert outcome(ephemeral_push(tenant, payload="x" * EPHEMERAL_SHARE)) == EPHEMERAL_FULL
+    assert status_and_code(ephemeral_push(tenant, payload="x" * EPHEMERAL_SHARE)) == EPHEMERAL_FULL
     assert (
-        outcome(ephemeral_push(tenant, "other"))
-        == outcome(tenant.post("/api/v1/ephemeral/configure", {"queue": "other"}))
+        status_and_code(ephemeral_push(tenant, "other"))
+        == status_and_code(tenant.post("/api/v1/ephemeral/configure", {"queue": "other"}))
         == EPHEMERAL_FULL
     )
     assert ephemeral_push(tenant, count=5000).ok  # 5,000 bytes of payload, and more than the share with their overhead
     assert (
-        outcome(ephemeral_push(tenant))
-        == outcome(tenant.get("/api/v1/ephemeral/pop", queue="q", group="new"))
+        status_and_code(ephemeral_push(tenant))
+        == status_and_code(tenant.get("/api/v1/ephemeral/pop", queue="q", group="new"))
         == EPHEMERAL_FULL
     )
     assert tenant.get("/api/v1/ephemeral/pop", queue="q").json()["messages"] and ephemeral_push(new_tenant(proxy)).ok
@@ -230,7 +232,7 @@ def test_the_people_of_a_suspended_tenant_can_only_look_and_revoke(proxy):
         ("GET", "/auth/session-token"),
         ("POST", "/auth/password"),
     ]:
-        assert outcome(admin.request(method, path)) == (403, "cluster_suspended"), path
+        assert status_and_code(admin.request(method, path)) == (403, "cluster_suspended"), path
     assert all(admin.get(path).ok for path in ("/auth/me", "/api/console/overview", KEYS, MEMBERS))
     assert admin.request("DELETE", f"{KEYS}/{tenant.ids['key_id']}").ok
 
@@ -288,7 +290,7 @@ def test_a_sink_is_limited_by_the_plan_and_its_state_is_hidden(proxy):
     ]
     read = {**kv_ops.get(), "ns": "queen-s3"}
     assert {
-        outcome(response)
+        status_and_code(response)
         for response in (
             tenant.post("/api/v1/resources/kv/list", {"namespace": "queen-s3"}),
             tenant.get("/api/v1/kv/queen-s3/k"),

@@ -8,11 +8,13 @@ import uuid
 import jwt
 import pytest
 import requests
-from cluster import Cluster
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+from api_errors import status_and_code
+from cluster import Cluster
 from harness import Broker
-from login import PASSWORD, SESSION_SECRET, cookie_of, log_in, outcome, post_login, with_headers
+from login import PASSWORD, SESSION_SECRET, cookie_of, log_in, post_login, with_headers
 from proxy import start_proxies, start_proxy
 from waiting import wait_until
 
@@ -108,7 +110,7 @@ def test_parallel_guesses_from_many_addresses_get_only_the_free_failures(tenant,
         )
     assert sorted(one.status_code for one in responses) == [401] * 3 + [429] * 5
     blocked = post_login(tenant, email)
-    assert outcome(blocked) == (429, "rate_limited") and int(blocked.headers["Retry-After"]) > 0
+    assert status_and_code(blocked) == (429, "rate_limited") and int(blocked.headers["Retry-After"]) > 0
 
 
 def test_guesses_at_many_accounts_block_only_their_network(tenant, email):
@@ -173,7 +175,7 @@ def test_logout_ends_the_session_and_its_tokens_but_not_other_sessions(tenant):
     user, other = log_in(tenant), log_in(tenant)
     bearer = short_token(user)
     assert me(bearer) == 200
-    assert outcome(bearer.request("GET", "/auth/session-token")) == (403, "forbidden")
+    assert status_and_code(bearer.request("GET", "/auth/session-token")) == (403, "forbidden")
 
     assert "Max-Age=0" in user.request("POST", "/auth/logout").headers["Set-Cookie"]
     assert (me(user), me(bearer), me(other)) == (401, 401, 200)
@@ -187,8 +189,8 @@ def test_a_password_change_needs_the_old_password_and_ends_older_sessions(tenant
     def change(current, new):
         return user.request("POST", "/auth/password", {"current_password": current, "new_password": new})
 
-    assert outcome(change("wrong password", "a new password")) == (403, "forbidden")
-    assert outcome(change(PASSWORD, "short")) == (400, "invalid")
+    assert status_and_code(change("wrong password", "a new password")) == (403, "forbidden")
+    assert status_and_code(change(PASSWORD, "short")) == (400, "invalid")
     renewed = with_headers(tenant, Cookie=cookie_of(change(PASSWORD, "a new password")))
     assert (me(user), me(other), me(renewed)) == (401, 401, 200)
     assert (post_login(tenant, email).status_code, post_login(tenant, email, "a new password").status_code) == (
@@ -215,7 +217,7 @@ def test_a_request_without_a_session_is_rejected_before_its_body(proxy, path):
 def test_without_a_signing_key_login_names_the_setting(make_broker):
     tenant = start_proxy(make_broker()).provision("acme", password=PASSWORD)
     response = post_login(tenant, "admin@acme.example")
-    assert outcome(response) == (503, "login_disabled") and "QUEEN_PROXY_JWT_SECRET" in response.text
+    assert status_and_code(response) == (503, "login_disabled") and "QUEEN_PROXY_JWT_SECRET" in response.text
     assert tenant.request("GET", "/.well-known/jwks.json").json() == {"keys": []}
 
 

@@ -6,6 +6,7 @@ import json
 import re
 
 import pytest
+
 from harness import Broker
 from login import PASSWORD, SESSION_SECRET, log_in, with_headers
 from proxy import ALL_SCOPES, start_proxy

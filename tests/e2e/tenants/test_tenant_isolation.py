@@ -8,9 +8,12 @@ import uuid
 
 import pytest
 import zstandard
-from login import PASSWORD, SESSION_SECRET, log_in, outcome
+
+from api_errors import status_and_code
+from login import PASSWORD, SESSION_SECRET, log_in
 from memory import anonymous_mib, peak_resident_mib
 from proxy import start_proxy
+from queue_ops import configure
 from waiting import wait_until
 
 LIMIT_BYTES = 32 << 20  # an eighth of the node
@@ -49,14 +52,17 @@ def test_keys_cannot_fill_the_node(proxy):
     responses = [change_keys(hostile, batch, op="put", value="x" * 65_000, forever=True) for batch in range(45)]
     assert other.post("/api/v1/push", MESSAGE).status_code == 201
     assert [response.status_code for response in responses] == [200] * 8 + [403] * 37
-    assert outcome(responses[-1]) == OVER_MEMORY and str(LIMIT_BYTES) in responses[-1].text
+    assert status_and_code(responses[-1]) == OVER_MEMORY and str(LIMIT_BYTES) in responses[-1].text
     put = {"op": "put", "ns": "n", "value": "x" * 9000, "forever": True}
     wait_until(
-        lambda: outcome(hostile.post("/api/v1/kv", {"operations": [{**put, "key": uuid.uuid4().hex}]})) == OVER_MEMORY
+        lambda: (
+            status_and_code(hostile.post("/api/v1/kv", {"operations": [{**put, "key": uuid.uuid4().hex}]}))
+            == OVER_MEMORY
+        )
     )
     wide = {"items": [{"queue": "q", "payload": 1}] * 1000}
     for path, body in (("push", wide), ("transaction", {"operations": [{"type": "push", **wide}]})):
-        assert outcome(hostile.post(f"/api/v1/{path}", body)) == OVER_MEMORY
+        assert status_and_code(hostile.post(f"/api/v1/{path}", body)) == OVER_MEMORY
 
     used = memory_of(hostile)
     assert LIMIT_BYTES - 10_000 < used <= LIMIT_BYTES
@@ -74,7 +80,7 @@ def test_keys_cannot_fill_the_node(proxy):
     proxy.broker.start()
     proxy.wait_ready()
     hostile = hostile.through(proxy)
-    assert memory_of(hostile) == used and outcome(hostile.post("/api/v1/push", wide)) == OVER_MEMORY
+    assert memory_of(hostile) == used and status_and_code(hostile.post("/api/v1/push", wide)) == OVER_MEMORY
 
     assert (
         hostile.ack_all(hostile.pop("q", batch=1))[0]["success"]
@@ -106,7 +112,9 @@ def test_compressed_timers_cannot_fill_the_node(proxy, path):
             f"/api/v1/{path}", json.dumps(some if path == "timers" else {"timers": some})
         )
 
-    assert outcome(schedule(timers)) == (413, "body_too_large"), "with its copies, it is above the limit of one request"
+    assert status_and_code(schedule(timers)) == (413, "body_too_large"), (
+        "with its copies, it is above the limit of one request"
+    )
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
         responses = list(pool.map(schedule, [timers[:18]] * 50))
     assert {response.status_code for response in responses} <= {200, 429} and any(response.ok for response in responses)
@@ -163,8 +171,8 @@ def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
     for client in (hostile, proxy.broker):
         for path, body in too_many.items():
             response = client.post(path, body)
-            assert outcome(response) == (413, "body_too_large") and "more than 10000 elements" in response.text
-    assert outcome(hostile.post("/api/v1/transaction", {"positions": [{}] * 10_001})) == (413, "body_too_large")
+            assert status_and_code(response) == (413, "body_too_large") and "more than 10000 elements" in response.text
+    assert status_and_code(hostile.post("/api/v1/transaction", {"positions": [{}] * 10_001})) == (413, "body_too_large")
 
 
 def add_groups(client, queue: str, first: int, count: int):
@@ -181,8 +189,8 @@ def test_a_queue_has_at_most_a_thousand_groups(proxy):
     responses = [add_groups(hostile, "q", first, 1000) for first in range(0, 20_000, 1000)]
     assert [response.status_code for response in responses] == [200] + [403] * 19
     assert (
-        outcome(responses[1])
-        == outcome(hostile.get("/api/v1/pop/queue/q", consumerGroup="new"))
+        status_and_code(responses[1])
+        == status_and_code(hostile.get("/api/v1/pop/queue/q", consumerGroup="new"))
         == (403, "too_many_groups")
     )
     assert "QUEEN_GROUPS_PER_QUEUE_MAX (1000)" in responses[1].text
@@ -201,7 +209,7 @@ def test_a_push_to_many_groups_is_planned_in_steps(proxy):
         hostile.push([items[8 * queue]])
         assert add_groups(hostile, f"q{queue}", 0, 1000).json()["success"]
     response = hostile.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]})
-    assert outcome(response) == (400, "too_large") and "consumer groups in total" in response.text
+    assert status_and_code(response) == (400, "too_large") and "consumer groups in total" in response.text
 
     def applied() -> int:
         return proxy.broker.get("/health").json()["raft"]["applied"]
@@ -231,9 +239,7 @@ def test_records_that_are_kept_beyond_retention_count_as_storage(make_broker, ke
         tenant.ack_all(leased, status="dlq")
     tenant.push([{"queue": "q", "payload": "x" * 200_000}])
     wait_until(lambda: stored_bytes() > 500_000, interval=0.3)
-    assert tenant.post(
-        "/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}}
-    ).ok
+    configure(tenant, "q", retentionEnabled=True, retentionSeconds=1)
     assert 300_000 < wait_until(stored_bytes, lambda used: used < 500_000, interval=0.3) < 310_000
     if keeper == "dead letters":
         assert tenant.request("DELETE", "/api/v1/dlq?queue=q").ok

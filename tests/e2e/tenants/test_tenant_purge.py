@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 import requests
+
 from cluster import Cluster
 from harness import QUEENCTL, TENANT, Broker, new_session
 from waiting import wait_until

@@ -7,6 +7,7 @@ import re
 import uuid
 
 import pytest
+
 from harness import ROOT, Broker, data_keys
 from ports import free_port
 from proxy import Proxy, start_proxy
@@ -44,7 +45,7 @@ def s3(tenant, method: str, body=None):
     return tenant.proxy.cp(method, f"/clusters/{tenant.slug}/s3", body)
 
 
-def put(tenant, body: dict) -> dict:
+def put_sink(tenant, body: dict) -> dict:
     return tenant.proxy.cp_ok("PUT", f"/clusters/{tenant.slug}/s3", body)
 
 
@@ -55,7 +56,7 @@ def refusal(response) -> tuple[int, str]:
 
 def test_a_sink_is_stored_redacted_replaced_and_removed(proxy, tenant):
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
-    first = put(tenant, {**BODY, "format": "parquet"})
+    first = put_sink(tenant, {**BODY, "format": "parquet"})
     assert (
         first
         == stored_sink(tenant)
@@ -70,10 +71,10 @@ def test_a_sink_is_stored_redacted_replaced_and_removed(proxy, tenant):
         }
     )
 
-    replaced = put(tenant, {**CONFIG, "enabled": False})
+    replaced = put_sink(tenant, {**CONFIG, "enabled": False})
     assert replaced["config"] == CONFIG and replaced["updatedAt"] > first["updatedAt"]
-    assert put(tenant, {"enabled": False, "secretKey": None, **dict(reversed(CONFIG.items()))}) == replaced
-    assert put(tenant, BODY)["updatedAt"] > replaced["updatedAt"]
+    assert put_sink(tenant, {"enabled": False, "secretKey": None, **dict(reversed(CONFIG.items()))}) == replaced
+    assert put_sink(tenant, BODY)["updatedAt"] > replaced["updatedAt"]
 
     assert [s3(tenant, "DELETE").json() for _ in range(2)] == [
         {"cluster": tenant.slug, "removed": removed} for removed in (True, False)
@@ -129,12 +130,12 @@ def test_settings_are_checked_by_the_rules_of_the_sink(tenant):
 
 
 def test_the_stored_secret_is_not_used_with_another_endpoint_or_access_key(tenant):
-    stored = put(tenant, BODY)
+    stored = put_sink(tenant, BODY)
     for change in ({"endpoint": "http://127.0.0.1:10"}, {"endpoint": "https://127.0.0.1:9"}, {"accessKey": "other"}):
         response = s3(tenant, "PUT", {**CONFIG, **change})
         assert refusal(response) == (400, "invalid") and "secretKey is required" in response.text
     assert stored_sink(tenant) == stored
-    assert put(tenant, {**BODY, "endpoint": "http://127.0.0.1:10"})["config"]["endpoint"] == "http://127.0.0.1:10"
+    assert put_sink(tenant, {**BODY, "endpoint": "http://127.0.0.1:10"})["config"]["endpoint"] == "http://127.0.0.1:10"
 
 
 def test_concurrent_writes_succeed_or_conflict(proxy, tenant):
@@ -149,8 +150,8 @@ def test_concurrent_writes_succeed_or_conflict(proxy, tenant):
 
 def test_a_tenant_that_is_being_deleted_takes_no_sink_and_a_purge_removes_its_own(proxy, tenant):
     neighbour = proxy.provision(tenant.slug + "-neighbour")
-    kept = put(neighbour, BODY)
-    put(tenant, BODY)
+    kept = put_sink(neighbour, BODY)
+    put_sink(tenant, BODY)
     proxy.cp_ok("PUT", f"/tenants/{tenant.slug}/status", {"status": "deleting"})
     assert refusal(s3(tenant, "PUT", {"format": "csv"})) == (409, "deleting")
     assert s3(tenant, "GET").status_code == 200
@@ -164,11 +165,11 @@ def test_the_example_of_the_guide_mirrors_a_queue_until_it_is_disabled(proxy, te
         re.search(r"-d '(\{.*?\})'", (ROOT / "docs/guides/tenant-buckets.md").read_text(), re.DOTALL)[1]
     )
     body = {**example, **bucket.server_info, "bucket": bucket.name, "pathStyle": True, "maxWindowMs": 1000}
-    put(tenant, body)
+    put_sink(tenant, body)
     tenant.push([{"queue": "orders", "payload": 1}])
     keys = wait_until(lambda: data_keys(bucket.keys()), explain=proxy.broker.log_tail)
     assert keys[0].startswith(f"queen/tenant={tenant.ids['broker_tenant_uuid']}/queue=orders/")
-    put(tenant, {**body, "enabled": False})
+    put_sink(tenant, {**body, "enabled": False})
     wait_no_sink(proxy.broker, tenant.slug)
 
 
@@ -189,7 +190,7 @@ def test_a_node_that_lacks_a_prerequisite_says_which(make_broker, settings, put_
 def test_writing_a_sink_back_moves_its_secret_to_the_current_encryption_key(make_broker, bucket):
     proxy = start_proxy(make_broker(**NODE_SETTINGS))
     tenant, broker = proxy.provision("acme"), proxy.broker
-    before = put(tenant, sink_body(bucket))
+    before = put_sink(tenant, sink_body(bucket))
 
     def restart(**keys: str) -> None:
         broker.kill9()
@@ -197,8 +198,8 @@ def test_writing_a_sink_back_moves_its_secret_to_the_current_encryption_key(make
         proxy.wait_ready()
 
     restart(QUEEN_ENCRYPTION_OLD_KEYS=ENCRYPTION_KEY)
-    after = put(tenant, before["config"])
+    after = put_sink(tenant, before["config"])
     assert after["encryptionKeyId"] != before["encryptionKeyId"]
-    assert put(tenant, before["config"]) == after
+    assert put_sink(tenant, before["config"]) == after
     restart()
     wait_sink(broker, "acme", lambda sink: sink["phase"] == "running" and sink["bucket"]["reachable"])
