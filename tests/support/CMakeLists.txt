@@ -5,6 +5,7 @@ add_library(test_support STATIC
   memory_checkpoint.cc
   memory_object_store.cc
   ram_disk.cc
+  recording_server.cc
   ${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc)
 # It holds the checkout's path, which would keep the other sources out of the compiler cache.
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

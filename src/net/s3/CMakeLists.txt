@@ -27,7 +27,6 @@ if(BUILD_TESTING)
     tests/errors_test.cc
     tests/http_client_test.cc
     tests/memory_store_test.cc
-    tests/recording_server.cc
     tests/request_limiter_test.cc
     tests/untrusted_endpoint_test.cc)
   target_link_libraries(s3_tests PRIVATE CURL::libcurl)

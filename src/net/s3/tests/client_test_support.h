@@ -11,7 +11,7 @@
 #include "s3/digests.h"
 #include "s3/object_store.h"
 #include "s3/request_limiter.h"
-#include "s3/tests/recording_server.h"
+#include "support/recording_server.h"
 
 namespace queen::s3 {
 

@@ -5,7 +5,7 @@
 #include <future>
 
 #include "s3/request_limiter.h"
-#include "s3/tests/recording_server.h"
+#include "support/recording_server.h"
 
 namespace queen::s3 {
 namespace {

@@ -1,4 +1,4 @@
-#include "s3/tests/recording_server.h"
+#include "support/recording_server.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -12,7 +12,7 @@
 #include "base/invariant.h"
 #include "base/text.h"
 
-namespace queen::s3 {
+namespace queen {
 namespace {
 
 constexpr int kPollMs = 5;
@@ -175,4 +175,4 @@ bool RecordingServer::send_reply(int fd, const ServerReply& reply, bool is_head)
   return true;
 }
 
-}  // namespace queen::s3
+}  // namespace queen

@@ -10,7 +10,7 @@
 #include <thread>
 #include <vector>
 
-namespace queen::s3 {
+namespace queen {
 
 struct NamedValue {
   std::string name;
@@ -87,4 +87,4 @@ class RecordingServer {
   std::thread thread_;
 };
 
-}  // namespace queen::s3
+}  // namespace queen
