@@ -9,7 +9,7 @@ LAYERS = [  # from the lowest
     ("base",),
     ("json",),
     ("wire",),
-    ("disk", "config", "compression"),
+    ("disk", "config", "compression", "http_client"),
     ("record_batch",),
     ("store", "qlog", "lake", "s3", "http", "peer", "crypto"),
     ("machine", "replica", "auth", "iceberg", "schema", "ephemeral"),

@@ -1,4 +1,5 @@
 add_subdirectory(http)
+add_subdirectory(http_client)
 add_subdirectory(auth)
 add_subdirectory(peer)
 add_subdirectory(s3)

@@ -13,7 +13,6 @@ queen_add_module(base
   shared_bytes.cc
   table_hash.cc
   text.cc
-  trust_store.cc
   async/executor.cc
   async/fair_pool.cc
   async/frame_pool.cc

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <boost/url/parse.hpp>
 
-#include "s3/link_local.h"
+#include "http_client/link_local.h"
 #include "wire/json.h"
 
 namespace queen::schema {
@@ -162,7 +162,7 @@ Status check_registry_url(const std::string& url, bool untrusted) {
   if (!parsed || (parsed->scheme() != "http" && parsed->scheme() != "https") || parsed->host().empty() ||
       parsed->has_userinfo() || parsed->has_query() || (parsed->has_port() && parsed->port_number() == 0))
     return Error{Errc::invalid, "must be http(s)://host[:port][/path], without credentials or a query"};
-  if (untrusted && s3::is_link_local_or_metadata(parsed->host_address()))
+  if (untrusted && http_client::is_link_local_or_metadata(parsed->host_address()))
     return Error{Errc::invalid, "must not be a link-local or metadata address"};
   return {};
 }

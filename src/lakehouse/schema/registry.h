@@ -31,7 +31,8 @@ class Registry {
 };
 
 // Checks for `http(s)://host[:port][/path]`. With `untrusted`, also refuses the literal addresses of
-// s3/link_local.h. Errors: invalid (the message follows the name of a setting, and does not quote the URL).
+// http_client/link_local.h. Errors: invalid (the message follows the name of a setting, and does not quote
+// the URL).
 Status check_registry_url(const std::string& url, bool untrusted);
 
 // `url` has passed check_registry_url(). `http` is usually s3::make_http_client(), which takes the

@@ -79,7 +79,7 @@ queen_add_module(sink
   window/window_engine.cc)
 target_link_libraries(queen_sink
   PUBLIC queen_crypto queen_config queen_broker queen_iceberg queen_json queen_lake queen_s3 queen_schema queen_wire
-  PRIVATE queen_compression simdjson::simdjson zstd::libzstd)
+  PRIVATE queen_compression queen_http_client simdjson::simdjson zstd::libzstd)
 if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
   # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.
   set_target_properties(queen_sink PROPERTIES UNITY_BUILD_BATCH_SIZE 5)

@@ -4,7 +4,6 @@ queen_add_module(s3
   digests.cc
   directory.cc
   http_client.cc
-  link_local.cc
   request_limiter.cc
   detail/call.cc
   detail/call_queue.cc
@@ -14,9 +13,10 @@ queen_add_module(s3
   detail/transfer.cc
   detail/upload.cc
   detail/xml.cc)
+# The headers of the SDK's HTTP client include those of libcurl.
 target_link_libraries(queen_s3
   PUBLIC queen_base queen_disk
-  PRIVATE aws-cpp-sdk-s3 aws-cpp-sdk-core CURL::libcurl OpenSSL::Crypto)
+  PRIVATE queen_http_client aws-cpp-sdk-s3 aws-cpp-sdk-core CURL::libcurl OpenSSL::Crypto)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(s3

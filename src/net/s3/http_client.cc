@@ -1,15 +1,11 @@
 #include "s3/http_client.h"
 
-#include <curl/curl.h>
-#include <fmt/format.h>
-#include <sys/socket.h>
-
 #include <deque>
 
 #include "base/mutex.h"
-#include "base/trust_store.h"
+#include "http_client/client.h"
 #include "s3/detail/sdk.h"
-#include "s3/link_local.h"
+#include "s3/detail/transfer.h"
 #include "s3/request_limiter.h"
 
 namespace queen::s3 {
@@ -22,112 +18,30 @@ Error no_reply(std::string why) {
   return {Errc::unavailable, std::move(why)};
 }
 
-// One request on its own connection. The multi interface lets another thread interrupt it.
-class HttpExchange {
- public:
-  HttpExchange(const HttpSettings& settings, const HttpRequest& request)
-      : settings_(settings), request_(request) {
-    option(CURLOPT_URL, request.url.c_str());
-    option(CURLOPT_PATH_AS_IS, 1L);
-    option(CURLOPT_PROTOCOLS_STR, "http,https");
-    option(CURLOPT_USERAGENT, "queen");
-    option(CURLOPT_NOSIGNAL, 1L);
-    option(CURLOPT_QUICK_EXIT, 1L);  // a cancelled request does not wait for the name server
-    option(CURLOPT_TIMEOUT_MS, static_cast<long>(settings.timeout_us / 1000));
-    option(CURLOPT_WRITEFUNCTION, &on_body);
-    option(CURLOPT_WRITEDATA, this);
-    option(CURLOPT_OPENSOCKETFUNCTION, &on_open_socket);
-    option(CURLOPT_OPENSOCKETDATA, this);
-    if (settings.untrusted_endpoint) option(CURLOPT_PROXY, "");
-    const std::string ca_file = ca_file_or_system_bundle(settings.ca_file);
-    option(CURLOPT_CAINFO, ca_file.empty() ? nullptr : ca_file.c_str());
-    option(CURLOPT_CAPATH, kSystemCaDirectory);
-    curl_blob pem{const_cast<char*>(settings.ca_pem.data()), settings.ca_pem.size(), CURL_BLOB_COPY};
-    if (pem.len > 0) option(CURLOPT_CAINFO_BLOB, &pem);
-    if (!settings.user.empty() || !settings.password.empty()) log_in(settings.user, settings.password);
-    for (const std::string& header : request.headers) add_header(header);
-    if (request.body) {
-      option(CURLOPT_POSTFIELDSIZE, static_cast<long>(request.body->size()));
-      option(CURLOPT_POSTFIELDS, request.body->data());
-    }
+http_client::Request client_request(const HttpSettings& settings, const HttpRequest& request) {
+  http_client::Request out{.url = request.url,
+                           .headers = request.headers,
+                           .response_bytes_max = request.response_bytes_max,
+                           .timeout_ms = settings.timeout_us / 1000};
+  if (request.body) {
+    out.method = "POST";
+    out.body = *request.body;
   }
-  HttpExchange(const HttpExchange&) = delete;
-  HttpExchange& operator=(const HttpExchange&) = delete;
-  ~HttpExchange() {
-    curl_multi_remove_handle(multi_, easy_);
-    curl_easy_cleanup(easy_);
-    curl_multi_cleanup(multi_);
-    curl_slist_free_all(headers_);
-  }
+  if (!settings.user.empty() || !settings.password.empty())
+    out.login = http_client::BasicLogin{.user = settings.user, .password = settings.password};
+  return out;
+}
 
-  void sign(const Aws::Auth::AWSCredentials& keys) {
-    option(CURLOPT_PATH_AS_IS, 0L);  // libcurl refuses to sign otherwise
-    option(CURLOPT_AWS_SIGV4,
-           fmt::format("aws:amz:{}:{}", settings_.aws.region, settings_.aws_service).c_str());
-    log_in(keys.GetAWSAccessKeyId(), keys.GetAWSSecretKey());
-    if (!keys.GetSessionToken().empty()) add_header("X-Amz-Security-Token: " + keys.GetSessionToken());
-    check_one_line(keys.GetAWSAccessKeyId() + settings_.aws.region);
-  }
+// Each request has its own connection.
+Result<HttpReply> send_once(const HttpSettings& settings, const http_client::Request& request) {
+  http_client::Policy policy = endpoint_policy(settings.untrusted_endpoint, settings.ca_file);
+  policy.ca_pem = settings.ca_pem;
 
-  Result<HttpReply> run(const std::stop_token& stop) {
-    option(CURLOPT_HTTPHEADER, headers_);
-    if (!prepared_ || curl_multi_add_handle(multi_, easy_) != CURLM_OK)
-      return no_reply("the request could not be prepared; check the URL and the credentials");
-    const std::stop_callback wake(stop, [this] { curl_multi_wakeup(multi_); });
-    int count = 0;
-    while (!stop.stop_requested() && curl_multi_perform(multi_, &count) == CURLM_OK && count > 0)
-      curl_multi_poll(multi_, nullptr, 0, 1000, nullptr);
-    const CURLMsg* const finished = curl_multi_info_read(multi_, &count);
-    if (finished == nullptr) return no_reply("cancelled");
-    if (finished->data.result != CURLE_OK && !reply_.too_large)
-      return no_reply(blocked_ ? "the host has a link-local or metadata address, which is not allowed"
-                               : curl_easy_strerror(finished->data.result));
-    long status = 0;
-    curl_easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &status);
-    reply_.status = static_cast<int>(status);
-    return std::move(reply_);
-  }
-
- private:
-  template <class Value>
-  void option(CURLoption name, Value value) {
-    if (curl_easy_setopt(easy_, name, value) != CURLE_OK) prepared_ = false;
-  }
-  void log_in(const std::string& user, const std::string& password) {
-    option(CURLOPT_USERNAME, user.c_str());
-    option(CURLOPT_PASSWORD, password.c_str());
-  }
-  void check_one_line(std::string_view text) {
-    if (text.find_first_of("\r\n") != std::string_view::npos) prepared_ = false;
-  }
-  void add_header(const std::string& header) {
-    check_one_line(header);
-    headers_ = curl_slist_append(headers_, header.c_str());
-  }
-
-  static std::size_t on_body(char* data, std::size_t /*one*/, std::size_t bytes, void* context) {
-    auto& self = *static_cast<HttpExchange*>(context);
-    const std::size_t taken = std::min(bytes, self.request_.response_bytes_max - self.reply_.body.size());
-    self.reply_.body.append(data, taken);
-    self.reply_.too_large = taken < bytes;
-    return taken;
-  }
-  static curl_socket_t on_open_socket(void* context, curlsocktype /*purpose*/, curl_sockaddr* address) {
-    auto& self = *static_cast<HttpExchange*>(context);
-    self.blocked_ = self.settings_.untrusted_endpoint && is_link_local_or_metadata(address->addr);
-    if (self.blocked_) return CURL_SOCKET_BAD;
-    return ::socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
-  }
-
-  const HttpSettings& settings_;
-  const HttpRequest& request_;
-  CURLM* const multi_ = curl_multi_init();
-  CURL* const easy_ = curl_easy_init();
-  curl_slist* headers_ = nullptr;
-  bool prepared_ = true;
-  bool blocked_ = false;
-  HttpReply reply_;
-};
+  auto response = http_client::Client({.policy = std::move(policy)}).send(request);
+  if (!response) return no_reply(response.error().summary);
+  return HttpReply{
+      .status = response->status, .body = std::move(response->body), .too_large = response->too_large};
+}
 
 class QueuedHttpClient final : public HttpClient {
  public:
@@ -177,16 +91,21 @@ class QueuedHttpClient final : public HttpClient {
     const std::stop_callback of_client(cancelled_.get_token(), stop), of_request(request.stop, stop);
     if (credentials_) credentials_->refresh(either.get_token());
     if (either.stop_requested()) return no_reply("cancelled");
-    HttpExchange exchange(settings_, request);
+
+    http_client::Request outgoing = client_request(settings_, request);
+    outgoing.stop = either.get_token();
     if (credentials_) {
       const Aws::Auth::AWSCredentials keys = credentials_->GetAWSCredentials();
       if (keys.IsEmpty()) return no_reply("no AWS credentials were found");
-      exchange.sign(keys);
+      outgoing.signing = http_client::AwsSigning{.region = settings_.aws.region,
+                                                 .service = settings_.aws_service,
+                                                 .access_key = keys.GetAWSAccessKeyId(),
+                                                 .secret_key = keys.GetAWSSecretKey(),
+                                                 .session_token = keys.GetSessionToken()};
     }
-    return exchange.run(either.get_token());
+    return send_once(settings_, outgoing);
   }
 
-  const std::shared_ptr<Sdk> sdk_ = Sdk::get();  // initialises libcurl
   HttpSettings settings_;
   std::optional<ClientCredentials> credentials_;
   std::stop_source cancelled_;

@@ -15,7 +15,8 @@
 namespace queen::s3 {
 
 struct HttpSettings {
-  // For a URL that a tenant chose: ignores the proxy variables, and refuses the addresses of link_local.h.
+  // For a URL that a tenant chose: ignores the proxy variables, and refuses the addresses of
+  // http_client/link_local.h.
   bool untrusted_endpoint = false;
   // Certificates trusted in addition to the system's directory. `ca_pem` takes precedence.
   std::string ca_file;
@@ -57,7 +58,7 @@ class HttpClient {
   virtual void send(HttpRequest request, Done done) = 0;
 };
 
-// Creates a client on libcurl that runs up to four requests at once, on the threads of request_limiter.h.
+// Creates a client that runs up to four requests at once, on the threads of request_limiter.h.
 std::unique_ptr<HttpClient> make_http_client(HttpSettings settings);
 
 }  // namespace queen::s3

@@ -135,7 +135,8 @@ struct BucketSettings {
   Sse sse = Sse::off;
   std::string sse_kms_key_id;
   // For an endpoint that a tenant chose. The client then ignores the proxy variables, does not connect to the
-  // addresses of link_local.h, and quotes only the S3 error code of a response body in its errors.
+  // addresses of http_client/link_local.h, and quotes only the S3 error code of a response body in its
+  // errors.
   bool untrusted_endpoint = false;
 
   bool is_directory() const { return bucket.starts_with('/'); }

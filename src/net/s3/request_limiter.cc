@@ -14,7 +14,7 @@ namespace {
 void set_up_request_thread() {
   pthread_setname_np(pthread_self(), "queen-s3-http");
   run_in_background();
-  // libcurl leaves SIGPIPE alone under CURLOPT_NOSIGNAL, and a TLS library may write to a closed socket.
+  // OpenSSL may write to a closed socket, and libcurl is told not to change the handling of SIGPIPE.
   sigset_t pipes;
   sigemptyset(&pipes);
   sigaddset(&pipes, SIGPIPE);

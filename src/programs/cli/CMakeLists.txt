@@ -16,7 +16,7 @@ queen_add_module(cli_framework
 target_compile_definitions(queen_cli_framework PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 target_link_libraries(queen_cli_framework
   PUBLIC queen_json
-  PRIVATE queen_config queen_disk CURL::libcurl indicators::indicators yaml-cpp::yaml-cpp)
+  PRIVATE queen_config queen_disk queen_http_client indicators::indicators yaml-cpp::yaml-cpp)
 
 # The commands that read or write stored data.
 queen_add_module(cli

@@ -12,7 +12,7 @@
 #include "base/strings.h"
 #include "base/text.h"
 #include "config/reader.h"
-#include "s3/link_local.h"
+#include "http_client/link_local.h"
 #include "schema/registry.h"
 
 namespace queen::sink {
@@ -161,7 +161,7 @@ Status check_endpoint_host(const std::string& field, std::string_view endpoint) 
   if (!is_alphanumeric_or(host, ipv6 ? ":." : "._-"))
     return invalid_document(field + " has an invalid host: use a DNS name in ASCII or an IP address");
   if (host.ends_with('.')) host.remove_suffix(1);
-  if (s3::is_link_local_or_metadata(std::string(host)))
+  if (http_client::is_link_local_or_metadata(std::string(host)))
     return invalid_document(field + " is a link-local or cloud metadata address, which is not allowed");
   return {};
 }

@@ -11,7 +11,6 @@
 #include <utility>
 
 #include "base/mutex.h"
-#include "base/trust_store.h"
 
 namespace queen::s3 {
 namespace {
@@ -133,11 +132,7 @@ std::unique_ptr<Aws::S3::S3Client> Sdk::connect(const ClientSettings& settings,
   config.checksumConfig.responseChecksumValidation = client::ResponseChecksumValidation::WHEN_REQUIRED;
   config.disableExpectHeader = true;
   config.version = Aws::Http::Version::HTTP_VERSION_1_1;
-  config.followRedirects = client::FollowRedirectsPolicy::NEVER;
-  // A proxy has the node's credentials, and would resolve a tenant's host name itself.
-  config.allowSystemProxy = !settings.untrusted_endpoint;
-  config.caFile = ca_file_or_system_bundle(settings.ca_file);
-  config.caPath = kSystemCaDirectory;
+  // Redirects, certificates and proxies are not set here, because Transfer overrides them for each request.
   config.maxConnections = 1;
   config.connectTimeoutMs = 5'000;
   config.requestTimeoutMs = 0;  // Transfer limits the time without progress

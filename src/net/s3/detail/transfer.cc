@@ -3,8 +3,6 @@
 #include <aws/core/client/CoreErrors.h>
 #include <aws/core/http/HttpRequest.h>
 #include <aws/core/http/standard/StandardHttpResponse.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <charconv>
 #include <sstream>
@@ -12,7 +10,6 @@
 
 #include "base/invariant.h"
 #include "s3/detail/xml.h"
-#include "s3/link_local.h"
 
 namespace queen::s3 {
 namespace {
@@ -20,55 +17,48 @@ namespace {
 constexpr std::uint64_t kErrorBodyBytesMax = 64 << 10;
 
 // The SDK reports libcurl's code only in its message: `curlCode: 7, <text>`.
-TransportFailure transport_failure_of(std::string_view message) {
+int curl_code_in(std::string_view message) {
   constexpr std::string_view kPrefix = "curlCode: ";
   int code = 0;
   if (message.starts_with(kPrefix))
     std::from_chars(message.data() + kPrefix.size(), message.data() + message.size(), code);
-  switch (code) {
-    case CURLE_COULDNT_RESOLVE_HOST:
-    case CURLE_COULDNT_RESOLVE_PROXY:
+  return code;
+}
+
+TransportFailure transport_failure_of(http_client::FailureKind kind) {
+  using http_client::FailureKind;
+  switch (kind) {
+    case FailureKind::forbidden_address:
+      return TransportFailure::blocked;
+    case FailureKind::unknown_host:
+    case FailureKind::unknown_proxy:
       return TransportFailure::resolve;
-    case CURLE_COULDNT_CONNECT:
-    case CURLE_OPERATION_TIMEDOUT:  // the only libcurl timeout set is the connect timeout
-    case CURLE_PROXY:
+    case FailureKind::cannot_connect:
+    case FailureKind::timeout:  // the only libcurl timeout set is the connect timeout
+    case FailureKind::proxy_handshake:
       return TransportFailure::connect;
-    case CURLE_SSL_CONNECT_ERROR:
-    case CURLE_PEER_FAILED_VERIFICATION:
-    case CURLE_SSL_CERTPROBLEM:
-    case CURLE_SSL_CIPHER:
-    case CURLE_SSL_CACERT_BADFILE:
-    case CURLE_SSL_ISSUER_ERROR:
-    case CURLE_SSL_INVALIDCERTSTATUS:
+    case FailureKind::tls_handshake:
+    case FailureKind::untrusted_certificate:
+    case FailureKind::unreadable_ca_file:
+    case FailureKind::other_tls:
       return TransportFailure::tls;
     default:
       return TransportFailure::other;
   }
 }
 
-template <class Value>
-void set(CURL* easy, CURLoption option, Value value) {
-  const CURLcode code = curl_easy_setopt(easy, option, value);
-  INVARIANT(code == CURLE_OK, "curl_easy_setopt failed for option {}: {}", static_cast<int>(option),
-            curl_easy_strerror(code));
-}
-
-// libcurl rewinds and resends immediately if a pooled connection closes without a response. Failing the seek
-// fails the attempt instead, so that the retry backoff applies.
-int refuse_seek(void* /*context*/, curl_off_t /*offset*/, int /*origin*/) {
-  return CURL_SEEKFUNC_FAIL;
-}
-
 }  // namespace
+
+http_client::Policy endpoint_policy(bool untrusted_endpoint, const std::string& ca_file) {
+  using http_client::Chooser;
+  return {.chosen_by = untrusted_endpoint ? Chooser::tenant : Chooser::administrator,
+          .verification = http_client::Verification::bundle_and_system_directory,
+          .ca_file = ca_file};
+}
 
 void Transfer::begin(BodyLimit limit, std::stop_token stop) {
   current_ = Current{limit, std::move(stop)};
   current_.response.failure = TransportFailure::host;  // unless the SDK gets as far as prepare()
-}
-
-void Transfer::interrupt() {
-  const MutexLock lock(mutex_);
-  for (const curl_socket_t socket : sockets_) ::shutdown(socket, SHUT_RDWR);
 }
 
 bool Transfer::prepare(Aws::Http::HttpRequest& request) {
@@ -86,21 +76,12 @@ bool Transfer::prepare(Aws::Http::HttpRequest& request) {
   return should_continue();
 }
 
-void Transfer::configure(CURL* easy) {
-  set(easy, CURLOPT_PATH_AS_IS, 1L);  // `.` and `..` in a key are signed verbatim
-  set(easy, CURLOPT_PROTOCOLS_STR, "http,https");
-  set(easy, CURLOPT_COOKIEFILE, static_cast<const char*>(nullptr));
-  set(easy, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
-  set(easy, CURLOPT_UPLOAD_BUFFERSIZE, 256L << 10);
-  set(easy, CURLOPT_QUICK_EXIT, 1L);  // a cancelled request does not wait for the name server
-  set(easy, CURLOPT_SEEKFUNCTION, &refuse_seek);
-  set(easy, CURLOPT_NOPROGRESS, 0L);
-  set(easy, CURLOPT_XFERINFOFUNCTION, &on_progress);
-  set(easy, CURLOPT_XFERINFODATA, this);
-  set(easy, CURLOPT_OPENSOCKETFUNCTION, &on_open_socket);
-  set(easy, CURLOPT_OPENSOCKETDATA, this);
-  set(easy, CURLOPT_CLOSESOCKETFUNCTION, &on_close_socket);
-  set(easy, CURLOPT_CLOSESOCKETDATA, this);
+void Transfer::configure(http_client::CurlHandle easy) {
+  const bool enforced = supervisor_.enforce(easy, settings_.endpoint, current_.stop);
+  INVARIANT(enforced, "libcurl rejected an option of the policy");
+  const bool watched =
+      supervisor_.watch_stream(easy, [this](std::int64_t bytes) { return check_progress(bytes); });
+  INVARIANT(watched, "libcurl rejected an option for streaming");
 }
 
 void Transfer::count_received(int status, std::uint64_t bytes) {
@@ -120,7 +101,8 @@ bool Transfer::record(Aws::Http::HttpResponse& response) {
   // and close while the client is still sending, and the broken pipe must not hide the response.
   if (response.HasClientError() && status < 300 && !out.too_large) {
     out.failure_text = response.GetClientErrorMessage();
-    if (out.failure == TransportFailure::other) out.failure = transport_failure_of(out.failure_text);
+    if (out.failure == TransportFailure::other)
+      out.failure = transport_failure_of(supervisor_.classify(curl_code_in(out.failure_text)));
     return false;
   }
   out.status = status;
@@ -130,37 +112,15 @@ bool Transfer::record(Aws::Http::HttpResponse& response) {
   return out.successful() && !out.too_large && (current_.limit.is_object || is_safe_to_parse(out.body));
 }
 
-// libcurl calls this at least once a second. Its own timeout could only limit the average speed.
-int Transfer::on_progress(void* self, curl_off_t, curl_off_t received, curl_off_t, curl_off_t sent) {
-  Transfer& transfer = *static_cast<Transfer*>(self);
-  Current& current = transfer.current_;
-  const std::int64_t now = transfer.clock_.mono_us();
-  if (std::exchange(current.progress_bytes, received + sent) != received + sent)
-    current.progress_mono_us = now;
-  const bool stalled = now - current.progress_mono_us >= transfer.settings_.progress_timeout_us;
-  if (stalled) current.response.failure = TransportFailure::stalled;
-  return stalled || !transfer.should_continue() ? 1 : 0;
-}
+// Called at least once a second. libcurl's own timeout could only limit the average speed.
+bool Transfer::check_progress(std::int64_t transferred_bytes) {
+  const std::int64_t now = clock_.mono_us();
+  if (std::exchange(current_.progress_bytes, transferred_bytes) != transferred_bytes)
+    current_.progress_mono_us = now;
 
-// The address is checked for every connection, because the owner of a name can change what it resolves to.
-curl_socket_t Transfer::on_open_socket(void* self, curlsocktype /*purpose*/, curl_sockaddr* address) {
-  Transfer& transfer = *static_cast<Transfer*>(self);
-  if (transfer.settings_.untrusted_endpoint && is_link_local_or_metadata(address->addr)) {
-    transfer.current_.response.failure = TransportFailure::blocked;
-    return CURL_SOCKET_BAD;
-  }
-  const MutexLock lock(transfer.mutex_);
-  if (!transfer.should_continue()) return CURL_SOCKET_BAD;
-  const curl_socket_t opened = ::socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
-  if (opened != CURL_SOCKET_BAD) transfer.sockets_.insert(opened);
-  return opened;
-}
-
-int Transfer::on_close_socket(void* self, curl_socket_t socket) {
-  Transfer& transfer = *static_cast<Transfer*>(self);
-  const MutexLock lock(transfer.mutex_);
-  transfer.sockets_.erase(socket);
-  return ::close(socket);
+  const bool stalled = now - current_.progress_mono_us >= settings_.progress_timeout_us;
+  if (stalled) current_.response.failure = TransportFailure::stalled;
+  return !stalled && should_continue();
 }
 
 // The SDK sees only successful responses. It would act on some errors, by changing the region, the endpoint

@@ -1,20 +1,22 @@
 // Adds to the SDK's libcurl client what it lacks: limits on the size of responses, a timeout on progress,
-// immediate cancellation, and the restrictions for an untrusted endpoint.
+// immediate cancellation, and the rules of http_client/policy.h.
 #pragma once
 
 #include <aws/core/http/curl/CurlHttpClient.h>
-#include <curl/curl.h>
 
 #include <atomic>
 #include <memory>
-#include <set>
 #include <stop_token>
+#include <string>
 
-#include "base/mutex.h"
+#include "http_client/supervisor.h"
 #include "s3/detail/response.h"
 #include "s3/object_store.h"
 
 namespace queen::s3 {
+
+// The policy for requests to a bucket, a schema registry or a catalog.
+http_client::Policy endpoint_policy(bool untrusted_endpoint, const std::string& ca_file);
 
 struct BodyLimit {
   std::uint64_t bytes_max = 1 << 20;  // of a successful response
@@ -26,13 +28,16 @@ class Transfer {
  public:
   // `downloading_bytes` is shared by the connections of a client. All three must outlive this object.
   Transfer(const ClientSettings& settings, Clock& clock, std::atomic<std::uint64_t>& downloading_bytes)
-      : settings_(settings), clock_(clock), downloading_bytes_(downloading_bytes) {}
+      : settings_(settings),
+        clock_(clock),
+        downloading_bytes_(downloading_bytes),
+        supervisor_(endpoint_policy(settings.untrusted_endpoint, settings.ca_file)) {}
 
   // Call these before and after each operation of the SDK.
   void begin(BodyLimit limit, std::stop_token stop);
   HttpResponse take_response() { return std::move(current_.response); }
   // Shuts the sockets down, which wakes a thread that waits for them.
-  void interrupt();
+  void interrupt() { supervisor_.interrupt(); }
 
  private:
   friend class SupervisedHttpClient;
@@ -42,25 +47,22 @@ class Transfer {
     std::stop_token stop;
     HttpResponse response = {};
     std::uint64_t received_bytes = 0;
-    curl_off_t progress_bytes = -1;
+    std::int64_t progress_bytes = -1;
     std::int64_t progress_mono_us = 0;
   };
 
   bool prepare(Aws::Http::HttpRequest& request);  // returns false if it must not be sent
-  void configure(CURL* easy);
+  void configure(http_client::CurlHandle easy);
   bool record(Aws::Http::HttpResponse& response);  // returns false if the SDK must not read it
   void count_received(int status, std::uint64_t bytes);
   bool should_continue() const { return !current_.stop.stop_requested() && !current_.response.too_large; }
-  static int on_progress(void* self, curl_off_t, curl_off_t received, curl_off_t, curl_off_t sent);
-  static curl_socket_t on_open_socket(void* self, curlsocktype purpose, curl_sockaddr* address);
-  static int on_close_socket(void* self, curl_socket_t socket);
+  bool check_progress(std::int64_t transferred_bytes);  // returns false to abort the request
 
   const ClientSettings& settings_;
   Clock& clock_;
   std::atomic<std::uint64_t>& downloading_bytes_;
   Current current_;
-  Mutex mutex_;
-  std::set<curl_socket_t> sockets_ GUARDED_BY(mutex_);
+  http_client::Supervisor supervisor_;
 };
 
 // The HTTP client of every SDK object in the process. Credential providers use it without a transfer.

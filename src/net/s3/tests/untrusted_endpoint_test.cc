@@ -1,7 +1,6 @@
 // Tests what the client does differently for an endpoint that a tenant chose.
 #include <gmock/gmock.h>
 
-#include "s3/link_local.h"
 #include "s3/tests/client_test_support.h"
 
 namespace queen::s3::untrusted_endpoint_test {
@@ -15,19 +14,6 @@ ClientSettings untrusted(const RecordingServer& server) {
   ClientSettings settings = test_settings(server);
   settings.untrusted_endpoint = true;
   return settings;
-}
-
-TEST(LinkLocal, RecognisesEverySpelling) {
-  for (const char* host :
-       {"169.254.169.254", "169.254.0.0", "2852039166", "0xA9FEA9FE", "0251.0376.0251.0376", "169.16689662",
-        "100.100.100.200", "168.63.129.16", "192.0.0.192", "fe80::1", "febf::1", "fd00:ec2::254",
-        "fd20:ce::254", "::ffff:169.254.169.254", "::ffff:a9fe:a9fe", "::169.254.169.254",
-        "64:ff9b::a9fe:a9fe", "64:ff9b:1::a9fe:a9fe", "2002:a9fe:a9fe::1"})
-    EXPECT_TRUE(is_link_local_or_metadata(host)) << host;
-  for (const char* host :
-       {"169.253.255.255", "169.255.0.0", "127.0.0.1", "10.0.0.1", "100.100.100.201", "::1", "fec0::1",
-        "fd00::254", "::ffff:10.0.0.1", "2001:db8::a9fe:a9fe", "s3.example"})
-    EXPECT_FALSE(is_link_local_or_metadata(host)) << host;
 }
 
 // The client does not look at the endpoint's text, so these take the path of a name that resolves to them.

@@ -1,46 +1,49 @@
 #include "cli/framework/http_client.h"
 
-#include <curl/curl.h>
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <new>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/text.h"
 #include "base/time_units.h"
-#include "base/trust_store.h"
 #include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
 #include "cli/framework/login.h"
+#include "http_client/client.h"
 
 namespace queen::cli {
 namespace {
 
-constexpr long kConnectMs = 5'000;
+constexpr std::int64_t kConnectMs = 5'000;
+constexpr std::int64_t kTransferBufferBytes = 512 << 10;
 constexpr std::size_t kResponseBytesMax = 256ULL << 20;
 constexpr std::int64_t kBackoffMsMin = 50, kBackoffMsMax = 2'000;
 
-using HeaderList = std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)>;
+http_client::Settings client_settings_for(const Endpoint& endpoint) {
+  using http_client::Verification;
+  return {.policy = {.chosen_by = http_client::Chooser::administrator,
+                     .verification = endpoint.insecure ? Verification::none : Verification::bundle,
+                     .ca_file = endpoint.ca_file},
+          .user_agent = "queenctl/" QUEEN_VERSION,
+          .connect_timeout_ms = kConnectMs,
+          .buffer_bytes = kTransferBufferBytes};
+}
 
-HeaderList request_headers(const Endpoint& endpoint, const std::string& token, const Request& request) {
-  HeaderList list(nullptr, curl_slist_free_all);
-  const auto add = [&list](const std::string& line) {
-    curl_slist* head = curl_slist_append(list.get(), line.c_str());
-    if (head == nullptr) throw std::bad_alloc();
-    if (!list) list.reset(head);
-  };
-  add("Expect:");  // libcurl would wait for a 100 before a longer body
-  if (request.method != "GET") add(fmt::format("Content-Type: {}", request.content_type));
+std::vector<std::string> request_headers(const Endpoint& endpoint, const std::string& token,
+                                         const Request& request) {
+  std::vector<std::string> headers = {"Expect:"};  // libcurl would wait for status 100 before a longer body
+  if (request.method != "GET") headers.push_back(fmt::format("Content-Type: {}", request.content_type));
+
   if (request.path.starts_with("/api/cp/")) {
-    if (!endpoint.cp_token.empty()) add("x-queen-cp-token: " + endpoint.cp_token);
-    return list;
+    if (!endpoint.cp_token.empty()) headers.push_back("x-queen-cp-token: " + endpoint.cp_token);
+    return headers;
   }
-  if (!token.empty()) add("Authorization: Bearer " + token);
-  if (!endpoint.tenant.empty()) add("x-queen-tenant: " + endpoint.tenant);
-  return list;
+  if (!token.empty()) headers.push_back("Authorization: Bearer " + token);
+  if (!endpoint.tenant.empty()) headers.push_back("x-queen-tenant: " + endpoint.tenant);
+  return headers;
 }
 
 bool is_brief(const Request& request) {
@@ -57,18 +60,26 @@ std::int64_t retry_for_us(const Request& request, const Expected<Response>& last
   return (is_brief(request) ? 5 : 30) * kSecondUs;
 }
 
-std::string_view transport_remedy(CURLcode code) {
-  switch (code) {
-    case CURLE_COULDNT_CONNECT:
-    case CURLE_COULDNT_RESOLVE_HOST:
+std::string_view transport_remedy(http_client::FailureKind kind) {
+  using http_client::FailureKind;
+  switch (kind) {
+    case FailureKind::cannot_connect:
+    case FailureKind::unknown_host:
       return "; check that the node runs, and set its address with --server or QUEEN_SERVER";
-    case CURLE_PEER_FAILED_VERIFICATION:
+    case FailureKind::untrusted_certificate:
       return "; name the certificate authority with --ca-file";
-    case CURLE_SSL_CONNECT_ERROR:
+    case FailureKind::tls_handshake:
       return "; if the port does not serve TLS, use http://";
     default:
       return "";
   }
+}
+
+Outcome transport_outcome(const std::string& url, const http_client::Failure& failure) {
+  using http_client::FailureKind;
+  if (failure.kind == FailureKind::cancelled) return Outcome(Exit::interrupted);
+  return {failure.kind == FailureKind::unreadable_ca_file ? Exit::user : Exit::server,
+          fmt::format("{}: {}{}", url, failure.detail, transport_remedy(failure.kind))};
 }
 
 // `access` is the response of GET /auth/access.
@@ -88,50 +99,36 @@ Outcome check_tenant(const Endpoint& endpoint, JsonView access) {
 
 }  // namespace
 
-// One connection, and the state of the attempt in progress.
+// Makes single attempts, and remembers what decides whether to repeat the last one.
 class HttpClient::Transfer {
  public:
-  explicit Transfer(const Endpoint& endpoint) : endpoint_(endpoint) {
-    if (!easy_) throw std::bad_alloc();
-    set(CURLOPT_NOSIGNAL, 1L);
-    set(CURLOPT_PATH_AS_IS, 1L);  // a queue may be named `..`
-    set(CURLOPT_USERAGENT, "queenctl/" QUEEN_VERSION);
-    set(CURLOPT_CONNECTTIMEOUT_MS, kConnectMs);
-    set(CURLOPT_UPLOAD_BUFFERSIZE, 512L << 10);
-    set(CURLOPT_BUFFERSIZE, 512L << 10);
-    set(CURLOPT_ERRORBUFFER, error_.data());
-    set(CURLOPT_WRITEFUNCTION, &receive);
-    set(CURLOPT_WRITEDATA, this);
-    set(CURLOPT_XFERINFOFUNCTION, &poll_interrupt);
-    set(CURLOPT_SSL_VERIFYPEER, endpoint.insecure ? 0L : 1L);
-    set(CURLOPT_SSL_VERIFYHOST, endpoint.insecure ? 0L : 2L);
-    if (const auto file = ca_file_or_system_bundle(endpoint.ca_file); !file.empty())
-      set(CURLOPT_CAINFO, file.c_str());
-  }
+  explicit Transfer(const Endpoint& endpoint) : endpoint_(endpoint), client_(client_settings_for(endpoint)) {}
 
   Expected<Response> attempt(const Request& request) {
     if (const Status saved = login_ ? login_->renew_if_due(endpoint_) : Status(); !saved)
       return saved.error();
-    const HeaderList headers =
-        request_headers(endpoint_, login_ ? login_->id_token : endpoint_.token, request);
-    const std::string url = endpoint_.url + request.path;
-    set(CURLOPT_URL, url.c_str());
-    set(CURLOPT_HTTPHEADER, headers.get());
-    prepare(request);
-    const CURLcode code = curl_easy_perform(easy_.get());
-    reached_ = reached_ || info<long>(CURLINFO_REQUEST_SIZE) > 0;
+
+    http_client::Request outgoing{
+        .method = std::string(request.method),
+        .url = endpoint_.url + request.path,
+        .headers = request_headers(endpoint_, login_ ? login_->id_token : endpoint_.token, request),
+        .body = request.body,
+        .response_bytes_max = kResponseBytesMax,
+        .timeout_ms = request.timeout_ms,
+        .new_connection = !is_repeatable(request)};
+    if (request.interruptible) outgoing.is_cancelled = interrupted;
+    auto response = client_.send(outgoing);
+
+    reached_ = reached_ || response.has_value() || response.error().request_sent;
+    too_large_ = response && response->too_large;
+    retry_after_s_ = response ? response->retry_after_s : response.error().retry_after_s;
+
+    if (!response) return transport_outcome(outgoing.url, response.error());
     if (too_large_) return Outcome(Exit::server, "the response exceeds 256 MiB; ask for fewer rows");
-    if (code == CURLE_ABORTED_BY_CALLBACK) return Outcome(Exit::interrupted);
-    if (code != CURLE_OK) {
-      const char* why = error_[0] != '\0' ? error_.data() : curl_easy_strerror(code);
-      return Outcome(code == CURLE_SSL_CACERT_BADFILE ? Exit::user : Exit::server,
-                     fmt::format("{}: {}{}", url, why, transport_remedy(code)));
-    }
-    const char* const location = info<char*>(CURLINFO_REDIRECT_URL);
-    return Response{.status = info<long>(CURLINFO_RESPONSE_CODE),
-                    .body = std::move(body_),
-                    .date_us = date_us(),
-                    .location = location != nullptr ? location : ""};
+    return Response{.status = response->status,
+                    .body = std::move(response->body),
+                    .date_us = response->date_us,
+                    .location = std::move(response->location)};
   }
 
   // Whether the last attempt may be repeated.
@@ -142,65 +139,16 @@ class HttpClient::Transfer {
   }
 
   std::int64_t retry_after_ms() const {
-    return std::min<std::int64_t>(info<curl_off_t>(CURLINFO_RETRY_AFTER), kDayUs / kSecondUs) * 1000;
+    return std::min<std::int64_t>(retry_after_s_, kDayUs / kSecondUs) * 1000;
   }
 
  private:
-  template <class T>
-  void set(CURLoption option, T value) {
-    curl_easy_setopt(easy_.get(), option, value);
-  }
-  template <class T>
-  T info(CURLINFO name) const {
-    T value{};
-    curl_easy_getinfo(easy_.get(), name, &value);
-    return value;
-  }
-
-  void prepare(const Request& request) {
-    too_large_ = false;
-    body_.clear();
-    error_[0] = '\0';
-    if (request.method == "GET") {
-      set(CURLOPT_HTTPGET, 1L);
-    } else {
-      set(CURLOPT_POSTFIELDS, request.body.data());
-      set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
-    }
-    set(CURLOPT_NOPROGRESS, request.interruptible ? 0L : 1L);
-    set(CURLOPT_CUSTOMREQUEST, std::string(request.method).c_str());
-    // libcurl repeats any request by itself if a reused connection closes before the response.
-    set(CURLOPT_FRESH_CONNECT, is_repeatable(request) ? 0L : 1L);
-    set(CURLOPT_TIMEOUT_MS, static_cast<long>(request.timeout_ms));
-  }
-
-  std::optional<std::int64_t> date_us() const {
-    curl_header* header = nullptr;
-    if (curl_easy_header(easy_.get(), "Date", 0, CURLH_HEADER, -1, &header) != CURLHE_OK) return std::nullopt;
-    const std::int64_t seconds = curl_getdate(header->value, nullptr);
-    if (seconds < 0 || seconds > INT64_MAX / kSecondUs) return std::nullopt;
-    return seconds * kSecondUs;
-  }
-
-  static std::size_t receive(char* data, std::size_t size, std::size_t count, void* self) {
-    auto& transfer = *static_cast<Transfer*>(self);
-    transfer.too_large_ = transfer.body_.size() + size * count > kResponseBytesMax;
-    if (transfer.too_large_) return CURL_WRITEFUNC_ERROR;
-    transfer.body_.append(data, size * count);
-    return size * count;
-  }
-
-  static int poll_interrupt(void*, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
-    return interrupted() ? 1 : 0;
-  }
-
   const Endpoint& endpoint_;
   std::optional<Login> login_ = endpoint_.token.empty() ? Login::load(endpoint_) : std::nullopt;
-  std::array<char, CURL_ERROR_SIZE> error_{};
-  std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> easy_{curl_easy_init(), curl_easy_cleanup};
-  bool reached_ = false;    // some request of this client was sent
-  bool too_large_ = false;  // the body exceeds kResponseBytesMax
-  std::string body_;
+  http_client::Client client_;
+  bool reached_ = false;            // some request of this client was sent
+  bool too_large_ = false;          // the last response exceeded kResponseBytesMax
+  std::int64_t retry_after_s_ = 0;  // of the last response
 };
 
 HttpClient::HttpClient(Endpoint endpoint)

@@ -1,4 +1,4 @@
-// A blocking HTTP client for the broker's and the proxy's API, on libcurl.
+// A blocking HTTP client for the broker's and the proxy's API, with credentials and retries.
 #pragma once
 
 #include <cstdint>

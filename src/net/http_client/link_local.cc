@@ -1,4 +1,4 @@
-#include "s3/link_local.h"
+#include "http_client/link_local.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -7,7 +7,7 @@
 #include <array>
 #include <string_view>
 
-namespace queen::s3 {
+namespace queen::http_client {
 namespace {
 
 using namespace std::string_view_literals;
@@ -58,4 +58,4 @@ bool is_link_local_or_metadata(const std::string& host) {
   return inet_pton(AF_INET6, host.c_str(), &address) == 1 && is_blocked(address);
 }
 
-}  // namespace queen::s3
+}  // namespace queen::http_client

@@ -6,7 +6,7 @@
 
 struct sockaddr;
 
-namespace queen::s3 {
+namespace queen::http_client {
 
 // Also recognises such an IPv4 address within an IPv6 address: mapped, compatible, NAT64 (RFC 6052, RFC 8215)
 // or 6to4 (RFC 3056).
@@ -15,4 +15,4 @@ bool is_link_local_or_metadata(const sockaddr& address);
 // for a name, which it does not resolve.
 bool is_link_local_or_metadata(const std::string& host);
 
-}  // namespace queen::s3
+}  // namespace queen::http_client

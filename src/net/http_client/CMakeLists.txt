@@ -1,0 +1,16 @@
+queen_add_module(http_client
+  client.cc
+  link_local.cc
+  supervisor.cc)
+target_link_libraries(queen_http_client
+  PUBLIC queen_base
+  PRIVATE CURL::libcurl)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(http_client
+    tests/client_test.cc
+    tests/policy_test.cc
+    tests/supervisor_test.cc
+    tests/tls_server.cc)
+  target_link_libraries(http_client_tests PRIVATE CURL::libcurl OpenSSL::SSL OpenSSL::Crypto)
+endif()
