@@ -163,7 +163,7 @@ def use_every_feature(node) -> None:
     node.ack_all(node.pop("orders", consumerGroup="g", subscriptionMode="all", batch=2), "g", "dlq")
     timers.call(node, timers.schedule_op("far"))
     query = streams.query_of(node)
-    streams.push(node, 1)
+    push_numbered(node, "in", 1)
     partition, lease, _ = streams.take(node)
     streams.committed(node, query, partition, state_ops=[streams.upsert("a", 1)], ack=streams.ack_leg(lease, 1))
     assert wait_until(
