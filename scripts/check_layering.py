@@ -15,6 +15,7 @@ LAYERS = [  # from the lowest
     ("machine", "replica", "auth", "iceberg", "schema", "ephemeral"),
     ("query",),
     ("broker",),
+    ("request",),
     ("api", "sink", "placement"),
     ("proxy", "ops", "dashboard", "catalog", "advice", "kafka"),
     ("app", "cli"),

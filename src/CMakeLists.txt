@@ -19,15 +19,16 @@ endforeach()
 
 # The libraries in which the workloads of bench/train.py spend their time.
 queen_use_profile(queen
-  beast queen_api queen_api_common queen_base queen_broker queen_disk queen_http queen_json queen_kafka queen_lake
-  queen_machine queen_qlog queen_query queen_record_batch queen_replica queen_sink queen_store queen_wire)
+  beast queen_api queen_base queen_broker queen_disk queen_http queen_json queen_kafka queen_lake
+  queen_machine queen_qlog queen_query queen_record_batch queen_replica queen_request queen_sink queen_store queen_wire)
 
 queen_reuse_headers(broker_headers
-  queen queen_advice queen_api queen_api_common queen_app queen_broker queen_catalog queen_cli queen_cli_commands
-  queen_kafka queen_ops queen_placement queen_proxy queen_sink)
+  queen queen_advice queen_api queen_app queen_broker queen_catalog queen_cli queen_cli_commands
+  queen_kafka queen_ops queen_placement queen_proxy queen_request queen_sink)
 if(BUILD_TESTING)
   queen_reuse_headers(broker_test_headers
-    advice_tests api_tests app_tests broker_tests catalog_tests kafka_tests ops_tests placement_tests proxy_tests sink_tests)
+    advice_tests api_tests app_tests broker_tests catalog_tests kafka_tests ops_tests placement_tests proxy_tests
+    request_tests sink_tests)
 endif()
 
 # The loader searches the libraries in order for every symbol. Protobuf's target lists about 80 that the programs do not

@@ -1,3 +1,4 @@
+add_subdirectory(request)
 add_subdirectory(api)
 add_subdirectory(catalog)
 add_subdirectory(advice)

@@ -57,7 +57,8 @@ struct LoopbackRelay final : placement::Relay {
 
 class TestNode {
  public:
-  explicit TestNode(api::Authenticator authenticator = nullptr) : authenticator_(std::move(authenticator)) {
+  explicit TestNode(request::Authenticator authenticator = nullptr)
+      : authenticator_(std::move(authenticator)) {
     broker::Settings settings;
     settings.directory = "/data";
     settings.executors = &process_;
@@ -135,7 +136,7 @@ class TestNode {
   crash::DiskCheckpoints checkpoints_{disk_};
   const std::unique_ptr<Executor> executor_ = process_.thread("kafka");
   std::unique_ptr<broker::Broker> broker_;
-  const api::Authenticator authenticator_;
+  const request::Authenticator authenticator_;
   std::vector<std::unique_ptr<Service>> services_;
   std::vector<std::unique_ptr<broker::Attachment>> attached_;
   std::list<TestConnection> connections_;

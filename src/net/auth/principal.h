@@ -21,7 +21,7 @@ struct Principal : http::Principal {
     return nullptr;
   }
 
-  Rights rights;  // the lists of the credential; api::AccessRules adds the rules and `subject`
+  Rights rights;  // the lists of the credential; request::AccessRules adds the rules and `subject`
   // The last time, on the wall clock, at which the credential is accepted.
   std::int64_t accepted_until_us = INT64_MAX;
 };

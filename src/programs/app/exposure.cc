@@ -58,7 +58,7 @@ void check_port_beside_proxy(config::Reader& in, const NodeSettings& node) {
 }
 
 void check_access_default(config::Reader& in, const NodeSettings& node) {
-  if (node.api.rules->fallback() != api::DefaultAccess::nothing || authenticates_clients(node)) return;
+  if (node.api.rules->fallback() != request::DefaultAccess::nothing || authenticates_clients(node)) return;
   const config::Setting& setting = in["QUEEN_ACCESS_DEFAULT"];
   if (in["JWT_ENABLED"].is_set()) return in.warn(setting, "JWT_ENABLED is off, so it restricts nobody");
   in.unsafe(setting,

@@ -279,7 +279,7 @@ Task<void> Node::watch_heap(Job& job) {
 }
 
 // Where tenants have API keys, there is no anonymous access.
-api::Authenticator Node::authenticator() {
+request::Authenticator Node::authenticator() {
   if (!proxy_ && !security_.verifies_tokens()) return nullptr;
   return [this](std::string credential, auth::Permission permission) {
     const bool is_key = proxy_ && (auth::is_of_proxy(credential) || !security_.verifies_tokens());

@@ -52,7 +52,7 @@ class Node {
   std::string ephemeral_metrics() const;
   Status listen_for_kafka();
   void serve_kafka();
-  api::Authenticator authenticator();
+  request::Authenticator authenticator();
   std::string connection_metrics() const;
   bool serves_broker_routes() const { return !settings_.proxy || settings_.proxy->port; }
   void resign();

@@ -39,7 +39,8 @@ void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs, auth::Oi
   verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_, of_people);
 }
 
-Task<RequestResult<api::Admission>> Security::admit(std::string token, auth::Permission permission) const {
+Task<RequestResult<request::Admission>> Security::admit(std::string token,
+                                                        auth::Permission permission) const {
   auto verified = verifier_->verify(token);
   if (!verified && verified.error().code == Errc::not_found) {
     co_await completion<void>(
@@ -55,7 +56,7 @@ Task<RequestResult<api::Admission>> Security::admit(std::string token, auth::Per
     co_return RequestError{ErrorCode::forbidden, "the roles of the token do not allow this request"};
   if (permission.scope == auth::Scope::node && !identity.tenant.empty())
     co_return RequestError{ErrorCode::forbidden, "a token of one tenant may not inspect the node"};
-  api::Admission admission{*verified, identity.actor()};
+  request::Admission admission{*verified, identity.actor()};
   if (const auto seconds = identity.lifetime.expires)
     admission.expires_wall_us = static_cast<std::int64_t>(std::min(*seconds * 1e6, 1e18));
   co_return admission;

@@ -6,13 +6,13 @@
 #include <string>
 #include <string_view>
 
-#include "api/admission.h"
 #include "auth/broker_guard.h"
 #include "auth/identity_routes.h"
 #include "auth/settings.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "http/server.h"
+#include "request/admission.h"
 
 namespace queen::app {
 
@@ -28,9 +28,9 @@ class Security {
   // Adds the identity routes, sets the guard and adds the job that fetches the JWKS. Call at most once.
   void protect(auth::RouteTable& routes, auth::TenantHeader tenant_header, std::string_view server_id,
                Jobs& jobs, auth::NodeRights node_rights);
-  // For another listener, after protect(). admit() requires verifies_tokens(); see api::Authenticator.
+  // For another listener, after protect(). admit() requires verifies_tokens(); see request::Authenticator.
   bool verifies_tokens() const { return verifier_ != nullptr; }
-  Task<RequestResult<api::Admission>> admit(std::string token, auth::Permission permission) const;
+  Task<RequestResult<request::Admission>> admit(std::string token, auth::Permission permission) const;
   // Returns a warning for /health while a JWKS has no key. Thread-safe after protect().
   std::optional<std::string> jwks_warning() const;
   // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.

@@ -48,7 +48,7 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
       if (++heads_read > in.limit) return false;
       const auto report = resources.partition({request.tenant, queue.name, partition, group});
       return report && !report->groups.empty() &&
-             report->groups.front().state == broker::DeliveryState::unreadable;
+             report->groups.front().state == query::DeliveryState::unreadable;
     };
     const auto read_failures = std::ranges::equal_range(failures, queue.name, {}, &query::ReadFailure::queue);
     advise_on_queue({queue, consumers, mirrored, in.lag_seconds * kSecondUs, active.complete, is_unreadable,

@@ -1,7 +1,3 @@
-# What the Kafka listener shares. The simulator links it without the routes.
-queen_add_module(api_common access_rules.cc deadlines.cc key_names.cc names.cc request_policy.cc)
-target_link_libraries(queen_api_common PUBLIC queen_auth queen_broker queen_json)
-
 queen_add_module(api
   api.cc
   dispatch.cc
@@ -43,16 +39,14 @@ queen_add_module(api
   routes/traces.cc
   routes/transaction.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_api_common queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_placement queen_wire
+  PUBLIC queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_placement queen_request queen_wire
   PRIVATE queen_compression)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(api
-    tests/access_rules_test.cc
     tests/ack_test.cc
     tests/analytics_test.cc
     tests/cluster_test.cc
-    tests/deadlines_test.cc
     tests/dlq_traces_test.cc
     tests/encryption_test.cc
     tests/ephemeral_test.cc

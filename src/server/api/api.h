@@ -6,7 +6,6 @@
 #include <string>
 #include <vector>
 
-#include "api/access_rules.h"
 #include "auth/access.h"
 #include "base/async/executor.h"
 #include "base/clock.h"
@@ -20,6 +19,7 @@
 #include "http/server.h"
 #include "machine/model/commands.h"
 #include "peer/node_id.h"
+#include "request/access_rules.h"
 
 namespace queen {
 class FairPool;
@@ -58,11 +58,12 @@ struct ApiSettings {
   // DEFAULT_SUBSCRIPTION_MODE: `all` or `fresh`.
   machine::Subscription::Mode default_subscription = machine::Subscription::Mode::fresh;
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for reads; never null
-  std::shared_ptr<AccessRules> rules = std::make_shared<AccessRules>();            // of all ports; never null
-  bool tenancy_header = false;                                                     // QUEEN_TENANCY_HEADER
-  std::int64_t kv_value_bytes_max = 65'536;                                        // compact JSON bytes
-  std::uint32_t kv_ops_max = 256;                                                  // per call, 1..256
-  std::uint32_t kv_keys_max = 1024;                                                // per call, 1..4096
+  std::shared_ptr<request::AccessRules> rules =
+      std::make_shared<request::AccessRules>();  // of all ports; never null
+  bool tenancy_header = false;                   // QUEEN_TENANCY_HEADER
+  std::int64_t kv_value_bytes_max = 65'536;      // compact JSON bytes
+  std::uint32_t kv_ops_max = 256;                // per call, 1..256
+  std::uint32_t kv_keys_max = 1024;              // per call, 1..4096
   broker::QuotaSettings quota;
   ephemeral::Settings ephemeral;
   std::int64_t ephemeral_member_ttl_ms = 4000;

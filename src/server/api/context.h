@@ -9,13 +9,13 @@
 #include <string_view>
 
 #include "api/api.h"
-#include "api/deadlines.h"
 #include "api/ignored_input.h"
 #include "api/scan_queue.h"
 #include "auth/audit.h"
 #include "broker/ephemeral/ephemeral_queues.h"
 #include "broker/pipeline/push_encoder.h"
 #include "broker/quota/tenant_limiter.h"
+#include "request/deadlines.h"
 
 namespace queen::api {
 
@@ -37,7 +37,7 @@ struct Context {
                                     random,
                                     settings.responses,
                                     log};
-  Deadlines deadlines{timers};
+  request::Deadlines deadlines{timers};
   std::shared_ptr<ScanQueue> scans = std::make_shared<ScanQueue>(broker.admin());
   // For reads that wait for a bucket, so that a tenant has one at a time in memory.
   std::shared_ptr<ScanQueue> lake_scans = std::make_shared<ScanQueue>(broker.admin());

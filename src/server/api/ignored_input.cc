@@ -48,7 +48,7 @@ void IgnoredInput::add_unknown(std::string_view parent, std::string_view name,
   const auto meant =
       std::ranges::find_if(known, [name](std::string_view one) { return is_misspelling(name, one); });
   if (meant == known.end() && treatment != UnknownName::reject) return add(parent, name);
-  error_ = bad_request(fmt::format("{} in {} is unknown; {}", quoted_excerpt(name), parent,
+  error_ = bad_request(fmt::format("{} in {} is unknown; {}", request::quoted_excerpt(name), parent,
                                    meant == known.end() ? "remove it" : fmt::format("use {}", *meant)));
 }
 
@@ -182,12 +182,12 @@ RequestError too_many_elements(std::string_view path, std::size_t elements_max) 
 }
 
 std::optional<RequestError> KnownInput::check_limits(Request& request) const {
-  const RequestPolicy* policy = request.policy();
+  const request::RequestPolicy* policy = request.policy();
   const std::size_t elements_max = policy != nullptr
                                        ? std::clamp(policy->list_elements_max, kAcksMax, kListElementsMax)
                                        : kListElementsMax;
   if (fields_.empty() || request.http.body.size() < 2 * elements_max) return std::nullopt;
-  const auto value = body_value(json_part(request.http.body));
+  const auto value = request::body_value(json_part(request.http.body));
   ElementCounts counts = lists_;
   auto error = value ? check_limits(*value, "body", counts, elements_max) : std::nullopt;
   for (const auto& [path, count] : counts) request.size.elements += count;

@@ -117,19 +117,20 @@ Task<void> serve_rules(SharedContext context, Relay::Incoming in) {
     if (!current) co_return in.respond(std::nullopt, nullptr);
   }
   co_await resume_on(context->broker.queries());
-  in.respond(wire::to_binary(AccessRules::stored(context->broker, question.tenant, question.subject)),
-             nullptr);
+  in.respond(
+      wire::to_binary(request::AccessRules::stored(context->broker, question.tenant, question.subject)),
+      nullptr);
 }
 
 // Passes the rules of the default tenant from a guard's wait to its second decision. Thread-safe.
 class FetchedRules {
  public:
-  void put(const std::string& subject, AccessRules::Stored rules, std::int64_t now_us) {
+  void put(const std::string& subject, request::AccessRules::Stored rules, std::int64_t now_us) {
     const MutexLock lock(mutex_);
     std::erase_if(by_subject_, [now_us](const auto& one) { return one.second.first <= now_us; });
     by_subject_[subject] = {now_us + kSecondUs, std::move(rules)};
   }
-  std::optional<AccessRules::Stored> find(const std::string& subject, std::int64_t now_us) {
+  std::optional<request::AccessRules::Stored> find(const std::string& subject, std::int64_t now_us) {
     const MutexLock lock(mutex_);
     const auto found = by_subject_.find(subject);
     if (found == by_subject_.end() || found->second.first <= now_us) return std::nullopt;
@@ -138,7 +139,7 @@ class FetchedRules {
 
  private:
   Mutex mutex_;
-  std::map<std::string, std::pair<std::int64_t, AccessRules::Stored>> by_subject_
+  std::map<std::string, std::pair<std::int64_t, request::AccessRules::Stored>> by_subject_
       GUARDED_BY(mutex_);  // with expiry
 };
 
@@ -235,14 +236,14 @@ Task<http::Response> relay_copy(const Request& request, std::size_t group) {
   co_return *std::move(response);
 }
 
-Task<RequestResult<AccessRules::Stored>> fetch_rules(Relay& relay, Clock& clock, std::size_t group,
-                                                     std::string tenant, std::string subject,
-                                                     ReadBarrier barrier) {
+Task<RequestResult<request::AccessRules::Stored>> fetch_rules(Relay& relay, Clock& clock, std::size_t group,
+                                                              std::string tenant, std::string subject,
+                                                              ReadBarrier barrier) {
   const RulesQuestion question{std::move(tenant), std::move(subject), barrier == ReadBarrier::yes};
   Relay::Call call{RelayService::rules, group, wire::to_binary(question), clock.mono_us() + 5 * kSecondUs};
   const auto answer = co_await relay.call(std::move(call));
   if (!answer) co_return answer.error();
-  AccessRules::Stored rules;
+  request::AccessRules::Stored rules;
   if (!wire::read_binary(answer->body, rules))
     co_return RequestError{ErrorCode::internal, "the response of another node is malformed"};
   co_return rules;
@@ -265,7 +266,7 @@ auth::NodeRights Api::node_rights() const {
   const auto fetched = std::make_shared<FetchedRules>();
   const auto find = [this, group, fetched](const auth::Identity& token,
                                            bool retried) -> std::optional<auth::Rights> {
-    AccessRules& rules = *parts_.settings.rules;
+    request::AccessRules& rules = *parts_.settings.rules;
     const std::int64_t now_us = parts_.clock.mono_us();
     if (const SharedContext context = serving_context(*contexts_, group))
       return rules.rights_of(context->broker, kDefaultTenant, &token, now_us);
@@ -276,7 +277,7 @@ auth::NodeRights Api::node_rights() const {
     start(fetch_rules(*parts_.settings.relay, parts_.clock, group, std::string(kDefaultTenant), subject,
                       ReadBarrier::no),
           [fetched, subject, &clock = parts_.clock,
-           done = std::move(done)](RequestResult<AccessRules::Stored> rules) mutable {
+           done = std::move(done)](RequestResult<request::AccessRules::Stored> rules) mutable {
             if (rules) fetched->put(subject, *std::move(rules), clock.mono_us());
             done();
           });

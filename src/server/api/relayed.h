@@ -30,8 +30,8 @@ Task<http::Response> relay_copy(const Request& request, std::size_t group);
 // Returns the rules that decide for a subject, from another node. With ReadBarrier::no they may be as old as
 // that node's replica. Ends on any thread. Errors: those of Relay::call().
 enum class ReadBarrier : bool { no, yes };
-Task<RequestResult<AccessRules::Stored>> fetch_rules(placement::Relay& relay, Clock& clock, std::size_t group,
-                                                     std::string tenant, std::string subject,
-                                                     ReadBarrier barrier);
+Task<RequestResult<request::AccessRules::Stored>> fetch_rules(placement::Relay& relay, Clock& clock,
+                                                              std::size_t group, std::string tenant,
+                                                              std::string subject, ReadBarrier barrier);
 
 }  // namespace queen::api

@@ -70,19 +70,21 @@ std::optional<RequestError> Request::check_path_names() const {
     if (!is_utf8(name)) return bad_request("the names in the path must be UTF-8");
   }
   const auto name = [&](std::string_view part) { return find_param(part).value_or(""); };
-  if (!names_fit(tenant, name("queue"), name("partition"), name("group"))) return name_too_long();
+  if (!request::names_fit(tenant, name("queue"), name("partition"), name("group")))
+    return request::name_too_long();
   return std::nullopt;
 }
 
 std::string Request::producer() const {
-  return producer_of(http.principal.get());
+  return request::producer_of(http.principal.get());
 }
 
 void Request::report(const IgnoredInput& ignored) {
   if (ignored.empty()) return;
   std::string names = ignored.joined();
   if (context->ignored_warnings.admit(names, context->deadlines.now_us()))
-    context->log.warn("request_input_ignored", {{"path", quoted_excerpt(http.path)}, {"names", names}});
+    context->log.warn("request_input_ignored",
+                      {{"path", request::quoted_excerpt(http.path)}, {"names", names}});
   responder.add_filter([names = std::move(names)](http::Response& response) {
     response.headers.emplace_back("Queen-Ignored", names);
   });
@@ -193,7 +195,7 @@ RequestResult<bool> Request::rights_unchanged() const {
 
 // A poll that ends early is repeated by its client, and is then decided with the new rights.
 void Request::watch_rights() {
-  const std::int64_t delay_us = AccessRules::recheck_delay_us(http.principal.get(), context->clock);
+  const std::int64_t delay_us = request::AccessRules::recheck_delay_us(http.principal.get(), context->clock);
   const MutexLock lock(recheck_mutex_);
   recheck_ = context->deadlines.add(context->deadlines.now_us() + delay_us, [weak = weak_from_this()] {
     const auto self = weak.lock();
@@ -203,7 +205,7 @@ void Request::watch_rights() {
   });
 }
 
-std::optional<http::Response> Request::check_policy(const RequestSummary& summary) const {
+std::optional<http::Response> Request::check_policy(const request::RequestSummary& summary) const {
   return policy() != nullptr ? policy()->check(summary) : std::nullopt;
 }
 
@@ -216,7 +218,7 @@ std::int64_t Request::deadline_us() {
   return deadline_us_;
 }
 
-Deadlines::Timer Request::expire_at(std::int64_t mono_us) {
+request::Deadlines::Timer Request::expire_at(std::int64_t mono_us) {
   return context->deadlines.add(
       with_grace(*context, mono_us),
       [self = shared_from_this(), text = timeout_text, abandoned = abandoned_]() mutable {
@@ -249,7 +251,7 @@ Task<RequestResult<void>> Request::catch_up() {
   if (broker().cluster() == nullptr) co_return {};
   static const RequestError kExpired{ErrorCode::timeout,
                                      "the deadline passed before this node had caught up with a leader"};
-  Deadlines::Timer timer =
+  request::Deadlines::Timer timer =
       context->deadlines.add(with_grace(*context, context->deadline_us(settings().stmt_timeout_ms)),
                              [self = shared_from_this()] { self->responder.send(error_response(kExpired)); });
   auto barrier = co_await broker().queries().barrier();
@@ -288,7 +290,7 @@ Task<RequestResult<ScanQueue::EndTurn>> Request::take_turn(ScanQueue& queue) {
 }
 
 Task<RequestResult<void>> Request::activate_key() {
-  const Deadlines::Timer timer = expire_at(deadline_us());
+  const request::Deadlines::Timer timer = expire_at(deadline_us());
   co_await resume_on(broker().queries());
   const query::EncryptionKeys keys = context->encryption_keys();
   const broker::Submit submit_step = [this](machine::Command step) {
@@ -301,7 +303,7 @@ Task<RequestResult<void>> Request::activate_key() {
 }
 
 std::optional<wire::ReadError> read_body(std::string_view body, const wire::Shape& shape, void* out) {
-  const auto json = body_value(body);
+  const auto json = request::body_value(body);
   if (!json) return wire::ReadError{json.error()};
   return wire::read(*json, shape, out, "the body");
 }
@@ -330,16 +332,16 @@ void binding::Finish::operator()(RequestResult<http::Response>&& result) const {
   if (auto withheld = result && result->status < 400 ? request->check_response(*result) : std::nullopt)
     result = *std::move(withheld);
   if (!result && result.error().code == ErrorCode::queue_full && request->restricted())
-    result.error().error = kQueueFullWithoutNames;
+    result.error().error = request::kQueueFullWithoutNames;
   if (result && result->status == 200) result->status = request->route.doc.status;
   request->responder.send(result ? *std::move(result) : request->route.render_error(result.error()));
 }
 
 std::optional<RequestError> check_unread_body(const Request& request) {
   if (request.route.input.body != nullptr) return std::nullopt;
-  if (const auto fields = body_fields(request.http.body))
+  if (const auto fields = request::body_fields(request.http.body))
     for (const std::string_view name : fields->names())
-      return bad_request("this route takes no body; remove the field " + quoted_excerpt(name));
+      return bad_request("this route takes no body; remove the field " + request::quoted_excerpt(name));
   return std::nullopt;
 }
 

@@ -5,9 +5,9 @@
 
 #include "api/context.h"
 #include "api/errors.h"
-#include "api/names.h"
-#include "api/request_policy.h"
 #include "base/async/task.h"
+#include "request/names.h"
+#include "request/request_policy.h"
 
 namespace queen::api {
 
@@ -94,13 +94,15 @@ class Request : public std::enable_shared_from_this<Request> {
   std::optional<RequestError> check_response(const http::Response& response) const;
 
   // Null unless the request came through the proxy.
-  const RequestPolicy* policy() const { return dynamic_cast<const RequestPolicy*>(http.principal.get()); }
+  const request::RequestPolicy* policy() const {
+    return dynamic_cast<const request::RequestPolicy*>(http.principal.get());
+  }
   // Return the policy's rejection, if any. The second summarizes `parts`, and only if there is a policy.
-  std::optional<http::Response> check_policy(const RequestSummary& summary) const;
+  std::optional<http::Response> check_policy(const request::RequestSummary& summary) const;
   template <class... Parts>
   std::optional<http::Response> check_content(const Parts&... parts) const {
     if (policy() == nullptr) return std::nullopt;
-    RequestSummary summary;
+    request::RequestSummary summary;
     (summary.add(parts), ...);
     return check_policy(summary);
   }
@@ -113,7 +115,7 @@ class Request : public std::enable_shared_from_this<Request> {
   // The text of the error `timeout`; static storage.
   std::string_view timeout_text = "the deadline passed; the call may still take effect";
   // Responds with `timeout` at `mono_us`, unless the result is destroyed before.
-  [[nodiscard]] Deadlines::Timer expire_at(std::int64_t mono_us);
+  [[nodiscard]] request::Deadlines::Timer expire_at(std::int64_t mono_us);
   // Marks a long poll and frees the body. The token is stopped when the client leaves or has got `timeout`,
   // when its rights change, and when its credential expires. Call it at most once, before any wait.
   std::stop_token long_poll();
@@ -122,7 +124,7 @@ class Request : public std::enable_shared_from_this<Request> {
   // renders no response.
   template <class T>
   Task<T> wait(Task<T> operation) {
-    const Deadlines::Timer timer = expire_at(deadline_us());
+    const request::Deadlines::Timer timer = expire_at(deadline_us());
     T result = co_await operation;
     co_await resume_on(responder);
     co_return result;
@@ -165,7 +167,7 @@ class Request : public std::enable_shared_from_this<Request> {
   auth::Rights rights_;
   mutable std::atomic<bool> decided_ = false;
   Mutex recheck_mutex_;
-  Deadlines::Timer recheck_ GUARDED_BY(recheck_mutex_);
+  request::Deadlines::Timer recheck_ GUARDED_BY(recheck_mutex_);
   std::int64_t deadline_us_ = 0;
   std::stop_source abandoned_{std::nostopstate};
 };

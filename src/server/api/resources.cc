@@ -1,6 +1,5 @@
 #include "api/resources.h"
 
-#include "api/key_names.h"
 #include "api/route.h"
 #include "base/message_content.h"
 #include "machine/model/queue_labels.h"
@@ -8,6 +7,7 @@
 #include "machine/model/system_namespaces.h"
 #include "machine/model/topic.h"
 #include "query/partition_lookup.h"
+#include "request/key_names.h"
 
 namespace queen::api {
 namespace {
@@ -69,7 +69,7 @@ class MessageCheck {
     if (!key || decision_.refusal() || !limits_keys(queue)) return;
 
     name_.clear();
-    KeyNames(rows_of(request_), request_.tenant, queue).append(name_, *key);
+    request::KeyNames(rows_of(request_), request_.tenant, queue).append(name_, *key);
     decision_.require(Action::produce, Resource::messages(queue, name_));
   }
 

@@ -29,12 +29,13 @@ ApiSettings read_settings(config::Reader& in, std::uint64_t memory_bytes) {
   if (out.tenancy_header && !trusted_proxy)
     in.fail(
         "QUEEN_TENANCY_HEADER is on without QUEEN_KV_TRUSTED_PROXY: any client could impersonate any tenant");
-  DefaultAccess fallback = DefaultAccess::role;
-  in.choice(fallback, "QUEEN_ACCESS_DEFAULT",
-            {"a default", {{"role", DefaultAccess::role}, {"nothing", DefaultAccess::nothing}}},
-            "What a credential without grants may reach if its subject has never had a rule. Administrators "
-            "keep their role.");
-  out.rules = std::make_shared<AccessRules>(fallback);
+  request::DefaultAccess fallback = request::DefaultAccess::role;
+  in.choice(
+      fallback, "QUEEN_ACCESS_DEFAULT",
+      {"a default", {{"role", request::DefaultAccess::role}, {"nothing", request::DefaultAccess::nothing}}},
+      "What a credential without grants may reach if its subject has never had a rule. Administrators "
+      "keep their role.");
+  out.rules = std::make_shared<request::AccessRules>(fallback);
 
   in.section("Key/value store");
   in.integer(out.kv_value_bytes_max, "QUEEN_KV_MAX_VALUE_BYTES", {1, 64LL << 20, "bytes"},

@@ -53,7 +53,7 @@ RequestResult<Lake> find_namespace(const Request& request, std::string_view name
   if (name != kNamespace)
     return RequestError{missing,
                         fmt::format("the namespace {} does not exist; tables are in the namespace {}",
-                                    api::quoted_excerpt(name), kNamespace)};
+                                    request::quoted_excerpt(name), kNamespace)};
   if (lake && lake->has_tables()) return lake;
   return RequestError{missing,
                       "no S3 sink writes Iceberg tables for these queues; set QUEEN_S3_TABLE=iceberg, or the "
@@ -150,7 +150,7 @@ RequestResult<Table> find_table(const Lake& lake, const std::string& queue) {
       kNoSuchTable,
       fmt::format("the table {} does not exist; a queue has a table once the sink has committed a "
                   "window of it with the current settings",
-                  api::quoted_excerpt(queue))};
+                  request::quoted_excerpt(queue))};
 }
 
 // Iceberg's Java client encodes a space in a path as `+`, and a plus sign as `%2B`.
@@ -205,7 +205,7 @@ Result<std::string> check_metadata(const std::string& key, Bytes object, std::ui
     return Error{Errc::corrupt, "it does not have the checksum in its name"};
   auto json = iceberg::metadata_json(object, bytes_max);
   if (!json) return json;
-  const auto value = api::body_value(*json);
+  const auto value = request::body_value(*json);
   if (!value || value->kind != JsonKind::object) return Error{Errc::corrupt, "it is not a JSON object"};
   return json;
 }

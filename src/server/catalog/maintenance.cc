@@ -36,7 +36,7 @@ std::optional<RequestError> check_maintained(const Lake& lake, const std::string
     return std::nullopt;
   return RequestError{ErrorCode::queue_not_mirrored,
                       fmt::format("the sink does not mirror the queue {}; see GET /api/v1/lake",
-                                  api::quoted_excerpt(to_valid_utf8(queue)))};
+                                  request::quoted_excerpt(to_valid_utf8(queue)))};
 }
 
 // Sets `time` to the current log time or, if it is null, the retention.

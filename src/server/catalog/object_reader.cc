@@ -13,7 +13,7 @@ namespace queen::catalog {
 // The requests of one read(). Shared by their callbacks.
 class ObjectReader::Download : public std::enable_shared_from_this<Download> {
  public:
-  Download(std::shared_ptr<ObjectReader> reader, const Read& read, api::Deadlines& deadlines, Done done)
+  Download(std::shared_ptr<ObjectReader> reader, const Read& read, request::Deadlines& deadlines, Done done)
       : reader_(std::move(reader)),
         tenant_(read.lake->path("").tenant),
         scope_(fmt::format("{} {} {} ", read.lake->settings().endpoint, read.lake->settings().bucket,
@@ -109,15 +109,15 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
   const std::string scope_;  // the start of the cache keys
   const decltype(Read::convert) convert_;
   const std::uint64_t memory_bytes_max_;
-  api::Deadlines deadlines_;  // a copy, which shares the timers and keeps them valid
+  request::Deadlines deadlines_;  // a copy, which shares the timers and keeps them valid
   Mutex mutex_;
   Done done_ GUARDED_BY(mutex_);  // null after it has been called
   std::vector<Object> objects_ GUARDED_BY(mutex_);
   std::size_t waiting_ GUARDED_BY(mutex_) = 0;
-  api::Deadlines::Timer timer_;  // set before the first request, and reset after the last response
+  request::Deadlines::Timer timer_;  // set before the first request, and reset after the last response
 };
 
-void ObjectReader::read(const Read& read, api::Deadlines& deadlines, Done done) {
+void ObjectReader::read(const Read& read, request::Deadlines& deadlines, Done done) {
   std::make_shared<Download>(shared_from_this(), read, deadlines, std::move(done))->start(read);
 }
 

@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
-#include "api/deadlines.h"
 #include "base/fair_cache.h"
 #include "base/mutex.h"
 #include "base/result.h"
+#include "request/deadlines.h"
 #include "sink/context/tenant_lake.h"
 
 namespace queen::catalog {
@@ -38,7 +38,7 @@ class ObjectReader : public std::enable_shared_from_this<ObjectReader> {
 
   // Calls `done` once, on any thread, and at once if all objects are cached. The executor of `deadlines` must
   // outlive the lake, and `done` must not own the lake.
-  void read(const Read& read, api::Deadlines& deadlines, Done done);
+  void read(const Read& read, request::Deadlines& deadlines, Done done);
 
  private:
   class Download;

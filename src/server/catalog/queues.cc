@@ -186,7 +186,7 @@ Reply<LakeColumns> get_columns(Request& request) {
 }
 
 RequestResult<VersionedColumns> parse_columns_request(std::string_view body) {
-  if (const auto json = api::body_value(body); !json) return json.error();
+  if (const auto json = request::body_value(body); !json) return json.error();
   auto columns = sink::parse_columns_document(body);
   if (!columns) return api::bad_request(columns.error().what);
   LakeColumns in;
@@ -204,7 +204,7 @@ std::optional<RequestError> check_mirrors(const Lake& lake, const std::string& q
       settings.all_queues ? "create it with POST /api/v1/configure" : "add it to the sink's queues";
   return RequestError{ErrorCode::queue_not_mirrored,
                       fmt::format("the sink does not mirror the queue {}; {}",
-                                  api::quoted_excerpt(to_valid_utf8(queue)), remedy)};
+                                  request::quoted_excerpt(to_valid_utf8(queue)), remedy)};
 }
 
 std::optional<RequestError> check_takes_columns(const Lake& lake, const std::string& queue) {
@@ -253,7 +253,7 @@ Task<Reply<LakeColumns>> put_columns(Request& request) {
   const std::string document = sink::encode_columns_document(*next);
   machine::KvCommand put{
       {sink::kv_put_required(sink::columns_key(queue), document, std::nullopt, *stored.version)}};
-  api::RequestSummary summary{.needs_storage = true};
+  request::RequestSummary summary{.needs_storage = true};
   summary.add_row(document.size());
   if (auto rejection = request.check_policy(summary)) co_return *rejection;
   const auto outcome = co_await write_documents(request, std::move(put));

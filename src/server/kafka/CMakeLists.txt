@@ -39,7 +39,7 @@ queen_add_module(kafka
   protocol/messages.cc
   protocol/request_memory.cc)
 target_link_libraries(queen_kafka
-  PUBLIC queen_api_common queen_broker queen_config queen_crypto queen_placement queen_record_batch
+  PUBLIC queen_broker queen_config queen_crypto queen_placement queen_record_batch queen_request
   PRIVATE OpenSSL::Crypto re2::re2)
 
 if(BUILD_TESTING)

@@ -56,7 +56,7 @@ Acls acls_of(const auth::Grant& grant, Action action) {
   return out;
 }
 
-Acls acls_of(const api::SubjectRules& rules) {
+Acls acls_of(const request::SubjectRules& rules) {
   Acls out;
   for (const auth::Grant& grant : rules.grants)
     for (const Action action : grant.ops) out.merge(acls_of(grant, action));
@@ -122,10 +122,10 @@ Task<Reply<void>> visit_acls(Call& call, const Visit& visit) {
   turns.end_turn();
   for (std::string after;;) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn;
-    const auto page =
-        api::AccessRules::list(call.broker(), call.tenant, after, call.context.settings.bounds.acl_subjects);
+    const auto page = request::AccessRules::list(call.broker(), call.tenant, after,
+                                                 call.context.settings.bounds.acl_subjects);
     if (page.empty()) co_return Reply<void>();
-    for (const api::SubjectRules& rules : page) {
+    for (const request::SubjectRules& rules : page) {
       const std::string principal = std::string(kUser) + rules.subject;
       for (const Acl& acl : acls_of(rules)) {
         if (const auto turn = co_await turns.next(); !turn) co_return turn;
@@ -136,16 +136,16 @@ Task<Reply<void>> visit_acls(Call& call, const Visit& visit) {
   }
 }
 
-using Edit = decltype(api::AccessRules::Change::edit);
+using Edit = decltype(request::AccessRules::Change::edit);
 
-Task<Reply<api::SubjectRules>> change(Call& call, Turns& turns, std::string_view principal,
-                                      const Edit& edit) {
+Task<Reply<request::SubjectRules>> change(Call& call, Turns& turns, std::string_view principal,
+                                          const Edit& edit) {
   turns.end_turn();
   if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
   call.report_resource(principal);
   const auto submit = [&call](machine::KvCommand put) { return call.submit(call.command(std::move(put))); };
-  api::AccessRules::Change asked{call.tenant, std::string(principal.substr(kUser.size())), edit,
-                                 call.principal.get(), submit};
+  request::AccessRules::Change asked{call.tenant, std::string(principal.substr(kUser.size())), edit,
+                                     call.principal.get(), submit};
   auto rules = co_await call.context.rules.change(call.broker(), std::move(asked), call.context.log);
   if (rules) co_return *std::move(rules);
   if (rules.error().code == ErrorCode::conflict)
@@ -177,7 +177,7 @@ Task<Reply<CreateAclsResponse>> create(Call& call, const CreateAclsRequest& requ
     if (grant) added[request.creations[i].principal][i] = *std::move(grant);
   }
   for (const auto& one : added) {
-    const Edit edit = [&](api::SubjectRules& rules) {
+    const Edit edit = [&](request::SubjectRules& rules) {
       for (const auto& [position, grant] : one.second) add_grant(grant, rules.grants);
       return RequestResult<void>();
     };
@@ -206,7 +206,7 @@ Task<Reply<DescribeAclsResponse>> describe(Call& call, const DescribeAclsRequest
 
 // An action that amounts to several ACLs goes only with all of them. The others could not be stored in its
 // place: READ on a topic and on a group combine with other ACLs, so a removal would widen access.
-RequestResult<void> remove_acls(const Acls& matched, api::SubjectRules& rules) {
+RequestResult<void> remove_acls(const Acls& matched, request::SubjectRules& rules) {
   // An empty row would take away the subject's role.
   if (rules.version == 0) return RequestError{ErrorCode::retry, "the rules have just been deleted; retry"};
   for (auth::Grant& grant : rules.grants)

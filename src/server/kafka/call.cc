@@ -91,17 +91,17 @@ void Context::warn(std::string_view event, std::initializer_list<LogField> field
 }
 
 std::string Call::producer() const {
-  return api::producer_of(principal.get());
+  return request::producer_of(principal.get());
 }
 
-const api::RequestPolicy* Call::policy() const {
-  return dynamic_cast<const api::RequestPolicy*>(principal.get());
+const request::RequestPolicy* Call::policy() const {
+  return dynamic_cast<const request::RequestPolicy*>(principal.get());
 }
 
-Reply<void> Call::check_policy(const api::RequestSummary& summary) {
+Reply<void> Call::check_policy(const request::RequestSummary& summary) {
   const auto rejected = policy() != nullptr ? policy()->check(summary) : std::nullopt;
   if (!rejected) return {};
-  const RequestError error = api::error_of_rejection(*rejected);
+  const RequestError error = request::error_of_rejection(*rejected);
   if (error.code == ErrorCode::rate_limited) report.throttle_ms = kThrottleStepMs;
   return failure(error);
 }

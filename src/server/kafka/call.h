@@ -3,13 +3,13 @@
 
 #include <stop_token>
 
-#include "api/request_policy.h"
 #include "auth/access.h"
 #include "kafka/access.h"
 #include "kafka/context.h"
 #include "kafka/protocol/messages.h"
 #include "query/state/offset_reads.h"
 #include "query/state/topic_reads.h"
+#include "request/request_policy.h"
 
 namespace queen::kafka {
 
@@ -150,9 +150,9 @@ struct Call {
   std::optional<RequestError> check_decided() const;
 
   // Null unless the client has logged in with an API key.
-  const api::RequestPolicy* policy() const;
+  const request::RequestPolicy* policy() const;
   // Applies the tenant's plan, before the request has any effect.
-  Reply<void> check_policy(const api::RequestSummary& summary);
+  Reply<void> check_policy(const request::RequestSummary& summary);
   // Translates an error into one that clients of this API understand, and retry if it is temporary.
   Failure failure(const RequestError& error) const;
   Failure out_of_memory(Refusal refusal) const;

@@ -4,8 +4,6 @@
 #include <atomic>
 #include <memory>
 
-#include "api/access_rules.h"
-#include "api/deadlines.h"
 #include "auth/audit.h"
 #include "base/async/fair_pool.h"
 #include "base/log.h"
@@ -15,6 +13,8 @@
 #include "kafka/time_search.h"
 #include "kafka/topic_compression.h"
 #include "qlog/format/compressor_pool.h"
+#include "request/access_rules.h"
+#include "request/deadlines.h"
 
 namespace queen::crypto {
 class PayloadCipher;
@@ -34,10 +34,10 @@ struct Context {
   const Settings& settings;
   const crypto::PayloadCipher* cipher;  // null = no key
   std::shared_ptr<ResponseBudget> responses;
-  api::AccessRules& rules;
+  request::AccessRules& rules;
   Logger log;
   auth::AuditLog audit{log, clock};
-  api::Deadlines deadlines{executor};
+  request::Deadlines deadlines{executor};
   OffsetCommitWatch offset_commits{deadlines};
   qlog::CompressorPool compressors{};
   ScannedTimes scanned_times{};

@@ -4,7 +4,7 @@
 
 #include <numeric>
 
-#include "api/key_names.h"
+#include "request/key_names.h"
 
 namespace queen::kafka {
 
@@ -14,7 +14,8 @@ void KeylessNames::append(Bytes& out) {
     // Any start will do: a repeated batch is recognized by its sequence number, wherever its records went.
     turn_ = call_.context.random.next() % numbers_.size();
   }
-  fmt::format_to(std::back_inserter(out), "{}{}", api::kKeylessPrefix, numbers_[turn_++ % numbers_.size()]);
+  fmt::format_to(std::back_inserter(out), "{}{}", request::kKeylessPrefix,
+                 numbers_[turn_++ % numbers_.size()]);
 }
 
 // Returns the numbers of the partitions over which records without a key are spread; at least one. Half of a
@@ -33,7 +34,7 @@ std::vector<std::uint64_t> KeylessNames::partitions() const {
 
   out.clear();
   for (std::uint64_t number = 0; number < kMax; ++number)
-    if (view->find_partition(queue->id, fmt::format("{}{}", api::kKeylessPrefix, number)))
+    if (view->find_partition(queue->id, fmt::format("{}{}", request::kKeylessPrefix, number)))
       out.push_back(number);
   if (out.empty()) out.push_back(0);
   return out;

@@ -1,4 +1,5 @@
-// Names the Queen partitions of the records without a key in a keyed topic. For keys, see api/key_names.h.
+// Names the Queen partitions of the records without a key in a keyed topic. For keys, see
+// request/key_names.h.
 #pragma once
 
 #include <vector>

@@ -13,9 +13,9 @@
 #include <map>
 #include <string>
 
-#include "api/deadlines.h"
 #include "base/mutex.h"
 #include "base/time_units.h"
+#include "request/deadlines.h"
 
 namespace queen::kafka {
 
@@ -26,7 +26,7 @@ class OffsetCommitWatch {
   // A client that is only slow loses nothing but the time to connect again.
   static constexpr std::int64_t kWaitUs = kSecondUs;
 
-  explicit OffsetCommitWatch(api::Deadlines& deadlines) : deadlines_(deadlines) {}
+  explicit OffsetCommitWatch(request::Deadlines& deadlines) : deadlines_(deadlines) {}
 
   // Runs `on_missing` on the executor of the deadlines after kWaitUs, unless arrived() or expect() is called
   // for the producer before.
@@ -45,9 +45,9 @@ class OffsetCommitWatch {
   }
 
  private:
-  api::Deadlines& deadlines_;
+  request::Deadlines& deadlines_;
   Mutex mutex_;  // taken before that of the deadlines
-  std::map<Producer, api::Deadlines::Timer> expected_ GUARDED_BY(mutex_);
+  std::map<Producer, request::Deadlines::Timer> expected_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::kafka

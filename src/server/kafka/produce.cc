@@ -11,13 +11,13 @@
 #include <list>
 #include <memory_resource>
 
-#include "api/key_names.h"
 #include "base/time_units.h"
 #include "broker/pipeline/key_activation.h"
 #include "kafka/call.h"
 #include "kafka/keyless_names.h"
 #include "machine/model/producer_id.h"
 #include "query/state/topic_reads.h"
+#include "request/key_names.h"
 #include "store/typed/backlog.h"
 
 namespace queen::kafka {
@@ -59,7 +59,7 @@ class ProduceJob {
  public:
   ProduceJob(Call& call, const ProduceRequest& request, ProduceResponse blank)
       : call_(call), request_(request), response_(std::move(blank)) {
-    const api::RequestPolicy* policy = call.policy();
+    const request::RequestPolicy* policy = call.policy();
     left_.bytes = std::min(call.context.request_bytes_max,
                            policy != nullptr ? policy->decompressed_bytes_max : UINT64_MAX);
   }
@@ -276,7 +276,7 @@ class ProduceJob {
     std::vector<std::pair<std::size_t, std::size_t>>
         ends;  // of each name and payload; `bytes` may still move
     ends.reserve(count);
-    api::KeyNames names(call_.state().rows(), call_.tenant, out.head.topic);
+    request::KeyNames names(call_.state().rows(), call_.tenant, out.head.topic);
     KeylessNames keyless(call_, out.head.topic);
     std::ignore = read_records(batch, records, [&](const MessageContent& content) {
       if (out.head.keyed && content.key) names.append(out.bytes, *content.key);
@@ -304,7 +304,7 @@ class ProduceJob {
   // Applies the tenant's plan, and makes this node's encryption key usable if a topic needs it.
   Task<Reply<void>> admit() {
     if (call_.policy() != nullptr) {
-      api::RequestSummary summary;
+      request::RequestSummary summary;
       for (const DecodedBatch& batch : batches_) {
         summary.add(batch.items);
         if (!batch.stored) continue;
@@ -452,7 +452,7 @@ class ProduceJob {
   void report(const Submitted& batch, const machine::KafkaOutcome& outcome) {
     Failure result{static_cast<Code>(outcome.code), outcome.error};
     if (outcome.code == machine::KafkaCode::not_enough_replicas && call_.rights.restricted())
-      result.message = api::kQueueFullWithoutNames;
+      result.message = request::kQueueFullWithoutNames;
     set_result(*batch.result, result, outcome.offset);
     batch.result->log_append_time_ms = outcome.append_time_ms;
     if (outcome.ok()) call_.report.records += batch.records;

@@ -5,14 +5,14 @@
 #include <memory>
 #include <vector>
 
-#include "api/access_rules.h"
-#include "api/admission.h"
 #include "base/async/fair_pool.h"
 #include "base/ids.h"
 #include "base/response_budget.h"
 #include "broker/replicas.h"
 #include "http/frames.h"
 #include "kafka/settings.h"
+#include "request/access_rules.h"
+#include "request/admission.h"
 
 namespace queen::crypto {
 class PayloadCipher;
@@ -35,14 +35,14 @@ struct ServiceParts {
   Logger log;
   Settings settings{};
   broker::TenantGroups tenants = broker::TenantGroups();
-  placement::Relay* relay = nullptr;   // null without placement
-  api::Authenticator authenticator{};  // if empty, no login is needed
-  bool user_names_tenant = false;      // a SASL user that is a UUID acts like x-queen-tenant
+  placement::Relay* relay = nullptr;       // null without placement
+  request::Authenticator authenticator{};  // if empty, no login is needed
+  bool user_names_tenant = false;          // a SASL user that is a UUID acts like x-queen-tenant
   const crypto::PayloadCipher* cipher = nullptr;
   std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();
   std::uint64_t request_bytes_max = 64 << 20;  // also after decompression
   FairPool* parsers = nullptr;                 // decodes large requests, if set
-  std::shared_ptr<api::AccessRules> rules = std::make_shared<api::AccessRules>();  // of all ports
+  std::shared_ptr<request::AccessRules> rules = std::make_shared<request::AccessRules>();  // of all ports
 };
 
 // Thread-safe. Stop the relay, the brokers and all executors before destroying it.

@@ -54,8 +54,8 @@ Task<Reply<SaslAuthenticateResponse>> sasl_authenticate(Call& call, const SaslAu
 }
 
 // Like Kafka's quotas, a rate limit delays the client.
-Task<RequestResult<api::Admission>> ask_authenticator(ClientSession& session, std::string credential,
-                                                      auth::Permission permission) {
+Task<RequestResult<request::Admission>> ask_authenticator(ClientSession& session, std::string credential,
+                                                          auth::Permission permission) {
   for (int step = 0;; ++step) {
     auto admission = co_await session.service.parts.authenticator(credential, permission);
     co_await resume_on(session.executor);
@@ -233,7 +233,7 @@ Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
     co_return Failure{kFailed, fmt::format("the SASL message has more than {} bytes", kLoginBytesMax)};
   const std::optional<SaslLogin> given = read_sasl_login(mechanism, message);
   if (!given) co_return Failure{kFailed, fmt::format("the SASL/{} message is malformed", mechanism)};
-  RequestResult<api::Admission> admission = api::Admission{.actor = "anonymous"};
+  RequestResult<request::Admission> admission = request::Admission{.actor = "anonymous"};
   if (service.parts.authenticator)
     admission = co_await ask_authenticator(*this, given->credential, kAnyClient);
   // Clients give up after a failed login, but not after a closed connection.
@@ -252,7 +252,7 @@ Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
     co_return Failure{kFailed, "the port is full, and the tenant has its share of the connections"};
   }
   login = {"", false, given->credential, admission->actor, tenant};
-  if (const auto* policy = dynamic_cast<const api::RequestPolicy*>(admission->principal.get()))
+  if (const auto* policy = dynamic_cast<const request::RequestPolicy*>(admission->principal.get()))
     login.request_bytes_max = policy->decompressed_bytes_max;
   if (!admission->expires_wall_us) co_return 0;
   co_return std::max<std::int64_t>((*admission->expires_wall_us - executor.clock().wall_us()) / kMsUs, 1000);
@@ -344,7 +344,8 @@ void Exchange::load_rights() {
 
 // A fetch or a join that ends early is repeated by its client, and is then decided with the new rights.
 void Exchange::watch_rights(std::stop_source outdated) {
-  const std::int64_t delay_us = api::AccessRules::recheck_delay_us(call.principal.get(), call.context.clock);
+  const std::int64_t delay_us =
+      request::AccessRules::recheck_delay_us(call.principal.get(), call.context.clock);
   session->check_later(delay_us, [this, weak = weak_from_this(), source = std::move(outdated)]() mutable {
     const auto alive = weak.lock();
     if (!alive) return;
@@ -357,8 +358,8 @@ void Exchange::watch_rights(std::stop_source outdated) {
 }
 
 // The credential is checked for every request, so that expiry and revocation apply to open connections.
-Task<Reply<api::Admission>> Exchange::ask(auth::Permission permission) {
-  if (!session->service.parts.authenticator) co_return api::Admission();
+Task<Reply<request::Admission>> Exchange::ask(auth::Permission permission) {
+  if (!session->service.parts.authenticator) co_return request::Admission();
   auto admission = co_await ask_authenticator(*session, session->login.credential, permission);
   if (admission) co_return *std::move(admission);
   const ErrorCode code = admission.error().code;
@@ -431,8 +432,8 @@ UniqueFunction<void()> Exchange::finish(std::size_t response_bytes) {
     undelivered = [weak = std::weak_ptr(replica_), undo = std::move(undelivered)]() mutable {
       if (const auto open = weak.lock()) undo();
     };
-  const api::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame.bytes),
-                         static_cast<std::int64_t>(response_bytes)};
+  const request::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame.bytes),
+                             static_cast<std::int64_t>(response_bytes)};
   return
       [unsent = admission_.finish ? admission_.finish(usage) : nullptr,
        charge = response_bytes >= ResponseBudget::kChargedBytesMin ? context.responses->charge(response_bytes)

@@ -88,7 +88,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
 
   Transport* transport_;  // null once it is closed
   std::stop_source closed_;
-  api::Deadlines::Timer timer_;
+  request::Deadlines::Timer timer_;
   std::deque<RequestFrame> waiting_;
   std::deque<Slot> running_;
   std::size_t unwritten_ = 0;
@@ -125,13 +125,13 @@ class Exchange final : public Call::Host, public std::enable_shared_from_this<Ex
   Call call;
 
  private:
-  Task<Reply<api::Admission>> ask(auth::Permission permission);
+  Task<Reply<request::Admission>> ask(auth::Permission permission);
   Task<Reply<void>> check_node();
   void load_rights();
   void watch_rights(std::stop_source outdated);
   Logger audit_log() const;
 
-  api::Admission admission_;
+  request::Admission admission_;
   bool relayed_ = false;  // the other node admits, counts and audits it
   std::optional<std::stop_callback<UniqueFunction<void()>>> on_close_;
   const std::string actor_;  // only for an audited API

@@ -158,7 +158,7 @@ Task<Reply<TxnOffsetCommitResponse>> txn_offset_commit(Call& call, const TxnOffs
   if (!call.memory.charge(command.estimated_bytes())) co_return call.check_memory().error();
   if (const Code code = check_transactional_commit(call, request); code != Code::none)
     co_return failed_commit(call, std::move(response), code);
-  api::RequestSummary summary{.consumes = true};
+  request::RequestSummary summary{.consumes = true};
   for (const store::StagedRow& row : command.offsets)
     for (const store::StagedOffset& offset : row.offsets) summary.add_row(offset.metadata.size());
   if (const auto allowed = call.check_policy(summary); !allowed) co_return allowed.error();

@@ -15,7 +15,7 @@ class Wakeup {
   // Also ends at `mono_us` and when `cancelled` is stopped. Continues on the thread that has ended it, which
   // the caller should leave.
   Task<void> wait(Context& context, std::int64_t mono_us, std::stop_token cancelled) const {
-    const api::Deadlines::Timer timer = context.deadlines.add(mono_us, *this);
+    const request::Deadlines::Timer timer = context.deadlines.add(mono_us, *this);
     const std::stop_callback on_cancel(cancelled, *this);
     std::optional<std::stop_callback<Completer<void>>> on_wake;
     co_await completion<void>(

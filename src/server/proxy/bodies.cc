@@ -4,10 +4,10 @@
 
 #include <set>
 
-#include "api/access_rules.h"
-#include "api/names.h"
 #include "broker/broker.h"
 #include "machine/model/data_version.h"
+#include "request/access_rules.h"
+#include "request/names.h"
 #include "wire/client_forms.h"
 
 namespace queen::proxy {
@@ -60,7 +60,7 @@ Result<Overrides> parse_overrides(const JsonValue& json) {
     if (Limits known; find_limit(known, name) == nullptr)
       return Error{Errc::invalid,
                    fmt::format("unknown limit {}; GET /api/cp/clusters/:slug lists the names under `limits`",
-                               api::quoted_excerpt(name))};
+                               request::quoted_excerpt(name))};
     const bool is_rate = name.ends_with("_per_sec") || name.ends_with("_burst");
     const std::int64_t min = is_rate ? 1 : 0, max = is_rate ? kOverrideRateMax : kOverrideMax;
     const Limit limit = integer_of(value);
@@ -81,7 +81,7 @@ std::optional<http::Response> read_body(std::string_view body, const wire::Shape
   for (const wire::Field& field : shape.fields) known.insert(field.name);
   for (const std::string_view name : fields->names())
     if (!known.contains(name))
-      return invalid_request(fmt::format("unknown field {}; the fields are {}", api::quoted_excerpt(name),
+      return invalid_request(fmt::format("unknown field {}; the fields are {}", request::quoted_excerpt(name),
                                          fmt::join(known, ", ")));
   return std::nullopt;
 }
@@ -107,7 +107,7 @@ std::optional<http::Response> set_grants(const Context& context, ApiKey& key, au
   const query::StateReads& state = context.own_broker.queries().state();
   if (const auto old = state.require_data_version("a key with grants", machine::kAccessRulesVersion))
     return api::error_response(*old);
-  if (const auto old = api::AccessRules::check_readable(context.own_broker, grants->list()))
+  if (const auto old = request::AccessRules::check_readable(context.own_broker, grants->list()))
     return api::error_response(*old);
   if (!key.policy) key.policy.emplace().token_secret = auth::hash_api_key(auth::generate_api_key());
   key.policy->grants.parsed = std::move(grants);

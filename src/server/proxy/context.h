@@ -19,7 +19,7 @@
 #include "proxy/gateway/client_tokens.h"
 #include "proxy/settings.h"
 
-namespace queen::api {
+namespace queen::request {
 class AccessRules;
 }
 
@@ -44,7 +44,7 @@ struct Context {
   bool stopping = false;            // only on the executor; a job that sees it finishes its work and returns
   const auth::AuditLog audit{log, clock};
   const ClientTokenReader client_tokens{};
-  std::shared_ptr<api::AccessRules> rules{};  // shared with the other ports
+  std::shared_ptr<request::AccessRules> rules{};  // shared with the other ports
 
   const Directory& directory() const { return store->directory(); }
   // Returns null if another node should be asked about the tenant.

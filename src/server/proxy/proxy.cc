@@ -118,7 +118,7 @@ class RunningProxy final : public Proxy {
     return routes_;
   }
 
-  Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const override {
+  Task<RequestResult<request::Admission>> admit(std::string key, auth::Permission permission) const override {
     return gateway_->admit(std::move(key), permission);
   }
 

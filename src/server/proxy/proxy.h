@@ -5,9 +5,9 @@
 #include <memory>
 #include <string>
 
-#include "api/admission.h"
 #include "auth/browser_policy.h"
 #include "proxy/route.h"
+#include "request/admission.h"
 #include "sink/control_plane.h"
 
 namespace queen::api {
@@ -28,7 +28,7 @@ struct ProxyParts {
   const broker::Replicas& replicas;  // has that of the proxy's own tenant
   SinkSupport sinks;
   auth::OidcProvider* provider;  // may be null; must outlive the last request
-  std::shared_ptr<api::AccessRules> rules;
+  std::shared_ptr<request::AccessRules> rules;
   placement::Relay* relay = nullptr;  // null without placement; stop it before destroying the proxy
 };
 
@@ -45,8 +45,9 @@ class Proxy {
   // the last response.
   virtual std::shared_ptr<const http::Routes> make_routes(
       std::shared_ptr<const auth::RouteTable> broker_routes, auth::BrowserSettings browser) = 0;
-  // Admits a request with an API key or a client token on another listener; see api::Authenticator.
-  virtual Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const = 0;
+  // Admits a request with an API key or a client token on another listener; see request::Authenticator.
+  virtual Task<RequestResult<request::Admission>> admit(std::string key,
+                                                        auth::Permission permission) const = 0;
   // Returns metric families in the Prometheus text format. Thread-safe.
   virtual std::string metrics_text() const = 0;
   // Stores or spools the usage and waits for all tasks, each of which has a deadline. Call it after the

@@ -1,6 +1,6 @@
 // Administrators that change the rules of one subject at the same time, through any node. None may undo the
 // change of another, and a subject whose rules are all removed has no access.
-#include "api/access_rules.h"
+#include "request/access_rules.h"
 #include "sim/mixed/actors.h"
 
 namespace queen::sim {
@@ -12,7 +12,7 @@ using RightsResult = RequestResult<auth::Rights>;
 // Returns the subject's rights on this node afterwards.
 Task<RightsResult> set_rule(broker::Broker& node, Client& client, auth::Grant grant, bool present) {
   if (const auto current = co_await node.queries().barrier(); !current) co_return current.error();
-  const auto edit = [&](api::SubjectRules& rules) -> RequestResult<void> {
+  const auto edit = [&](request::SubjectRules& rules) -> RequestResult<void> {
     std::erase(rules.grants, grant);
     if (present) rules.grants.push_back(grant);
     return {};
@@ -23,9 +23,9 @@ Task<RightsResult> set_rule(broker::Broker& node, Client& client, auth::Grant gr
     if (outcome && !outcome->ok()) co_return RequestError{outcome->code, outcome->error};
     co_return outcome;
   };
-  api::AccessRules rules;
+  request::AccessRules rules;
   TraceLog log(client.trace());
-  api::AccessRules::Change change{std::string(kDefaultTenant), kRuleSubject, edit, nullptr, submit};
+  request::AccessRules::Change change{std::string(kDefaultTenant), kRuleSubject, edit, nullptr, submit};
   const auto changed = co_await rules.change(node, std::move(change), Logger(log, "audit"));
   if (!changed) co_return changed.error();
   auth::Principal worker;

@@ -179,8 +179,8 @@ class ProducePlanner {
     return stored;
   }
 
-  // See api/key_names.h. The flag separates the partitions that this entry has created so far from those of
-  // this batch.
+  // See request/key_names.h. The flag separates the partitions that this entry has created so far from those
+  // of this batch.
   void begin_distinct_key_names() {
     if (store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag) || !has_distinct_key_names(cycle_.view))
       return;

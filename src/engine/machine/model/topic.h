@@ -65,8 +65,8 @@ inline bool is_compacted(const store::TopicRow& topic, const store::QueueRow& qu
   return asks_for_compaction(topic) && !unmet_use(RecordForm::compacted, topic, queue);
 }
 
-// Returns whether different keys of a keyed topic get different partitions; see api/key_names.h. Once it is
-// true, it stays so.
+// Returns whether different keys of a keyed topic get different partitions; see request/key_names.h. Once it
+// is true, it stays so.
 bool has_distinct_key_names(const store::View& view);
 
 // Kafka's rule: 1 to 249 of A-Z a-z 0-9 . _ -, other than ".", ".." and kOffsetsTopic.

@@ -6,8 +6,6 @@
 
 namespace queen::api {
 
-BOOST_DESCRIBE_ENUM(DefaultAccess, role, nothing)
-
 namespace access_routes {
 namespace {
 
@@ -21,8 +19,8 @@ struct RulesQuery {
 };
 BOOST_DESCRIBE_STRUCT(RulesQuery, (), (after, limit))
 struct RulesPage {
-  DefaultAccess default_;
-  std::vector<SubjectRules> subjects;
+  request::DefaultAccess default_;
+  std::vector<request::SubjectRules> subjects;
   std::optional<std::string> next{};
   static constexpr std::array kFields{field("default_", "QUEEN_ACCESS_DEFAULT.")};
 };
@@ -30,17 +28,17 @@ BOOST_DESCRIBE_STRUCT(RulesPage, (), (default_, subjects, next))
 
 Reply<RulesPage> list_rules(Request& request, Query<RulesQuery> in) {
   RulesPage out{request.settings().rules->fallback(),
-                AccessRules::list(request.broker(), request.tenant, in.after, in.limit)};
+                request::AccessRules::list(request.broker(), request.tenant, in.after, in.limit)};
   std::ignore = fit_page(request, out.subjects);  // `next` follows from the last one
   if (!out.subjects.empty() &&
-      !AccessRules::list(request.broker(), request.tenant, out.subjects.back().subject, 1).empty())
+      !request::AccessRules::list(request.broker(), request.tenant, out.subjects.back().subject, 1).empty())
     out.next = out.subjects.back().subject;
   return out;
 }
 
-Reply<SubjectRules> get_rules(Request& request) {
+Reply<request::SubjectRules> get_rules(Request& request) {
   if (auto error = request.check_path_names()) return *error;
-  return AccessRules::get(request.broker(), request.tenant, request.param("subject"));
+  return request::AccessRules::get(request.broker(), request.tenant, request.param("subject"));
 }
 
 struct RulesChange {
@@ -52,20 +50,20 @@ struct RulesChange {
 };
 BOOST_DESCRIBE_STRUCT(RulesChange, (), (grants, version))
 
-Task<Reply<SubjectRules>> put_rules(Request& request, Body<RulesChange> in) {
-  const auto grants = auth::Grants::parse(in.grants.text, "grants", AccessRules::kOfSubjectMax);
+Task<Reply<request::SubjectRules>> put_rules(Request& request, Body<RulesChange> in) {
+  const auto grants = auth::Grants::parse(in.grants.text, "grants", request::AccessRules::kOfSubjectMax);
   if (!grants) co_return grants.error();
   if (!request.http.principal)
     co_return RequestError{
         ErrorCode::conflict,
         "this port has no authentication, so rules would not apply to it; set JWT_ENABLED, "
         "or call the proxy"};
-  const bool grows =
-      AccessRules::grows(request.broker(), request.tenant, request.param("subject"), (*grants)->list());
+  const bool grows = request::AccessRules::grows(request.broker(), request.tenant, request.param("subject"),
+                                                 (*grants)->list());
   if (auto rejection = request.check_policy(
           {.stored_bytes = grows ? std::ssize(in.grants.text) : 0, .needs_storage = grows}))
     co_return *rejection;
-  const auto replace = [&](SubjectRules& rules) -> RequestResult<void> {
+  const auto replace = [&](request::SubjectRules& rules) -> RequestResult<void> {
     if (in.version && *in.version != rules.version)
       return RequestError{
           ErrorCode::conflict,
@@ -74,8 +72,8 @@ Task<Reply<SubjectRules>> put_rules(Request& request, Body<RulesChange> in) {
     return {};
   };
   const auto submit = [&](machine::KvCommand put) { return request.submit(request.command(std::move(put))); };
-  AccessRules::Change change{request.tenant, request.param("subject"), replace, request.http.principal.get(),
-                             submit};
+  request::AccessRules::Change change{request.tenant, request.param("subject"), replace,
+                                      request.http.principal.get(), submit};
   const auto stored =
       co_await request.settings().rules->change(request.broker(), std::move(change), request.context->log);
   if (!stored) co_return stored.error();
@@ -137,7 +135,7 @@ RequestResult<auth::Rights> rights_in_question(const Request& request, const Acc
     if (!grants) return std::move(grants).error();
     sender.rights.from(GrantSource::credential) = *std::move(grants);
   }
-  AccessRules uncached(request.settings().rules->fallback());
+  request::AccessRules uncached(request.settings().rules->fallback());
   return uncached.rights_of(request.broker(), request.tenant, &sender, request.context->clock.mono_us());
 }
 

@@ -37,8 +37,8 @@ RequestResult<machine::AckStatus> parse_ack_status(std::string_view text) {
   if (word == "failed") return machine::AckStatus::failed;
   if (word == "retry") return machine::AckStatus::retry;
   if (word == "dlq") return machine::AckStatus::dlq;
-  return bad_body(
-      fmt::format("status {} is unknown; use completed, failed, retry or dlq", quoted_excerpt(text)));
+  return bad_body(fmt::format("status {} is unknown; use completed, failed, retry or dlq",
+                              request::quoted_excerpt(text)));
 }
 
 RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields, const BodyOwner& body) {
@@ -126,7 +126,7 @@ std::optional<RequestError> add_items(const JsonValue& list, ParsedAck& out) {
 }
 
 RequestResult<ParsedAck> parse_ack(const Request& request) {
-  const auto top = body_fields(request.http.body);
+  const auto top = request::body_fields(request.http.body);
   if (!top) return top.error();
   ParsedAck out;
   out.body = request.shared_from_this();
@@ -201,11 +201,11 @@ Task<Reply<std::vector<AckResult>, AckCounts>> ack(Request& request) {
   auto parsed = parse_ack(request);
   if (!parsed) co_return parsed.error();
   request.report(parsed->ignored);
-  if (!names_fit(request.tenant, {}, {}, parsed->command.group)) co_return name_too_long();
+  if (!request::names_fit(request.tenant, {}, {}, parsed->command.group)) co_return request::name_too_long();
   const auto acked = [&](Decision& decision) { require(decision, request, parsed->command); };
   if (request.restricted())
     if (auto refusal = co_await request.authorize_ids(acked)) co_return *refusal;
-  if (request.policy() != nullptr) truncate_errors(parsed->command);
+  if (request.policy() != nullptr) request::truncate_errors(parsed->command);
   assign_dead_letter_ids(parsed->command, request.context->clock.wall_us(), request.context->random);
   std::vector<SharedBytes> ids;
   ids.reserve(parsed->command.items.size());

@@ -63,7 +63,7 @@ class BinaryBodyParser {
     const std::uint64_t count = in.le<std::uint32_t>();
     if (!in.ok()) return;
     if (group.queue.empty()) return reject(bad_request("queue must not be empty"));
-    if (group.partition.empty()) group.partition = kDefaultPartition;
+    if (group.partition.empty()) group.partition = request::kDefaultPartition;
     if (out_.items.size() + count > kCountMax) return too_large("messages", kCountMax);
     // Every result repeats the queue name, at up to six bytes of JSON for each of its bytes.
     size_.result_bytes += count * 6 * group.queue.size();
@@ -109,7 +109,7 @@ class BinaryBodyParser {
       size_.result_bytes += json_escaped_bytes(transaction_id) - transaction_id.size();
 
     if (is_extended_payload(payload)) return add_extended(item, payload);
-    const auto value = body_value(payload);
+    const auto value = request::body_value(payload);
     if (!value)
       return reject(
           bad_body(fmt::format("the payload of message {} must be one UTF-8 JSON value of at most {} levels",
@@ -128,7 +128,7 @@ class BinaryBodyParser {
   // It is stored as it is, so its value must be in the stored form.
   void add_extended(broker::PushItem item, BytesView payload) {
     const auto content = MessageContent::decode(payload);
-    const auto value = body_value(content ? content->json() : "");
+    const auto value = request::body_value(content ? content->json() : "");
     if (!value || (!content->binary && content->value != stored_json(content->json(), *value)))
       return reject(
           bad_body(fmt::format("the extended payload of message {} is malformed", out_.items.size())));

@@ -238,14 +238,15 @@ std::string member_json(const Member& member, const ClusterStatus& status,
   std::string text;
   JsonWriter out(text);
   const auto copy_fields = [&out](std::string_view object) {
-    const auto fields = body_fields(object);
+    const auto fields = request::body_fields(object);
     for (const std::string_view name : fields->names())
       if (name != "local") out.key(name).raw(fields->find(name)->text);
   };
   UnreachableNode unreachable{{member}};
   if (!response) unreachable.error = response.error().error;
   out.open('{').name("local").boolean(member.id == status.self);
-  copy_fields(response && body_fields(*response) ? *response : to_valid_utf8(wire::to_json(unreachable)));
+  copy_fields(response && request::body_fields(*response) ? *response
+                                                          : to_valid_utf8(wire::to_json(unreachable)));
   if (!status.progress.empty()) copy_fields(wire::to_json(progress_of(member, status)));
   out.close('}');
   return text;

@@ -124,9 +124,10 @@ std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
   constexpr std::size_t kWarningsMax = 32;
   std::vector<std::string> warnings;
   const auto warn = [&](std::string_view name, std::string_view why) {
-    if (warnings.size() < kWarningsMax) warnings.push_back(fmt::format("{} {}", quoted_excerpt(name), why));
+    if (warnings.size() < kWarningsMax)
+      warnings.push_back(fmt::format("{} {}", request::quoted_excerpt(name), why));
   };
-  const auto top = body_fields(body);
+  const auto top = request::body_fields(body);
   const auto nested = JsonFields::of(wire::as_object(in.options));
   for (const std::string_view name : top->names()) {
     if (has_field<Configure>(name)) continue;
@@ -182,7 +183,7 @@ BOOST_DESCRIBE_STRUCT(Configured, (),
                        warnings))
 
 Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
-  if (!names_fit(request.tenant, in.queue, {})) co_return name_too_long();
+  if (!request::names_fit(request.tenant, in.queue, {})) co_return request::name_too_long();
   if (auto refusal = request.authorize(Action::manage, Resource::queue(in.queue))) co_return *refusal;
   auto options = read_options(request, in);
   if (!options) co_return options.error();
@@ -258,7 +259,7 @@ BOOST_DESCRIBE_STRUCT(QueueDeleted, (), (deleted, existed, queue, message))
 Task<Reply<QueueDeleted>> delete_queue(Request& request) {
   const machine::QueueDeleteCommand command{request.param("queue"), 0};
   if (!is_utf8(command.queue)) co_return bad_request("the queue must be UTF-8");
-  if (!names_fit(request.tenant, command.queue, {})) co_return name_too_long();
+  if (!request::names_fit(request.tenant, command.queue, {})) co_return request::name_too_long();
   const auto deleted = co_await request.submit(command);
   if (!deleted) co_return deleted.error();
   if (deleted->existed) co_return QueueDeleted{true, true, command.queue};

@@ -14,7 +14,7 @@
 namespace queen::api::consumer_routes {
 namespace {
 
-using broker::DeliveryState;
+using query::DeliveryState;
 
 constexpr PeerRead<broker::ConsumerQuery, broker::ConsumerList> kConsumerRead{
     broker::PeerService::consumers, [](broker::AdminService& admin, const broker::ConsumerQuery& query) {
@@ -68,7 +68,7 @@ struct GroupDelivery {
   std::int64_t offset = source.offset, pending = source.pending, processing = source.processing,
                lag_seconds = 0;
   std::optional<Instant> ready_at = source.ready_at;
-  std::vector<broker::PausedBy> paused_by = source.paused_by;
+  std::vector<query::PausedBy> paused_by = source.paused_by;
   std::optional<HeadMessage> head{};
   std::uint32_t attempts = source.attempts.deliveries, failures = source.attempts.failures;
   std::uint32_t expired_leases = source.attempts.expired_leases;

@@ -249,7 +249,7 @@ struct Replayed {
   std::string_view result{};
   std::string queue = target.queue.value_or(source.queue);
   std::string partition =
-      target.partition.value_or(source.partition.value_or(std::string(kDefaultPartition)));
+      target.partition.value_or(source.partition.value_or(std::string(request::kDefaultPartition)));
   std::string_view consumer_group = source.row.group;
   Uuid dlq_id = source.id;
   std::string_view original_transaction_id = source.row.transaction_id;
@@ -341,12 +341,13 @@ std::optional<http::Response> check_replay(const Request& request, const Replaye
   const query::DeadLetter& dead_letter = replay.source;
   if (was_timer(dead_letter))
     return conflict("timer_dead_letter", "a dead-lettered timer cannot be replayed; schedule it again");
-  if (!names_fit(request.tenant, replay.queue, replay.partition)) return error_response(name_too_long());
+  if (!request::names_fit(request.tenant, replay.queue, replay.partition))
+    return error_response(request::name_too_long());
   if (dead_letter.key_error) return error_response(*dead_letter.key_error);
   if (has_lost_key(*request.context, dead_letter))
     return conflict("encryption_key_lost",
                     "the key of the dead letter is lost; restore the key, or delete the dead letter");
-  RequestSummary summary;
+  request::RequestSummary summary;
   summary.add_message({replay.queue, replay.partition}, dead_letter.row.payload.size());
   if (auto rejection = request.check_policy(summary)) return rejection;
   if (dead_letter.stored_encrypted && request.settings().cipher == nullptr)

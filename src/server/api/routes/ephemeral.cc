@@ -121,7 +121,7 @@ Task<Reply<EphemeralPushed>> push(Request& request, Body<EphemeralPush> in) {
     co_return *refusal;
   auto payloads = payloads_of(in);
   if (!payloads) co_return payloads.error();
-  RequestSummary summary;
+  request::RequestSummary summary;
   for (const Bytes& payload : *payloads) summary.add_message(payload.size());
   if (auto rejection = request.check_policy(summary)) co_return *rejection;
   if (auto rejection = check_limiter(request, std::ssize(in.messages))) co_return *rejection;
@@ -373,7 +373,7 @@ struct EphemeralDeclaration {
 BOOST_DESCRIBE_STRUCT(EphemeralDeclaration, (), (queue, tier, options))
 
 Task<Reply<EphemeralDeclaration>> configure(Request& request) {
-  const auto fields = body_fields(request.http.body);
+  const auto fields = request::body_fields(request.http.body);
   if (!fields) co_return fields.error();
   if (auto error = check_known(*fields, *request.route.input.body)) co_return *error;
   EphemeralConfigure in;
@@ -391,7 +391,7 @@ Task<Reply<EphemeralDeclaration>> configure(Request& request) {
   const machine::EphemeralConfigureCommand command{in.queue, broker::row_of(declaration_of(in.options))};
   const auto stored = co_await request.submit(command);
   if (!stored) co_return stored.error();
-  const Deadlines::Timer timer = request.expire_at(request.deadline_us());
+  const request::Deadlines::Timer timer = request.expire_at(request.deadline_us());
   co_await request.context->ephemeral.apply_declaration(name, stored->row);
   co_return EphemeralDeclaration{in.queue, Tier::declared, options_of(broker::declaration_of(stored->row))};
 }

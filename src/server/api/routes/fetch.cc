@@ -21,7 +21,7 @@ struct PartitionName {
     if (name && !name->empty()) text = *name;
     return name.has_value();
   }
-  std::string text{kDefaultPartition};
+  std::string text{request::kDefaultPartition};
 };
 
 struct QueueEntry {
@@ -205,7 +205,7 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
 // Reads again after each append to one of the partitions, until `end_us`.
 Task<http::Response> poll(Request& request, FetchPlan plan, std::uint64_t bytes_min, std::int64_t end_us) {
   broker::QueryService& queries = request.broker().queries();
-  Deadlines& deadlines = request.context->deadlines;
+  request::Deadlines& deadlines = request.context->deadlines;
   for (const std::stop_token ended = request.long_poll(); !request.responder.client_gone();) {
     const std::stop_source woken;
     const auto wake = [woken] { std::stop_source(woken).request_stop(); };
@@ -214,7 +214,7 @@ Task<http::Response> poll(Request& request, FetchPlan plan, std::uint64_t bytes_
     const bool last = request.broker().draining() || ended.stop_requested() || deadlines.now_us() >= end_us;
     auto response = co_await try_fetch(request, plan, last ? 0 : bytes_min);
     if (!response) {
-      const Deadlines::Timer timer = deadlines.add(end_us, wake);
+      const request::Deadlines::Timer timer = deadlines.add(end_us, wake);
       const std::stop_callback on_end(ended, wake);
       std::optional<std::stop_callback<Completer<void>>> on_wake;
       co_await completion<void>([&](auto done) { on_wake.emplace(woken.get_token(), std::move(done)); });

@@ -205,7 +205,7 @@ Task<Reply<Positions>> positions(Request& request, Body<PositionsRequest> in) {
     std::set<std::pair<std::string_view, std::string_view>> distinct;
     wanted.emplace();
     for (PositionEntry& entry : *in.entries) {
-      if (entry.partition.empty()) entry.partition = kDefaultPartition;
+      if (entry.partition.empty()) entry.partition = request::kDefaultPartition;
       if (!is_allowed(entry))
         co_return *request.authorize(Action::consume,
                                      Resource::queue(entry.queue, entry.partition, in.consumer_group));

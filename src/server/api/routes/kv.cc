@@ -309,7 +309,7 @@ Task<Reply<KvResults, KvPreconditionFailed>> batch(Request& request) {
 Rejection read_path_body(std::string_view body, KvKind kind, JsonValue& out) {
   out = {JsonKind::object, false, "{}"};
   if (kind == KvKind::get) return std::nullopt;
-  const auto json = body_value(body);
+  const auto json = request::body_value(body);
   const bool blank = body.find_first_not_of(" \t\r\n") == std::string_view::npos;
   if (kind == KvKind::del && (blank || (json && json->is_null()))) return std::nullopt;
   const auto fields = json ? JsonFields::of(wire::as_object(*json)) : std::nullopt;
@@ -388,7 +388,7 @@ BOOST_DESCRIBE_STRUCT(KvList, (), (rows, truncated, next_after, bytes))
 
 Rejection read_list_query(const Request& request, query::KvListQuery& out) {
   if (auto rejection = check_no_query(request)) return rejection;
-  const auto fields = body_fields(request.http.body);
+  const auto fields = request::body_fields(request.http.body);
   if (!fields) return invalid("kv_bad_body", "the body must be an object");
   if (auto rejection = check_no_tenant(*fields)) return rejection;
   KvListRequest in;

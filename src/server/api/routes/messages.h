@@ -14,7 +14,8 @@ struct PushItem : wire::ContentInput {
       field("queue", "Created by its first push.").required().non_empty(),
       field("partition", "The entity whose messages stay in order. Absent or empty selects Default."),
       field("payload", "Any JSON value; kept byte for byte. Required without payloadBase64."),
-      field("transaction_id", "Detects duplicates within the partition.").range(0, kTransactionIdBytesMax),
+      field("transaction_id", "Detects duplicates within the partition.")
+          .range(0, request::kTransactionIdBytesMax),
       field("trace_id", "A UUID, or the 32 hex digits of a W3C trace id. It is returned as a UUID.")};
 };
 BOOST_DESCRIBE_STRUCT(PushItem, (wire::ContentInput), (queue, partition, payload, transaction_id, trace_id))

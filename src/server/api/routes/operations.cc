@@ -33,7 +33,7 @@ bool names_tenant(const JsonFields& fields) {
 
 Task<RequestResult<void>> read_barrier(Request& request, Cost cost, std::string_view timeout_text) {
   request.timeout_text = timeout_text;
-  const Deadlines::Timer timer = request.expire_at(request.deadline_us());
+  const request::Deadlines::Timer timer = request.expire_at(request.deadline_us());
   auto barrier = co_await request.broker().queries().barrier();
   if (!barrier) co_return barrier;
   if (cost == Cost::scan) co_return co_await request.scan();

@@ -312,7 +312,7 @@ http::Response pop_bad_request(std::string_view text) {
 
 // Errors: the text for query_error_response().
 RequestResult<machine::Subscription> subscription_of(const PinnedQuery& in, Mode fallback) {
-  const auto mode = subscription_mode(in.subscription_mode, fallback);
+  const auto mode = request::subscription_mode(in.subscription_mode, fallback);
   if (!mode) return bad_request("subscriptionMode must be new or all");
   const std::string from = trim(in.subscription_from);
   machine::Subscription out;
@@ -348,8 +348,8 @@ std::optional<http::Response> prepare(Request& request, const PinnedQuery& in, m
   // A pop may create its queue and group, so the names must be valid for storage.
   if (!is_utf8(command.queue) || !is_utf8(pinned) || !is_utf8(command.group))
     return error_response(bad_request("a name is not UTF-8"));
-  if (!names_fit(request.tenant, command.queue, pinned, command.group))
-    return error_response(name_too_long());
+  if (!request::names_fit(request.tenant, command.queue, pinned, command.group))
+    return error_response(request::name_too_long());
   if (command.conflation.value_or(false) && in.consumer_group.empty())
     return pop_bad_request("conflation=true needs a consumerGroup");
   if (command.conflation.value_or(false) && command.commit_on_delivery)
@@ -363,7 +363,7 @@ std::optional<http::Response> prepare(Request& request, const PinnedQuery& in, m
   };
   if (auto refusal = request.authorize(popped)) return error_response(*refusal);
   if (request.policy() == nullptr) return std::nullopt;
-  RequestSummary summary{.group = {{command.queue, command.group}}, .waits = in.wait};
+  request::RequestSummary summary{.group = {{command.queue, command.group}}, .waits = in.wait};
   if (!command.partition) summary.destinations.push_back({command.queue, {}});
   return request.check_policy(summary);
 }
@@ -416,7 +416,7 @@ Reply<PopResponse> respond(Request& request, PopEcho& echo, RequestResult<broker
 // Every long poll keeps this frame, so all other work is in ordinary functions. The response is rendered on
 // the thread that has read the messages.
 Task<Reply<PopResponse>> await_pop(Request& request, Task<RequestResult<broker::PopResponse>> popped,
-                                   PopEcho echo, Deadlines::Timer timer) {
+                                   PopEcho echo, request::Deadlines::Timer timer) {
   auto result = co_await popped;
   timer.reset();
   co_return respond(request, echo, std::move(result));
@@ -445,7 +445,8 @@ Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::P
                            }};
   client.consumer = {std::string(consumer), request.http.peer_address};
   if (request.http.principal) client.consumer.subject = request.http.principal->subject;
-  Deadlines::Timer timer = request.expire_at(request.deadline_us() + (wait ? kParkedGraceMs * kMsUs : 0));
+  request::Deadlines::Timer timer =
+      request.expire_at(request.deadline_us() + (wait ? kParkedGraceMs * kMsUs : 0));
   machine::Command complete{request.tenant, request.new_id(), std::move(command)};
   auto popped =
       request.broker().writes().pop(std::move(complete), wait, request.deadline_us(), std::move(client));
@@ -473,7 +474,8 @@ Task<Reply<PopResponse>> pop_partition(Request& request) {
   if (const auto error = read_query(request, in)) return reject(query_error_response(error->error));
   machine::PopCommand command;
   command.queue = request.param("queue");
-  command.partition = request.param("partition").empty() ? kDefaultPartition : request.param("partition");
+  command.partition =
+      request.param("partition").empty() ? request::kDefaultPartition : request.param("partition");
   command.partitions_max = 1;
   return pop(request, in, std::move(command));
 }

@@ -62,7 +62,7 @@ class PushParser {
       if (const auto error = add_content(item, *content_, out_.arena))
         return reject(bad_request(fmt::format("items[{}].{}", out_.items.size(), error->error)));
     if (item.queue.empty()) return reject(bad_request("queue must not be empty"));
-    if (item.partition.empty()) item.partition = kDefaultPartition;
+    if (item.partition.empty()) item.partition = request::kDefaultPartition;
     if (out_.items.size() == kListElementsMax) return reject(too_many_elements("body.items"));
     // The first item is stored in place. The guess for the others is 128 bytes each.
     if (out_.items.size() == 1) out_.items.reserve(std::min<std::size_t>(body_bytes_ / 128 + 2, 1024));
@@ -82,7 +82,7 @@ class PushParser {
       item.partition = optional_text("partition").value_or(std::string_view{});
     } else if (name == "transactionId") {
       item.transaction_id = optional_text("transactionId");
-      if (item.transaction_id && item.transaction_id->size() > kTransactionIdBytesMax)
+      if (item.transaction_id && item.transaction_id->size() > request::kTransactionIdBytesMax)
         reject(bad_body("transactionId is longer than 65535 bytes"));
     } else if (name == "traceId") {
       const std::string_view text = optional_text("traceId").value_or("");
@@ -283,7 +283,7 @@ std::optional<RequestError> add_content(broker::PushItem& item, const wire::Cont
 
 std::optional<RequestError> check_push_names(const PushBody& body, std::string_view tenant) {
   for (const broker::PushItem& item : body.items)
-    if (!names_fit(tenant, item.queue, item.partition)) return name_too_long();
+    if (!request::names_fit(tenant, item.queue, item.partition)) return request::name_too_long();
   return std::nullopt;
 }
 

@@ -99,7 +99,7 @@ Task<Reply<StreamsQuery>> register_query(Request& request, Body<StreamsRegistrat
     if (const auto current = co_await request.catch_up(); !current) co_return current.error();
   if (auto refusal = request.authorize(sources)) co_return *refusal;
   if (request.policy() != nullptr) {
-    RequestSummary summary{.needs_storage = !former_source()};
+    request::RequestSummary summary{.needs_storage = !former_source()};
     summary.add_row(in.name.size() + in.source_queue.size() + in.sink_queue.value_or("").size() +
                     in.config_hash.size());
     if (auto rejection = request.check_policy(summary)) co_return *rejection;
@@ -305,7 +305,7 @@ BOOST_DESCRIBE_STRUCT(StreamsClaim, (), (success, lease_id, lease_seconds, now_m
 Task<Reply<StreamsClaim>> claim(Request& request, Body<StreamsClaimRequest> in) {
   const auto query = in.query();
   if (!query) co_return query.error();
-  if (!names_fit(request.tenant, {}, {}, in.consumer_group)) co_return name_too_long();
+  if (!request::names_fit(request.tenant, {}, {}, in.consumer_group)) co_return request::name_too_long();
   const auto source = [&](Decision& decision) {
     require_query(decision, request, *query, Names::every(), in.consumer_group);
   };
@@ -349,7 +349,9 @@ struct StreamsPushItem : wire::ContentInput {
       field("data", "Used if there is no payload. By default an empty object."),
       field("link", "Links are not supported. The item must also have a payload, which is stored as a copy."),
       field("message_id", "A UUID; generated if absent."),
-      field("transaction_id").range(0, kTransactionIdBytesMax).range_error("{} is longer than 65535 bytes")};
+      field("transaction_id")
+          .range(0, request::kTransactionIdBytesMax)
+          .range_error("{} is longer than 65535 bytes")};
 };
 BOOST_DESCRIBE_STRUCT(StreamsPushItem, (wire::ContentInput),
                       (queue, partition, payload, data, link, message_id, transaction_id))
@@ -386,10 +388,11 @@ RequestResult<machine::StreamsCycleCommand> cycle_command(const StreamsCycleRequ
   out.query_id = *query;
   out.release_lease = in.release_lease;
   if (!in.consumer_group.empty()) out.group = in.consumer_group;
-  if (!names_fit(tenant, {}, {}, out.group)) return name_too_long();
+  if (!request::names_fit(tenant, {}, {}, out.group)) return request::name_too_long();
   for (const StreamsStateOp& op : in.state_ops) {
     if (op.type != "upsert" && op.type != "delete") return bad_request("type must be upsert or delete");
-    if (store::kStreamsState.key(Uuid{}, Pid{}, op.key).size() > store::kKeyBytesMax) return name_too_long();
+    if (store::kStreamsState.key(Uuid{}, Pid{}, op.key).size() > store::kKeyBytesMax)
+      return request::name_too_long();
     out.state.push_back({op.key, std::nullopt});
     if (op.type == "upsert") out.state.back().value = op.value.text;
   }
@@ -415,7 +418,7 @@ RequestResult<std::vector<broker::PushItem>> cycle_items(const StreamsCycleReque
       return bad_request("this broker does not support links; send the payload beside link");
     broker::PushItem& item = out.emplace_back();
     item.queue = given.queue;
-    item.partition = given.partition.empty() ? kDefaultPartition : std::string_view(given.partition);
+    item.partition = given.partition.empty() ? request::kDefaultPartition : std::string_view(given.partition);
     const JsonValue payload = given.payload.value_or(
         given.data.value_or(given.payload_base64.is_null() ? kEmptyObject : JsonValue{}));
     item.null_payload = payload.is_null();
@@ -424,7 +427,7 @@ RequestResult<std::vector<broker::PushItem>> cycle_items(const StreamsCycleReque
     if (!given.transaction_id.empty()) item.transaction_id = given.transaction_id;
     if (given.message_id) item.message_id = Uuid::parse(*given.message_id);
     if (given.message_id && !item.message_id) return bad_request("messageId must be a UUID");
-    if (!names_fit(tenant, item.queue, item.partition)) return name_too_long();
+    if (!request::names_fit(tenant, item.queue, item.partition)) return request::name_too_long();
   }
   return out;
 }
@@ -508,7 +511,7 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
         {item.queue, item.message_id, item.transaction_id, item.duplicate ? "duplicate" : "created"});
   if (outcome->ack)
     out.ack_result = StreamsAckResult{true, outcome->ack->count, outcome->ack->lease_released};
-  co_return json_response(200, out, stored_messages(outcome->push));
+  co_return json_response(200, out, request::stored_messages(outcome->push));
 }
 
 }  // namespace

@@ -44,7 +44,7 @@ bool is_server_owned(std::string_view name) {
 
 Rejection check_lengths(std::string_view tenant, std::string_view queue, std::string_view key,
                         std::string_view partition) {
-  if (names_fit(tenant, queue, partition) &&
+  if (request::names_fit(tenant, queue, partition) &&
       store::kTimersDue.key(0, tenant, queue, key).size() <= store::kKeyBytesMax)
     return std::nullopt;
   return OperationError{ErrorCode::name_too_long, {}, "queue, partition or timerKey is too long"};
@@ -83,7 +83,8 @@ class TimerReader {
     op.queue = part_of<TimerName>(in)->queue;
     op.key = part_of<TimerName>(in)->timer_key;
     op.transaction_id = std::move(message != nullptr ? message->txn : part_of<TimerEcho>(in)->txn);
-    if (op.transaction_id.size() > kTransactionIdBytesMax) return invalid("txn is longer than 65535 bytes");
+    if (op.transaction_id.size() > request::kTransactionIdBytesMax)
+      return invalid("txn is longer than 65535 bytes");
     if (auto rejection = message != nullptr ? take_message(*message, op) : std::nullopt) return rejection;
     if (auto rejection = check_lengths(request_.tenant, op.queue, op.key, op.partition)) return rejection;
     if (!named_.emplace(op.queue, op.key).second) return invalid("a timer may be named once per call");
@@ -210,7 +211,7 @@ Task<Reply<TimerResults>> batch(Request& request) {
 
 Task<Reply<TimerResult>> cancel(Request& request, Query<TimerEcho> query) {
   if (const auto rejection = check_path(request)) co_return reject(*rejection);
-  if (!is_utf8(query.txn) || query.txn.size() > kTransactionIdBytesMax)
+  if (!is_utf8(query.txn) || query.txn.size() > request::kTransactionIdBytesMax)
     co_return reject(invalid("txn must be UTF-8"));
   machine::TimersCommand command;
   TimerOp& op = command.ops.emplace_back();

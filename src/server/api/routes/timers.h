@@ -29,7 +29,7 @@ BOOST_DESCRIBE_STRUCT(TimerName, (), (queue, timer_key))
 
 struct TimerMessage : TimerName, wire::MetadataInput {
   Delay delay_ms;
-  std::string txn, partition{kDefaultPartition};
+  std::string txn, partition{request::kDefaultPartition};
   std::optional<bool> encrypted;
   bool payload_zstd = false, binary = false;
   Base64 payload;

@@ -78,7 +78,7 @@ http::Response trace_error(const RequestError& error) {
 Task<Reply<TraceStored>> append(Request& request, Body<NewTrace> in) {
   auto row = row_of(request, in);
   if (!row) co_return row.error();
-  RequestSummary summary{.rows = std::ssize(row->names), .grows = true};
+  request::RequestSummary summary{.rows = std::ssize(row->names), .grows = true};
   summary.add_row(request.http.body.size());
   if (auto rejection = request.check_policy(summary)) co_return *std::move(rejection);
   const Uuid trace_id = row->trace_id;

@@ -115,7 +115,7 @@ class TransactionReader {
       out_.push = *std::move(binary);
       attached.swap(out_.push.items);
     }
-    const auto json = body_value(json_part(request_.http.body));
+    const auto json = request::body_value(json_part(request_.http.body));
     if (!json) return error_response(json.error());
     TransactionRequest in;
     if (const auto error = wire::read(*json, in)) return malformed(error->error);
@@ -198,14 +198,14 @@ class TransactionReader {
     if (queue->empty()) return malformed("queue must not be empty");
     if (!read_view("partition", partition)) return malformed("partition must be a string");
     if (!read_view("transactionId", item.transaction_id)) return malformed("transactionId must be a string");
-    if (item.transaction_id.value_or("").size() > kTransactionIdBytesMax)
+    if (item.transaction_id.value_or("").size() > request::kTransactionIdBytesMax)
       return error_response(bad_request("transactionId is longer than 65535 bytes"));
     const bool trace_is_text = read_view("traceId", trace);
     item.trace_id = wire::parse_trace_id(trace.value_or(""));
     if (!trace_is_text || (!item.trace_id && !trace.value_or("").empty()))
       return malformed(wire::kBadTraceId);
     item.queue = *queue;
-    item.partition = partition.value_or("").empty() ? kDefaultPartition : *partition;
+    item.partition = partition.value_or("").empty() ? request::kDefaultPartition : *partition;
     item.null_payload = payload == nullptr || payload->is_null();
     if (!item.null_payload) item.payload = payload->text;
     if (const auto error = add_content(item, wire::ContentInput::of(fields_), out_.push.arena))
@@ -239,7 +239,7 @@ class TransactionReader {
     if (item->partition_id.empty() ||
         item->partition_id.view().find_first_not_of("0123456789") != std::string::npos)
       roll_back(bad_request("partitionId is not a partition id"));
-    if (!names_fit(request_.tenant, {}, {}, *group)) roll_back(name_too_long());
+    if (!request::names_fit(request_.tenant, {}, {}, *group)) roll_back(request::name_too_long());
     if (!item->lease_id.empty() && !leases_.contains(item->lease_id.view()))
       leases_.insert(item->lease_id.str());
     const auto [at, fresh] = groups_.try_emplace(*group, out_.command.acks.size());
@@ -278,14 +278,15 @@ class TransactionReader {
   void read_position(const JsonValue& json) {
     TransactionPosition in;
     if (const auto error = wire::read(json, in, "a position")) return roll_back(bad_request(error->error));
-    if (in.partition.empty()) in.partition = kDefaultPartition;
-    const auto mode = subscription_mode(in.subscription_mode, request_.settings().default_subscription);
+    if (in.partition.empty()) in.partition = request::kDefaultPartition;
+    const auto mode =
+        request::subscription_mode(in.subscription_mode, request_.settings().default_subscription);
     if (!mode) return roll_back(bad_request(kBadMode));
     if (in.metadata.size() > kMetadataBytesMax)
       return roll_back(
           {ErrorCode::too_large, fmt::format("metadata must be at most {} bytes", kMetadataBytesMax)});
-    if (!names_fit(request_.tenant, in.queue, in.partition, in.consumer_group))
-      return roll_back(name_too_long());
+    if (!request::names_fit(request_.tenant, in.queue, in.partition, in.consumer_group))
+      return roll_back(request::name_too_long());
     out_.command.positions.push_back(
         {in.queue, in.partition, in.consumer_group, *in.offset, in.metadata, {*mode}});
   }
@@ -312,7 +313,7 @@ machine::Command prepare(Request& request, Transaction& transaction) {
   command.positions = transaction.command.positions;
   command.positions_bytes_max = options.batch_bytes_max;
   for (machine::AckCommand& ack : command.acks) {
-    if (request.policy() != nullptr) truncate_errors(ack);
+    if (request.policy() != nullptr) request::truncate_errors(ack);
     assign_dead_letter_ids(ack, options.wall_us, options.random);
   }
   return {request.tenant, transaction.id, std::move(command), request.deadline_us()};
@@ -392,7 +393,7 @@ Results push_and_ack_results(const Transaction& transaction, const machine::Tran
 TransactionCommitted committed(const Transaction& transaction, const machine::TransactionOutcome& outcome) {
   TransactionCommitted out{transaction.id};
   if (transaction.push.counts_only) {
-    out.pushed = stored_messages(outcome.push);
+    out.pushed = request::stored_messages(outcome.push);
     out.duplicate = transaction.push.items.size() - *out.pushed;
     out.acked = transaction.parts.size() - transaction.push.items.size();
   } else {
@@ -489,7 +490,7 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
   if (outcome) kv_routes::withhold_values(request, transaction.command.kv, outcome->kv);
   if (outcome && outcome->reason.empty())
     co_return json_response(200, committed(transaction, *outcome),
-                            stored_messages(outcome->push) + scheduled);
+                            request::stored_messages(outcome->push) + scheduled);
   if (outcome || broker::had_no_effect(outcome.error())) {
     timers_charge->refund();
     kv_charge->refund();

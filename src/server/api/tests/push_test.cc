@@ -93,14 +93,14 @@ TEST(PushParse, ReadsEscapedNamesAndKeepsTheLastOfARepeatedField) {
 
 TEST(PushNames, AreHeldToTheBudget) {
   const auto fits = [](std::size_t queue, std::size_t partition) {
-    return names_fit(kDefaultTenant, std::string(queue, 'q'), std::string(partition, 'p'));
+    return request::names_fit(kDefaultTenant, std::string(queue, 'q'), std::string(partition, 'p'));
   };
   EXPECT_TRUE(fits(404, 7));
   EXPECT_FALSE(fits(405, 7));
   EXPECT_TRUE(fits(1, 410));
   EXPECT_FALSE(fits(1, 411));
-  EXPECT_TRUE(names_fit(kDefaultTenant, std::string(411, 'q'), {}, machine::kQueueMode));
-  EXPECT_FALSE(names_fit(kDefaultTenant, std::string(411, 'q'), {}, "g"));
+  EXPECT_TRUE(request::names_fit(kDefaultTenant, std::string(411, 'q'), {}, machine::kQueueMode));
+  EXPECT_FALSE(request::names_fit(kDefaultTenant, std::string(411, 'q'), {}, "g"));
 }
 
 broker::EncodedPush prepare(const PushBody& body, Random& random) {

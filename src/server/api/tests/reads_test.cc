@@ -193,9 +193,11 @@ TEST(FetchRoute, CorruptRecordIs500) {
 TEST(FetchReads, GetTheLimitsOfTheNodeThePolicyAndTheClient) {
   ApiHarness harness;
   harness.context->settings.fetch_bytes_max = 30;
-  struct SmallResponses final : RequestPolicy {
+  struct SmallResponses final : request::RequestPolicy {
     SmallResponses() { decompressed_bytes_max = 500; }
-    std::optional<http::Response> check(const RequestSummary&) const override { return std::nullopt; }
+    std::optional<http::Response> check(const request::RequestSummary&) const override {
+      return std::nullopt;
+    }
   };
   http::Request request;
   request.principal = std::make_shared<SmallResponses>();

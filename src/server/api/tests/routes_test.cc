@@ -103,7 +103,7 @@ TEST(NoSuchRoute, NamesThePathAsSent) {
 TEST(DeadlinesTest, RunInOrderUnlessCancelled) {
   ManualClock clock;
   ManualExecutor executor(clock);
-  Deadlines deadlines(executor);
+  request::Deadlines deadlines(executor);
   std::string order;
   const auto last = deadlines.add(3000, [&] { order += 'c'; });
   auto cancelled = deadlines.add(2000, [&] { order += 'b'; });

@@ -37,7 +37,7 @@ class ObjectReaderTest : public testing::Test {
 
   ManualClock clock_;
   ManualExecutor executor_{clock_};
-  api::Deadlines deadlines_{executor_};
+  request::Deadlines deadlines_{executor_};
   std::vector<Objects> results_;
   std::shared_ptr<ObjectReader> reader_ = std::make_shared<ObjectReader>();
   std::shared_ptr<sink::TenantLake> lake_ = make_lake("a");

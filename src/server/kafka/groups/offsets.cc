@@ -1,9 +1,9 @@
 // OffsetCommit, OffsetFetch and OffsetDelete. A committed offset is the group's cursor in the partition.
 #include <numeric>
 
-#include "api/names.h"
 #include "kafka/groups/coordinator.h"
 #include "query/state/topic_reads.h"
+#include "request/names.h"
 
 namespace queen::kafka {
 namespace group_offsets {
@@ -20,7 +20,7 @@ struct NamedTopic {
   Code check(const Call& call, const std::string& group, std::int32_t partition) const {
     if (!found) return found.error().code;
     if (found->keyed || found->is_internal()) return Code::invalid_topic_exception;
-    if (call.tenant.size() + found->name.size() + group.size() > api::kNameBudgetBytes)
+    if (call.tenant.size() + found->name.size() + group.size() > request::kNameBudgetBytes)
       return Code::invalid_group_id;
     return check_partition(found, partition);
   }

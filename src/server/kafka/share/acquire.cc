@@ -54,7 +54,7 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
   // A follower forwards the pop, and an older leader cannot decode one that has a limit or starts.
   const bool upgraded = !call.state().require_data_version("", machine::kKafkaStorageVersion);
   const std::int32_t limit = upgraded ? group_config_number(call, share.group, kShareDeliveryLimit) : 0;
-  api::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
+  request::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};
   std::vector<Source> out;
   for (const Uuid& id : share.session()->next_topics()) {
     const auto topic = call.topic(id, share.group);

@@ -1,11 +1,11 @@
 // DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932, KIP-1226). A start
 // offset is the group's cursor in a numbered partition, not the delivery number that a share fetch reports.
-#include "api/names.h"
 #include "base/strings.h"
 #include "kafka/groups/coordinator.h"
 #include "kafka/groups/group_config.h"
 #include "query/state/partition_stats.h"
 #include "query/state/topic_reads.h"
+#include "request/names.h"
 
 namespace queen::kafka {
 namespace share_offsets {
@@ -140,8 +140,8 @@ bool has_only_numbers(const Call& call, const broker::Topic& topic) {
 Reply<void> check_alterable(const Call& call, const std::string& group, const Reply<broker::Topic>& topic) {
   if (!topic) return topic.error();
   if (topic->is_internal()) return Failure{Code::invalid_topic_exception, "the topic is internal"};
-  if (!api::names_fit(call.tenant, topic->name, {}, group))
-    return Failure{Code::invalid_group_id, api::name_too_long().error};
+  if (!request::names_fit(call.tenant, topic->name, {}, group))
+    return Failure{Code::invalid_group_id, request::name_too_long().error};
   if (has_only_numbers(call, *topic)) return {};
   return Failure{
       Code::invalid_topic_exception,

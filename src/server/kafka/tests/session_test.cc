@@ -368,14 +368,14 @@ TEST_F(KafkaSession, ANewerApiVersionsGetsTheLayoutOfVersionZero) {
 }
 
 // A credential is the name of its tenant.
-Task<RequestResult<api::Admission>> admit_tenant(std::string credential, auth::Permission) {
+Task<RequestResult<request::Admission>> admit_tenant(std::string credential, auth::Permission) {
   if (!Uuid::parse(credential)) co_return RequestError{ErrorCode::unauthorized, "unknown"};
   const auto principal = std::make_shared<http::Principal>();
   principal->tenant = credential;
-  co_return api::Admission{principal, "token:"};
+  co_return request::Admission{principal, "token:"};
 }
 
-Task<RequestResult<api::Admission>> throttle() {
+Task<RequestResult<request::Admission>> throttle() {
   co_return RequestError{ErrorCode::rate_limited, "too many requests"};
 }
 

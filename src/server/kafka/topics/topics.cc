@@ -31,7 +31,7 @@ std::int64_t number_set_by(const TopicCommand& command, std::string_view name) {
 }
 
 Reply<void> check_topic_changes(Call& call, const std::vector<TopicChange>& changes) {
-  api::RequestSummary summary;
+  request::RequestSummary summary;
   std::deque<std::string> numbers;
   for (const TopicChange& change : changes) {
     if (!change) continue;

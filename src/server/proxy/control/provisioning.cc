@@ -1,8 +1,8 @@
 // Creates tenants, workspaces, users and keys, on request and at startup.
-#include "api/names.h"
 #include "auth/bearer.h"
 #include "base/time_units.h"
 #include "proxy/control/control.h"
+#include "request/names.h"
 
 namespace queen::proxy {
 namespace {
@@ -325,7 +325,7 @@ Task<http::Response> set_password(Services& proxy, const http::Request& request,
     const auto found = directory.user_by_email(lower_ascii(request.params[0]));
     if (!found)
       return error_response(ErrorCode::user_unknown,
-                            "there is no user " + api::quoted_excerpt(request.params[0]));
+                            "there is no user " + request::quoted_excerpt(request.params[0]));
     User user = *found;
     user.password_hash = hash;
     user.managed_by_admin = false;

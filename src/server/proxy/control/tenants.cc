@@ -1,6 +1,6 @@
 // The routes that suspend, purge and delete a tenant.
-#include "api/names.h"
 #include "proxy/control/control.h"
+#include "request/names.h"
 
 namespace queen::proxy {
 namespace {
@@ -157,7 +157,7 @@ Task<http::Response> set_tenant_status(Services& proxy, const http::Request& req
     const auto found = directory.tenant_by_slug(request.params[0]);
     if (!found)
       return error_response(ErrorCode::not_found,
-                            "there is no tenant " + api::quoted_excerpt(request.params[0]));
+                            "there is no tenant " + request::quoted_excerpt(request.params[0]));
     if (found->status != in.status) {
       if (found->removal_started) return deleting_response("tenant", found->slug);
       Tenant tenant = *found;

@@ -1,7 +1,7 @@
 // The routes that read and change existing workspaces.
-#include "api/names.h"
 #include "base/time_units.h"
 #include "proxy/control/control.h"
+#include "request/names.h"
 
 namespace queen::proxy {
 namespace {
@@ -170,7 +170,7 @@ std::span<const Route> workspace_routes() {
 
 http::Response unknown_workspace_response(std::string_view name) {
   http::Response response =
-      error_response(ErrorCode::cluster_unknown, "there is no cluster " + api::quoted_excerpt(name));
+      error_response(ErrorCode::cluster_unknown, "there is no cluster " + request::quoted_excerpt(name));
   response.status = 404;
   return response;
 }

@@ -9,7 +9,7 @@
 
 namespace queen::proxy {
 
-// What api::AccessRules needs to know of a caller.
+// What request::AccessRules needs to know of a caller.
 struct CallerPrincipal final : auth::Principal {
   std::string_view rule_subject() const override { return name; }
   std::string name;

@@ -101,7 +101,7 @@ void TenantRequest::check_again_and_run(const http::Handler& handler, http::Requ
   });
 }
 
-std::optional<http::Response> TenantRequest::check(const api::RequestSummary& summary) const {
+std::optional<http::Response> TenantRequest::check(const request::RequestSummary& summary) const {
   const Limits& limits = account().limits;
   if (auto forbidden = check_permissions(summary)) return forbidden;
   const bool blockable = summary.grows || (entry_->limiter.is_over_storage(limits) && adds_rows(summary));
@@ -144,7 +144,7 @@ Task<void> TenantRequest::measure() const {
   if (!entry_->limiter.is_measured(account().limits)) services_.limiter.measure(account(), *entry_, *replica);
 }
 
-std::shared_ptr<void> TenantRequest::meter(const api::Usage& usage) const {
+std::shared_ptr<void> TenantRequest::meter(const request::Usage& usage) const {
   workspace_slot_.reset();
   node_slot_.reset();
   if (permission().operation == Operation::delivery)
@@ -195,7 +195,7 @@ std::optional<http::Response> TenantRequest::check_scope(auth::Scope scope) cons
 }
 
 // Each part of a request needs what its own route would need.
-std::optional<http::Response> TenantRequest::check_permissions(const api::RequestSummary& summary) const {
+std::optional<http::Response> TenantRequest::check_permissions(const request::RequestSummary& summary) const {
   if (summary.uses_sink_state)
     return error_response(ErrorCode::forbidden,
                           "the namespace queen-s3 holds the state of the S3 sink; use another");
@@ -219,7 +219,7 @@ std::optional<http::Response> TenantRequest::check_unsent() const {
   return report(Violation{LimitKind::unsent_bytes, bytes_max, "read the earlier responses first", 1});
 }
 
-bool TenantRequest::adds_rows(const api::RequestSummary& summary) const {
+bool TenantRequest::adds_rows(const request::RequestSummary& summary) const {
   if (summary.needs_storage) return true;
   if (!summary.group) return false;
   const auto replica = services_.context.replicas.of_tenant(tenant);
@@ -303,23 +303,23 @@ http::Verdict Gateway::decide(const auth::RouteAccess& route, http::Request& hea
           }};
 }
 
-Task<RequestResult<api::Admission>> Gateway::admit(std::string key, auth::Permission permission) const {
+Task<RequestResult<request::Admission>> Gateway::admit(std::string key, auth::Permission permission) const {
   const Context& context = services_.context;
   auto caller = caller_of_key(context, key);
   // The key may have just been created or revoked on another node.
   if (!caller || check_directory_fresh(context)) {
     co_await completion<void>([&](Completer<void> done) { context.store->catch_up_then(std::move(done)); });
-    if (const auto stale = check_directory_fresh(context)) co_return api::error_of_rejection(*stale);
+    if (const auto stale = check_directory_fresh(context)) co_return request::error_of_rejection(*stale);
     caller = caller_of_key(context, key);
   }
   if (!caller) co_return caller.error();
   const auto request = std::make_shared<const TenantRequest>(
       services_, auth::RouteAccess{http::Method::other, "", permission}, *caller);
-  if (const auto rejection = request->check_head()) co_return api::error_of_rejection(*rejection);
+  if (const auto rejection = request->check_head()) co_return request::error_of_rejection(*rejection);
   co_await request->measure();
-  co_return api::Admission{request, caller->actor(),
-                           caller->token ? std::optional(caller->token->expires_at_us) : std::nullopt,
-                           std::bind_front(&TenantRequest::meter, request)};
+  co_return request::Admission{request, caller->actor(),
+                               caller->token ? std::optional(caller->token->expires_at_us) : std::nullopt,
+                               std::bind_front(&TenantRequest::meter, request)};
 }
 
 void Gateway::count(const http::Response& response) {

@@ -1,14 +1,14 @@
 // The proxy's data plane: the broker's routes, for tenants. See docs/reference/proxy.md.
 #pragma once
 
-#include "api/admission.h"
 #include "proxy/route.h"
+#include "request/admission.h"
 
 namespace queen::proxy {
 
 // A tenant's request that the guard has admitted, from its head to its response.
 // The methods are called in the order of their declaration, on any thread but never concurrently.
-class TenantRequest final : public api::RequestPolicy {
+class TenantRequest final : public request::RequestPolicy {
  public:
   TenantRequest(const Services& services, const auth::RouteAccess& route, Caller caller);
 
@@ -16,14 +16,14 @@ class TenantRequest final : public api::RequestPolicy {
   std::optional<http::Response> check_head() const;
   // Runs the broker's handler, which must outlive the request, once the workspace has been measured.
   void forward(const http::Handler& handler, http::Request request, http::Responder responder) const;
-  std::optional<http::Response> check(const api::RequestSummary& summary) const override;
+  std::optional<http::Response> check(const request::RequestSummary& summary) const override;
   // Releases the parked slot and meters the request. Replaces the response to a read if too much is unsent.
   void finish(http::Response& response) const;
 
   // These replace forward() and finish() for a protocol other than HTTP. measure() may end on any thread. The
   // response counts as unsent while the result of meter() lives, which is null for a small one.
   Task<void> measure() const;
-  std::shared_ptr<void> meter(const api::Usage& usage) const;
+  std::shared_ptr<void> meter(const request::Usage& usage) const;
 
   // These may be called at any time.
   const Caller& caller() const { return caller_; }
@@ -38,10 +38,10 @@ class TenantRequest final : public api::RequestPolicy {
                            http::Responder responder) const;
   std::optional<http::Response> check_feature(Feature feature) const;
   std::optional<http::Response> check_scope(auth::Scope scope) const;
-  std::optional<http::Response> check_permissions(const api::RequestSummary& summary) const;
+  std::optional<http::Response> check_permissions(const request::RequestSummary& summary) const;
   std::int64_t unsent_bytes_max() const;
   std::optional<http::Response> check_unsent() const;
-  bool adds_rows(const api::RequestSummary& summary) const;
+  bool adds_rows(const request::RequestSummary& summary) const;
   std::optional<Violation> park() const;
   std::optional<http::Response> report(const std::optional<Violation>& violation) const;
   const auth::Permission& permission() const { return route_.permission; }
@@ -68,8 +68,8 @@ class Gateway {
   http::Verdict guard(const auth::RouteAccess* route, http::Request& head, bool retried);
   // Returns the handler of the requests that guard() admits.
   static http::Handler forward_to(const http::Handler& of_broker);
-  // See api::Authenticator. The workspace is that of the key.
-  Task<RequestResult<api::Admission>> admit(std::string key, auth::Permission permission) const;
+  // See request::Authenticator. The workspace is that of the key.
+  Task<RequestResult<request::Admission>> admit(std::string key, auth::Permission permission) const;
   void write_metrics(MetricsPage& out) const;
 
  private:

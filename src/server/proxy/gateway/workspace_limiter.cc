@@ -80,7 +80,7 @@ broker::PartitionsByQueue NameRegistry::set_measured(broker::PartitionsByQueue m
   return replaced;
 }
 
-std::optional<Violation> check_sizes(const api::RequestSummary& request, const Limits& limits,
+std::optional<Violation> check_sizes(const request::RequestSummary& request, const Limits& limits,
                                      std::int64_t batch_items_max) {
   if (const auto max = limits.max_batch_items.value_or(batch_items_max);
       request.messages + request.rows > max)
@@ -99,7 +99,7 @@ std::optional<Violation> WorkspaceLimiter::take_request(const Limits& limits, st
   return Violation{LimitKind::request_rate, *limits.max_req_per_sec, "retry later", *wait_s};
 }
 
-std::optional<Violation> WorkspaceLimiter::admit(const api::RequestSummary& request, const Limits& limits,
+std::optional<Violation> WorkspaceLimiter::admit(const request::RequestSummary& request, const Limits& limits,
                                                  std::int64_t now_us) {
   const MutexLock lock(mutex_);
   const bool has_new_names = !names_.missing(request.destinations, limits).empty();

@@ -6,12 +6,12 @@
 #include <memory>
 #include <optional>
 
-#include "api/request_policy.h"
 #include "base/mutex.h"
 #include "base/time_units.h"
 #include "broker/quota/tenant_footprint.h"
 #include "broker/quota/token_bucket.h"
 #include "proxy/directory/model.h"
+#include "request/request_policy.h"
 
 namespace queen::proxy {
 
@@ -66,7 +66,7 @@ broker::NameDetail name_detail_for(const Limits& limits);
 // admitted since. Not thread-safe.
 class NameRegistry {
  public:
-  using Destinations = std::span<const api::RequestSummary::Destination>;
+  using Destinations = std::span<const request::RequestSummary::Destination>;
   // An admitted name that no measurement shows counts for this long, which is the longest request deadline.
   static constexpr std::int64_t kUnconfirmedUs = kMinuteUs;
 
@@ -103,7 +103,7 @@ class ParkedSlot {
 };
 
 // Checks the limits that depend on the request alone. `batch_items_max` applies if `limits` has none.
-std::optional<Violation> check_sizes(const api::RequestSummary& request, const Limits& limits,
+std::optional<Violation> check_sizes(const request::RequestSummary& request, const Limits& limits,
                                      std::int64_t batch_items_max);
 
 // Thread-safe. Limits are arguments, so a change of plan applies to the next request. Times are monotonic.
@@ -115,7 +115,7 @@ class WorkspaceLimiter {
   std::optional<Violation> take_request(const Limits& limits, std::int64_t now_us);
   // Checks the numbers of queues and partitions and the message rate, and counts the request against them and
   // against the storage quota. An enforced violation counts nothing.
-  std::optional<Violation> admit(const api::RequestSummary& request, const Limits& limits,
+  std::optional<Violation> admit(const request::RequestSummary& request, const Limits& limits,
                                  std::int64_t now_us);
   // Charges delivered messages to the message rate. They may leave it in debt.
   void charge_delivered(std::int64_t messages, const Limits& limits, std::int64_t now_us);

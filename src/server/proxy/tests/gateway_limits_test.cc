@@ -5,11 +5,11 @@
 namespace queen::proxy::gateway_limits_test {
 namespace {
 
-using Destination = api::RequestSummary::Destination;
+using Destination = request::RequestSummary::Destination;
 
 class WorkspaceLimiterTest : public testing::Test {
  protected:
-  std::optional<LimitKind> admit(const api::RequestSummary& request) {
+  std::optional<LimitKind> admit(const request::RequestSummary& request) {
     const auto violation = limiter.admit(request, limits, now_us);
     return violation ? std::optional(violation->kind) : std::nullopt;
   }

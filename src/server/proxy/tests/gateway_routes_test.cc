@@ -50,7 +50,7 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
   const auth::RouteAccess route{http::Method::post,
                                 "/api/v1/transaction",
                                 {auth::Access::read_write, auth::Scope::produce, Operation::txn}};
-  const auto check = [&](Feature feature, const api::RequestSummary& summary) {
+  const auto check = [&](Feature feature, const request::RequestSummary& summary) {
     const Account account{std::make_shared<Workspace>(),
                           nullptr,
                           std::make_shared<Plan>(Plan{"p", {}, {feature}}),
@@ -63,7 +63,7 @@ TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
   machine::TransactionCommand with_kv, with_timer;
   with_kv.kv.ops.emplace_back();
   with_timer.timers.ops.emplace_back().kind = machine::TimerOp::Kind::cancel;
-  api::RequestSummary kv, timers;
+  request::RequestSummary kv, timers;
   kv.add(with_kv);
   timers.add(with_timer);
   EXPECT_EQ(check(Feature::kv, kv), 200);

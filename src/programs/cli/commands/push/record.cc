@@ -2,10 +2,10 @@
 
 #include <fmt/compile.h>
 
-#include "api/names.h"
 #include "base/ids.h"
 #include "base/text.h"
 #include "cli/framework/json_view.h"
+#include "request/names.h"
 #include "wire/client_forms.h"
 #include "wire/content.h"
 
@@ -48,7 +48,7 @@ Status RecordParser::fill(std::string_view text, PushMessage& message) {
                    fmt::format("the field {} is not a string or a number", options_.partition_key)};
     message.partition = partition_ = key.text();
   }
-  constexpr std::size_t kNamesBytesMax = api::kNameBudgetBytes - kDefaultTenant.size();
+  constexpr std::size_t kNamesBytesMax = request::kNameBudgetBytes - kDefaultTenant.size();
   if (options_.queue.size() + message.partition.size() > kNamesBytesMax)
     return Error{
         Errc::invalid,

@@ -1,14 +1,14 @@
-#include "api/key_names.h"
+#include "request/key_names.h"
 
 #include <fmt/ranges.h>
 
-#include "api/names.h"
 #include "base/hash.h"
 #include "base/text.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
+#include "request/names.h"
 
-namespace queen::api {
+namespace queen::request {
 namespace {
 
 constexpr std::string_view kHexPrefix = "hex:", kHashPrefix = "xxh3:";
@@ -61,4 +61,4 @@ bool KeyNames::keeps_earlier_name(BytesView key) {
   return rule_began_at == 0 || view->partition(*pid).value().created_at < rule_began_at;
 }
 
-}  // namespace queen::api
+}  // namespace queen::request

@@ -1,4 +1,4 @@
-// Validation of names and bodies, shared by several routes.
+// Validation of names and bodies, shared by the routes and the Kafka listener.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 #include "broker/broker.h"
 #include "json/reader.h"
 
-namespace queen::api {
+namespace queen::request {
 
 inline constexpr std::size_t kNameBudgetBytes = 447;
 inline constexpr std::size_t kTransactionIdBytesMax = 65'535;
@@ -32,4 +32,4 @@ RequestResult<JsonFields> body_fields(std::string_view body);
 std::optional<machine::Subscription::Mode> subscription_mode(std::string_view text,
                                                              machine::Subscription::Mode fallback);
 
-}  // namespace queen::api
+}  // namespace queen::request

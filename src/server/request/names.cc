@@ -1,11 +1,11 @@
-#include "api/names.h"
+#include "request/names.h"
 
 #include <algorithm>
 
 #include "base/text.h"
 #include "wire/client_forms.h"
 
-namespace queen::api {
+namespace queen::request {
 namespace {
 
 std::size_t key_bytes(std::string_view name) {
@@ -71,4 +71,4 @@ std::optional<machine::Subscription::Mode> subscription_mode(std::string_view te
   return std::nullopt;
 }
 
-}  // namespace queen::api
+}  // namespace queen::request

@@ -13,7 +13,7 @@
 #include "http/server.h"
 #include "machine/model/commands.h"
 
-namespace queen::api {
+namespace queen::request {
 
 // What a parsed request would do. The views borrow from the request.
 struct RequestSummary {
@@ -76,4 +76,4 @@ void truncate_errors(machine::AckCommand& ack);
 // Returns the number of messages that a committed push stored, which excludes duplicates.
 std::size_t stored_messages(const machine::PushOutcome& outcome);
 
-}  // namespace queen::api
+}  // namespace queen::request

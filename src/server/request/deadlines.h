@@ -6,7 +6,7 @@
 
 #include "base/async/executor.h"
 
-namespace queen::api {
+namespace queen::request {
 
 // Only the earliest deadline arms an executor timer, so requests with the same deadline share one wake-up,
 // and cancelling frees the callback immediately. Thread-safe.
@@ -32,4 +32,4 @@ class Deadlines {
   std::shared_ptr<State> state_;  // executor timers may outlive this object, so they hold a weak_ptr
 };
 
-}  // namespace queen::api
+}  // namespace queen::request

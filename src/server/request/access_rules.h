@@ -4,6 +4,7 @@
 // The row stays when its last rule is removed: without it, the subject would have its whole role again.
 #pragma once
 
+#include <boost/describe/enum.hpp>
 #include <functional>
 #include <map>
 
@@ -11,11 +12,12 @@
 #include "base/mutex.h"
 #include "broker/broker.h"
 
-namespace queen::api {
+namespace queen::request {
 
 // What a credential may reach if it has no grants and its subject has never had a rule. Administrators
 // always keep their role, because somebody has to write the first rule.
 enum class DefaultAccess : bool { role, nothing };
+BOOST_DESCRIBE_ENUM(DefaultAccess, role, nothing)
 
 // For a caller with grants, in place of the planner's text, which names the slowest group.
 inline constexpr const char* kQueueFullWithoutNames =
@@ -70,7 +72,8 @@ class AccessRules {
   // Returns an error while some node could not read these grants.
   static std::optional<RequestError> check_readable(broker::Broker& broker,
                                                     const std::vector<auth::Grant>& grants);
-  // Returns whether storing these grants is subject to quotas and watermarks. Taking access away is not.
+  // Returns whether storing these grants is subject to quotas and the disk and memory limits. Taking access
+  // away is not.
   static bool grows(broker::Broker& broker, const std::string& tenant, std::string_view subject,
                     const std::vector<auth::Grant>& grants);
 
@@ -112,4 +115,4 @@ class AccessRules {
   std::uint64_t invalidations_ GUARDED_BY(mutex_) = 0;
 };
 
-}  // namespace queen::api
+}  // namespace queen::request

@@ -1,11 +1,11 @@
-#include "api/request_policy.h"
+#include "request/request_policy.h"
 
 #include "base/strings.h"
 #include "base/text.h"
 #include "json/reader.h"
 #include "machine/model/system_namespaces.h"
 
-namespace queen::api {
+namespace queen::request {
 
 void RequestSummary::add_message(std::size_t payload_bytes) {
   grows = true;
@@ -111,4 +111,4 @@ std::size_t stored_messages(const machine::PushOutcome& outcome) {
   return count;
 }
 
-}  // namespace queen::api
+}  // namespace queen::request

@@ -5,7 +5,7 @@
 #include "base/async/task.h"
 #include "base/request_error.h"
 
-namespace queen::api {
+namespace queen::request {
 
 struct Usage {
   std::int64_t messages = 0, request_bytes = 0, response_bytes = 0;
@@ -24,4 +24,4 @@ struct Admission {
 // credential is not valid), forbidden, unavailable, and those of the tenant's limits.
 using Authenticator = std::function<Task<RequestResult<Admission>>(std::string credential, auth::Permission)>;
 
-}  // namespace queen::api
+}  // namespace queen::request

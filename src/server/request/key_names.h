@@ -20,7 +20,7 @@
 #include "base/bytes.h"
 #include "store/store.h"
 
-namespace queen::api {
+namespace queen::request {
 
 // Starts the names of the partitions for records without a key. No key has such a name.
 inline constexpr std::string_view kKeylessPrefix = "queen-keyless:";
@@ -47,4 +47,4 @@ class KeyNames {
   bool shared_ = false;
 };
 
-}  // namespace queen::api
+}  // namespace queen::request

@@ -1,11 +1,11 @@
-#include "api/deadlines.h"
+#include "request/deadlines.h"
 
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
 #include "support/manual_executor.h"
 
-namespace queen::api::deadlines_test {
+namespace queen::request::deadlines_test {
 namespace {
 
 TEST(Deadlines, ShortDeadlinesBesideALongOneDoNotMultiplyTimers) {
@@ -24,4 +24,4 @@ TEST(Deadlines, ShortDeadlinesBesideALongOneDoNotMultiplyTimers) {
 }
 
 }  // namespace
-}  // namespace queen::api::deadlines_test
+}  // namespace queen::request::deadlines_test

@@ -1,14 +1,14 @@
-#include "api/access_rules.h"
+#include "request/access_rules.h"
 
-#include "api/request_policy.h"
 #include "base/log.h"
 #include "base/text.h"
 #include "machine/model/system_namespaces.h"
 #include "query/state/kv_reads.h"
+#include "request/request_policy.h"
 #include "store/schema/tables.h"
 #include "wire/json.h"
 
-namespace queen::api {
+namespace queen::request {
 namespace {
 
 // A row that this build cannot read allows nothing.
@@ -242,4 +242,4 @@ Task<RequestResult<SubjectRules>> AccessRules::change(broker::Broker& broker, Ch
   co_return RequestError{ErrorCode::retry, "others keep changing the rules of this subject; retry"};
 }
 
-}  // namespace queen::api
+}  // namespace queen::request

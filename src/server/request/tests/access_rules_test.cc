@@ -1,10 +1,10 @@
-#include "api/access_rules.h"
+#include "request/access_rules.h"
 
 #include <gtest/gtest.h>
 
 #include "support/manual_clock.h"
 
-namespace queen::api::access_rules_test {
+namespace queen::request::access_rules_test {
 namespace {
 
 TEST(AccessRules, AWaitingRequestIsCheckedTwiceASecond) {
@@ -21,4 +21,4 @@ TEST(AccessRules, AWaitingRequestIsCheckedAsSoonAsItsCredentialHasExpired) {
 }
 
 }  // namespace
-}  // namespace queen::api::access_rules_test
+}  // namespace queen::request::access_rules_test

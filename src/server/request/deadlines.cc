@@ -1,4 +1,4 @@
-#include "api/deadlines.h"
+#include "request/deadlines.h"
 
 #include <map>
 #include <set>
@@ -6,7 +6,7 @@
 
 #include "base/mutex.h"
 
-namespace queen::api {
+namespace queen::request {
 
 struct Deadlines::State : std::enable_shared_from_this<State> {
   explicit State(Executor& on) : executor(on) {}
@@ -83,4 +83,4 @@ std::int64_t Deadlines::now_us() const {
   return state_->executor.clock().mono_us();
 }
 
-}  // namespace queen::api
+}  // namespace queen::request
