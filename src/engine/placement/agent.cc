@@ -82,15 +82,19 @@ class RunningAgent final : public Agent {
       const auto refusal = [id](std::string_view why) {
         return RequestError{ErrorCode::conflict, fmt::format("node {} {}", id.value, why)};
       };
-      const bool named = std::ranges::count(change.ids, id) > 0,
-                 votes = std::ranges::count(now->voters, id) > 0;
+      const bool named = std::ranges::count(change.ids, id) > 0;
+      const bool votes = std::ranges::count(now->voters, id) > 0;
       const bool sets = change.kind == ChangeKind::set_voters;
       const NodeReport* report = now->report(id);
-      if (named && !votes && (sets || change.kind == ChangeKind::promote) &&
-          (report == nullptr || report->standby))
+
+      const bool promotes = named && !votes && (sets || change.kind == ChangeKind::promote);
+      if (promotes && (report == nullptr || report->standby))
         return refusal(
             "is a standby or does not respond; to let it vote, start it without QUEEN_RAFT_STANDBY");
-      if (named ? change.kind != ChangeKind::remove : !(sets && votes)) continue;
+
+      // set_voters removes the voters that it does not name.
+      const bool removes = named ? change.kind == ChangeKind::remove : sets && votes;
+      if (!removes) continue;
       for (const GroupEntry& group : now->map.groups)
         if (const Replica* replica = group.on(id);
             replica != nullptr && (replica->may_be_member() || report != nullptr))
@@ -193,18 +197,19 @@ class RunningAgent final : public Agent {
            own_.short_of_memory != parts_.directory.admin().metrics().gauges().memory_pressure;
   }
 
-  void send_report() {
+  // Describes this node and its replicas in `own_`.
+  void update_own_report() {
     const Settings& settings = parts_.settings;
     const broker::ReplicaGauges gauges = parts_.directory.admin().metrics().gauges();
     const auto at_least_0 = [](double bytes) {
       return static_cast<std::uint64_t>(std::clamp(bytes, 0.0, 1e18));
     };
-    own_ = {self_,
-            followed_revision(),
-            settings.zone,
-            settings.standby,
-            gauges.memory_pressure,
-            settings.replicas_max};
+    own_ = {.id = self_,
+            .revision = followed_revision(),
+            .zone = settings.zone,
+            .standby = settings.standby,
+            .short_of_memory = gauges.memory_pressure,
+            .replicas_max = settings.replicas_max};
     own_.disk_room_bytes = at_least_0(static_cast<double>(gauges.disk_free_bytes) *
                                       (parts_.node.disk_high_pct - gauges.disk_used_pct) /
                                       std::max(100 - gauges.disk_used_pct, 1.0));
@@ -217,7 +222,13 @@ class RunningAgent final : public Agent {
       if (auto report = replica.report()) own_.replicas.push_back(*std::move(report));
     own_.lacks_key =
         query::EncryptionKeys(parts_.node.cipher, parts_.directory.queries().state()).missing().has_value();
-    // While it stops, this node still serves its own clients.
+  }
+
+  void send_report() {
+    update_own_report();
+
+    // A stopping node tells only the others that its replicas are not ready. They stop relaying requests to
+    // it, while it goes on serving its own clients locally.
     receive(self_, wire::to_binary(own_));
     for (ReplicaReport& replica : own_.replicas) replica.ready &= !stopping_;
     const Bytes bytes = wire::to_binary(own_);
@@ -225,7 +236,7 @@ class RunningAgent final : public Agent {
     for (const NodeId member : now->members)
       if (member != self_)
         queen::start(peers().call(member, broker::PeerService::placement_report, bytes,
-                                  now_us() + settings.report_us));
+                                  now_us() + parts_.settings.report_us));
   }
 
   Task<RequestResult<void>> store(Map next) {
@@ -307,8 +318,10 @@ class RunningAgent final : public Agent {
     next.groups[replica.group()] = with_membership(entry, status);
     if (next == now->map) {
       const auto changes = wanted_changes(*now, replica.group(), status);
-      for (const replica::MemberChange& change : changes)
-        if (co_await change_members(group, change)) break;
+      for (const replica::MemberChange& change : changes) {
+        const bool changed = co_await change_members(group, change);
+        if (changed) break;
+      }
       co_return;
     }
     // The status may be a tick old, so Raft itself confirms what lets a node delete its files.

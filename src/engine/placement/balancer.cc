@@ -37,6 +37,17 @@ struct Destination {
   std::string refusal{};  // why not
 };
 
+// A node that could take a replica. The members are the criteria in order of importance, and less is better.
+struct RankedNode {
+  std::int64_t zone_mates = 0;      // the tier's other replicas in the node's zone
+  bool delays_urgent_move = false;  // the tier lacks a live replica, and the node cannot receive one now
+  std::int64_t replicas = 0;
+  bool busy = false;  // the node cannot receive the replica now
+  std::int64_t bytes = 0;
+  NodeId id{};
+  auto operator<=>(const RankedNode&) const = default;
+};
+
 class Balancer {
  public:
   explicit Balancer(const View& view) : view_(view), map_(view.map), sizes_(map_.groups.size()) {
@@ -165,26 +176,39 @@ class Balancer {
     return {};
   }
 
-  // Returns the best node for the replica of `from`, or for a new one if that is 0. Zones get worse only if
-  // no node could keep them apart. A dead one is waited for while `from` still works.
-  Destination destination(Tier tier, NodeId from) {
-    std::vector<std::tuple<std::int64_t, bool, std::int64_t, bool, std::int64_t, NodeId>> ranked;
-    const bool urgent = view_.report(from) == nullptr;  // a group that is short takes any node that is free
+  // Returns the nodes that could take the replica of `from`, the best first.
+  std::vector<RankedNode> rank_nodes(Tier tier, NodeId from) {
+    const bool urgent = view_.report(from) == nullptr;  // `from` is dead, or the tier lacks a replica
+    std::vector<RankedNode> ranked;
     for (const NodeEntry& node : map_.nodes) {
       const Replica* held = map_.groups[tier.group].on(node.id);
-      if (suits(node.id, tier) && (held == nullptr || !held->wanted()))
-        ranked.emplace_back(zone_mates(tier, node.id, from), urgent && !can_receive(tier, node.id),
-                            loads_[node.id].replicas, !can_receive(tier, node.id), loads_[node.id].bytes,
-                            node.id);
+      if (!suits(node.id, tier) || (held != nullptr && held->wanted())) continue;
+      const bool busy = !can_receive(tier, node.id);
+      ranked.push_back({.zone_mates = zone_mates(tier, node.id, from),
+                        .delays_urgent_move = urgent && busy,
+                        .replicas = loads_[node.id].replicas,
+                        .busy = busy,
+                        .bytes = loads_[node.id].bytes,
+                        .id = node.id});
     }
     std::ranges::sort(ranked);
+    return ranked;
+  }
+
+  // Returns the best node for the replica of `from`, or for an additional replica if `from` is 0.
+  Destination destination(Tier tier, NodeId from) {
     std::vector<std::string> refusals;
     std::optional<std::int64_t> mates_max;
-    for (const auto& [mates, late, count, busy, bytes, id] : ranked) {
+    for (const RankedNode& node : rank_nodes(tier, from)) {
+      // The replica may share its new zone with no more replicas than it does now, or than it would on the
+      // best node. While `from` is live, a dead node counts as the best too, so the move waits for its
+      // return.
+      const NodeId id = node.id;
       if (!mates_max && (view_.report(id) != nullptr || view_.report(from) != nullptr))
-        mates_max = std::max(mates, zone_mates(tier, from, from));
-      const std::string why =
-          mates_max && mates > *mates_max ? "is in the zone of another replica" : refusal_of(id, tier.group);
+        mates_max = std::max(node.zone_mates, zone_mates(tier, from, from));
+
+      const bool crowds_zone = mates_max && node.zone_mates > *mates_max;
+      const std::string why = crowds_zone ? "is in the zone of another replica" : refusal_of(id, tier.group);
       if (why.empty()) return {id};
       refusals.push_back(fmt::format("node {} {}", id.value, why));
     }
@@ -242,8 +266,11 @@ class Balancer {
                return std::pair(suits(one->node, tier), view_.report(one->node) != nullptr);
              })->node;
     }
-    if (held.size() > target) start_move(tier, from, {});
-    if (held.size() > target || target == 0 || suits(from, tier)) return {};
+    if (held.size() > target) {
+      start_move(tier, from, {});
+      return {};
+    }
+    if (target == 0 || suits(from, tier)) return {};
     const Destination to = destination(tier, from);
     if (can_receive(tier, to.node)) start_move(tier, from, to.node);
     return to.refusal;
@@ -273,10 +300,12 @@ class Balancer {
         if (!can_receive(tier, to)) continue;
         const auto size = static_cast<std::int64_t>(sizes_[tier.group].disk);
         const std::int64_t excess = loads_[from].bytes - loads_[to].bytes - 2 * size;
-        const std::tuple gain(
-            zone_mates(tier, from, from) - zone_mates(tier, to, from),
-            loads_[from].replicas - loads_[to].replicas - 1,
-            size < kBalancedBytesMin ? 0 : static_cast<double>(size) * static_cast<double>(excess));
+        const std::int64_t zone_gain = zone_mates(tier, from, from) - zone_mates(tier, to, from);
+        const std::int64_t count_gain = loads_[from].replicas - loads_[to].replicas - 1;
+        const double bytes_gain =
+            size < kBalancedBytesMin ? 0 : static_cast<double>(size) * static_cast<double>(excess);
+
+        const std::tuple gain(zone_gain, count_gain, bytes_gain);
         if (gain <= best_gain) continue;
         best_gain = gain;
         best = {tier, from, to};

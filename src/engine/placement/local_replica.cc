@@ -28,23 +28,45 @@ bool LocalReplica::finds_files() const {
 }
 
 std::optional<Task<void>> LocalReplica::next_step(const View& view, bool current) {
+  const Replica* own = view.map.groups[group_].on(view.self);
+  return broker_ == nullptr ? step_while_closed(view, own, current) : step_while_open(view, own);
+}
+
+std::optional<Task<void>> LocalReplica::step_while_closed(const View& view, const Replica* own,
+                                                          bool current) {
+  if (parts_.executor.clock().mono_us() < retry_us_) return std::nullopt;
+
+  // Reopening the files of a founded group creates nothing, so it need not wait for a current map.
   const GroupEntry& entry = view.map.groups[group_];
-  const Replica* own = entry.on(view.self);
-  // A founded group without replicas is being recorded again, from those that the nodes have.
-  const bool runs =
-      own != nullptr ? own->may_be_member() : has_files_ && entry.founded && entry.replicas.empty();
-  if (broker_ == nullptr) {
-    if (parts_.executor.clock().mono_us() < retry_us_) return std::nullopt;
-    if (runs && (current || (has_files_ && entry.founded))) return open(view.map);
-    if (current && has_files_ && own != nullptr && own->state == ReplicaState::removed) return remove();
-    return std::nullopt;
-  }
+  const bool reopens = has_files_ && entry.founded;
+  if (should_run(entry, own) && (current || reopens)) return open(view.map);
+
+  const bool removed = own != nullptr && own->state == ReplicaState::removed;
+  if (current && has_files_ && removed) return remove();
+  return std::nullopt;
+}
+
+std::optional<Task<void>> LocalReplica::step_while_open(const View& view, const Replica* own) {
+  const GroupEntry& entry = view.map.groups[group_];
   const bool leaves = own != nullptr && own->state == ReplicaState::leaving;
-  if (!runs || snapshot_staged_ || (service_ == Service::released && !leaves))
+
+  // A host serves a replica once for each open(). If a move is cancelled after the release, the replica is
+  // therefore closed and opened again.
+  const bool released_but_stays = service_ == Service::released && !leaves;
+  if (!should_run(entry, own) || snapshot_staged_ || released_but_stays)
     return service_ == Service::serving ? release() : close();
+
   if (leaves && service_ != Service::released && others_serve(view)) return release();
   if (service_ == Service::none && may_serve(entry)) return serve();
   return std::nullopt;
+}
+
+bool LocalReplica::should_run(const GroupEntry& entry, const Replica* own) const {
+  if (own != nullptr) return own->may_be_member();
+  // After a restore or a forced recovery of the directory group, the map lists no replicas. Every node that
+  // has files of the group then runs them, so that the group elects a leader, which records its members
+  // again.
+  return has_files_ && entry.founded && entry.replicas.empty();
 }
 
 bool LocalReplica::others_serve(const View& view) const {

@@ -29,6 +29,10 @@ class LocalReplica {
  private:
   enum class Service : std::uint8_t { none, serving, releasing, released };
 
+  // `own` is the map's entry for this replica, or null.
+  std::optional<Task<void>> step_while_closed(const View& view, const Replica* own, bool current);
+  std::optional<Task<void>> step_while_open(const View& view, const Replica* own);
+  bool should_run(const GroupEntry& entry, const Replica* own) const;
   bool others_serve(const View& view) const;
   bool may_serve(const GroupEntry& entry) const;
   NodeId short_voter() const;

@@ -1,5 +1,7 @@
 #include "placement/reconcile.h"
 
+#include <optional>
+
 #include "config/address.h"
 
 namespace queen::placement {
@@ -8,6 +10,88 @@ namespace {
 bool has_loaded_snapshot(const replica::ClusterStatus& status, NodeId id) {
   const auto* progress = find_by(status.progress, &replica::MemberProgress::id, id);
   return progress != nullptr && progress->matched.value > 0;
+}
+
+// Returns null unless node `id` is live and reports that it has files of `group`.
+const ReplicaReport* reported_replica(const View& view, std::size_t group, NodeId id) {
+  const NodeReport* report = view.report(id);
+  return report != nullptr ? report->of(group) : nullptr;
+}
+
+bool is_serving_group(const View& view, std::size_t group, NodeId id) {
+  const ReplicaReport* report = reported_replica(view, group, id);
+  return report != nullptr && report->serving;
+}
+
+bool is_wanted_on(const GroupEntry& entry, NodeId id) {
+  const Replica* listed = entry.on(id);
+  return listed != nullptr && listed->wanted();
+}
+
+// Returns an add_learner for each wanted replica that its node has created and that is not a member yet. The
+// future voters come first.
+std::vector<replica::MemberChange> learner_additions(const View& view, std::size_t group,
+                                                     const replica::Membership& membership) {
+  std::vector<replica::MemberChange> additions;
+  for (const Replica& listed : view.map.groups[group].replicas) {
+    if (!listed.wanted() || membership.find(listed.node) != nullptr) continue;
+    const NodeEntry* node = view.map.node(listed.node);
+    if (node == nullptr || reported_replica(view, group, listed.node) == nullptr) continue;
+
+    replica::MemberChange addition{
+        .kind = replica::MemberChange::Kind::add_learner,
+        .ids = {node->id},
+        .raft_address = config::add_to_port(node->raft_address, group).value_or(""),
+        .http_address = node->http_address};
+    additions.insert(listed.voter ? additions.begin() : additions.end(), std::move(addition));
+  }
+  return additions;
+}
+
+// Returns the learners that the map no longer wants and that can be removed now. A learner stays while its
+// node serves it, because a replica outside the group could not finish its requests. A standby also stays
+// until its successor has loaded the snapshot, so that the second site always has a copy.
+std::vector<NodeId> removable_learners(const View& view, std::size_t group,
+                                       const replica::Membership& membership) {
+  const GroupEntry& entry = view.map.groups[group];
+  const bool standby_joins = std::ranges::any_of(entry.replicas, [&](const Replica& listed) {
+    return !listed.voter && listed.state == ReplicaState::joining && !membership.is_voter(listed.node);
+  });
+
+  std::vector<NodeId> removable;
+  for (const replica::Member& member : membership.members) {
+    if (member.voter || is_wanted_on(entry, member.id)) continue;
+    const Replica* listed = entry.on(member.id);
+    const bool awaits_successor = listed != nullptr && !listed->voter && standby_joins;
+    if (!awaits_successor && !is_serving_group(view, group, member.id)) removable.push_back(member.id);
+  }
+  return removable;
+}
+
+// Returns the voters that the map wants, if the group has other voters and can change them now: every new
+// voter has loaded its snapshot, and no voter that is to be removed still serves requests.
+std::optional<std::vector<NodeId>> voters_to_set(const View& view, std::size_t group,
+                                                 const replica::ClusterStatus& status) {
+  const GroupEntry& entry = view.map.groups[group];
+  std::vector<NodeId> voters;
+  bool differ = false;
+
+  for (const Replica& listed : entry.replicas) {
+    if (!listed.wanted() || !listed.voter) continue;
+    voters.push_back(listed.node);
+    if (status.membership.is_voter(listed.node)) continue;
+    if (!has_loaded_snapshot(status, listed.node)) return std::nullopt;
+    differ = true;
+  }
+
+  for (const replica::Member& member : status.membership.members) {
+    if (!member.voter || is_wanted_on(entry, member.id)) continue;
+    if (is_serving_group(view, group, member.id)) return std::nullopt;
+    differ = true;
+  }
+
+  if (!differ) return std::nullopt;
+  return voters;
 }
 
 // Only a report on the present map counts, because its node opens no replica that this map does not want.
@@ -21,13 +105,14 @@ void track_files(const View& view, std::size_t group, GroupEntry& entry) {
   for (const NodeReport& report : view.reports)
     if (entry.cluster_id != 0 && report.revision == view.map.revision && report.of(group) != nullptr &&
         entry.on(report.id) == nullptr)
-      entry.replicas.push_back({report.id, false, ReplicaState::orphaned});
+      entry.replicas.push_back({.node = report.id, .voter = false, .state = ReplicaState::orphaned});
 }
 
 // The others are then no longer listed as members, so they cannot take the group back.
 GroupEntry adopted(GroupEntry entry, const replica::ClusterStatus& status) {
   const Replica* own = entry.on(status.self);
-  if (own != nullptr ? !own->may_be_member() : !entry.replicas.empty()) return entry;
+  const bool may_claim = own != nullptr ? own->may_be_member() : entry.replicas.empty();
+  if (!may_claim) return entry;
   entry.founded = true;
   entry.cluster_id = status.membership.cluster_id;
   std::erase_if(entry.replicas,
@@ -83,45 +168,18 @@ GroupEntry with_membership(GroupEntry entry, const replica::ClusterStatus& statu
 std::vector<replica::MemberChange> wanted_changes(const View& view, std::size_t group,
                                                   const replica::ClusterStatus& status) {
   using Kind = replica::MemberChange::Kind;
-  const GroupEntry& entry = view.map.groups[group];
-  const replica::Membership& membership = status.membership;
-  if (entry.cluster_id != membership.cluster_id) return {};
-  const auto reported = [&](NodeId id) {
-    const NodeReport* report = view.report(id);
-    return report != nullptr ? report->of(group) : nullptr;
-  };
-  std::vector<replica::MemberChange> changes;
-  std::vector<NodeId> voters;
-  bool voters_differ = false, voters_wait = false, learners_wait = false;
-  for (const Replica& replica : entry.replicas) {
-    if (!replica.wanted()) continue;
-    const NodeEntry* node = view.map.node(replica.node);
-    if (membership.find(replica.node) == nullptr && reported(replica.node) != nullptr && node != nullptr)
-      changes.insert(replica.voter ? changes.begin() : changes.end(),
-                     {Kind::add_learner,
-                      {node->id},
-                      config::add_to_port(node->raft_address, group).value_or(""),
-                      node->http_address});
-    if (replica.voter) voters.push_back(replica.node);
-    if (membership.is_voter(replica.node)) continue;
-    voters_differ |= replica.voter;
-    if (replica.voter) voters_wait |= !has_loaded_snapshot(status, replica.node);
-    if (!replica.voter) learners_wait |= replica.state == ReplicaState::joining;
-  }
-  for (const replica::Member& member : membership.members) {
-    const Replica* replica = entry.on(member.id);
-    if (replica != nullptr && replica->wanted()) continue;
-    // A node that is no member could not finish its requests.
-    const bool serving = reported(member.id) != nullptr && reported(member.id)->serving;
-    voters_differ |= member.voter;
-    voters_wait |= member.voter && serving;
-    const bool awaits_successor = replica != nullptr && !replica->voter && learners_wait;
-    if (!member.voter && !serving && !awaits_successor)
-      changes.push_back({Kind::remove, {member.id}, "", ""});
-  }
+  if (view.map.groups[group].cluster_id != status.membership.cluster_id) return {};
+
+  std::vector<replica::MemberChange> changes = learner_additions(view, group, status.membership);
+  for (const NodeId id : removable_learners(view, group, status.membership))
+    changes.push_back({.kind = Kind::remove, .ids = {id}, .raft_address = "", .http_address = ""});
+
   // One change promotes and removes, so that the group has an even number of voters only for a moment.
-  if (voters_differ && !voters_wait)
-    changes.insert(changes.begin(), {Kind::set_voters, std::move(voters), "", ""});
+  if (auto voters = voters_to_set(view, group, status)) {
+    replica::MemberChange change{
+        .kind = Kind::set_voters, .ids = *std::move(voters), .raft_address = "", .http_address = ""};
+    changes.insert(changes.begin(), std::move(change));
+  }
   return changes;
 }
 

@@ -82,13 +82,17 @@ void RelayLink::flush(Step& step, Channel channel) {
       to.progress_us = now_us();
       if (trailer.offset < trailer.total) continue;
       on_sent(trailer);
-    } else if (const bool stuck = now_us() - to.progress_us >= kLinkSilenceUs;
-               trailer.kind == Kind::request) {
-      if (!stuck && trailer.offset > 0) break;
-      fail(step, trailer.call, Kind::refused);
     } else {
-      if (!stuck) break;
-      forget(step, trailer.call, Kind::lost);
+      // A request of which no piece has left is refused at once, so that the relay can try another node. Any
+      // other message waits until the channel has made no progress for kLinkSilenceUs.
+      const bool stuck = now_us() - to.progress_us >= kLinkSilenceUs;
+      if (trailer.kind == Kind::request) {
+        if (!stuck && trailer.offset > 0) break;
+        fail(step, trailer.call, Kind::refused);
+      } else {
+        if (!stuck) break;
+        forget(step, trailer.call, Kind::lost);
+      }
     }
     to.queue.pop_front();
   }
@@ -164,7 +168,10 @@ void RelayLink::call(std::uint64_t id, const Relay::Call& call, Payload request,
   const Channel channel = request_channel(request->size());
   const bool full = calls_.size() >= kLinkCallsMax ||
                     call_bytes_ >= (channel == kLargeRequests ? 1 : 2) * kLinkCallBytesMax;
-  calls_.emplace(id, Outgoing{std::move(done), now, call.deadline_mono_us, request->size()});
+  calls_.emplace(id, Outgoing{.done = std::move(done),
+                              .started_us = now,
+                              .deadline_us = call.deadline_mono_us,
+                              .bytes = request->size()});
   call_bytes_ += request->size();
   if (!up_ && !closed_ && now >= next_greeting_us_) {
     next_greeting_us_ = now + kGreetingUs;
@@ -173,7 +180,10 @@ void RelayLink::call(std::uint64_t id, const Relay::Call& call, Payload request,
   if (closed_ || !up_ || full) return fail(step, id, Kind::refused);
   keep_ticking();
   send(step, channel,
-       {Kind::request, id, static_cast<std::uint8_t>(call.service), static_cast<std::uint8_t>(call.group)},
+       {.kind = Kind::request,
+        .call = id,
+        .service = static_cast<std::uint8_t>(call.service),
+        .group = static_cast<std::uint8_t>(call.group)},
        std::move(request));
 }
 
@@ -232,7 +242,10 @@ void RelayLink::settle(std::uint64_t id, Kind how) {
 
 std::optional<Relay::Incoming> RelayLink::accept(Step& step, const RelayTrailer& trailer, Bytes request) {
   const std::uint64_t id = trailer.call;
-  if (served_.size() >= kLinkCallsMax) return send(step, kSmallResponses, {Kind::refused, id}), std::nullopt;
+  if (served_.size() >= kLinkCallsMax) {
+    send(step, kSmallResponses, {Kind::refused, id});
+    return std::nullopt;
+  }
   const auto [entry, added] = served_.emplace(id, Served{heard_us_});
   if (!added) return std::nullopt;
   auto drop = [self = shared_from_this(), id](RelayLink* link) { link->respond(id, Kind::lost, {}, {}); };
