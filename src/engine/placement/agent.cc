@@ -5,6 +5,7 @@
 #include <boost/describe/enum_to_string.hpp>
 #include <deque>
 
+#include "base/invariant.h"
 #include "base/time_units.h"
 #include "broker/cluster_service.h"
 #include "broker/settings.h"
@@ -148,6 +149,7 @@ class RunningAgent final : public Agent {
 
   // A group has one task at a time, so no broker is closed under another.
   void begin(std::size_t group, Task<void> task) {
+    INVARIANT(!busy_[group], "a second task begins for group {}", group);
     busy_[group] = true;
     queen::start(std::move(task), [this, group] { busy_[group] = false; });
   }

@@ -7,6 +7,8 @@
 #include <optional>
 #include <tuple>
 
+#include "base/invariant.h"
+
 namespace queen::placement {
 namespace {
 
@@ -223,6 +225,14 @@ class Balancer {
 
   // Either node may be 0.
   void start_move(Tier tier, NodeId from, NodeId to) {
+    if (to != NodeId{}) {
+      INVARIANT(suits(to, tier), "group {} moves to node {}, which is draining or at the other site",
+                tier.group, to.value);
+      const Replica* held = map_.groups[tier.group].on(to);
+      INVARIANT(held == nullptr || !held->wanted(), "group {} gets a second replica on node {}", tier.group,
+                to.value);
+    }
+
     std::vector<Replica>& all = map_.groups[tier.group].replicas;
     if (Replica* old = find_by(all, &Replica::node, from)) old->state = ReplicaState::leaving;
     std::erase_if(all, [to](const Replica& replica) { return replica.node == to; });

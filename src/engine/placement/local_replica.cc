@@ -1,5 +1,6 @@
 #include "placement/local_replica.h"
 
+#include "base/invariant.h"
 #include "broker/broker.h"
 #include "broker/cluster_service.h"
 #include "broker/health.h"
@@ -98,6 +99,8 @@ NodeId LocalReplica::short_voter() const {
 }
 
 Task<void> LocalReplica::open(Map map) {
+  INVARIANT(broker_ == nullptr, "the replica of group {} is opened while it is open", group_);
+
   const GroupEntry& entry = map.groups[group_];
   std::vector<replica::Peer> peers;
   for (const NodeEntry& node : map.nodes)
@@ -128,6 +131,7 @@ Task<void> LocalReplica::open(Map map) {
 }
 
 Task<void> LocalReplica::serve() {
+  INVARIANT(service_ == Service::none, "the replica of group {} is served twice after one opening", group_);
   co_await return_to(parts_.executor, parts_.host.serve(group_));
   service_ = Service::serving;
 }
@@ -143,6 +147,9 @@ Task<void> LocalReplica::release() {
 }
 
 Task<void> LocalReplica::close() {
+  INVARIANT(service_ == Service::none || service_ == Service::released,
+            "the replica of group {} is closed while it takes requests", group_);
+
   broker_ = nullptr;
   co_await return_to(parts_.executor, parts_.host.close(group_));
   service_ = Service::none;
@@ -152,6 +159,8 @@ Task<void> LocalReplica::close() {
 }
 
 Task<void> LocalReplica::remove() {
+  INVARIANT(broker_ == nullptr, "the files of group {} are deleted while its replica is open", group_);
+
   changing_files_ = true;
   const Status removed = co_await remove_files();
   changing_files_ = false;

@@ -1,5 +1,6 @@
 #include "placement/map_store.h"
 
+#include "base/invariant.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "broker/cluster_service.h"
@@ -76,6 +77,11 @@ Task<RequestResult<void>> MapStore::catch_up() {
 }
 
 Task<RequestResult<void>> MapStore::replace(Map next) {
+  INVARIANT(current_, "the placement map is replaced before this node has caught up with it");
+  // No node could read a map with another number of groups; see decode_map().
+  INVARIANT(next.groups.size() == map_.groups.size(), "the new placement map has {} groups instead of {}",
+            next.groups.size(), map_.groups.size());
+
   machine::Command command;
   machine::KvCommand& kv = command.body.emplace<machine::KvCommand>();
   kv.by_broker = true;

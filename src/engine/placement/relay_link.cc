@@ -1,5 +1,6 @@
 #include "placement/relay_link.h"
 
+#include "base/invariant.h"
 #include "base/small_vector.h"
 #include "wire/binary.h"
 
@@ -39,6 +40,10 @@ class RelayLink::Step {
 };
 
 void RelayLink::send(Step& step, Channel channel, RelayTrailer trailer, Payload payload) {
+  // The other node would reject a larger payload as malformed.
+  INVARIANT(!payload || payload->size() <= kPayloadBytesMax, "the relay sends a payload of {} bytes",
+            payload->size());
+
   Lane& to = lane(channel);
   trailer.total = payload ? static_cast<std::uint32_t>(payload->size()) : 0;
   if (to.queue.empty()) to.progress_us = now_us();
@@ -113,7 +118,11 @@ bool RelayLink::is_obsolete(const RelayTrailer& message) const {
 }
 
 void RelayLink::on_sent(const RelayTrailer& message) {
-  if (message.kind == Kind::request) calls_.at(message.call).sent = true;
+  if (message.kind == Kind::request) {
+    Outgoing& outgoing = calls_.at(message.call);
+    INVARIANT(!outgoing.sent, "the request of call {} was sent to node {} twice", message.call, other_.value);
+    outgoing.sent = true;
+  }
   if (message.kind == Kind::held_response) served_.at(message.call).sent = true;
 }
 
@@ -168,6 +177,7 @@ void RelayLink::call(std::uint64_t id, const Relay::Call& call, Payload request,
   const Channel channel = request_channel(request->size());
   const bool full = calls_.size() >= kLinkCallsMax ||
                     call_bytes_ >= (channel == kLargeRequests ? 1 : 2) * kLinkCallBytesMax;
+  INVARIANT(!calls_.contains(id), "call {} to node {} is made twice", id, other_.value);
   calls_.emplace(id, Outgoing{.done = std::move(done),
                               .started_us = now,
                               .deadline_us = call.deadline_mono_us,
@@ -233,6 +243,7 @@ void RelayLink::settle(std::uint64_t id, Kind how) {
   Step step;
   const MutexLock lock(mutex_);
   const auto settled = calls_.extract(id);
+  INVARIANT(!settled.empty() && !settled.mapped().done, "call {} is settled without a held response", id);
   if (closed_) return;
   if (how == Kind::undelivered) return send_list(step, kSmallRequests, how, {&id, 1});
   delivered_.push_back(id);
@@ -318,6 +329,10 @@ void RelayLink::tick() {
   Step step;
   const MutexLock lock(mutex_);
   if (closed_) return;
+  // Bytes that were never released would add up until the link refused every call.
+  INVARIANT(!calls_.empty() || call_bytes_ == 0,
+            "the link to node {} has no calls but counts {} bytes of requests", other_.value, call_bytes_);
+
   const std::int64_t now = now_us();
   // The last responses of a node that has stopped may arrive after the failure of another connection.
   expire(step, !up_ && now - down_us_ >= kLinkTickUs);

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
+
 namespace queen::replica {
 namespace {
 
@@ -27,6 +29,11 @@ void LogRepair::examine(File file, Urgent urgent) {
 }
 
 void LogRepair::schedule_next(std::int64_t delay_us) {
+  // examine() ignores the files in `queued_`, so one that is there but does not wait would never be repaired.
+  INVARIANT(queued_.size() == waiting_.size() + (attempt_ ? 1U : 0U),
+            "{} files are queued for repair, but {} wait and {} are being repaired", queued_.size(),
+            waiting_.size(), attempt_ ? 1 : 0);
+
   if (attempt_ || waiting_.empty() || std::exchange(scheduled_, true)) return;
   parts_.executor.post_after(delay_us, [this] {
     scheduled_ = false;
@@ -35,6 +42,7 @@ void LogRepair::schedule_next(std::int64_t delay_us) {
 }
 
 void LogRepair::begin_attempt() {
+  INVARIANT(!attempt_, "a repair begins while {} is being repaired", attempt_->hole.path);
   const File file = waiting_.front();
   waiting_.pop_front();
   auto hole = replica_.find_hole(file);
@@ -53,6 +61,8 @@ void LogRepair::begin_attempt() {
 
 void LogRepair::repeat_requests(std::uint64_t id) {
   if (!attempt_ || attempt_->id != id) return;
+  INVARIANT(!attempt_->downloads.empty(), "the repair of {} waits for no member", attempt_->hole.path);
+
   if (attempt_->silent_rounds++ == kSilentRoundsMax)
     return postpone(
         attempt_->file,

@@ -4,6 +4,7 @@
 #include <ranges>
 #include <set>
 
+#include "base/invariant.h"
 #include "machine/model/effects.h"
 #include "replica/raft/log/entries.h"
 
@@ -37,6 +38,9 @@ void TailPool::add(NodeId node, const qlog::TailPage& page) {
     if (own != nullptr && run.ends_unreadable) own->last_parts[run.file.log] = 0;
   }
   shrink_window();
+  // Without the next entry, no round of the repair could make progress.
+  INVARIANT(window_end_ >= next_, "the window ends at entry {}, before the next entry {}", window_end_,
+            next_);
 }
 
 // The first entry of a term has no messages, so an entry that has some is of its predecessor's term.
@@ -83,6 +87,8 @@ void TailPool::shrink_window() {
 EntryId TailPool::before_term(std::uint64_t term) const {
   const auto found = terms_.find(term);
   if (found == terms_.end() || found->second.previous == 0) return {};
+  // The callers walk towards the root of the tree, and would loop forever.
+  INVARIANT(found->second.previous < term, "term {} continues term {}", term, found->second.previous);
   return {found->second.previous, found->second.first - 1};
 }
 

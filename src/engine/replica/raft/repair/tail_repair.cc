@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "base/invariant.h"
+
 namespace queen::replica {
 namespace {
 
@@ -74,6 +76,8 @@ void TailRepair::tick(const Doubt& doubt) {
 
 // A node that has lost nothing takes part too. It may be the only one with a log that the records continue.
 void TailRepair::advance(const Doubt& doubt) {
+  INVARIANT(!context_.consensus->status().leads, "the leader repairs its tail");
+
   if (!round_) {
     if (context_.now_us() < next_round_us_) return;
     if (doubt.term == 0 && !asked_ && parts_.peers.electorate().in_doubt.empty()) return;
@@ -82,7 +86,7 @@ void TailRepair::advance(const Doubt& doubt) {
     // The entry cache is all but empty without a leader, except for the entries that are restored.
     round_.emplace(Round{TailPool(context_.self(), last + 1, context_.settings.cache_bytes_max / 2), last});
   }
-  // What this node has cut determines how much it needs of the others' logs.
+
   if (!download_from(context_.self())) return;
   // This node may not know that the removal of a voter, which is gone for good, has been committed.
   const Membership& last = context_.consensus->last_membership();
@@ -110,7 +114,11 @@ bool TailRepair::download_from(NodeId member) {
   if (download.done || context_.now_us() < download.repeat_us) return download.done;
   if (download.id == 0) download.id = ++last_id_;
   download.repeat_us = context_.now_us() + context_.settings.election_us / 4;
+
+  // The cuts of this node determine up to which entry it needs the logs of the others.
   const bool own = member == context_.self();
+  INVARIANT(own || round_->downloads.at(context_.self()).done,
+            "tail repair asks node {} for records before it has read its own cuts", member.value);
   const std::uint64_t last_seq = std::max(round_->first_seq, own ? 0 : round_->pool.last_cut_index());
   const TailRequest request{
       download.id,
@@ -172,6 +180,10 @@ void TailRepair::append(EntryId goal) {
   if (entries.empty()) return;
   const EntryId end{entries.back()->term, entries.back()->index.value};
   if (!context_.consensus->restore(std::move(entries))) return;
+  // This node may have acknowledged what its log had, so a repair must only append.
+  INVARIANT(context_.consensus->term_at({last.index}) == last.term,
+            "tail repair has replaced entry {} of term {}", last.index, last.term);
+
   restored_ = end;
   context_.log.warn("log_tail_repaired", {{"first_index", last.index + 1}, {"last_index", end.index}});
 }
