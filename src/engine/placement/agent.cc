@@ -23,7 +23,7 @@ namespace {
 using ChangeKind = replica::MemberChange::Kind;
 
 constexpr std::int64_t kTicksPerReport = 5;
-constexpr std::int64_t kLiveReports = 8;  // a node is dead once this many are missing
+constexpr std::int64_t kLiveReports = 8;  // a node counts as dead once this many of its reports are missing
 constexpr std::int64_t kMemberChangeUs = 6 * kSecondUs;
 
 class RunningAgent final : public Agent {
@@ -37,6 +37,7 @@ class RunningAgent final : public Agent {
       respond(Bytes());
     });
   }
+
   ~RunningAgent() override { peers().serve(broker::PeerService::placement_report, nullptr); }
 
   void start() override {
@@ -57,9 +58,10 @@ class RunningAgent final : public Agent {
   bool has_started() const override { return started_; }
 
   Task<RequestResult<void>> set_draining(NodeId node, bool draining) override {
-    constexpr int kAttempts = 20;  // moves change the map too
+    constexpr int kAttempts = 20;  // the compare-and-set fails whenever a move changes the map meanwhile
     co_await resume_on(parts_.executor);
     auto done = co_await store_.catch_up();
+
     for (int attempt = 1; done; ++attempt) {
       const auto now = refresh();
       Map next = with_reports(*now, directory_.membership);
@@ -67,10 +69,12 @@ class RunningAgent final : public Agent {
       if (entry == nullptr)
         co_return RequestError{ErrorCode::not_a_member,
                                fmt::format("node {} is not in the cluster", node.value)};
+
       if (std::exchange(entry->draining, draining) == draining) break;
       if (const std::string why = draining ? obstacle_to_drain(*now, node) : ""; !why.empty())
         co_return RequestError{ErrorCode::conflict,
                                fmt::format("node {} cannot be drained: {}", node.value, why)};
+
       const auto stored = co_await store(std::move(next));
       if (stored || stored.error().code != ErrorCode::retry || attempt == kAttempts) co_return stored;
     }
@@ -83,6 +87,7 @@ class RunningAgent final : public Agent {
       const auto refusal = [id](std::string_view why) {
         return RequestError{ErrorCode::conflict, fmt::format("node {} {}", id.value, why)};
       };
+
       const bool named = std::ranges::count(change.ids, id) > 0;
       const bool votes = std::ranges::count(now->voters, id) > 0;
       const bool sets = change.kind == ChangeKind::set_voters;
@@ -121,6 +126,7 @@ class RunningAgent final : public Agent {
       if (periodic || changed) send_report();
       const auto now = view();
       if (!started_) started_ = own_.revision != 0 && replicas_caught_up(*now, tick);
+
       if (!stopping_ && !busy_[kDirectoryGroup] && (periodic || changed || !store_.is_current()))
         begin(kDirectoryGroup, lead_directory(job));
       for (LocalReplica& replica : replicas_) {
@@ -130,12 +136,14 @@ class RunningAgent final : public Agent {
         else if (has_work_as_leader(*now, replica))
           begin(replica.group(), lead_group(replica));
       }
+
       co_await job.rest(parts_.settings.report_us / kTicksPerReport);
     }
   }
 
-  // A group without a leader must not keep the node from its other tenants. But a node that has just started
-  // may not have heard of the leader yet, and a replica that does not serve lacks its data.
+  // Returns true if each active replica of this node is ready, or belongs to a group without a leader, which
+  // must not keep the node from serving other tenants. That exception applies only after the node has had
+  // time to receive all reports, and only to a replica that serves, because any other lacks its data.
   bool replicas_caught_up(const View& now, std::int64_t tick) const {
     const bool has_heard = tick >= kLiveReports * kTicksPerReport;
     return std::ranges::all_of(replicas_, [&](const LocalReplica& replica) {
@@ -147,24 +155,26 @@ class RunningAgent final : public Agent {
     });
   }
 
-  // A group has one task at a time, so no broker is closed under another.
+  // A group has one task at a time, so that no task closes a broker that another task is using.
   void begin(std::size_t group, Task<void> task) {
     INVARIANT(!busy_[group], "a second task begins for group {}", group);
     busy_[group] = true;
     queen::start(std::move(task), [this, group] { busy_[group] = false; });
   }
 
+  // Runs a step of a replica, and has a report sent both when it begins and when it ends.
   Task<void> report_around(Task<void> step) {
     report_due_ = true;
     co_await step;
     report_due_ = true;
   }
 
-  // Publishes the view and returns it.
+  // Rebuilds the view from the stored map and the live nodes' reports, publishes it and returns it.
   std::shared_ptr<const View> refresh() {
     directory_ = peers().replication().status();
     store_.refresh(directory_.membership.cluster_id);
     auto next = std::make_shared<View>(View{self_, parts_.settings.replicas, store_.map()});
+
     const MutexLock lock(mutex_);
     std::erase_if(received_, [this](const auto& item) { return item.second.live_until_us < now_us(); });
     for (const replica::Member& member : directory_.membership.members) {
@@ -173,23 +183,27 @@ class RunningAgent final : public Agent {
       if (const auto found = received_.find(member.id); found != received_.end())
         next->reports.push_back(found->second.report);
     }
+
     view_ = std::move(next);
     return view_;
   }
 
-  // Thread-safe.
+  // Records the report of node `from`. Thread-safe.
   void receive(NodeId from, BytesView bytes) {
     NodeReport report;
     if (!wire::read_binary(bytes, report) || report.id != from) return;
+
     const MutexLock lock(mutex_);
-    // A node that has just started should not have to wait for the next report.
+    // A node that has just started or come back gets this node's report without waiting for the next
+    // interval.
     if (!received_.contains(from)) report_due_ = true;
     received_[from] = {std::move(report), now_us() + kLiveReports * parts_.settings.report_us};
   }
 
   std::uint64_t followed_revision() const { return store_.is_current() ? store_.map().revision : 0; }
 
-  // Checks only what other nodes must learn at once.
+  // Returns true if the last report is wrong about something that other nodes must learn at once: the
+  // revision of the map, the groups that this node leads, or a shortage of memory.
   bool own_report_is_outdated() const {
     const auto changed_role = [this](const ReplicaReport& reported) {
       broker::Broker* broker = replicas_[reported.group - 1].broker();
@@ -206,12 +220,14 @@ class RunningAgent final : public Agent {
     const auto at_least_0 = [](double bytes) {
       return static_cast<std::uint64_t>(std::clamp(bytes, 0.0, 1e18));
     };
+
     own_ = {.id = self_,
             .revision = followed_revision(),
             .zone = settings.zone,
             .standby = settings.standby,
             .short_of_memory = gauges.memory_pressure,
             .replicas_max = settings.replicas_max};
+
     own_.disk_room_bytes = at_least_0(static_cast<double>(gauges.disk_free_bytes) *
                                       (parts_.node.disk_high_pct - gauges.disk_used_pct) /
                                       std::max(100 - gauges.disk_used_pct, 1.0));
@@ -220,6 +236,7 @@ class RunningAgent final : public Agent {
         memory.limit_bytes == 0 ? INT64_MAX
                                 : at_least_0(static_cast<double>(memory.limit_bytes) * memory.high_pct / 100 -
                                              static_cast<double>(gauges.memory_used_bytes));
+
     for (LocalReplica& replica : replicas_)
       if (auto report = replica.report()) own_.replicas.push_back(*std::move(report));
     own_.lacks_key =
@@ -233,6 +250,7 @@ class RunningAgent final : public Agent {
     // it, while it goes on serving its own clients locally.
     receive(self_, wire::to_binary(own_));
     for (ReplicaReport& replica : own_.replicas) replica.ready &= !stopping_;
+
     const Bytes bytes = wire::to_binary(own_);
     const auto now = refresh();
     for (const NodeId member : now->members)
@@ -241,10 +259,12 @@ class RunningAgent final : public Agent {
                                   now_us() + parts_.settings.report_us));
   }
 
+  // Replaces the map, and logs each replica whose state has changed.
   Task<RequestResult<void>> store(Map next) {
     const Map before = store_.map();
     const auto stored = co_await store_.replace(next);
     refresh();
+
     for (std::size_t group = 1; stored && group < next.groups.size(); ++group)
       for (const Replica& replica : next.groups[group].replicas)
         if (std::ranges::count(before.groups[group].replicas, replica) == 0)
@@ -254,6 +274,7 @@ class RunningAgent final : public Agent {
     co_return stored;
   }
 
+  // Returns true once the change is committed, and false if it was refused or has timed out.
   Task<bool> change_members(broker::Broker& group, replica::MemberChange change) {
     const auto result =
         co_await callback_result<replica::MemberChangeResult>(parts_.executor, [&](auto done) {
@@ -266,10 +287,14 @@ class RunningAgent final : public Agent {
     return change_members(group, {kind, {id}, "", ""});
   }
 
+  // On every node, catches up with the map once after the start. On the leader of the directory group, then
+  // stores the balancer's plan or, if the map needs no change, promotes a learner of that group if one is
+  // needed.
   Task<void> lead_directory(Job& job) {
     if (!store_.is_current() && directory_.leader != NodeId{})
       std::ignore = co_await store_.catch_up();  // the next tick tries again
     if (!store_.is_current() || directory_.role != replica::Role::leader) co_return;
+
     View next = *refresh();
     next.map = with_reports(next, directory_.membership);
     next.map = plan(next).map;
@@ -282,6 +307,8 @@ class RunningAgent final : public Agent {
     }
   }
 
+  // Returns true if every replica in `entry` is an active member, so that no other node has files of the
+  // group.
   static bool lists_only_members(const GroupEntry& entry, const replica::Membership& membership) {
     return entry.cluster_id == membership.cluster_id &&
            std::ranges::all_of(entry.replicas, [&](const Replica& one) {
@@ -289,11 +316,14 @@ class RunningAgent final : public Agent {
            });
   }
 
+  // Returns true if this node leads the group and lead_group() has something to do. Also clears
+  // LocalReplica::exclusive_membership if it may no longer hold.
   bool has_work_as_leader(const View& now, LocalReplica& replica) const {
     if (replica.broker() == nullptr || replica.broker()->cluster()->replication().leader().id != self_) {
       replica.exclusive_membership = 0;
       return false;
     }
+
     const replica::ClusterStatus status = replica.broker()->cluster()->replication().status();
     const GroupEntry& entry = now.map.groups[replica.group()];
     if (!lists_only_members(entry, status.membership))
@@ -303,8 +333,9 @@ class RunningAgent final : public Agent {
     return with_membership(entry, status) != entry || !wanted_changes(now, replica.group(), status).empty();
   }
 
-  // Takes one step, from a map and a membership that were both in force at one moment: the membership is the
-  // same before the map is read and after the leadership is confirmed.
+  // As the leader of a group, either records in the map what the membership shows, or makes one membership
+  // change. The map and the membership must have been in force at the same moment. The step is therefore
+  // abandoned unless the membership is the same before the map is read and after the leadership is confirmed.
   Task<void> lead_group(LocalReplica& replica) {
     broker::Broker& group = *replica.broker();
     const EntryIndex before = group.cluster()->replication().status().membership.index;
@@ -316,6 +347,7 @@ class RunningAgent final : public Agent {
 
     const GroupEntry& entry = now->map.groups[replica.group()];
     if (lists_only_members(entry, status.membership)) replica.exclusive_membership = before.value;
+
     Map next = now->map;
     next.groups[replica.group()] = with_membership(entry, status);
     if (next == now->map) {
@@ -326,7 +358,9 @@ class RunningAgent final : public Agent {
       }
       co_return;
     }
-    // The status may be a tick old, so Raft itself confirms what lets a node delete its files.
+
+    // `removed` lets a node delete its files, and `status` may be a tick old. Each removal is therefore
+    // requested once more, which succeeds only when Raft has committed a membership without the node.
     for (const Replica& one : next.groups[replica.group()].replicas) {
       if (one.state != ReplicaState::removed || *entry.on(one.node) == one) continue;
       if (const bool gone = co_await change_member(group, ChangeKind::remove, one.node); !gone) co_return;
@@ -340,12 +374,12 @@ class RunningAgent final : public Agent {
   mutable Mutex mutex_;
   std::shared_ptr<const View> view_ GUARDED_BY(mutex_);
   std::map<NodeId, Received> received_ GUARDED_BY(mutex_);
-  // The rest belongs to the executor.
+  // The remaining members are used only on the agent's executor.
   MapStore store_{parts_.directory, parts_.tenants.count(), parts_.executor, parts_.random, parts_.log};
   replica::ClusterStatus directory_;
   std::deque<LocalReplica> replicas_;  // from group 1 on
   std::vector<bool> busy_ = std::vector<bool>(parts_.tenants.count());
-  NodeReport own_;  // the last one that was sent
+  NodeReport own_;  // the last report that this node has sent
 };
 
 }  // namespace

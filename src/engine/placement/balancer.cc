@@ -16,8 +16,8 @@ namespace {
 constexpr std::int64_t kBalancedBytesMin = 64 << 20;
 constexpr const char* kLeaderless = "it has no leader; start its nodes, or recover it by force";
 
-// The voters of a group, or its learners on the standby nodes. They move independently, so that the second
-// site never holds up the first.
+// The voters of a group, or its learners on the standby nodes. The two tiers move independently, so that the
+// standbys at a second site never delay the voters.
 struct Tier {
   std::size_t group = 0;
   bool voters = true;
@@ -27,7 +27,7 @@ struct Size {
   std::uint64_t disk = 0, memory = 0;
 };
 
-// Of a node, once the moves in the map have ended.
+// The load that a node will have once the moves in the map have ended.
 struct Load {
   std::int64_t replicas = 0, bytes = 0, leaders = 0;
   bool receiving = false;
@@ -36,7 +36,7 @@ struct Load {
 
 struct Destination {
   NodeId node{};          // 0 = there is none
-  std::string refusal{};  // why not
+  std::string refusal{};  // why no node can take the replica
 };
 
 // A node that could take a replica. The members are the criteria in order of importance, and less is better.
@@ -60,6 +60,7 @@ class Balancer {
         size = {std::max(size.disk, replica.disk_bytes), std::max(size.memory, replica.memory_bytes)};
       }
     }
+
     for (const bool voters : {true, false})
       for (std::size_t group = 1; group < map_.groups.size(); ++group) tiers_.push_back({group, voters});
     for (const Tier tier : tiers_) cancel_move_to_draining(tier);
@@ -75,7 +76,8 @@ class Balancer {
     return {std::move(map_), std::move(blocked)};
   }
 
-  // Moves every voter of `node` at once.
+  // Starts to move all voters of `node` at once. Returns why one of them has no destination, or an empty
+  // text.
   std::string evacuate(NodeId node) {
     for (std::size_t group = 1; group < map_.groups.size(); ++group) {
       const Replica* replica = map_.groups[group].on(node);
@@ -101,12 +103,14 @@ class Balancer {
   bool is_moving(Tier tier) {
     return !in_state(tier, ReplicaState::joining).empty() || !in_state(tier, ReplicaState::leaving).empty();
   }
+  // Returns true if node `id` is not draining, and is a standby exactly if the tier is that of the learners.
   bool suits(NodeId id, Tier tier) const {
     const NodeEntry* node = map_.node(id);
     return node != nullptr && !node->draining && node->standby != tier.voters;
   }
 
-  // Returns why a joining replica makes no progress, or an empty text. Such a move holds up no other.
+  // Returns why the joining replica on node `id` makes no progress, or an empty text. A stalled move does not
+  // keep the node from receiving another replica.
   std::string stall_of(std::size_t group, NodeId id) const {
     const NodeReport* node = view_.report(id);
     if (node == nullptr)
@@ -132,14 +136,16 @@ class Balancer {
     }
   }
 
-  // The replica that was to leave is wanted again, until it has another place to go.
+  // Cancels a move whose destination no longer suits the tier. The replica that was to leave becomes active
+  // again, until a later move finds another node for it.
   void cancel_move_to_draining(Tier tier) {
     const auto joining = in_state(tier, ReplicaState::joining),
                leaving = in_state(tier, ReplicaState::leaving);
     const auto unsuited = std::ranges::find_if(joining, [&](auto* one) { return !suits(one->node, tier); });
     if (unsuited == joining.end()) return;
+
     if (!map_.groups[tier.group].founded) {
-      for (Replica* founder : joining) founder->state = ReplicaState::removed;  // none has served
+      for (Replica* founder : joining) founder->state = ReplicaState::removed;  // they have no data yet
       return;
     }
     (*unsuited)->state = ReplicaState::leaving;
@@ -156,7 +162,8 @@ class Balancer {
     });
   }
 
-  // Returns why a node has no room for the group, or an empty text. A quarter is added for what it grows.
+  // Returns why a node cannot take a replica of the group, or an empty text. The space that is needed
+  // includes a quarter more for the group's growth.
   std::string refusal_of(NodeId id, std::size_t group) {
     const NodeReport* report = view_.report(id);
     if (report == nullptr) return "does not respond";
@@ -164,9 +171,11 @@ class Balancer {
     if (const Replica* old = map_.groups[group].on(id);
         old != nullptr && old->state == ReplicaState::orphaned)
       return fmt::format("has an orphaned replica; delete its groups/g{}", group);
+
     const Load& load = loads_[id];
     if (load.replicas >= report->replicas_max)
       return fmt::format("holds {} replicas, which is its QUEEN_RAFT_NODE_REPLICAS_MAX", load.replicas);
+
     const Size needed{(load.incoming.disk + sizes_[group].disk) * 5 / 4,
                       (load.incoming.memory + sizes_[group].memory) * 5 / 4};
     if (needed.disk > report->disk_room_bytes)
@@ -214,6 +223,7 @@ class Balancer {
       if (why.empty()) return {id};
       refusals.push_back(fmt::format("node {} {}", id.value, why));
     }
+
     if (refusals.empty()) refusals.emplace_back("every node that stays already has a replica");
     return {.refusal = fmt::format("{}; add a node", fmt::join(refusals, "; "))};
   }
@@ -223,7 +233,8 @@ class Balancer {
     return id != NodeId{} && entry.on(id) == nullptr && (!entry.founded || !loads_[id].receiving);
   }
 
-  // Either node may be 0.
+  // Marks the replica on `from` as leaving, and adds a joining one on `to`. Either node may be 0, to only add
+  // or only remove a replica.
   void start_move(Tier tier, NodeId from, NodeId to) {
     if (to != NodeId{}) {
       INVARIANT(suits(to, tier), "group {} moves to node {}, which is draining or at the other site",
@@ -240,11 +251,13 @@ class Balancer {
     count_loads();
   }
 
-  // The founders are chosen together, once the zones of all nodes are known.
+  // Chooses all voters of a new group, or none, and returns why not. It waits until every node has reported,
+  // because the choice depends on the zones of all nodes.
   std::string choose_founders(Tier tier) {
     for (const NodeEntry& node : map_.nodes)
       if (!node.draining && view_.report(node.id) == nullptr)
         return fmt::format("node {} has not responded yet; start it or drain it", node.id.value);
+
     const GroupEntry before = map_.groups[tier.group];
     while (wanted(tier).size() < view_.replicas) {
       const Destination to = destination(tier, {});
@@ -266,16 +279,21 @@ class Balancer {
     if (is_moving(tier)) return {};
     if (!entry.founded) return tier.voters ? choose_founders(tier) : "";
     if (view_.leader(tier.group) == NodeId{} || entry.cluster_id == 0) return kLeaderless;
+
     const bool has_nodes =
         std::ranges::any_of(map_.nodes, [&](const auto& node) { return suits(node.id, tier); });
     const std::size_t target = tier.voters ? view_.replicas : has_nodes ? 1 : 0;
     const std::vector<Replica*> held = wanted(tier);
+
+    // If the tier has enough replicas, `from` is the first that should go: one on an unsuited node, or else a
+    // dead one.
     NodeId from;
     if (held.size() >= target && !held.empty()) {
       from = std::ranges::min(held, {}, [&](const Replica* one) {
                return std::pair(suits(one->node, tier), view_.report(one->node) != nullptr);
              })->node;
     }
+
     if (held.size() > target) {
       start_move(tier, from, {});
       return {};
@@ -286,7 +304,8 @@ class Balancer {
     return to.refusal;
   }
 
-  // A group that is short of a replica, or has one that is not ready, takes no needless risk.
+  // Returns true if the tier is complete and all its replicas are ready. Any other tier is not moved just for
+  // balance, because a failure during the move could cost it its majority.
   bool may_balance(Tier tier) {
     const auto is_sound = [&](const Replica* replica) {
       const NodeReport* node = view_.report(replica->node);
@@ -298,8 +317,8 @@ class Balancer {
            std::ranges::all_of(held, is_sound);
   }
 
-  // Every move lowers the pairs of replicas that share a zone, or else the sum of the squares of the nodes'
-  // counts, or else that of their bytes. So balancing ends.
+  // Starts the move that improves the balance most, and returns false if none improves it. The header defines
+  // the balance.
   bool start_best_move() {
     std::tuple<std::int64_t, std::int64_t, double> best_gain;
     std::optional<std::tuple<Tier, NodeId, NodeId>> best;
@@ -308,6 +327,7 @@ class Balancer {
       for (const Replica* replica : wanted(tier)) {
         const NodeId from = replica->node, to = destination(tier, from).node;
         if (!can_receive(tier, to)) continue;
+
         const auto size = static_cast<std::int64_t>(sizes_[tier.group].disk);
         const std::int64_t excess = loads_[from].bytes - loads_[to].bytes - 2 * size;
         const std::int64_t zone_gain = zone_mates(tier, from, from) - zone_mates(tier, to, from);
@@ -321,19 +341,23 @@ class Balancer {
         best = {tier, from, to};
       }
     }
+
     if (best) std::apply([this](auto... move) { start_move(move...); }, *best);
     return best.has_value();
   }
 
-  // Leaders stay while replicas move, unless their own replica leaves.
+  // Evens out the preferred leaders. While any voter is moving, a group changes its preferred leader only if
+  // that node's replica is no longer active.
   void spread_leaders() {
     const bool moving =
         std::ranges::any_of(tiers_, [this](Tier tier) { return tier.voters && is_moving(tier); });
     for (const GroupEntry& entry : map_.groups) ++loads_[entry.preferred_leader].leaders;
+
     for (std::size_t group = 1; group < map_.groups.size(); ++group) {
       GroupEntry& entry = map_.groups[group];
       const auto voters = entry.founded ? in_state({group}, ReplicaState::active) : wanted({group});
       if (voters.empty()) continue;
+
       const NodeId least =
           std::ranges::min(voters, {}, [this](auto* one) { return loads_[one->node].leaders; })->node;
       const bool stays = std::ranges::count(voters, entry.preferred_leader, &Replica::node) > 0;
@@ -345,7 +369,7 @@ class Balancer {
 
   const View& view_;
   Map map_;
-  std::vector<Size> sizes_;  // by group: those of its largest replica
+  std::vector<Size> sizes_;  // for each group, the size of its largest replica
   std::vector<Tier> tiers_;  // the voters first
   std::map<NodeId, Load> loads_;
 };
@@ -373,6 +397,7 @@ NodeId next_directory_voter(const View& view) {
     else if (const NodeReport* report = view.report(node.id); report != nullptr && !report->standby)
       learners.push_back(&node);
   }
+
   if (voters.size() >= view.replicas || learners.empty()) return {};
   return std::ranges::min(
              learners, {},

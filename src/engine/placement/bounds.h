@@ -9,9 +9,9 @@
 namespace queen::placement {
 
 struct Bounds {
-  // Bytes in a piece of a relayed request or response. Another piece follows.
+  // Bytes in one message of the relay. A larger request or response is sent in several pieces.
   Bound<std::size_t> piece_bytes{256 << 10, AtLeast{64}};
-  // Bytes that a link sends in one turn, plus the rest of a piece. It then lets other work run.
+  // Bytes after which a link stops sending, at the end of a piece, to let other work run.
   Bound<std::size_t> turn_bytes{1 << 20, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (), (piece_bytes, turn_bytes))

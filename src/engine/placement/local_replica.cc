@@ -21,7 +21,8 @@ LocalReplica::LocalReplica(const Agent::Parts& parts, const Agent& agent, std::s
       trash_(directory_ + ".removed"),
       log_(parts.log.with_field({"raft_group", group})) {}
 
-// Without the sync, a power cut could undo what a killed process has created or deleted.
+// Returns true if the replica may have files, which includes any error. It also syncs the parent directory,
+// because a power cut could otherwise undo what a killed process has created or deleted there.
 bool LocalReplica::finds_files() const {
   disk::Disk& disk = parts_.disk;
   const bool found = disk.exists(directory_).value_or(true) || disk.exists(trash_).value_or(true);
@@ -86,7 +87,8 @@ bool LocalReplica::may_serve(const GroupEntry& entry) const {
          (member->voter || !own->voter);
 }
 
-// A follower cannot refuse the rows that its leader has accepted.
+// Returns another voter of the group that is short of memory, or 0. The leader then refuses growth, because a
+// follower cannot refuse the rows that its leader has accepted.
 NodeId LocalReplica::short_voter() const {
   const auto view = agent_.view();
   for (const Replica& replica : view->map.groups[group_].replicas) {
@@ -107,9 +109,10 @@ Task<void> LocalReplica::open(Map map) {
     if (const Replica* replica = entry.on(node.id); replica != nullptr && replica->may_be_member())
       peers.push_back(
           {node.id, config::add_to_port(node.raft_address, group_).value_or(""), node.http_address});
+
   const std::function adapt = [this, peers, founded = entry.founded](broker::Settings& settings) {
     replica::RaftSettings& raft = *settings.raft;
-    // Otherwise nodes that have lost their disks could found the group a second time.
+    // A replica of a founded group only joins, or nodes that have lost their disks could found it again.
     raft.join = founded;
     if (const auto* own = find_by(peers, &replica::Peer::id, raft.self);
         own != nullptr && !own->raft_address.empty())
@@ -121,10 +124,12 @@ Task<void> LocalReplica::open(Map map) {
       return index.value == exclusive_membership;
     };
   };
+
   has_files_ = changing_files_ = true;
   const auto opened = co_await return_to(parts_.executor, parts_.host.open(group_, adapt));
   changing_files_ = false;
   if (!opened) co_return fail("replica_not_opened", opened.error());
+
   broker_ = *opened;
   failure_.clear();
   log_.info("replica_opened");
@@ -170,8 +175,8 @@ Task<void> LocalReplica::remove() {
   log_.info("replica_deleted");
 }
 
-// The directory is renamed first, so that a crash leaves no half of a replica. What an earlier attempt has
-// renamed is removed in a step of its own.
+// The directory is renamed first, so that a crash never leaves a partial replica under its name. If an
+// earlier attempt has left a renamed directory, this call removes only that, and the next call does the rest.
 Task<Status> LocalReplica::remove_files() {
   disk::Disk& disk = parts_.disk;
   Status renamed;
@@ -190,12 +195,14 @@ void LocalReplica::fail(std::string_view event, const Error& error) {
 }
 
 std::optional<ReplicaReport> LocalReplica::report() {
-  // An operator may have deleted them.
+  // An operator may have deleted the files of a closed replica.
   if (has_files_ && broker_ == nullptr && !changing_files_) has_files_ = finds_files();
   if (!has_files_) return std::nullopt;
+
   ReplicaReport out{
       .group = static_cast<std::uint32_t>(group_), .problem = failure_, .failed = !failure_.empty()};
   if (broker_ == nullptr) return out;
+
   broker::AdminService& admin = broker_->admin();
   const broker::Health health = admin.health();
   out.serving = service_ == Service::serving || service_ == Service::releasing;
@@ -204,7 +211,9 @@ std::optional<ReplicaReport> LocalReplica::report() {
   out.disk_bytes = admin.metrics().gauges().log_bytes;
   for (const auto& [tenant, bytes] : admin.held_memory().totals())
     out.memory_bytes += static_cast<std::uint64_t>(bytes);
-  // Every move passes through these, in which the replica takes no part in a term.
+
+  // A replica that is joining or leaving normally has one of the following problems, so they are not
+  // reported, and neither is its term.
   using enum replica::Problem;
   const auto view = agent_.view();
   const Replica* own = view->map.groups[group_].on(view->self);
@@ -212,6 +221,7 @@ std::optional<ReplicaReport> LocalReplica::report() {
                         std::ranges::count(std::array{founding, joining, removed, no_leader, behind},
                                            health.cluster->problem) > 0;
   if (expected) return out;
+
   out.term = health.term;
   out.problem = health.cluster->problem_text;
   out.failed = !health.stopped_cause.empty();

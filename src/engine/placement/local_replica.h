@@ -1,4 +1,21 @@
-// The life of one group's replica on this node: it is opened, served, released, closed and deleted.
+// The life of one group's replica on this node. next_step() compares the replica with the map, and returns
+// the one transition that is due.
+//
+//              open()           serve()            release()             close()
+//   no files ─────────▶ open ──────────▶ serving ────────────▶ released ─────────▶ closed
+//      ▲                 ▲                                                          │ │
+//      │                 └──── open(): to load a snapshot, or the move is cancelled ┘ │
+//      └────────────────────── remove(): the map says `removed` ──────────────────────┘
+//
+// A replica that is open but was never served can also be released or closed directly.
+//
+// A replica serves only once it is a member of the group that the map names, in the role that the map wants.
+// A `leaving` replica serves until another voter is ready to take its requests. After the release it stays
+// open and still votes, because the group may need it for a majority until its removal is committed.
+//
+// Files are created or deleted only on a map that is known to be current; agent.h explains why. A replica of
+// a founded group is always opened to join it. Otherwise nodes that have lost their disks could found a
+// second, empty group under the same number.
 #pragma once
 
 #include <atomic>
@@ -8,7 +25,7 @@
 
 namespace queen::placement {
 
-// Use it on the agent's executor, where its tasks end too. Run one of them at a time.
+// Use it on the agent's executor, where its tasks end too. Run only one of its tasks at a time.
 class LocalReplica {
  public:
   // The references outlive it, and it outlives its broker.
@@ -23,7 +40,8 @@ class LocalReplica {
   std::size_t group() const { return group_; }
   broker::Broker* broker() const { return broker_; }  // null unless it is open
 
-  // The index of a membership of which it is known that no other node has files of the group, or 0.
+  // The index of a membership whose members are known to be the only nodes with files of the group, or 0. The
+  // agent sets it while this node leads the group, and erasures wait for it.
   std::atomic<std::uint64_t> exclusive_membership = 0;
 
  private:

@@ -1,5 +1,5 @@
-// The placement map: which nodes should hold each Raft group. It says what is wanted, and a group's own
-// membership says what is true. Bytes: docs/formats/placement.md.
+// The placement map: which nodes should hold each Raft group. The map says which replicas are wanted; the
+// group's own membership says which nodes are members now. Bytes: docs/formats/placement.md.
 #pragma once
 
 #include <algorithm>
@@ -16,7 +16,7 @@ inline constexpr std::size_t kDirectoryGroup = 0;
 
 struct NodeEntry {
   NodeId id;
-  std::string raft_address{}, http_address{};  // as in the directory group
+  std::string raft_address{}, http_address{};  // as in the membership of the directory group
   std::string zone{};
   bool standby = false, draining = false;
   bool operator==(const NodeEntry&) const = default;
@@ -24,12 +24,13 @@ struct NodeEntry {
 BOOST_DESCRIBE_STRUCT(NodeEntry, (), (id, raft_address, http_address, zone, standby, draining))
 
 enum class ReplicaState : std::uint8_t {
-  joining,   // wanted, and may not be a member yet
-  active,    // wanted, and a member
-  leaving,   // not wanted, and may still be a member
-  removed,   // the group has committed its removal, so its node deletes it
-  orphaned,  // left out of a forced recovery; it may have writes that the group lacks, so only an operator
-             // deletes it
+  joining,  // wanted, and may not be a member yet
+  active,   // wanted, and a member
+  leaving,  // not wanted, and may still be a member
+  removed,  // the group has committed its removal, so its node deletes it
+  // A forced recovery has left the replica out. It may have writes that the group lacks, so only an operator
+  // deletes it.
+  orphaned,
 };
 BOOST_DESCRIBE_ENUM(ReplicaState, joining, active, leaving, removed, orphaned)
 
@@ -52,9 +53,10 @@ auto* find_by(auto& range, auto member, const auto& value) {
 
 struct GroupEntry {
   bool founded = false;
-  // Only a replica with this id serves. 0 until a leader has recorded it.
+  // The Raft cluster id of the group, or 0 until a leader has recorded it. A replica with another id does not
+  // serve.
   std::uint64_t cluster_id = 0;
-  std::vector<Replica> replicas{};  // at most one for each node; it stays until the node has no files
+  std::vector<Replica> replicas{};  // at most one for each node; listed until that node has no files
   NodeId preferred_leader{};
 
   const Replica* on(NodeId node) const { return find_by(replicas, &Replica::node, node); }
@@ -64,11 +66,11 @@ BOOST_DESCRIBE_STRUCT(GroupEntry, (), (founded, cluster_id, replicas, preferred_
 
 struct Map {
   std::uint64_t revision = 0;  // grows with every change; 0 = there is no map yet
-  // Of the directory group when it was written. After a restore or a forced recovery it is another, and the
-  // map may be out of date.
+  // The cluster id of the directory group when the map was written. A restore or a forced recovery gives that
+  // group a new id, which shows that the stored map may be out of date.
   std::uint64_t cluster_id = 0;
   std::vector<NodeEntry> nodes{};    // by ascending id
-  std::vector<GroupEntry> groups{};  // by number; that of the directory group is empty
+  std::vector<GroupEntry> groups{};  // by group number; the directory group's entry is empty
 
   const NodeEntry* node(NodeId id) const { return find_by(nodes, &NodeEntry::id, id); }
   bool operator==(const Map&) const = default;
@@ -78,13 +80,13 @@ BOOST_DESCRIBE_STRUCT(Map, (), (cluster_id, nodes, groups))
 // A replica that has files on a node.
 struct ReplicaReport {
   std::uint32_t group = 0;
-  bool serving = false;  // its node takes requests for it
+  bool serving = false;  // the node takes requests for this replica
   bool ready = false;    // as in /health
   bool leads = false;
   std::uint64_t term = 0;
-  std::uint64_t disk_bytes = 0, memory_bytes = 0;  // of its logs and of its rows
+  std::uint64_t disk_bytes = 0, memory_bytes = 0;  // the sizes of its logs and of its rows
   std::string problem{};                           // for the operator; empty = none
-  bool failed = false;                             // it could not be opened, or has stopped
+  bool failed = false;                             // the replica could not be opened, or has stopped
 };
 BOOST_DESCRIBE_STRUCT(ReplicaReport, (),
                       (group, serving, ready, leads, term, disk_bytes, memory_bytes, problem, failed))
@@ -92,13 +94,13 @@ BOOST_DESCRIBE_STRUCT(ReplicaReport, (),
 // What each node tells all others at intervals.
 struct NodeReport {
   NodeId id;
-  std::uint64_t revision = 0;  // of the map that it follows; 0 until that is known to be current
+  std::uint64_t revision = 0;  // of the node's map; 0 until the node has caught up after its start
   std::string zone{};
   bool standby = false, short_of_memory = false;
   std::uint32_t replicas_max = 0;
   std::uint64_t disk_room_bytes = 0, memory_room_bytes = 0;  // below the disk and memory limits
   std::vector<ReplicaReport> replicas{};
-  bool lacks_key = false;  // an encryption key that the cluster uses
+  bool lacks_key = false;  // the node lacks an encryption key that the cluster uses
 
   const ReplicaReport* of(std::size_t group) const { return find_by(replicas, &ReplicaReport::group, group); }
 };
@@ -116,8 +118,9 @@ struct View {
 
   // Returns null unless the node is live.
   const NodeReport* report(NodeId id) const { return find_by(reports, &NodeReport::id, id); }
-  // Returns the nodes that serve `group`, the best for a request first: ready ones with all keys before the
-  // others, and among those this node, the leader, the other voters and the standbys.
+  // Returns the nodes that serve `group`, the best for a request first. Ready replicas come first, and then
+  // nodes with all encryption keys. Among equals the order is this node, the leader, the other voters, the
+  // standbys.
   std::vector<NodeId> servers(std::size_t group) const;
   // Returns 0 if no live node leads the group.
   NodeId leader(std::size_t group) const;

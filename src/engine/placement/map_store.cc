@@ -40,13 +40,17 @@ void MapStore::refresh(std::uint64_t cluster_id) {
                                            {std::string(machine::kPlacementNamespace), kMapKey, "", 1}, 0);
   const bool same_cluster = std::exchange(map_.cluster_id, cluster_id) == cluster_id;
   if (page.rows.empty() || (page.rows.front().row.version == map_.revision && same_cluster)) return;
+
   auto stored = decode_map(page.rows.front().row.value, map_.groups.size());
   if (!stored && !unreadable_)
     log_.error("placement_map_unreadable", {{"reason", "a newer build wrote it; upgrade this node"}});
   unreadable_ = !stored;
   if (!stored) return;
+
   map_ = *std::move(stored);
   map_.revision = page.rows.front().row.version;
+  // A map from before a restore or a forced recovery may list the wrong replicas. The groups stay founded, so
+  // that no node founds one of them a second time.
   if (std::exchange(map_.cluster_id, cluster_id) != cluster_id)
     std::fill(map_.groups.begin() + 1, map_.groups.end(), GroupEntry{.founded = true});
 }
@@ -92,10 +96,12 @@ Task<RequestResult<void>> MapStore::replace(Map next) {
   put.value = encode_map(next);
   if (next.revision != 0) put.expect = next.revision;
   put.required = true;
+
   const auto outcome = co_await submit(directory_, std::move(command));
   if (!outcome) co_return outcome.error();
   const auto* written = std::get_if<machine::KvOutcome>(&outcome->body);
   if (written == nullptr) co_return RequestError{outcome->code, outcome->error};
+
   refresh(map_.cluster_id);
   if (written->failed_index) co_return RequestError{ErrorCode::retry, "the placement map has changed; retry"};
   co_return {};

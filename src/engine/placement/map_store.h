@@ -18,16 +18,18 @@ class MapStore {
   // The references outlive it.
   MapStore(broker::Broker& directory, std::size_t groups, Executor& executor, Random& random, Logger log);
 
-  // The map as of the last refresh(). It never goes back while the process runs. If another cluster wrote it,
-  // it lists no replicas, and the leaders of the groups record them again.
+  // Returns the map as of the last refresh(). It never goes back while the process runs. If the map was
+  // stored before a restore or a forced recovery of the directory group, its replicas are left out, and the
+  // leaders of the groups record them again.
   const Map& map() const { return map_; }
   // Returns whether the map is at least as new as any that this node saw before it started.
   bool is_current() const { return current_; }
-  // Reads this node's store. `cluster_id` is that of the directory group.
+  // Reads the map from this node's store. `cluster_id` is the current id of the directory group.
   void refresh(std::uint64_t cluster_id);
   // Refreshes the map once the store has every change that was made before this call. Errors: of a write.
   Task<RequestResult<void>> catch_up();
-  // Durable on return. Errors: retry (the stored map no longer has `next.revision`), and those of a write.
+  // Stores `next` by compare-and-set. Call it only once is_current(). Durable on return. Errors: retry (the
+  // stored map no longer has `next.revision`), and those of a write.
   Task<RequestResult<void>> replace(Map next);
   // Ends once `group` has applied all that its leader had committed before this call. Errors: of a write.
   Task<RequestResult<void>> barrier(broker::Broker& group);

@@ -94,7 +94,9 @@ std::optional<std::vector<NodeId>> voters_to_set(const View& view, std::size_t g
   return voters;
 }
 
-// Only a report on the present map counts, because its node opens no replica that this map does not want.
+// Drops the former replicas whose files are gone, and lists files that the map does not know as orphaned.
+// Only a report on the current revision of the map counts: a node that follows an older map may still create
+// a replica.
 void track_files(const View& view, std::size_t group, GroupEntry& entry) {
   std::erase_if(entry.replicas, [&](const Replica& replica) {
     const NodeReport* report = view.report(replica.node);
@@ -102,17 +104,21 @@ void track_files(const View& view, std::size_t group, GroupEntry& entry) {
         report != nullptr && report->revision == view.map.revision && report->of(group) == nullptr;
     return !replica.may_be_member() && (deleted || std::ranges::count(view.members, replica.node) == 0);
   });
+
   for (const NodeReport& report : view.reports)
     if (entry.cluster_id != 0 && report.revision == view.map.revision && report.of(group) != nullptr &&
         entry.on(report.id) == nullptr)
       entry.replicas.push_back({.node = report.id, .voter = false, .state = ReplicaState::orphaned});
 }
 
-// The others are then no longer listed as members, so they cannot take the group back.
+// Records the cluster id and the members of a group that was founded or recovered. The replicas outside that
+// membership become orphaned. A leader whose own replica the map does not list as a member changes nothing,
+// so an orphaned replica cannot take the group back.
 GroupEntry adopted(GroupEntry entry, const replica::ClusterStatus& status) {
   const Replica* own = entry.on(status.self);
   const bool may_claim = own != nullptr ? own->may_be_member() : entry.replicas.empty();
   if (!may_claim) return entry;
+
   entry.founded = true;
   entry.cluster_id = status.membership.cluster_id;
   std::erase_if(entry.replicas,
@@ -138,8 +144,11 @@ Map with_reports(const View& view, const replica::Membership& directory) {
       node->standby = report->standby;
     }
   }
+
   for (std::size_t group = 1; group < map.groups.size(); ++group) track_files(view, group, map.groups[group]);
-  // A group may count on a node that a forced recovery has left out of the directory group.
+
+  // A node stays in the map while a group lists a replica on it, even if a forced recovery has left the node
+  // out of the directory group.
   for (const GroupEntry& group : map.groups)
     for (const Replica& replica : group.replicas)
       if (map.node(replica.node) == nullptr)

@@ -30,12 +30,15 @@ class LinkedRelay final : public Relay {
     if (call.request.size() > RelayLink::kPayloadBytesMax)
       co_return RequestError{ErrorCode::body_too_large,
                              "a request that another node serves may have at most 1 GiB; split it"};
+
     const auto request = std::make_shared<const Bytes>(std::move(call.request));
     Clock& clock = parts_.timers.clock();
     const std::int64_t give_up_us = std::min(call.deadline_mono_us, clock.mono_us() + kPatienceUs);
+
     for (std::int64_t pause_us = kPauseUsMin;; pause_us = std::min(2 * pause_us, kPauseUsMax)) {
       for (const NodeId node : candidates(call)) {
         auto outcome = co_await ask(node, call, request);
+        // Only `no_leader` means that the request has not run, so that another node may be asked.
         if (!outcome && outcome.error().code == ErrorCode::no_leader) continue;
         ++(outcome ? answered_ : unknown_);
         if (!outcome)
@@ -44,10 +47,12 @@ class LinkedRelay final : public Relay {
               node.value, call.group);
         co_return outcome;
       }
+
       const bool abandoned = call.cancelled.stop_requested() && pause_us == kPauseUsMax;
       if (stopped_ || abandoned || clock.mono_us() + pause_us >= give_up_us) break;
       co_await pause(pause_us);
     }
+
     ++unreachable_;
     co_return RequestError{
         ErrorCode::no_leader,
@@ -134,13 +139,16 @@ class LinkedRelay final : public Relay {
         trailer.total > RelayLink::kPayloadBytesMax || trailer.offset + bytes > trailer.total)
       return Error{Errc::invalid, "a message of the relay is malformed, or from a newer version"};
     message.resize(bytes);
+
     const auto view = parts_.view();
     if (trailer.cluster_id != view->map.cluster_id) return refuse_stranger(from, trailer);
     const auto link = link_to(from, *view);
     if (!link) return refuse_stranger(from, trailer);
+
     auto incoming = link->receive(channel, trailer, std::move(message));
     if (!incoming) return {};
     ++received_;
+
     const SharedLock lock(handlers_mutex_);
     const auto handler = handlers_.find(RelayService{trailer.service});
     if (draining_ || handler == handlers_.end() || !handler->second ||
@@ -151,7 +159,8 @@ class LinkedRelay final : public Relay {
     return {};
   }
 
-  // For a node of another cluster, or one that is not in this node's map yet.
+  // Refuses the request of a node that belongs to another cluster, or is not in this node's map yet. Its
+  // other messages are ignored.
   Status refuse_stranger(NodeId from, const RelayTrailer& message) {
     const RelayTrailer refusal{
         .kind = RelayTrailer::Kind::refused, .call = message.call, .cluster_id = message.cluster_id};
@@ -183,14 +192,16 @@ class LinkedRelay final : public Relay {
   }
 
   const Parts parts_;
-  // It starts at random, so that no response fits a call from after a restart.
+  // The last id of a call or a pause. It starts at a random number, so that a late response to a call from
+  // before a restart matches no new call.
   std::atomic<std::uint64_t> last_call_;
   std::atomic<bool> draining_ = false, stopped_ = false;
   std::atomic<std::uint64_t> answered_ = 0, unreachable_ = 0, unknown_ = 0, received_ = 0;
   SharedMutex handlers_mutex_;  // is held while a handler runs
   std::map<RelayService, std::function<void(Incoming)>> handlers_ GUARDED_BY(handlers_mutex_);
   mutable Mutex mutex_;
-  std::optional<std::pair<std::uint64_t, std::uint64_t>> followed_ GUARDED_BY(mutex_);  // the map of `links_`
+  // The cluster id and the revision of the map for which `links_` was last updated.
+  std::optional<std::pair<std::uint64_t, std::uint64_t>> followed_ GUARDED_BY(mutex_);
   Links links_ GUARDED_BY(mutex_);
   std::map<std::uint64_t, Completer<void>> paused_ GUARDED_BY(mutex_);
 };

@@ -1,5 +1,27 @@
-// Takes requests to a node that serves their Raft group. It has a peer port of its own, so that large bodies
-// delay no group's messages. Bytes: docs/formats/placement.md.
+// Takes requests to a node that serves their Raft group. The relay has a peer port of its own, so that large
+// bodies do not delay the messages of any group. Bytes: docs/formats/placement.md.
+//
+// A relayed request may be a push or a pop, so it must run at most once, although the transport loses
+// messages and nodes die. The rule is that a request goes to another node only if it is known not to have
+// run: the server has refused it, or it never left this node whole. After any other failure the client is
+// told that the outcome is unknown. If the relay retried on a mere timeout, a server whose response was lost
+// would already have stored the push, and the next server would store it again.
+//
+// A call that goes well takes two messages. Losses are found by asking about the calls that take long:
+//
+//   caller                             server
+//     ── request ──────────────────────▶   runs it
+//        ◀──────────────── response ──     (lost)
+//     ── ask, once a second ───────────▶   is not running it
+//     ◀──────────────────────── lost ──
+//   outcome_unknown
+//
+// `ask` follows the request on the same ordered channel, and `lost` follows the response, so neither can
+// overtake the message that it is about. Five seconds of silence end a call in the same way.
+//
+// The response to a pop carries leases. The server holds such a response until the caller says whether the
+// client got it, and releases the leases only if it is known not to have arrived. If the caller falls silent
+// instead, the client may have the messages, so the leases are left to expire.
 #pragma once
 
 #include <functional>
@@ -24,7 +46,8 @@ class Relay {
   // The references outlive it. Stop `timers` before destroying it.
   struct Parts {
     std::function<std::shared_ptr<const View>()> view;  // thread-safe
-    // The relay starts it. A node's port is that in the map plus the number of groups.
+    // The relay starts the transport. A node's relay port is its peer port in the map plus the number of
+    // groups.
     peer::Transport& transport;
     Executor& timers;
     Random& random;
@@ -42,14 +65,14 @@ class Relay {
     std::size_t group = 0;
     Bytes request{};
     std::int64_t deadline_mono_us = 0;
-    std::stop_token cancelled{};  // is passed on to the handler
+    std::stop_token cancelled{};  // reaches the handler as Incoming::cancelled
     NodeId node{};                // if not 0, only this node is asked
   };
   struct Response {
     NodeId from;
     Bytes body;
-    // If set, call it when the client will never get the response. Destroying it confirms the delivery, and
-    // the serving node then destroys its own.
+    // If it is set, call it when the client will never get the response. Destroying it without a call
+    // confirms the delivery, and the serving node then drops the `undelivered` callback of its handler.
     UniqueFunction<void()> undelivered{};
   };
   // Has one other node run the request, at most once. Errors: no_leader (no node that serves the group could
@@ -59,7 +82,7 @@ class Relay {
   struct Incoming {
     std::size_t group = 0;
     Bytes request;
-    std::stop_token cancelled;  // ends a long wait; the response may still be delivered
+    std::stop_token cancelled;  // asks to end a long wait; the response may still be delivered
     // Call it once, on any thread. nullopt refuses the request before any effect, and another node is asked.
     // `undelivered` may be empty; it is called if the response is known not to have reached the client.
     UniqueFunction<void(std::optional<Bytes> response, UniqueFunction<void()> undelivered)> respond;

@@ -9,7 +9,7 @@ namespace {
 
 using peer::Channel;
 
-// The transport writes small messages of the first two on the sender's thread.
+// Small payloads take the two channels on which the transport writes from the sender's own thread.
 constexpr Channel kSmallRequests = Channel::control, kSmallResponses = Channel::log;
 constexpr Channel kLargeRequests = Channel::commands, kLargeResponses = Channel::snapshot;
 constexpr std::size_t kSmallPayloadBytesMax = 64 << 10;
@@ -23,7 +23,8 @@ Channel request_channel(std::size_t bytes) {
 
 }  // namespace
 
-// Collects the callbacks of a change. Declare it before the lock, so that they run without that.
+// Collects callbacks while the link is locked, and runs them when it is destroyed. Declare it before the
+// lock, so that the callbacks run after the mutex is released.
 class RelayLink::Step {
  public:
   Step() = default;
@@ -69,18 +70,20 @@ bool RelayLink::send_piece(Channel channel, RelayTrailer trailer, BytesView piec
   return true;
 }
 
-// The transport consumes even a message that it drops. Sending in pieces keeps the copy for it small.
+// Sends the queued messages of a channel, and schedules itself again if any remain. The transport consumes a
+// message even if it drops it, so it gets a copy, and sending in pieces keeps that copy small.
 void RelayLink::flush(Step& step, Channel channel) {
   constexpr std::int64_t kRetryUs = 10'000;
   const Bounds& bounds = parts_.bounds;
   Lane& to = lane(channel);
   std::size_t bytes = 0;
+
   while (!to.queue.empty() && bytes < bounds.turn_bytes) {
     auto& [trailer, payload] = to.queue.front();
     const BytesView piece =
         payload ? BytesView(*payload).substr(trailer.offset, bounds.piece_bytes) : BytesView();
     if (is_obsolete(trailer)) {
-      // The other node discards the pieces that it has.
+      // The message is dropped. The other node discards any pieces of it that it has received.
     } else if (up_ && send_piece(channel, trailer, piece)) {
       bytes += piece.size();
       trailer.offset += static_cast<std::uint32_t>(piece.size());
@@ -101,6 +104,7 @@ void RelayLink::flush(Step& step, Channel channel) {
     }
     to.queue.pop_front();
   }
+
   to.retrying = !to.queue.empty();
   if (!to.retrying) return;
   parts_.timers.post_after(bytes < bounds.turn_bytes ? kRetryUs : 0,
@@ -111,7 +115,8 @@ void RelayLink::flush(Step& step, Channel channel) {
                            });
 }
 
-// Its sender has been told that it was not delivered, so it must not be.
+// Returns true if the call of a queued request or held response has ended. The owner of the message has then
+// been told that it was not delivered, so it must not be sent.
 bool RelayLink::is_obsolete(const RelayTrailer& message) const {
   if (message.kind == Kind::request) return !calls_.contains(message.call);
   return message.kind == Kind::held_response && !served_.contains(message.call);
@@ -126,7 +131,7 @@ void RelayLink::on_sent(const RelayTrailer& message) {
   if (message.kind == Kind::held_response) served_.at(message.call).sent = true;
 }
 
-// Returns true once `piece` is the whole payload.
+// Collects the pieces of a payload. Returns true once it is complete, and then leaves all of it in `piece`.
 bool RelayLink::assemble(Lane& from, const RelayTrailer& trailer, Bytes& piece) {
   if (trailer.offset == 0 && piece.size() == trailer.total) return true;
   if (trailer.offset == 0) {
@@ -143,10 +148,12 @@ std::optional<Relay::Incoming> RelayLink::receive(Channel channel, const RelayTr
   Step step;
   const MutexLock lock(mutex_);
   if (closed_) return std::nullopt;
+
   up_ = true;
   heard_us_ = now_us();
   keep_ticking();
   if (trailer.delivered != 0) forget(step, trailer.delivered, Kind::delivered);
+
   if (!assemble(lane(channel), trailer, piece)) return std::nullopt;
   switch (trailer.kind) {
     case Kind::request:
@@ -183,11 +190,14 @@ void RelayLink::call(std::uint64_t id, const Relay::Call& call, Payload request,
                               .deadline_us = call.deadline_mono_us,
                               .bytes = request->size()});
   call_bytes_ += request->size();
+
+  // This call is refused, but the reply to an empty `keep` brings the link up for the next attempt.
   if (!up_ && !closed_ && now >= next_greeting_us_) {
     next_greeting_us_ = now + kGreetingUs;
     send_piece(kSmallRequests, {Kind::keep}, {});
   }
   if (closed_ || !up_ || full) return fail(step, id, Kind::refused);
+
   keep_ticking();
   send(step, channel,
        {.kind = Kind::request,
@@ -211,10 +221,13 @@ void RelayLink::on_response(Step& step, const RelayTrailer& trailer, Bytes body)
   const auto found = calls_.find(id);
   if (found == calls_.end()) return send_list(step, kSmallRequests, Kind::undelivered, {&id, 1});
   if (!found->second.done) return;
+
   Completer<Outcome> done = std::move(found->second.done);
   call_bytes_ -= std::exchange(found->second.bytes, body.size());
   Relay::Response response{other_, std::move(body)};
+
   if (trailer.kind == Kind::held_response) {
+    // The unique_ptr is a scope guard: destroying the callback without calling it confirms the delivery.
     auto confirm = [self = shared_from_this(), id](RelayLink* link) { link->settle(id, Kind::delivered); };
     response.undelivered = [link = std::unique_ptr<RelayLink, decltype(confirm)>(this, std::move(confirm)),
                             id]() mutable {
@@ -223,10 +236,13 @@ void RelayLink::on_response(Step& step, const RelayTrailer& trailer, Bytes body)
   } else {
     calls_.erase(found);
   }
+
   step.then(
       [done = std::move(done), response = std::move(response)]() mutable { done(std::move(response)); });
 }
 
+// Ends a call of this node with an error. Its outcome is unknown only if the whole request was sent and the
+// server has not refused it.
 void RelayLink::fail(Step& step, std::uint64_t id, Kind why) {
   const auto found = calls_.find(id);
   if (found == calls_.end() || !found->second.done) return;
@@ -237,7 +253,8 @@ void RelayLink::fail(Step& step, std::uint64_t id, Kind why) {
   calls_.erase(found);
 }
 
-// The server holds little for a small response, so its confirmation waits for another message.
+// Tells the server whether a held response has reached its client. A small response costs the server little
+// memory, so the confirmation of its delivery waits to travel with another message.
 void RelayLink::settle(std::uint64_t id, Kind how) {
   constexpr std::size_t kUnconfirmedMax = 64;
   Step step;
@@ -245,6 +262,7 @@ void RelayLink::settle(std::uint64_t id, Kind how) {
   const auto settled = calls_.extract(id);
   INVARIANT(!settled.empty() && !settled.mapped().done, "call {} is settled without a held response", id);
   if (closed_) return;
+
   if (how == Kind::undelivered) return send_list(step, kSmallRequests, how, {&id, 1});
   delivered_.push_back(id);
   if (settled.mapped().bytes > kSmallPayloadBytesMax || delivered_.size() >= kUnconfirmedMax)
@@ -259,6 +277,9 @@ std::optional<Relay::Incoming> RelayLink::accept(Step& step, const RelayTrailer&
   }
   const auto [entry, added] = served_.emplace(id, Served{heard_us_});
   if (!added) return std::nullopt;
+
+  // The unique_ptr is a scope guard: if the handler drops the callback, the caller is told that the call is
+  // lost.
   auto drop = [self = shared_from_this(), id](RelayLink* link) { link->respond(id, Kind::lost, {}, {}); };
   return Relay::Incoming{trailer.group, std::move(request), entry->second.cancel.get_token(),
                          [link = std::unique_ptr<RelayLink, decltype(drop)>(this, std::move(drop)), id](
@@ -274,8 +295,10 @@ void RelayLink::respond(std::uint64_t id, Kind kind, Bytes response, UniqueFunct
   const MutexLock lock(mutex_);
   const auto found = served_.find(id);
   if (found == served_.end() || found->second.responded_on) return step.then(std::move(undelivered));
+
   const Channel channel = response.size() <= kSmallPayloadBytesMax ? kSmallResponses : kLargeResponses;
-  // A large response is held too, so that the answer to `ask` follows it on its channel.
+  // A large response is always held, so that the server remembers its channel. A later `lost` must take the
+  // same channel, or it could overtake the response.
   if (kind == Kind::response && (undelivered || channel == kLargeResponses)) {
     kind = Kind::held_response;
     found->second.responded_on = channel;
@@ -287,6 +310,7 @@ void RelayLink::respond(std::uint64_t id, Kind kind, Bytes response, UniqueFunct
   send(step, channel, {kind, id}, std::make_shared<const Bytes>(std::move(response)));
 }
 
+// Handles one call in the list of a `keep`, `ask`, `cancel`, `delivered` or `undelivered`.
 void RelayLink::on_listed(Step& step, Kind kind, std::uint64_t id) {
   if (kind == Kind::delivered || kind == Kind::undelivered) return forget(step, id, kind);
   const auto found = served_.find(id);
@@ -298,8 +322,9 @@ void RelayLink::on_listed(Step& step, Kind kind, std::uint64_t id) {
   if (kind == Kind::cancel) step.then([source = call->cancel]() mutable { source.request_stop(); });
 }
 
-// A response that was sent to a node that then fell silent may have reached its client. Releasing its leases
-// would give the messages to two consumers at once, so they are left to expire.
+// Drops a call that this node serves. If its response was sent and the caller then fell silent, the client
+// may have the messages. Releasing their leases could give them to two consumers at once, so they are left to
+// expire.
 void RelayLink::forget(Step& step, std::uint64_t id, Kind how) {
   auto entry = served_.extract(id);
   if (!entry) return;
@@ -334,18 +359,22 @@ void RelayLink::tick() {
             "the link to node {} has no calls but counts {} bytes of requests", other_.value, call_bytes_);
 
   const std::int64_t now = now_us();
-  // The last responses of a node that has stopped may arrive after the failure of another connection.
+  // After a connection has failed, all calls end, but only one tick later: the last responses of a node that
+  // has stopped may still arrive on another connection.
   expire(step, !up_ && now - down_us_ >= kLinkTickUs);
   if (now >= next_probe_us_) {
     next_probe_us_ = now + kLinkProbeUs;
     probe(step);
   }
+
   ticking_ = false;
   if (!calls_.empty() || !served_.empty() || !delivered_.empty() || now - heard_us_ < kLinkSilenceUs)
     return keep_ticking();
   for (Lane& one : lanes_) Bytes().swap(one.arriving);
 }
 
+// Ends the calls, in both directions, that have reached their deadline or whose other side is silent. With
+// `all`, ends every call.
 void RelayLink::expire(Step& step, bool all) {
   const std::int64_t now = now_us();
   std::vector<std::uint64_t> ended;
@@ -357,13 +386,15 @@ void RelayLink::expire(Step& step, bool all) {
   }
   for (const std::uint64_t id : ended) fail(step, id, Kind::lost);
   if (up_) send_list(step, kSmallRequests, Kind::cancel, ended);
+
   ended.clear();
   for (const auto& [id, call] : served_)
     if (all || now - call.wanted_us >= kLinkSilenceUs) ended.push_back(id);
   for (const std::uint64_t id : ended) forget(step, id, Kind::lost);
 }
 
-// `ask` takes the channel of its request, so that it cannot overtake that.
+// Tells the server which calls are still wanted, and asks about those that have no response. An `ask` takes
+// the channel of its request, because on another it could overtake the request and find nothing running.
 void RelayLink::probe(Step& step) {
   std::map<std::pair<Channel, Kind>, std::vector<std::uint64_t>> lists;
   lists[{kSmallRequests, Kind::delivered}].swap(delivered_);

@@ -1,7 +1,8 @@
-// The relayed calls between this node and one other, in both directions. Bytes: docs/formats/placement.md.
+// The relayed calls between this node and one other, in both directions. relay.h explains the protocol, and
+// docs/formats/placement.md has the bytes.
 //
-// A call that goes well takes two messages. Nothing is sent twice. Losses are found by asking about the calls
-// that take long, and by silence.
+// No request or response is sent twice. Losses are found by asking about the calls that take long, and by
+// silence.
 #pragma once
 
 #include <deque>
@@ -12,13 +13,13 @@
 
 namespace queen::placement {
 
-// It follows the payload, so that removing it moves no bytes.
+// The header of a message. It is placed after the payload, so that removing it moves no bytes.
 struct RelayTrailer {
   enum class Kind : std::uint8_t {
     // From the caller. The payload of all but `request` is a list of calls.
     request,
-    keep,  // still wanted; is answered with `alive`
-    ask,   // is answered with `lost` for those that are not running
+    keep,  // the caller still wants these calls; the server replies `alive`
+    ask,   // the server replies `lost` for each of these calls that it is not running
     cancel,
     delivered,
     undelivered,
@@ -36,20 +37,21 @@ struct RelayTrailer {
   Kind kind{};
   std::uint64_t call = 0;
   std::uint8_t service = 0, group = 0;
-  std::uint64_t delivered = 0;  // a call that this message confirms in passing; 0 = none
+  std::uint64_t delivered = 0;  // another call, whose response has reached its client; 0 = none
   std::uint64_t cluster_id = 0;
-  std::uint32_t offset = 0, total = 0;  // of this piece in the payload, and the size of that
+  std::uint32_t offset = 0, total = 0;  // the position of this piece in the payload, and the payload's size
   std::uint8_t version = 1;
 };
 BOOST_DESCRIBE_STRUCT(RelayTrailer, (),
                       (kind, call, service, group, delivered, cluster_id, offset, total, version))
 
-// Thread-safe. Shared with timers and responses, which may outlive the relay; after close() they do nothing.
+// Thread-safe. Timers and responses share ownership of the link, and may outlive the relay. After close()
+// they do nothing.
 class RelayLink : public std::enable_shared_from_this<RelayLink> {
  public:
   static constexpr std::size_t kPayloadBytesMax = 1U << 30;
   using Payload = std::shared_ptr<const Bytes>;  // shared by a call and the queue that sends it
-  // Errors: no_leader (it has not run, and never will), outcome_unknown; both without a text.
+  // Errors: no_leader (the request has not run, and never will), outcome_unknown. Neither has a text.
   using Outcome = RequestResult<Relay::Response>;
 
   // `parts` must exist until close().
@@ -58,7 +60,7 @@ class RelayLink : public std::enable_shared_from_this<RelayLink> {
   // `id` is never used again, even after a restart. `done` runs on any thread, possibly at once.
   void call(std::uint64_t id, const Relay::Call& call, Payload request, Completer<Outcome> done);
   void cancel(std::uint64_t id);
-  // Returns the request that the message completes, if any. Not concurrently for one channel.
+  // Returns the request that the message completes, if any. Calls for the same channel must not overlap.
   std::optional<Relay::Incoming> receive(peer::Channel channel, const RelayTrailer& trailer, Bytes piece);
   void on_unreachable();
   // Returns whether a request of the other node is running, or its response is not yet sent.
@@ -69,13 +71,13 @@ class RelayLink : public std::enable_shared_from_this<RelayLink> {
   using Kind = RelayTrailer::Kind;
   class Step;
   struct Outgoing {
-    Completer<Outcome> done;  // empty once it has a held response
+    Completer<Outcome> done;  // empty from the arrival of a held response until settle()
     std::int64_t started_us, deadline_us;
     std::size_t bytes;
     bool sent = false, cancelled = false;
   };
   struct Served {
-    std::int64_t wanted_us;  // when the caller last named it
+    std::int64_t wanted_us;  // when the caller last mentioned this call
     std::stop_source cancel{};
     std::optional<peer::Channel> responded_on{};
     bool sent = false;
@@ -127,8 +129,9 @@ class RelayLink : public std::enable_shared_from_this<RelayLink> {
   std::vector<std::uint64_t> delivered_ GUARDED_BY(mutex_);  // not yet confirmed to the server
   std::map<std::uint64_t, Served> served_ GUARDED_BY(mutex_);
   std::array<Lane, peer::kChannels> lanes_ GUARDED_BY(mutex_);
-  // The transport accepts messages for a dead node, and their outcome would be unknown. So nothing but `keep`
-  // is sent until the other node has been heard, at first and after each failure.
+  // Whether the other node has been heard since the start or since the last failure. Until then only `keep`
+  // is sent: the transport accepts messages for a dead node, and a request sent there would have an unknown
+  // outcome.
   bool up_ GUARDED_BY(mutex_) = false;
   std::int64_t heard_us_ GUARDED_BY(mutex_) = 0, down_us_ GUARDED_BY(mutex_) = 0;
   std::int64_t next_probe_us_ GUARDED_BY(mutex_) = 0, next_greeting_us_ GUARDED_BY(mutex_) = 0;

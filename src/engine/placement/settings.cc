@@ -7,12 +7,14 @@ namespace queen::placement {
 std::optional<Settings> read_settings(config::Reader& in, std::size_t groups) {
   constexpr std::size_t kZoneBytesMax = 63;
   Settings out{.replicas = 0, .replicas_max = 0};
+
   in.section("Placement");
   const auto& replicas =
       in.integer(out.replicas, "QUEEN_RAFT_REPLICAS", {0, 5},
                  "Places each Raft group on 3 or 5 of the nodes. 0 = every node stores every group. Must be "
                  "the same on every node, and cannot be changed later.");
   if (out.replicas != 0 && out.replicas != 3 && out.replicas != 5) in.reject(replicas, "must be 0, 3 or 5");
+
   const auto ignored = in.only_if(out.replicas != 0, [&] {
     const auto& zone =
         in.text(out.zone, "QUEEN_RAFT_ZONE",
@@ -26,6 +28,7 @@ std::optional<Settings> read_settings(config::Reader& in, std::size_t groups) {
                "0 = QUEEN_RAFT_GROUPS.");
   });
   for (const config::Setting& setting : ignored) in.reject(setting, "requires QUEEN_RAFT_REPLICAS");
+
   if (out.replicas_max == 0 || out.replicas_max > groups)
     out.replicas_max = static_cast<std::uint32_t>(groups);
   return out.replicas != 0 ? std::optional(out) : std::nullopt;

@@ -12,8 +12,8 @@ namespace queen::placement {
 
 struct Settings {
   std::uint32_t replicas = 3;       // the voters of each group
-  std::uint32_t replicas_max = 63;  // on one node, besides that of the directory group
-  std::string zone{};               // empty = shared with no other node
+  std::uint32_t replicas_max = 63;  // the most replicas on this node, not counting the directory group
+  std::string zone{};               // empty = this node shares its zone with no other
   bool standby = false;             // this node holds only learners
   std::int64_t report_us = 500'000;
 };
