@@ -62,9 +62,10 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
   if (!bytes && bytes.error().code == Errc::not_found) return LogSuffix{};
   if (!bytes && bytes.error().code != Errc::invalid) return bytes.error();
   LogSuffix suffix = bytes ? decode_skip_journal(*bytes) : LogSuffix{};
-  if (!suffix.empty() && suffix.front()->index > checkpoint_of(report) &&
-      suffix.front()->index.value <= report.last_index + 1 && suffix.back()->index.value >= report.last_index)
-    return suffix;
+  const bool fits_log = !suffix.empty() && suffix.front()->index > checkpoint_of(report) &&
+                        suffix.front()->index.value <= report.last_index + 1 &&
+                        suffix.back()->index.value >= report.last_index;
+  if (fits_log) return suffix;
   return Error{Errc::corrupt, fmt::format("{} is damaged or does not match the log", path)};
 }
 

@@ -34,13 +34,16 @@ RaftReplica::RaftReplica(const Parts& parts)
       discovery_(context_, state_.directory_id, parts.host.logs.layout()),
       leadership_(context_, peers_, events_.on_epoch),
       log_(context_, peers_,
-           {{parts.host.logs, parts.raft.recovered.log.last, parts.host.writer, parts.host.syncer,
-             parts.host.log},
-            parts.loader,
-            parts.raft.disk,
-            parts.raft.directory,
-            parts.raft.applied,
-            parts.raft.recovered.log.purged},
+           {.writer = {.logs = parts.host.logs,
+                       .last = parts.raft.recovered.log.last,
+                       .writer = parts.host.writer,
+                       .syncer = parts.host.syncer,
+                       .log = parts.host.log},
+            .loader = parts.loader,
+            .disk = parts.raft.disk,
+            .directory = parts.raft.directory,
+            .applied = parts.raft.applied,
+            .purged = parts.raft.recovered.log.purged},
            log_events()),
       fitness_(
           {context_, peers_, leadership_, log_, parts.host.logs, parts.raft.trouble, parts.raft.room_pct}),
@@ -50,8 +53,9 @@ RaftReplica::RaftReplica(const Parts& parts)
                     {parts.raft.disk, parts.raft.directory, parts.raft.settings.bounds.tail_page_bytes},
                     parts.raft.recovered.sole_cut}),
       offers_(context_, parts.snapshots,
-              {parts.on_snapshot_failed, [this](const SnapshotOffer& offer) { install(offer); },
-               [this](const SnapshotOffer& offer) { make_space_for(offer); }}),
+              {.on_failed = parts.on_snapshot_failed,
+               .on_staged = [this](const SnapshotOffer& offer) { install(offer); },
+               .on_no_space = [this](const SnapshotOffer& offer) { make_space_for(offer); }}),
       change_runner_(context_, peers_, leadership_,
                      [this](NodeId to, const ChangeResponse& response) {
                        if (to == context_.self()) return change_requests_.on_response(response);
@@ -79,14 +83,20 @@ RaftContext RaftReplica::make_context() {
 std::unique_ptr<Consensus> RaftReplica::make_consensus(const RecoveredLog& log) {
   const RaftSettings& settings = parts_.raft.settings;
   const std::uint32_t heartbeat_ticks = ticks_of(settings.heartbeat_us);
-  const Consensus::Config config{settings.self, std::max(ticks_of(settings.election_us), 2 * heartbeat_ticks),
-                                 heartbeat_ticks, parts_.raft.random.next() | 1};
+  const Consensus::Config config{
+      .self = settings.self,
+      .election_ticks = std::max(ticks_of(settings.election_us), 2 * heartbeat_ticks),
+      .heartbeat_ticks = heartbeat_ticks,
+      .seed = parts_.raft.random.next() | 1};
   return std::make_unique<Consensus>(config, log, static_cast<ConsensusHost&>(*this));
 }
 
 RaftLog::Events RaftReplica::log_events() {
-  return {[this](std::uint64_t number) { on_durable(number); }, [this] { schedule_flush(); },
-          events_.on_committed, events_.on_volume_full, [this](const Error& cause) { fail(cause); }};
+  return {.on_durable = [this](std::uint64_t number) { on_durable(number); },
+          .on_loaded = [this] { schedule_flush(); },
+          .on_committed = events_.on_committed,
+          .on_volume_full = events_.on_volume_full,
+          .on_failed = [this](const Error& cause) { fail(cause); }};
 }
 
 // Everything that is already queued on the thread shares the flush.
@@ -281,7 +291,12 @@ void RaftReplica::found_cluster() {
   if (!membership) return;
   // Nothing is acknowledged in term 1, so a torn first entry leaves no doubt.
   const Doubt doubt = state_.hard.doubt.term > 1 ? state_.hard.doubt : Doubt{};
-  if (!save({std::max<std::uint64_t>(state_.hard.term, 1), state_.hard.vote, {}, doubt})) return;
+  const HardState state{.term = std::max<std::uint64_t>(state_.hard.term, 1),
+                        .vote = state_.hard.vote,
+                        .membership_commit = {},
+                        .doubt = doubt};
+  if (!save(state)) return;
+
   founding_ = std::move(membership);
   log_.write(0, {make_membership_entry(*founding_, 1, context_.thread.clock().wall_us())});
 }
@@ -290,7 +305,13 @@ void RaftReplica::on_founded() {
   const Membership membership = *std::exchange(founding_, std::nullopt);
   const EntryIndex first = membership.index;
   if (!save({state_.hard.term, state_.hard.vote, first, state_.hard.doubt})) return fail(*save_error_);
-  context_.consensus = make_consensus({state_.hard, first, first, first, {{first, 1}}, membership, {}});
+  context_.consensus = make_consensus({.state = state_.hard,
+                                       .purged = first,
+                                       .checkpoint = first,
+                                       .last = first,
+                                       .terms = {{.first = first, .term = 1}},
+                                       .membership = membership,
+                                       .memberships = {}});
   discovery_.founded();
   on_membership(membership);
   flush();
@@ -364,7 +385,7 @@ void RaftReplica::change_members(MemberChange change, std::int64_t deadline_mono
 }
 
 void RaftReplica::resign(UniqueFunction<void()> done) {
-  if (!resignation_) resignation_ = Resignation{context_.now_us(), {}, false};
+  if (!resignation_) resignation_ = Resignation{.started_us = context_.now_us(), .waiting = {}, .led = false};
   resignation_->waiting.push_back(std::move(done));
   context_.links.set_phase(Phase::draining);
   if (halted_) check_resignation();

@@ -105,17 +105,19 @@ class RaftReplicator final : public Replicator, private Cluster {
   bool send(NodeId to, BytesView message) override { return links_.send(to, BrokerData{message}); }
 
   LogRepair::Replica repaired_replica() {
-    return {[this](LogRepair::File file) {
-              return host_.logs.find_hole(file.log, file.id, replica_.log().applied());
-            },
-            [this](const RecordRequest& request) {
-              return host_.logs.read_record_range(request.log, request.first_seq, request.last_seq);
-            },
-            [this] { return replica_.log().applied(); },
-            parts_.applied_term_at,
-            [this] { return status().membership; },
-            {parts_.disk, parts_.directory, parts_.settings.bounds.tail_page_bytes},
-            [this] { return replica_.tail_repair().on_asked(); }};
+    return {.find_hole =
+                [this](LogRepair::File file) {
+                  return host_.logs.find_hole(file.log, file.id, replica_.log().applied());
+                },
+            .read_records =
+                [this](const RecordRequest& request) {
+                  return host_.logs.read_record_range(request.log, request.first_seq, request.last_seq);
+                },
+            .applied = [this] { return replica_.log().applied(); },
+            .term_at = parts_.applied_term_at,
+            .membership = [this] { return status().membership; },
+            .tail = {parts_.disk, parts_.directory, parts_.settings.bounds.tail_page_bytes},
+            .tail_version = [this] { return replica_.tail_repair().on_asked(); }};
   }
   void repair_damaged_files() {
     for (const qlog::DamagedFile& file : host_.logs.damaged_files())

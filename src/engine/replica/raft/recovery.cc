@@ -111,7 +111,11 @@ Error forced_recovery_refused(std::string_view why) {
 Membership sole_voter_membership(const RaftSettings& settings, const SavedState& state,
                                  const RecoveredLog& log) {
   const Membership& before = latest_membership(log);
-  Member self{settings.self, true, "", "", state.directory_id};
+  Member self{.id = settings.self,
+              .voter = true,
+              .raft_address = "",
+              .http_address = "",
+              .directory_id = state.directory_id};
   if (const auto peer = std::ranges::find(settings.peers, settings.self, &Peer::id);
       peer != settings.peers.end()) {
     self.raft_address = peer->raft_address;
@@ -131,9 +135,14 @@ std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& r
   const Doubt& doubt = raft.state.hard.doubt;
   if (doubt.term == 0) return text;
   TailPool cut(directory.settings.self, kept + 1, 0);
-  for (qlog::TailPage page{{}, true, {{.cut = 1, .log = {}}}}; page.more;) {
-    auto next = TailReader{directory.disk, directory.path}.read(
-        {0, {kept + 1, 0, page.next, latest_membership(raft.log).marker}}, 1);
+  const TailReader reader{directory.disk, directory.path};
+  qlog::TailPage page{.runs = {}, .more = true, .next = {.file = {.cut = 1, .log = {}}}};
+  while (page.more) {
+    const qlog::TailQuery query{.first_seq = kept + 1,
+                                .last_seq = 0,
+                                .from = page.next,
+                                .marker = latest_membership(raft.log).marker};
+    auto next = reader.read({.id = 0, .query = query}, /*version=*/1);
     if (!next) break;
     page = std::move(next->page);
     cut.add(directory.settings.self, page);
@@ -164,7 +173,9 @@ Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueL
         marker));
 
   const std::string loss = describe_loss(directory, raft);
-  raft.state.hard = {raft.state.hard.term + 1, self, EntryIndex{raft.log.last.value + 1}};
+  raft.state.hard = {.term = raft.state.hard.term + 1,
+                     .vote = self,
+                     .membership_commit = EntryIndex{raft.log.last.value + 1}};
   const auto entry = make_membership_entry(sole_voter_membership(directory.settings, raft.state, raft.log),
                                            raft.state.hard.term, clock.wall_us());
   if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved) return saved;

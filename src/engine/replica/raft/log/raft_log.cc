@@ -158,10 +158,13 @@ RaftLog::RaftLog(RaftContext& context, const PeerTracker& peers, Parts parts, Ev
       writer_(parts_.writer, {}, writer_events()) {}
 
 LogWriter::Events RaftLog::writer_events() {
-  return {[this](const std::vector<EntryPtr>& entries) {
+  return {
+      .on_durable =
+          [this](const std::vector<EntryPtr>& entries) {
             context_.thread.defer([this, count = entries.size()] { on_written(count); });
           },
-          [this](EntryIndex, const Error& cause) { on_blocked(cause); },
+      .on_blocked = [this](EntryIndex, const Error& cause) { on_blocked(cause); },
+      .on_failed =
           [this](const Error& cause) { context_.thread.post([this, cause] { events_.on_failed(cause); }); }};
 }
 

@@ -114,7 +114,11 @@ ChangeStep plan_learner(const MemberChange& change, const ChangeFacts& facts) {
                    facts.candidate->data_version_max, facts.membership.data_version);
   Membership next = facts.membership;
   next.members.insert(std::ranges::lower_bound(next.members, id, {}, &Member::id),
-                      {id, false, change.raft_address, change.http_address, facts.candidate->directory_id});
+                      {.id = id,
+                       .voter = false,
+                       .raft_address = change.raft_address,
+                       .http_address = change.http_address,
+                       .directory_id = facts.candidate->directory_id});
   return next;
 }
 
@@ -155,7 +159,8 @@ void ChangeRunner::on_request(NodeId from, const ChangeRequest& request) {
     return respond_(
         from,
         {request.id, {ErrorCode::in_flight, "another membership change is running; retry after it"}, {}});
-  running_ = Running{from, request, context_.now_us(), 0, std::nullopt};
+  running_ =
+      Running{.from = from, .request = request, .started_us = context_.now_us(), .candidate = std::nullopt};
 }
 
 void ChangeRunner::on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max) {

@@ -165,8 +165,9 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
   const Membership& membership = context_.membership();
   const Member* self = membership.find(context_.self());
   const bool empty = membership.members.empty();
-  if (self != nullptr ? self->directory_id != directory_id
-                      : empty && context_.now_us() < other_directory_until_us_)
+  const bool lost_directory = self != nullptr ? self->directory_id != directory_id
+                                              : empty && context_.now_us() < other_directory_until_us_;
+  if (lost_directory)
     return {
         Problem::other_directory,
         "this node has lost data that it acknowledged; it copies the data from the leader once a majority "

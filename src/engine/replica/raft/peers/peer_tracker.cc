@@ -94,8 +94,10 @@ void PeerTracker::track_progress() {
     const std::uint64_t lacks = commit.value - std::min(commit, matched).value;
     const bool keeps_up =
         context_.membership().is_voter(id) || lacks < peer.progress.lacked || matched >= peer.progress.commit;
-    if (matched > std::exchange(peer.progress.matched, matched) && keeps_up)
-      peer.progress = {matched, context_.now_us(), commit, lacks};
+    const bool grew = matched > peer.progress.matched;
+    peer.progress.matched = matched;
+    if (grew && keeps_up)
+      peer.progress = {.matched = matched, .at_us = context_.now_us(), .commit = commit, .lacked = lacks};
     if (matched >= commit)
       peer.progress.at_us = std::max(peer.progress.at_us, peer.acknowledged_us.value_or(0));
   }
@@ -187,15 +189,17 @@ LeaderView PeerTracker::own_view() const {
   LeaderView view{status.term, status.last, status.commit, purge_floor(), quorum_age_us(), {}};
   for (const Member& member : context_.membership().members) {
     if (member.id == context_.self()) {
-      view.progress.push_back({member.id, status.durable, 0, true, false});
+      view.progress.push_back({.id = member.id, .matched = status.durable, .last_ack_us = 0, .live = true});
       continue;
     }
     const Tracked& peer = peers_.at(member.id);
     std::optional<std::int64_t> last_ack_us;
     if (peer.acknowledged_us) last_ack_us = context_.now_us() - *peer.acknowledged_us;
-    view.progress.push_back({member.id, context_.consensus->matched(member.id), last_ack_us,
-                             responded_within(peer, kLiveElections * context_.settings.election_us),
-                             peer.other_directory != 0});
+    view.progress.push_back({.id = member.id,
+                             .matched = context_.consensus->matched(member.id),
+                             .last_ack_us = last_ack_us,
+                             .live = responded_within(peer, kLiveElections * context_.settings.election_us),
+                             .other_directory = peer.other_directory != 0});
   }
   return view;
 }
@@ -222,7 +226,8 @@ EntryIndex PeerTracker::purge_floor() const {
   const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
   EntryIndex floor = status.commit;
   for (const auto& [id, peer] : peers_) {
-    const bool learner = !context_.membership().is_voter(id), urgent = learner && context_.voter_lacks_space;
+    const bool learner = !context_.membership().is_voter(id);
+    const bool urgent = learner && context_.voter_lacks_space;
     const std::int64_t stalled_us = context_.now_us() - peer.progress.at_us;
     if (urgent && stalled_us > kLiveElections * context_.settings.election_us) continue;
     EntryIndex unneeded = context_.consensus->matched(id);

@@ -207,13 +207,14 @@ BootRepair::~BootRepair() {
 }
 
 LogRepair::Replica BootRepair::repaired_replica() {
-  return {[this](LogRepair::File file) { return find_hole(file); },
-          [this](const RecordRequest& request) { return read_records(request); },
-          [this] { return EntryIndex{parts_.durable.durable_index}; },
-          [this](EntryIndex index) { return applied_term_at(parts_.store, index); },
-          [this] { return membership_; },
-          {parts_.directory.disk, parts_.directory.path, parts_.directory.settings.bounds.tail_page_bytes},
-          [version = parts_.random.next() | 1] { return version; }};
+  return {.find_hole = [this](LogRepair::File file) { return find_hole(file); },
+          .read_records = [this](const RecordRequest& request) { return read_records(request); },
+          .applied = [this] { return EntryIndex{parts_.durable.durable_index}; },
+          .term_at = [this](EntryIndex index) { return applied_term_at(parts_.store, index); },
+          .membership = [this] { return membership_; },
+          .tail = {parts_.directory.disk, parts_.directory.path,
+                   parts_.directory.settings.bounds.tail_page_bytes},
+          .tail_version = [version = parts_.random.next() | 1] { return version; }};
 }
 
 // Once a hole without an end is filled, nothing may show that entries after the checkpoint were lost too.
@@ -248,7 +249,8 @@ void BootRepair::watch(std::uint64_t holes_filled, std::int64_t deadline_us) {
   if (holes_filled != repair_.holes_filled())
     deadline_us = now_us + kBootRepairElections * parts_.directory.settings.election_us;
   const std::size_t files = repair_.files_left();
-  if (files > 0 && now_us < deadline_us && repair_.failures().refused < kRefusalsPerFileMax * files)
+  const bool refused = repair_.failures().refused >= kRefusalsPerFileMax * files;
+  if (files > 0 && now_us < deadline_us && !refused)
     return parts_.executor.post_after(
         kTickUs, [this, filled = repair_.holes_filled(), deadline_us] { watch(filled, deadline_us); });
   const MutexLock lock(mutex_);

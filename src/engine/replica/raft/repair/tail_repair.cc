@@ -53,8 +53,9 @@ std::optional<std::string> TailRepair::progress() const {
 
 void TailRepair::tick(const Doubt& doubt) {
   const auto status = context_.consensus->status();
-  if (status.leads ||
-      (status.leader.value != 0 && parts_.peers.leader_silence_us() < context_.settings.election_us)) {
+  const bool has_leader = status.leads || (status.leader.value != 0 &&
+                                           parts_.peers.leader_silence_us() < context_.settings.election_us);
+  if (has_leader) {
     round_.reset();
     tail_ = {.pending = true};
     parts_.cut.reset();
@@ -90,18 +91,23 @@ void TailRepair::advance(const Doubt& doubt) {
   if (!download_from(context_.self())) return;
   // This node may not know that the removal of a voter, which is gone for good, has been committed.
   const Membership& last = context_.consensus->last_membership();
-  bool all_responded = true, others_responded = true;
-  for (const Member& member : context_.membership().members)
-    if (!download_from(member.id))
-      (member.voter && last.is_voter(member.id) ? all_responded : others_responded) = false;
-  if (!(all_responded && others_responded) && context_.now_us() < round_->patient_until_us) return;
-  if (std::exchange(round_->unused_records, false) || all_responded) restore(doubt, all_responded);
+  bool voters_responded = true, others_responded = true;
+  for (const Member& member : context_.membership().members) {
+    if (download_from(member.id)) continue;
+    if (member.voter && last.is_voter(member.id)) {
+      voters_responded = false;
+    } else {
+      others_responded = false;
+    }
+  }
+  if (!(voters_responded && others_responded) && context_.now_us() < round_->patient_until_us) return;
+  if (std::exchange(round_->unused_records, false) || voters_responded) restore(doubt, voters_responded);
   // The next round follows at once, and fetches the records that did not fit.
   if (context_.consensus->status().last.value >= round_->pool.window_end()) {
     asked_ = true;
     return round_.reset();
   }
-  if (!all_responded) return;
+  if (!voters_responded) return;
   report(doubt);
   tail_.pending = false;
   round_.reset();
@@ -160,7 +166,7 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
 // The log that the node had last comes first, because it is right whatever the silent members have. Another
 // log could stand in the way of a newer one, since nothing is ever removed here. So could an earlier cut,
 // whose entries a leader may have overwritten.
-void TailRepair::restore(const Doubt& doubt, bool all_responded) {
+void TailRepair::restore(const Doubt& doubt, bool voters_responded) {
   const TailPool& pool = round_->pool;
   if (doubt.term != 0) {
     append(pool.newest_own(last_entry()));
@@ -171,7 +177,7 @@ void TailRepair::restore(const Doubt& doubt, bool all_responded) {
       tail_.end_term = end->term;
     }
   }
-  if (all_responded) append(pool.newest(last_entry()));
+  if (voters_responded) append(pool.newest(last_entry()));
 }
 
 void TailRepair::append(EntryId goal) {

@@ -67,7 +67,7 @@ class TailRepair {
   void advance(const Doubt& doubt);
   bool download_from(NodeId member);
   void read_own(const TailRequest& request);
-  void restore(const Doubt& doubt, bool all_responded);
+  void restore(const Doubt& doubt, bool voters_responded);
   void append(EntryId goal);
   void report(const Doubt& doubt);
 

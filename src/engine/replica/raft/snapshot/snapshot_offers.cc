@@ -52,17 +52,20 @@ bool SnapshotOffers::takes_too_much_room(NodeId to, const Target& target) const 
          (target.offer && target.offer->index < context_.learner_hold.given_up());
 }
 
-// A member whose disk hangs keeps asking for its snapshot without fetching it.
+// Returns true if the snapshot for `to` is no longer needed, or can no longer help.
 bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
   const auto status = context_.consensus->status();
   const Member* member = context_.membership().find(to);
+  if (!status.leads || member == nullptr || takes_too_much_room(to, target)) return true;
+
+  // A member whose disk hangs keeps asking for its snapshot without fetching it.
   const std::int64_t hold_us = std::max(kSnapshotIdleUs, context_.settings.purge_hold_us);
-  return !status.leads || member == nullptr || takes_too_much_room(to, target) ||
-         (target.offer && context_.now_us() - target.progress_us > hold_us) ||
-         (target.directory_id != 0 && target.directory_id != member->directory_id) ||
-         context_.consensus->matched(to) >= status.purged ||
-         (target.offer && target.offer->index < status.purged) ||
-         context_.now_us() - target.wanted_us > kSnapshotIdleUs;
+  if (target.offer && context_.now_us() - target.progress_us > hold_us) return true;
+
+  const bool readmitted = target.directory_id != 0 && target.directory_id != member->directory_id;
+  const bool caught_up = context_.consensus->matched(to) >= status.purged;
+  const bool too_old = target.offer && target.offer->index < status.purged;
+  return readmitted || caught_up || too_old || context_.now_us() - target.wanted_us > kSnapshotIdleUs;
 }
 
 EntryIndex SnapshotOffers::purge_limit() const {
