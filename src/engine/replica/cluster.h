@@ -22,11 +22,12 @@ std::string_view name_of(Role role);
 // What the leader knows about a member.
 struct MemberProgress {
   NodeId id;
-  EntryIndex matched;                       // the last entry known to be durable there
+  EntryIndex matched;                       // the last entry known to be durable on the member
   std::optional<std::int64_t> last_ack_us;  // time since its last response; nullopt = none in this term
   bool live = false;                        // responded within three election timeouts
   bool other_directory = false;             // its data directory is not the one in the membership
-  // The age of the oldest committed entry that it lacks, or 0. It is not sent; see MemberLag.
+  // The age of the oldest committed entry that the member lacks, or 0. The leader does not send this field;
+  // each node computes it with MemberLag.
   std::int64_t lag_us = 0;
 };
 BOOST_DESCRIBE_STRUCT(MemberProgress, (), (id, matched, last_ack_us, live, other_directory))
@@ -111,9 +112,9 @@ class Cluster {
   };
   virtual Leader leader() const = 0;
 
-  // Has the leader carry out `change`, one member at a time. On success it is committed, and status() of
-  // this node shows it unless this node was removed. After an error the completed steps remain, and
-  // repeating the call continues it.
+  // Asks the leader to carry out `change`, one member at a time. On success the change is committed, and
+  // status() of this node shows it unless this node was removed. After an error the completed steps remain,
+  // and repeating the call continues the change.
   virtual void change_members(MemberChange change, std::int64_t deadline_mono_us,
                               UniqueFunction<void(MemberChangeResult)> done) = 0;
 

@@ -17,7 +17,8 @@ struct LogEntry : qlog::StoredEntry {
   std::shared_ptr<const void> decoded;
   std::uint64_t bytes = 0;               // size with payloads, for batching and flow control
   std::optional<Membership> membership;  // set for a membership entry
-  // Follows from the log before the entry. Consensus sets it before the write, and only the writer reads it.
+  // What the entry's records say about the log before them; see qlog::Stamp. Consensus sets it before the
+  // write, and only the log writer reads it.
   mutable qlog::Stamp stamp;
 };
 using EntryPtr = std::shared_ptr<const LogEntry>;

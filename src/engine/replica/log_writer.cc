@@ -37,6 +37,7 @@ void LogWriter::stop() {
     const MutexLock lock(mutex_);
     if (std::exchange(stopped_, true)) return;
   }
+
   parts_.writer.run_until([this] {
     const MutexLock lock(mutex_);
     return failed_ || (waiting_.empty() && !writing_);
@@ -45,6 +46,7 @@ void LogWriter::stop() {
     const MutexLock lock(mutex_);
     return failed_ || (to_sync_.empty() && !syncing_);
   });
+
   parts_.log.info("log_totals", {{"groups", totals_.groups},
                                  {"entries", totals_.entries},
                                  {"messages", totals_.messages},
@@ -67,7 +69,8 @@ std::vector<EntryPtr> LogWriter::take_group() {
   return group;
 }
 
-// While the sync queue is full, entries accumulate into the next group.
+// Schedules the write of the next group. While the sync queue is full, entries accumulate into that group. A
+// write that truncates the log waits until all earlier groups are synced.
 void LogWriter::wake_writer(Schedule schedule) {
   if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || failed_) return;
   const bool truncates = waiting_.front()->index <= written_;
@@ -92,12 +95,14 @@ void LogWriter::write_group() {
     entries = take_group();
     last = written_;
   }
+
   auto written = write(entries, last);
   if (!written) {
     const Error& error = written.error();
     if (error.code == Errc::full || error.code == Errc::busy) return retry_later(std::move(entries), error);
     return fail("raft log write failed: " + error.what);
   }
+
   const MutexLock lock(mutex_);
   writing_ = false;
   written_ = entries.back()->index;
@@ -141,7 +146,8 @@ void LogWriter::sync_group() {
     if (failed_) return;
     group = std::move(to_sync_.front());
     to_sync_.pop_front();
-    wake_writer(&Executor::post);  // not deferred, because this task is about to block
+    // A deferred task would wait for this one, which is about to block in the sync.
+    wake_writer(&Executor::post);
   }
   make_durable(std::move(group));
 }

@@ -71,15 +71,15 @@ class LogWriter {
   const Events events_;
   mutable Mutex mutex_;
   std::deque<EntryPtr> waiting_ GUARDED_BY(mutex_);
-  std::deque<Group> to_sync_ GUARDED_BY(mutex_);  // written
+  std::deque<Group> to_sync_ GUARDED_BY(mutex_);  // written, and not yet synced
   EntryIndex written_ GUARDED_BY(mutex_);
   bool failed_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
-  // A step of that thread is running or scheduled.
+  // Whether a task of the writer, or of the syncer, is running or scheduled.
   bool writing_ GUARDED_BY(mutex_) = false, syncing_ GUARDED_BY(mutex_) = false;
 
   struct Totals {
     std::uint64_t groups = 0, entries = 0, messages = 0, syncs = 0;
-  } totals_;  // syncer thread
+  } totals_;  // updated only on the syncer thread
 };
 
 }  // namespace queen::replica

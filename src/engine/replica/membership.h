@@ -29,8 +29,9 @@ struct Membership {
   std::uint64_t cluster_id = 0;    // chosen when the cluster is founded or recovered by force
   std::uint32_t data_version = 0;  // the highest version that entries may use; every member can read it
   std::vector<Member> members;     // by ascending id
-  // Of the stamps of all later entries; see qlog::Stamp. Set once, with kKafkaStorageVersion. It must never
-  // be shown to a client, and neither must the directory ids, from which the founders derive it.
+  // The secret in the stamps of all later entries, which tells real records from imitations in a payload; see
+  // qlog::Stamp. It is set once, when the data version reaches kKafkaStorageVersion. Never show it to a
+  // client, nor the directory ids, from which the founders derive it.
   std::uint64_t marker = 0;
   bool operator==(const Membership&) const = default;
 

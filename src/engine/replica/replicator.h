@@ -36,8 +36,8 @@ struct Events {
   std::function<void(Error cause)> on_stopped;
 
   // The remaining events occur only in a cluster. One node is in epoch 0 from the start.
-  // An epoch begins or, with nullopt, ends. Entries that were proposed in it may still commit: only the term
-  // of the entry that is delivered at their index tells.
+  // An epoch begins or, with nullopt, ends. The entries of an ended epoch may still commit. An entry has
+  // committed if the entry that is delivered at its index has the same term.
   std::function<void(std::optional<Epoch>)> on_epoch;
   // Cluster::leader() has changed.
   std::function<void()> on_leader;
@@ -74,7 +74,7 @@ class Replicator {
   virtual EntryIndex purged() const { return EntryIndex{UINT64_MAX}; }
   // Returns the latest wall time (µs) that an entry may be given now, judged by the clocks of a majority.
   virtual std::int64_t clock_limit_us() const { return INT64_MAX; }
-  // Returns true while this node leads and the voters below their disk limit are no majority.
+  // Returns true while this node leads and no majority of the voters is below its disk limit.
   virtual bool majority_lacks_space() const { return false; }
   // Returns null for one node.
   virtual Cluster* cluster() { return nullptr; }

@@ -10,7 +10,8 @@ namespace {
 
 // Writes to a full volume fail repeatedly, so only one failure in this many is logged.
 constexpr std::uint64_t kLossesPerLine = 1000;
-// Two seconds of retries in total. This bounds shutdown but lets closing connections free descriptors.
+// How often a write that lacks file descriptors is retried during shutdown: two seconds in total, which gives
+// closing connections time to free some.
 constexpr int kBusyTriesAtStop = 100;
 
 class LocalReplicator final : public Replicator {
@@ -42,7 +43,7 @@ class LocalReplicator final : public Replicator {
     return EntryIndex{next_};
   }
 
-  // Indexes are reused only after the planner has discarded the lost entries.
+  // The indexes of lost entries are reused only now, when the planner has discarded those entries.
   void accept_loss() override {
     const MutexLock lock(mutex_);
     if (lost_from_) next_ = lost_from_->value;
@@ -70,12 +71,14 @@ class LocalReplicator final : public Replicator {
  private:
   void on_blocked(EntryIndex first, const Error& cause) {
     if (cause.code == Errc::busy && may_retry(cause)) return;
+
     {
-      // All later entries depend on the unwritten ones.
+      // The entries after `first` were planned on top of it, so they are lost too.
       const MutexLock lock(mutex_);
       lost_from_ = first;
       writer_.discard();
     }
+
     ++losses_;
     if (losses_ == 1 || losses_ % kLossesPerLine == 0)
       log_.warn("log_write_failed",
@@ -102,12 +105,12 @@ class LocalReplicator final : public Replicator {
   qlog::QueueLogs& logs_;
   const Events events_;
   Logger log_;
-  mutable Mutex mutex_;  // taken before the writer's
+  mutable Mutex mutex_;  // lock it before the mutex of `writer_`
   std::uint64_t next_ GUARDED_BY(mutex_);
   std::optional<EntryIndex> lost_from_ GUARDED_BY(mutex_);
   bool stopping_ GUARDED_BY(mutex_) = false, limit_retries_ GUARDED_BY(mutex_) = false;
   int busy_tries_at_stop_ GUARDED_BY(mutex_) = 0;
-  std::uint64_t losses_ = 0, busy_waits_ = 0;  // writer thread
+  std::uint64_t losses_ = 0, busy_waits_ = 0;  // used only on the writer thread
   std::atomic<std::uint64_t> committed_;
   LogWriter writer_;
 };

@@ -57,10 +57,12 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
   // not undo that after this start has acted on it.
   if (auto synced = directory.disk.sync_dir(directory.path + "/raft"); !synced)
     return std::move(synced).error();
+
   const std::string path = skip_journal_path(directory.path);
   const auto bytes = disk::read_file(directory.disk, path, kSkipJournalBytesMax);
   if (!bytes && bytes.error().code == Errc::not_found) return LogSuffix{};
   if (!bytes && bytes.error().code != Errc::invalid) return bytes.error();
+
   LogSuffix suffix = bytes ? decode_skip_journal(*bytes) : LogSuffix{};
   const bool fits_log = !suffix.empty() && suffix.front()->index > checkpoint_of(report) &&
                         suffix.front()->index.value <= report.last_index + 1 &&
@@ -69,14 +71,15 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
   return Error{Errc::corrupt, fmt::format("{} is damaged or does not match the log", path)};
 }
 
-// Advances `stamp` from that of an entry to that of the next.
+// Turns the stamp of `entry`, which has `term`, into the stamp of the entry after it.
 void pass_entry(qlog::Stamp& stamp, std::uint64_t term, BytesView entry) {
   stamp.previous_term = term;
   if (const auto bytes = machine::membership_in(entry))
     stamp.marker = decode_membership(*bytes).value_or(Membership{}).marker;
 }
 
-// Can be repeated after a crash at any step, because the journal is removed last.
+// Replaces the end of the log by `suffix`. It can be repeated after a crash at any step, because the journal
+// is removed last.
 Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, const store::View& store,
                       qlog::QueueLogs& logs) {
   qlog::Stamp stamp{applied_term_at(store, checkpoint_of(logs.recovery())),
@@ -86,6 +89,7 @@ Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, c
     return Status();
   });
   if (!replayed) return replayed;
+
   if (auto truncated = logs.truncate(suffix.front()->index); !truncated) return truncated;
   std::vector<qlog::EntryToWrite> group;
   for (const EntryPtr& entry : suffix) {
@@ -95,11 +99,13 @@ Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, c
   const auto written = logs.write_group(group);
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;
+
   if (auto removed = directory.disk.remove_file(skip_journal_path(directory.path)); !removed) return removed;
   return directory.disk.sync_dir(directory.path + "/raft");
 }
 
-// Applying does no I/O, so a failure to decode is the only one that another node need not share.
+// Refuses to skip an entry that this node cannot decode. Apply does no I/O, so any other failure happens on
+// every node, but an entry that only this node cannot decode may have been applied elsewhere.
 Result<machine::Entry> decode_to_skip(const qlog::StoredEntry& entry) {
   auto decoded = machine::decode_entry(entry.entry);
   if (decoded) return decoded;
@@ -109,7 +115,7 @@ Result<machine::Entry> decode_to_skip(const qlog::StoredEntry& entry) {
                                   decoded.error().what));
 }
 
-// Returns the term of the entry, or 0 if this node has not received it.
+// Checks that the entry of `skip` may be skipped. Returns its term, or 0 if this node has not received it.
 Result<std::uint64_t> check_skip(RaftDirectory& directory, const EntryToSkip& skip, const store::View& store,
                                  qlog::QueueLogs& logs) {
   if (skip.index <= checkpoint_of(logs.recovery())) {
@@ -122,10 +128,12 @@ Result<std::uint64_t> check_skip(RaftDirectory& directory, const EntryToSkip& sk
                                                  {"reason", "this node takes the entry from the leader"}});
     return std::uint64_t{0};
   }
+
   const auto read = logs.read_entries(skip.index, skip.index, kSkipReadBytes);
   if (!read) return read.error();
   const auto entry = decode_to_skip(read->front());
   if (!entry) return entry.error();
+
   if (machine::is_skip_marker(*entry)) return read->front().term;
   if (entry->commands.empty()) return skip_refused(skip.index, "is a blank or membership entry");
   if (const std::string digest = machine::entry_digest(*entry); !skip.digest.empty() && digest != skip.digest)
@@ -139,9 +147,9 @@ Result<std::uint64_t> check_skip(RaftDirectory& directory, const EntryToSkip& sk
 // For each term, the first entry to skip.
 using SkipsByTerm = std::map<std::uint64_t, EntryIndex>;
 
-// A leader plans entries before the earlier ones are applied. The rest of the term may therefore depend on
-// the skipped entry, and none of it was acknowledged, because the leader stopped at that entry. Returns null
-// for an entry that is kept.
+// Returns the skip marker for `entry`, or null if the entry is kept. The entries with commands that follow a
+// skipped entry in its term are replaced too, because the leader planned them on top of it. None of them was
+// acknowledged, because the leader stopped at the skipped entry.
 Result<EntryPtr> marker_for(RaftDirectory& directory, const qlog::StoredEntry& entry,
                             const SkipsByTerm& skips) {
   const auto first = skips.find(entry.term);
@@ -149,6 +157,7 @@ Result<EntryPtr> marker_for(RaftDirectory& directory, const qlog::StoredEntry& e
   const auto decoded = decode_to_skip(entry);
   if (!decoded) return decoded.error();
   if (decoded->commands.empty()) return EntryPtr();
+
   directory.log.warn("apply_skip", {{"index", entry.index.value},
                                     {"term", entry.term},
                                     {"digest", machine::entry_digest(*decoded)},
@@ -168,6 +177,7 @@ Result<LogSuffix> skipped_suffix(RaftDirectory& directory, const SkipsByTerm& sk
   std::uint64_t bytes = 0;
   const EntryIndex last{logs.recovery().last_index};
   EntryIndex next = std::max(skips.begin()->second, EntryIndex{checkpoint_of(logs.recovery()).value + 1});
+
   while (next <= last) {
     auto read = logs.read_entries(next, last, kSkipReadBytes);
     if (!read) return std::move(read).error();
@@ -194,8 +204,10 @@ Result<LogSuffix> begin_skip(RaftDirectory& directory, const store::View& store,
     first = std::min(first, skip.index);
   }
   if (skips.empty()) return LogSuffix{};
+
   auto suffix = skipped_suffix(directory, skips, logs);
   if (!suffix || suffix->empty()) return suffix;
+
   const Bytes journal = encode_skip_journal(*suffix);
   if (journal.size() > kSkipJournalBytesMax) return suffix_too_large(*suffix);
   if (auto saved = disk::replace_file(directory.disk, skip_journal_path(directory.path), journal); !saved)

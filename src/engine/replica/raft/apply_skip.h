@@ -1,5 +1,8 @@
 // Carries out QUEEN_RAFT_APPLY_SKIP at startup: replaces entries that no node can apply by skip markers. See
-// docs/internals/cluster.md. Error texts are written for the operator.
+// "Skip markers" in docs/internals/cluster.md. Error texts are written for the operator.
+//
+// The log is truncated and written again, and a crash in between would lose acknowledged entries. The new end
+// of the log is therefore first saved in a journal, and a start that finds the journal repeats the rewrite.
 #pragma once
 
 #include <string>

@@ -22,7 +22,7 @@ struct RaftContext {
   std::unique_ptr<Consensus> consensus = nullptr;  // replaced once, when the cluster is founded
   // On the leader: the volume of a voter is above its disk limit, so nothing is kept for a learner.
   bool voter_lacks_space = false;
-  LearnerHold learner_hold{};  // follows this node's own volume
+  LearnerHold learner_hold{};  // measures this node's own volume
 
   NodeId self() const { return settings.self; }
   const Membership& membership() const { return consensus->membership(); }

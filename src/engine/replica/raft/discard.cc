@@ -44,10 +44,12 @@ Status discard_if_requested(RaftDirectory directory, Random& random) {
   const auto requested = disk.exists(marker);
   if (!requested) return requested.error();
   if (!*requested) return {};
+
   auto state = claim_directory(directory, HasData::yes, random);
   if (!state) return std::move(state).error();
   state->directory_id = random.secret() | 1;
   state->hard = {.term = state->hard.term, .vote = state->hard.vote, .membership_commit = {}};
+
   Status done = remove_data(disk, directory.path);
   if (done) done = save_state(disk, directory.path, *state);
   if (done) done = disk.remove_file(marker);

@@ -1,5 +1,5 @@
-// Empties the data directory of a member that has no space for a snapshot beside its own data. It then
-// rejoins like a member that was wiped.
+// Empties the data directory of a member that has no space for a snapshot beside its own data. The member
+// then rejoins with a new directory id, as if it had lost its disk.
 #pragma once
 
 #include "replica/raft/recovery.h"
@@ -13,9 +13,9 @@ Result<std::uint64_t> discardable_bytes(disk::Disk& disk, const std::string& dir
 // and the node must stop.
 Status request_discard(disk::Disk& disk, const std::string& directory);
 
-// Call at startup, with the data directory locked and before the store is opened. If it was requested,
-// removes the store and the logs, and gives the directory a new id. After a crash the next call continues.
-// Errors: corrupt, full, unavailable.
+// Call at startup, with the data directory locked and before the store is opened. If request_discard() was
+// called, removes the store and the logs, and gives the directory a new id. After a crash the next call
+// continues. Errors: corrupt, full, unavailable.
 Status discard_if_requested(RaftDirectory directory, Random& random);
 
 }  // namespace queen::replica

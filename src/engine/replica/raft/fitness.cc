@@ -22,6 +22,7 @@ void Fitness::tick() {
     trouble.faulty = true;
     reason = "writes to this node's disk are stalled";
   }
+
   if (context.consensus->status().leads) return lead(trouble, reason);
   majority_lacks_space_ = false;
   const NodeId leader = parts_.peers.leader();
@@ -34,8 +35,9 @@ bool Fitness::left_behind() const {
   return view && view->view.commit > parts_.context.consensus->status().durable;
 }
 
-// The leader's own volume decides whether writes are accepted. Without the count of the others, a leader with
-// a larger volume would fill a majority to the last byte, and then not even deletions could commit.
+// On the leader, counts the voters that have space, and transfers the role if this node has `trouble`. Writes
+// must be refused when a majority lacks space: a leader with a larger volume would otherwise fill the others
+// to the last byte, and then not even deletions could commit.
 void Fitness::lead(Trouble trouble, std::string_view reason) {
   RaftContext& context = parts_.context;
   const auto has_space = [this](const Member& member) {
@@ -45,8 +47,9 @@ void Fitness::lead(Trouble trouble, std::string_view reason) {
   majority_lacks_space_ = static_cast<std::size_t>(with_space) <= context.membership().voters() / 2;
   context.voter_lacks_space = trouble.volume_full || std::cmp_less(with_space, context.membership().voters());
 
-  // A member counts as fit when no report of it is current, which means something only to a leader that has
-  // been listening. A new leader has had no reports yet, and those of a paused one have expired meanwhile.
+  // A member without a recent report of trouble counts as fit. That holds only after this leader has listened
+  // for an election timeout: a new leader has had no reports yet, and during a pause the reports have
+  // expired.
   const std::int64_t listened_us = std::min(parts_.leadership.led_for_us(), context.now_us() - resumed_us_);
   if (trouble != Trouble{} && listened_us >= context.settings.election_us)
     parts_.leadership.transfer_to_fitter(trouble, reason);

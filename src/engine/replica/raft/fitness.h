@@ -1,5 +1,5 @@
-// Watches this node's disk. A follower reports trouble to the leader, and a leader leaves its role to a
-// member that has less.
+// Watches this node's disk. A follower reports trouble to the leader, and a leader with trouble transfers its
+// role to a member with less trouble.
 #pragma once
 
 #include <atomic>
@@ -31,7 +31,7 @@ class Fitness {
   void tick();
   // Returns true while this node's log has stalled and the others commit without it.
   bool left_behind() const;
-  // On the leader, returns true while the voters with space are no majority. Thread-safe.
+  // On the leader, returns true while no majority of the voters is below its disk limit. Thread-safe.
   bool majority_lacks_space() const { return majority_lacks_space_.load(std::memory_order_relaxed); }
 
  private:

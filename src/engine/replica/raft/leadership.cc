@@ -44,9 +44,12 @@ void Leadership::submit() {
     const MutexLock lock(mutex_);
     entries.swap(queue_);
   }
+
   proposals_ += entries.size();
-  // They are refused only if this node has just lost its role. Then they never commit, as the owner learns.
+  // Consensus refuses the entries only if this node has just lost its role. They then never commit, which the
+  // owner learns from the terms of the entries that are delivered at their indexes.
   if (!entries.empty()) context_.consensus->propose(entries);
+
   if (!reads_waiting()) return;
   reads_.in_round.swap(reads_.waiting);
   context_.consensus->read_round(++reads_.round);
@@ -61,6 +64,7 @@ bool Leadership::update(EntryIndex applied) {
     elected_us_ = context_.now_us();
     transfer_ = {};
   }
+
   if (proposing() || !status.leads || status.transferring || applied != status.last) return elected;
   const Epoch epoch{++epochs_, term_};
   {
@@ -124,6 +128,7 @@ bool Leadership::transfer_among(const std::function<bool(const MemberProgress&)>
   });
   if (voters.empty()) return false;
   if (context_.now_us() < transfer_.next_try_us) return true;
+
   // Prefer a voter that responds now to one that did a moment ago, and do not try the same one twice in a
   // row.
   const auto merit = [this](const MemberProgress& member) {
@@ -153,11 +158,13 @@ std::optional<NodeId> PreferredLeader::next_transfer(const Leading& leading, std
   if (preferred == leading.self || !leading.membership.is_voter(preferred) || now_us < next_attempt_us_)
     return std::nullopt;
   if (preferred == handed_over_by_ && now_us - handed_over_us_ < kAfterHandOverUs) return std::nullopt;
+
   const auto member = std::ranges::find(leading.progress, preferred, &MemberProgress::id);
   if (member == leading.progress.end() || !member->live ||
       member->last_ack_us.value_or(INT64_MAX) > kPreferredSilenceMaxUs ||
       member->matched.value + kPreferredLagMax < leading.last.value)
     return std::nullopt;
+
   // A transfer that fails stops writes for an election timeout, so it is repeated ever more rarely.
   const bool failed_before = std::exchange(attempt_term_, leading.term) == leading.term;
   interval_us_ = failed_before ? std::min(2 * interval_us_, kAttemptIntervalMaxUs) : kAttemptIntervalUs;

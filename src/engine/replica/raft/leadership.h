@@ -32,10 +32,10 @@ class Leadership {
 
   // Passes the queued proposals and reads to Consensus. Call it before every flush.
   void submit();
-  // Follows the role of this node, and begins an epoch once the owner has applied the whole log. Call it
-  // after every flush. Returns true if this node has just been elected.
+  // Notices when this node gains or loses leadership, and begins an epoch once the owner has applied the
+  // whole log. Call it after every flush. Returns true if this node has just been elected.
   bool update(EntryIndex applied);
-  // Ends the epoch and returns the index of the next entry. A new epoch begins once that one is applied.
+  // Ends the epoch and returns the index of the next entry. A new epoch begins once the whole log is applied.
   EntryIndex end_epoch();
   bool proposing() const {
     const MutexLock lock(mutex_);
@@ -54,7 +54,7 @@ class Leadership {
   // transfer or shortly after a failed one, so that writes go on in between. Returns false if there is no
   // such voter.
   bool transfer(std::string_view reason);
-  // The same, but only to a voter that is up to date and has less than `trouble`.
+  // Like transfer(), but only to a voter that is up to date and whose own trouble is less than `trouble`.
   void transfer_to_fitter(Trouble trouble, std::string_view reason);
   // Starts a transfer to `target`, which is another voter.
   void transfer_to(NodeId target, std::string_view reason);
@@ -73,7 +73,7 @@ class Leadership {
   EntryIndex next_ GUARDED_BY(mutex_);
   std::vector<EntryPtr> queue_ GUARDED_BY(mutex_);
 
-  std::uint64_t term_ = 0;  // in which this node leads; 0 = it does not
+  std::uint64_t term_ = 0;  // the term in which this node leads; 0 = it does not lead
   std::uint64_t epochs_ = 0, proposals_ = 0;
   std::int64_t elected_us_ = 0;
   // Reads that arrive during a round share the next one.
@@ -93,7 +93,8 @@ class PreferredLeader {
  public:
   explicit PreferredLeader(std::size_t group) : group_(group) {}
 
-  // Records that `from` gave its leadership to this node. It had a reason, so it does not get it back soon.
+  // Records that `from` has transferred its leadership to this node. It had a reason, such as a bad disk, so
+  // the role is not transferred back to it for a while.
   void on_handed_over(NodeId from, std::int64_t now_us);
 
   struct Leading {

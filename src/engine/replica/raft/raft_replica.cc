@@ -99,7 +99,7 @@ RaftLog::Events RaftReplica::log_events() {
           .on_failed = [this](const Error& cause) { fail(cause); }};
 }
 
-// Everything that is already queued on the thread shares the flush.
+// Posts one flush, which then covers all events that are already queued on the Raft thread.
 void RaftReplica::schedule_flush() {
   if (std::exchange(flush_scheduled_, true)) return;
   context_.thread.post([this] {
@@ -113,6 +113,7 @@ void RaftReplica::flush() {
   leadership_.submit();
   context_.consensus->flush();
   if (save_error_) return fail(*save_error_);
+
   context_.consensus->set_abstains(has_other_directory());
   if (leadership_.update(log_.applied())) peers_.on_elected();
   log_.pump();
@@ -123,7 +124,8 @@ void RaftReplica::flush() {
 void RaftReplica::tick() {
   if (halted_) return;
   context_.thread.post_after(kTickUs, [this] { tick(); });
-  // The parts rely on Consensus::status(), which is current only after a flush.
+  // The parts read Consensus::status(), which is current only after a flush, so there is one before their
+  // tick too.
   context_.consensus->tick();
   flush();
   if (halted_) return;
@@ -137,9 +139,11 @@ void RaftReplica::tick_parts() {
   found_cluster();
   if (leads) peers_.track_progress();
   if (leads) send_view();
+
   offers_.tick();
   log_.purge(std::min(parts_.raft.checkpoint(), offers_.purge_limit()));
   fitness_.tick();
+
   check_preferred_leader();
   check_resignation();
   change_runner_.tick();
@@ -164,8 +168,9 @@ bool RaftReplica::has_other_directory() const {
   return self != nullptr && self->directory_id != state_.directory_id;
 }
 
-// The leader learns the new id and readmits this node. A candidate may need to know that it has lost its
-// data.
+// Handles a message for a directory that this node no longer has. A heartbeat is answered with the new
+// directory id, so that the leader readmits this node. A vote request gets an abstention, because a candidate
+// may need a response from every voter; see doubt.h. Everything else is ignored.
 void RaftReplica::receive_for_other_directory(NodeId from, PeerMessage& message) {
   using enum RaftMessage::Kind;
   auto* raft = std::get_if<RaftMessage>(&message.body);
@@ -173,6 +178,7 @@ void RaftReplica::receive_for_other_directory(NodeId from, PeerMessage& message)
   discovery_.on_other_directory();
   if (raft->kind == heartbeat)
     context_.links.send(from, ReplicaInfo{state_.directory_id, {}, message.to_directory});
+
   const bool abstains = has_other_directory() || context_.membership().members.empty();
   if ((raft->kind != vote && raft->kind != pre_vote) || !abstains || discovery_.founding()) return;
   receive_raft(*raft);
@@ -187,7 +193,7 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
     discovery_.on_info(from, *info, message.data_version_max);
     change_runner_.on_info(from, *info, message.data_version_max);
   } else if (discovery_.founding()) {
-    return;  // the others may have elected a leader already, which repeats its messages
+    return;  // the others may have a leader already; it will repeat what is dropped here
   } else if (auto* raft = std::get_if<RaftMessage>(&body)) {
     receive_raft(*raft);
   } else if (const auto* offer = std::get_if<SnapshotOffer>(&body)) {
@@ -205,15 +211,18 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
 
 void RaftReplica::receive_raft(RaftMessage& message) {
   context_.consensus->set_abstains(has_other_directory());
-  // A readmitted member may have an old log. Its acknowledgments of that would be taken for its
-  // predecessor's.
+  // A readmitted member may still have an old log. Clearing the hint of its rejection makes the leader send a
+  // snapshot instead of continuing that log, whose acknowledgments would be dropped as those of its
+  // predecessor.
   if (message.kind == RaftMessage::Kind::append_response && message.reject &&
       message.reject_hint < peers_.added(message.from).value)
     message.reject_hint = message.log_term = 0;
+
   if (message.kind == RaftMessage::Kind::heartbeat) discovery_.on_leader_heard();
   if (message.kind == RaftMessage::Kind::timeout_now)
     preferred_.on_handed_over(message.from, context_.now_us());
   if (message.kind == RaftMessage::Kind::append_response) log_.on_append_response(message);
+
   const Consensus::Received received = context_.consensus->receive(message);
   if (received == Consensus::Received::lost_entries) on_entries_lost();
   if (received == Consensus::Received::contradicted)
@@ -226,15 +235,17 @@ void RaftReplica::receive_raft(RaftMessage& message) {
                      message.from.value, message.term, context_.consensus->status().commit.value)});
 }
 
-// The directory is an old copy. With a new id, no later leader takes it for the member that it was.
+// The leader knows of entries that this directory lacks, so it was restored from an old copy. It takes a new
+// id, so that no later leader counts on what the member had acknowledged.
 void RaftReplica::on_entries_lost() {
   context_.log.error("other_directory", {{"reason", "this node lacks entries that it acknowledged"}});
   state_.directory_id = context_.random.next() | 1;
   if (!save(state_.hard)) fail(*save_error_);
 }
 
-// A node whose peer list names only itself founds a cluster again if it loses its directory while the members
-// that it had gained are down. It must not go on accepting writes beside them.
+// A node whose peer list names only itself founds a second cluster if it loses its directory while the other
+// members are down. When those members reach it again, it stops, so that two clusters do not both accept
+// writes.
 void RaftReplica::on_other_cluster(NodeId from, bool as_member) {
   discovery_.on_other_cluster(from);
   const Membership& membership = context_.membership();
@@ -252,7 +263,7 @@ bool RaftReplica::save(const HardState& state) {
   state_.hard = state;
   Status saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
   if (!saved && saved.error().code == Errc::full) {
-    events_.on_volume_full();  // releases the reserve
+    events_.on_volume_full();  // the owner frees the disk space that it keeps in reserve
     saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
   }
   if (!saved)
@@ -264,7 +275,8 @@ EntryPtr RaftReplica::make_blank(EntryIndex index, std::uint64_t term) {
   return make_blank_entry(index, term, context_.thread.clock().wall_us());
 }
 
-// A response goes to whoever asked, since this node's membership may be out of date.
+// A request is addressed to the member's directory id. A response is not, because this node's membership may
+// be out of date, and the node that asked must get it.
 void RaftReplica::send(const RaftMessage& message) {
   const Member* member = is_response(message.kind) ? nullptr : context_.membership().find(message.to);
   context_.links.send(message.to, message, member == nullptr ? 0 : member->directory_id);
@@ -289,7 +301,7 @@ void RaftReplica::on_durable(std::uint64_t number) {
 void RaftReplica::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership) return;
-  // Nothing is acknowledged in term 1, so a torn first entry leaves no doubt.
+  // Nothing is acknowledged in term 1, so a doubt that comes only from a torn first entry is dropped.
   const Doubt doubt = state_.hard.doubt.term > 1 ? state_.hard.doubt : Doubt{};
   const HardState state{.term = std::max<std::uint64_t>(state_.hard.term, 1),
                         .vote = state_.hard.vote,
@@ -317,7 +329,8 @@ void RaftReplica::on_founded() {
   flush();
 }
 
-// Nothing may be acknowledged from here on, because the next start replaces the log.
+// Makes the next start install a fetched snapshot. The replica halts first: that start replaces the log, so
+// any entry that it acknowledged from here on would be lost.
 void RaftReplica::install(const SnapshotOffer& offer) {
   if (halted_) return;
   halt();
@@ -328,8 +341,9 @@ void RaftReplica::install(const SnapshotOffer& offer) {
   context_.settings.on_snapshot_staged();
 }
 
-// The others have every committed entry of a node that needs a snapshot. But only a majority without this
-// node can readmit it.
+// Called when a snapshot does not fit beside this node's data. The data can be discarded, because the others
+// have every committed entry. But the node then gets a new directory id, and only a majority without it can
+// readmit it. So it discards only if such a majority is live and the snapshot would then fit.
 void RaftReplica::make_space_for(const SnapshotOffer& offer) {
   if (halted_) return;
   const RaftParts& raft = parts_.raft;
@@ -337,12 +351,14 @@ void RaftReplica::make_space_for(const SnapshotOffer& offer) {
   const auto own_bytes = discardable_bytes(raft.disk, raft.directory);
   const auto view = peers_.view();
   if (!volume || !own_bytes) return;
+
   const auto can_readmit = [&](const MemberProgress& member) {
     return member.id != context_.self() && member.live && member.matched >= offer.index &&
            context_.membership().is_voter(member.id);
   };
   const auto others = view ? std::ranges::count_if(view->view.progress, can_readmit) : 0;
   const bool would_fit = volume->free_bytes + *own_bytes > offer.bytes;
+
   if (!would_fit || static_cast<std::size_t>(others) <= context_.membership().voters() / 2) {
     no_space_ = {
         context_.consensus->status().commit,
@@ -351,9 +367,10 @@ void RaftReplica::make_space_for(const SnapshotOffer& offer) {
                     would_fit && others > 0 ? ", or start the other voters" : "")};
     return;
   }
+
   context_.log.warn("data_discard", {{"snapshot_bytes", offer.bytes}, {"free_bytes", volume->free_bytes}});
   halt();
-  events_.on_volume_full();  // releases the reserve
+  events_.on_volume_full();  // the owner frees the disk space that it keeps in reserve
   if (auto requested = request_discard(raft.disk, raft.directory); !requested)
     return events_.on_stopped(requested.error());
   context_.settings.on_snapshot_staged();
@@ -391,7 +408,8 @@ void RaftReplica::resign(UniqueFunction<void()> done) {
   if (halted_) check_resignation();
 }
 
-// Followers hear only the leader, so the leader says that it is draining for as long as any of them is.
+// Followers hear only from the leader. The leader therefore announces that it is draining for as long as any
+// follower is, which keeps the other followers in the cluster too.
 bool RaftReplica::others_draining() {
   const bool draining = !halted_ && peers_.any_draining();
   context_.links.set_phase(draining && context_.consensus->status().leads ? Phase::draining : Phase::drained);
@@ -404,10 +422,12 @@ void RaftReplica::check_resignation() {
   const bool transferring = leads && leadership_.transfer("this node is stopping");
   resignation_->led = resignation_->led || leads;
   if (resignation_->waiting.empty()) return;
+
   const NodeId leader = peers_.leader();
   const std::int64_t took_us = context_.now_us() - resignation_->started_us;
   const bool electing = !halted_ && resignation_->led && leader.value == 0;
   if ((transferring || electing) && took_us < kResignationUs) return;
+
   if (resignation_->led && !leads && leader.value != 0) {
     context_.log.info("leadership handed off", {{"to", leader.value}, {"ms", took_us / 1000}});
   } else if (resignation_->led && context_.membership().voters() > 1) {
@@ -416,7 +436,8 @@ void RaftReplica::check_resignation() {
   for (auto& done : std::exchange(resignation_->waiting, {})) done();
 }
 
-// Within an epoch, no other transfer is running and the membership is not changing.
+// Transfers leadership to the group's preferred leader. It does so only within an epoch, when no other
+// transfer is running and the membership is not changing.
 void RaftReplica::check_preferred_leader() {
   if (context_.settings.groups == 1 || resignation_ || !leadership_.proposing()) return;
   const LeaderView view = peers_.own_view();
@@ -437,13 +458,14 @@ void RaftReplica::send_view() {
     if (member.id != context_.self()) context_.links.send(member.id, view, member.directory_id);
 }
 
-// The methods of RaftReplica that report its role, its leader and its problem to other threads.
-
+// Returns the most important reason why this replica cannot take part in its cluster, with a text for the
+// operator.
 std::pair<Problem, std::string> RaftReplica::problem() const {
   if (no_space_ && no_space_->commit == context_.consensus->status().commit)
     return {Problem::disk_full, no_space_->text};
   auto found = discovery_.problem(state_.directory_id);
   if (found.first != Problem::none) return found;
+
   if (fitness_.left_behind())
     return {Problem::disk_stalled,
             fmt::format("a write to the log has taken {} s so far: check the disk and its free space",
@@ -455,18 +477,21 @@ std::pair<Problem, std::string> RaftReplica::problem() const {
                     "taken {} s so far: check the disk and its free space, and keep {}/cut, which may have "
                     "the only copy of acknowledged writes",
                     log_.write_delay_us() / 1'000'000, parts_.raft.directory)};
+
   if (auto doubts = describe_doubts()) return {Problem::log_in_doubt, std::move(*doubts)};
   return found;
 }
 
-// Returns nullopt unless doubts may be the reason that there is no leader.
+// Returns a text for the operator if voters in doubt may be the reason that there is no leader.
 std::optional<std::string> RaftReplica::describe_doubts() const {
   const auto status = context_.consensus->status();
   if (status.leads || peers_.leader_silence_us() < 3 * context_.settings.election_us) return std::nullopt;
+
   auto [in_doubt, silent] = peers_.electorate();
   if (status.in_doubt) in_doubt.push_back(context_.self().value);
   if (in_doubt.empty()) return std::nullopt;
   std::ranges::sort(in_doubt);
+
   std::string outlook =
       "if this lasts and no voter reports anything else, a majority has lost such writes: see "
       "QUEEN_RAFT_FORCE_RECOVER";
@@ -488,8 +513,8 @@ Role RaftReplica::role_of(const Consensus::Status& status, Problem problem) cons
   return peers_.leader().value == 0 ? Role::candidate : Role::follower;
 }
 
-// A node that has no data or was removed cannot apply the entries of its commands, so it must not forward
-// any.
+// Publishes the leader, to which commands are forwarded. A node that has no data or was removed publishes
+// none, because it could not apply the entries of its commands and so could never respond.
 void RaftReplica::publish_leader() {
   const auto status = context_.consensus->status();
   const NodeId leader =
@@ -503,6 +528,7 @@ void RaftReplica::publish_leader() {
     status_.term = status.term;
     status_.counters.leader_changes += leader.value != 0 ? 1 : 0;
   }
+
   context_.log.info("leader", {{"node", leader.value}, {"term", status.term}});
   events_.on_leader();
 }
@@ -514,6 +540,7 @@ void RaftReplica::publish_status() {
   if (view) lag_.measure(view->view, context_.now_us());
   auto [found, problem_text] = problem();
   const auto clock_offset_us = peers_.majority_clock_offset_us();
+
   const MutexLock lock(mutex_);
   clock_offset_us_ = clock_offset_us;
   status_.self = context_.self();
@@ -522,6 +549,7 @@ void RaftReplica::publish_status() {
   status_.purged = status.purged;
   if (const Membership& newest = discovery_.newest_membership(); status_.membership.index != newest.index)
     status_.membership = newest;
+
   if (view) {
     status_.leader_last = view->view.last;
     status_.leader_committed = view->view.commit;
@@ -529,6 +557,7 @@ void RaftReplica::publish_status() {
     status_.view_age_us = view->age_us;
     status_.quorum_age_us = view->view.quorum_age_us + view->age_us;
   }
+
   status_.problem = found;
   status_.problem_text = std::move(problem_text);
   status_.loading_snapshot = offers_.loading();
@@ -538,11 +567,13 @@ void RaftReplica::publish_status() {
   status_.counters.snapshots_offered = offers_.offered();
 }
 
-// The Raft thread waits for the disk when it saves a term or a vote. What it published before is then false.
+// The Raft thread blocks while it saves a term or a vote. If the disk hangs there, the published status goes
+// out of date, so an old status is replaced by one that reports a stalled disk.
 ClusterStatus RaftReplica::status() const {
   const MutexLock lock(mutex_);
   const std::int64_t age_us = context_.now_us() - published_us_;
   if (status_.role == Role::stopped || age_us <= kStalledDiskUs) return status_;
+
   ClusterStatus stale = status_;
   stale.role = Role::candidate;
   stale.leader = {};

@@ -1,5 +1,29 @@
-// The event loop of one replica. It passes messages, ticks and finished writes to Consensus and to the
-// other parts, and carries out what Consensus decides.
+// The event loop of one replica. It passes messages, ticks and finished writes to Consensus and to the other
+// parts, and carries out what Consensus decides. See docs/internals/cluster.md.
+//
+// Raft is safe only if a replica keeps its promises across a crash, yet the loop must not wait for the log's
+// disk, or a slow sync would stop the heartbeats. Events therefore only change state in memory, and flush()
+// then acts on all of them in a fixed order:
+//
+// 1. The term and the vote are saved, if they have changed. This is rare, and the loop waits for it.
+// 2. New entries go to the log writer, which writes and syncs them on other threads.
+// 3. A leader sends its entries at once, in parallel with its own write. A follower's acknowledgments, and
+//    all votes, are held until the writes before them are durable.
+// 4. Entries that are both committed and durable here are delivered to the owner.
+//
+//   leader     propose ─┬─ write ── sync ── on_durable ──────────────┬─ commit ── deliver
+//                       └─ append ─┐                          ┌──────┘
+//   follower                       └─ write ── sync ── acknowledge
+//
+// Each step protects one promise. A vote that was sent before it was saved could be cast again after a
+// restart, for a second leader of the same term. An acknowledgment that was sent before the sync could commit
+// an entry that a power cut then takes from a majority. The leader may send early because it counts its own
+// copy only from on_durable() on. And an entry that was applied before it was durable here could reach a
+// checkpoint that is ahead of the log.
+//
+// If the term or the vote cannot be saved, or a log write fails for good, the replica halts and promises
+// nothing more. Consensus::flush() implements steps 1 to 3, and RaftLog::pump() sends the entries and
+// delivers them.
 #pragma once
 
 #include <functional>
@@ -28,7 +52,8 @@ class RaftReplica final : private ConsensusHost {
     Executor& loader;
     PeerLinks& links;
     Snapshots& snapshots;
-    // A snapshot could not be made or loaded. The cause may be damage on this node that nothing has read yet.
+    // Called when a snapshot could not be made, or its receiver could not load it. The cause may be damage in
+    // this node's files that no read has found yet.
     std::function<void()> on_snapshot_failed;
   };
   explicit RaftReplica(const Parts& parts);
@@ -43,14 +68,15 @@ class RaftReplica final : private ConsensusHost {
   }
   // A message of another cluster was refused. `as_member`: that cluster lists this node as its member.
   void on_other_cluster(NodeId from, bool as_member);
-  // Processes what has happened so far.
+  // Acts on all events since the last call, in the order that is described above.
   void flush();
 
   // See Replicator and Cluster.
   void confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done);
   void change_members(MemberChange change, std::int64_t deadline_mono_us, ChangeRequests::Done done);
   void resign(UniqueFunction<void()> done);
-  // Announces that this node has drained. Returns true while another one still needs it.
+  // Announces that this node has finished its requests. Returns true while another stopping node still needs
+  // it for a majority.
   bool others_draining();
   // Stops taking part in the cluster, permanently, and completes all calls.
   void halt();
@@ -121,12 +147,12 @@ class RaftReplica final : private ConsensusHost {
   ChangeRequests change_requests_;
   PreferredLeader preferred_{context_.settings.group};
 
-  std::optional<Membership> founding_;  // the first entry, while it is being written
+  std::optional<Membership> founding_;  // the membership of entry 1, while that entry is being written
   std::optional<Error> save_error_;
   bool flush_scheduled_ = false, halted_ = false;
   std::int64_t next_view_us_ = 0;
   struct NoSpace {
-    EntryIndex commit;  // it holds until this node gets further
+    EntryIndex commit;  // the problem is reported until the commit index moves on from here
     std::string text;
   };
   std::optional<NoSpace> no_space_;

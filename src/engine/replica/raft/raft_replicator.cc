@@ -136,7 +136,7 @@ class RaftReplicator final : public Replicator, private Cluster {
     if (!peers_drained_) thread_->post_after(kTickUs, [this, until_us] { watch_draining_peers(until_us); });
   }
 
-  // Runs `work(done)` on the Raft thread. Once that is stopping, returns false and leaves `done` unchanged.
+  // Runs `work(done)` on the Raft thread. After stop() has begun, returns false and leaves `done` unchanged.
   template <class Done, class Work>
   bool post_call(Done& done, Work work) {
     const MutexLock lock(mutex_);
@@ -145,21 +145,24 @@ class RaftReplicator final : public Replicator, private Cluster {
     return true;
   }
 
-  // On a transport thread, so that decoding a large message does not delay the Raft thread.
+  // Runs on a transport thread, so that decoding a large message does not delay the Raft thread.
   Status on_message(NodeId from, Bytes bytes) {
     const auto shared = std::make_shared<const Bytes>(std::move(bytes));
     auto message = decode_peer_message(shared);
     if (!message) return std::move(message).error();
+
     if (auto accepted = links_.accept(from, *message); !accepted) {
       if (accepted.error().code != Errc::conflict) return accepted;
       thread_->post([this, from, as_member = message->to_directory != 0] {
         replica_.on_other_cluster(from, as_member);
       });
-      // The sender refuses this response in turn, and so learns why it has no leader.
+      // Reply to the probe of another cluster. Its sender refuses the reply in turn, and so learns that the
+      // clusters differ.
       if (message->cluster_id != 0 && std::holds_alternative<Probe>(message->body))
         links_.send(from, ReplicaInfo{});
       return accepted;
     }
+
     if (const auto* data = std::get_if<BrokerData>(&message->body))
       return host_.events.on_message(from, data->bytes);
     if (const auto* data = std::get_if<SnapshotData>(&message->body)) {

@@ -13,22 +13,24 @@
 
 namespace queen::replica {
 
-// What it needs beyond Host. The references outlive it.
+// What the Raft replicator needs beyond Host. The references outlive the replicator.
 struct RaftParts {
   const RaftSettings& settings;
   RecoveredRaft recovered;
   disk::Disk& disk;
   std::string directory;
-  Executors& executors;  // used only during the call
-  Executors& stages;     // likewise; made the executors of Host, with which Raft shares threads
+  Executors& executors;  // used only during make_raft_replicator()
+  // The source of the executors of Host, so that Raft shares threads with them. Used only during
+  // make_raft_replicator().
+  Executors& stages;
   Random& random;
   SnapshotStorage& snapshot_storage;
   EntryIndex applied;                      // at startup
   std::function<EntryIndex()> checkpoint;  // returns the index of the last durable checkpoint; thread-safe
-  // These three are thread-safe too.
+  // The next three functions are thread-safe too.
   std::function<std::uint64_t(EntryIndex)> applied_term_at;
-  std::function<Trouble()> trouble;  // as far as the owner sees it
-  std::function<double()> room_pct;  // of the volume, until writes are refused; 0 while they are
+  std::function<Trouble()> trouble;  // what the owner knows to be wrong with the disk
+  std::function<double()> room_pct;  // the percentage of the volume that is left below the disk limit, or 0
   CrashPoints* crash_points = nullptr;
 };
 

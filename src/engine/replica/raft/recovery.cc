@@ -42,6 +42,7 @@ Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View&
   RecoveredLog log;
   log.last = log.checkpoint = EntryIndex{logs.recovery().last_index - logs.recovery().entries_to_replay};
   if (auto read = read_checkpoint(store, log); !read) return std::move(read).error();
+
   auto read = logs.replay([&](const qlog::RecoveredEntry& recovered) -> Status {
     LogEntry entry;
     entry.index = recovered.index;
@@ -52,12 +53,14 @@ Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View&
     return {};
   });
   if (!read) return std::move(read).error();
-  // The first entry is committed by construction.
+
+  // Entry 1 is committed even without a checkpoint, because every founder writes the same one.
   if (log.checkpoint.value == 0 && !log.memberships.empty()) {
     log.membership = log.memberships.front();
     log.memberships.erase(log.memberships.begin());
     log.checkpoint = log.membership.index;
   }
+
   const auto purged = load_purged(directory.disk, directory.path);
   if (!purged) return purged.error();
   if (!log.terms.empty()) log.purged = std::max(std::min(*purged, log.checkpoint), log.terms.front().first);
@@ -68,6 +71,7 @@ Status check_recovered(const RaftDirectory& directory, const RecoveredLog& log) 
   const auto damaged = [&](std::string what) {
     return Error{Errc::corrupt, fmt::format("{}: {}", directory.path, what)};
   };
+
   if (log.last.value > 0 && log.membership.index.value == 0) return damaged("the log has no membership");
   if (!log.terms.empty() && log.terms.back().term > log.state.term)
     return damaged(fmt::format("raft/state.json has term {}, but the log has an entry of term {}",
@@ -76,6 +80,7 @@ Status check_recovered(const RaftDirectory& directory, const RecoveredLog& log) 
     return damaged(fmt::format("the log ends at entry {}, but entry {} was committed", log.last.value,
                                log.state.membership_commit.value));
   if (auto consistent = check_recovered_log(log); !consistent) return damaged(consistent.error().what);
+
   const Membership& latest = latest_membership(log);
   if (latest.data_version > directory.settings.data_version_max)
     return Error{
@@ -107,7 +112,8 @@ Error forced_recovery_refused(std::string_view why) {
   return {Errc::invalid, fmt::format("QUEEN_RAFT_FORCE_RECOVER: {}", why)};
 }
 
-// A new cluster id keeps the former members out.
+// Returns the membership of a forced recovery, with this node as the only voter. It has a new cluster id, so
+// that the messages of the former members are refused.
 Membership sole_voter_membership(const RaftSettings& settings, const SavedState& state,
                                  const RecoveredLog& log) {
   const Membership& before = latest_membership(log);
@@ -121,6 +127,7 @@ Membership sole_voter_membership(const RaftSettings& settings, const SavedState&
     self.raft_address = peer->raft_address;
     self.http_address = peer->http_address;
   }
+
   Membership next{
       EntryIndex{log.last.value + 1}, before.cluster_id, before.data_version, {self}, before.marker};
   next.cluster_id = xxh3_64(encode_membership(next), state.hard.term) | 1;
@@ -134,6 +141,7 @@ std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& r
       "this node is now the only voter; it keeps the entries up to {}, and any later ones are lost", kept);
   const Doubt& doubt = raft.state.hard.doubt;
   if (doubt.term == 0) return text;
+
   TailPool cut(directory.settings.self, kept + 1, 0);
   const TailReader reader{directory.disk, directory.path};
   qlog::TailPage page{.runs = {}, .more = true, .next = {.file = {.cut = 1, .log = {}}}};
@@ -147,14 +155,16 @@ std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& r
     page = std::move(next->page);
     cut.add(directory.settings.self, page);
   }
+
   const std::uint64_t last = std::max(cut.last_cut_index(), doubt.synced.value);
   return text +
          (last > kept ? fmt::format(", including entries {} to {}", kept + 1, last) : ", including any") +
          " that recovery has cut from its own log, which may have been acknowledged";
 }
 
-// The state is saved first. After a crash it names an entry that the log lacks, so the node starts only with
-// the setting still on, and repeats this.
+// Appends a membership entry that makes this node the only voter. state.json is saved first, and names that
+// entry as committed. After a crash in between, the log lacks the entry, so the node refuses to start unless
+// the setting is still on, and then repeats the recovery.
 Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueLogs& logs, Clock& clock) {
   const NodeId self = directory.settings.self;
   if (raft.log.last.value == 0) return forced_recovery_refused("this node has no data; use a node that has");
@@ -164,6 +174,7 @@ Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueL
     directory.log.warn("QUEEN_RAFT_FORCE_RECOVER: this node is already the only voter; unset it");
     return {};
   }
+
   const std::string marker = force_recovered_path(directory.path);
   const auto marked = directory.disk.exists(marker);
   if (!marked) return marked.error();
@@ -179,11 +190,13 @@ Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueL
   const auto entry = make_membership_entry(sole_voter_membership(directory.settings, raft.state, raft.log),
                                            raft.state.hard.term, clock.wall_us());
   if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved) return saved;
+
   const qlog::EntryToWrite record = entry->to_write({raft.log.terms.back().term, before.marker});
   const auto written = logs.write_group({&record, 1});
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;
   note_entry(raft.log, *entry);
+
   directory.log.error("QUEEN_RAFT_FORCE_RECOVER: UNSAFE RECOVERY",
                       {{"index", entry->index.value}, {"reason", loss}});
   return save_force_recovered(directory.disk, directory.path, raft.state, before);
@@ -199,8 +212,9 @@ Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_d
     return Error{Errc::invalid, fmt::format("{} belongs to node {}, but QUEEN_RAFT_NODE_ID is {}",
                                             directory.path, (*loaded)->node.value, self.value)};
   if (*loaded) return **loaded;
-  // Not reported as damage: this may be the only copy of a single node's data, beside empty members that have
-  // elected a leader.
+
+  // This error is not `corrupt`, whose usual remedy is to empty the directory. It may hold the only copy of a
+  // single node's data, while the other members are empty and have elected a leader.
   if (has_data == HasData::yes)
     return Error{
         Errc::invalid,
@@ -208,6 +222,7 @@ Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_d
                     "QUEEN_RAFT_REPLICATOR=local, and convert it with a backup and a restore; if it was a "
                     "member that has lost the file, replace the node",
                     directory.path)};
+
   const SavedState state{self, random.secret() | 1, {}};
   Status created = directory.disk.make_dirs(directory.path + "/raft");
   if (created) created = directory.disk.sync_dir(directory.path);
@@ -232,10 +247,13 @@ qlog::Options member_log_options(const RaftDirectory& directory, SavedState& sta
   const RaftSettings& settings = directory.settings;
   const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
   options.may_cut_synced = voters > 1 || settings.force_recover;
-  // Before its first checkpoint a node cannot tell the data version.
+
+  // A tail can be repaired only if its records have stamps, which a marker shows. Before its first checkpoint
+  // a node does not know the membership, and assumes that they have.
   const bool repairs_tail = membership.members.empty() || membership.marker != 0;
   if (voters > 1 && !settings.force_recover && repairs_tail)
     options.checkpoint_term = applied_term_at(store, machine::applied_index(store));
+
   options.keeps_all_cuts = state.hard.doubt.term != 0;
   options.marker = membership.marker;
   options.before_cut = [&directory, &state](const qlog::TailCut& cut) {
@@ -263,18 +281,23 @@ Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, co
   if (directory.settings.force_recover) {
     if (auto forced = force_recover(directory, raft, logs, clock); !forced) return std::move(forced).error();
   }
-  // The cut may have removed a membership entry. Those before it are committed too.
+
+  // The cut may have removed the last membership entry that this node had acted on. The membership entries
+  // before that one were committed too, so the last that remains takes its place.
   if (HardState& hard = raft.state.hard; hard.doubt.term != 0 && hard.membership_commit > raft.log.last) {
     hard.membership_commit = latest_membership(raft.log).index;
     if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)
       return std::move(saved).error();
   }
-  // Records that this directory has data, so that its loss is noticed.
+
+  // Records in state.json that the directory has data, so that a later start notices if the store and the
+  // logs are gone.
   if (raft.state.hard.membership_commit < raft.log.membership.index) {
     raft.state.hard.membership_commit = raft.log.membership.index;
     if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)
       return std::move(saved).error();
   }
+
   raft.log.state = raft.state.hard;
   if (auto checked = check_recovered(directory, raft.log); !checked) return std::move(checked).error();
   warn_of_other_addresses(directory, latest_membership(raft.log));

@@ -1,4 +1,29 @@
-// Reads what Raft needs from a data directory at startup. Error texts are written for the operator.
+// Rebuilds the Raft state of a replica from its data directory at startup. Error texts are written for the
+// operator. See "Damage" in docs/internals/cluster.md.
+//
+// After a restart, a replica must keep what it has promised: its vote, and every entry that it has
+// acknowledged. These are in three places, which are written at different times:
+//
+//   raft/state.json   the directory id, the term, the vote, and any doubt
+//   the checkpoint    the terms and the membership up to the last entry that it includes
+//   the queue logs    the entries after the checkpoint
+//
+//   | entry 1 ... checkpoint | ... last intact entry | torn or damaged
+//   | committed and applied  | kept, not yet applied | cut, after record_doubt()
+//
+// The entries after the checkpoint are kept but not applied, because the commit index is not stored, and a
+// new leader may still replace them. They are applied once Raft has found them committed.
+//
+// The hard case is an unreadable end of the log. If a crash tore the write, nothing in it was acknowledged,
+// and cutting it is harmless. But damage to a synced entry looks the same. Suppose that A and B have
+// committed entry 9, and B cuts it and votes for C, which never had it: C would lead without a committed
+// entry. The rule is that the replica durably records that it is in doubt before anything is cut. Its vote
+// then counts only if every voter responds (consensus/doubt.h), so A gets to refuse C. A crash between the
+// two steps leaves a needless doubt, but never an unrecorded cut.
+//
+// Startup calls claim_directory(), opens the logs with member_log_options(), and then calls recover_raft().
+// If the three places contradict each other, the replica refuses to start. So does a directory with data but
+// without state.json, because it may have voted.
 #pragma once
 
 #include <string>
@@ -28,7 +53,8 @@ Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_d
 // as in qlog::TailCut. Errors: full, busy, unavailable.
 Status record_doubt(const RaftDirectory& directory, SavedState& state, EntryIndex synced);
 
-// Returns the options with which a member opens its logs. They refer to the first two arguments.
+// Returns the options with which a member opens its logs, so that any cut is preceded by record_doubt(). The
+// options keep references to `directory` and `state`.
 qlog::Options member_log_options(const RaftDirectory& directory, SavedState& state, const store::View& store,
                                  qlog::Options options);
 
@@ -40,7 +66,8 @@ std::uint64_t applied_term_at(const store::View& store, EntryIndex index);
 struct RecoveredRaft {
   SavedState state;
   RecoveredLog log;
-  // The cut of this start, unless the node was in doubt before it. The caller of recover_raft() sets it.
+  // What recovery has cut at this start, if that is the only cause of the node's doubt. The caller of
+  // recover_raft() sets it.
   std::optional<qlog::KeptCut> sole_cut = std::nullopt;
 };
 // Combines `state` with the checkpoint in `store` and the entries above it, and carries out

@@ -36,6 +36,7 @@ void read_peer_list(config::Reader& in, RaftSettings& out) {
                                 "The voters of a new cluster, as id=raft_host:port/http_host:port,... and "
                                 "the same on every node. After the first start it only supplies this node's "
                                 "addresses. If unset, the node is the only voter and has no peer port.");
+
   for (const std::string& item : config::list_items(setting.value)) {
     auto parsed = parse_peer(item);
     if (!parsed)
@@ -48,6 +49,7 @@ void read_peer_list(config::Reader& in, RaftSettings& out) {
       in.reject(setting, "gives the raft address {} to two nodes", parsed->raft_address);
     out.peers.push_back(*std::move(parsed));
   }
+
   if (out.peers.size() > kMembersMax)
     in.reject(setting, "lists {} nodes; the limit is {}", out.peers.size(), kMembersMax);
   if (setting.is_set() && std::ranges::count(out.peers, out.self, &Peer::id) == 0)
@@ -69,12 +71,14 @@ RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, 
       "With an empty data directory, wait to be added to an existing cluster instead of founding one.");
   if (out.join && out.peers.empty())
     in.reject(join, "requires QUEEN_RAFT_PEERS, which supplies this node's addresses");
+
   const auto& recover = in.text("QUEEN_RAFT_FORCE_RECOVER",
                                 "Set to this node's id to make it the only voter at startup. Can lose "
                                 "acknowledged writes. Set it on one node, for one start.");
   out.force_recover = recover.is_set();
   if (out.force_recover && config::parse_number(recover.value, 1, kNodeIdMax) != out.self.value)
     in.reject(recover, "must be this node's id, {}, or unset", out.self.value);
+
   const auto& election = in.integer(out.election_us, "QUEEN_RAFT_ELECTION_MS", {20, 600'000, config::kMsAsUs},
                                     "A follower starts an election after a random time between this and "
                                     "twice this without a leader. At least twice QUEEN_RAFT_HEARTBEAT_MS.");
@@ -82,6 +86,7 @@ RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, 
              "Interval between the leader's heartbeats.");
   if (out.election_us < 2 * out.heartbeat_us)
     in.reject(election, "must be at least twice QUEEN_RAFT_HEARTBEAT_MS ({})", out.heartbeat_us / kMsUs);
+
   in.integer(out.purge_hold_us, "QUEEN_RAFT_PURGE_HOLD_S", {1, 31'536'000, config::kSecondsAsUs},
              "How long the log is kept for a member that makes no progress. One that is away longer may need "
              "a snapshot.");
@@ -90,6 +95,7 @@ RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, 
   config::fit_budget(out.cache_bytes_max, memory_bytes / 16);
   in.integer(out.cache_bytes_max, "QUEEN_RAFT_LOG_CACHE_MB", {1, 1 << 20, config::kMiBAsBytes},
              "Memory for recent log entries. A member that is further behind is served from disk.");
+
   in.integer(out.promote_lag_max, "QUEEN_RAFT_PROMOTE_MAX_LAG", {1, INT64_MAX, "entries"},
              "How far a learner may be behind and still be promoted without force.");
   in.integer(out.version_check_us, "QUEEN_RAFT_CLUSTER_VERSION_MS", {0, 3'600'000, config::kMsAsUs},

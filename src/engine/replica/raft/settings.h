@@ -31,8 +31,8 @@ struct EntryToSkip {
 struct RaftSettings {
   NodeId self{1};
   std::size_t group = 0, groups = 1;  // this Raft group, and how many the process runs
-  // The voters of a new cluster, including this node. Later it only supplies this node's addresses. If it is
-  // empty, this node founds a cluster of its own.
+  // The voters of a new cluster, including this node. After the founding the list only supplies this node's
+  // addresses. If it is empty, this node founds a cluster of its own.
   std::vector<Peer> peers;
   bool join = false;           // on an empty directory, wait to be added instead of founding a cluster
   bool force_recover = false;  // become the only voter at startup; may lose acknowledged writes
@@ -45,14 +45,14 @@ struct RaftSettings {
   std::uint32_t data_version_max = machine::kDataVersion;  // the highest that this node can read
 
   std::int64_t purge_hold_us = 600'000'000;  // how long the log is kept for a member that makes no progress
-  std::uint64_t log_keep = 4096;             // entries kept for it even after that
+  std::uint64_t log_keep = 4096;             // entries kept for such a member even after `purge_hold_us`
   std::uint64_t cache_bytes_max = 128ULL << 20;
   std::uint64_t promote_lag_max = 1000;    // entries
   std::uint64_t snapshot_bytes_per_s = 0;  // of each snapshot that this node receives; 0 = no limit
   Bounds bounds = {};
 
-  // Returns the node that should lead, or 0 for any. Thread-safe. If it is empty, the groups take the voters
-  // in turn.
+  // Returns the node that should lead, or 0 for any. Thread-safe. If the function is not set, group g prefers
+  // voter g mod n; see PreferredLeader.
   std::function<NodeId()> preferred_leader;
   // Outlives the broker, which starts and stops it. Null if `peers` is empty.
   peer::Transport* transport = nullptr;

@@ -20,7 +20,7 @@ struct StateFormat {
   std::array<std::string_view, N> names;
 };
 constexpr StateFormat<5> kStateFormat{1, {"node", "directory", "term", "vote", "membershipCommit"}};
-// Only while the node is in doubt.
+// The format of state.json while the node is in doubt. Otherwise kStateFormat is written.
 constexpr StateFormat<7> kDoubtFormat{
     2, {"node", "directory", "term", "vote", "membershipCommit", "doubtTerm", "doubtSynced"}};
 constexpr StateFormat<1> kPurgedFormat{1, {"purged"}};
@@ -36,7 +36,8 @@ std::string encode_numbers(const StateFormat<N>& format, const std::array<std::u
   return text + "\n";
 }
 
-// Encoding the values again verifies the version and the checksum.
+// Returns nullopt unless encoding the values again gives the same text, which verifies the version and the
+// checksum.
 template <std::size_t N>
 std::optional<std::array<std::uint64_t, N>> decode_numbers(const StateFormat<N>& format,
                                                            std::string_view text) {
@@ -73,6 +74,7 @@ Result<std::optional<SavedState>> load_state(disk::Disk& disk, const std::string
     const auto& [node, directory_id, term, vote, membership_commit] = **loaded;
     return SavedState{{node}, directory_id, {term, {vote}, {membership_commit}}};
   }
+
   const auto loaded = load_numbers(disk, path, kDoubtFormat);
   if (!loaded) return loaded.error();
   if (!*loaded) return std::nullopt;

@@ -1,8 +1,9 @@
 // The C interface of raft-rs, implemented in src/lib.rs. The structs must match src/abi.rs field for field.
 // No payload crosses it: the library sees only the index, term and kind of an entry.
 //
-// Use a node on one thread at a time. Pointers are never null, except an array whose count is 0, and are
-// borrowed until the call returns. A panic in the library aborts the process.
+// As in raft-rs, a "node" here is the state machine of one replica. Use a node on one thread at a time.
+// Pointers are never null, except an array whose count is 0, and are borrowed until the call returns. A panic
+// in the library aborts the process.
 #pragma once
 
 #include <cstddef>
@@ -59,12 +60,12 @@ struct BridgeConfig {
 // The work that has accumulated in a node.
 struct BridgeReady {
   std::uint64_t number;           // ascending
-  std::uint64_t entry_count;      // so many entries at the end of the log must be written
+  std::uint64_t entry_count;      // the number of entries at the end of the log that must be written
   std::uint64_t apply_to;         // committed and durable up to here; 0 = no change
   std::uint64_t read_round;       // the last confirmed round; 0 = none
   const BridgeMessage* messages;  // valid until the next queen_raft_take_ready()
   std::size_t message_count;
-  bool hold_messages;  // send them only once this and all earlier writes are durable
+  bool hold_messages;  // send the messages only once this and all earlier writes are durable
 };
 
 struct BridgeStatus {
@@ -77,7 +78,8 @@ struct BridgeStatus {
 BridgeNode* queen_raft_new(const BridgeConfig* config, const BridgeStorage* storage);
 void queen_raft_free(BridgeNode* node);
 
-// `random` chooses the election timeout. Unless `may_campaign`, a timeout only makes it forget the leader.
+// `random` chooses the election timeout. Unless `may_campaign`, the node only forgets its leader when the
+// timeout expires.
 void queen_raft_tick(BridgeNode* node, std::uint64_t random, bool may_campaign);
 // `entries` has message->entry_count elements. Kinds that a peer must not send are ignored; all other checks
 // are the caller's.
@@ -99,7 +101,7 @@ bool queen_raft_set_member(BridgeNode* node, const BridgeMember* member);
 void queen_raft_campaign(BridgeNode* node);
 void queen_raft_step_down(BridgeNode* node);
 
-// These five do nothing unless the node leads.
+// The next five functions do nothing unless the node leads.
 void queen_raft_transfer(BridgeNode* node, std::uint64_t to);
 void queen_raft_read(BridgeNode* node, std::uint64_t round);
 void queen_raft_unreachable(BridgeNode* node, std::uint64_t member);
@@ -109,9 +111,9 @@ void queen_raft_snapshot_sent(BridgeNode* node, std::uint64_t member);
 void queen_raft_forget_progress(BridgeNode* node, std::uint64_t member);
 
 BridgeStatus queen_raft_status(const BridgeNode* node);
-// Includes entries that are not yet in the storage. Returns 0 outside the log.
+// Returns the term of an entry, even of one that is not yet in the storage, or 0 outside the log.
 std::uint64_t queen_raft_term(const BridgeNode* node, std::uint64_t index);
-// Returns 0 unless the node leads and `member` is a member.
+// Returns the last entry that `member` has acknowledged, or 0 unless the node leads and `member` is a member.
 std::uint64_t queen_raft_matched(const BridgeNode* node, std::uint64_t member);
 
 }  // extern "C"

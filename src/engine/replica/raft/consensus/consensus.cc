@@ -1,5 +1,5 @@
-// The rules that raft-rs leaves to its caller: what must be durable before what, and which input it must
-// never see.
+// The rules that raft-rs ("the library") leaves to its caller: what must be durable before what, and which
+// input it must never see. README.md lists them, and raft_replica.h explains the order of persistence.
 #include "replica/raft/consensus/consensus.h"
 
 #include <algorithm>
@@ -66,15 +66,17 @@ struct Consensus::State {
   Doubt doubt;
   Tail tail;
   Tally tally;
-  // For the vote requests since the last flush, by candidate, term and kind of response.
+  // This node's ballots for the vote requests since the last flush, by candidate, term and kind of response.
   std::map<std::tuple<NodeId, std::uint64_t, RaftMessage::Kind>, Ballot> ballots;
-  // On the leader: where its log ended when it first saw a member's mark, which is after that member's loss.
+  // On the leader, for each member in doubt: where the leader's log ended when it first saw the member's
+  // doubt mark. The member had lost its entries before then, so its doubt ends once it has the log up to
+  // there.
   struct LogEnd {
     std::uint64_t mark = 0, index = 0, term = 0;
   };
   std::map<NodeId, LogEnd> doubt_ends;
-  std::uint64_t now = 0;           // in ticks since startup, as are the next two
-  std::uint64_t leader_heard = 0;  // startup counts: this node may have heard one just before it
+  std::uint64_t now = 0;           // in ticks since startup, as are `leader_heard` and `offer_ends`
+  std::uint64_t leader_heard = 0;  // startup counts, because a leader may have been heard just before it
   std::map<NodeId, std::uint64_t> offer_ends;
   std::uint64_t last_read_round = 0;
   bool started = false, abstains = false, failed = false;
@@ -87,12 +89,14 @@ bool Consensus::State::may_campaign() const {
 }
 
 bool Consensus::State::may_vote(const RaftMessage& request) const {
-  // The library also protects a live leader from candidates, but forgets that leader in a restart.
+  // Candidates are ignored for an election timeout after a leader was heard, so that they cannot depose it.
+  // The library has the same rule, but forgets the leader in a restart.
   return request.transfer || now - leader_heard >= config.election_ticks;
 }
 
-// A candidate that gets the vote is at least as up to date as this log, which may have been restored. The
-// index alone decides only if the term is unknown, because the log may now have another entry there.
+// Returns how far this node's vote for the candidate of `request` can be trusted. If the term of
+// Doubt::synced is unknown and the log has that index again, the index is left out of the comparison: a
+// candidate that gets the vote is at least as up to date as this log, even if it has another entry there.
 Ballot Consensus::State::ballot_for(const RaftMessage& request) const {
   Doubt open = doubt;
   if (tail.synced_term == 0 && open.synced <= core.log().last()) open.synced = {};
@@ -115,7 +119,8 @@ bool Consensus::State::accepts(const RaftMessage& message) const {
       return may_vote(message);
     case Kind::vote_response:
     case Kind::pre_vote_response:
-      // Requests leave only after the writes, so an earlier grant is not for this campaign.
+      // Vote requests are sent only once the log is durable, so a vote that arrives earlier belongs to
+      // another campaign.
       return !vote_in(message) || log_is_durable();
     case Kind::timeout_now:
       return may_campaign();
@@ -136,24 +141,30 @@ Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& mes
     core.step(message);
     return Received::ok;
   }
+
   // A heartbeat commits only entries that this node has acknowledged, and the library takes that on trust. An
   // old copy of a directory may lack them or have others, and a node in doubt may lack them.
   const bool lacks_entries = message.commit > own.last;
   const bool has_others = !lacks_entries && message.commit > own.commit && message.commit_term != 0 &&
                           core.log().term_at({message.commit}) != message.commit_term;
   if (has_others || (lacks_entries && doubt.term == 0)) return Received::lost_entries;
+
   leader_heard = now;
+
+  // A heartbeat that returns this node's doubt mark names an entry of the leader. Having it ends the doubt.
   const bool has_end =
       message.index <= core.log().applied().value ||
       (message.index <= own.durable && core.log().term_at({message.index}) == message.log_term);
   if (doubt_mark_of(message) == doubt_mark() && has_end && !lacks_entries) doubt = {};
+
   RaftMessage checked = message;
   if (lacks_entries) checked.commit = 0;
   core.step(checked);
   return Received::ok;
 }
 
-// The library never lowers what a member has acknowledged, and would not send those entries again.
+// A member in doubt may have lost entries that it has acknowledged. The library would never send those again,
+// so it is made to forget the member's progress.
 void Consensus::State::receive_heartbeat_response(const RaftMessage& response) {
   const BridgeStatus own = core.status();
   const std::uint64_t mark = doubt_mark_of(response);
@@ -166,8 +177,9 @@ void Consensus::State::receive_heartbeat_response(const RaftMessage& response) {
   core.step(response);
 }
 
-// A node without data may be a voter that has lost it. Its vote could elect a leader that lacks committed
-// entries. It still adopts the term, so that it does not help an earlier leader after it has abstained.
+// A node without data abstains: it may be a voter that has lost its directory, and its vote could elect a
+// leader that lacks committed entries. It still adopts the candidate's term, so that it does not help an
+// earlier leader afterwards.
 void Consensus::State::receive_vote_request(const RaftMessage& request) {
   using enum RaftMessage::Kind;
   ballots[{request.from, request.term, request.kind == vote ? vote_response : pre_vote_response}] =
@@ -182,7 +194,7 @@ void Consensus::State::receive_vote_response(const RaftMessage& response) {
   for (const RaftMessage& grant : tally.add(*vote, membership())) core.step(grant);
 }
 
-// Adds what doubt.h describes to a message of the library.
+// Adds the doubt marks and ballots of doubt.h to an outgoing message of the library.
 RaftMessage Consensus::State::with_doubts(RaftMessage message) {
   using enum RaftMessage::Kind;
   if (message.kind == append_response || message.kind == timeout_now) return message;
@@ -193,6 +205,7 @@ RaftMessage Consensus::State::with_doubts(RaftMessage message) {
           std::tie(end->second.mark, end->second.index, end->second.term);
     return message;
   }
+
   message.reject_hint = doubt_mark();
   if (message.kind == heartbeat_response) {
     if (doubt.term != 0) message.index = core.status().last;
@@ -222,7 +235,8 @@ void Consensus::State::process(RaftCore::Ready ready) {
   }
   for (const BridgeMessage& message : std::span(ready.messages, ready.message_count))
     send(message, ready.hold_messages);
-  // The library keeps a record of every Ready, even one without entries, until it is reported.
+  // The library keeps a record of every Ready, even of one without entries, until it is told that the Ready
+  // is durable.
   if (writes.empty()) core.all_persisted();
   if (ready.apply_to != 0) apply({ready.apply_to});
   if (ready.read_round != 0 && core.leads() && !failed) host.on_read_confirmed(ready.read_round);
@@ -237,6 +251,7 @@ void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
     host.offer_snapshot({message.to});
     return;
   }
+
   RaftMessage outgoing = from_bridge(message);
   if (outgoing.to == kNoLeader) return;
   if (outgoing.kind == RaftMessage::Kind::append) {
@@ -244,13 +259,17 @@ void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
       host.replicate(outgoing, message.entry_count);
     return;
   }
+
   if (outgoing.kind == RaftMessage::Kind::heartbeat) {
     outgoing.commit_term = core.log().term_at({outgoing.commit});
-    if (outgoing.commit_term == 0) outgoing.commit = 0;  // purged, so the member could not check it
+    // A purged entry has no known term, so the member could not check that it has the same entry.
+    if (outgoing.commit_term == 0) outgoing.commit = 0;
   }
   outgoing = with_doubts(std::move(outgoing));
   if (tail.pending && is_vote_in_doubt(outgoing)) return;
-  // A heartbeat response promises nothing about the log, and a slow disk must not look like a dead node.
+
+  // Messages that promise something about the log wait for the pending writes. A heartbeat response promises
+  // nothing, and is sent at once so that a slow disk does not look like a dead node.
   if (after_writes && !writes.empty() && outgoing.kind != RaftMessage::Kind::heartbeat_response) {
     writes.hold(std::move(outgoing));
   } else {
@@ -261,10 +280,12 @@ void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
 void Consensus::State::apply(EntryIndex index) {
   for (EntryIndex next = core.log().next_membership(); next != EntryIndex{} && next <= index;
        next = core.log().next_membership()) {
-    // Otherwise a restart would bring back the previous membership, whose majority may be gone for good.
+    // The index of a membership entry is saved before the entry takes effect. A restart would otherwise bring
+    // back the previous membership, whose majority may be gone for good.
     if (!save(next)) return;
     core.apply(next);
-    // A leader can inherit the entry that removes it. The library would let it go on, and then panic.
+    // A new leader may commit an earlier leader's entry that removes it. The library would let it go on
+    // leading, and then panic.
     if (core.status().role != BridgeRole::follower && !membership().is_voter(config.self)) core.step_down();
     host.on_membership(membership());
   }
@@ -300,6 +321,7 @@ Consensus::Received Consensus::receive(const RaftMessage& message) {
   State& state = *state_;
   if (state.failed || !is_well_formed(message, state.config.self) || !state.accepts(message))
     return Received::ok;
+
   using enum RaftMessage::Kind;
   switch (message.kind) {
     case append:
@@ -362,10 +384,11 @@ void Consensus::set_tail(const Tail& tail) {
   state_->tail = tail;
 }
 
-// To the library this is an append that the network has delayed.
+// The entries are passed to the library as an append of an unknown leader, as if the network had delayed it.
 bool Consensus::restore(std::vector<EntryPtr> entries) {
   RaftCore& core = state_->core;
   if (state_->failed || core.leads() || entries.empty()) return false;
+
   const LogIndex& log = core.log();
   RaftMessage append;
   append.kind = RaftMessage::Kind::append;
@@ -376,10 +399,12 @@ bool Consensus::restore(std::vector<EntryPtr> entries) {
   append.log_term = log.term_at(log.last());
   append.entries = std::move(entries);
   if (!is_well_formed(append, append.to)) return false;
+
   // As at startup, a membership entry shows that the one before it is committed.
   std::uint64_t previous = log.last_membership().index.value;
   for (const EntryPtr& entry : append.entries)
     if (entry->membership) append.commit = std::exchange(previous, entry->index.value);
+
   core.step(append);
   core.step_down();
   return true;
@@ -398,14 +423,18 @@ void Consensus::flush() {
   if (state.failed) return;
   if (!std::exchange(state.started, true) && state.is_only_voter() && state.may_campaign())
     state.core.campaign();
-  // An entry of a later term is newer than any that the node has lost.
+
+  // The doubt ends once an entry of a later term is durable, because that is newer than any lost entry, or
+  // once tail repair has restored the log up to its proven end.
   if (state.doubt.term != 0 && term_at({state.core.status().durable}) > state.doubt.term) state.doubt = {};
   if (const Tail& tail = state.tail; tail.end_term != 0 && tail.end.value <= state.core.status().durable &&
                                      term_at(tail.end) == tail.end_term)
     state.doubt = {};
-  // Nothing below changes the term or the vote. The membership is the one that startup chose, or already
-  // saved.
+
+  // The term and the vote are saved before any message is sent, and nothing below changes them. The index of
+  // the membership is saved here only after startup; apply() saves later ones.
   if (!state.save(membership().index)) return;
+
   while (const auto message = state.writes.release()) state.host.send(*message);
   while (!state.failed) {
     auto ready = state.core.take_ready();

@@ -1,5 +1,5 @@
-// The Raft state machine of one node: raft-rs, and the rules that it leaves to its caller. It does no I/O and
-// reads no clock. See Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", and
+// The Raft state machine of one replica: raft-rs, and the rules that it leaves to its caller. It does no I/O
+// and reads no clock. See Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", and
 // docs/internals/cluster.md.
 #pragma once
 
@@ -14,8 +14,8 @@ namespace queen::replica {
 
 inline constexpr std::int64_t kTickUs = 10'000;
 
-// Set from when recovery removes the end of the log until the node has again all that it may have
-// acknowledged. See doubt.h.
+// Says that recovery has removed the end of the log. It stays set until the node again has every entry that
+// it may have acknowledged. See doubt.h.
 struct Doubt {
   std::uint64_t term = 0;  // no removed entry had a later term; 0 = the node is not in doubt
   EntryIndex synced;       // the entries up to here are known to have been synced
@@ -56,7 +56,8 @@ Status check_recovered_log(const RecoveredLog& log);
 class ConsensusHost {
  public:
   virtual ~ConsensusHost() = default;
-  // Makes `state` durable before it returns. After false, Consensus does nothing more.
+  // Makes `state` durable before it returns. Returns false if that fails, and Consensus then does nothing
+  // more.
   virtual bool save(const HardState& state) = 0;
   // Returns a new entry without effects, with which a leader begins its term.
   virtual EntryPtr make_blank(EntryIndex index, std::uint64_t term) = 0;
@@ -70,7 +71,7 @@ class ConsensusHost {
   virtual void replicate(const RaftMessage& append, std::uint64_t count) = 0;
   // `to` needs entries that were purged. Returns the index of a snapshot for it, or 0 if none is ready yet.
   virtual EntryIndex snapshot_for(NodeId to) = 0;
-  // Tells `to` about that snapshot. Called again until `to` has loaded it.
+  // Offers `to` the snapshot that snapshot_for() has returned. Called repeatedly until `to` has loaded it.
   virtual void offer_snapshot(NodeId to) = 0;
   // A membership entry is committed and now in force.
   virtual void on_membership(const Membership& membership) = 0;
@@ -85,7 +86,7 @@ class Consensus {
   struct Config {
     NodeId self;
     std::uint32_t election_ticks = 100, heartbeat_ticks = 10;  // election_ticks > heartbeat_ticks > 0
-    std::uint64_t seed = 1;  // of the election timeouts; must differ in each process
+    std::uint64_t seed = 1;  // for the random election timeouts; must differ in each process
   };
   // `log` must pass check_recovered_log(), and its entries must be durable. `host` must outlive it. The only
   // voter of a cluster campaigns at the first flush().
@@ -116,15 +117,15 @@ class Consensus {
   void set_abstains(bool abstains);
   // What the repair of this node's tail has found. See repair/tail_repair.h.
   struct Tail {
-    bool pending = false;           // votes in doubt are neither sent nor counted
+    bool pending = false;           // while the repair runs, votes in doubt are neither sent nor counted
     std::uint64_t synced_term = 0;  // of the entry Doubt::synced; 0 = unknown
     EntryIndex end = {};            // the doubt ends once this entry is durable with `end_term`
-    std::uint64_t end_term = 0;     // 0 = unknown where the log ended
+    std::uint64_t end_term = 0;     // 0 = it is unknown where the log ended before the cut
   };
   void set_tail(const Tail& tail);
-  // Appends entries without a leader, and acknowledges them to none. The result must be a prefix of the log
-  // that the leader of the last entry's term had. Returns false, and does nothing, if this node leads or they
-  // cannot follow its last entry. Updates status().last.
+  // Appends entries that tail repair has restored, without a leader and without acknowledging them. The
+  // result must be a prefix of the log that the leader of the last entry's term had. Returns false, and does
+  // nothing, if this node leads or the entries cannot follow its last entry. Updates status().last.
   bool restore(std::vector<EntryPtr> entries);
   // Messages to `member` were lost.
   void unreachable(NodeId member);
@@ -141,10 +142,10 @@ class Consensus {
     EntryIndex durable;         // entries up to here are durable on this node
     EntryIndex durable_commit;  // entries up to here are also committed, and may be applied
   };
-  // Current after flush(), and in calls to the host.
+  // The result is up to date after flush(), and during calls to the host.
   Status status() const;
   const Membership& membership() const;       // the one in force
-  const Membership& last_membership() const;  // of the log, committed or not
+  const Membership& last_membership() const;  // the last one in the log, committed or not
   // Returns 0 if `index` is below status().purged or above status().last.
   std::uint64_t term_at(EntryIndex index) const;
   // On the leader, returns the last entry known to be durable on `member`.

@@ -19,7 +19,7 @@ bool is_usable_membership(const Membership& membership) {
   return membership.voters() > 0;
 }
 
-// Every log begins with entry 1, which is never sent, so an append always names an entry before its own.
+// Entry 1 is never sent in an append, so the entry before an append's entries always has an index and a term.
 bool is_well_formed_append(const RaftMessage& append) {
   if (append.index == 0 || append.log_term == 0) return false;
   std::uint64_t index = append.index, term = append.log_term;

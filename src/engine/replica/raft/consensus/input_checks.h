@@ -17,7 +17,8 @@ bool contradicts_committed(const RaftMessage& message, const LogIndex& log, Entr
 // Returns whether a leader of `term` may append `entries` to `log`.
 bool is_valid_proposal(const std::vector<EntryPtr>& entries, const LogIndex& log, std::uint64_t term);
 
-// Returns the nodes that join, leave, or change between voter and learner, those that become voters first.
+// Returns the nodes that join, leave, or change between voter and learner. Those that become voters come
+// first.
 std::vector<NodeId> changed_members(const Membership& before, const Membership& after);
 
 }  // namespace queen::replica

@@ -9,7 +9,8 @@
 
 namespace queen::replica {
 
-// The fields are those of raft-rs (eraftpb.Message). doubt.h uses some that a kind leaves unused.
+// The fields are those of raft-rs (eraftpb.Message). doubt.h sends its data in fields that a kind of message
+// leaves unused.
 struct RaftMessage {
   // The values are those of eraftpb.MessageType, and are sent to other nodes.
   enum class Kind : std::uint8_t {

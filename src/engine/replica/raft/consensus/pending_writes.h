@@ -12,7 +12,7 @@ namespace queen::replica {
 // Writes are identified by ascending numbers from 1. Not thread-safe.
 class PendingWrites {
  public:
-  // Beyond this the oldest message is dropped. Raft repeats what is lost.
+  // When more messages are held, the oldest is dropped. That is safe, because Raft tolerates lost messages.
   static constexpr std::size_t kHeldMessagesMax = 4096;
   enum class Truncates : bool { no, yes };
 

@@ -126,6 +126,7 @@ RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, Con
   std::vector<BridgeMember> members;
   for (const Member& member : log_.membership().members)
     members.push_back(to_bridge(member.id, log_.membership()));
+
   // Entry 1 and snapshots do not arrive through Raft, so their term can be above the saved one.
   const std::uint64_t term = std::max(log.state.term, log_.term_at(log.last));
   const BridgeConfig initial{.id = config.self.value,
@@ -136,6 +137,7 @@ RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, Con
                              .heartbeat_ticks = config.heartbeat_ticks,
                              .members = members.data(),
                              .member_count = members.size()};
+
   const BridgeStorage callbacks = storage();
   bridge_.reset(queen_raft_new(&initial, &callbacks));
   INVARIANT(bridge_ != nullptr, "invalid Raft settings: node {}, {} election ticks, {} heartbeat ticks",
@@ -158,7 +160,8 @@ BridgeStorage RaftCore::storage() {
 
 void RaftCore::refresh() {
   status_ = queen_raft_status(bridge_.get());
-  // The only entry that the library appends by itself.
+  // A new leader's blank entry is the only one that the library appends by itself, so it is added to the
+  // index here.
   if (leads() && status_.last == log_.last().value + 1) {
     log_.append(status_.term, nullptr);
     unwritten_.emplace_back();
@@ -215,11 +218,13 @@ std::optional<RaftCore::Ready> RaftCore::take_ready() {
   if (!queen_raft_take_ready(bridge_.get(), &ready)) return std::nullopt;
   INVARIANT(ready.entry_count == unwritten_.size(), "raft-rs has {} unwritten entries, the log index {}",
             ready.entry_count, unwritten_.size());
+
   last_ready_ = ready.number;
   ready.entries = std::exchange(unwritten_, {});
   EntryIndex index{log_.last().value - ready.entry_count};
   ready.truncates = index < written_;
   written_ = log_.last();
+
   for (EntryPtr& entry : ready.entries) {
     ++index.value;
     if (entry == nullptr) entry = host_.make_blank(index, log_.term_at(index));
@@ -235,16 +240,19 @@ void RaftCore::apply(EntryIndex index) {
   } else {
     const Membership before = log_.membership();
     log_.apply(index);
+
     for (const NodeId id : changed_members(before, log_.membership())) {
       const BridgeMember member = to_bridge(id, log_.membership());
       const bool changed = queen_raft_set_member(bridge_.get(), &member);
       INVARIANT(changed, "raft-rs refused to change member {} at entry {}", id.value, index.value);
     }
+
     for (const Member& old : before.members)
       if (const Member* member = log_.membership().find(old.id);
           member && member->directory_id != old.directory_id)
         forget_progress(old.id);
   }
+
   call(queen_raft_applied, index.value);
 }
 

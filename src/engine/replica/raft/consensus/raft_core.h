@@ -1,4 +1,5 @@
-// A raft-rs node together with the index of its log. It keeps the two in step.
+// The raft-rs state machine of one replica, together with an index of its log. RaftCore keeps the two in
+// step.
 #pragma once
 
 #include <cstdint>
@@ -52,14 +53,15 @@ class LogIndex {
   std::deque<Membership> unapplied_;  // ascending
 };
 
-// Methods without a comment are those of bridge.h. They check nothing: that is the task of Consensus. Of the
-// host, it calls make_blank() in take_ready(), and snapshot_for() in any non-const method. Not thread-safe.
+// Methods without a comment are described in bridge.h. They check nothing, which is the task of Consensus.
+// RaftCore uses only two methods of the host: make_blank() in take_ready(), and snapshot_for() in any
+// non-const method. Not thread-safe.
 class RaftCore {
  public:
   enum class MayCampaign : bool { no, yes };
   struct Ready : BridgeReady {
     std::vector<EntryPtr> entries;  // to write
-    bool truncates = false;         // they replace entries of an earlier Ready or of the recovered log
+    bool truncates = false;         // `entries` replace some of an earlier Ready or of the recovered log
   };
 
   // `log` must pass check_recovered_log(). `host` must outlive it.
@@ -101,7 +103,7 @@ class RaftCore {
     function(bridge_.get(), arguments...);
     refresh();
   }
-  // Follows every call that may change the node.
+  // Reads the library's status. Call it after every call that may change the library's state.
   void refresh();
   BridgeStorage storage();
   void append(const EntryPtr& entry);
@@ -110,9 +112,10 @@ class RaftCore {
   ConsensusHost& host_;
   SeededRandom random_;
   LogIndex log_;
-  // The last entries of log_, which no Ready has had yet. Null stands for the blank entry of a new leader.
+  // The entries at the end of `log_` that have not been in a Ready yet. Null stands for the blank entry of a
+  // new leader.
   std::vector<EntryPtr> unwritten_;
-  EntryIndex written_;  // the last entry that the host has
+  EntryIndex written_;  // the last entry that was passed to the host for writing
   std::uint64_t last_ready_ = 0;
   std::unique_ptr<BridgeNode, void (*)(BridgeNode*)> bridge_{nullptr, queen_raft_free};
   BridgeStatus status_{};

@@ -12,11 +12,11 @@ EntryPtr make_membership_entry(const Membership& membership, std::uint64_t term,
 // Returns the marker that takes the place of `skipped`, whose decoded form is `decoded`.
 EntryPtr make_skip_marker(const qlog::StoredEntry& skipped, const machine::Entry& decoded);
 
-// Checks, of an entry that another node has supplied, what the logs and recovery rely on.
+// Returns true if an entry from another node has the shape that the log writer and recovery rely on.
 bool is_writable(const LogEntry& entry);
 // Sets `bytes` and `membership` from the other fields. Errors: corrupt (a malformed membership).
 Status describe(LogEntry& entry);
-// Returns an entry that was read from the logs, described. Errors: those of describe().
+// Turns an entry that was read from the logs into a LogEntry, with describe(). Errors: those of describe().
 Result<EntryPtr> entry_from(qlog::StoredEntry stored);
 
 }  // namespace queen::replica

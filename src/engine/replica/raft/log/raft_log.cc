@@ -12,7 +12,8 @@ namespace {
 
 constexpr std::int64_t kLoadRetryUs = 20'000;
 
-// The proposer's decoded form about doubles what an entry without payloads takes.
+// Estimates the memory of a cached entry. The encoded entry counts twice, for the decoded form that its
+// proposer keeps.
 std::uint64_t memory_of(const LogEntry& entry) {
   return 512 + entry.bytes + entry.entry.size() + 256 * entry.messages.size();
 }
@@ -30,7 +31,8 @@ Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex firs
   return out;
 }
 
-// Kept on every node, so that a new leader rarely has to read the disk.
+// Every node caches this many bytes of entries that nobody needs yet, so that a new leader rarely has to read
+// the disk.
 constexpr std::uint64_t kCacheBytesMin = 4ULL << 20;
 constexpr std::int64_t kPurgeIntervalUs = 2'000'000;
 constexpr std::int64_t kUnreadableElections = 10;
@@ -59,6 +61,7 @@ void EntryCache::evict(EntryIndex up_to, std::uint64_t bytes_max) {
 std::vector<EntryPtr> EntryReader::read(EntryIndex first, EntryIndex last, std::uint64_t bytes_max) {
   auto& loaded = loaded_->entries;
   while (!loaded.empty() && loaded.front()->index != first) loaded.pop_front();
+
   const EntryIndex cached = source_.cache.first();
   std::vector<EntryPtr> out;
   std::uint64_t bytes = 0;
@@ -70,6 +73,7 @@ std::vector<EntryPtr> EntryReader::read(EntryIndex first, EntryIndex last, std::
     out.push_back(entry);
     if (!loaded.empty()) loaded.pop_front();
   }
+
   if (next <= last)
     load(next,
          EntryIndex{std::min({last.value, cached.value - 1, next.value + source_.bounds.load_entries})});
@@ -108,6 +112,7 @@ void AppendStream::request(const RaftMessage& append, std::uint64_t count) {
 std::optional<RaftMessage> AppendStream::next(const Consensus& consensus) {
   const bool may_send_entries = next_ < end_ && in_flight_bytes_ < window_bytes();
   if (!requested_ && !may_send_entries) return std::nullopt;
+
   RaftMessage append = append_;
   append.index = next_ - 1;
   append.log_term = consensus.term_at(EntryIndex{append.index});
@@ -115,10 +120,12 @@ std::optional<RaftMessage> AppendStream::next(const Consensus& consensus) {
     reset();
     return std::nullopt;
   }
+
   if (may_send_entries)
     append.entries = reader_.read(EntryIndex{next_}, EntryIndex{end_ - 1}, bounds_.append_bytes);
   if (!std::exchange(requested_, false) && append.entries.empty()) return std::nullopt;
   if (append.entries.empty()) return append;
+
   next_ += append.entries.size();
   Sent& sent = in_flight_.emplace_back(Sent{.last = next_ - 1});
   for (const auto& entry : append.entries) sent.bytes += entry->bytes;
@@ -184,7 +191,8 @@ void RaftLog::on_written(std::size_t entries) {
   if (number) events_.on_durable(*number);
 }
 
-// On the writer thread. An entry that Raft has accepted cannot be dropped, unless the node is stopping.
+// Runs on the writer thread. Raft counts on every entry that it has accepted, so a blocked write is retried
+// until it succeeds or the node stops.
 void RaftLog::on_blocked(const Error& cause) {
   if (stopping_) return writer_.discard();
   if (blocked_writes_++ % kBlockedWritesPerLine == 0)
@@ -226,11 +234,12 @@ void RaftLog::deliver(EntryIndex commit) {
        unapplied_.pop_front())
     unapplied_bytes_ -= unapplied_.front().bytes;
 
-  // With a small cache, fewer entries may wait for apply.
+  // The entries that wait for apply stay in memory, so they are also limited to half the size of the cache.
   const Bounds& bounds = context_.settings.bounds;
   const std::uint64_t cached_max =
       std::max(context_.settings.cache_bytes_max / 2, bounds.delivery_bytes.get());
   const std::uint64_t bytes_max = std::min(cached_max, bounds.unapplied_bytes.get());
+
   while (delivered_ < commit && unapplied_bytes_ < bytes_max) {
     auto entries = delivery_reader_.read(EntryIndex{delivered_.value + 1}, commit, bounds.delivery_bytes);
     if (entries.empty()) return;
@@ -255,10 +264,12 @@ void RaftLog::send_appends(const Consensus::Status& status) {
 
 void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   const bool needed_here = first > delivered_;
-  // Reclamation may have removed entries that were purged during the load.
+  // A failed load is harmless if it can be retried, or if its entries were purged meanwhile and so may have
+  // been reclaimed.
   if (status || status.error().code == Errc::busy ||
       (!needed_here && first <= context_.consensus->status().purged))
     return events_.on_loaded();
+
   const std::string what =
       fmt::format("entry {} cannot be read from the logs: {}", first.value, status.error().what);
   if (needed_here) return events_.on_failed({status.error().code, what});
@@ -266,13 +277,15 @@ void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   unreadable_until_us_ = context_.now_us() + kUnreadableElections * context_.settings.election_us;
 }
 
-// Reclamation may remove entries only once the purge point is durable, or a restart would offer them again.
+// The new purge point is saved before purged() shows it to reclamation. After a restart, Raft would otherwise
+// try to send entries that are no longer on the disk.
 void RaftLog::purge(EntryIndex limit) {
   if (context_.now_us() < next_purge_us_) return;
   const auto status = context_.consensus->status();
   const EntryIndex index =
       std::max(status.purged, std::min({limit, status.durable_commit, peers_.purge_floor()}));
   if (index <= purged()) return;
+
   next_purge_us_ = INT64_MAX;
   context_.consensus->purge(index);
   parts_.loader.post([this, index] {

@@ -21,8 +21,7 @@
 
 namespace queen::replica {
 
-// The newest entries of the log, in memory, and readers that load older ones from the disk.
-// Holds the entries from first() to the end of the log. Not thread-safe.
+// The newest entries of the log, from first() to its end, in memory. Not thread-safe.
 class EntryCache {
  public:
   explicit EntryCache(EntryIndex last) : first_{last.value + 1} {}
@@ -53,7 +52,8 @@ class EntryReader {
     const Bounds& bounds;
     Executor& thread;  // the Raft thread
     Executor& loader;  // may block on the disk
-    // A load that began at `first` has ended. After `busy`, it is tried again by the next read().
+    // Called when a load that began at `first` has ended. If it failed with `busy`, the next read() tries
+    // again.
     std::function<void(EntryIndex first, const Status&)> on_loaded;
   };
   explicit EntryReader(const Source& source) : source_(source) {}
@@ -136,7 +136,8 @@ class RaftLog {
   void on_unreachable(NodeId member);
   // Delivers committed entries, sends appends and trims the cache. Call it after every flush.
   void pump();
-  // Purges at intervals. `limit` must not exceed the index of the last durable checkpoint.
+  // Advances the purge point, at most once in two seconds and not beyond `limit`, which must not exceed the
+  // index of the last durable checkpoint.
   void purge(EntryIndex limit);
 
   void set_applied(EntryIndex index) { applied_.store(index.value, std::memory_order_release); }
@@ -187,7 +188,7 @@ class RaftLog {
   std::int64_t unreadable_until_us_ = 0;
 
   std::int64_t next_purge_us_ = 0;
-  std::uint64_t blocked_writes_ = 0;  // writer thread
+  std::uint64_t blocked_writes_ = 0;  // used only on the writer thread
   std::atomic<std::uint64_t> applied_, purged_;
   std::atomic<bool> stopping_{false};
   LogWriter writer_;

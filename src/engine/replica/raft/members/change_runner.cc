@@ -58,8 +58,9 @@ ChangeStep remove_member(const ChangeFacts& facts, NodeId id) {
   return next;
 }
 
-// Promotes first. Then removes the voters that are not live before the others, so that a majority stays live.
-// The leader follows, and the origin goes last, because it drives the change.
+// Returns the next step towards the voters `wanted`. Promotions come first. Voters are then removed in this
+// order: dead ones, so that a majority stays live; other followers; the leader; and last the node that
+// requested the change, because it repeats the request to each new leader.
 ChangeStep reach_voters(const ChangeFacts& facts, const NodeIds& wanted, bool force) {
   const NodeIds current = voters_of(facts.membership);
   if (wanted == current) return MemberChangeResult{};
@@ -70,17 +71,20 @@ ChangeStep reach_voters(const ChangeFacts& facts, const NodeIds& wanted, bool fo
       return refused(ErrorCode::not_a_member, "node {} is not a member; add it as a learner first", id.value);
   for (const NodeIds* voters : {&current, &wanted})
     if (auto refusal = check_quorum(facts, *voters)) return *refusal;
+
   std::vector<NodeId> promoted, removed;
   std::ranges::set_difference(wanted, current, std::back_inserter(promoted));
   std::ranges::set_difference(current, wanted, std::back_inserter(removed));
   for (const NodeId id : promoted)
     if (auto refusal = check_caught_up(facts, id, force)) return *refusal;
+
   if (promoted.empty()) {
     const auto order = [&](NodeId id) {
       return std::tuple(id == facts.origin, id == facts.self, progress_of(facts, id).live);
     };
     return remove_member(facts, *std::ranges::min_element(removed, {}, order));
   }
+
   Membership next = facts.membership;
   std::ranges::find(next.members, promoted.front(), &Member::id)->voter = true;
   return next;
@@ -107,11 +111,13 @@ ChangeStep plan_learner(const MemberChange& change, const ChangeFacts& facts) {
   if (std::ranges::count(facts.membership.members, change.raft_address, &Member::raft_address) > 0)
     return refused(ErrorCode::address_mismatch, "another member has the address {}", change.raft_address);
   if (auto refusal = check_quorum(facts, voters_of(facts.membership))) return *refusal;
+
   if (!facts.candidate) return ProbeCandidate{};
   if (facts.candidate->data_version_max < facts.membership.data_version)
     return refused(ErrorCode::version,
                    "node {} reads data version {} and the cluster uses {}; upgrade it first", id.value,
                    facts.candidate->data_version_max, facts.membership.data_version);
+
   Membership next = facts.membership;
   next.members.insert(std::ranges::lower_bound(next.members, id, {}, &Member::id),
                       {.id = id,
@@ -138,11 +144,13 @@ ChangeStep next_step(const MemberChange& change, const ChangeFacts& facts) {
     return refused(ErrorCode::bad_request, "{} is required; ids start at 1",
                    single ? "one node id" : "a list of node ids");
   if (change.kind == add_learner) return plan_learner(change, facts);
+
   NodeIds voters = change.kind == set_voters ? NodeIds() : voters_of(facts.membership);
   if (change.kind != remove) {
     voters.insert(change.ids.begin(), change.ids.end());
     return reach_voters(facts, voters, change.force);
   }
+
   const NodeId id = change.ids.front();
   if (voters.erase(id) > 0) return reach_voters(facts, voters, false);
   if (facts.membership.find(id) == nullptr) return MemberChangeResult{};
@@ -178,7 +186,8 @@ void ChangeRunner::tick() {
   raise_data_version();
 }
 
-// An open epoch means that every earlier membership entry is committed.
+// Returns true if the leader may take a step. An open epoch shows that every earlier membership entry is
+// committed.
 bool ChangeRunner::ready() const {
   return leadership_.proposing() &&
          leadership_.led_for_us() >= kSettleHeartbeats * context_.settings.heartbeat_us;
@@ -205,6 +214,7 @@ void ChangeRunner::probe_candidate() {
                    fmt::format("node {} does not respond at {}; start it on an empty directory with "
                                "QUEEN_RAFT_JOIN=true and the same QUEEN_RAFT_TOKEN",
                                change.ids.front().value, change.raft_address)});
+
   if (context_.now_us() < running_->next_probe_us) return;
   running_->next_probe_us = context_.now_us() + context_.settings.heartbeat_us;
   context_.links.set_address(change.ids.front(), change.raft_address);
@@ -212,7 +222,8 @@ void ChangeRunner::probe_candidate() {
 }
 
 void ChangeRunner::propose(Membership next) {
-  // A node that was founded without a peer list has no addresses in the membership.
+  // A node that founded its cluster without a peer list has no addresses in the membership. They are filled
+  // in here, because other members will need them.
   const auto& peers = context_.settings.peers;
   const auto listed = std::ranges::find(peers, context_.self(), &Peer::id);
   const auto self = std::ranges::find(next.members, context_.self(), &Member::id);
@@ -220,8 +231,9 @@ void ChangeRunner::propose(Membership next) {
     self->raft_address = listed->raft_address;
     self->http_address = listed->http_address;
   }
+
   next.index = leadership_.end_epoch();
-  // If this is refused, a new epoch begins and the step is planned again.
+  // If Consensus refuses the entry, a new epoch begins and the step is planned again.
   context_.consensus->propose(
       {make_membership_entry(next, context_.consensus->status().term, context_.thread.clock().wall_us())});
 }
@@ -232,9 +244,10 @@ void ChangeRunner::finish(MemberChangeResult result) {
   respond_(std::exchange(running_, std::nullopt)->from, finished_.back());
 }
 
-// Until this entry is in force, messages go to the old directory, so a majority commits it without the
-// member. The member then starts from a snapshot that includes it, and with it all that it had acknowledged
-// before. It can neither vote nor acknowledge until then.
+// Proposes the new directory id of a member that has lost its data. Until the entry is in force, messages are
+// addressed to the old id, so the member can neither vote nor acknowledge, and a majority commits the entry
+// without it. The member then loads a snapshot that includes the entry, and so again has all that it had
+// acknowledged.
 void ChangeRunner::readmit(const Member& wiped) {
   Membership next = context_.membership();
   *std::ranges::find(next.members, wiped.id, &Member::id) = wiped;
@@ -265,7 +278,7 @@ void ChangeRequests::on_response(const ChangeResponse& response) {
     if (call.request.id == response.id && !call.response) call.response = response;
 }
 
-// After a success, waits until this node shows the new membership.
+// Returns true if the call can end. After a success it waits until this node shows the new membership.
 bool ChangeRequests::complete(const Call& call, EntryIndex membership) const {
   if (context_.now_us() >= call.deadline_us) return true;
   return call.response && (!call.response->result.ok() || membership >= call.response->membership);

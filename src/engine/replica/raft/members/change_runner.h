@@ -16,17 +16,17 @@
 
 namespace queen::replica {
 
-// Breaks a membership change into steps of one member each (Ongaro, "Consensus: Bridging Theory and
-// Practice", section 4.1), and refuses changes that would leave the cluster unable to commit.
+// next_step() breaks a membership change into steps of one member each (Ongaro, "Consensus: Bridging Theory
+// and Practice", section 4.1), and refuses changes that would leave the cluster unable to commit.
 
-// What the leader knows.
+// What the leader knows when it plans a step.
 struct ChangeFacts {
   NodeId self;
   Membership membership;
   std::vector<MemberProgress> progress;  // in the order of membership.members
   EntryIndex commit;
   std::uint64_t promote_lag_max = 0;
-  // The response of the node that add_learner names.
+  // The response to the leader's probe of the node that add_learner names.
   struct Candidate {
     std::uint64_t directory_id = 0;
     std::uint32_t data_version_max = 0;
@@ -35,7 +35,7 @@ struct ChangeFacts {
   NodeId origin = {};  // the node that requests the change, and repeats the request to each new leader
 };
 
-struct ProbeCandidate {};      // ChangeFacts::candidate is needed
+struct ProbeCandidate {};      // the leader must first probe the new node, to get ChangeFacts::candidate
 struct TransferLeadership {};  // the next step removes the leader, so another one must carry it out
 // A result ends the change. A membership is the next one to commit; its index is still the old one.
 using ChangeStep = std::variant<MemberChangeResult, Membership, ProbeCandidate, TransferLeadership>;
@@ -90,8 +90,8 @@ class ChangeRequests {
 
   void add(MemberChange change, std::int64_t deadline_mono_us, Done done);
   void on_response(const ChangeResponse& response);
-  // Call it every tick, after the status was published. `leader` is 0 if none is known.
-  // `membership` is the index of the one that the status shows.
+  // Call it every tick, after the status was published. `leader` is 0 if none is known. `membership` is the
+  // index of the membership in the published status.
   void tick(NodeId leader, EntryIndex membership);
   // Completes every request, as its deadline would.
   void fail_all();

@@ -32,18 +32,21 @@ std::uint64_t founding_hash_of(const RaftSettings& settings, const qlog::Layout&
 Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlog::Layout& layout)
     : context_(context) {
   if (!context.membership().members.empty()) return;
-  // Founders are in term 1 until their first entry is durable. A later term was seen in an existing cluster.
-  // If recovery has cut that entry, the node gets it again as a late founder does, and can then repair its
-  // tail.
+
+  // A node without data joins instead of founding if it has seen a term above 1, because founders stay in
+  // term 1 until their first entry is durable. The exception is a node in doubt, whose recovery has cut that
+  // entry. It gets the entry again as a late founder does, and can then repair its tail.
   if (const auto status = context.consensus->status();
       context.settings.join || (status.term > 1 && !status.in_doubt)) {
     context.log.info("this fresh node joins an existing cluster");
     return;
   }
+
   founding_hash_ = founding_hash_of(context.settings, layout);
   founders_[context.self()] = {directory_id, context.settings.data_version_max};
   context.links.set_founding(founding_hash_);
-  // With no other node to ask, it gives the members of a cluster that it founded before time to reach it.
+  // A sole founder has no other node to ask. It waits, so that the members of a cluster that it founded
+  // before losing its directory have time to reach it.
   if (context.settings.peers.size() == 1)
     found_after_us_ = context.now_us() + 2 * context.settings.election_us;
 }
@@ -74,6 +77,7 @@ void Discovery::tick(std::int64_t leader_silence_us) {
   if (context_.now_us() < next_probe_us_) return;
   next_probe_us_ =
       context_.now_us() + (founding() ? context_.settings.heartbeat_us : context_.settings.election_us / 2);
+
   std::set<NodeId> others;
   for (const Member& member : context_.membership().members) others.insert(member.id);
   if (founding())
@@ -85,6 +89,7 @@ void Discovery::tick(std::int64_t leader_silence_us) {
 void Discovery::on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max) {
   const Member* listed = info.membership.find(context_.self());
   if (listed == nullptr && info.membership.index > newest_membership().index) without_self_ = info.membership;
+
   if (!founding() || taken_ || std::ranges::count(context_.settings.peers, from, &Peer::id) == 0) return;
   if (info.membership.members.empty()) {
     if (info.directory_id != 0) founders_[from] = {info.directory_id, data_version_max};
@@ -106,7 +111,8 @@ std::optional<Membership> Discovery::take_founding_membership() {
   return adopted_ ? *adopted_ : founding_membership();
 }
 
-// Every founder computes the same bytes. If two have seen different directories, their cluster ids differ.
+// Returns the membership of entry 1, for which every founder computes the same bytes. Founders that have seen
+// different directories get different cluster ids, so their clusters never mix.
 Membership Discovery::founding_membership() const {
   Membership out{EntryIndex{1}, founding_hash_, context_.settings.data_version_max, {}};
   for (const Peer& peer : founders_of(context_.settings)) {
@@ -116,7 +122,8 @@ Membership Discovery::founding_membership() const {
   }
   const Bytes bytes = encode_membership(out);
   out.cluster_id = xxh3_64(bytes) | 1;
-  // Clients see the cluster id. It cannot reveal several directory ids, but it might reveal a single one.
+  // The marker must be secret, and clients see the cluster id, which is a hash of the directory ids. A single
+  // directory id might be computed back from that hash, so a sole founder draws a random marker.
   if (out.data_version >= machine::kKafkaStorageVersion)
     out.marker = qlog::marker_from(out.members.size() == 1 ? context_.random.secret() : xxh3_64(bytes, 1));
   return out;
@@ -134,7 +141,8 @@ std::string Discovery::missing_founders() const {
   return fmt::format("{}", fmt::join(ids, ", "));
 }
 
-// Responses go to the listed address, so a node that is elsewhere cannot tell that the others are running.
+// Returns advice for a node that hears from no other. The others respond to its listed address, so if that is
+// wrong, they seem to be down.
 std::string Discovery::address_advice() const {
   const auto& peers = context_.settings.peers;
   std::string address;
@@ -165,6 +173,7 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
   const Membership& membership = context_.membership();
   const Member* self = membership.find(context_.self());
   const bool empty = membership.members.empty();
+
   const bool lost_directory = self != nullptr ? self->directory_id != directory_id
                                               : empty && context_.now_us() < other_directory_until_us_;
   if (lost_directory)
@@ -172,6 +181,7 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
         Problem::other_directory,
         "this node has lost data that it acknowledged; it copies the data from the leader once a majority "
         "of the voters is running without it"};
+
   if (founding() && context_.now_us() < other_cluster_until_us_)
     return {Problem::other_cluster,
             "another node has a different QUEEN_RAFT_PEERS, QUEEN_QLOG_SHARDS or "
@@ -180,6 +190,7 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
   if (founding())
     return {Problem::founding, "a new cluster needs every node of QUEEN_RAFT_PEERS to be up; waiting for: " +
                                    missing_founders() + (contact_.any ? "" : "; " + address_advice())};
+
   if (empty)
     return {Problem::joining,
             "this node has no data yet; it receives a snapshot once the leader has it as a member, so add it "

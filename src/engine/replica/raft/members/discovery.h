@@ -25,7 +25,7 @@ class Discovery {
   void on_other_directory();
   // A message was refused because its sender belongs to another cluster.
   void on_other_cluster(NodeId from);
-  // Any other message was received.
+  // A message of this cluster was received for this data directory.
   void on_heard(NodeId from);
   void on_leader_heard() { without_self_ = {}; }
   // Returns the membership in force, or a newer one that has removed this node.
@@ -54,12 +54,12 @@ class Discovery {
   std::map<NodeId, Founder> founders_;  // the nodes of the peer list that have responded
   std::optional<Membership> adopted_;   // the first membership, as another founder wrote it
   bool taken_ = false;
-  Membership without_self_;  // the newest that another node has reported and that lacks this node
+  Membership without_self_;  // the newest membership without this node that another node has reported
   std::int64_t found_after_us_ = 0;
   std::int64_t next_probe_us_ = 0, other_directory_until_us_ = 0, other_cluster_until_us_ = 0;
   struct {
     bool any = false;         // a message has been received since startup
-    bool leaderless = false;  // for longer than elections take
+    bool leaderless = false;  // no leader has been heard for longer than elections take
     NodeId in_other_cluster;  // a member whose last message was refused; 0 = none
   } contact_;
 };

@@ -1,8 +1,10 @@
-// Limits what a node keeps only for learners, so that it does not bring the volume to its disk limit.
+// Limits the log entries that a node keeps only for learners, so that they do not fill the volume up to its
+// disk limit.
 //
-// Each time the room below the disk limit shrinks by a quarter, the entries up to the previous such time are
-// given up. A learner thus takes less than half of the room. A fixed threshold would keep nothing on a volume
-// that stays above it, and no learner could catch up there.
+// The room is the free space below that limit. Each time the room has shrunk by a quarter, the node gives up
+// the entries that were committed when it had last done so. The entries kept for a learner thus take less
+// than half of the room. With a fixed threshold instead, a volume that stays above it would keep nothing, and
+// no learner could ever catch up.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +16,7 @@ namespace queen::replica {
 
 class LearnerHold {
  public:
-  // Records the room, which has any unit and is not negative, and the commit index at that time.
+  // Records the current room, in any unit and not negative, and the current commit index.
   void measure(double room, EntryIndex commit) {
     room_max_ = std::max(room_max_, room);
     if (room >= 0.75 * room_max_) return;
@@ -26,11 +28,11 @@ class LearnerHold {
     given_up_ = std::min(given_up_, snapshot);
     next_ = std::min(next_, snapshot);
   }
-  // No entry up to here is kept for a learner, nor a snapshot that ends before it.
+  // No entry up to this index is kept for a learner, and neither is a snapshot that ends before it.
   EntryIndex given_up() const { return given_up_; }
 
  private:
-  double room_max_ = 0;  // since it last shrank by a quarter
+  double room_max_ = 0;  // the most room since it last shrank by a quarter
   EntryIndex given_up_, next_;
 };
 

@@ -21,7 +21,8 @@ void MemberLag::measure(LeaderView& view, std::int64_t now_us) {
   }
 }
 
-// The gaps that remain grow with their age, so ten years leave fewer than 1,000.
+// Drops samples, so that the gap between two of them is about a sixteenth of their age. Even ten years then
+// leave fewer than 1,000 samples.
 void MemberLag::thin_out(std::int64_t now_us) {
   std::size_t kept = 1;
   for (std::size_t i = 1; i < commits_.size(); ++i) {

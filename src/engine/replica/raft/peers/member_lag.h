@@ -8,8 +8,8 @@
 
 namespace queen::replica {
 
-// An entry's age counts from when this node learned that it was committed, and so at most from its start. A
-// long lag may be overstated by a tenth. Not thread-safe.
+// An entry's age counts from when this node learned that it was committed, so no age exceeds the node's
+// uptime. A long lag may be overstated by a tenth. Not thread-safe.
 class MemberLag {
  public:
   // Sets MemberProgress::lag_us of every member. Call it every tick. `now_us` is monotonic.

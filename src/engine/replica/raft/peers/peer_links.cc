@@ -43,18 +43,21 @@ bool PeerLinks::send(NodeId to, PeerMessage::Body body, std::uint64_t to_directo
 }
 
 Status PeerLinks::accept(NodeId from, PeerMessage& message) const {
-  // A cluster that was founded with such a node would have its data version.
+  // A node from before release 0.1 is refused: a cluster founded with it would get a data version that this
+  // build cannot read.
   if (message.data_version_max < machine::kDataVersionMin)
     return Error{
         Errc::invalid,
         fmt::format("node {} reads data version {} and this build needs {}: upgrade it to release 0.1",
                     from.value, message.data_version_max, machine::kDataVersionMin)};
+
   if (const std::uint64_t own = cluster_id_; own != 0 && message.cluster_id != 0 && message.cluster_id != own)
     return Error{
         Errc::conflict,
         fmt::format("other_cluster: node {} belongs to cluster {:016x} and node {} to {:016x}; empty "
                     "the directory of the wrong one and add it as a new member",
                     from.value, message.cluster_id, settings_.self.value, own)};
+
   const auto* probe = std::get_if<Probe>(&message.body);
   if (const std::uint64_t own = founding_;
       own != 0 && probe != nullptr && probe->founding != 0 && probe->founding != own)
@@ -63,6 +66,7 @@ Status PeerLinks::accept(NodeId from, PeerMessage& message) const {
                              "QUEEN_QLOG_SHARDS or QUEEN_QLOG_LANES; use the same on all nodes, and empty "
                              "the directory of a node whose shards or lanes change",
                              from.value, settings_.self.value)};
+
   if (auto* raft = std::get_if<RaftMessage>(&message.body)) {
     raft->from = from;
     raft->to = settings_.self;

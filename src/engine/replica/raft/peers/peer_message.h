@@ -23,8 +23,8 @@ BOOST_DESCRIBE_STRUCT(Probe, (), (founding, nonce))
 struct ReplicaInfo {
   std::uint64_t directory_id = 0;
   Membership membership;  // the one in force on the sender
-  // Probe::nonce, or the directory id that a refused heartbeat was addressed to. A ReplicaInfo may arrive
-  // after its sender has been replaced by a node with the same id.
+  // Probe::nonce, or the directory id that a refused heartbeat was addressed to. It lets the receiver ignore
+  // a late ReplicaInfo from a node that has since been replaced by another with the same id.
   std::uint64_t responds_to = 0;
 };
 BOOST_DESCRIBE_STRUCT(ReplicaInfo, (), (directory_id, membership, responds_to))
@@ -53,7 +53,7 @@ BOOST_DESCRIBE_STRUCT(ChangeRequest, (), (id, timeout_us, change))
 struct ChangeResponse {
   std::uint64_t id = 0;
   MemberChangeResult result;
-  EntryIndex membership;  // the one in force on the leader afterwards
+  EntryIndex membership;  // the index of the membership in force on the leader afterwards
 };
 BOOST_DESCRIBE_STRUCT(ChangeResponse, (), (id, result, membership))
 
@@ -67,7 +67,8 @@ struct BrokerData {
 };
 BOOST_DESCRIBE_STRUCT(BrokerData, (), (bytes))
 
-// What speaks against a member as the leader. It repeats this to the leader for as long as any field is set.
+// The reasons why a member should not lead. The member repeats them to the leader for as long as any field is
+// set.
 struct Trouble {
   bool faulty = false;       // its disk is stalled, or has damage that is not repaired yet
   bool volume_full = false;  // above the disk limit
@@ -83,7 +84,7 @@ struct RecordRequest {
 };
 BOOST_DESCRIBE_STRUCT(RecordRequest, (), (id, log, first_seq, last_seq))
 struct RecordResponse {
-  std::uint64_t id = 0, first_seq = 0;  // of the request
+  std::uint64_t id = 0, first_seq = 0;  // copied from the request
   EntryIndex committed;                 // what the sender had applied before it read the records
   qlog::RecordRange range;
 };

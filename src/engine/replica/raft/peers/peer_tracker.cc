@@ -22,17 +22,20 @@ std::optional<std::int64_t> reached_by_majority(std::vector<std::int64_t> values
 void PeerTracker::heard(NodeId from, const PeerMessage& message) {
   const auto found = peers_.find(from);
   Tracked* peer = found == peers_.end() ? nullptr : &found->second;
+
   if (const auto* view = std::get_if<LeaderView>(&message.body)) {
     if (view->term < context_.consensus->status().term) return;
     remember(*view);
   }
   if (const auto* raft = std::get_if<RaftMessage>(&message.body)) heard_raft(peer, *raft);
+
   if (peer == nullptr) return;
   if (const auto* info = std::get_if<ReplicaInfo>(&message.body)) heard_info(from, *peer, *info);
   if (const auto* trouble = std::get_if<Trouble>(&message.body)) {
     peer->reported.trouble = *trouble;
     peer->reported.trouble_until_us = context_.now_us() + context_.settings.election_us;
   }
+
   peer->clock_offset_us = message.wall_us - context_.now_us();
   peer->data_version_max = message.data_version_max;
   peer->phase = message.phase;
@@ -64,7 +67,8 @@ void PeerTracker::heard_raft(Tracked* peer, const RaftMessage& message) {
   peer->other_directory = 0;
 }
 
-// Only a node that lacks the directory responds to its id.
+// Notices that a member has lost its directory. Only such a member sends a ReplicaInfo in response to its
+// listed directory id.
 void PeerTracker::heard_info(NodeId from, Tracked& peer, const ReplicaInfo& info) {
   if (info.responds_to != peer.directory_id) return;
   peer.other_directory = info.directory_id;
@@ -84,9 +88,9 @@ void PeerTracker::on_elected() {
   }
 }
 
-// A member whose disk hangs still answers heartbeats. A learner that falls ever further behind would fill the
-// voters' disks, so it advances only by gaining on the leader, or by getting all that it lacked the last
-// time.
+// Only new entries count as progress, because a member whose disk hangs still answers heartbeats. A learner
+// must also gain on the leader, or get all that it lacked when it last advanced: keeping the log for one that
+// falls ever further behind would fill the voters' disks.
 void PeerTracker::track_progress() {
   const EntryIndex commit = context_.consensus->status().commit;
   for (auto& [id, peer] : peers_) {
@@ -94,6 +98,7 @@ void PeerTracker::track_progress() {
     const std::uint64_t lacks = commit.value - std::min(commit, matched).value;
     const bool keeps_up =
         context_.membership().is_voter(id) || lacks < peer.progress.lacked || matched >= peer.progress.commit;
+
     const bool grew = matched > peer.progress.matched;
     peer.progress.matched = matched;
     if (grew && keeps_up)
@@ -123,7 +128,8 @@ void PeerTracker::on_membership() {
   tracking_ = true;
 }
 
-// A member starts from a snapshot that includes the entry that added it, and its predecessor never had that.
+// A member starts from a snapshot that includes the entry that added it. An acknowledgment of a lower index
+// must therefore come from its predecessor, which never had that entry.
 bool PeerTracker::is_from_predecessor(NodeId from, const PeerMessage& message) const {
   const auto* raft = std::get_if<RaftMessage>(&message.body);
   if (raft == nullptr || raft->kind != RaftMessage::Kind::append_response || raft->reject) return false;
@@ -175,7 +181,8 @@ bool PeerTracker::responded_within(const Tracked& peer, std::int64_t us) const {
   return peer.acknowledged_us && peer.other_directory == 0 && context_.now_us() - *peer.acknowledged_us < us;
 }
 
-// A majority voted for this node just before `since_us`.
+// Returns the time since this leader last heard from a majority. A voter that has not responded yet counts as
+// heard at `since_us`, because a majority had just voted for this node then.
 std::int64_t PeerTracker::quorum_age_us() const {
   std::vector<std::int64_t> heard = {context_.now_us()};
   for (const auto& [id, peer] : peers_)
@@ -187,6 +194,7 @@ std::int64_t PeerTracker::quorum_age_us() const {
 LeaderView PeerTracker::own_view() const {
   const auto status = context_.consensus->status();
   LeaderView view{status.term, status.last, status.commit, purge_floor(), quorum_age_us(), {}};
+
   for (const Member& member : context_.membership().members) {
     if (member.id == context_.self()) {
       view.progress.push_back({.id = member.id, .matched = status.durable, .last_ack_us = 0, .live = true});
@@ -225,6 +233,10 @@ EntryIndex PeerTracker::purge_floor() const {
   if (!status.leads) return follower_purge_floor();
   const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
   EntryIndex floor = status.commit;
+
+  // The entries that a member lacks are kept, but only the last `log_keep` of them if the member has stalled
+  // for `purge_hold_us`, or is a learner while a voter lacks space. Nothing is kept for such a learner if it
+  // stalls too.
   for (const auto& [id, peer] : peers_) {
     const bool learner = !context_.membership().is_voter(id);
     const bool urgent = learner && context_.voter_lacks_space;

@@ -14,7 +14,7 @@ class PeerTracker {
 
   // Records a message that is addressed to this data directory.
   void heard(NodeId from, const PeerMessage& message);
-  // Returns true for a late acknowledgment from an earlier member that had the same id.
+  // Returns true for a late acknowledgment from an earlier member with the same node id.
   bool is_from_predecessor(NodeId from, const PeerMessage& message) const;
   // Returns the entry that added `member` or gave it its directory, or 0 if that was before startup. The
   // member must start from a snapshot that includes it.
@@ -49,7 +49,8 @@ class PeerTracker {
   bool any_draining() const;
   // Returns what a member has recently reported.
   Trouble trouble_of(NodeId member) const;
-  // Returns a member that has responded from another data directory than its own, with the id of that one.
+  // Returns a member that has responded from another data directory than the membership lists. The result has
+  // the id of the new directory.
   std::optional<Member> wiped_member() const;
   // The other voters that have recently said that they are in doubt, and those that have said nothing.
   struct Electorate {
@@ -58,7 +59,7 @@ class PeerTracker {
   Electorate electorate() const;
   // Returns the highest index that no member needs from the log.
   EntryIndex purge_floor() const;
-  // Returns the highest index that no member that is being replicated to needs in memory.
+  // Returns the highest index that every responding member already has, so that the cache need not keep it.
   EntryIndex cache_floor() const;
   // Returns the highest data version that all members can read, or 0 unless all are live.
   std::uint32_t common_data_version() const;
@@ -73,14 +74,14 @@ class PeerTracker {
     std::optional<std::int64_t> acknowledged_us;
     std::optional<std::int64_t> clock_offset_us;
     std::uint32_t data_version_max = 0;
-    std::uint64_t other_directory = 0;  // the id that it has shown in place of `directory_id`
+    std::uint64_t other_directory = 0;  // the id that the member has shown in place of `directory_id`, or 0
     Phase phase = Phase::running;
     std::int64_t heard_us = INT64_MIN / 2;
     struct {
       EntryIndex matched;
-      std::int64_t at_us = 0;    // when it last advanced, or responded and lacked nothing
-      EntryIndex commit{};       // when it last advanced
-      std::uint64_t lacked = 0;  // entries, at that time
+      std::int64_t at_us = 0;    // when the member last advanced, or responded and lacked nothing
+      EntryIndex commit{};       // the commit index when the member last advanced
+      std::uint64_t lacked = 0;  // how many committed entries it lacked then
     } progress;
     struct {
       Trouble trouble;

@@ -9,15 +9,17 @@
 namespace queen::replica {
 namespace {
 
-// Requests are repeated once per election timeout, until no page has arrived for this many.
+// Requests are repeated once per election timeout. An attempt fails after this many rounds without a
+// response.
 constexpr int kSilentRoundsMax = 10;
-// After a failure the pause is half an election timeout, and doubles up to this often.
+// The pause after a failed attempt starts at half an election timeout, and doubles at most this many times.
 constexpr int kPauseDoublingsMax = 6;
-// Further messages are dropped, and the request is repeated.
+// The most messages that may wait for the executor. Further ones are dropped, and the requester asks again.
 constexpr std::size_t kRepairMessagesMax = 16;
 
 constexpr std::int64_t kBootRepairElections = 30;
-// A peer that is damaged nearby may be able to help once it has repaired itself.
+// A boot repair gives up after this many refused attempts for each file. It tries several times, because a
+// member with damage in the same range may be able to help once it has repaired itself.
 constexpr std::size_t kRefusalsPerFileMax = 4;
 
 }  // namespace
@@ -45,12 +47,14 @@ void LogRepair::begin_attempt() {
   INVARIANT(!attempt_, "a repair begins while {} is being repaired", attempt_->hole.path);
   const File file = waiting_.front();
   waiting_.pop_front();
+
   auto hole = replica_.find_hole(file);
   if (!hole) return postpone(file, hole.error().what);
   if (!*hole) {
     queued_.erase(file);
     return schedule_next(0);
   }
+
   const Membership membership = replica_.membership();
   if (membership.members.size() < 2) return postpone(file, "there is no other member");
   attempt_ = Attempt{parts_.random.next(), file, std::move(**hole), {}};
@@ -82,10 +86,12 @@ bool LogRepair::receive(NodeId from, PeerMessage& message) {
   if (!std::holds_alternative<RecordRequest>(body) && !std::holds_alternative<RecordResponse>(body) &&
       !std::holds_alternative<TailRequest>(body))
     return false;
+
   if (queued_messages_.fetch_add(1) >= kRepairMessagesMax) {
     --queued_messages_;
     return true;
   }
+
   parts_.executor.post([this, from, received = std::move(body)] {
     --queued_messages_;
     if (const auto* wanted = std::get_if<RecordRequest>(&received)) return on_request(from, *wanted);
@@ -96,6 +102,7 @@ bool LogRepair::receive(NodeId from, PeerMessage& message) {
 }
 
 void LogRepair::on_request(NodeId from, const RecordRequest& request) {
+  // The applied index is read first, so that the records up to it were committed when they were read.
   const EntryIndex applied = replica_.applied();
   auto range = replica_.read_records(request);
   if (!range) {
@@ -105,7 +112,8 @@ void LogRepair::on_request(NodeId from, const RecordRequest& request) {
   parts_.links.send(from, RecordResponse{request.id, request.first_seq, applied, std::move(*range)});
 }
 
-// A partial response would be taken for all that this node has, so a failure sends none.
+// After a failed read nothing is sent, because the requester would take a partial response for all that this
+// node has. Nor is a page sent if the log has changed during the read.
 void LogRepair::on_request(NodeId from, const TailRequest& request) {
   const std::uint64_t version = replica_.tail_version();
   if (version == 0) return;
@@ -119,11 +127,13 @@ void LogRepair::on_response(NodeId from, const RecordResponse& response) {
   if (!attempt_ || attempt_->id != response.id) return;
   const auto found = attempt_->downloads.find(from);
   if (found == attempt_->downloads.end() || found->second.next_seq != response.first_seq) return;
+
   Download& download = found->second;
   attempt_->silent_rounds = 0;
   download.committed = std::min(download.committed, response.committed);
   download.range.records += response.range.records;
   download.range.intact = download.range.intact && response.range.intact;
+
   if (response.range.next_seq <= download.next_seq)
     return fill(from, attempt_->downloads.extract(found).mapped());
   download.next_seq = response.range.next_seq;
@@ -141,6 +151,7 @@ void LogRepair::fill(NodeId from, const Download& download) {
         attempt_->file,
         fmt::format("{} byte {}: no other member has an intact copy of the records", hole.path, hole.begin));
   }
+
   parts_.log.warn("log_repaired", {{"file", hole.path},
                                    {"position", hole.begin},
                                    {"first_index", hole.first_seq},
@@ -154,7 +165,8 @@ void LogRepair::fill(NodeId from, const Download& download) {
   schedule_next(0);
 }
 
-// The other files go first, because a peer may need one of them before it can repair itself.
+// Ends a failed attempt, and queues its file last. A member may need one of the other files to repair itself
+// before it can help with this one.
 void LogRepair::postpone(File file, const std::string& reason) {
   if (std::exchange(failures_.reason, reason) != reason)
     parts_.log.error("log_not_repaired", {{"reason", reason}});
@@ -168,6 +180,7 @@ Result<std::unique_ptr<BootRepair>> BootRepair::start(Parts parts) {
   Membership membership = checkpoint_membership(parts.store);
   if (parts.directory.settings.transport == nullptr || membership.members.size() < 2)
     return Error{Errc::not_found, "no other member can repair this node"};
+
   const auto suspects = qlog::suspect_files(parts.directory.disk, parts.logs, parts.durable);
   if (!suspects) return suspects.error();
   Extents extents;
@@ -176,6 +189,7 @@ Result<std::unique_ptr<BootRepair>> BootRepair::start(Parts parts) {
     if (!hole) return hole.error();
     if (*hole) extents[{extent.log, extent.file_id}] = extent;
   }
+
   if (extents.empty()) return Error{Errc::not_found, "no record is damaged"};
   return std::unique_ptr<BootRepair>(
       new BootRepair(std::move(parts), std::move(membership), std::move(extents)));
@@ -191,6 +205,7 @@ BootRepair::BootRepair(Parts parts, Membership membership, Extents extents)
   parts_.directory.log.warn(
       "log_repair", {{"files", extents_.size()},
                      {"reason", "this node starts once the other members have sent the damaged records"}});
+
   links_.set_membership(membership_);
   parts_.directory.settings.transport->start(
       {[this](NodeId from, peer::Channel, Bytes bytes) { return on_message(from, std::move(bytes)); },
@@ -217,7 +232,8 @@ LogRepair::Replica BootRepair::repaired_replica() {
           .tail_version = [version = parts_.random.next() | 1] { return version; }};
 }
 
-// Once a hole without an end is filled, nothing may show that entries after the checkpoint were lost too.
+// A hole without a known end may also have swallowed entries after the checkpoint. Once it is filled, nothing
+// would show that loss, so the doubt is recorded first.
 Result<std::optional<qlog::Hole>> BootRepair::find_hole(LogRepair::File file) {
   const qlog::FileExtent& extent = extents_.at(file);
   auto hole = qlog::find_hole(parts_.directory.disk, parts_.logs.directory, extent);
@@ -248,11 +264,13 @@ void BootRepair::watch(std::uint64_t holes_filled, std::int64_t deadline_us) {
   const std::int64_t now_us = parts_.executor.clock().mono_us();
   if (holes_filled != repair_.holes_filled())
     deadline_us = now_us + kBootRepairElections * parts_.directory.settings.election_us;
+
   const std::size_t files = repair_.files_left();
   const bool refused = repair_.failures().refused >= kRefusalsPerFileMax * files;
   if (files > 0 && now_us < deadline_us && !refused)
     return parts_.executor.post_after(
         kTickUs, [this, filled = repair_.holes_filled(), deadline_us] { watch(filled, deadline_us); });
+
   const MutexLock lock(mutex_);
   result_ = files == 0 ? Status()
                        : Error{now_us < deadline_us ? Errc::corrupt : Errc::busy, repair_.failures().reason};

@@ -1,6 +1,24 @@
-// Fills the holes in this node's log files with records from the other members, and serves theirs. It needs
-// no leader, because only committed records are repaired. See qlog/repair/hole.h. It also serves the tail
-// repairs of the others; see tail_repair.h.
+// Fills the holes in this replica's log files with records from the other members, and serves their repairs,
+// including their tail repairs (tail_repair.h). See qlog/repair/hole.h, and "Damage" in
+// docs/internals/cluster.md.
+//
+// A hole is a range of a file in which committed records are unreadable. Raft cannot help, because it only
+// appends, and truncating at the hole would give up acknowledged entries. But the committed records of a log
+// are the same on every member, and in the same order. So the repair needs no leader, and works even if every
+// member is damaged, as long as each record is intact somewhere.
+//
+//   this replica   40 41 ?? ?? 44      asks all other members for the records from 41 to 44
+//   member 2       40 41 42 ?? 44      does not suffice, so nothing is written
+//   member 3       40 41 42 43 44      fills the hole in place
+//
+// The danger is a member that has other records at those indexes, from an entry that a deposed leader never
+// committed. The rule is that a record is used only if its sender had applied the entry before it read the
+// record, or if the terms show that it belongs to this replica's entry. A response therefore carries the
+// sender's applied index, and a download of several pages uses the lowest.
+//
+// Only the hole is written, so a crash leaves a smaller hole. One file is repaired at a time. If no member
+// can help, the file goes to the back of the queue and is tried again later, because the other members may
+// first need to repair themselves.
 #pragma once
 
 #include <atomic>
@@ -28,12 +46,12 @@ class LogRepair {
     std::uint32_t id = 0;
     auto operator<=>(const File&) const = default;
   };
-  // The replica whose files are repaired. Called on the executor.
+  // Access to the replica whose files are repaired. The functions are called on the executor.
   struct Replica {
     std::function<Result<std::optional<qlog::Hole>>(File)> find_hole;
     std::function<Result<qlog::RecordRange>(const RecordRequest&)> read_records;
     std::function<EntryIndex()> applied;
-    std::function<std::uint64_t(EntryIndex)> term_at;  // of an applied entry
+    std::function<std::uint64_t(EntryIndex)> term_at;  // returns the term of an applied entry
     std::function<Membership()> membership;
     TailReader tail;
     std::function<std::uint64_t()> tail_version;  // see TailResponse; 0 = do not respond now
@@ -51,15 +69,15 @@ class LogRepair {
   // Reads the file, and keeps repairing it until it has no hole. `urgent` files go first.
   enum class Urgent : bool { no, yes };
   void examine(File file, Urgent urgent);
-  // Takes the message and returns true if it belongs to a repair. Thread-safe.
+  // Returns true, and moves from `message`, if it belongs to a repair. Thread-safe.
   bool receive(NodeId from, PeerMessage& message);
 
   // Returns the number of files that may still have a hole.
   std::size_t files_left() const { return queued_.size(); }
-  // The attempts since the last repair that have failed although every other member responded.
+  // Describes the failed attempts since a hole was last filled.
   struct Failures {
-    std::size_t refused = 0;
-    std::string reason;  // of the last failure of any kind
+    std::size_t refused = 0;  // the attempts that failed although every other member responded
+    std::string reason;       // of the last failure of any kind
   };
   const Failures& failures() const { return failures_; }
   std::uint64_t holes_filled() const { return holes_filled_; }
@@ -91,7 +109,7 @@ class LogRepair {
   Parts parts_;
   const Replica replica_;
   std::deque<File> waiting_;
-  std::set<File> queued_;  // those that wait, and that of the attempt
+  std::set<File> queued_;  // the files in `waiting_`, and the file of `attempt_`
   std::optional<Attempt> attempt_;
   bool scheduled_ = false;
   int pause_doublings_ = 0;
@@ -100,8 +118,8 @@ class LogRepair {
   std::atomic<std::size_t> queued_messages_{0};
 };
 
-// Repairs the logs of a member that recovery has refused. Meanwhile it serves the repairs of the others,
-// which may be in the same situation, and takes no other part in the cluster.
+// Repairs the logs of a member whose recovery has refused to start because of damage. Meanwhile it serves the
+// repairs of the others, which may be in the same situation, and takes no other part in the cluster.
 class BootRepair {
  public:
   // The references outlive it. `store` holds the checkpoint, and `durable` describes it.

@@ -43,11 +43,13 @@ void TailPool::add(NodeId node, const qlog::TailPage& page) {
             next_);
 }
 
-// The first entry of a term has no messages, so an entry that has some is of its predecessor's term.
+// A message record does not name its own term, only that of the previous entry. The two are equal, because
+// the first entry of a term has no messages.
 void TailPool::add(LogId log, const qlog::Record& record, Cut* own) {
   const std::uint64_t previous = record.stamp.previous_term;
   const EntryId id{record.is_part() ? record.term() : previous, record.seq};
   if (id.term < previous || id.index == 0) return;
+
   note({previous, id.index - 1}, own);
   note(id, own);
   if (id.term != previous) terms_[id.term].previous = previous;
@@ -55,6 +57,7 @@ void TailPool::add(LogId log, const qlog::Record& record, Cut* own) {
     own->last_parts[log] = record.is_part() ? id.index : 0;
     last_cut_index_ = std::max(last_cut_index_, id.index);
   }
+
   if (id.index > window_end_) return;
   const auto [copy, added] =
       copies_.try_emplace({id.index, id.term, record.kind, log, record.pid, record.base_offset});
@@ -82,8 +85,8 @@ void TailPool::shrink_window() {
   }
 }
 
-// Returns the entry before the first of `term`, or {} if it is unknown. A term has one leader, so that is the
-// same entry in every log.
+// Returns the entry before the first entry of `term`, or {} if it is unknown. A term has one leader, so that
+// entry is the same in every log.
 EntryId TailPool::before_term(std::uint64_t term) const {
   const auto found = terms_.find(term);
   if (found == terms_.end() || found->second.previous == 0) return {};
@@ -114,7 +117,8 @@ EntryId TailPool::newest_own(EntryId last) const {
   return cuts_.empty() ? last : newest_of(cuts_.begin()->second.ends, last);
 }
 
-// A crash during a repair leaves a last cut that is only the beginning of an earlier one.
+// Uses the longest cut that continues the last one. After a crash during a repair, the last cut may hold only
+// the beginning of an earlier cut.
 std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   EntryId longest;
   for (const auto& [number, cut] : cuts_)
@@ -122,7 +126,7 @@ std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   return term_at(index, longest);
 }
 
-// Returns null if a record is missing.
+// Puts an entry together from its records. Returns null if one is missing, or they do not fit together.
 EntryPtr TailPool::assemble(EntryId id) const {
   const qlog::Record* whole = nullptr;
   std::set<LogId> touched;
@@ -136,6 +140,7 @@ EntryPtr TailPool::assemble(EntryId id) const {
     if (whole != nullptr && is_part_of(record, *whole)) touched.insert(copy.log);
   }
   if (whole == nullptr) return nullptr;
+
   const qlog::Record& part = *whole;
   const auto appends = machine::appends_of(part.body);
   if (!appends) return nullptr;
@@ -144,6 +149,7 @@ EntryPtr TailPool::assemble(EntryId id) const {
   entry->term = id.term;
   entry->now_us = part.created_at;
   entry->entry = part.body;
+
   for (const machine::AppendRef& append : *appends) {
     const auto found = messages.find({append.pid.value, append.base_offset});
     if (found == messages.end()) return nullptr;
@@ -153,6 +159,7 @@ EntryPtr TailPool::assemble(EntryId id) const {
     entry->owned.push_back(body);
     touched.insert(log);
   }
+
   entry->touched.assign(touched.begin(), touched.end());
   if (touched.size() != part.copies() || !is_writable(*entry) || !describe(*entry)) return nullptr;
   return entry;

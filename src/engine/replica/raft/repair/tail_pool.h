@@ -22,8 +22,8 @@ struct EntryId {
   auto operator<=>(const EntryId&) const = default;
 };
 
-// Knows the terms of all that it is given, but holds the records, each once, only for a window of the lowest
-// indexes. Does no I/O. Use it on one thread.
+// Notes the terms of all records that it is given. It keeps the records themselves, each once, only for a
+// window of the lowest indexes. Does no I/O. Use it on one thread.
 class TailPool {
  public:
   // The window takes about `bytes_max` of memory at most, but always includes the entry `next`.
@@ -38,10 +38,11 @@ class TailPool {
   // Returns the last index of the window, or UINT64_MAX if all records fit.
   std::uint64_t window_end() const { return window_end_; }
 
-  // These return the newest entry whose log is known to contain `last`, or `last`. It may be incomplete.
-  // Of this node's last cut. An earlier cut may have a higher term, yet be overwritten.
+  // The next two functions return the newest entry whose log is known to contain `last`, or else `last`.
+  // Records of that entry may be missing. newest_own() considers only this node's last cut, because an
+  // earlier cut may hold entries of a higher term that a leader has since overwritten.
   EntryId newest_own(EntryId last) const;
-  // Of all records.
+  // Considers the records of all nodes.
   EntryId newest(EntryId last) const { return newest_of(ends_, last); }
 
   // Returns the entries that follow `last` in the log that ends with `goal`, up to the first that is
@@ -49,22 +50,24 @@ class TailPool {
   std::vector<EntryPtr> entries_after(EntryId last, EntryId goal) const;
   // Returns the term at `index` in the log that this node has cut, or 0 if it is unknown.
   std::uint64_t own_term_at(std::uint64_t index) const;
-  // Returns the last entry of this node's cut number `number`, if all its entries are complete, and each of
-  // its logs ends with the intact last record that they have there. The damage then cannot hide further
-  // entries.
+  // Returns the last entry of this node's cut `number`, if the damage cannot hide further entries. That is so
+  // if all entries of the cut are complete, and each of its logs ends with an intact record that is the last
+  // that these entries wrote to that log.
   std::optional<EntryId> proven_end(std::uint64_t number) const;
 
  private:
-  // For each term, the highest index that is known to have it.
+  // For each term, the highest index that is known to have that term.
   using Ends = std::map<std::uint64_t, std::uint64_t, std::greater<>>;
   struct Term {
-    std::uint64_t first = UINT64_MAX;  // the lowest index that is known to have it
-    std::uint64_t previous = 0;        // the term before that; 0 unless its first entry was found
+    std::uint64_t first = UINT64_MAX;  // the lowest index that is known to have this term
+    // the term of the entry before `first`; 0 until the term's first entry is found
+    std::uint64_t previous = 0;
   };
   struct Cut {
     EntryId base;
     Ends ends;
-    std::map<LogId, std::uint64_t> last_parts;  // the index; 0 if the log ends with anything else
+    // For each log, the index of the entry part with which it ends, or 0 if it ends with anything else.
+    std::map<LogId, std::uint64_t> last_parts;
     EntryId end() const { return ends.empty() ? base : EntryId{ends.begin()->first, ends.begin()->second}; }
   };
   struct Copy {
@@ -72,7 +75,7 @@ class TailPool {
     qlog::Record record;
     std::shared_ptr<const Bytes> body;  // owns `record.body`
   };
-  // The index, the term, the kind, the log, and for a message its partition and offset.
+  // Identifies a record: its index, term, kind and log, and for a message its partition and offset.
   using Key = std::tuple<std::uint64_t, std::uint64_t, qlog::RecordKind, LogId, std::uint64_t, std::uint64_t>;
 
   void add(LogId log, const qlog::Record& record, Cut* own);

@@ -8,12 +8,14 @@
 namespace queen::replica {
 namespace {
 
-// A member may have more records later, when it has repaired its own older ones.
+// The pause between rounds, in election timeouts. A later round may find more, once a member has filled its
+// own holes.
 constexpr std::int64_t kElectionsBetweenRounds = 10;
 
 }  // namespace
 
-// A node votes no sooner than one election timeout after its start. The first half is for a leader to appear.
+// The first round waits half an election timeout for a leader to appear. That delays no election, because a
+// node does not vote during the first timeout after its start.
 TailRepair::TailRepair(Parts parts)
     : parts_(std::move(parts)),
       context_(parts_.context),
@@ -25,7 +27,8 @@ std::uint64_t TailRepair::on_asked() {
   return version_;
 }
 
-// Without a marker the records have no stamps, and a member may not know the messages of a repair.
+// Tail repair needs the cluster's marker. Without one the records have no stamps, and a member may be too old
+// to know the messages of a repair.
 bool TailRepair::is_enabled() const {
   return context_.consensus->last_membership().marker != 0;
 }
@@ -67,6 +70,7 @@ void TailRepair::tick(const Doubt& doubt) {
   } else if (version_ == 0 && status.durable == status.last) {
     version_ = ++last_id_;
   }
+
   if (!is_enabled()) {
     context_.consensus->set_tail({});
     return;
@@ -75,7 +79,8 @@ void TailRepair::tick(const Doubt& doubt) {
   context_.consensus->set_tail(tail_);
 }
 
-// A node that has lost nothing takes part too. It may be the only one with a log that the records continue.
+// Starts or continues a round. A node that has lost nothing runs one too when others are in doubt, because
+// its log may be the only one that their intact records continue.
 void TailRepair::advance(const Doubt& doubt) {
   INVARIANT(!context_.consensus->status().leads, "the leader repairs its tail");
 
@@ -84,12 +89,15 @@ void TailRepair::advance(const Doubt& doubt) {
     if (doubt.term == 0 && !asked_ && parts_.peers.electorate().in_doubt.empty()) return;
     asked_ = false;
     const std::uint64_t last = context_.consensus->status().last.value;
-    // The entry cache is all but empty without a leader, except for the entries that are restored.
+    // The pool may take half the budget of the entry cache, which without a leader holds little but the
+    // restored entries.
     round_.emplace(Round{TailPool(context_.self(), last + 1, context_.settings.cache_bytes_max / 2), last});
   }
 
   if (!download_from(context_.self())) return;
-  // This node may not know that the removal of a voter, which is gone for good, has been committed.
+
+  // A voter that the last membership entry removes is not waited for. It may be gone for good, and this node
+  // may not know that its removal was committed.
   const Membership& last = context_.consensus->last_membership();
   bool voters_responded = true, others_responded = true;
   for (const Member& member : context_.membership().members) {
@@ -101,12 +109,15 @@ void TailRepair::advance(const Doubt& doubt) {
     }
   }
   if (!(voters_responded && others_responded) && context_.now_us() < round_->patient_until_us) return;
+
   if (std::exchange(round_->unused_records, false) || voters_responded) restore(doubt, voters_responded);
-  // The next round follows at once, and fetches the records that did not fit.
+
+  // If the pool's window is used up, the next round begins at once, and fetches the records that did not fit.
   if (context_.consensus->status().last.value >= round_->pool.window_end()) {
     asked_ = true;
     return round_.reset();
   }
+
   if (!voters_responded) return;
   report(doubt);
   tail_.pending = false;
@@ -114,7 +125,8 @@ void TailRepair::advance(const Doubt& doubt) {
   next_round_us_ = context_.now_us() + kElectionsBetweenRounds * context_.settings.election_us;
 }
 
-// Returns true once `member` has sent all its pages.
+// Requests the next page of `member`, or repeats an unanswered request. Returns true once it has sent all its
+// pages.
 bool TailRepair::download_from(NodeId member) {
   Download& download = round_->downloads[member];
   if (download.done || context_.now_us() < download.repeat_us) return download.done;
@@ -129,6 +141,7 @@ bool TailRepair::download_from(NodeId member) {
   const TailRequest request{
       download.id,
       {round_->first_seq, last_seq, download.from, context_.consensus->last_membership().marker}};
+
   if (own) {
     read_own(request);
   } else {
@@ -152,20 +165,22 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
   if (!round_ || !round_->downloads.contains(from)) return;
   Download& download = round_->downloads.at(from);
   if (download.id == 0 || download.id != response.id) return;
-  // Records may have moved between two versions, so the download starts again.
+  // The member has restarted or written entries since its last page. Its records may have moved, so the
+  // download starts again.
   if (download.version != 0 && download.version != response.version) {
     download = {};
     return;
   }
+
   round_->pool.add(from, response.page);
   round_->unused_records = true;
   round_->patient_until_us = context_.now_us() + context_.settings.election_us / 4;
   download = {.version = response.version, .from = response.page.next, .done = !response.page.more};
 }
 
-// The log that the node had last comes first, because it is right whatever the silent members have. Another
-// log could stand in the way of a newer one, since nothing is ever removed here. So could an earlier cut,
-// whose entries a leader may have overwritten.
+// Appends the entries of this node's last cut first, because they are right whatever the silent members have.
+// Entries from other members or from earlier cuts are appended only once every voter has responded: a repair
+// removes nothing, so an outdated entry would block a newer log that arrives later.
 void TailRepair::restore(const Doubt& doubt, bool voters_responded) {
   const TailPool& pool = round_->pool;
   if (doubt.term != 0) {

@@ -1,7 +1,21 @@
-// Restores the entries that recovery has cut from this node's log, from the records that are intact on any
-// member. It runs only while there is no leader, because a leader has all committed entries and sends them.
-// Until it has heard every voter, Consensus neither casts nor counts a vote that is in doubt. See "Tail
-// repair" in docs/internals/cluster.md.
+// Restores the entries that recovery has cut from this replica's log, from the records that are intact on any
+// member. See "Tail repair" in docs/internals/cluster.md.
+//
+// If the end of every member's log is damaged, no member has all committed entries, although each record may
+// be intact somewhere:
+//
+//   node 1   7  ?  9      Recovery cuts each log at its first damage, and keeps the cut bytes.
+//   node 2   7  8  ?      Nobody has a log with entry 9, but from the cuts of all three, each can put
+//   node 3   ?  8  9      entries 7 to 9 together again.
+//
+// A round reads this replica's own cuts, then fetches the records of the other members into a TailPool, and
+// appends the entries that are complete. It runs only while there is no leader, because a leader has all
+// committed entries and sends them.
+//
+// Appending is safe at any time: the result is a prefix of some leader's log, as after a delayed append, and
+// nothing is removed or acknowledged. Voting is not safe until the repair has heard every voter. Node 1 could
+// otherwise vote for node 2 above, and the committed entry 9 would be overwritten. Until then, Consensus
+// therefore neither casts nor counts a vote that is in doubt.
 #pragma once
 
 #include <atomic>
@@ -32,8 +46,9 @@ class TailRepair {
   // Call it after a flush.
   void tick(const Doubt& doubt);
   void on_response(NodeId from, const TailResponse& response);
-  // Call it before every write to the log, with the last entry. Restored entries only continue the log, so
-  // this node goes on serving its records while it writes them, which on a full volume may take long.
+  // Call it before every write to the log, with the last entry of the write. A write may move records, so
+  // this node stops serving them. The exception is a write of restored entries, which only continues the log
+  // and on a full volume may take long.
   void on_write(EntryId last) {
     if (last != restored_) version_ = 0;
   }
@@ -60,7 +75,7 @@ class TailRepair {
     std::uint64_t first_seq = 0;
     std::map<NodeId, Download> downloads = {};
     bool unused_records = false;
-    std::int64_t patient_until_us = 0;  // then it does what it can without the silent members
+    std::int64_t patient_until_us = 0;  // after this time, the round goes on without the silent members
   };
   bool is_enabled() const;
   EntryId last_entry() const;
@@ -79,7 +94,7 @@ class TailRepair {
   bool reading_ = false, reported_ = false;
   EntryIndex lost_;
   EntryId restored_;       // the last entry that this object has appended
-  std::uint64_t last_id_;  // of requests and versions; starts at random, so that processes differ
+  std::uint64_t last_id_;  // the last request id or version; starts at random, so that processes differ
   std::atomic<std::uint64_t> version_{0};
   std::atomic<bool> asked_{false};
 };

@@ -8,7 +8,8 @@ namespace queen::replica {
 namespace {
 
 constexpr std::uint64_t kStagedFilesMax = 10'000'000;
-// Keeps each sync short, and with it the delay of the log's own syncs on the same volume.
+// A staged file is synced after this many bytes. Short syncs do not hold up the log's own syncs on the same
+// volume.
 constexpr std::uint64_t kStagedUnsyncedBytesMax = 16ULL << 20;
 
 }  // namespace

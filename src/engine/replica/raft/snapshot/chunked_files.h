@@ -26,8 +26,8 @@ class ChunkedFiles {
         chunk_bytes_max_(bounds.chunk_bytes),
         pieces_max_(bounds.chunk_pieces) {}
 
-  // A TreeVisitor for directory(). It fixes the length of the file, although a linked log file may still
-  // grow.
+  // Adds a file to the chunks; use it as the TreeVisitor of directory(). The file is sent with its present
+  // length, although a linked log file may still grow.
   Status add(const TreeEntry& entry);
   // `number` is below chunk_count(). Errors: not_found, unavailable.
   Result<Chunk> read(std::uint64_t number) const;
@@ -38,7 +38,8 @@ class ChunkedFiles {
   std::uint64_t bytes() const { return bytes_; }
 
  private:
-  // Each piece after the first begins a file.
+  // The contents of one chunk: `pieces` pieces of consecutive files. Only the first piece can begin within a
+  // file.
   struct Extent {
     std::size_t first_file = 0;
     std::uint64_t first_offset = 0;

@@ -26,13 +26,13 @@ using TreeVisitor = std::function<Status(const TreeEntry&)>;
 // Visits everything below `root`, depth first and by name. A missing root counts as empty. Errors: those of
 // the disk and of `visit`.
 Status walk_tree(disk::Disk& disk, const std::string& root, const TreeVisitor& visit);
-// The same, in tasks on `executor`, where `done` runs too.
+// Like the function above, but in short tasks on `executor`, where `done` runs too.
 void walk_tree(disk::Disk& disk, Executor& executor, const std::string& root, TreeVisitor visit,
                UniqueFunction<void(Status)> done);
 
 // Removes everything below `root`. Not durable.
 Status clear_tree(disk::Disk& disk, const std::string& root);
-// Removes `root` too, if it exists, in tasks on `executor`. Not durable.
+// Removes `root`, if it exists, and everything below it, in tasks on `executor`. Not durable.
 void remove_tree(disk::Disk& disk, Executor& executor, const std::string& root,
                  UniqueFunction<void(Status)> done);
 

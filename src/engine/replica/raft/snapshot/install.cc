@@ -55,13 +55,16 @@ Status link_staged_files(disk::Disk& disk, const std::string& directory, const S
 Status replace_with_snapshot(disk::Disk& disk, const std::string& directory, const StagedSnapshot& staged,
                              CrashPoints* crash_points) {
   if (auto complete = check_staged_files(disk, directory, staged); !complete) return complete;
+
   for (const char* name : kDataTrees)
     if (auto cleared = clear_tree(disk, directory + name); !cleared) return cleared;
   reach_point(crash_points, CrashPoint::snapshot_old_removed);
+
   if (auto made = disk.make_dirs(directory + "/raft"); !made) return made;
   if (auto linked = link_staged_files(disk, directory, staged); !linked) return linked;
   if (auto saved = save_purged(disk, directory, staged.index); !saved) return saved;
   reach_point(crash_points, CrashPoint::snapshot_swapped);
+
   if (auto removed = disk.remove_file(pending_snapshot_path(directory)); !removed) return removed;
   return disk.sync_dir(directory);
 }

@@ -37,7 +37,7 @@ struct Chunk {
 };
 // The sender cannot serve a request.
 struct ChunkFailure {
-  bool released = false;  // it does not have the snapshot; otherwise it could not read it
+  bool released = false;  // true: the sender no longer has the snapshot; false: it could not read it
   std::string text;       // cut to kFailureTextBytesMax when encoded
   bool operator==(const ChunkFailure&) const = default;
 };

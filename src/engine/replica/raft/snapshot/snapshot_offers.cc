@@ -5,10 +5,12 @@
 namespace queen::replica {
 namespace {
 
-// The pause after a failure, since copying a whole node is expensive. It doubles with each further one.
+// The pause after a failed snapshot, because copying a whole replica is expensive. On the leader it doubles
+// with each further failure.
 constexpr std::int64_t kSnapshotRetryUs = 2'000'000;
 constexpr int kSnapshotRetryDoublingsMax = 4;
-// A snapshot holds on to reclaimed files, so it is released if its member stays silent this long.
+// A snapshot's hard links keep reclaimed files on the disk, so it is released if its member stays silent this
+// long.
 constexpr std::int64_t kSnapshotIdleUs = 60'000'000;
 
 }  // namespace
@@ -45,7 +47,8 @@ void SnapshotOffers::retry_later(Target& target) {
   events_.on_failed();
 }
 
-// When a volume fills up, a learner starts again, which frees the files and entries that were kept for it.
+// Returns true if the snapshot of a learner must be given up because a volume is filling. That frees the
+// files and entries that were kept for the learner, which starts again with a newer snapshot.
 bool SnapshotOffers::takes_too_much_room(NodeId to, const Target& target) const {
   if (context_.membership().is_voter(to)) return false;
   return (target.begun_with_space && context_.voter_lacks_space) ||
@@ -111,6 +114,7 @@ void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) 
     context_.log.warn("snapshot_not_created", {{"to", to.value}, {"reason", offer.error().what}});
     return retry_later(target);
   }
+
   if (obsolete(to, target)) return;  // the next tick releases it
   target.offer = *offer;
   context_.learner_hold.keep_after(offer->index);
@@ -121,7 +125,8 @@ void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) 
       {{"to", to.value}, {"index", offer->index.value}, {"term", offer->term}, {"bytes", offer->bytes}});
 }
 
-// A log that has the snapshot's last entry may have acknowledged later ones, and must be kept.
+// Returns true if this node should replace its data with the snapshot. A log that has the snapshot's last
+// entry must be kept, because this node may have acknowledged the entries after it.
 bool SnapshotOffers::needs(const SnapshotOffer& offer) const {
   return offer.index > context_.consensus->status().commit &&
          context_.consensus->term_at(offer.index) != offer.term;

@@ -1,4 +1,5 @@
-// Decides when snapshots are made, offered and loaded. Snapshots moves their bytes.
+// Decides when snapshots are made, offered and loaded. The class Snapshots transfers their bytes; snapshots.h
+// describes the whole procedure.
 #pragma once
 
 #include <functional>
@@ -15,7 +16,7 @@ class SnapshotOffers {
   struct Events {
     // A snapshot for a member could not be made or loaded.
     std::function<void()> on_failed;
-    // These two are called with a snapshot that this node still needs.
+    // A snapshot that this node still needs has been fetched, or does not fit on its volume.
     std::function<void(const SnapshotOffer&)> on_staged;
     std::function<void(const SnapshotOffer&)> on_no_space;
   };
@@ -42,12 +43,12 @@ class SnapshotOffers {
 
  private:
   struct Target {
-    std::int64_t wanted_us = 0;    // when raft-rs last asked for it
+    std::int64_t wanted_us = 0;    // when raft-rs last asked for a snapshot for this member
     std::int64_t progress_us = 0;  // when the offer was made, or a chunk was last requested
     std::int64_t retry_us = 0;
     int failures = 0;
     bool preparing = false;
-    bool begun_with_space = false;   // see RaftContext::voter_lacks_space
+    bool begun_with_space = false;   // every voter had space when the snapshot was begun
     std::uint64_t directory_id = 0;  // of the member when its snapshot was begun; 0 = not begun
     std::optional<SnapshotOffer> offer;
   };

@@ -34,7 +34,7 @@ class SnapshotSender {
  public:
   explicit SnapshotSender(Snapshots::Parts& parts) : parts_(parts) {}
 
-  // As in Snapshots.
+  // See Snapshots::prepare() and Snapshots::release().
   void prepare(NodeId to, EntryIndex index_min, UniqueFunction<void(Result<SnapshotOffer>)> done);
   void release(NodeId to);
 
@@ -48,7 +48,7 @@ class SnapshotSender {
     UniqueFunction<void(Result<SnapshotOffer>)> done;
     bool ready = false;
   };
-  // Shared with the tasks that prepare it, which continue after release().
+  // An Outgoing is shared with the tasks that prepare it, because they continue after release().
   using OutgoingPtr = std::shared_ptr<Outgoing>;
 
   void on_created(const OutgoingPtr& outgoing, const Result<SnapshotStorage::Position>& position);
@@ -66,6 +66,7 @@ void SnapshotSender::prepare(NodeId to, EntryIndex index_min,
   const auto outgoing = std::make_shared<Outgoing>(Outgoing{
       to, {.id = id, .index = {}}, ChunkedFiles(parts_.disk, directory, parts_.bounds), std::move(done)});
   outgoing_[to] = outgoing;
+
   if (auto made = parts_.disk.make_dirs(directory); !made) return finish_preparing(outgoing, made);
   parts_.storage.create(
       directory, index_min, [this, outgoing](const Result<SnapshotStorage::Position>& position) {
@@ -92,10 +93,12 @@ void SnapshotSender::finish_preparing(const OutgoingPtr& outgoing, Status status
   } else if (!status) {
     outgoing_.erase(current);
   }
+
   if (!status) {
     remove_snapshot(parts_, outgoing->files.directory());
     return done(std::move(status).error());
   }
+
   outgoing->ready = true;
   outgoing->offer.bytes = outgoing->files.bytes();
   parts_.log.info("snapshot_created", {{"to", outgoing->to.value},
@@ -108,7 +111,7 @@ void SnapshotSender::finish_preparing(const OutgoingPtr& outgoing, Status status
 void SnapshotSender::release(NodeId to) {
   const auto found = outgoing_.find(to);
   if (found == outgoing_.end()) return;
-  // One that is not ready is still being written; finish_preparing() removes it.
+  // A snapshot that is not ready is still being written, and finish_preparing() removes it.
   if (found->second->ready) remove_snapshot(parts_, found->second->files.directory());
   outgoing_.erase(found);
 }
@@ -155,7 +158,7 @@ class SnapshotReceiver {
     std::uint32_t idle_ticks = 0;     // since the last new chunk
     std::uint32_t waited_ticks = 0;   // since the last chunk or repeated request
     std::uint32_t retry_ticks = 0;    // to wait before a request is repeated
-    std::int64_t paced_until_us = 0;  // when the last request is due
+    std::int64_t paced_until_us = 0;  // when the last request that the rate limit has delayed is sent
     Done done;
   };
 
@@ -188,6 +191,7 @@ void SnapshotReceiver::fetch(NodeId from, const SnapshotOffer& offer, Done done)
   fetch_->directory = staging_directory(parts_.directory, fetch_->staged.staging_id);
   fetch_->retry_ticks = kFetchRetryTicksMin;
   fetch_->done = std::move(done);
+
   if (auto begun = begin_staging(); !begun) return fail(std::move(begun).error());
   for (std::uint64_t number = 0; number < parts_.bounds.chunks_in_flight; ++number) request(number);
   schedule_tick();
@@ -251,12 +255,14 @@ void SnapshotReceiver::on_response(NodeId from, SnapshotMessage message) {
 
 void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk&& chunk) {
   Fetch& fetch = *fetch_;
-  // A duplicate postpones the next repeated request too, because the link is still busy.
+  // Any chunk, even a duplicate, postpones the next repeated request, because it shows that the link is still
+  // busy.
   const bool prompt = std::exchange(fetch.waited_ticks, 0) == 0;
   if (number < fetch.next_chunk || number >= fetch.next_chunk + parts_.bounds.chunks_in_flight) return;
   if (!fetch.early.try_emplace(number, std::move(chunk)).second) return;
   if (prompt) fetch.retry_ticks = kFetchRetryTicksMin;
   fetch.idle_ticks = 0;
+
   while (auto next = fetch.early.extract(fetch.next_chunk)) {
     if (auto written = write_chunk(next.mapped()); !written) return fail(std::move(written).error());
     if (next.mapped().last) return verify();
@@ -296,6 +302,7 @@ void SnapshotReceiver::finish(Status status) {
     if (status) status = parts_.disk.sync_dir(directory);
   if (!status) return fail(std::move(status).error());
   reach_point(parts_.crash_points, CrashPoint::snapshot_staged);
+
   const auto fetch = std::move(fetch_);
   parts_.log.info("snapshot_staged", {{"from", fetch->from.value},
                                       {"index", fetch->staged.index.value},
@@ -339,7 +346,8 @@ class SnapshotsImpl final : public Snapshots {
     });
   }
 
-  // Even a failed write may leave the file in place, so from here on discard() must not find the snapshot.
+  // The staged snapshot is forgotten before snapshot.pending is written. Even a failed write may leave that
+  // file in place, and discard() must then not delete the snapshot that it names.
   Status activate() override {
     const auto staged = exchange_staged(std::nullopt);
     if (!staged) return Error{Errc::not_found, "no snapshot is staged"};
@@ -373,7 +381,7 @@ class SnapshotsImpl final : public Snapshots {
   }
 
  private:
-  // Further messages are dropped, and the receiver repeats its request.
+  // The most messages that may wait for the executor. Further ones are dropped, and the receiver asks again.
   static constexpr std::size_t kQueuedMessagesMax = 32;
 
   std::optional<StagedSnapshot> exchange_staged(std::optional<StagedSnapshot> staged) {

@@ -1,6 +1,26 @@
-// Snapshots bring a node up to date when the entries that it needs were purged. A snapshot is a store
-// checkpoint and the log files that belong to it. The receiver stages it under snapshots/ and installs it at
-// its next start. Bytes: docs/formats/raft.md.
+// Snapshots bring a replica up to date when the entries that it needs were purged. A snapshot is a store
+// checkpoint and the log files that belong to it. Bytes: docs/formats/raft.md.
+//
+// A snapshot replaces all data of the receiver, takes long to transfer, and may be interrupted at any moment.
+// A store from one replica with logs from another would be corrupt. The rule is that the receiver's data is
+// not touched until a complete, verified and durable copy lies beside it, and that one file then decides:
+//
+//   leader                     receiver                                      after a crash
+//   prepare() ── offer ──▶     fetch() into snapshots/recv-*                 old data
+//             ◀─ requests      verify and sync the copy                      old data
+//             ── chunks ─▶     halt; activate() writes snapshot.pending      the next start installs
+//                              install_snapshot(), at the next start         it starts over
+//                              remove snapshot.pending                       new data
+//
+// The installation links the staged files into place and does not move them, so it can be repeated until
+// snapshot.pending is gone. The receiver asks for each chunk by number and repeats lost requests, so the
+// sender keeps no state of a transfer.
+//
+// Replacing the log must not take back an acknowledgment. The receiver therefore ignores a snapshot whose
+// last entry its log already has, checks that again after the transfer, and halts before it activates. If it
+// kept running, it could acknowledge an entry that the installation then removes, and that the leader has
+// counted towards a majority. The leader, for its part, does not purge the entries after a snapshot that it
+// offers, or the receiver would need another at once. snapshot_offers.h makes these decisions.
 #pragma once
 
 #include <cstdint>
@@ -91,9 +111,9 @@ Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger l
 // Only deletes what is left of snapshots, for a node without Raft. Errors are logged.
 void remove_snapshots(disk::Disk& disk, const std::string& directory, Logger log);
 
-// Lets a tool inspect the snapshot that install_snapshot() would install.
-// Returns the directory with the store/ and qlog/ of the activated snapshot, or nullopt if there is none.
-// `directory` is the data directory. Errors: corrupt (the snapshot cannot be installed), unavailable.
+// For tools: returns the directory with the store/ and qlog/ of the snapshot that install_snapshot() would
+// install, or nullopt if there is none. `directory` is the data directory. Errors: corrupt (the snapshot
+// cannot be installed), unavailable.
 Result<std::optional<std::string>> find_pending_snapshot(disk::Disk& disk, const std::string& directory);
 
 }  // namespace queen::replica
