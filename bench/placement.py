@@ -91,7 +91,8 @@ class Client:
             status, body = self.push(created)
             if status != 201:
                 in_step.abort()
-                assert status == 503 and b"memory_pressure" in body, body
+                assert status == 503, body
+                assert b"memory_pressure" in body, body
                 return created
 
 

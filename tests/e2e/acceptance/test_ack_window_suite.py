@@ -17,8 +17,10 @@ def test_an_id_never_pushed_is_unresolvable(broker, queue, status):
     queue_ops.push(broker, queue, 1, 2)
     messages = broker.pop(queue, batch=10)["messages"]
     rejected = queue_ops.ack(broker, messages[:1], status, transactionId="never-pushed")[0]
-    assert rejected["success"] is False and re.search("unresolv", rejected["error"], re.IGNORECASE)
-    assert queue_ops.acked(queue_ops.ack(broker, messages)) and queue_ops.nothing_deliverable(broker, queue)
+    assert rejected["success"] is False
+    assert re.search("unresolv", rejected["error"], re.IGNORECASE)
+    assert queue_ops.acked(queue_ops.ack(broker, messages))
+    assert queue_ops.nothing_deliverable(broker, queue)
 
 
 @pytest.mark.parametrize("status", ["completed", "failed"])
@@ -30,7 +32,8 @@ def test_a_retained_message_can_be_acked_after_its_dedup_data_expires(broker, qu
     wait_until(lambda: queue_ops.push(broker, queue, "again", ids=["early"], partition="p")[0]["status"] == "queued")
     time.sleep(1.2)  # a separate retention pass removes the rows after the dedup window
     result = queue_ops.ack(broker, [message], status)[0]
-    assert result["success"] is True and result["dlq"] is (status == "failed")
+    assert result["success"] is True
+    assert result["dlq"] is (status == "failed")
     rest = broker.pop(queue, batch=10)
     assert queue_ops.data_of(rest) == ["again"]
 
@@ -45,7 +48,8 @@ def test_an_ack_takes_effect_once_message_and_id_are_gone(broker, queue, status,
     wait_until(lambda: queue_ops.bounds(broker, queue) == (3, 3))
     time.sleep(1.5)
     result = queue_ops.ack(broker, messages[2:], status)[0]
-    assert result["success"] and result["leaseReleased"]
+    assert result["success"]
+    assert result["leaseReleased"]
     assert queue_ops.next_offset(broker, queue) == next_offset
 
 
@@ -56,13 +60,15 @@ def test_a_pop_skips_messages_removed_by_retention(broker, queue):
     queue_ops.configure(broker, queue, retentionEnabled=True, retentionSeconds=1)
     wait_until(lambda: queue_ops.bounds(broker, queue) == (6, 6))
     assert broker.pop(queue, "p", batch=10) is None
-    assert queue_ops.next_offset(broker, queue) == 6 and queue_ops.depth(broker, queue)["pending"] == 0
+    assert queue_ops.next_offset(broker, queue) == 6
+    assert queue_ops.depth(broker, queue)["pending"] == 0
 
 
 def test_a_pop_does_not_skip_delayed_messages(broker, queue):
     queue_ops.configure(broker, queue, retentionEnabled=True, retentionSeconds=60, delayedProcessing=30)
     queue_ops.push(broker, queue, *range(6))
     assert broker.pop(queue, "p", batch=10) is None
-    assert queue_ops.next_offset(broker, queue) is None and queue_ops.depth(broker, queue)["pending"] == 6
+    assert queue_ops.next_offset(broker, queue) is None
+    assert queue_ops.depth(broker, queue)["pending"] == 6
     queue_ops.configure(broker, queue, delayedProcessing=0)
     assert queue_ops.data_of(broker.pop(queue, "p", batch=10)) == list(range(6))

@@ -82,10 +82,13 @@ async def test_labels_and_callbacks_of_create_and_delete(client, queue):
         seen.append(value)
 
     await client.queue(queue).namespace("acme").task("read").config({"lease_time": 7}).create().on_success(note)
-    assert seen[0]["configured"] is True and (seen[0]["namespace"], seen[0]["task"]) == ("acme", "read")
+    assert seen[0]["configured"] is True
+    assert seen[0]["namespace"] == "acme"
+    assert seen[0]["task"] == "read"
     assert seen[0]["options"]["leaseTime"] == 7
     await client.queue(queue).config({"lease_time": "seven"}).create().on_error(note)
-    assert isinstance(seen[1], Exception) and "400" in str(seen[1]) + repr(getattr(seen[1], "response", ""))
+    assert isinstance(seen[1], Exception)
+    assert "400" in str(seen[1]) + repr(getattr(seen[1], "response", ""))
     await client.queue(queue).delete().on_success(note)
     assert seen[2]["deleted"] is True
 
@@ -156,9 +159,11 @@ async def test_a_pop_result_reports_the_brokers_choices(client, queue):
     await push(client, queue, *[{"data": n} for n in range(3)])
     result = await client.queue(queue).wait(False).pop_result()
     assert payloads(result.messages) == [0, 1, 2]
-    assert 100 <= result.autopilot.batch <= 1000 and 1 <= result.autopilot.partitions <= 64
+    assert 100 <= result.autopilot.batch <= 1000
+    assert 1 <= result.autopilot.partitions <= 64
     fixed = await pinned(client, queue, 5).pop_result()
-    assert fixed.messages == [] and fixed.autopilot is None
+    assert fixed.messages == []
+    assert fixed.autopilot is None
 
 
 @with_client()
@@ -187,7 +192,8 @@ async def test_dead_letters_are_read_in_pages(client, queue):
         .to("2999-01-01T00:00:00Z")
         .get()
     )
-    assert page["total"] == 5 and payloads(page["messages"]) == [3, 2]
+    assert page["total"] == 5
+    assert payloads(page["messages"]) == [3, 2]
     assert (await client.queue(queue).dlq("nobody").get())["total"] == 0
 
 
@@ -196,7 +202,8 @@ async def test_leases_are_renewed_by_message_by_id_and_in_a_list(client, queue):
     await push(client, queue, {"data": 1}, partition="a")
     await push(client, queue, {"data": 2}, partition="b")
     one, two = [(await pinned(client, queue).pop())[0] for _ in range(2)]
-    assert (await client.renew(one))["success"] is True and (await client.renew(two["leaseId"]))["success"] is True
+    assert (await client.renew(one))["success"] is True
+    assert (await client.renew(two["leaseId"]))["success"] is True
     assert [row["success"] for row in await client.renew([one, two])] == [True, True]
     assert (await client.renew("01b7c0df-1111-7222-8333-444455556666"))["success"] is False
 
@@ -217,7 +224,8 @@ async def test_a_group_is_listed_read_moved_and_deleted(client, queue):
     assert group not in [row["consumer_group"] for row in await client.admin.get_lagging_consumers(3600)]
     assert (await client.admin.get_queue_depth(queue, group))["pending"] == 2
     moved = await client.admin.seek_consumer_group(group, queue, {"toEnd": True})
-    assert moved["partitionsUpdated"] == 1 and await popping.pop() == []
+    assert moved["partitionsUpdated"] == 1
+    assert await popping.pop() == []
     assert (await client.update_consumer_group_timestamp(group, "2030-01-01T00:00:00Z"))["rowsUpdated"] == 1
     assert (await client.delete_consumer_group(group))["deletedPartitions"] == 1
     assert group not in [row["name"] for row in await client.admin.list_consumer_groups()]
@@ -229,13 +237,15 @@ async def test_resources_are_listed(client, queue):
     await client.queue(queue).namespace(f"ns-{queue}").task(f"task-{queue}").config({"lease_time": 9}).create()
     await push(client, queue, {"data": 1}, {"data": 2}, partition="p")
     overview = await client.admin.get_overview()
-    assert overview["queues"] >= 1 and overview["messages"]["total"] >= 2
+    assert overview["queues"] >= 1
+    assert overview["messages"]["total"] >= 2
     namespaces = {row["namespace"]: row for row in (await client.admin.get_namespaces())["namespaces"]}
     assert namespaces[f"ns-{queue}"]["messages"] == {"total": 2, "pending": 2}
     tasks = {row["task"]: row for row in (await client.admin.get_tasks())["tasks"]}
     assert tasks[f"task-{queue}"]["partitions"] == 1
     detail = await client.admin.get_queue(queue)
-    assert detail["options"]["leaseTime"] == 9 and [p["name"] for p in detail["partitions"]] == ["p"]
+    assert detail["options"]["leaseTime"] == 9
+    assert [p["name"] for p in detail["partitions"]] == ["p"]
     partitions = (await client.admin.get_partitions(queue=queue, limit=10))["partitions"]
     assert [(p["queue"], p["partition"], p["pending"]) for p in partitions] == [(queue, "p", 2)]
 
@@ -300,10 +310,12 @@ async def test_kv_calls(client, queue):
     results = await kv.batch([kv.op.put(ns, "a", 1, forever=True), kv.op.put(ns, "n", 7, ttl_seconds=60)])
     assert [result["applied"] for result in results] == [True, True]
     many = await kv.get_many(ns, ["a", "n", "missing"])
-    assert {row["key"]: row["value"] for row in many["rows"]} == {"a": 1, "n": 7} and many["missing"] == ["missing"]
+    assert {row["key"]: row["value"] for row in many["rows"]} == {"a": 1, "n": 7}
+    assert many["missing"] == ["missing"]
     page = await kv.get_prefix(ns, "a", limit=1)
     assert [row["key"] for row in page["rows"]] == ["a"]
-    assert (await kv.once(ns, "job", ttl_seconds=60), await kv.once(ns, "job", ttl_seconds=60)) == (True, False)
+    assert await kv.once(ns, "job", ttl_seconds=60) is True
+    assert await kv.once(ns, "job", ttl_seconds=60) is False
 
 
 @with_client()
@@ -316,11 +328,15 @@ async def test_kv_operations_of_a_transaction(client, queue, other):
     bundle = bundle.kv.put(ns, "a", 1, forever=True).kv.put_if_absent(ns, "b", 2, forever=True)
     bundle = bundle.queue(other).partition("p").push([{"data": "out"}])
     response = await bundle.commit()
-    assert response["success"] is True and [row["type"] for row in response["results"]] == ["push"] + ["kv"] * 5
-    assert response["results"][2]["value"] == 1 and (await client.kv.get(ns, "b"))["value"] == 2
+    assert response["success"] is True
+    assert [row["type"] for row in response["results"]] == ["push"] + ["kv"] * 5
+    assert response["results"][2]["value"] == 1
+    assert (await client.kv.get(ns, "b"))["value"] == 2
     again = (
         await client.transaction().once(ns, "step-1", ttl_seconds=60).queue(other).push([{"data": "twice"}]).commit()
     )
-    assert not again and again["reason"] == "kv_precondition" and again["kvReason"] == "exists"
+    assert not again
+    assert again["reason"] == "kv_precondition"
+    assert again["kvReason"] == "exists"
     assert (await client.transaction().kv.delete(ns, "a").commit())["success"] is True
     assert payloads(await pinned(client, other, 10).pop()) == ["out"]

@@ -144,7 +144,8 @@ async def test_a_renewed_lease_outlives_its_handler(client, broker, queue, clock
 def test_partitions_are_drained_together_up_to_the_batch(broker, queue, other):
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(3) for n in range(4)])
     got = broker.pop(queue, partitions=3, batch=100)
-    assert len(got["messages"]) == 12 and len({message["leaseId"] for message in got["messages"]}) == 1
+    assert len(got["messages"]) == 12
+    assert len({message["leaseId"] for message in got["messages"]}) == 1
     broker.push([{"queue": other, "partition": f"p{p}", "payload": n} for p in range(5) for n in range(50)])
     assert len(broker.pop(other, partitions=5, batch=20)["messages"]) == 20
 

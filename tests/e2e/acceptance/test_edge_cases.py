@@ -132,8 +132,10 @@ def test_a_renewal_after_a_restart_finds_the_lease(make_broker):
     broker.kill9()
     broker.start()
     response = broker.post(f"/api/v1/lease/{got['leaseId']}/extend", {"seconds": 60}).json()
-    assert response["success"] is True and response["renewed"] == 1
-    assert queue_ops.acked(queue_ops.ack(broker, got["messages"])) and queue_ops.nothing_deliverable(broker, "q")
+    assert response["success"] is True
+    assert response["renewed"] == 1
+    assert queue_ops.acked(queue_ops.ack(broker, got["messages"]))
+    assert queue_ops.nothing_deliverable(broker, "q")
 
 
 def test_an_ack_immediately_after_the_pop_finds_the_partition(broker, queue):
@@ -191,7 +193,9 @@ def test_a_transaction_whose_lease_went_to_another_worker_pushes_nothing(broker,
     mine = broker.pop(queue)["messages"][0]
     theirs = broker.pop(queue, wait="true", timeout=20000, leaseSeconds=60)["messages"][0]
     response = queue_ops.transaction(broker, queue_ops.ack_operation(mine), queue_ops.push_operation(other, "out"))
-    assert response["success"] is False and response["reason"] == "rejected_ack" and response["results"] == []
+    assert response["success"] is False
+    assert response["reason"] == "rejected_ack"
+    assert response["results"] == []
     assert queue_ops.nothing_deliverable(broker, other)
     assert queue_ops.acked(queue_ops.ack(broker, [theirs]))
 
@@ -206,7 +210,8 @@ def test_a_repeated_transaction_reports_why_it_fails(broker, queue, other, fence
     )
     assert queue_ops.transaction(broker, *parts)["success"] is True
     again = queue_ops.transaction(broker, *parts)
-    assert again["success"] is False and again["reason"] == reason
+    assert again["success"] is False
+    assert again["reason"] == reason
     assert queue_ops.data_of(broker.pop(other, batch=10)) == ["out"]
 
 
@@ -214,7 +219,8 @@ def test_one_partition_too_large_fails_alone(make_broker):
     broker = make_broker(QUEEN_RAFT_ENTRY_MAX_BYTES="20000").start()
     sizes = {"a": 10, "b": 50_000, "c": 10}
     results = broker.push([{"queue": "q", "partition": name, "payload": "x" * size} for name, size in sizes.items()])
-    assert [row["status"] for row in results] == ["queued", "error", "queued"] and "offset" not in results[1]
+    assert [row["status"] for row in results] == ["queued", "error", "queued"]
+    assert "offset" not in results[1]
     assert sorted(message["partition"] for message in broker.pop("q", partitions=64)["messages"]) == ["a", "c"]
 
 
@@ -248,4 +254,6 @@ def test_a_scan_of_changed_partitions_returns_each_existing_partition_once(broke
     finally:
         stop.set()
         growing.join()
-    assert after is None and len(names) == len(set(names)) and set(before) <= set(names)
+    assert after is None
+    assert len(names) == len(set(names))
+    assert set(before) <= set(names)

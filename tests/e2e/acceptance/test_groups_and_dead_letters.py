@@ -43,7 +43,9 @@ def test_a_seek_goes_to_the_first_message_at_or_after_the_time(broker, queue):
     instants = three_appends(broker, queue)
     assert finish(broker, queue) == [0, 1, 2]
     response = queue_ops.seek(broker, "g", queue, timestamp=instants[1])
-    assert response["seekToEnd"] is False and response["partitionsUpdated"] == 1 and response["updated"] is True
+    assert response["seekToEnd"] is False
+    assert response["partitionsUpdated"] == 1
+    assert response["updated"] is True
     assert finish(broker, queue) == [1, 2]
     queue_ops.seek(broker, "g", queue, timestamp="1970-01-01T00:00:00Z")
     assert finish(broker, queue) == [0, 1, 2]
@@ -68,11 +70,9 @@ def test_a_seek_creates_cursors_in_unread_partitions(broker, queue):
     broker.push([{"queue": queue, "partition": name, "payload": name} for name in "ab"])
     queue_ops.ack(broker, broker.pop(queue, "a", **ALL)["messages"], group="g")
     response = broker.post(f"/api/v1/consumer-groups/g/queues/{queue}/seek", "")
-    assert (
-        response.status_code == 200
-        and response.json()["partitionsUpdated"] == 2
-        and response.json()["seekToEnd"] is True
-    )
+    assert response.status_code == 200
+    assert response.json()["partitionsUpdated"] == 2
+    assert response.json()["seekToEnd"] is True
     assert [queue_ops.next_offset(broker, queue, name, "g") for name in "ab"] == [1, 1]
     queue_ops.push(broker, queue, "c", partition="c")
     assert finish(broker, queue) == ["c"]
@@ -124,11 +124,9 @@ def test_a_seek_without_a_valid_target_is_rejected(broker, queue, body):
 def test_a_seek_on_an_unknown_queue_or_partition_is_404(broker, queue):
     for path in (f"queues/none-{queue}/seek", f"queues/none-{queue}/partitions/p/seek"):
         response = broker.post(f"/api/v1/consumer-groups/g/{path}", {"toEnd": True})
-        assert (
-            response.status_code == 404
-            and response.json()["success"] is False
-            and response.json()["partitionsUpdated"] == 0
-        )
+        assert response.status_code == 404
+        assert response.json()["success"] is False
+        assert response.json()["partitionsUpdated"] == 0
     queue_ops.push(broker, queue, 1)
     assert (
         broker.post(f"/api/v1/consumer-groups/g/queues/{queue}/partitions/none/seek", {"toEnd": True}).status_code
@@ -143,7 +141,8 @@ def test_a_new_subscription_applies_to_partitions_without_a_cursor(broker, queue
     path = f"/api/v1/consumer-groups/{group}/subscription"
     for bad in ({}, {"subscriptionTimestamp": "soon"}):
         response = broker.post(path, bad)
-        assert response.status_code == 400 and response.json()["code"] == "bad_request"
+        assert response.status_code == 400
+        assert response.json()["code"] == "bad_request"
     queue_ops.push(broker, queue, "late", partition="later")
     response = broker.post(path, {"subscriptionTimestamp": "2999-01-01T00:00:00Z"})
     assert response.json() == {
@@ -169,15 +168,14 @@ def test_a_deleted_group_restarts_from_its_kept_or_new_subscription(broker, queu
     queue_ops.push(broker, queue, 3)
     params = {"deleteMetadata": "false"} if keep else {}
     response = broker.session.delete(broker.url(f"/api/v1/consumer-groups/{group}"), params=params).json()
-    assert (
-        response["deletedPartitions"] == 1
-        and response["metadataDeleted"] is (not keep)
-        and response["queues"] == [queue]
-    )
+    assert response["deletedPartitions"] == 1
+    assert response["metadataDeleted"] is (not keep)
+    assert response["queues"] == [queue]
     assert queue_ops.ack(broker, popped["messages"], group=group)[0]["success"] is False
     assert queue_ops.data_of(broker.pop(queue, consumerGroup=group, subscriptionMode="all")) == [1, 2, 3]
     again = broker.session.delete(broker.url(f"/api/v1/consumer-groups/none-{queue}"))
-    assert again.status_code == 200 and again.json()["deletedPartitions"] == 0
+    assert again.status_code == 200
+    assert again.json()["deletedPartitions"] == 0
 
 
 # ---- messages and dead letters ----
@@ -210,11 +208,13 @@ def test_a_delete_removes_dead_letters_and_no_message(broker, queue):
     message = broker.pop(queue)["messages"][0]
     path = f"/api/v1/messages/{message['partitionId']}/t"
     live = broker.session.delete(broker.url(path))
-    assert live.status_code == 404 and live.json()["success"] is False
+    assert live.status_code == 404
+    assert live.json()["success"] is False
     queue_ops.ack(broker, [message], "dlq")
     gone = broker.session.delete(broker.url(path))
     assert gone.json() == {"success": True, "partitionId": message["partitionId"], "transactionId": "t", "deleted": 1}
-    assert queue_ops.dead_letters(broker, queue) == [] and queue_ops.bounds(broker, queue) == (0, 1)
+    assert queue_ops.dead_letters(broker, queue) == []
+    assert queue_ops.bounds(broker, queue) == (0, 1)
 
 
 def test_a_replay_appends_the_dead_letter_for_every_group(broker, queue):
@@ -223,14 +223,14 @@ def test_a_replay_appends_the_dead_letter_for_every_group(broker, queue):
     queue_ops.ack(broker, messages[:1], "dlq", group="g")
     dead_letter = queue_ops.dead_letters(broker, queue)[0]
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()
-    assert (
-        response["result"] == "moved" and response["dlqRowRemoved"] is True and response["originalTransactionId"] == "t"
-    )
-    assert (
-        response["replayedAs"]["transaction_id"] == f"dlq:{dead_letter['id']}" and response["replayedAs"]["offset"] == 2
-    )
+    assert response["result"] == "moved"
+    assert response["dlqRowRemoved"] is True
+    assert response["originalTransactionId"] == "t"
+    assert response["replayedAs"]["transaction_id"] == f"dlq:{dead_letter['id']}"
+    assert response["replayedAs"]["offset"] == 2
     assert queue_ops.dead_letters(broker, queue) == []
-    assert finish(broker, queue) == [2, {"n": 1}] and finish(broker, queue, "h") == [{"n": 1}, 2, {"n": 1}]
+    assert finish(broker, queue) == [2, {"n": 1}]
+    assert finish(broker, queue, "h") == [{"n": 1}, 2, {"n": 1}]
 
 
 def test_a_replay_sent_again_stores_nothing_twice(broker, queue, other):
@@ -240,14 +240,16 @@ def test_a_replay_sent_again_stores_nothing_twice(broker, queue, other):
     dead_letter = queue_ops.dead_letters(broker, queue)[0]
     copy = queue_ops.push(broker, other, "already", ids=[f"dlq:{dead_letter['id']}"])[0]
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", {"queue": other, "partition": "p"}).json()
-    assert response["result"] == "duplicate" and response["dlqRowRemoved"] is False
-    assert response["replayedAs"]["offset"] == copy["offset"] and response["replayedAs"]["message_id"] == str(
-        uuid.UUID(int=0)
-    )
+    assert response["result"] == "duplicate"
+    assert response["dlqRowRemoved"] is False
+    assert response["replayedAs"]["offset"] == copy["offset"]
+    assert response["replayedAs"]["message_id"] == str(uuid.UUID(int=0))
     assert broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()["result"] == "moved"
     again = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")
-    assert again.status_code == 404 and again.json()["result"] == "gone"
-    assert queue_ops.bounds(broker, queue) == (0, 2) and queue_ops.bounds(broker, other) == (0, 1)
+    assert again.status_code == 404
+    assert again.json()["result"] == "gone"
+    assert queue_ops.bounds(broker, queue) == (0, 2)
+    assert queue_ops.bounds(broker, other) == (0, 1)
 
 
 def test_dead_letters_outlive_retention_until_purged(make_broker):
@@ -275,9 +277,8 @@ def test_two_failing_groups_create_two_dead_letters(broker, queue):
             broker, broker.pop(queue, consumerGroup=group, subscriptionMode="all")["messages"], "dlq", group=group
         )
     dead_letters = queue_ops.dead_letters(broker, queue)
-    assert [dead_letter["consumerGroup"] for dead_letter in dead_letters] == ["h", "g"] and len(
-        {dead_letter["id"] for dead_letter in dead_letters}
-    ) == 2
+    assert [dead_letter["consumerGroup"] for dead_letter in dead_letters] == ["h", "g"]
+    assert len({dead_letter["id"] for dead_letter in dead_letters}) == 2
     assert [
         dead_letter["consumerGroup"] for dead_letter in queue_ops.dead_letters(broker, queue, consumerGroup="g")
     ] == ["g"]
@@ -315,14 +316,19 @@ def test_the_first_offset_at_or_after_a_time(broker, queue):
         assert response.status_code == 200, response.text
         return response.json()["entries"][0]
 
-    assert offset_at(0)["offset"] == 0 and offset_at(instants[1])["offset"] == 1
-    assert offset_at(instants[2])["ts"] == instants[2] and offset_at(instants[2])["highWatermark"] == 3
+    assert offset_at(0)["offset"] == 0
+    assert offset_at(instants[1])["offset"] == 1
+    at_last = offset_at(instants[2])
+    assert at_last["ts"] == instants[2]
+    assert at_last["highWatermark"] == 3
     late = offset_at("2999-01-01T00:00:00Z")
-    assert late["offset"] is None and late["ts"] is None and late["highWatermark"] == 3
+    assert late["offset"] is None
+    assert late["ts"] is None
+    assert late["highWatermark"] == 3
     unknown = offset_at(0, f"none-{queue}")
-    assert (
-        unknown["error"] == "UNKNOWN_TOPIC_OR_PARTITION" and unknown["offset"] is None and unknown["highWatermark"] == 0
-    )
+    assert unknown["error"] == "UNKNOWN_TOPIC_OR_PARTITION"
+    assert unknown["offset"] is None
+    assert unknown["highWatermark"] == 0
     for bad in (-1, "soon", True, 1.5, None):
         assert (
             broker.post(
@@ -347,11 +353,14 @@ def test_counts_are_zero_after_seek_delete_and_transaction(broker, queue):
         is True
     )
     depth = queue_ops.depth(broker, queue, "g")
-    assert (depth["pending"], depth["processing"], depth["ready"]) == (0, 0, 0)
+    assert depth["pending"] == 0
+    assert depth["processing"] == 0
+    assert depth["ready"] == 0
     rows = [row for row in broker.get("/api/v1/consumer-groups").json() if row["queueName"] == queue]
     assert [(row["totalLag"], row["partitionsWithLag"]) for row in rows] == [(0, 0)]
     queues = {row["name"]: row["messages"] for row in broker.get("/api/v1/resources/queues").json()["queues"]}
-    assert (queues[queue]["pending"], queues[queue]["processing"]) == (0, 0)
+    assert queues[queue]["pending"] == 0
+    assert queues[queue]["processing"] == 0
     broker.session.delete(broker.url(f"/api/v1/consumer-groups/g/queues/{queue}"))
     finish(broker, queue)
     assert queue_ops.depth(broker, queue, "g")["pending"] == 0
@@ -372,9 +381,8 @@ def test_acknowledged_changes_survive_a_kill(make_broker):
     broker.session.delete(broker.url("/api/v1/consumer-groups/gone"))
     broker.kill9()
     broker.start()
-    assert (
-        queue_ops.next_offset(broker, "q", group="g") == 3 and queue_ops.next_offset(broker, "q", group="gone") is None
-    )
+    assert queue_ops.next_offset(broker, "q", group="g") == 3
+    assert queue_ops.next_offset(broker, "q", group="gone") is None
     assert queue_ops.data_of(broker.pop("out")) == ["done"]
     assert [dead_letter["data"] for dead_letter in queue_ops.dead_letters(broker, "q")] == [2]
     assert broker.get("/api/v1/resources/queues").json()["queues"][-1]["options"]["leaseTime"] == 33

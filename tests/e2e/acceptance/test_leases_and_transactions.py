@@ -19,7 +19,8 @@ def extend(broker, lease, body=None, raw=None):
     response = broker.post(f"/api/v1/lease/{lease}/extend", data)
     assert response.status_code == 200, response.text
     row = response.json()
-    assert list(row) == ["leaseId", "success", "renewed", *TIMES] and row["leaseId"] == lease
+    assert list(row) == ["leaseId", "success", "renewed", *TIMES]
+    assert row["leaseId"] == lease
     assert len({row[name] for name in TIMES}) == 1
     return row
 
@@ -36,7 +37,9 @@ def test_an_extension_never_shortens(broker, queue, clock):
     broker.push([{"queue": queue, "partition": name, "payload": 1} for name in "abc"])
     lease = broker.pop(queue, partitions=3, leaseSeconds=100)["leaseId"]
     first = extend(broker, lease, {"seconds": 10})
-    assert first["success"] is True and first["renewed"] == 3 and 90 < seconds_left(clock, first) < 101
+    assert first["success"] is True
+    assert first["renewed"] == 3
+    assert 90 < seconds_left(clock, first) < 101
     assert 190 < seconds_left(clock, extend(broker, lease, {"seconds": 200})) < 201
 
 
@@ -58,7 +61,8 @@ def test_the_earliest_new_expiry_is_reported(broker, queue, clock):
     got = broker.pop(queue, partitions=3, leaseSeconds=30)
     queue_ops.ack(broker, got["messages"][:1])
     row = extend(broker, got["leaseId"], {"seconds": 60})
-    assert row["renewed"] == 2 and 55 < seconds_left(clock, row) < 61
+    assert row["renewed"] == 2
+    assert 55 < seconds_left(clock, row) < 61
 
 
 @pytest.mark.parametrize("how", ["unknown", "no-uuid", "expired", "released"])
@@ -72,7 +76,9 @@ def test_a_lease_that_is_gone_is_not_renewed(broker, queue, how, clock):
     if how == "released":
         queue_ops.ack(broker, got["messages"])
     row = extend(broker, lease, {"seconds": 60})
-    assert row["success"] is False and row["renewed"] == 0 and row["expiresAt"] is None
+    assert row["success"] is False
+    assert row["renewed"] == 0
+    assert row["expiresAt"] is None
     if how == "expired":
         assert queue_ops.ack(broker, got["messages"])[0]["success"] is False
 
@@ -86,7 +92,8 @@ def test_an_extension_changes_no_cursor_counter_or_attempt(broker, queue, clock)
     for _ in range(3):
         assert extend(broker, got["leaseId"], {"seconds": 2})["success"] is True
     clock.advance(1.2)
-    assert queue_ops.next_offset(broker, queue) == 1 and queue_ops.nothing_deliverable(broker, queue)
+    assert queue_ops.next_offset(broker, queue) == 1
+    assert queue_ops.nothing_deliverable(broker, queue)
     clock.advance(1)
     again = broker.pop(queue)
     assert [(message["data"], message["deliveryAttempt"]) for message in again["messages"]] == [("b", 3)]
@@ -133,7 +140,9 @@ def test_a_rolled_back_transaction_leaves_no_trace(broker, queue, other):
         queue_ops.ack_operation(messages[1]),
         queue_ops.ack_operation(messages[0], transactionId="never"),
     )
-    assert response["success"] is False and response["reason"] == "rejected_ack" and response["results"] == []
+    assert response["success"] is False
+    assert response["reason"] == "rejected_ack"
+    assert response["results"] == []
     assert queue_ops.push(broker, other, "after")[0]["offset"] == 1
     assert f"new-{queue}" not in [row["name"] for row in broker.get("/api/v1/resources/queues").json()["queues"]]
     assert queue_ops.next_offset(broker, queue) is None
@@ -164,7 +173,8 @@ def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue
             )
             if response.status_code != 503:
                 return response.json()[0]["success"]
-            assert response.json()["code"] == "retry" and response.headers["Retry-After"] == "1"
+            assert response.json()["code"] == "retry"
+            assert response.headers["Retry-After"] == "1"
 
     def bundle(message):
         body = {
@@ -186,7 +196,8 @@ def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue
     # A repeated plain ack succeeds, whereas a repeated transactional ack rolls back.
     assert seen["plain"] == [True] * 30
     out = broker.pop(f"out-{queue}", batch=100)
-    assert len(queue_ops.data_of(out)) == sum(seen["bundle"]) and queue_ops.nothing_deliverable(broker, queue)
+    assert len(queue_ops.data_of(out)) == sum(seen["bundle"])
+    assert queue_ops.nothing_deliverable(broker, queue)
 
 
 def test_transactional_pushes_behave_like_plain_pushes(broker, queue):
@@ -194,11 +205,14 @@ def test_transactional_pushes_behave_like_plain_pushes(broker, queue):
     name = f"ns{queue}.task"
     assert queue_ops.transaction(broker, queue_ops.push_operation(name, 1, 2, ids=["a", "b"]))["success"] is True
     row = next(row for row in broker.get("/api/v1/resources/queues").json()["queues"] if row["name"] == name)
-    assert (row["namespace"], row["task"], row["options"]["leaseTime"]) == (f"ns{queue}", "task", 60)
+    assert row["namespace"] == f"ns{queue}"
+    assert row["task"] == "task"
+    assert row["options"]["leaseTime"] == 60
     again = queue_ops.transaction(
         broker, queue_ops.push_operation(name, 3, ids=["c"]), queue_ops.push_operation(name, 1, ids=["a"])
     )
-    assert again["success"] is False and again["reason"] == "duplicate"
+    assert again["success"] is False
+    assert again["reason"] == "duplicate"
     inside = queue_ops.transaction(broker, queue_ops.push_operation(name, 3, 4, ids=["c", "c"]))
     assert [row.get("duplicate", False) for row in inside["results"]] == [False, True]
     assert len({row["messageId"] for row in inside["results"]}) == 1
@@ -275,7 +289,8 @@ def test_malformed_transactions_are_rejected(broker, body):
     """Returns 400 with the reason and has no effect."""
     response = broker.post("/api/v1/transaction", body)
     assert response.status_code == 400, response.text
-    assert response.json()["reason"] == "bad_request" and response.json()["success"] is False
+    assert response.json()["reason"] == "bad_request"
+    assert response.json()["success"] is False
 
 
 @pytest.mark.parametrize(
@@ -290,13 +305,16 @@ def test_malformed_transactions_are_rejected(broker, body):
 def test_an_invalid_operation_rolls_the_transaction_back(broker, queue, operation):
     """Returns 200 with `bad_request`. A valid push in the same transaction is not stored."""
     response = queue_ops.transaction(broker, queue_ops.push_operation(queue, 1), operation)
-    assert response["success"] is False and response["reason"] == "bad_request" and response["results"] == []
+    assert response["success"] is False
+    assert response["reason"] == "bad_request"
+    assert response["results"] == []
     assert queue_ops.nothing_deliverable(broker, queue)
 
 
 def test_invalid_json_returns_the_error_envelope(broker):
     response = broker.post("/api/v1/transaction", "{not json")
-    assert response.status_code == 400 and response.json()["code"] == "bad_body"
+    assert response.status_code == 400
+    assert response.json()["code"] == "bad_body"
 
 
 def test_a_position_moves_a_group_and_ends_its_lease(broker, queue):
@@ -307,13 +325,13 @@ def test_a_position_moves_a_group_and_ends_its_lease(broker, queue):
     response = queue_ops.transaction(
         broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": 3}]
     )
-    assert response["success"] is True and response["results"] == [
-        {"index": 0, "opIndex": 0, "type": "position", "success": True}
-    ]
+    assert response["success"] is True
+    assert response["results"] == [{"index": 0, "opIndex": 0, "type": "position", "success": True}]
     assert "lease" in queue_ops.ack(broker, held["messages"], group="g")[0]["error"]
     assert queue_ops.data_of(broker.pop(queue, consumerGroup="g")) == [3, 4]
     missing = queue_ops.transaction(broker, positions=[{"queue": f"none-{queue}", "consumerGroup": "g", "offset": 0}])
-    assert missing["success"] is False and missing["reason"] == "queue_not_found"
+    assert missing["success"] is False
+    assert missing["reason"] == "queue_not_found"
     assert (
         queue_ops.transaction(
             broker, positions=[{"queue": queue, "consumerGroup": "g", "partition": "p", "offset": None}]
@@ -330,5 +348,6 @@ def test_the_required_lease_fences_an_ack_without_a_lease_id(broker, queue, cloc
     clock.advance(1.3)
     bare = queue_ops.ack_operation(message, leaseId=None)
     fenced = queue_ops.transaction(broker, bare, requiredLeases=[message["leaseId"]])
-    assert fenced["success"] is False and fenced["reason"] == "rejected_ack"
+    assert fenced["success"] is False
+    assert fenced["reason"] == "rejected_ack"
     assert queue_ops.transaction(broker, bare)["success"] is True

@@ -41,7 +41,8 @@ async def test_an_unacked_message_is_redelivered_after_its_lease(client, queue, 
     assert await pinned(client, queue).pop() == []
     clock.advance(1.1)
     second = (await client.queue(queue).batch(1).timeout_millis(20000).pop())[0]
-    assert second["id"] == first["id"] and second["leaseId"] != first["leaseId"]
+    assert second["id"] == first["id"]
+    assert second["leaseId"] != first["leaseId"]
 
 
 def test_three_partitions_share_the_lease_of_one_pop(broker, queue):
@@ -49,7 +50,8 @@ def test_three_partitions_share_the_lease_of_one_pop(broker, queue):
     for name in "abc":
         queue_ops.push(broker, queue, 1, 2, partition=name)
     got = broker.pop(queue, partitions=3, batch=100)
-    assert len(got["messages"]) == 6 and got["partitionsClaimed"] == 3
+    assert len(got["messages"]) == 6
+    assert got["partitionsClaimed"] == 3
     assert len({message["partitionId"] for message in got["messages"]}) == 3
     assert {message["leaseId"] for message in got["messages"]} == {got["leaseId"]}
 
@@ -64,9 +66,8 @@ def test_without_partitions_one_partition_is_drained(broker, queue):
     queue_ops.configure(broker, queue)
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(4) for n in range(5)])
     got = broker.pop(queue, batch=100)
-    assert (
-        queue_ops.data_of(got) == [0, 1, 2, 3, 4] and len({message["partitionId"] for message in got["messages"]}) == 1
-    )
+    assert queue_ops.data_of(got) == [0, 1, 2, 3, 4]
+    assert len({message["partitionId"] for message in got["messages"]}) == 1
 
 
 @with_client()
@@ -89,7 +90,8 @@ async def test_one_extension_renews_every_partition_of_the_pop(client, queue, cl
         await push(client, queue, {"data": name}, partition=name)
     messages = await pinned(client, queue, 10, 3).pop()
     renewed = await client.renew(messages[0]["leaseId"])
-    assert renewed["success"] is True and renewed["renewed"] == 3
+    assert renewed["success"] is True
+    assert renewed["renewed"] == 3
     clock.advance(1.3)
     assert await pinned(client, queue, 10, 3).pop() == []
     assert (await client.ack(messages, True))["success"] is True

@@ -34,7 +34,8 @@ async def test_a_duplicate_with_another_payload_has_the_message_id_of_the_first(
     await make(client, queue)
     first = (await push(client, queue, {"transactionId": "one", "data": "first"}))[0]
     again = (await push(client, queue, {"transactionId": "one", "data": "second"}))[0]
-    assert again["status"] == "duplicate" and again["message_id"] == first["message_id"]
+    assert again["status"] == "duplicate"
+    assert again["message_id"] == first["message_id"]
     assert payloads(await pinned(client, queue, 10).pop()) == ["first"]
 
 
@@ -61,7 +62,8 @@ async def test_of_eight_concurrent_pushes_one_wins(client, queue):
     responses = await asyncio.gather(*[push(client, queue, {"transactionId": "same", "data": n}) for n in range(8)])
     winner = [response[0] for response in responses if response[0]["status"] == "queued"]
     losers = [response[0] for response in responses if response[0]["status"] == "duplicate"]
-    assert len(winner) == 1 and len(losers) == 7
+    assert len(winner) == 1
+    assert len(losers) == 7
     assert {loser["message_id"] for loser in losers} == {winner[0]["message_id"]}
 
 
@@ -91,7 +93,8 @@ async def test_a_non_uuid_trace_id_does_not_fail_the_push(client, broker, queue)
     """The client leaves it out."""
     assert statuses(await push(client, queue, {"data": {"n": 1}, "traceId": "not-a-uuid"})) == ["queued"]
     message = broker.pop(queue)["messages"][0]
-    assert message["data"] == {"n": 1} and message["traceId"] is None
+    assert message["data"] == {"n": 1}
+    assert message["traceId"] is None
 
 
 @with_client()
@@ -136,7 +139,8 @@ def test_an_encrypted_queue_without_a_key_stores_no_plaintext(broker, queue):
     """The push is rejected."""
     queue_ops.configure(broker, queue, encryptionEnabled=True)
     response = broker.post("/api/v1/push", {"items": [{"queue": queue, "payload": "secret"}]})
-    assert response.status_code == 400 and response.json()["code"] == "encryption_required"
+    assert response.status_code == 400
+    assert response.json()["code"] == "encryption_required"
     assert queue_ops.nothing_deliverable(broker, queue)
 
 
@@ -155,4 +159,5 @@ def test_the_text_of_a_payload_is_kept(broker, queue):
     text = '{"kwh":42.00,"big":12345678901234567890,"id":"%s"}' % uuid.uuid4()
     broker.post("/api/v1/push", f'{{"items":[{{"queue":"{queue}","payload":{text}}}]}}')
     response = broker.get(f"/api/v1/pop/queue/{queue}")
-    assert f'"data":{text},' in response.text and json.loads(text) == response.json()["messages"][0]["data"]
+    assert f'"data":{text},' in response.text
+    assert json.loads(text) == response.json()["messages"][0]["data"]

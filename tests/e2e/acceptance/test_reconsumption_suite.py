@@ -38,7 +38,8 @@ async def all_ten_again(client, queue):
 async def test_seeking_back_redelivers_all_messages(client, queue):
     before = await consume_ten(client, queue)
     response = await client.admin.seek_consumer_group("g", queue, {"timestamp": before})
-    assert response["success"] is True and response["partitionsUpdated"] == 10
+    assert response["success"] is True
+    assert response["partitionsUpdated"] == 10
     await all_ten_again(client, queue)
 
 
@@ -46,7 +47,8 @@ async def test_seeking_back_redelivers_all_messages(client, queue):
 async def test_a_deleted_group_starts_over(client, queue):
     await consume_ten(client, queue)
     response = await client.delete_consumer_group("g", True)
-    assert response["success"] is True and queue in response["queues"]
+    assert response["success"] is True
+    assert queue in response["queues"]
     await all_ten_again(client, queue)
 
 
@@ -56,7 +58,8 @@ async def test_a_group_deleted_on_one_queue_starts_over_there(client, queue, oth
     for name in (queue, other):
         await consume_ten(client, name)
     response = await client.admin.delete_consumer_group_for_queue("g", queue)
-    assert response["success"] is True and response["deletedPartitions"] == 10
+    assert response["success"] is True
+    assert response["deletedPartitions"] == 10
     await all_ten_again(client, queue)
     assert await pinned(client, other, 100, 64).group("g").subscription_mode("all").pop() == []
 
@@ -69,5 +72,6 @@ def test_a_group_seeks_in_one_partition(broker, queue, partition):
     response = broker.post(
         f"/api/v1/consumer-groups/g/queues/{queue}/partitions/{partition}/seek", {"timestamp": "1970-01-01T00:00:00Z"}
     )
-    assert response.status_code == 200 and response.json()["partitionName"] == partition, response.text
+    assert response.status_code == 200, response.text
+    assert response.json()["partitionName"] == partition, response.text
     assert queue_ops.data_of(broker.pop(queue, **params)) == [int(partition[1:])]

@@ -44,10 +44,10 @@ def test_failed_acks_dead_letter_and_retry_acks_do_not(broker, queue):
     assert queue_ops.dead_letters(broker, queue) == []
     for failure in range(1, 5):
         [result] = queue_ops.ack(broker, broker.pop(queue, wait="true")["messages"], "failed")
-        assert result["success"] is True and result["dlq"] is (failure == 4)
-    assert broker.pop(queue) is None and [
-        dead_letter["data"] for dead_letter in queue_ops.dead_letters(broker, queue)
-    ] == ["m"]
+        assert result["success"] is True
+        assert result["dlq"] is (failure == 4)
+    assert broker.pop(queue) is None
+    assert [dead_letter["data"] for dead_letter in queue_ops.dead_letters(broker, queue)] == ["m"]
 
 
 def test_a_dlq_ack_dead_letters_on_the_first_delivery(broker, queue):
@@ -84,7 +84,8 @@ def test_an_expired_lease_id_is_fenced_and_an_ack_without_one_is_not(broker, que
     assert queue_ops.acked(queue_ops.ack(broker, bare, leaseId=None))
     assert queue_ops.nothing_deliverable(broker, queue)
     rejected = queue_ops.ack(broker, fenced)[0]
-    assert rejected["success"] is False and "lease" in rejected["error"]
+    assert rejected["success"] is False
+    assert "lease" in rejected["error"]
     assert redelivered(broker, other) == ["fenced"]
 
 
@@ -112,7 +113,8 @@ def test_an_expired_lease_goes_to_the_next_worker(broker, queue):
     held = broker.pop(queue, **params)["messages"][0]
     got = broker.pop(queue, wait="true", timeout=20000, **params)
     assert [message["id"] for message in got["messages"]] == [held["id"]]
-    assert got["messages"][0]["deliveryAttempt"] == 2 and time.monotonic() - started > 0.99
+    assert got["messages"][0]["deliveryAttempt"] == 2
+    assert time.monotonic() - started > 0.99
 
 
 @with_client()
@@ -120,7 +122,8 @@ async def test_a_queue_created_by_a_push_is_found_by_its_label(client, queue):
     name = f"ns{queue}.taskA.q"
     await client.queue(name).push({"data": "found"})
     rows = {row["name"]: row for row in (await client.admin.list_queues())["queues"]}
-    assert rows[name]["namespace"] == f"ns{queue}" and rows[name]["task"] == "taskA"
+    assert rows[name]["namespace"] == f"ns{queue}"
+    assert rows[name]["task"] == "taskA"
     discovery = (
         client.queue()
         .namespace(f"ns{queue}")
@@ -159,10 +162,16 @@ async def test_the_detail_of_a_message_by_the_id_of_its_pop(client, queue):
         "consumerGroups",
     )
     assert [name for name in wanted if name not in detail] == []
-    assert detail["id"] == message["id"] and detail["transactionId"] == "t-1" and detail["payload"] == {"n": 1}
-    assert detail["queue"] == queue and detail["partition"] == "p" and detail["queuePath"] == f"{queue}/p"
-    assert detail["status"] == "processing" and detail["retryCount"] == 0
-    assert detail["queueConfig"]["leaseTime"] == 17 and [group["name"] for group in detail["consumerGroups"]] == ["g"]
+    assert detail["id"] == message["id"]
+    assert detail["transactionId"] == "t-1"
+    assert detail["payload"] == {"n": 1}
+    assert detail["queue"] == queue
+    assert detail["partition"] == "p"
+    assert detail["queuePath"] == f"{queue}/p"
+    assert detail["status"] == "processing"
+    assert detail["retryCount"] == 0
+    assert detail["queueConfig"]["leaseTime"] == 17
+    assert [group["name"] for group in detail["consumerGroups"]] == ["g"]
 
 
 @with_client()
@@ -176,7 +185,8 @@ async def test_statuses_keep_their_meaning_in_a_transaction(client, queue):
     message = (await pinned(client, queue).pop())[0]
     await client.transaction().ack(message, "dlq").commit()
     dead_letters = await client.queue(queue).dlq().get()
-    assert dead_letters["total"] == 1 and payloads(dead_letters["messages"]) == ["m"]
+    assert dead_letters["total"] == 1
+    assert payloads(dead_letters["messages"]) == ["m"]
     assert await pinned(client, queue).pop() == []
 
 

@@ -59,7 +59,8 @@ async def test_tumbling_windows_count_and_sum(client, broker, queue, other):
             await push(client, queue, {"data": {"v": value}}, partition="p")
             await asyncio.sleep(1.1)
         values = await wait_for_output(client, other, lambda vs: totals(vs)[0] >= 8)
-    assert totals(values) == (8, 36) and len(values) >= 3
+    assert totals(values) == (8, 36)
+    assert len(values) >= 3
 
 
 @with_client()
@@ -113,7 +114,9 @@ async def test_a_quiet_partition_is_flushed_and_foreach_knows_its_window(client,
         await asyncio.sleep(0.3)  # no second value follows
     ((value, context),) = seen
     assert value["count"] == 3
-    assert context["partition"] == "quiet" and isinstance(context["partitionId"], str) and context["windowKey"]
+    assert context["partition"] == "quiet"
+    assert isinstance(context["partitionId"], str)
+    assert context["windowKey"]
     assert context["windowEnd"] - context["windowStart"] == 1000
 
 
@@ -193,7 +196,8 @@ async def test_cron_windows_align_to_utc(client, broker, queue, other):
             await push(client, queue, {"data": {"v": 1}}, partition="p")
             await asyncio.sleep(0.5)
         values = await wait_for_output(client, other, lambda vs: totals(vs)[0] >= 10)
-    assert len(values) >= 4 and totals(values)[0] == 10
+    assert len(values) >= 4
+    assert totals(values)[0] == 10
 
 
 def event(ms, v=1):
@@ -338,4 +342,5 @@ async def test_a_denying_gate_operator_loses_and_duplicates_nothing(client, brok
     async with running(broker, stream, queue):
         await output_count(broker, other, 6)
         await asyncio.sleep(2.5)
-    assert sorted(r["payload"]["v"] for r in broker.fetch_all(other, "p")) == [1, 1, 2, 2, 3, 3] and len(denied) == 1
+    assert sorted(r["payload"]["v"] for r in broker.fetch_all(other, "p")) == [1, 1, 2, 2, 3, 3]
+    assert len(denied) == 1

@@ -22,7 +22,8 @@ async def test_a_push_and_an_ack_commit_together(client, queue, other):
     await client.queue(queue).push({"data": "in"})
     message = (await popped(client, queue))[0]
     response = await client.transaction().queue(other).push([{"data": "out"}]).ack(message).commit()
-    assert response["success"] is True and [row["type"] for row in response["results"]] == ["push", "ack"]
+    assert response["success"] is True
+    assert [row["type"] for row in response["results"]] == ["push", "ack"]
     assert payloads(await pinned(client, other, 10).pop()) == ["out"]
     assert await pinned(client, queue, 10).pop() == []
 
@@ -44,7 +45,8 @@ async def test_three_acks_and_a_push_commit_together(client, queue, other):
     messages = await popped(client, queue, 3)
     response = await client.transaction().ack(messages).queue(other).push([{"data": "sum"}]).commit()
     assert [row["index"] for row in response["results"]] == [0, 1, 2, 3]
-    assert await pinned(client, queue, 10).pop() == [] and payloads(await pinned(client, other, 10).pop()) == ["sum"]
+    assert await pinned(client, queue, 10).pop() == []
+    assert payloads(await pinned(client, other, 10).pop()) == ["sum"]
 
 
 @with_client()
@@ -53,7 +55,8 @@ async def test_acks_of_two_partitions_commit_together(client, queue, other):
         await push(client, queue, {"data": name}, partition=name)
     messages = await popped(client, queue, 2, 2)
     await client.transaction().ack(messages).queue(other).push([{"data": "both"}]).commit()
-    assert await pinned(client, queue, 10, 2).pop() == [] and payloads(await pinned(client, other).pop()) == ["both"]
+    assert await pinned(client, queue, 10, 2).pop() == []
+    assert payloads(await pinned(client, other).pop()) == ["both"]
 
 
 @with_client()
@@ -65,7 +68,8 @@ async def test_acks_from_two_queues_commit_together(client, queue, other):
     messages = [(await popped(client, name))[0] for name in (queue, other)]
     assert messages[0]["leaseId"] != messages[1]["leaseId"]
     await client.transaction().ack(messages[0]).ack(messages[1]).queue(third).push([{"data": "joined"}]).commit()
-    assert await pinned(client, queue).pop() == [] and await pinned(client, other).pop() == []
+    assert await pinned(client, queue).pop() == []
+    assert await pinned(client, other).pop() == []
     assert payloads(await pinned(client, third).pop()) == ["joined"]
 
 
@@ -87,7 +91,8 @@ async def test_a_chain_over_three_queues(client, queue, other):
     second = (await popped(client, other))[0]
     await client.transaction().ack(second).queue(third).push([{"data": second["data"] + 1}]).commit()
     assert payloads(await pinned(client, third).pop()) == [3]
-    assert await pinned(client, queue).pop() == [] and await pinned(client, other).pop() == []
+    assert await pinned(client, queue).pop() == []
+    assert await pinned(client, other).pop() == []
 
 
 @with_client()
@@ -98,7 +103,8 @@ async def test_a_consumer_commits_what_it_handles(client, queue, other):
         await client.transaction().ack(message).queue(other).push([{"data": message["data"] * 10}]).commit()
 
     await client.queue(queue).batch(1).auto_ack(False).limit(3).consume(handler)
-    assert payloads(await pinned(client, other, 10).pop()) == [0, 10, 20] and await pinned(client, queue).pop() == []
+    assert payloads(await pinned(client, other, 10).pop()) == [0, 10, 20]
+    assert await pinned(client, queue).pop() == []
 
 
 @with_client()
@@ -108,7 +114,8 @@ async def test_a_failed_ack_that_is_out_of_retries_commits_with_its_push(client,
     message = (await popped(client, queue))[0]
     response = await client.transaction().ack(message, "failed").queue(other).push([{"data": "report"}]).commit()
     assert response["success"] is True
-    assert await pinned(client, queue, 10).pop() == [] and payloads(await pinned(client, other).pop()) == ["report"]
+    assert await pinned(client, queue, 10).pop() == []
+    assert payloads(await pinned(client, other).pop()) == ["report"]
     assert [dead_letter["data"] for dead_letter in (await client.queue(queue).dlq().get())["messages"]] == ["bad"]
 
 
@@ -155,4 +162,6 @@ def test_an_empty_transaction_is_rejected(broker):
 
     asyncio.run(body())
     response = queue_ops.transaction(broker)
-    assert response["success"] is False and response["reason"] == "bad_request" and response["results"] == []
+    assert response["success"] is False
+    assert response["reason"] == "bad_request"
+    assert response["results"] == []

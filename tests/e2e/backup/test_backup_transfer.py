@@ -37,7 +37,8 @@ def test_the_archive_is_a_private_tar_file_that_standard_tools_check(make_broker
     archive = work / "out/queen.tar"
     archive.write_text("an earlier backup")
     taken = json.loads(queenctl("backup", archive, "--server", node.url(""))[0])
-    assert list((work / "out").iterdir()) == [archive] and stat.S_IMODE(archive.stat().st_mode) == 0o600
+    assert list((work / "out").iterdir()) == [archive]
+    assert stat.S_IMODE(archive.stat().st_mode) == 0o600
     assert json.loads(queenctl("verify-backup", archive)[0]) == taken
     subprocess.run(
         "tar xf queen.tar && sha256sum --check --strict --quiet SHA256SUMS", shell=True, cwd=work / "out", check=True
@@ -62,7 +63,8 @@ def test_only_an_operator_may_take_a_backup_and_it_is_audited(make_broker, work)
     ).start()
     for credential in (token(role="read-write", tenant="*"), token(role="admin", tenant=TENANT)):
         queenctl("backup", work / "b.tar", "--server", node.url(""), "--token", credential, status=3)
-    assert list(work.glob("b.tar*")) == [] and "backup_created" not in node.log()
+    assert list(work.glob("b.tar*")) == []
+    assert "backup_created" not in node.log()
     queenctl(
         "backup", work / "b.tar", "--server", node.url(""), "--token", token(role="admin", tenant="*", sub="alice")
     )
@@ -84,13 +86,16 @@ def test_a_tenant_of_the_proxy_cannot_read_a_backup(make_broker):
 
 def test_two_backups_may_be_open_and_requests_name_no_files(broker):
     first, second, third = (broker.post(BACKUPS, "") for _ in range(3))
-    assert (first.status_code, second.status_code, third.status_code) == (201, 201, 429)
+    assert first.status_code == 201
+    assert second.status_code == 201
+    assert third.status_code == 429
     route = f"{BACKUPS}/{first.json()['id']}"
     for number in ("1", "-1", "x", "..%2F..%2FLOCK", str(2**64 - 1), str(2**64)):
         assert broker.get(f"{route}/chunks/{number}").status_code == 400
     assert broker.session.delete(broker.url(f"{BACKUPS}/..%2F..%2Fqlog")).json()["code"] == "no_such_backup"
     assert broker.session.delete(broker.url(route)).status_code == 204
-    assert len(held_backups(broker)) == 1 and broker.get(f"{route}/chunks/0").status_code == 404
+    assert len(held_backups(broker)) == 1
+    assert broker.get(f"{route}/chunks/0").status_code == 404
     assert broker.post(BACKUPS, "").status_code == 201
 
 
@@ -123,7 +128,8 @@ def test_a_stalled_or_killed_client_loses_its_backup(make_broker):
     killed.communicate()
     wait_until(lambda: node.log().count("backup_expired") == 2 and held_backups(node) == [], explain=node.log_tail)
     rest, errors = stalled.communicate(timeout=60)
-    assert stalled.returncode != 0 and b"QUEEN_BACKUP_IDLE_MS" in errors
+    assert stalled.returncode != 0
+    assert b"QUEEN_BACKUP_IDLE_MS" in errors
     queenctl("verify-backup", "-", stdin=b"b" + rest, status=1)
 
 
@@ -146,9 +152,11 @@ def test_a_killed_node_fails_the_backup_and_removes_its_files_at_the_next_start(
     node.kill9()
     assert len(held_backups(node)) == 1
     node.start()
-    assert held_backups(node) == [] and len(node.fetch_all("q", "p")) == 6
+    assert held_backups(node) == []
+    assert len(node.fetch_all("q", "p")) == 6
     rest, errors = backup.communicate(timeout=60)
-    assert backup.returncode != 0 and b"restarted" in errors
+    assert backup.returncode != 0
+    assert b"restarted" in errors
     queenctl("verify-backup", "-", stdin=b"b" + rest, status=1)
 
 
@@ -177,14 +185,16 @@ def test_a_lost_chunk_is_requested_again_and_a_damaged_one_fails_the_backup(brok
 
     with scripted_server(relay) as url:
         _, errors = queenctl("backup", work / "b.tar", "--server", url, status=0 if fault == "a lost connection" else 2)
-    assert not pending and held_backups(broker) == []
+    assert not pending
+    assert held_backups(broker) == []
     assert (work / "b.tar").exists() != ("damaged in transit" in errors)
 
 
 def test_a_terminal_shows_progress_and_receives_no_archive(broker, work):
     ctl = Ctl(broker.url(""))
     shown = ctl.on_terminal("backup", work / "b.tar")
-    assert "%" in shown and "Backed up" in shown
+    assert "%" in shown
+    assert "Backed up" in shown
     assert "terminal" in ctl.on_terminal("backup", "-", status=1)
 
 

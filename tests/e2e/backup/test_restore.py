@@ -183,7 +183,8 @@ def test_the_target_may_be_an_empty_mount_point(archive, make_broker, work):
     inode = (work / "target").stat().st_ino
     assert_refused(archive[:-2000], work, "damaged")
     queenctl("restore", "-", work / "target", stdin=archive)
-    assert (work / "target").stat().st_ino == inode and (work / "target/lost+found").is_dir()
+    assert (work / "target").stat().st_ino == inode
+    assert (work / "target/lost+found").is_dir()
     assert len(make_broker("target").start().fetch_all("q0", "p")) == 2
 
 
@@ -212,7 +213,8 @@ def test_no_node_starts_on_a_killed_restore(archive, work):
     process.kill()
     process.communicate()
     node = Broker(work / "target").spawn()
-    assert node.wait_exit() == 1 and "unfinished restore" in node.log()
+    assert node.wait_exit() == 1
+    assert "unfinished restore" in node.log()
     assert b"unfinished restore" in queenctl("data", "verify", node.directory, status=1)[0]
     assert_refused(archive, work, "empty the directory")
 
@@ -221,7 +223,8 @@ def test_an_interrupted_restore_changes_nothing(archive, work):
     process = start_half_a_restore(archive, work / "target")
     process.send_signal(signal.SIGINT)
     process.communicate(timeout=60)
-    assert process.returncode == 130 and list(work.iterdir()) == []
+    assert process.returncode == 130
+    assert list(work.iterdir()) == []
 
 
 def test_leases_timers_keys_and_ephemeral_queues_are_as_the_guide_says(make_broker, work):
@@ -254,7 +257,8 @@ def test_leases_timers_keys_and_ephemeral_queues_are_as_the_guide_says(make_brok
     restored = make_broker("restored", **key)
     restore(archive, restored)
     assert [record["payload"] for record in restored.start().fetch_all("secret", "p")] == ["4111-1111"]
-    assert restored.pop("work") is None and restored.ack_all(leased)[0]["success"]
+    assert restored.pop("work") is None
+    assert restored.ack_all(leased)[0]["success"]
     assert restored.push([{"queue": "work", "transactionId": "t", "payload": 1}])[0]["status"] == "duplicate"
     assert restored.get("/api/v1/timers/later/t").json()["found"]
     assert [

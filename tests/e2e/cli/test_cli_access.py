@@ -89,10 +89,8 @@ def test_check_shows_which_source_refuses(ctl, subject):
     ]
     ctl("access", "check", *question, "-p", "dev-1")
     verdict, _, *sources = ctl.table("access", "check", *question, "-p", "dev-2", status=4)
-    assert verdict[0] == "Refused:" and sources == [
-        ["credential", "none", "-"],
-        ["rules", "produce", "queue=telemetry"],
-    ]
+    assert verdict[0] == "Refused:"
+    assert sources == [["credential", "none", "-"], ["rules", "produce", "queue=telemetry"]]
 
 
 def test_set_replaces_the_rules_and_bad_input_changes_nothing(ctl, subject):

@@ -34,11 +34,9 @@ def test_a_held_lease_is_not_blamed_on_the_number_of_consumers(broker):
     broker.pop("q", leaseSeconds=3600, **GROUP)
     expect(broker, "q", "held_lease")
     shown = ctl("doctor", "--lag", 0, "-o", "table").stdout
-    assert (
-        "30 messages in q/ada" in shown
-        and broker.url("/#/partition?queue=q&partition=ada") in shown
-        and "Add consumers" not in shown
-    )
+    assert "30 messages in q/ada" in shown
+    assert broker.url("/#/partition?queue=q&partition=ada") in shown
+    assert "Add consumers" not in shown
     ctl("partition", "release", "q", "ada", "--cg", "g")
     expect(broker, "q", lag=300)
 
@@ -83,15 +81,14 @@ def test_a_limit_is_named_instead_of_the_consumers(ctl, node, queue, option, val
         node.ack_all(popped, "g")
     push_to_each(node, queue, waiting)
     [advice] = expect(node, queue, rule)
-    assert option in advice["title"] and "more consumers do not help" in advice["remedy"]
+    assert option in advice["title"]
+    assert "more consumers do not help" in advice["remedy"]
     expect(node, queue, lag=300)
 
     [group] = ctl.json("partition", "describe", queue, waiting)["groups"]
-    assert (group["state"], group["limitedBy"], group["readyAt"] is None) == (
-        "throttled",
-        limit,
-        limit == "concurrency",
-    )
+    assert group["state"] == "throttled"
+    assert group["limitedBy"] == limit
+    assert (group["readyAt"] is None) == (limit == "concurrency")
     assert option in ctl("partition", "describe", queue, waiting, "-o", "table").stdout
     assert [row[-1] for row in ctl.table("cg", "list") if queue in row] == [limit]
     assert [row[-1] for row in ctl.table("lag", "--queue", queue) if waiting in row] == [limit]
@@ -108,9 +105,14 @@ def test_a_hold_that_fills_its_queue_is_reported_with_it(ctl, node, queue):
     push_to_each(node, queue, "ada", "ada")
     node.ack_all(node.pop(queue, **GROUP), "g", "failed")
     full, held = expect(node, queue, "queue_full", "held_partition")
-    assert (full["severity"], "group g" in full["remedy"], held["partition"]) == ("failure", True, "ada")
+    assert full["severity"] == "failure"
+    assert "group g" in full["remedy"]
+    assert held["partition"] == "ada"
     [group] = ctl.json("partition", "describe", queue, "ada")["groups"]
-    assert (group["state"], group["limitedBy"], group["readyAt"], group["head"]["offset"]) == ("held", "hold", None, 0)
+    assert group["state"] == "held"
+    assert group["limitedBy"] == "hold"
+    assert group["readyAt"] is None
+    assert group["head"]["offset"] == 0
     ctl("partition", "skip", queue, "ada", "--cg", "g", "-y")
     expect(node, queue, lag=300)
 
@@ -151,7 +153,8 @@ def test_a_bundle_has_no_secret_or_payload(make_broker, work):
     with tarfile.open(work / "all.tar.gz", "r:gz") as archive:
         files = {member.name.split("/")[1]: archive.extractfile(member).read().decode() for member in archive}
     assert json.loads(files["settings.json"])["settings"]["JWT_ISSUER"] == "https://<masked>@host/?<masked>"
-    assert "failing_message" in files["advice.json"] and "queen_" in files["metrics.txt"]
+    assert "failing_message" in files["advice.json"]
+    assert "queen_" in files["metrics.txt"]
     assert [
         name for name, text in files.items() for secret in (SECRET, admin, "7e" * 32, "private") if secret in text
     ] == []

@@ -31,7 +31,9 @@ def test_each_control_frees_a_held_partition_and_rejects_the_late_ack(ctl, node,
         assert node.ack_all(held, "g")[0]["error"] == "invalid or expired lease"
         assert offset_of(held := lease_one(node, queue)) == head
     [dead] = node.get("/api/v1/dlq", queue=queue).json()["messages"]
-    assert (dead["transactionId"], dead["data"], dead["errorMessage"]) == ("m1", 1, "poison")
+    assert dead["transactionId"] == "m1"
+    assert dead["data"] == 1
+    assert dead["errorMessage"] == "poison"
     assert offset_of(lease_one(node, queue, consumerGroup="other")) == 0
     assert "message_skipped" in node.log()
 
@@ -53,7 +55,8 @@ def test_pauses_are_independent_and_survive_a_crash_and_the_last_resume_wakes_a_
         wait_until(lambda: 'queen_queue_pauses{queue="q"} 3' in broker.get("/metrics/prometheus").text)
         ctl("partition", "resume", "q", "p")
         ctl("queue", "resume", "q")
-        assert lease_one(broker, "q", consumerGroup="other") and not waiting.done()
+        assert lease_one(broker, "q", consumerGroup="other")
+        assert not waiting.done()
         ctl("cg", "resume", "g", "q")
         assert offset_of(waiting.result(timeout=20)) == 0
 
@@ -117,6 +120,7 @@ def test_bad_input_is_named_and_changes_nothing(node, queue, path, body, status,
     push_numbered(node, queue, 2)
     held = lease_one(node, queue)
     response = node.post("/api/v1/" + path.format(queue=queue, group=f"consumer-groups/g/queues/{queue}"), body)
-    assert response.status_code == status and text in response.text, response.text
+    assert response.status_code == status, response.text
+    assert text in response.text, response.text
     assert node.ack_all(held, "g")[0]["success"]
     assert offset_of(lease_one(node, queue)) == 1

@@ -59,7 +59,8 @@ def test_control_characters_do_not_reach_a_terminal(ctl, node, queue):
         (["queue", "delete", name], 0),
     ):
         shown = ctl.on_terminal(*words, "--no-color", typed="y\n", status=status)
-        assert "title" in shown and not re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f\u202e]", shown), words
+        assert "title" in shown, words
+        assert not re.search("[\x00-\x09\x0b-\x1f\x7f-\x9f\u202e]", shown), words
 
 
 def test_a_destructive_command_asks_on_a_terminal_and_needs_yes_elsewhere(ctl, queue):
@@ -76,9 +77,8 @@ def test_a_destructive_command_asks_on_a_terminal_and_needs_yes_elsewhere(ctl, q
 def test_progress_is_shown_only_on_a_terminal(ctl, queue, work):
     (work / "input").write_text("1\n")
     shown = ctl.on_terminal("push", queue, "-f", work / "input")
-    assert re.search(r"push \[.*\] +\d+%", shown) and shown.endswith(
-        f"\r\x1b[KPushed to {queue}: 1 queued, 0 duplicate\n"
-    )
+    assert re.search(r"push \[.*\] +\d+%", shown)
+    assert shown.endswith(f"\r\x1b[KPushed to {queue}: 1 queued, 0 duplicate\n")
     assert ctl.on_terminal("push", queue, "-f", work / "input", "-q").startswith("Pushed")
     assert ctl("push", queue, "-f", work / "input").stderr == ""
 
@@ -113,7 +113,8 @@ def test_bad_usage_is_status_1(words, reason):
 
 def test_a_password_in_the_url_is_refused_and_not_shown():
     message = Ctl("http://user:sesame@127.0.0.1:1").error("ping")
-    assert "--token" in message and "sesame" not in message
+    assert "--token" in message
+    assert "sesame" not in message
 
 
 @pytest.mark.parametrize("text", [",\n", "a: 1\n---\n,\n", "[1],\n"])
@@ -127,12 +128,14 @@ def test_yaml_on_which_the_parser_makes_no_progress_is_an_error(work, text):
             text=True,
             preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_CPU, (10, 10)),
         )
-        assert done.returncode == 1 and "line " in done.stderr
+        assert done.returncode == 1
+        assert "line " in done.stderr
 
 
 def test_an_unreachable_server_and_a_full_disk_are_status_2(ctl):
     nobody = Ctl(f"http://127.0.0.1:{free_port()}")
-    assert "--server" in nobody.error("ping", status=2) and "--server" in nobody.error("push", "q", "-d", 1, status=2)
+    assert "--server" in nobody.error("ping", status=2)
+    assert "--server" in nobody.error("push", "q", "-d", 1, status=2)
     with open("/dev/full", "w") as full:
         assert subprocess.run([QUEENCTL, "ping"], env=ctl.env, stdout=full, stderr=subprocess.DEVNULL).returncode == 2
 
@@ -214,9 +217,8 @@ def test_tenant_option_selects_a_broker_tenant(make_broker):
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
     ctl, tenant = Ctl(broker.url("")), OTHER_TENANT
     ctl("push", "q", "-d", 1, "--tenant", tenant)
-    assert (
-        ctl.json("queue", "list")["queues"] == [] and len(ctl.json("queue", "list", "--tenant", tenant)["queues"]) == 1
-    )
+    assert ctl.json("queue", "list")["queues"] == []
+    assert len(ctl.json("queue", "list", "--tenant", tenant)["queues"]) == 1
 
 
 def test_a_tenant_that_the_node_would_ignore_is_refused(ctl, node, queue):
@@ -265,9 +267,8 @@ def test_contexts(node, work):
     ctl("config", "set-context", "up", "--server", node.url(""))
     ctl("config", "set-context", "down", "--server", nobody, "--insecure")
     ctl("config", "set-context", "down", "--token-file", "-", stdin="0123\n")
-    assert [stat.S_IMODE(each.stat().st_mode) for each in (path, path.parent)] == [0o600, 0o700] and len(
-        list(path.parent.iterdir())
-    ) == 1
+    assert [stat.S_IMODE(each.stat().st_mode) for each in (path, path.parent)] == [0o600, 0o700]
+    assert len(list(path.parent.iterdir())) == 1
     assert yaml.safe_load(path.read_text())["contexts"][0] == {
         "name": "down",
         "server": nobody,

@@ -59,7 +59,8 @@ def test_holds_survive_a_crash_and_each_action_ends_one(broker):
     ctl("partition", "dead-letter", "q", "c", "--cg", "g")
     assert [pop_as(broker, "q", partition=name)["messages"][0]["data"] for name in "bc"] == [1, 1]
     [dead] = broker.get("/api/v1/dlq", queue="q").json()["messages"]
-    assert (dead["data"], dead["errorMessage"]) == (0, "dead-lettered by an operator: no account c")
+    assert dead["data"] == 0
+    assert dead["errorMessage"] == "dead-lettered by an operator: no account c"
     assert ctl.json("queue", "holds", "q")["total"] == 0
 
 
@@ -72,7 +73,8 @@ def test_max_deliveries_holds_a_message_that_crashes_its_worker(ctl, node, queue
         return node.get(f"/api/v1/resources/queues/{queue}/holds").json()["holds"]
 
     [hold] = wait_until(holds, interval=0.1)
-    assert hold["offset"] == 0 and hold["error"].startswith("maxDeliveries reached")
+    assert hold["offset"] == 0
+    assert hold["error"].startswith("maxDeliveries reached")
     assert summary(node, queue)["deadLetters"] == 0
     ctl("partition", "release", queue, "p", "--cg", "g")
     assert pop_as(node, queue, partition="p")["messages"][0]["data"] == 0
@@ -109,4 +111,5 @@ def test_drops_are_counted_and_advised_against_and_dead_letters_are_bounded(make
     wait_for_metric(broker, 'queen_queue_dropped_messages_total{queue="lossy"} 1')
     broker.kill9()
     broker.start()
-    assert (counts(), summary(broker, "lossy")["droppedMessages"]) == (expected, 1)
+    assert counts() == expected
+    assert summary(broker, "lossy")["droppedMessages"] == 1

@@ -143,7 +143,8 @@ def test_the_sink_and_what_it_stored(make_broker, bucket):
     assert not [key for key in bucket.keys() if "doctor" in key]
     assert broker.terminate() == 0
     ctl("lake", "verify", "q")
-    assert ctl.lines("lake", "ls", "q", "-o", "ndjson") and "12.50" in ctl("lake", "cat", "q").stdout
+    assert ctl.lines("lake", "ls", "q", "-o", "ndjson")
+    assert "12.50" in ctl("lake", "cat", "q").stdout
     ctl("data", "verify", broker.directory)
     assert ctl.lines("data", "dump", broker.directory, "--queue", "q", "--json")
 
@@ -155,10 +156,8 @@ def test_doctor_reports_a_sink_without_its_bucket(make_broker, bucket):
     wait_until(lambda: "NoSuchBucket" in ctl("lake", "status", status=None).stderr, interval=0.2)
     ctl("lake", "status", status=2)
     report = findings(ctl, status=1)
-    assert (
-        results(report, "lake_unavailable", "bucket LIST") == ["failure"] * 2
-        and "Create the bucket" in report["bucket LIST"]["remedy"]
-    )
+    assert results(report, "lake_unavailable", "bucket LIST") == ["failure"] * 2
+    assert "Create the bucket" in report["bucket LIST"]["remedy"]
     ctl.env["QUEEN_S3_SECRET_KEY"] = "wrong"
     assert "QUEEN_S3_SECRET_KEY" in findings(ctl, "--bucket", bucket.name, status=1)["bucket LIST"]["remedy"]
     chain = {name: value for name, value in settings.items() if not name.endswith("_KEY")}
@@ -194,7 +193,9 @@ def test_doctor_on_a_single_node(ctl, node):
     shown = ctl.on_terminal(
         "doctor", "--server", f"http://0.0.0.0:{node.port}"
     )  # reaches loopback, but is not named so
-    assert "\x1b[33mwarning" in shown and "-> Set JWT_ENABLED=true" in shown and "-> Set QUEEN_TLS_CERT" in shown
+    assert "\x1b[33mwarning" in shown
+    assert "-> Set JWT_ENABLED=true" in shown
+    assert "-> Set QUEEN_TLS_CERT" in shown
     assert results(findings(ctl, "--server", f"http://127.0.0.1:{free_port()}", status=2), "node") == ["failure"]
 
 
@@ -243,10 +244,8 @@ def test_cluster_membership_and_doctor(work):
         assert change(lambda: ctl("cluster", "promote", 4, status=None))["voters"] == [1, 2, 3, 4]
         cluster[3].kill9()
         report = findings(ctl, status=1)
-        assert (
-            report["node_unreachable"]["result"] == "failure"
-            and "queenctl cluster remove 3" in report["node_unreachable"]["remedy"]
-        )
+        assert report["node_unreachable"]["result"] == "failure"
+        assert "queenctl cluster remove 3" in report["node_unreachable"]["remedy"]
         assert change(lambda: ctl("cluster", "remove", 3, "-y", status=None))["voters"] == [1, 2, 4]
         assert (
             wait_until(

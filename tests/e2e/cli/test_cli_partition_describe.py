@@ -22,7 +22,9 @@ def test_a_held_lease_is_shown_with_its_holder_and_can_be_released(ctl, node, qu
     assert ctl.table("cg", "consumers", "__QUEUE_MODE__", "--queue", queue)[1][-2:] == ["1", "1"]
     ctl("partition", "release", queue, "p")
     [group] = ctl.json("partition", "describe", queue, "p", "--cg", "__QUEUE_MODE__")["groups"]
-    assert (group["state"], group["lease"], group["pending"]) == ("ready", None, 30)
+    assert group["state"] == "ready"
+    assert group["lease"] is None
+    assert group["pending"] == 30
 
 
 def test_a_message_that_crashes_its_worker_is_shown_and_can_be_dead_lettered(make_broker, clock):
@@ -33,10 +35,13 @@ def test_a_message_that_crashes_its_worker_is_shown_and_can_be_dead_lettered(mak
         broker.pop("q", batch=1, leaseSeconds=1)
         clock.advance(2)
     text = ctl("partition", "describe", "q", "p", "-o", "table").stdout
-    assert "3 (0 failed, 3 expired)" in text and "lease expired" in text
+    assert "3 (0 failed, 3 expired)" in text
+    assert "lease expired" in text
     assert ctl.json("messages", "get", "1", "m0")["retryCount"] == 3
     wait_until(lambda: [row[1] for row in ctl.table("cg", "history", "__QUEUE_MODE__", "q", status=None)][-1:] == ["2"])
     ctl("partition", "dead-letter", "q", "p")
     [group] = ctl.json("partition", "describe", "q", "p")["groups"]
-    assert (group["head"]["transactionId"], group["attempts"], group["lastError"]) == ("m1", 0, None)
+    assert group["head"]["transactionId"] == "m1"
+    assert group["attempts"] == 0
+    assert group["lastError"] is None
     assert ctl.json("messages", "get", "1", "m0")["retryCount"] == 3

@@ -56,7 +56,9 @@ def test_headers_keys_and_binary_values_are_pushed_shown_and_copied(ctl, queue, 
     first, second = map(json.loads, ctl("pop", queue + "-copy", "-n", 2).stdout.splitlines())
     assert first["headers"] == {"traceparent": "00-4bf9-01", "a": "b=c,d"}
     assert [header["value"] for header in first["headerList"]] == ["00-4bf9-01", "", "b=c,d"]
-    assert (first["data"], first["key"], first["timestamp"]) == (1, "k", 1767225600000)
+    assert first["data"] == 1
+    assert first["key"] == "k"
+    assert first["timestamp"] == 1767225600000
     assert ctl.json("messages", "get", first["partitionId"], first["transactionId"])["headers"] == first["headers"]
     assert base64.b64decode(second["payloadBase64"]) == bytes(range(256))
     assert "binary values" in ctl("tail", queue, "--payloads").stderr
@@ -78,7 +80,8 @@ def test_a_stream_keeps_the_order_of_each_partition_and_can_be_repeated(ctl, nod
     (work / "input").write_text(ndjson(records))
     words = [queue, "-f", work / "input", "--partition-key", "key.id", "--batch", 37]
     first = ctl.json("push", *words)
-    assert (first["queued"], first["duplicate"]) == (3000, 0)
+    assert first["queued"] == 3000
+    assert first["duplicate"] == 0
     assert ctl.json("push", *words, "--transaction-id", first["transactionId"])["duplicate"] == 3000
     for key in (0, 1, 2, 4):
         assert stored_payloads(node, queue, str(key)) == [record for record in records if record["key"]["id"] == key]
@@ -102,7 +105,8 @@ def test_a_stream_keeps_the_order_of_each_partition_and_can_be_repeated(ctl, nod
 def test_a_bad_line_is_named_and_those_before_it_are_pushed(ctl, queue, line, options, reason):
     good = b'{"k":1,"data":1}'
     error = ctl.error("push", queue, *options, stdin=good + b"\r\n\n" + good + b"\n" + line + b"\n" + good)
-    assert f"line 4: {reason}" in error and "2 messages were acknowledged" in error
+    assert f"line 4: {reason}" in error
+    assert "2 messages were acknowledged" in error
     assert len(ctl.lines("tail", queue)) == 2
 
 
@@ -117,7 +121,9 @@ def test_dry_run_and_empty_input_push_nothing(ctl, node, queue):
 def test_a_rejected_request_names_its_lines(ctl, queue):
     """A NUL counts as two bytes of a name, which only the broker checks."""
     error = ctl.error("push", queue, "--partition-key", "k", stdin=ndjson([{"k": "\0" * 250}] * 2))
-    assert "lines 1 to 2" in error and "name_too_long" in error and "0 messages were acknowledged" in error
+    assert "lines 1 to 2" in error
+    assert "name_too_long" in error
+    assert "0 messages were acknowledged" in error
 
 
 def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
@@ -134,7 +140,8 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
 
     with scripted_server(forward) as url:
         counts = Ctl(url).json("push", queue, "--batch", 10, stdin=ndjson(range(50)))
-    assert counts["queued"] + counts["duplicate"] == 50 and counts["duplicate"] > 0
+    assert counts["queued"] + counts["duplicate"] == 50
+    assert counts["duplicate"] > 0
     assert stored_payloads(node, queue, "Default") == list(range(50))
 
 
@@ -181,7 +188,8 @@ def test_waiting_batches_are_combined_unless_the_server_rejects_that(node, queue
         push.stdin.write((" " * 1023 + "\n") * 1024)  # more than the pipe and one read hold
         push.stdin.close()
         written.set()
-        assert push.wait(60) == 0 and json.load(push.stdout)["queued"] == lines
+        assert push.wait(60) == 0
+        assert json.load(push.stdout)["queued"] == lines
     combined = [size for size in sizes if size > 1000]
     assert len(combined) == 1 if reject else combined
     assert stored_payloads(node, queue, "Default") == list(range(lines))
@@ -193,7 +201,8 @@ def test_a_slow_producer_is_not_held_back_and_ctrl_c_reports_the_count(ctl, node
         push.stdin.flush()
         wait_until(lambda: node.pop(queue))
         push.send_signal(signal.SIGINT)
-        assert push.wait(60) == 130 and "messages were acknowledged" in push.stderr.read()
+        assert push.wait(60) == 130
+        assert "messages were acknowledged" in push.stderr.read()
     assert stored_payloads(node, queue, "Default") == [1]
 
 
@@ -207,7 +216,9 @@ def test_tail_into_push_copies_a_queue(ctl, queue):
             for row in ctl.lines("tail", name, "--last", 99)
         )
 
-    assert contents(queue + "-copy") == contents(queue) and len(contents(queue)) == 40
+    original = contents(queue)
+    assert contents(queue + "-copy") == original
+    assert len(original) == 40
 
 
 def test_tail_selects_messages_and_takes_none(ctl, node, queue):
@@ -236,7 +247,8 @@ def test_follow_sees_new_partitions_and_ends_cleanly(ctl, node, queue, end):
             node.push([{"queue": queue, "partition": partition, "payload": n}])
             assert tail.stdout.readline() == f"{n}\n"
         tail.send_signal(signal.SIGINT) if end == "ctrl-c" else tail.stdout.close()
-        assert (tail.wait(60), tail.stderr.read()) == (0, "")
+        assert tail.wait(60) == 0
+        assert tail.stderr.read() == ""
 
 
 def test_bench_consumes_what_it_pushed_and_deletes_its_queue(ctl):

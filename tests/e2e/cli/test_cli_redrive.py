@@ -24,10 +24,12 @@ def test_only_the_group_that_failed_gets_the_message_again(node, ctl, queue):
     consume(node, queue, "ship")
     [failed] = consume(node, queue, "bill", "dlq")
     assert "Redrove 1 of 1" in ctl("dlq", "redrive", queue, "-o", "table").stdout
-    assert consume(node, queue, "ship") == [] and dead_letters(node, queue)[::-1] == []
+    assert consume(node, queue, "ship") == []
+    assert dead_letters(node, queue)[::-1] == []
     [again] = consume(node, queue, "bill")
     assert {**again, "leaseId": None} == {**failed, "leaseId": None}
-    assert consume(node, queue, "bill") == [] and len(node.fetch_all(queue, "p")) == 1
+    assert consume(node, queue, "bill") == []
+    assert len(node.fetch_all(queue, "p")) == 1
     ctl("dlq", "redrive", queue, status=4)
     wait_until(lambda: re.search(r"^queen_dlq_redriven_total [1-9]", node.get("/metrics/prometheus").text, re.M))
 
@@ -42,7 +44,10 @@ def test_sixty_dead_letters_arrive_in_order_and_only_once_if_they_fail_again(nod
         assert batch
         seen += [message["data"] for message in batch]
     [job] = ctl.json("dlq", "redrives", "--queue", queue)["redrives"]
-    assert seen == list(range(60)) and (job["state"], job["redriven"], job["total"]) == ("completed", 60, 60)
+    assert seen == list(range(60))
+    assert job["state"] == "completed"
+    assert job["redriven"] == 60
+    assert job["total"] == 60
     assert len(dead_letters(node, queue)[::-1]) == 60
 
 
@@ -70,7 +75,9 @@ def test_filters_and_cancellation(node, ctl, queue):
     job = ctl.json("dlq", "redrive", queue, "-p", "b", "--rate", 1, "--detach")
     wait_until(lambda: node.get(f"/api/v1/redrives/{job['id']}").json()["redriven"])
     job = ctl.json("dlq", "cancel", job["id"])
-    assert (job["state"], job["total"], job["skipped"]) == ("cancelled", 40, 40)
+    assert job["state"] == "cancelled"
+    assert job["total"] == 40
+    assert job["skipped"] == 40
     assert [(one["partition"], one["data"]) for one in consume(node, queue, "g")] == [
         ("b", n) for n in range(job["redriven"])
     ]
@@ -92,6 +99,7 @@ def test_bad_input_names_the_field_and_starts_nothing(node, queue):
         (400, "from", "soon"),
     ]:
         response = node.post("/api/v1/redrives", {"queue": queue, field: value})
-        assert response.status_code == status and field in response.json()["error"], response.text
+        assert response.status_code == status, response.text
+        assert field in response.json()["error"], response.text
     assert node.get("/api/v1/redrives", queue=queue).json() == {"redrives": []}
     assert node.post("/api/v1/redrives/x/cancel", "").status_code == 404

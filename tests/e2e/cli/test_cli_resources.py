@@ -118,7 +118,8 @@ def test_groups_are_listed_moved_and_deleted(ctl, node, queue):
     assert row_of(ctl.table("cg", "list"), group, queue)["LAG"] == "3"
     assert row_of(ctl.table("cg", "describe", group), queue, "a")["LAG"] == "2"
     assert row_of(ctl.table("lag", "--cg", group), group, queue, "b")["LAG"] == "1"
-    assert len(ctl.json("cg", "lag", "--queue", queue)) == 2 and ctl.json("lag", "--cg", group, "--min-lag", "1d") == []
+    assert len(ctl.json("cg", "lag", "--queue", queue)) == 2
+    assert ctl.json("lag", "--cg", group, "--min-lag", "1d") == []
     ctl("partition", "seek", queue, "a", "--cg", group, "--to", "now", "-y")
     assert pending(ctl, queue, group) == 1
     ctl("replay", queue, "--cg", group, "--to", "1h ago", "-y")
@@ -192,7 +193,8 @@ def test_keys(ctl, queue):
     version = ctl.json("kv", "put", queue, "a/b", '{"n":1.50}')["version"]
     ctl("kv", "put", queue, "c", "-1", "--ttl", "1h", "--expect", 0)
     assert ctl("kv", "get", queue, "a/b", "--value-only").stdout == '{"n":1.50}\n'
-    assert ctl.json("kv", "get", queue, "a/b")["expiresAt"] is None and ctl.json("kv", "get", queue, "c")["expiresAt"]
+    assert ctl.json("kv", "get", queue, "a/b")["expiresAt"] is None
+    assert ctl.json("kv", "get", queue, "c")["expiresAt"]
     assert f"version is {version}" in ctl.error("kv", "put", queue, "a/b", "2", "--expect", 0)
     assert row_of(ctl.table("kv", "list", queue, "--prefix", "c"), "c")["VALUE"] == "-1"
     assert "more rows" in ctl("kv", "list", queue, "-n", 1).stderr
@@ -272,6 +274,5 @@ def test_status_ping_and_version(ctl, node):
     assert ctl.json("status").keys() >= {"status", "role", "queues", "messages"}
     assert ctl.json("ping")["status"] == "healthy"
     version = node.get("/health").json()["version"]
-    assert ctl.json("version") == {"client": version, "server": version} and ctl.json("version", "--client") == {
-        "client": version
-    }
+    assert ctl.json("version") == {"client": version, "server": version}
+    assert ctl.json("version", "--client") == {"client": version}

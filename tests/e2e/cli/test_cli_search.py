@@ -77,7 +77,8 @@ def test_a_message_is_found_without_its_partition(ctl, node, queue):
 def test_bad_input_names_the_field(node, queue, parameters, status, text):
     node.push([{"queue": queue, "payload": 1}])
     response = node.get(f"/api/v1/resources/queues/{queue}/search", **parameters)
-    assert response.status_code == status and text in response.json()["error"]
+    assert response.status_code == status
+    assert text in response.json()["error"]
 
 
 def test_a_search_of_an_encrypted_queue_continues_after_a_restart(make_broker):
@@ -95,4 +96,5 @@ def test_a_damaged_record_is_reported_and_hides_no_other(broker):
     [log] = [path for path in broker.directory.rglob("*.qlog") if b'"none"' in path.read_bytes()]
     qlog_file.flip(log, log.read_bytes().index(b'"none"'))
     done = Ctl(broker.url("")).json("messages", "search", "q", "--field", "/n", status=2)
-    assert [row["transactionId"] for row in done["messages"]] == ["a", "e", "b"] and done["unreadable"] == 1
+    assert [row["transactionId"] for row in done["messages"]] == ["a", "e", "b"]
+    assert done["unreadable"] == 1

@@ -56,7 +56,8 @@ def test_every_command_has_examples_that_use_its_own_options():
         shown = text.split("```sh")[1].replace("\\\n", "")
         examples = re.findall(rf"{command}(?![\w-])([^|&;\n]*)", shown)
         known = global_options | set(re.findall(r"[`,](--?[\w-]+)", text))
-        assert examples and set(re.findall(r" (--?[a-z][\w-]*)", "".join(examples))) <= known, command
+        assert examples, command
+        assert set(re.findall(r" (--?[a-z][\w-]*)", "".join(examples))) <= known, command
 
 
 def test_help_shows_the_examples():

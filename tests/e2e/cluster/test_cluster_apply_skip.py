@@ -65,7 +65,8 @@ def test_the_entry_and_those_planned_on_top_of_it_are_skipped_on_every_node(make
         follower.resume()
         assert [each.result().json()["code"] for each in (first, second)] == ["outcome_unknown"] * 2
     failure = wait_failure(leader)
-    assert (failure["index"], failure["class"]) == (index, "deterministic")
+    assert failure["index"] == index
+    assert failure["class"] == "deterministic"
     setting = logged_setting(leader)
     assert setting == f"{index}:{failure['digest']}"
 
@@ -121,7 +122,8 @@ def test_an_entry_of_another_group_is_skipped(make_cluster):
     assert push_poison(node).status_code == 503
     failure = wait_failure(node)
     health = node.get("/health")
-    assert (health.status_code, failure["group"]) == (503, 1)
+    assert health.status_code == 503
+    assert failure["group"] == 1
     assert [group["ready"] for group in health.json()["raft"]["groups"]] == [True, False]
     restart_all(cluster, QUEEN_RAFT_APPLY_SKIP=logged_setting(node))
     assert node.raft()["apply"]["skipped"] == [{"group": 1, "index": failure["index"], "term": failure["term"]}]

@@ -45,7 +45,8 @@ def test_a_consumer_inside_the_base_gets_the_last_record_of_each_key(make_cluste
             passes, written = cleaner_metric(leader, "passes_total"), cleaner_metric(leader, "written_bytes_total")
             sent += updates.send(200, size=3000)
             wait_until(lambda: cleaner_metric(leader, "written_bytes_total") > written + 500_000)
-            assert cleaner_metric(leader, "passes_total") == passes and seen[-1][0] < 4000
+            assert cleaner_metric(leader, "passes_total") == passes
+            assert seen[-1][0] < 4000
             leader.kill9()
             cluster.leader()
             leader.start()
@@ -53,7 +54,8 @@ def test_a_consumer_inside_the_base_gets_the_last_record_of_each_key(make_cluste
         read(lambda: seen[-1][0] == updates.count - 1)
 
     offsets = [row[0] for row in seen]
-    assert offsets == sorted(set(offsets)) and seen == [sent[offset] for offset in offsets]
+    assert offsets == sorted(set(offsets))
+    assert seen == [sent[offset] for offset in offsets]
     assert {row[2]: row for row in seen} == updates.latest
     cluster.wait_applied()
     for node in cluster:

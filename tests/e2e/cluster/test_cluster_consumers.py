@@ -14,7 +14,8 @@ def test_every_node_reports_what_the_others_recorded_also_after_a_failover(make_
         assert node.pop("q", partition, consumerGroup="g", subscriptionMode="all", consumer="w", leaseSeconds=3600)
     for node in cluster:
         listed = node.get("/api/v1/consumer-groups/g/consumers").json()
-        assert listed["complete"] and [(c["name"], c["leasedPartitions"]) for c in listed["consumers"]] == [("w", 2)]
+        assert listed["complete"]
+        assert [(c["name"], c["leasedPartitions"]) for c in listed["consumers"]] == [("w", 2)]
         assert holder(node) == "w"
     wait_until(
         lambda: 2 in [point["lag"] for point in first.get("/api/v1/consumer-groups/g/queues/q/lag").json()["series"]]

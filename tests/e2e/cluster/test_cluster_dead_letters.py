@@ -11,7 +11,8 @@ def test_a_snapshot_has_the_messages_of_dead_letters(make_cluster):
     cluster = make_cluster(1, **SETTINGS, QUEEN_RAFT_LOG_KEEP="1").start()
     failed = dead_letter_and_expire(cluster[1], encryptionEnabled=True)
     node = cluster.add_node()
-    assert node.exits == [75] and dead_letter_rows(node) == failed
+    assert node.exits == [75]
+    assert dead_letter_rows(node) == failed
 
 
 @pytest.mark.full
@@ -23,5 +24,6 @@ def test_a_redrive_continues_under_the_next_leader(cluster):
     assert wait_until(lambda: follower.get(path).json()["redriven"]) < 60
     leader.kill9()
     job = wait_until(lambda: follower.get(path).json(), lambda body: body.get("state") == "completed")
-    assert (job["redriven"], job["total"]) == (60, 60)
+    assert job["redriven"] == 60
+    assert job["total"] == 60
     assert [message["data"] for message in follower.pop("q", batch=100)["messages"]] == list(range(60))

@@ -98,10 +98,9 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
                 lambda state: f"waiting for node {leader.id}" in state.get("problemText", ""),
                 explain=cluster.log_tails,
             )
-            assert (node.raft()["problem"], f"log of node {damaged.id}" in node.raft()["problemText"]) == (
-                "log_in_doubt",
-                True,
-            )
+            raft = node.raft()
+            assert raft["problem"] == "log_in_doubt"
+            assert f"log of node {damaged.id}" in raft["problemText"]
         assert try_push(damaged, "other", "q").status_code == 503
         if not restarted:  # the log looks intact from now on
             damaged.kill9()
@@ -242,7 +241,8 @@ def test_an_erasure_leaves_the_cuts_until_the_doubt_has_ended(make_cluster, work
     start_alone_before_the_last_steps(b"a torn write")
     wait_problem(node, "log_in_doubt")
     time.sleep(3)
-    assert files_of(node, "cust-7") != [] and not (node.directory / "store/PURGED").exists()
+    assert files_of(node, "cust-7") != []
+    assert not (node.directory / "store/PURGED").exists()
     cluster.start()
     wait_until(lambda: (node.directory / "store/PURGED").exists(), explain=node.log_tail)
     assert files_of(node, "cust-7") == []
@@ -370,7 +370,8 @@ def test_a_node_refuses_to_boot_if_no_peer_has_an_intact_copy(cluster):
         flip_message(each, "q-2")
     assert node.spawn().wait_exit() == 1
     [fatal] = [line for line in node.log().splitlines() if "FATAL" in line]
-    assert "refusing to truncate acknowledged data" in fatal and "no other member has an intact copy" in fatal
+    assert "refusing to truncate acknowledged data" in fatal
+    assert "no other member has an intact copy" in fatal
 
 
 @pytest.mark.parametrize("file", ["store/data.mdb", "qlog/LANES", "raft/state.json"])
@@ -382,7 +383,9 @@ def test_a_member_with_a_truncated_file_says_to_empty_its_directory(cluster, fil
     os.truncate(node.directory / file, (node.directory / file).stat().st_size // 4)
     assert node.spawn().wait_exit() == 1
     [fatal] = [line for line in node.log().splitlines() if "FATAL" in line]
-    assert f"empty the directory {node.directory}" in fatal and "backup" not in fatal and "away" not in fatal
+    assert f"empty the directory {node.directory}" in fatal
+    assert "backup" not in fatal
+    assert "away" not in fatal
     node.wipe()
     node.start()
     ledger.check(cluster)
@@ -417,14 +420,16 @@ def test_a_single_node_refuses_to_cut_synced_entries_until_the_operator_does(mak
     ledger.push(broker, 8)
     broker.kill9()
     flip_message(broker, "q-2")
-    assert broker.spawn().wait_exit() == 1 and "restore a backup" in broker.log()
+    assert broker.spawn().wait_exit() == 1
+    assert "restore a backup" in broker.log()
     first = broker.log().split("queenctl data truncate --from ")[1].split("`")[0]
     truncate = lambda index: (
         subprocess.run(
             [QUEENCTL, "data", "truncate", broker.directory, "--from", index], capture_output=True
         ).returncode
     )
-    assert (truncate("1"), truncate(first)) == (2, 0)
+    assert truncate("1") == 2
+    assert truncate(first) == 0
     assert [record["transactionId"] for record in broker.start().fetch_all("q", "p")] == ledger.names[:2]
     assert broker.files_with("cut", "q-7")
 
@@ -438,9 +443,11 @@ def test_a_single_node_refuses_to_start_without_its_newest_file(make_broker, rep
     lost = file_of_message(broker, "q-2")
     lose(lost)
     kept = ["q-0", "q-1"] if lost.parent.exists() else []
-    assert broker.spawn().wait_exit() == 1 and "is missing or empty" in broker.log()
+    assert broker.spawn().wait_exit() == 1
+    assert "is missing or empty" in broker.log()
     verify = subprocess.run([QUEENCTL, "data", "verify", broker.directory], capture_output=True, text=True)
-    assert verify.returncode == 1 and str(lost) in verify.stdout
+    assert verify.returncode == 1
+    assert str(lost) in verify.stdout
     first = broker.log().split("queenctl data truncate --from ")[1].split("`")[0]
     subprocess.run([QUEENCTL, "data", "truncate", broker.directory, "--from", first], check=True)
     broker.start().push([{"queue": "q", "partition": "p", "transactionId": "later", "payload": 1}])
@@ -465,7 +472,8 @@ def test_a_wiped_member_rejoins_only_once_a_majority_without_it_agrees(make_clus
     wait_problem(wiped, "other_directory")
     # The empty node would complete a majority. Three deadlines leave time for several elections.
     assert [try_push(intact).status_code for _ in range(3)] == [503] * 3
-    assert (wiped.raft()["applied"], wiped.snapshots_loaded) == (0, 0)
+    assert wiped.raft()["applied"] == 0
+    assert wiped.snapshots_loaded == 0
 
     cluster.start()
     assert wiped.membership()["voters"] == [1, 2, 3]

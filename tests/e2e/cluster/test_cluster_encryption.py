@@ -55,7 +55,8 @@ def test_a_node_with_the_wrong_key_stays_a_member_and_serves_only_plain_queues(m
     set_encryption(leader, "vault")
     restart(cluster, wrong, OTHER)
     assert_key_missing(wrong.post("/api/v1/push", PUSH), key_id(KEY))
-    assert key_id(KEY) in wrong.get("/health").text and "encryption_key" not in leader.get("/health").text
+    assert key_id(KEY) in wrong.get("/health").text
+    assert "encryption_key" not in leader.get("/health").text
     push_marked(leader, "vault", 1)
     assert_key_missing(wrong.get("/api/v1/pop/queue/vault"), key_id(KEY))
     assert leader.pop("vault")["messages"][0]["data"] == payload(1)
@@ -81,7 +82,8 @@ def test_the_sink_of_a_node_with_the_wrong_key_leaves_the_queue_to_the_others(ma
     right.restart(**sink)
     wait_for_lake(bucket, 2, cluster.log_tails)
     lines = [line for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key))]
-    assert len(lines) == 2 and all(MARK in line for line in lines)
+    assert len(lines) == 2
+    assert all(MARK in line for line in lines)
 
 
 @pytest.mark.full

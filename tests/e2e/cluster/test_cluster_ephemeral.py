@@ -8,6 +8,7 @@ import threading
 import pytest
 import requests
 
+from api_errors import status_and_code
 from queue_ops import payloads_of
 from waiting import wait_until
 
@@ -210,7 +211,7 @@ def test_a_pop_without_leases_fails_if_its_owner_does_not_respond(cluster):
         cluster[1], "GET", "/pop", queue="q", partition=partition, autoAck="true", wait="true", timeout=20_000
     )
     cluster[3].resume()
-    assert (response.status_code, response.json().get("code")) == (503, "ephemeral_forward_failed")
+    assert status_and_code(response) == (503, "ephemeral_forward_failed")
 
 
 @pytest.mark.full

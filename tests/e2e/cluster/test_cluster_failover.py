@@ -82,7 +82,8 @@ def lose_majority(cluster, survivor) -> float:
         node.kill9()
     seconds = seconds_of(lambda: wait_until(lambda: survivor.get("/health").status_code == 503, interval=0.05))
     response = try_push(survivor)
-    assert (response.status_code, response.headers["Retry-After"]) == (503, "1")
+    assert response.status_code == 503
+    assert response.headers["Retry-After"] == "1"
     assert response.json()["code"] in ("timeout", "no_leader")
     assert len(survivor.fetch_all("q", "p")) == 3, "reads by offset are local"
     cluster.start()
@@ -150,7 +151,8 @@ def test_a_leader_that_wakes_from_a_pause_serves_nothing_from_its_old_term(make_
         if not cut_off:
             cluster.heal()
     if cut_off:
-        assert (read.result().status_code, pop.result().status_code) == (503, 503)
+        assert read.result().status_code == 503
+        assert pop.result().status_code == 503
     assert read.result().status_code == 503 or read.result().json()["value"] == "new"
     assert pop.result().status_code in (204, 503), "the message is leased"
 
@@ -161,7 +163,8 @@ def test_a_leader_that_cannot_hear_is_replaced(make_cluster):
     ledger = Ledger()
     cluster.cut(others, [deaf])
     ledger.push(others[0], 3)
-    assert cluster.leader(others) is not deaf and deaf.raft()["role"] != "leader"
+    assert cluster.leader(others) is not deaf
+    assert deaf.raft()["role"] != "leader"
     cluster.heal()
     ledger.check(cluster)
 

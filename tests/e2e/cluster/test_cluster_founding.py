@@ -2,6 +2,7 @@
 
 import pytest
 
+from api_errors import status_and_code
 from cluster import peer_list
 from ledger import SHORT_DEADLINES, Ledger, try_push, wait_log, wait_problem
 from replicas import check_replicas_equal
@@ -39,7 +40,7 @@ def test_founding_waits_for_every_node_of_the_peer_list(make_cluster):
     for node in (first.spawn(), second.spawn()):
         wait_problem(node, "founding")
     response = try_push(first)
-    assert (response.status_code, response.json()["code"]) == (503, "no_leader")
+    assert status_and_code(response) == (503, "no_leader")
     cluster.start()
     Ledger().push(first)
 
@@ -53,7 +54,9 @@ def test_nodes_with_different_peer_lists_never_form_a_cluster(make_cluster):
         wait_log(node, "other_cluster")
         wait_until(node.raft)
         assert try_push(node).status_code == 503
-        assert (node.raft()["applied"], node.raft()["leader"]) == (0, False)
+        raft = node.raft()
+        assert raft["applied"] == 0
+        assert raft["leader"] is False
 
 
 def test_a_single_voter_needs_no_peers_and_survives_a_kill(make_broker):
@@ -102,7 +105,8 @@ def test_a_single_nodes_directory_in_a_cluster_is_not_to_be_emptied(make_broker,
     node = make_cluster(3)[1]
     assert node.spawn(QUEEN_RAFT_DIR=str(single.directory)).wait_exit() == 1
     [fatal] = [line for line in node.log().splitlines() if "FATAL" in line]
-    assert "a backup and a restore" in fatal and "empty the directory" not in fatal, fatal
+    assert "a backup and a restore" in fatal, fatal
+    assert "empty the directory" not in fatal, fatal
 
 
 @pytest.mark.parametrize(

@@ -212,8 +212,11 @@ def test_verify_covers_every_group(make_cluster):
     push_everywhere(node, "kept")
     node.terminate()
     report = json.loads(queenctl("verify", "--json", node.directory).stdout)
-    assert report["healthy"] and [each["logs"]["messageRecords"] for each in (report, *report["groups"])] == [1, 1, 1]
+    assert report["healthy"]
+    assert [each["logs"]["messageRecords"] for each in (report, *report["groups"])] == [1, 1, 1]
     state = node.directory / "groups/g2/raft/state.json"
     state.write_text(state.read_text().replace('"term":', '"term":1'))
     done = queenctl("verify", node.directory)
-    assert done.returncode == 1 and f"{state} is damaged" in done.stdout and done.stdout.endswith("refuses to boot\n")
+    assert done.returncode == 1
+    assert f"{state} is damaged" in done.stdout
+    assert done.stdout.endswith("refuses to boot\n")

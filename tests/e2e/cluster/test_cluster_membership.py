@@ -20,7 +20,8 @@ def test_a_node_is_replaced_under_load(cluster):
         replaced.spawn(QUEEN_RAFT_JOIN="true")
         wait_problem(replaced, "joining")
         cluster.add_learner(replaced)
-        assert (cluster.leader().membership()["learners"], replaced.raft()["role"]) == ([replaced.id], "learner")
+        assert cluster.leader().membership()["learners"] == [replaced.id]
+        assert replaced.raft()["role"] == "learner"
         assert cluster.promote(replaced)["voters"] == [1, 2, 3]
     assert replaced.exits == [75]
     leader.kill9()
@@ -83,7 +84,9 @@ def test_invalid_changes_are_refused(make_cluster):
     assert status_and_code(node.change_members("POST", "/promote", {"ids": [7]})) == (409, "not_a_member")
     assert status_and_code(node.change_members("POST", "/learners", {"id": 2, **addresses}))[1] == "learner_unreachable"
     assert status_and_code(node.change_members("POST", "/learners", {"id": 0, **addresses})) == (400, "bad_request")
-    assert (node.membership()["voters"], node.membership()["learners"]) == ([1], [])
+    members = node.membership()
+    assert members["voters"] == [1]
+    assert members["learners"] == []
 
 
 @pytest.mark.full
@@ -106,7 +109,9 @@ def test_after_forced_recovery_the_old_members_are_refused(make_cluster):
     wait_problem(returning, "other_cluster")
     assert "problem" not in survivor.raft()
     assert try_push(returning).status_code == 503
-    assert (survivor.raft()["role"], survivor.raft()["term"]) == ("leader", term)
+    raft = survivor.raft()
+    assert raft["role"] == "leader"
+    assert raft["term"] == term
 
     returning.wipe()
     cluster.promote(cluster.add_learner(returning))

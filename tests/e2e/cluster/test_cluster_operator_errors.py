@@ -4,6 +4,7 @@ import contextlib
 
 import pytest
 
+from api_errors import status_and_code
 from cluster import Node, peer_list
 from ledger import wait_problem
 from ports import free_port
@@ -28,10 +29,8 @@ def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
     cluster_id = founder.get("/api/v1/raft/status").json()["clusterId"]
     founder.wipe()
     founder.start(QUEEN_RAFT_ELECTION_MS="10000")  # it listens for two election timeouts before it founds
-    assert (founder.get("/api/v1/raft/status").json()["clusterId"], founder.membership()["voters"]) == (
-        cluster_id,
-        [1, 2, 3],
-    )
+    assert founder.get("/api/v1/raft/status").json()["clusterId"] == cluster_id
+    assert founder.membership()["voters"] == [1, 2, 3]
 
 
 @pytest.mark.full
@@ -68,8 +67,9 @@ def test_a_second_process_with_the_id_of_a_member_names_the_id(cluster):
 def test_a_change_completes_through_a_node_that_it_removes(cluster):
     _, origin, remaining = cluster.roles()
     response = origin.change_members("PUT", "/voters", {"voters": [remaining.id]})
-    assert (response.status_code, response.json()["membership"]["voters"]) == (200, [remaining.id])
+    assert response.status_code == 200
+    assert response.json()["membership"]["voters"] == [remaining.id]
     assert remaining.membership()["voters"] == [remaining.id]
     wait_problem(origin, "removed")
     pushed = origin.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": 1}]})
-    assert (pushed.status_code, pushed.json()["code"]) == (503, "no_leader")
+    assert status_and_code(pushed) == (503, "no_leader")

@@ -22,7 +22,8 @@ def assert_is_shut_out(cluster, outsider, reason: str, **settings: str) -> None:
     for node in cluster.others(outsider):
         ledger.push(node, 3)
     ledger.check(cluster, cluster.others(outsider))
-    assert not outsider.is_ready() and not outsider.raft().get("leader")
+    assert not outsider.is_ready()
+    assert not outsider.raft().get("leader")
     outsider.restart()
     ledger.check(cluster)
 

@@ -36,12 +36,10 @@ def test_every_node_describes_the_same_cluster(cluster):
     for node in cluster:
         status = node.get("/api/v1/raft/status").json()
         cluster_ids.add(status["clusterId"])
-        assert (status["nodeId"], status["leaderId"], status["voters"], status["raftAddr"]) == (
-            node.id,
-            leader.id,
-            [1, 2, 3],
-            node.raft_address,
-        )
+        assert status["nodeId"] == node.id
+        assert status["leaderId"] == leader.id
+        assert status["voters"] == [1, 2, 3]
+        assert status["raftAddr"] == node.raft_address
         assert (status["replication"] is not None) == (node is leader)
         # On a loaded machine, a member can miss the route's deadline.
         members = wait_until(
@@ -57,9 +55,12 @@ def test_every_node_describes_the_same_cluster(cluster):
         )
         for path in ("/health", "/status", "/metrics"):
             raft = node.get(path).json()["raft"]
-            assert (raft["nodeId"], raft["leaderId"], raft["leader"]) == (node.id, leader.id, True), path
+            assert raft["nodeId"] == node.id, path
+            assert raft["leaderId"] == leader.id, path
+            assert raft["leader"] is True, path
         assert f"\nqueen_raft_is_leader {int(node is leader)}\n" in node.get("/metrics/prometheus").text
-    assert len(cluster_ids) == 1 and None not in cluster_ids
+    assert len(cluster_ids) == 1
+    assert None not in cluster_ids
 
 
 def test_a_member_that_does_not_respond_is_unreachable(cluster):
@@ -83,9 +84,9 @@ def test_membership_errors_through_a_follower(cluster):
         ("POST", "/promote", {"ids": [9]}, 409, "not_a_member"),
     ]:
         response = follower.change_members(method, path, body)
-        assert (response.status_code, response.json()["ok"], response.json()["code"]) == (status, False, code), (
-            response.text
-        )
+        assert response.status_code == status, response.text
+        assert response.json()["ok"] is False, response.text
+        assert response.json()["code"] == code, response.text
     for call in [
         ("POST", "/learners", {"id": 2**63}),
         ("POST", "/promote", {"ids": [2**63]}),
@@ -98,7 +99,10 @@ def test_membership_errors_through_a_follower(cluster):
 def test_a_local_node_is_its_own_only_voter(make_broker):
     broker = make_broker(QUEEN_RAFT_NODE_ID="7", QUEEN_CELL_ID="cell").start()
     status = broker.get("/api/v1/raft/status").json()
-    assert (status["clusterId"], status["leaderId"], status["voters"], status["singleNode"]) == ("cell", 7, [7], True)
+    assert status["clusterId"] == "cell"
+    assert status["leaderId"] == 7
+    assert status["voters"] == [7]
+    assert status["singleNode"] is True
     assert request(broker, "DELETE", f"{MEMBERSHIP}/members/7").json()["code"] == "not_a_cluster"
 
 
@@ -136,7 +140,8 @@ def test_a_lagging_follower_never_responds_with_stale_data(make_cluster):
     for (call, wanted), response in zip(
         expected, in_parallel(follower, [call for call, _ in expected], heal_once_received)
     ):
-        assert response.ok and wanted in response.text, (call, response.text)
+        assert response.ok, (call, response.text)
+        assert wanted in response.text, (call, response.text)
     for path in cluster.directory.rglob("*.qlog"):
         assert b"plain-text-marker" not in path.read_bytes(), path
     assert (
@@ -188,11 +193,9 @@ def test_without_a_leader_local_reads_work_and_the_rest_gets_503(make_cluster):
     other.kill9()
     wait_until(lambda: not survivor.raft()["leader"])
     health = survivor.get("/health")
-    assert (health.status_code, health.json()["status"], health.json()["raft"]["storageReady"]) == (
-        503,
-        "settling",
-        True,
-    )
+    assert health.status_code == 503
+    assert health.json()["status"] == "settling"
+    assert health.json()["raft"]["storageReady"] is True
 
     local = [
         fetch("orders", 0),
@@ -235,7 +238,8 @@ def test_without_a_leader_local_reads_work_and_the_rest_gets_503(make_cluster):
         ("DELETE", f"{MEMBERSHIP}/members/{leader.id}?timeoutMs=1000"),
     ]
     for call, response in zip(calls, in_parallel(survivor, calls)):
-        assert (response.status_code, response.headers.get("Retry-After")) == (503, "1"), (call, response.text)
+        assert response.status_code == 503, (call, response.text)
+        assert response.headers.get("Retry-After") == "1", (call, response.text)
         assert call not in commands or "no_leader" in response.text, (call, response.text)
     assert survivor.terminate() == 0
 
@@ -243,4 +247,6 @@ def test_without_a_leader_local_reads_work_and_the_rest_gets_503(make_cluster):
 def test_the_token_is_never_logged(make_cluster):
     cluster = make_cluster(QUEEN_RAFT_TOKEN="do-not-show-this", LOG_LEVEL="trace").start()
     for node in cluster:
-        assert "QUEEN_RAFT_TOKEN=<set:16 chars>" in node.log() and "do-not-show-this" not in node.log()
+        log = node.log()
+        assert "QUEEN_RAFT_TOKEN=<set:16 chars>" in log
+        assert "do-not-show-this" not in log

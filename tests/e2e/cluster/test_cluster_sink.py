@@ -120,7 +120,8 @@ def test_sigterm_releases_the_lease_on_the_leader_and_on_a_follower(make_cluster
     )
     for role in ("leader", "follower"):
         sinks.push()
-        assert (sinks.wait_owner("q"), owner.raft()["role"]) == (owner, role)
+        assert sinks.wait_owner("q") == owner
+        assert owner.raft()["role"] == role
         assert owner.terminate() == 0
         assert sinks.owners() == {}
         owner.start()
@@ -192,7 +193,8 @@ def test_the_lease_leaves_an_owner_that_cannot_reach_the_bucket_once_another_nod
         sinks.check()
         assert "queues_yielded" in owner.log()
         lake = successor.get("/api/v1/lake").json()
-        assert not lake["ok"] and lake["bucket"]["error"].endswith(f"(on node {owner.id})")
+        assert not lake["ok"]
+        assert lake["bucket"]["error"].endswith(f"(on node {owner.id})")
         proxies[owner].start()
         wait_until(lambda: successor.get("/api/v1/lake").json()["ok"], interval=0.2)
 

@@ -76,7 +76,8 @@ class Load:
         for group in ("classic", "consumer"):
             polls = successful(self.kafka.ops, group)
             early = {record for op in polls if op.end < committed for record in op.result}
-            assert early and not [op for op in polls if op.start > upgrading and early.intersection(op.result)]
+            assert early
+            assert not [op for op in polls if op.start > upgrading and early.intersection(op.result)]
         self.kafka.check_tables(DuckDb(self.cluster[1].url(""), self.cluster[1].settings))
         for topic in TOPICS:
             verify_lake(
@@ -220,7 +221,8 @@ def window_files(bucket, queue: str) -> set[str]:
 def check_table_has_no_gap(node, queue: str) -> int:
     """Returns the number of rows."""
     rows = PyIceberg(node.url(""), node.settings).rows(queue, ["offset", "transaction_id", "payload"])
-    assert rows and rows == [(n, str(n), str(n)) for n in range(len(rows))]
+    assert rows
+    assert rows == [(n, str(n), str(n)) for n in range(len(rows))]
     return len(rows)
 
 
@@ -243,7 +245,9 @@ def check_queue(cluster, bucket, queue: str, count: int) -> None:
 def verify_lake(cluster, bucket, queue: str, count: int) -> None:
     done = lake_ctl(bucket, "verify", queue, "--json", "--url", cluster[1].url(""))
     assert done.returncode == 0, done.stdout + done.stderr
-    assert (json.loads(done.stdout)["records"], json.loads(done.stdout)["recordsLost"]) == (count, 0)
+    verified = json.loads(done.stdout)
+    assert verified["records"] == count
+    assert verified["recordsLost"] == 0
 
 
 @pytest.mark.full
@@ -280,7 +284,8 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
         configure(cluster[1], QUEUES[0], **options)
         refused = cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": {"retentionBytes": 1}})
-        assert refused.status_code == 400 and "readBeyondRetention needs retention by age" in refused.text
+        assert refused.status_code == 400
+        assert "readBeyondRetention needs retention by age" in refused.text
         load.wait_progress()
         load.drain()
 

@@ -30,7 +30,8 @@ def test_the_report_of_a_former_directory_gives_no_receipt(make_cluster):
     wait_erasure(leader, "cust-7", lambda erasure: rewrite(slow) not in erasure["waitingFor"])
     time.sleep(2.5)  # the leader compares the reports every second
     waiting = leader.get(erasure_path("cust-7")).json()
-    assert (waiting["state"], waiting["waitingFor"]) == ("running", [rewrite(returning)])
+    assert waiting["state"] == "running"
+    assert waiting["waitingFor"] == [rewrite(returning)]
 
     returning.start(QUEEN_RAFT_JOIN="true")
     wait_erasure(leader, "cust-7")

@@ -148,7 +148,9 @@ def test_a_replica_leaves_and_returns_while_it_mirrors_and_reads_the_lake(one_gr
 
     with repeating(read_and_write):
         cluster.drain(owner)
-        assert "queue_drained" in owner.log() and "row_release_failed" not in owner.log()
+        log = owner.log()
+        assert "queue_drained" in log
+        assert "row_release_failed" not in log
         assert cluster.try_drain(owner, "DELETE").ok
         cluster.drain(spare)
     cluster.wait_settled()

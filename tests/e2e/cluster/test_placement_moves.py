@@ -53,14 +53,16 @@ def test_a_drained_leader_gives_its_replica_to_a_new_node(make_cluster):
     cluster, ledger = make_cluster(**ONE_GROUP).start(), Ledger()
     leaving = cluster.holders(1)[0]
     refused = cluster.try_drain(leaving)
-    assert refused.status_code == 409 and "add a node" in refused.text
+    assert refused.status_code == 409
+    assert "add a node" in refused.text
     assert "drain it first" in leaving.change_members("DELETE", f"/members/{leaving.id}").text
     new = cluster.grow()
     with ledger.pushing(leaving, pause=0.1):
         cluster.drain(leaving)
     cluster.wait_settled()
     check(cluster, ledger)
-    assert (groups_on_disk(leaving), groups_on_disk(new)) == (["g0"], ["g0", "g1"])
+    assert groups_on_disk(leaving) == ["g0"]
+    assert groups_on_disk(new) == ["g0", "g1"]
     assert new.snapshots_loaded == 1  # only that of the directory group restarts the process
     wait_until(new.membership, lambda membership: new.id in membership["voters"])
     assert len(cluster.remove(leaving)["voters"]) == 3
@@ -139,7 +141,8 @@ def test_a_cluster_grows_to_six_and_shrinks_to_four_under_load_and_faults(make_c
         live.restart()
         cluster.drain(live)
         cluster.remove(live)
-        assert live.terminate() == 0 and groups_on_disk(live) == ["g0"]
+        assert live.terminate() == 0
+        assert groups_on_disk(live) == ["g0"]
         assert [node["replicas"] for node in cluster.wait_settled()["nodes"]] == [9] * 4
 
     for ledger in ledgers.values():
@@ -200,7 +203,8 @@ def test_a_follower_that_is_short_of_memory_stops_the_growth_of_its_group(make_c
     leader, follower, _ = cluster.holders(1)
     follower.restart(QUEEN_MEMORY_LIMIT_MB="128", QUEEN_MEMORY_HIGH_PCT="2", QUEEN_MEMORY_LOW_PCT="1")
     refused = wait_until(lambda: try_push(leader), lambda response: response.status_code == 503)
-    assert refused.json()["code"] == "memory_pressure" and f"node {follower.id}," in refused.text
+    assert refused.json()["code"] == "memory_pressure"
+    assert f"node {follower.id}," in refused.text
     follower.kill9()
     wait_until(lambda: try_push(leader).status_code == 201)
 

@@ -132,7 +132,8 @@ def test_a_call_is_authenticated_before_its_body_and_audited_once(placed, entry)
     [line] = wait_until(
         lambda: [line for node in placed for line in node.log().splitlines() if "queues/audited" in line]
     )
-    assert "address=127.0.0.9" in line and "token:root" in line
+    assert "address=127.0.0.9" in line
+    assert "token:root" in line
 
 
 def test_a_client_that_leaves_keeps_no_poll_and_no_lease(placed, entry):
@@ -282,7 +283,8 @@ def test_only_an_operator_drains_while_the_default_tenant_has_no_replica(make_cl
     node.restart(**HMAC_SETTINGS, JWT_OPERATOR_SUBJECTS="root")
     drain = f"{PLACEMENT}/nodes/{node.id}/drain"
     refused = call(node, token(role="admin", sub="other"), "PUT", drain)
-    assert refused.status_code == 503 and "JWT_OPERATOR_SUBJECTS" in refused.text
+    assert refused.status_code == 503
+    assert "JWT_OPERATOR_SUBJECTS" in refused.text
     wait_until(lambda: call(node, ROOT, "PUT", drain).status_code, lambda status: status == 200, interval=0.25)
     assert [one["id"] for one in call(node, ROOT, path=PLACEMENT).json()["nodes"] if one["draining"]] == [node.id]
 

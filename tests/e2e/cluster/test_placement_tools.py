@@ -68,7 +68,8 @@ def test_without_placement_the_commands_say_so(broker):
 def test_a_backup_is_refused_until_the_groups_are_founded(make_cluster):
     node = make_cluster(1, placed=True)[1].start()  # a group needs three founders
     response = node.post(BACKUPS, {})
-    assert response.status_code == 503 and "before Raft group 1 is founded" in response.text
+    assert response.status_code == 503
+    assert "before Raft group 1 is founded" in response.text
 
 
 @pytest.mark.full
@@ -149,9 +150,8 @@ def test_a_dead_node_is_reported_drained_and_removed(placed, work):
     wait_until(rules, lambda found: not found)
     ctl("doctor")
     table = ctl.table("cluster", "placement", "--of-tenant", placed.tenant_in(2))
-    assert [row[0] for row in table if row] == ["NODE", "1", "2", "3", "4", "GROUP", "1", "2", "The"] and table[-1][
-        -1
-    ] == "2"
+    assert [row[0] for row in table if row] == ["NODE", "1", "2", "3", "4", "GROUP", "1", "2", "The"]
+    assert table[-1][-1] == "2"
     assert len(Ctl(placed.outsider(1).url("")).json("cluster", "members", "--group", 1)["members"]) == 3
     assert "drain it first" in ctl.error("cluster", "remove", dead.id, "-y")
     assert "4 consecutive ports" in ctl.error("cluster", "add-learner", 9, "--raft", "a:65533", "--http", "a:1")

@@ -46,7 +46,8 @@ def test_a_message_in_memory_is_delivered_although_its_record_is_damaged(make_br
         ]
         qlog_file.flip(*place)
         response = broker.get("/api/v1/pop/queue/q")
-    assert (response.status_code, "intact" in response.text) == (status, status == 200)
+    assert response.status_code == status
+    assert ("intact" in response.text) == (status == 200)
 
 
 def test_a_follower_serves_pops_from_memory(cluster):

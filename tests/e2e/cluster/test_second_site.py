@@ -118,7 +118,8 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
 
     node = second[0]
     kept = [each["transactionId"] for each in stored(node)]
-    assert kept == old.names[: len(kept)] and 0 < len(promised) <= len(kept) <= len(promised) + 2 < len(old.names)
+    assert kept == old.names[: len(kept)]
+    assert 0 < len(promised) <= len(kept) <= len(promised) + 2 < len(old.names)
     wait_until(lambda: "the bucket is ahead" in node.get("/api/v1/lake").text, interval=0.2, explain=cluster.log_tails)
     [command] = re.findall(r"^queenctl (lake continue .*)$", RUNBOOK, re.M)
     queenctl(*command.split(), "--server", node.url(""))
@@ -133,7 +134,8 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
         through.push([{"queue": "orders", "partition": "p", "transactionId": name, "payload": {}}])
     wait_rows(node, len(mirrored + new))
     assert [each["transactionId"] for each in stored(node)] == kept + new
-    assert (node.raft()["term"], node.membership()["voters"]) == (term, [4, 5])
+    assert node.raft()["term"] == term
+    assert node.membership()["voters"] == [4, 5]
     for each in first:
         each.kill9()
     assert sorted(PyIceberg(node.url(""), node.settings).rows("orders", ["transaction_id"])) == sorted(

@@ -48,22 +48,28 @@ def test_the_files_are_public_and_the_same_on_both_ports(proxy):
     for url in (proxy.url, proxy.broker.url):
         page = proxy.session.get(url("/"))
         policy = page.headers["Content-Security-Policy"]
-        assert (page.status_code, page.headers["Cache-Control"]) == (200, "no-store")
-        assert "default-src 'none'" in policy and "frame-ancestors 'none'" in policy and "unsafe" not in policy
+        assert page.status_code == 200
+        assert page.headers["Cache-Control"] == "no-store"
+        assert "default-src 'none'" in policy
+        assert "frame-ancestors 'none'" in policy
+        assert "unsafe" not in policy
         assets = re.findall(r'"\.(/assets/[^"]+)"', page.text)
         assert len(assets) == 3
         for path in assets:
             compressed, plain = (
                 proxy.session.get(url(path), headers={"Accept-Encoding": coding}) for coding in ("br, gzip", "gzip;q=0")
             )
-            assert (compressed.headers["Content-Encoding"], plain.headers.get("Content-Encoding")) == ("gzip", None)
-            assert compressed.content == plain.content and "immutable" in plain.headers["Cache-Control"]
+            assert compressed.headers["Content-Encoding"] == "gzip"
+            assert plain.headers.get("Content-Encoding") is None
+            assert compressed.content == plain.content
+            assert "immutable" in plain.headers["Cache-Control"]
         assert proxy.session.head(url("/")).status_code == 200
         for path in ("/api/v1/nothing", "/assets/nothing.js"):
             missing = (
                 call(proxy.broker, OPERATOR, path=path) if url == proxy.broker.url else proxy.session.get(url(path))
             )
-            assert (missing.status_code, missing.headers["Content-Type"]) == (404, "application/json")
+            assert missing.status_code == 404
+            assert missing.headers["Content-Type"] == "application/json"
 
 
 def test_access_describes_each_credential(proxy, acme):

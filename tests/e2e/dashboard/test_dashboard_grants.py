@@ -75,7 +75,8 @@ def test_an_admin_edits_rules_and_asks_what_they_allow(tab_of, node):
     expect(tab.dialog.get_by_role("alert")).to_contain_text("only at its end")
     fill_in(tab.dialog, "read", Name="ord*")
     tab.confirm("Add rule", "Added a rule for billing")
-    assert pop("fulfilment") < 300 and pop("other") == 403
+    assert pop("fulfilment") < 300
+    assert pop("other") == 403
 
     check = tab.card("Check access")
     fill_in(check, "consume", Subject="billing", Name="orders", Group="fulfilment")
@@ -136,9 +137,9 @@ def test_no_page_makes_a_request_that_a_reader_is_refused(tab_of, narrowed):
 
     def check():
         tab.page.wait_for_timeout(300)  # for the requests and buttons that must not follow
-        assert (tab.main.get_by_role("alert").all_text_contents(), offered(tab), tab.faults) == ([], set(), []), (
-            tab.page.url
-        )
+        assert tab.main.get_by_role("alert").all_text_contents() == [], tab.page.url
+        assert offered(tab) == set(), tab.page.url
+        assert tab.faults == [], tab.page.url
         expect(tab.main).not_to_contain_text("orders")
 
     for name, params in pages:
@@ -179,6 +180,7 @@ def test_a_user_of_the_proxy_without_access_is_refused_only_a_queue_that_it_name
     tab = visit(url).open().sign_in(Email="admin@acme.example", Password=PASSWORD)
     expect(tab.main).to_contain_text("No queues to show")
     for name in ("tenants", "queues", "groups", "dead-letters", "lake", "state", "access"):
-        assert (offered(tab.open(name)), tab.faults) == (set(), []), name
+        assert offered(tab.open(name)) == set(), name
+        assert tab.faults == [], name
     tab.expected_fault = "summary?queue=invoices"
     expect(tab.open("queues", queue="invoices").main.get_by_role("alert")).to_contain_text("no grant")

@@ -164,7 +164,8 @@ def test_a_redrive_reaches_only_the_group_that_failed_with_the_original_id(tab, 
     tab.button("Select page").click()
     tab.act("Redrive selected", "Redriving 1 dead letter")
     expect(tab.card("Redrives")).to_contain_text("Completed")
-    assert (drain(node, "sales", "bill"), drain(node, "sales", "ship")) == (["order-0"], [])
+    assert drain(node, "sales", "bill") == ["order-0"]
+    assert drain(node, "sales", "ship") == []
     assert len(node.fetch_all("sales", "ada")) == 1  # the log, which is what the lake copies
     expect_solved(tab, "sales")
 
@@ -257,7 +258,8 @@ def test_headers_a_key_and_a_binary_value_are_pushed_found_and_shown(tab, node):
     tab.fill(Payload=value, Key="ada", Headers="via: a:1\nvia: <b>").confirm("Push", "Pushed")
     first, second = pop_as(node, "traced", "ship", batch=2)["messages"]
     assert first["headers"] == {"traceparent": TRACEPARENT, "data": "x"}
-    assert (second["payloadBase64"], second["key"]) == (value, "ada")
+    assert second["payloadBase64"] == value
+    assert second["key"] == "ada"
     tab.row("(binary, 256 B)").get_by_role("button").click()
     expect(tab.dialog.locator("pre")).to_have_text(["via: a:1\nvia: <b>", bytes(range(256)).hex(" ")])
 

@@ -121,7 +121,8 @@ def test_the_query_for_a_directory_runs_as_it_is_shown(visit, make_broker, work)
     tab = visit(node.url("/")).open("lake")
     expect(tab.card("Bucket")).to_contain_text(re.compile(rf"Location\s*{work}/lake/queen\s*Files"))
     query = tab.open("lake", queue="orders").card("Query").locator("pre").first.text_content()
-    assert "SECRET" not in query and len(lake_query.with_extensions().sql(query)) == 4
+    assert "SECRET" not in query
+    assert len(lake_query.with_extensions().sql(query)) == 4
 
 
 @pytest.mark.full

@@ -132,13 +132,15 @@ def test_limits_are_set_for_a_queue_and_for_a_group(tab, node):
     tab.main.get_by_label("onExhausted").select_option("hold")
     tab.act("Save", "Saved the options")
     options = node.get("/api/v1/resources/queues/hooks").json()["options"]
-    assert (options["rateLimit"], options["onExhausted"]) == ({"messages": 50, "seconds": 2, "burst": 1}, "hold")
+    assert options["rateLimit"] == {"messages": 50, "seconds": 2, "burst": 1}
+    assert options["onExhausted"] == "hold"
 
     tab.open("groups", queue="hooks", group="sender")
     tab.main.get_by_label("maxConcurrency").fill("3")
     tab.act("Save", "Saved the limits")
     [own] = node.get("/api/v1/resources/queues/hooks/limits").json()["groups"]
-    assert (own["maxConcurrency"], own["rateLimit"]) == (3, None)
+    assert own["maxConcurrency"] == 3
+    assert own["rateLimit"] is None
 
 
 def test_a_queue_is_created_configured_filled_and_deleted(tab, node):
@@ -150,7 +152,8 @@ def test_a_queue_is_created_configured_filled_and_deleted(tab, node):
     tab.button("Save").click()
     tab.confirm("Save", "Saved")
     options = node.get("/api/v1/resources/queues/drafts").json()["options"]
-    assert (options["leaseTime"], options["retryLimit"]) == (17, 9)
+    assert options["leaseTime"] == 17
+    assert options["retryLimit"] == 9
 
     tab.open("queues", queue="drafts", tab="messages").button("Push").click()
     tab.dialog.get_by_label("Payload").fill('1}, {"queue": "other"')

@@ -18,7 +18,8 @@ def test_a_node_is_drained_from_the_cluster_page(visit, work):
         tab.confirm("Drain", "Node 4 is draining")
         expect(row.get_by_text("drained", exact=True)).to_be_visible()
         expect(tab.card("Raft groups").locator("td:last-child")).to_have_text(["", ""])
-        assert tab.cut_off_on_a_phone() == [] and tab.accessibility_findings() == []
+        assert tab.cut_off_on_a_phone() == []
+        assert tab.accessibility_findings() == []
         tab.act("Stop draining", "takes replicas again")
         assert not cluster.placement()["nodes"][3]["draining"]
         tab.page.close()  # before the nodes stop

@@ -301,9 +301,8 @@ def test_a_person_has_only_their_clusters_and_is_no_user_of_the_proxy(site):
         == status("POST", "/auth/password", {"current_password": PASSWORD, "new_password": PASSWORD})
         == 403
     )
-    assert status("POST", "/auth/logout") == 200 and not any(
-        f"user/{site.provider.issuer}" in node.log() for node in site.nodes
-    )
+    assert status("POST", "/auth/logout") == 200
+    assert not any(f"user/{site.provider.issuer}" in node.log() for node in site.nodes)
     with_password = new_session()
     assert with_password.post(
         site.proxy.url("/auth/login"), json={"email": "admin@acme.example", "password": PASSWORD}
@@ -318,7 +317,8 @@ def test_a_node_needs_no_other_key_and_finds_a_provider_that_starts_later(make_b
     wait_until(proxy.broker.log, lambda log: "jwks_fetch_failed" in log)
     assert "QUEEN_OIDC_ISSUER" in proxy.broker.get("/health").text
     with provider.running():
-        assert call(proxy, provider.token()).ok and call(proxy.broker, provider.token()).ok
+        assert call(proxy, provider.token()).ok
+        assert call(proxy.broker, provider.token()).ok
     assert call(proxy.broker, SERVICE).status_code == 401
 
 
@@ -347,7 +347,8 @@ def test_settings_with_which_nobody_could_sign_in_safely_stop_the_boot(make_brok
         broker = make_broker(
             f"data{number}", **Provider(tmp_path).settings | {name: value}, QUEEN_PROXY_EMBEDDED="true"
         )
-        assert broker.spawn().wait_exit() == 1 and text in broker.log(), broker.log()
+        assert broker.spawn().wait_exit() == 1, broker.log()
+        assert text in broker.log(), broker.log()
 
 
 @pytest.mark.full
@@ -383,7 +384,8 @@ def test_queenctl_signs_in_with_the_device_flow(site, server, tab, tmp_path):
     assert f"as {site.provider.issuer}#ada" in finish(approved)
     assert "access_denied" in finish(log_in("Abort"), 3)
     [file] = (tmp_path / ".queen/logins").iterdir()
-    assert (file.stat().st_mode & 0o777, file.parent.stat().st_mode & 0o777) == (0o600, 0o700)
+    assert file.stat().st_mode & 0o777 == 0o600
+    assert file.parent.stat().st_mode & 0o777 == 0o700
     assert "orders" in finish(queenctl("queue", "list"))
     finish(queenctl("queue", "list", url=f"http://localhost:{server.port}"), 3)  # the same nodes would accept the token
 

@@ -138,7 +138,8 @@ def test_a_worker_keeps_the_order_through_failures_and_finishes_its_delivery_on_
     ]
     assert broker.get("/api/v1/resources/queues/webhooks/depth", group="delivery").json()["pending"] == 0
     [dead] = broker.get("/api/v1/dlq", queue="webhooks").json()["messages"]
-    assert (dead["data"], dead["errorMessage"]) == ("b1", "HTTP 400")
+    assert dead["data"] == "b1"
+    assert dead["errorMessage"] == "HTTP 400"
 
 
 def test_a_worker_needs_an_http_url_and_does_not_change_numbers(broker, receiver, start_worker):
@@ -146,7 +147,8 @@ def test_a_worker_needs_an_http_url_and_does_not_change_numbers(broker, receiver
     broker.push([{"queue": "webhooks", "payload": payload}])
     for scheme in ("", "ftp://"):
         refused = start_worker(broker, scheme)
-        assert refused.wait(DEADLINE_SECONDS) != 0 and "usage" in refused.stderr.read()
+        assert refused.wait(DEADLINE_SECONDS) != 0
+        assert "usage" in refused.stderr.read()
     start_worker(broker)
     receiver.expect(payload).respond(200)
 
@@ -156,7 +158,8 @@ def test_a_worker_exits_without_a_token_but_repeats_its_ack_while_the_broker_is_
 ):
     broker, credential = make_broker(**HMAC_SETTINGS).start(), token(role="read-write")
     refused = start_worker(broker)
-    assert refused.wait(DEADLINE_SECONDS) == 1 and "HTTP 401" in refused.stderr.read()
+    assert refused.wait(DEADLINE_SECONDS) == 1
+    assert "HTTP 401" in refused.stderr.read()
 
     assert call(broker, credential, "POST", "/api/v1/push", json={"items": webhooks("a1", "a2")}).ok
     worker = start_worker(broker, QUEEN_TOKEN=credential)

@@ -90,4 +90,5 @@ def test_a_query_of_the_guide_returns_the_history_of_one_partition(lakes, reader
         (row[3], row[5]) for row in wanted
     ]
     nulls = [row[2] is None or row[2] != row[2] for row in rows]
-    assert nulls == [row[6] is None for row in wanted] and any(nulls)
+    assert nulls == [row[6] is None for row in wanted]
+    assert any(nulls)

@@ -61,7 +61,8 @@ def test_a_broken_link_or_an_unlisted_page_fails_the_build(work, index, culprit)
     (work / "docs/README.md").write_text(index)
     (work / "docs/page.md").write_text("# Page")
     done = build(work, work / "site")
-    assert done.returncode != 0 and culprit in done.stdout + done.stderr
+    assert done.returncode != 0
+    assert culprit in done.stdout + done.stderr
 
 
 @pytest.fixture

@@ -103,8 +103,10 @@ def test_all_hostile_inputs_together_fit_in_the_node_and_fail_no_push(work, buck
         print(
             f"peak: {load.peak_mib:.0f} MiB, from {load.start_mib:.0f}; pushes: {load.rounds['push']}, large: {large_pushes.result()}; {judged=} {sent=}"
         )
-        assert not load.failures and load.peak_mib < LIMIT_MIB
+        assert not load.failures
+        assert load.peak_mib < LIMIT_MIB
         assert 20 << 20 < members < metric(node.broker, "queen_consumer_memory_bytes")
         assert metric(node.broker, 'queen_s3_read_bytes_total{kind="data"}') >= len(empty_deflate_blocks())
-        assert shed(node.broker, "kafka", "refused") > 0 and shed(node.broker, "kafka", "dropped") > 0
+        assert shed(node.broker, "kafka", "refused") > 0
+        assert shed(node.broker, "kafka", "dropped") > 0
         assert max(map(len, node.broker.log().splitlines())) < LOG_LINE_BYTES_MAX

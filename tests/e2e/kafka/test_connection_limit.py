@@ -52,7 +52,8 @@ def test_silent_connections_make_room_and_displace_no_handshake(proxy):
         with silent_connections(kafka_port(tenant)) as sockets:
             assert kafka.produce("orders", ONE) == [0]
             assert sockets[0].recv(1) == b""
-            assert try_kafka_login(slow, tenant) and before.call(API_VERSIONS)
+            assert try_kafka_login(slow, tenant)
+            assert before.call(API_VERSIONS)
     for listener, client in [("proxy", tenant), ("http", broker)]:
         with silent_connections(client.port, 300):
             client.session.close()
@@ -80,8 +81,10 @@ def test_tenants_that_fill_the_kafka_port_leave_a_share_to_another(proxy, greedy
         other, kafka = new_tenant(proxy, "other")
         assert kafka.produce("orders", ONE) == [0]
         connections = stack.enter_context(kafka_connections(other, 60))
-        assert len(connections) == 60 and all(connection.call(API_VERSIONS) for connection in connections)
-    assert shed(proxy.broker, "kafka", "refused") > 0 and shed(proxy.broker, "kafka", "evicted") > 0
+        assert len(connections) == 60
+        assert all(connection.call(API_VERSIONS) for connection in connections)
+    assert shed(proxy.broker, "kafka", "refused") > 0
+    assert shed(proxy.broker, "kafka", "evicted") > 0
     assert re.search(r"connection_refused tenant=\S+ .*has its share", proxy.broker.log())
 
 
@@ -96,10 +99,9 @@ def test_long_polls_that_fill_the_proxys_port_end_for_another_tenant(proxy):
         ]
         proxy.broker.wait_parked("q", 210)  # seven eighths of 240
         refused = send(stack, proxy.port, "/api/v1/resources/queues", greedy.session.headers).getresponse()
-        assert (refused.status, refused.headers["Retry-After"]) == (
-            429,
-            "2",
-        ) and b"use fewer connections" in refused.read()
+        assert refused.status == 429
+        assert refused.headers["Retry-After"] == "2"
+        assert b"use fewer connections" in refused.read()
 
         for _ in range(50):  # more than are kept free
             assert (

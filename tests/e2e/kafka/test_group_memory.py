@@ -50,12 +50,14 @@ def test_members_of_many_tenants_cannot_fill_the_node(work):
         with node.watch("push") as load:
             codes = {code for tenant in tenants[:4] for code in join_groups_with_large_metadata(tenant)}
             accepted = [fill_with_members(tenant) for tenant in tenants]
-        assert not load.failures and load.peak_mib < WATERMARK_MIB / 2
+        assert not load.failures
+        assert load.peak_mib < WATERMARK_MIB / 2
         assert codes == {GROUP_MAX_SIZE_REACHED}
-        assert (
-            all(accepted) and 20 * MIB < sum(accepted) < metric(node.broker, "queen_consumer_memory_bytes") < 32 * MIB
-        )
-        assert "exceed its share" in node.broker.log() and "QUEEN_CONSUMER_MEMORY_MB" in node.broker.log()
+        assert all(accepted)
+        assert 20 * MIB < sum(accepted) < metric(node.broker, "queen_consumer_memory_bytes") < 32 * MIB
+        log = node.broker.log()
+        assert "exceed its share" in log
+        assert "QUEEN_CONSUMER_MEMORY_MB" in log
         assert logged_in(node.broker, node.bystander.key).produce("orders", ONE) == [0]
         assert consumes_in_a_group(node.bystander)
 
@@ -64,11 +66,13 @@ def test_a_member_takes_the_room_of_new_data_until_it_leaves_or_is_purged(tenant
     rows = account_of(tenant)
     with kafka_connections(tenant, 1) as [connection]:
         code, member = join_group(connection, "g", 2 * MIB)
-        assert code == 0 and account_of(tenant) > rows + 2 * MIB
+        assert code == 0
+        assert account_of(tenant) > rows + 2 * MIB
         assert try_put_large_value(tenant, "k").json()["code"] == "memory_quota_exceeded"
         assert try_push_large_ephemeral(tenant).json()["code"] == "ephemeral_quota_exceeded"
         assert connection.call(frame(13, 0, sized(b"g", 2) + sized(member, 2)))[4:] == bytes(2)
-        assert try_put_large_value(tenant, "k").ok and try_push_large_ephemeral(tenant).ok
+        assert try_put_large_value(tenant, "k").ok
+        assert try_push_large_ephemeral(tenant).ok
         assert rows + 160_000 < account_of(tenant) < rows + 200_000
         assert join_group(connection, "g", 2 * MIB)[0] == 0
     tenant.pop("orders")

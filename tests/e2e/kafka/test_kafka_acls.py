@@ -73,7 +73,8 @@ def test_without_authentication_security_is_disabled(kafka):
 def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect):
     admin, ada = connect(), connect("ada")
     create_topic(admin)
-    assert delete(admin, principal_filter=b"User:ada") == [] and not produce(ada, b"")
+    assert delete(admin, principal_filter=b"User:ada") == []
+    assert not produce(ada, b"")
     assert (
         add(
             admin,
@@ -94,8 +95,10 @@ def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect)
         == listed(admin, permission_type=2)
         == []
     )
-    assert delete(admin, operation=READ) == [0] and not produce(ada, b"")
-    assert delete(admin) == [0, 0] and produce(ada, b"") == {TOPIC_REFUSED}
+    assert delete(admin, operation=READ) == [0]
+    assert not produce(ada, b"")
+    assert delete(admin) == [0, 0]
+    assert produce(ada, b"") == {TOPIC_REFUSED}
 
 
 def test_what_cannot_be_enforced_is_not_stored(secured, connect):
@@ -337,7 +340,8 @@ def test_kafka_acls_and_the_clients_get_the_errors_of_kafka(servers, work):
 
     expected, found = map(observe, servers)
     assert found == expected
-    assert found["former"] == found["stranger"] and found["former"][0] == "TOPIC_AUTHORIZATION_FAILED"
+    assert found["former"] == found["stranger"]
+    assert found["former"][0] == "TOPIC_AUTHORIZATION_FAILED"
     assert {
         "writer transaction: ok",
         "reader consumer: ok",

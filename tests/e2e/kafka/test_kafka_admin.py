@@ -40,7 +40,8 @@ class Client(Connection):
 
     def ok(self, api: str, version: int, /, **request) -> dict:
         response = call(self, api, version, **request)
-        assert response is not None and not error_codes(response), (api, response)
+        assert response is not None, (api, response)
+        assert not error_codes(response), (api, response)
         return response
 
     def create(self, topic: bytes, partitions: int, partitioning: bytes = b"number") -> None:
@@ -72,11 +73,9 @@ class Client(Connection):
 
     def sizes(self, topics: list[dict] | None = None, version: int = 5) -> dict[bytes, dict[int, int]]:
         [directory] = self.ok("DescribeLogDirs", version, topics=topics)["results"]
-        assert (directory["log_dir"], directory.get("total_bytes", -1), directory.get("usable_bytes", -1)) == (
-            b"/queen",
-            -1,
-            -1,
-        )
+        assert directory["log_dir"] == b"/queen"
+        assert directory.get("total_bytes", -1) == -1
+        assert directory.get("usable_bytes", -1) == -1
         return {
             topic["name"]: {one["partition_index"]: one["partition_size"] for one in topic["partitions"]}
             for topic in directory["topics"]
@@ -207,7 +206,8 @@ def test_transactions_are_listed_by_every_filter(client):
     ]:
         assert b" ".join(sorted(client.transactions(**filters))).decode() == expected, filters
     response = client.ok("ListTransactions", 0, state_filters=[b"ongoing", b"Dead"])
-    assert (response["unknown_state_filters"], response["transaction_states"]) == ([b"ongoing"], [])
+    assert response["unknown_state_filters"] == [b"ongoing"]
+    assert response["transaction_states"] == []
     for regex in (b"(", b"a" * 2000):
         assert error_codes(call(client, "ListTransactions", 2, transactional_id_pattern=regex)) == {INVALID_REGEX}
 
@@ -238,11 +238,9 @@ def test_a_transaction_is_described_also_after_a_crash(queen_kafka, client):
             writer.identity, error_code=0, transaction_state=b"Ongoing", transaction_timeout_ms=600_000
         )
         described = writer.end(True).client.transaction(b"a")
-        assert (described["transaction_state"], described["transaction_start_time_ms"], described["topics"]) == (
-            b"CompleteCommit",
-            -1,
-            [],
-        )
+        assert described["transaction_state"] == b"CompleteCommit"
+        assert described["transaction_start_time_ms"] == -1
+        assert described["topics"] == []
         assert error_codes(call(writer.client, "DescribeTransactions", 0, transactional_ids=[b"b"])) == {ID_NOT_FOUND}
 
 
@@ -251,7 +249,8 @@ def test_sizes_add_up_to_the_queues_and_follow_deletions(queen_kafka, client):
     Writer(client).write(b"t", 0).write(b"t", 1, count=30).write(b"keyed", 1)
     queen_kafka.queen.push([{"queue": "keyed", "partition": "1", "payload": 1}])
     sizes = client.sizes()
-    assert sizes[b"t"][1] > sizes[b"t"][0] > sizes[b"t"][2] == 0 and sizes[b"keyed"][0] > sizes[b"keyed"][1] == 0
+    assert sizes[b"t"][1] > sizes[b"t"][0] > sizes[b"t"][2] == 0
+    assert sizes[b"keyed"][0] > sizes[b"keyed"][1] == 0
     queues = queen_kafka.queen.get("/api/v1/resources/queues").json()["queues"]
     assert {topic.decode(): sum(of_topic.values()) for topic, of_topic in sizes.items()} == {
         one["name"]: one["retainedBytes"] for one in queues
@@ -298,16 +297,16 @@ def check_tenants(bootstrap: str, owner: str, reader: str, producer: str, other:
         for one in (as_owner, as_other):
             one.create(b"t", 1)
         writer = Writer(as_owner, b"a").write(b"t", 0).end(True).write(b"t", 0)
-        assert denied(as_reader) == [set()] * 4 and as_reader.transactions() == {b"a": b"Ongoing"}
+        assert denied(as_reader) == [set()] * 4
+        assert as_reader.transactions() == {b"a": b"Ongoing"}
         assert denied(as_producer) == [{TOPIC_DENIED}, {CLUSTER_DENIED}, {ID_DENIED}, {CLUSTER_DENIED}]
         assert denied(as_other) == [set(), set(), {ID_NOT_FOUND}, set()]
-        assert (
-            as_other.producers(b"t", 0),
-            as_other.transactions(producer_id_filters=[writer.id]),
-            as_other.sizes(),
-        ) == ([[]], {}, {b"t": {0: 0}})
+        assert as_other.producers(b"t", 0) == [[]]
+        assert as_other.transactions(producer_id_filters=[writer.id]) == {}
+        assert as_other.sizes() == {b"t": {0: 0}}
         quorum = as_owner.quorum()
-        assert (quorum["leader_id"], quorum["high_watermark"]) == (1, -1)
+        assert quorum["leader_id"] == 1
+        assert quorum["high_watermark"] == -1
         assert [(one["log_end_offset"], one["last_fetch_timestamp"]) for one in quorum["current_voters"]] == [(-1, -1)]
 
 
@@ -356,7 +355,8 @@ def test_every_node_of_a_cluster_answers_and_only_the_leader_lists_transactions(
 
         def shows_the_stopped_node_behind(quorum: dict) -> bool:
             voters = {one["replica_id"]: one for one in quorum["current_voters"]}
-            assert (quorum["leader_id"], sorted(voters)) == (leader.id, [1, 2, 3])
+            assert quorum["leader_id"] == leader.id
+            assert sorted(voters) == [1, 2, 3]
             return (
                 voters[stopped.id]["log_end_offset"] < voters[follower.id]["log_end_offset"] == quorum["high_watermark"]
                 and voters[stopped.id]["last_caught_up_timestamp"]
@@ -395,4 +395,5 @@ def test_many_producers_and_partitions_delay_no_other_tenant(work):
                 frame = Layout(api, version).frame(request)
                 with node.watch() as load:
                     response = client.call(frame)
-                assert (error_codes(Layout(api, version).response(response)), excesses(load)) == (set(), []), api
+                assert error_codes(Layout(api, version).response(response)) == set(), api
+                assert excesses(load) == [], api

@@ -115,7 +115,9 @@ def test_a_record_written_each_way_reads_the_same_everywhere(make_broker, bucket
         assert [batch[22] & 7 for batch in fetch(connection, "orders", 1)] == [0, 1, 2, 3, 4, 3]
     wait_committed(broker, "orders", count)
     ids = [message["transactionId"] for message in broker.fetch_all("orders", "0")]
-    assert len(set(ids)) == count and ids[1:] == sorted(ids[1:]) and {uuid.UUID(one).version for one in ids} == {7}
+    assert len(set(ids)) == count
+    assert ids[1:] == sorted(ids[1:])
+    assert {uuid.UUID(one).version for one in ids} == {7}
 
     def check(messages: list[dict]) -> list[dict]:
         messages = sorted(messages, key=lambda message: message["offset"])
@@ -176,7 +178,8 @@ def test_fetch_sends_the_producers_bytes_under_a_true_header(wire):
     assert read(fetch(wire, "t", 0, bytes_max=1)) == expected(0, 3)
     assert read(fetch(wire, "t", 0, bytes_max=300)) == expected(0, 6)
     before_zstd = fetch(wire, "t", end - 3, version=9)
-    assert read(before_zstd) == expected(end - 3, end) and before_zstd[0][22] & 7 != ZSTD
+    assert read(before_zstd) == expected(end - 3, end)
+    assert before_zstd[0][22] & 7 != ZSTD
 
 
 def test_a_batch_that_some_consumer_would_misread_is_rebuilt(wire):
@@ -194,7 +197,8 @@ def test_a_batch_that_some_consumer_would_misread_is_rebuilt(wire):
     ):
         assert wire.produced(produce_frame("t", batch)) == (0, 2 * number)
         [fetched] = fetch(wire, "t", 2 * number)
-        assert fetched[61:] != batch[61:] and read([fetched]) == list(enumerate(values, 2 * number))
+        assert fetched[61:] != batch[61:]
+        assert read([fetched]) == list(enumerate(values, 2 * number))
 
 
 def test_deleted_records_of_a_batch_are_never_sent(queen_kafka, wire):
@@ -278,9 +282,8 @@ def test_a_topic_stops_keeping_batches_once_it_is_encrypted_or_names_a_compressi
         connection.produced(produce_frame("t", batch_of(records_of([b"before"]), 1)))
         configure(broker, "t", encryptionEnabled=True)
         connection.produced(produce_frame("t", batch_of(records_of([b"afterwards"]), 1)))
-        assert read(fetch(connection, "t", 0)) == [(0, b"before"), (1, b"afterwards")] and not broker.files_with(
-            "qlog", "afterwards"
-        )
+        assert read(fetch(connection, "t", 0)) == [(0, b"before"), (1, b"afterwards")]
+        assert not broker.files_with("qlog", "afterwards")
         connection.produced(produce_frame("gzip", batch_of(records_of([b"x" * 1000]), 1)))
         assert fetch(connection, "gzip", 0)[0][22] & 7 == GZIP
 

@@ -63,7 +63,9 @@ def test_a_subscription_among_compacted_records_stops_no_other_queue_and_is_repo
     assert popped.status_code == 200, popped.text
     assert [message["data"] for message in popped.json()["messages"]] == ["served"]
     [stuck] = wait_until(lambda: advice(kafka, "unreadable_message"), interval=0.1)
-    assert (stuck["queue"], stuck["group"], stuck["partition"]) == (topic, "g", "0")
+    assert stuck["queue"] == topic
+    assert stuck["group"] == "g"
+    assert stuck["partition"] == "0"
     assert "compacted" in stuck["title"]
     assert node.get(f"/api/v1/resources/queues/{topic}/partitions/0").json()["groups"][0]["state"] == "unreadable"
 
@@ -110,7 +112,8 @@ def test_every_read_by_offset_or_time_covers_the_base_also_after_a_restore(make_
     offsets = [row[0] for row in updates.survivors()]
 
     entry = fetch(kafka, topic)
-    assert entry["logStartOffset"] == 0 and entry["records"] == [before[offset] for offset in offsets[:-1]]
+    assert entry["logStartOffset"] == 0
+    assert entry["records"] == [before[offset] for offset in offsets[:-1]]
     assert fetch(kafka, topic, localOnly=True)["error"] == "OFFSET_OUT_OF_RANGE"
     gap = next(offset for offset in range(offsets[10], 600) if offset not in offsets)
     following = next(offset for offset in offsets if offset > gap)
@@ -122,10 +125,8 @@ def test_every_read_by_offset_or_time_covers_the_base_also_after_a_restore(make_
 
     admin = AdminClient(kafka.options)
     assert next(iter(admin.delete_records([TopicPartition(topic, 0, gap)]).values())).result(60).low_watermark == gap
-    assert (
-        list_offset(kafka, topic, OffsetSpec.earliest()) == gap
-        and fetch(kafka, topic, gap - 1)["error"] == "OFFSET_OUT_OF_RANGE"
-    )
+    assert list_offset(kafka, topic, OffsetSpec.earliest()) == gap
+    assert fetch(kafka, topic, gap - 1)["error"] == "OFFSET_OUT_OF_RANGE"
 
     restored = make_broker("restored", **kafka_env())
     restore(back_up(kafka.queen, work / "backup"), restored)
@@ -149,7 +150,8 @@ def test_a_group_that_pops_holds_compaction_back_and_a_new_one_is_refused(queen_
     broker.ack_all(popped, "old")
     updates.wait_compacted()
     refused = broker.get(f"/api/v1/pop/queue/{topic}", consumerGroup="late", subscriptionMode="all")
-    assert refused.status_code == 409 and "fetch" in refused.text
+    assert refused.status_code == 409
+    assert "fetch" in refused.text
     assert broker.pop(topic, consumerGroup="late", subscriptionMode="new") is None
 
 
@@ -177,9 +179,8 @@ def test_a_share_group_that_would_start_among_compacted_records_is_told_the_reme
             topics=[dict(topic_id=topic_id, partitions=[{}])],
         )
         [refused] = fetched["responses"][0]["partitions"]
-        assert (
-            refused["error_code"] == INVALID_REQUEST and b"share.auto.offset.reset=latest" in refused["error_message"]
-        )
+        assert refused["error_code"] == INVALID_REQUEST
+        assert b"share.auto.offset.reset=latest" in refused["error_message"]
 
     # The compacted record was stored within this hour too, but its timestamp is older.
     queen_kafka.configure_group(topic, {"share.auto.offset.reset": "by_duration:PT1H"})
@@ -251,9 +252,11 @@ def test_after_an_erasure_during_a_pass_no_file_has_the_erased_bytes(make_broker
     send(range(2000))
     wait_until(lambda: cleaner_metric(broker, "written_bytes_total") > written + 400_000)
     passes = cleaner_metric(broker, "passes_total")
-    assert files_of(broker, "0") and broker.post(erasure_path("0") + "?wholePartition=true", {}).ok
+    assert files_of(broker, "0")
+    assert broker.post(erasure_path("0") + "?wholePartition=true", {}).ok
     wait_erasure(broker, "0")
-    assert files_of(broker, "0") == [] and cleaner_metric(broker, "passes_total") == passes
+    assert files_of(broker, "0") == []
+    assert cleaner_metric(broker, "passes_total") == passes
     assert fetch(kafka, topic)["logStartOffset"] == 2010
 
 
@@ -278,11 +281,9 @@ def test_the_table_has_every_record_and_a_later_sink_says_what_it_lacks(make_bro
     )
     assert rows == [(row[0], row[2].encode()) for row in sent]
     status = {queue["name"]: queue for queue in broker.get("/api/v1/lake").json()["queues"]}
-    assert (
-        status["early"]["lacksCompacted"]
-        and "lacksCompacted" not in status["changes"]
-        and status["changes"]["recordsLost"] == 0
-    )
+    assert status["early"]["lacksCompacted"]
+    assert "lacksCompacted" not in status["changes"]
+    assert status["changes"]["recordsLost"] == 0
     done = subprocess.run(
         [QUEENCTL, "lake", "verify", "changes", "--url", broker.url("")],
         capture_output=True,
@@ -330,4 +331,5 @@ def test_a_million_updates_of_a_thousand_keys_leave_the_last_of_each(make_broker
     assert broker.terminate() == 0
     # The copy of a file waits for a checkpoint before it replaces the original, so a stop can leave one.
     for finding in json.loads(queenctl("data", "verify", "--json", broker.directory)[0])["findings"]:
-        assert finding["kind"] == "leftover_file" and finding["path"].endswith(".compact"), finding
+        assert finding["kind"] == "leftover_file", finding
+        assert finding["path"].endswith(".compact"), finding

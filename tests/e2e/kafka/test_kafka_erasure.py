@@ -16,16 +16,16 @@ def test_a_numbered_topic_refuses_a_key_and_erases_a_whole_partition_only_on_req
     )
     for key in ("cust-7", "3"):
         refused = broker.post(erasure_path(key), {})
-        assert (
-            refused.status_code == 409
-            and "keyed topic" in refused.text
-            and broker.get(erasure_path(key)).status_code == 404
-        )
+        assert refused.status_code == 409
+        assert "keyed topic" in refused.text
+        assert broker.get(erasure_path(key)).status_code == 404
     command = ("partition", "erase", "orders", "3", "--yes", "--server", broker.url(""))
-    assert "--whole-partition" in queenctl(*command, status=1)[1] and len(broker.fetch_all("orders", "3")) == 2
+    assert "--whole-partition" in queenctl(*command, status=1)[1]
+    assert len(broker.fetch_all("orders", "3")) == 2
 
     receipt = json.loads(queenctl(*command, "--whole-partition")[0])
-    assert (receipt["removed"]["messages"], receipt["notes"]) == (2, [])
+    assert receipt["removed"]["messages"] == 2
+    assert receipt["notes"] == []
 
 
 def test_a_receipt_that_removed_nothing_says_so_first(queen_kafka):
@@ -50,9 +50,8 @@ def test_an_erasure_takes_the_records_of_its_key_out_of_an_open_transaction(quee
     assert files_of(broker, "cust-7")
     erase(broker, "cust-7")
     receipt = wait_erasure(broker, "cust-7")
-    assert files_of(broker, "cust-7") == [] and receipt["notes"] == [
-        "Records removed from open Kafka transactions, which may commit the rest: 2."
-    ]
+    assert files_of(broker, "cust-7") == []
+    assert receipt["notes"] == ["Records removed from open Kafka transactions, which may commit the rest: 2."]
 
     getattr(producer, end)(60)
     popped = broker.pop("orders", batch=10, partitions=10) or {"messages": []}

@@ -162,7 +162,8 @@ def test_a_waiting_fetch_gets_the_compression_of_the_first_batch(kafka):
         assert producer.produced(produce_frame(topic, batch(gzip.compress(record() * 100), 100, gzip_codec))) == (0, 1)
         fetched = consumer.call()[48 + len(topic) :]  # the first batch
     offset, attributes = struct.unpack_from(">q13xh", fetched)
-    assert (offset, attributes & 7) == (1, gzip_codec)
+    assert offset == 1
+    assert attributes & 7 == gzip_codec
 
 
 def test_a_waiting_share_fetch_gets_the_compression_of_the_first_batch(queen_kafka):
@@ -183,7 +184,8 @@ def test_a_waiting_share_fetch_gets_the_compression_of_the_first_batch(queen_kaf
         assert producer.produced(produce_frame(topic, batch(gzip.compress(records), 100, gzip_codec)))[0] == 0
         fetched = consumer.call()[55:]  # the first batch
     attributes, count = struct.unpack_from(">21xh34xi", fetched)
-    assert (count, attributes & 7) == (100, gzip_codec)
+    assert count == 100
+    assert attributes & 7 == gzip_codec
 
 
 def test_decompression_is_checked_and_bounded(make_broker):

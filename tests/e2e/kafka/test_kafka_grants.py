@@ -142,7 +142,8 @@ def test_no_api_reads_changes_or_reveals_what_is_not_granted(connect, grants):
         case, before = (layout.api.name, layout.version), topic_state(state) + group_state(state)
         responses = [call(connection, *case, **request) for connection in (here, there)]
         assert topic_state(state) + group_state(state) == before, case
-        assert None not in responses and -1 not in error_codes(responses), case
+        assert None not in responses, case
+        assert -1 not in error_codes(responses), case
         # As in Kafka, the id of a topic gets another error once the topic is gone. A device may know that of its own.
         shown = [
             [
@@ -173,7 +174,8 @@ def test_a_shared_group_or_transactional_id_does_not_lead_to_a_topic(connect, gr
         )  # with the owner's subject, so that it reaches the share session
         case, before = (layout.api.name, layout.version), topic_state(state)
         response = call(intruder, *case, **request)
-        assert response is not None and topic_state(state) == before, case
+        assert response is not None, case
+        assert topic_state(state) == before, case
         if grants is DEVICE and layout.api.name in harmless:
             continue
         if names_topic(request, state):

@@ -100,7 +100,8 @@ def test_only_current_members_commit_while_a_group_has_any(kafka, group, protoco
 
     assert commit_as_tool() is None
     [stored] = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result().topic_partitions
-    assert (stored.offset, stored.metadata) == (5, "a note")
+    assert stored.offset == 5
+    assert stored.metadata == "a note"
     assert group in [one.group_id for one in admin.list_consumer_groups().result().valid]
     admin.delete_consumer_groups([group])[group].result()
     assert (

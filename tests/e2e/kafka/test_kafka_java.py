@@ -132,5 +132,6 @@ def test_kafka_consumer_groups_resets_describes_and_deletes(kafka):
     assert "reports" in run("--list").split()
     assert "Successful" in run(f"--delete-offsets --group reports --topic {two}")
     described = run("--describe --group reports")
-    assert re.search(rf"reports +{one} +0 +2 +5 +3 ", described) and two not in described
+    assert re.search(rf"reports +{one} +0 +2 +5 +3 ", described)
+    assert two not in described
     assert "was successful" in run("--delete --group reports")

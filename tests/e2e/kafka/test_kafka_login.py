@@ -132,7 +132,8 @@ def test_roles_allow_what_they_allow_over_http(make_broker):
     }.items():
         assert allowed_actions(logged_in(broker, token(role=role, sub=role)), "orders") == set(actions.split()), role
     deletions = [line for line in broker.log().splitlines() if "audit: kafka_call" in line and "DeleteTopics" in line]
-    assert len(deletions) == 4 and all(text in deletions[-1] for text in ("token:admin", "orders", "error_code=0"))
+    assert len(deletions) == 4
+    assert all(text in deletions[-1] for text in ("token:admin", "orders", "error_code=0"))
 
 
 def test_a_token_without_a_role_cannot_log_in(make_broker):

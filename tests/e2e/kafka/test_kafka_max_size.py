@@ -41,7 +41,8 @@ def test_an_idempotent_producer_waits_for_committed_offsets_and_keeps_its_order(
                 "NOT_ENOUGH_REPLICAS"
             ]
             consumer.commit(offsets=[TopicPartition(topic, 0, committed + 10)], asynchronous=False)
-    assert producer.flush(60) == 0 and errors == [None] * 40
+    assert producer.flush(60) == 0
+    assert errors == [None] * 40
     assert [int(message.value()) for message in received] == list(range(40))
 
 

@@ -127,7 +127,8 @@ def test_settings_choose_the_advertised_address_and_how_topics_appear(make_broke
         return Producer({"bootstrap.servers": bootstrap_of(broker)}).list_topics("new", 60)
 
     created = metadata("on", QUEEN_KAFKA_DEFAULT_PARTITIONS="3", QUEEN_KAFKA_ADVERTISED_ADDR="localhost")
-    assert (len(created.topics["new"].partitions), created.brokers[1].host) == (3, "localhost")
+    assert len(created.topics["new"].partitions) == 3
+    assert created.brokers[1].host == "localhost"
     assert metadata("off", QUEEN_KAFKA_AUTO_CREATE_TOPICS="false").topics["new"].error.name() == "UNKNOWN_TOPIC_OR_PART"
 
 
@@ -158,9 +159,8 @@ def test_a_transaction_spreads_records_without_a_key_and_the_table_has_no_key_fo
     producer.commit_transaction(60)
     wait_committed(broker, "jobs", 70)
     rows = DuckDb(broker.url(""), settings).rows("jobs", ["partition", "_key"])
-    assert len(rows) == 70 and {tuple(row) for row in rows} == {
-        (f"queen-keyless:{number}", None) for number in range(64)
-    }
+    assert len(rows) == 70
+    assert {tuple(row) for row in rows} == {(f"queen-keyless:{number}", None) for number in range(64)}
 
 
 def test_the_table_has_the_bytes_of_every_value(make_broker, bucket):

@@ -74,9 +74,11 @@ def test_a_restore_from_the_lake_finds_the_batches_that_a_backup_has(make_broker
     new.produce("orders", [{"value": b"new", "partition": 0}])
 
     stopped = restore_lake(bucket, new)
-    assert stopped.returncode == 1 and "--skip-duplicates" in stopped.stderr, stopped.stdout + stopped.stderr
+    assert stopped.returncode == 1, stopped.stdout + stopped.stderr
+    assert "--skip-duplicates" in stopped.stderr, stopped.stdout + stopped.stderr
     report = json.loads(restore_lake(bucket, new, "--skip-duplicates").stdout)
-    assert (report["restored"], report["skipped"]) == (4, 6)
+    assert report["restored"] == 4
+    assert report["skipped"] == 6
     assert values(new, 0) == [b"0", b"2", b"4", b"new", b"6", b"8"]
     assert values(new, 1) == [b"1", b"3", b"5", b"7", b"9"]
 
@@ -91,7 +93,8 @@ def test_a_restore_from_the_lake_does_not_bring_back_what_compaction_has_removed
 
     new = start_from(archive, make_broker)
     stopped = restore_lake(bucket, new, "--skip-duplicates")
-    assert stopped.returncode == 1 and "is compacted" in stopped.stderr, stopped.stdout + stopped.stderr
+    assert stopped.returncode == 1, stopped.stdout + stopped.stderr
+    assert "is compacted" in stopped.stderr, stopped.stdout + stopped.stderr
     assert values(new) == [b"3"]
 
 

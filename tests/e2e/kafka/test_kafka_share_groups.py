@@ -180,7 +180,8 @@ def test_the_delivery_limit_holds_a_key_but_a_rejection_does_not(queen_kafka):
     with worker(queen_kafka, topic) as consumer:
         assert [settle(consumer, a0=RELEASE) for _ in range(2)] == [{"a0": 1}, {"a0": 2}]
         [hold] = queen.get(f"/api/v1/resources/queues/{topic}/holds").json()["holds"]
-        assert (hold["offset"], hold["error"]) == (0, "delivery limit of 2 reached: released by a share consumer")
+        assert hold["offset"] == 0
+        assert hold["error"] == "delivery limit of 2 reached: released by a share consumer"
         assert queen.post(
             f"/api/v1/consumer-groups/{topic}/queues/{topic}/partitions/{hold['partition']}/release", {}
         ).json()["released"]
@@ -221,7 +222,8 @@ def test_a_new_group_starts_at_the_end_and_waits_on_several_http_queues(queen_ka
         broker.push([{"queue": queue, "partition": "ada", "payload": "new"} for queue in ("one", "two")])
         for _ in range(2):
             [record] = receive(consumer)
-            assert (record.value(), record.delivery_count()) == (b'"new"', 1)
+            assert record.value() == b'"new"'
+            assert record.delivery_count() == 1
             assert record.headers() == [("queen-partition", b"ada"), ("queen-offset", b"1")]
             consumer.acknowledge(record)
 
@@ -291,7 +293,9 @@ def test_records_without_a_key_are_delivered_in_parallel_and_apart_from_keys(que
     with worker(queen_kafka, topic, options={"max.poll.records": 10}) as one, worker(queen_kafka, topic) as two:
         held = receive(one) + receive(two)
         partitions = {dict(record.headers())["queen-partition"]: record.key() for record in held}
-    assert len(held) >= 20 and partitions.pop(b"0") == b"0" and set(partitions.values()) == {None}
+    assert len(held) >= 20
+    assert partitions.pop(b"0") == b"0"
+    assert set(partitions.values()) == {None}
     assert len(queen_kafka.queen.fetch_all(topic, "0")) == 1
     assert sum(len(queen_kafka.queen.fetch_all(topic, f"queen-keyless:{number}")) for number in range(64)) == 100
 
@@ -305,10 +309,9 @@ def test_advice_names_the_remedy_for_a_share_group_on_a_numbered_topic(queen_kaf
         for _ in topics:
             settle(consumer)
         [advice] = wait_until(lambda: queen_kafka.queen.get("/api/v1/advice").json()["advice"])
-    assert (advice["rule"], advice["queue"]) == (
-        "serial_share_group",
-        topics[1],
-    ) and "queen.partitioning=key" in advice["remedy"]
+    assert advice["rule"] == "serial_share_group"
+    assert advice["queue"] == topics[1]
+    assert "queen.partitioning=key" in advice["remedy"]
 
 
 def ask(kafka: Kafka, api: str, version: int, **request) -> dict:
@@ -427,7 +430,8 @@ def test_the_offsets_of_a_group_are_those_that_it_goes_on_with(queen_kafka):
         ],
     )
     assert reset(queen_kafka, topic, topic, {0: 5, 1: -1, 2: 0}) == {OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC}
-    assert described(queen_kafka, topic) == {} and delete_offsets(queen_kafka, topic, topic) == {GROUP_ID_NOT_FOUND}
+    assert described(queen_kafka, topic) == {}
+    assert delete_offsets(queen_kafka, topic, topic) == {GROUP_ID_NOT_FOUND}
     assert reset(queen_kafka, topic, topic, {1: 1}) == set()
     assert described(queen_kafka, topic) == {(topic, 0): (4, 0), (topic, 1): (1, 3)}
     with worker(queen_kafka, topic) as consumer:
@@ -440,7 +444,8 @@ def test_the_offsets_of_a_group_are_those_that_it_goes_on_with(queen_kafka):
     with worker(queen_kafka, topic) as consumer:
         assert settle(consumer) == {"a3": 1, "b3": 1}
     wait_until(lambda: delete_offsets(queen_kafka, topic, "other") == {UNKNOWN_TOPIC})
-    assert delete_offsets(queen_kafka, topic, topic) == set() and described(queen_kafka, topic) == {}
+    assert delete_offsets(queen_kafka, topic, topic) == set()
+    assert described(queen_kafka, topic) == {}
 
 
 def test_what_has_no_offsets_has_a_lag_and_cannot_be_reset(queen_kafka):

@@ -183,7 +183,8 @@ def test_pops_search_and_the_table_have_the_log_append_time(make_broker, bucket)
     kafka = Kafka(bootstrap_of(broker))
     kafka.produce(kafka.topic(config=LOG_APPEND_TIME, name="t"), [{"key": "k", "value": "1", "timestamp": 1}])
     at = kafka.read("t", 1)[0].timestamp()[1]
-    assert at > 1 and broker.pop("t")["messages"][0]["timestamp"] == at
+    assert at > 1
+    assert broker.pop("t")["messages"][0]["timestamp"] == at
     assert broker.get("/api/v1/resources/queues/t/search", key="k").json()["messages"][0]["timestamp"] == at
     wait_committed(broker, "t", 1)
     [(stored,)] = DuckDb(broker.url(""), settings).rows("t", ["_timestamp"])

@@ -28,19 +28,16 @@ def test_kafka_transactions_finds_and_ends_an_open_transaction(kafka):
     kafka.produce(topic, [{"value": "plain"}] * 2)
     producer = begin(kafka, topic, "a", "b", "c", options={"transaction.timeout.ms": 900_000})
     [listed] = run(f"list --duration-filter 1 --transactional-id-pattern {topic[:-1]}.")
-    assert (listed["TransactionalId"], listed["TransactionState"]) == (topic, "Ongoing")
+    assert listed["TransactionalId"] == topic
+    assert listed["TransactionState"] == "Ongoing"
     [described] = run(f"describe --transactional-id {topic}")
-    assert (described["ProducerId"], described["TransactionTimeoutMs"], described["TopicPartitions"]) == (
-        listed["ProducerId"],
-        "900000",
-        f"{topic}-0",
-    )
+    assert described["ProducerId"] == listed["ProducerId"]
+    assert described["TransactionTimeoutMs"] == "900000"
+    assert described["TopicPartitions"] == f"{topic}-0"
     [active] = run(f"describe-producers --topic {topic} --partition 0")
-    assert (active["ProducerId"], active["LastSequence"], active["CurrentTransactionStartOffset"]) == (
-        listed["ProducerId"],
-        "2",
-        "2",
-    )
+    assert active["ProducerId"] == listed["ProducerId"]
+    assert active["LastSequence"] == "2"
+    assert active["CurrentTransactionStartOffset"] == "2"
     assert run("find-hanging --broker-id 1 --max-transaction-timeout 0") == []
     tool(kafka, "TransactionsCommand", f"forceTerminateTransaction --transactionalId {topic}")
     with pytest.raises(KafkaException, match="FENCED"):
@@ -52,7 +49,8 @@ def test_the_tools_for_topics_sizes_and_the_quorum(kafka):
     kafka.produce(topic, [{"value": "x" * 1000, "partition": 1}])
     [broker] = json.loads(tool(kafka, "LogDirsCommand", f"--describe --topic-list {topic}").splitlines()[-1])["brokers"]
     sizes = {one["partition"]: one["size"] for one in broker["logDirs"][0]["partitions"]}
-    assert sizes[f"{topic}-0"] == 0 and 1000 < sizes[f"{topic}-1"] < 1200
+    assert sizes[f"{topic}-0"] == 0
+    assert 1000 < sizes[f"{topic}-1"] < 1200
     assert re.search(
         r"LeaderId: +1\n.*HighWatermark: +[1-9].*MaxFollowerLag: +0\n",
         tool(kafka, "MetadataQuorumCommand", "describe --status"),
@@ -83,7 +81,8 @@ def test_the_cluster_admin_of_sarama(kafka, version):
         )
     )
     producer.abort_transaction(60)
-    assert (found["topic"]["NumPartitions"], found["topic"]["ConfigEntries"]["retention.ms"]) == (1, "86400000")
+    assert found["topic"]["NumPartitions"] == 1
+    assert found["topic"]["ConfigEntries"]["retention.ms"] == "86400000"
     [sized] = [one for one in found["logDirs"][0]["Topics"] if one["Topic"] == topic]
     assert sized["Partitions"][0]["Size"] > 1000
     assert version < "2.4" or found["reassignments"] == 0

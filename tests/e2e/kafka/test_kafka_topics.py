@@ -109,7 +109,8 @@ def test_the_limits_of_a_queue_are_topic_configs(queen_kafka):
         ("queen.max.concurrency", "2", "-1"),
         ("queen.partition.rate.limit", "1/7d", "1/8d"),
     ]:
-        assert (alter(admin, topic, name, good), alter(admin, topic, name, bad)) == (None, "INVALID_CONFIG"), name
+        assert alter(admin, topic, name, good) is None, name
+        assert alter(admin, topic, name, bad) == "INVALID_CONFIG", name
     assert alter(admin, topic, "queen.on.exhausted", None, "DELETE") is None
     assert result(admin.alter_configs([ConfigResource("topic", topic, {"max.message.bytes": "400"})])) is None
     assert (
@@ -117,11 +118,9 @@ def test_the_limits_of_a_queue_are_topic_configs(queen_kafka):
         >= {"queen.rate.limit": "100/1s:10", "queen.max.size": "7", "queen.on.exhausted": "advance"}.items()
     )
     options = queen_kafka.queen.get(f"/api/v1/resources/queues/{topic}").json()["options"]
-    assert (options["priority"], options["maxConcurrency"], options["partitionRateLimit"]) == (
-        -3,
-        2,
-        {"messages": 1, "seconds": 604800, "burst": 1},
-    )
+    assert options["priority"] == -3
+    assert options["maxConcurrency"] == 2
+    assert options["partitionRateLimit"] == {"messages": 1, "seconds": 604800, "burst": 1}
 
 
 def test_the_limits_of_a_group_are_group_configs_that_name_the_topic(queen_kafka):
@@ -142,8 +141,10 @@ def test_the_limits_of_a_group_are_group_configs_that_name_the_topic(queen_kafka
     ]
     assert described()[name].value == "5/1m"
     [own] = queen_kafka.queen.get(f"/api/v1/resources/queues/{topic}/limits").json()["groups"]
-    assert (own["consumerGroup"], own["rateLimit"]) == ("paced", {"messages": 5, "seconds": 60, "burst": 1})
-    assert change(name, None) is None and name not in described()
+    assert own["consumerGroup"] == "paced"
+    assert own["rateLimit"] == {"messages": 5, "seconds": 60, "burst": 1}
+    assert change(name, None) is None
+    assert name not in described()
 
 
 # The defaults of Kafka 4.4.
@@ -204,7 +205,8 @@ def test_values_are_checked_as_kafka_does(kafka):
         ("min.compaction.lag.ms", "10", "11"),
         ("min.cleanable.dirty.ratio", "1", "1.5"),
     ]:
-        assert (alter(admin, topic, name, good), alter(admin, topic, name, bad)) == (None, "INVALID_CONFIG"), name
+        assert alter(admin, topic, name, good) is None, name
+        assert alter(admin, topic, name, bad) == "INVALID_CONFIG", name
 
 
 def test_delete_records_moves_the_start_into_a_batch(kafka):
@@ -283,7 +285,8 @@ def test_the_kafka_topics_tool(kafka):
     tool("--create", "--config", "retention.ms=60000")
     tool("--alter", "--partitions", "4")
     described = tool("--describe")
-    assert "PartitionCount: 4" in described and "retention.ms=60000" in described
+    assert "PartitionCount: 4" in described
+    assert "retention.ms=60000" in described
     tool("--delete")
     assert tool("--list").strip() == ""
 
@@ -310,7 +313,8 @@ def test_an_encrypted_topic_on_a_node_without_a_key_fails_alone(make_broker):
     secret, plain = (producer.send(topic, b"1") for topic in ("secret", "plain"))
     producer.flush()
     producer.close()
-    assert (type(secret.exception).__name__, plain.get().offset) == ("PolicyViolationError", 0)
+    assert type(secret.exception).__name__ == "PolicyViolationError"
+    assert plain.get().offset == 0
 
 
 @pytest.mark.full
@@ -345,4 +349,5 @@ def test_creating_a_topic_never_makes_a_queue_lose_messages(queen_kafka):
 
     queen_kafka.topic(name="jobs")
     queen_kafka.topic(name="hourly", config={"retention.ms": "3600000"})
-    assert configs(admin, "jobs")["retention.ms"] == "-1" and broker.pop("jobs")["messages"][0]["data"] == "unread"
+    assert configs(admin, "jobs")["retention.ms"] == "-1"
+    assert broker.pop("jobs")["messages"][0]["data"] == "unread"

@@ -61,7 +61,8 @@ def test_produce_returns_the_offset_that_a_record_gets_unless_another_writer_com
     assert queen_kafka.produce(topic, [{"value": "first"}]) == [2]
     send("d")
     producer.commit_transaction(60)
-    assert told == [0, 1, 2, 4] and values(queen_kafka, topic, 5) == ["a", "b", "first", "c", "d"]
+    assert told == [0, 1, 2, 4]
+    assert values(queen_kafka, topic, 5) == ["a", "b", "first", "c", "d"]
 
 
 def test_a_new_producer_fences_the_old_one(kafka):
@@ -145,7 +146,8 @@ def test_encryption_is_not_turned_on_while_a_transaction_has_plaintext_for_the_t
 
     producer = begin(kafka, topic, "staged-before")
     refused = encrypt(topic)
-    assert refused.status_code == 409 and "open Kafka transaction" in refused.text
+    assert refused.status_code == 409
+    assert "open Kafka transaction" in refused.text
     assert encrypt(other).ok
     producer.commit_transaction(60)
     assert encrypt(topic).ok

@@ -169,7 +169,8 @@ class State:
 
     def call(self, name: str, version: int, /, **request) -> dict:
         response = call(self.connection, name, version, **request)
-        assert response is not None and not error_codes(response), (name, response)
+        assert response is not None, (name, response)
+        assert not error_codes(response), (name, response)
         return response
 
     @functools.cached_property

@@ -43,7 +43,8 @@ def test_a_redrive_skips_the_dead_letters_of_an_earlier_group(queen_kafka, reuse
     reuse_name(queen_kafka, topic)
 
     redrive = broker.post("/api/v1/redrives", {"queue": topic}).json()
-    assert (redrive["total"], redrive["skipped"]) == (0, 1)
+    assert redrive["total"] == 0
+    assert redrive["skipped"] == 1
     assert dead_letter_payloads(broker, topic) == ["the only copy"]
 
 

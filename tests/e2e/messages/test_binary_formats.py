@@ -68,7 +68,8 @@ def test_payloads_are_validated_like_json_pushes(broker, path, encode):
     assert_error(broker.post(path, encode([PushBatch("q" * 500, "p", [b"1"])])), 413, "447")
     assert broker.post(path, encode([PushBatch("q", "", [b' {"a": 1.0}\n', b"null"])])).ok
     response = broker.get("/api/v1/pop/queue/q/partition/Default")
-    assert '"data":{"a": 1.0},' in response.text and payloads(response.json()["messages"]) == [{"a": 1}, None]
+    assert '"data":{"a": 1.0},' in response.text
+    assert payloads(response.json()["messages"]) == [{"a": 1}, None]
 
 
 @every_form
@@ -156,13 +157,16 @@ def test_counts_replace_the_results(broker):
     batch.queue = "out"
     response = broker.post(TRANSACTION, encode_transaction_frames(json.dumps(head).encode(), [batch], counts=True))
     result = response.json()
-    assert (result["pushed"], result["duplicate"], result["acked"]) == (2, 1, 1)
+    assert result["pushed"] == 2
+    assert result["duplicate"] == 1
+    assert result["acked"] == 1
     assert [(r["type"], r["index"]) for r in result["results"]] == [("kv", 4)]
     assert response.headers["Queen-Ignored"] == "body.kv.x"
     acks = {"acknowledgments": [second, {**second, "transactionId": "unknown"}]}
     assert_error(broker.post("/api/v1/ack/batch", {**acks, "answer": "count"}), 400, "answer")
     counts = broker.post("/api/v1/ack/batch", {**acks, "answer": "counts"}).json()
-    assert counts.pop("error") and counts == {"count": 2, "success": 1, "failed": 1}
+    assert counts.pop("error")
+    assert counts == {"count": 2, "success": 1, "failed": 1}
 
 
 @pytest.mark.parametrize("options", [{}, {"autoAck": "true"}, {"conflation": "true"}, {"autopilot": "true"}], ids=str)

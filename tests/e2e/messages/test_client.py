@@ -58,7 +58,8 @@ async def test_eight_concurrent_pushes_of_one_id_store_one(client):
 @with_client()
 async def test_a_hundred_items_have_a_hundred_ids(client):
     results = await push(client, "q", *[{"data": {"n": n}} for n in range(100)])
-    assert statuses(results) == ["queued"] * 100 and len({result["message_id"] for result in results}) == 100
+    assert statuses(results) == ["queued"] * 100
+    assert len({result["message_id"] for result in results}) == 100
 
 
 @with_client()
@@ -163,7 +164,8 @@ async def test_single_and_batch_acks_succeed(client):
     assert (await client.ack(first))["success"] is True
     rest = await pinned(client, "q", 10).pop()
     response = await client.ack(rest)
-    assert response["success"] is True and len(response["results"]) == len(rest) == 4
+    assert response["success"] is True
+    assert len(response["results"]) == len(rest) == 4
     assert await pinned(client, "q").pop() == []
 
 
@@ -175,7 +177,8 @@ async def test_an_unacked_message_is_redelivered_after_its_lease(client, clock):
     assert await pinned(client, "q").pop() == []
     clock.advance(1.1)
     second = await client.queue("q").timeout_millis(20000).pop()
-    assert second[0]["id"] == first[0]["id"] and second[0]["deliveryAttempt"] == 2
+    assert second[0]["id"] == first[0]["id"]
+    assert second[0]["deliveryAttempt"] == 2
     assert (await client.ack(first[0]))["success"] is False
     assert (await client.ack(second[0]))["success"] is True
 
@@ -209,7 +212,8 @@ async def test_an_ack_of_an_id_never_pushed_is_rejected_and_the_batch_can_be_ack
     message = (await pinned(client, "q").pop())[0]
     for status in (True, False):
         response = await client.ack({**message, "transactionId": "never"}, status)
-        assert response["success"] is False and "unresolv" in response["error"].lower()
+        assert response["success"] is False
+        assert "unresolv" in response["error"].lower()
     assert (await client.ack(message))["success"] is True
 
 
@@ -218,13 +222,12 @@ async def test_a_pop_over_partitions_shares_one_lease(client):
     for partition in "abc":
         await push(client, "q", {"data": 1}, {"data": 2}, partition=partition)
     messages = await pinned(client, "q", 100, 3).pop()
-    assert (
-        len(messages) == 6
-        and len({m["partitionId"] for m in messages}) == 3
-        and len({m["leaseId"] for m in messages}) == 1
-    )
+    assert len(messages) == 6
+    assert len({m["partitionId"] for m in messages}) == 3
+    assert len({m["leaseId"] for m in messages}) == 1
     response = await client.ack(messages)
-    assert response["success"] is True and all(item["success"] for item in response["results"])
+    assert response["success"] is True
+    assert all(item["success"] for item in response["results"])
 
 
 @with_client()
@@ -239,7 +242,8 @@ async def test_without_partitions_one_partition_is_popped(client):
     for partition in range(4):
         await push(client, "q", *[{"data": n} for n in range(5)], partition=f"p{partition}")
     messages = await client.queue("q").autopilot(False).batch(100).wait(False).pop()
-    assert len(messages) == 5 and len({m["partitionId"] for m in messages}) == 1
+    assert len(messages) == 5
+    assert len({m["partitionId"] for m in messages}) == 1
 
 
 @with_client()
@@ -403,7 +407,8 @@ async def test_reads_by_offset_need_no_lease(client):
     await push(client, "q", {"data": "b"}, partition="b")
     read = await client.queue("q").fetch(["a", "b"], offsets={"a": 3})
     assert [(r["offset"], r["transactionId"]) for r in read["a"]["records"]] == [(3, "t3"), (4, "t4")]
-    assert read["a"]["nextOffset"] == read["a"]["highWatermark"] == 5 and len(read["b"]["records"]) == 1
+    assert read["a"]["nextOffset"] == read["a"]["highWatermark"] == 5
+    assert len(read["b"]["records"]) == 1
 
 
 @with_client()

@@ -45,9 +45,8 @@ def ack_by_id(broker, popped, items, group=None, lease=None):
     response = broker.post("/api/v1/ack/batch", body)
     assert response.status_code == 200, response.text
     rows = response.json()
-    assert [r["index"] for r in rows] == list(range(len(items))) and [r["transactionId"] for r in rows] == [
-        t for t, _ in items
-    ]
+    assert [r["index"] for r in rows] == list(range(len(items)))
+    assert [r["transactionId"] for r in rows] == [t for t, _ in items]
     assert all(list(r) == ["index", "transactionId", "success", "error", "leaseReleased", "dlq", "noop"] for r in rows)
     return rows
 
@@ -87,14 +86,17 @@ def test_ack_status_combinations(broker, limit, dead, items, cursor, released, d
     else:
         assert broker.pop("q", "p") is None
         rest = ack_by_id(broker, got, [("c", "completed")])[0]
-        assert rest["success"] and rest["leaseReleased"]
+        assert rest["success"]
+        assert rest["leaseReleased"]
 
 
 def test_acking_an_earlier_message_after_a_later_one_is_a_noop(broker):
     got = leased(broker)
     ack_by_id(broker, got, [("b", "completed")])
     row = ack_by_id(broker, got, [("a", "completed")])[0]
-    assert (row["success"], row["noop"], row["error"]) == (True, True, None)
+    assert row["success"] is True
+    assert row["noop"] is True
+    assert row["error"] is None
 
 
 @pytest.mark.parametrize("status", ["failed", "retry", "dlq"])
@@ -102,14 +104,18 @@ def test_a_nack_behind_the_cursor_is_unresolvable(broker, status):
     got = leased(broker)
     ack_by_id(broker, got, [("b", "completed")])
     row = ack_by_id(broker, got, [("a", status)])[0]
-    assert row["success"] is False and "unresolvable" in row["error"] and row["leaseReleased"] is False
+    assert row["success"] is False
+    assert "unresolvable" in row["error"]
+    assert row["leaseReleased"] is False
     assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True
 
 
 def test_an_ack_without_a_lease_id_keeps_the_lease(broker):
     got = leased(broker, leaseSeconds=60)
     row = ack_by_id(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
-    assert row["success"] is True and row["leaseReleased"] is False and broker.pop("q", "p") is None
+    assert row["success"] is True
+    assert row["leaseReleased"] is False
+    assert broker.pop("q", "p") is None
     assert ack_by_id(broker, got, [("c", "completed")], lease="")[0]["leaseReleased"] is True
 
 
@@ -119,11 +125,14 @@ def test_body_forms_and_status_values(broker):
     one = {"partitionId": got["partitionId"], "leaseId": got["leaseId"], "acknowledgments": []}
     assert broker.post("/api/v1/ack/batch", {**one, "transactionId": "a", "status": "whatever"}).status_code == 400
     row = broker.post("/api/v1/ack/batch", {**one, "transactionId": "a"}).json()[0]
-    assert row["success"] and not row["noop"] and not row["leaseReleased"]
+    assert row["success"]
+    assert not row["noop"]
+    assert not row["leaseReleased"]
     row = broker.post(
         "/api/v1/ack", {**one, "transactionId": "b", "status": "DLQ", "error": None, "consumerGroup": None}
     ).json()[0]
-    assert row["dlq"] is True and row["leaseReleased"] is True
+    assert row["dlq"] is True
+    assert row["leaseReleased"] is True
 
 
 @pytest.mark.shares_broker
@@ -142,7 +151,8 @@ def test_body_forms_and_status_values(broker):
 )
 def test_malformed_acks_are_rejected(broker, body, code):
     response = broker.post("/api/v1/ack", body)
-    assert (response.status_code, response.json()["code"]) == (400, code)
+    assert response.status_code == 400
+    assert response.json()["code"] == code
 
 
 def test_item_error_messages(broker):
@@ -187,7 +197,8 @@ def test_an_item_outside_the_batch_fails_alone(broker):
     broker.push([item(transactionId=t) for t in "abcd"])
     got = broker.pop("q", "p", batch=2)
     rows = ack_by_id(broker, got, [("a", "completed"), ("d", "completed"), ("b", "completed")])
-    assert [r["success"] for r in rows] == [True, False, True] and "unresolvable" in rows[1]["error"]
+    assert [r["success"] for r in rows] == [True, False, True]
+    assert "unresolvable" in rows[1]["error"]
     assert ids_of(broker.pop("q", "p")) == ["c", "d"]
 
 
@@ -196,15 +207,18 @@ def test_an_expired_lease_is_fenced_and_a_bare_ack_is_not(broker, clock):
     clock.advance(1.1)
     assert ack_by_id(broker, got, [("c", "completed")])[0]["error"] == "invalid or expired lease"
     row = ack_by_id(broker, got, [("b", "completed")], lease=NO_LEASE)[0]
-    assert row["success"] is True and ids_of(broker.pop("q", "p")) == ["c"]
+    assert row["success"] is True
+    assert ids_of(broker.pop("q", "p")) == ["c"]
 
 
 def test_a_bare_nack_without_a_lease_does_nothing(broker, clock):
     got = leased(broker, leaseSeconds=1)
     clock.advance(1.1)
     row = ack_by_id(broker, got, [("a", "dlq")], lease=NO_LEASE)[0]
-    assert row["success"] is True and row["dlq"] is False
-    assert ids_of(broker.pop("q", "p")) == list(IDS) and message_counts(broker)["deadLetter"] == 0
+    assert row["success"] is True
+    assert row["dlq"] is False
+    assert ids_of(broker.pop("q", "p")) == list(IDS)
+    assert message_counts(broker)["deadLetter"] == 0
 
 
 def test_a_repeated_ack_returns_the_same_result(broker):
@@ -221,9 +235,8 @@ def test_a_repeated_ack_that_created_dead_letters(broker):
     got = leased(broker)
     body = [("a", "failed"), ("b", "completed"), ("c", "dlq")]
     ack_by_id(broker, got, body)
-    assert [r["success"] for r in ack_by_id(broker, got, body)] == [True] * 3 and message_counts(broker)[
-        "deadLetter"
-    ] == 2
+    assert [r["success"] for r in ack_by_id(broker, got, body)] == [True] * 3
+    assert message_counts(broker)["deadLetter"] == 2
 
 
 def test_a_release_for_redelivery_is_not_remembered(broker):
@@ -239,18 +252,19 @@ def test_a_repeated_ack_is_recognised_after_a_restart(broker, how):
     ack_by_id(broker, got, body)
     getattr(broker, how)()
     broker.start()
-    assert (
-        all(r["success"] and r["leaseReleased"] for r in ack_by_id(broker, got, body)) and broker.pop("q", "p") is None
-    )
+    assert all(r["success"] and r["leaseReleased"] for r in ack_by_id(broker, got, body))
+    assert broker.pop("q", "p") is None
 
 
 def test_a_finished_message_is_recognised(broker):
     got = leased(broker)
     ack_by_id(broker, got, [("c", "completed")])
     row = ack_by_id(broker, got, [("a", "completed")], lease=NO_LEASE)[0]
-    assert (row["success"], row["noop"]) == (True, True)
+    assert row["success"] is True
+    assert row["noop"] is True
     row = ack_by_id(broker, got, [("a", "failed")], lease=NO_LEASE)[0]
-    assert row["success"] is False and "unresolvable" in row["error"]
+    assert row["success"] is False
+    assert "unresolvable" in row["error"]
 
 
 def test_targets_are_independent(broker):
@@ -308,7 +322,8 @@ def test_a_large_batch_is_nacked_promptly(broker, status):
     got = leased(broker, [f"m{i}" for i in range(10_000)], batch=10_000)
     started = time.monotonic()
     rows = ack_by_id(broker, got, [(m["transactionId"], status) for m in got["messages"]])
-    assert all(r["success"] for r in rows) and time.monotonic() - started < 3
+    assert all(r["success"] for r in rows)
+    assert time.monotonic() - started < 3
 
 
 def model(items, count, limit, counter, files):
@@ -385,7 +400,8 @@ def test_lease_seconds_of_the_pop_win(broker):
     assert 0.9 < time.monotonic() - started < 1.3
     options(broker, leaseTime=-5)
     broker.push([item("q", "z")])
-    assert broker.pop("q", "z") and broker.pop("q", "z") is None
+    assert broker.pop("q", "z")
+    assert broker.pop("q", "z") is None
     wait_until(lambda: broker.pop("q", "z"), seconds=3)
 
 
@@ -422,7 +438,8 @@ def test_expiry_spends_no_budget(broker, clock):
     for _ in range(3):
         dead_lettered.append(ack_by_id(broker, got, [("a", "failed")])[0]["dlq"])
         got = broker.pop("q", "p") or got
-    assert dead_lettered == [False, False, True] and message_counts(broker)["deadLetter"] == 1
+    assert dead_lettered == [False, False, True]
+    assert message_counts(broker)["deadLetter"] == 1
 
 
 def test_retry_spends_no_budget(broker):
@@ -434,7 +451,8 @@ def test_retry_spends_no_budget(broker):
         dead_lettered.append(row["dlq"])
         delayed = status == "failed" and not row["dlq"]
         got = broker.pop("q", "p", wait="true" if delayed else "false") or got
-    assert dead_lettered == [False] * 9 + [True] and message_counts(broker)["deadLetter"] == 1
+    assert dead_lettered == [False] * 9 + [True]
+    assert message_counts(broker)["deadLetter"] == 1
 
 
 def test_a_conflated_lease_settles_by_its_message(broker):
@@ -443,7 +461,9 @@ def test_a_conflated_lease_settles_by_its_message(broker):
     got = broker.pop("q", consumerGroup="g", conflation="true", subscriptionMode="all")
     assert ack_by_id(broker, got, [("3", "completed")], "g")[0]["success"] is False
     row = ack_by_id(broker, got, [("4", "completed")], "g")[0]
-    assert row["success"] and row["leaseReleased"] and message_counts(broker)["pending"] == 0
+    assert row["success"]
+    assert row["leaseReleased"]
+    assert message_counts(broker)["pending"] == 0
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
@@ -464,7 +484,8 @@ def test_a_live_lease_can_be_acked_after_kill9(broker):
     ack_by_id(broker, got, [("a", "completed")])
     broker.kill9()
     broker.start()
-    assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True and broker.pop("q", "p") is None
+    assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True
+    assert broker.pop("q", "p") is None
 
 
 @pytest.mark.serial

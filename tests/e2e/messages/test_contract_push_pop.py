@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from api_errors import status_and_code
 from memory import resident_bytes
 from queue_ops import data_of, item
 from waiting import wait_until
@@ -41,12 +42,11 @@ def in_background(call):
 def test_a_204_has_no_body_framing(broker):
     response = raw(broker, b"GET /api/v1/pop/queue/none HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
     head, body = response.split(b"\r\n\r\n", 1)
-    assert head.startswith(b"HTTP/1.1 204") and body == b""
-    assert (
-        b"content-length" not in head.lower()
-        and b"transfer-encoding" not in head.lower()
-        and b"content-type:" not in head.lower()
-    )
+    assert head.startswith(b"HTTP/1.1 204")
+    assert body == b""
+    assert b"content-length" not in head.lower()
+    assert b"transfer-encoding" not in head.lower()
+    assert b"content-type:" not in head.lower()
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_reserved_tenant_is_rejected(make_broker):
     response = broker.session.get(
         broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": "00000000-0000-0000-0000-00000000fffe"}
     )
-    assert (response.status_code, response.json()["code"]) == (403, "reserved_tenant")
+    assert status_and_code(response) == (403, "reserved_tenant")
 
 
 def test_tenant_header_is_ignored_when_off(broker):
@@ -130,7 +130,7 @@ def test_name_budget_of_a_pop_counts_the_group(broker):
 )
 def test_a_body_that_is_not_utf8_is_rejected(broker, path, code):
     response = broker.post(path, b'{"queue":"q\xff","items":[],"entries":[],"transactionId":"\xff","partitionId":"1"}')
-    assert (response.status_code, response.json().get("code")) == (400, code)
+    assert status_and_code(response) == (400, code)
 
 
 # ---- push ----
@@ -156,13 +156,15 @@ def test_timestamps_are_shared_by_a_push_and_ascend(broker):
         broker.push([item(), item(), item(partition="other")])
     timestamps = [r["ts"] for r in broker.fetch_all("q", "p")]
     assert all(TIMESTAMP.match(s) for s in timestamps)
-    assert timestamps[0::2] == timestamps[1::2] and sorted(set(timestamps)) == timestamps[0::2]
+    assert timestamps[0::2] == timestamps[1::2]
+    assert sorted(set(timestamps)) == timestamps[0::2]
     assert [r["ts"] for r in broker.fetch_all("q", "other")] == timestamps[0::2]
 
 
 def test_message_ids_are_uuid7_and_distinct(broker):
     ids = [r["message_id"] for r in broker.push([item() for _ in range(100)])]
-    assert len(set(ids)) == 100 and all(UUID7.match(i) for i in ids)
+    assert len(set(ids)) == 100
+    assert all(UUID7.match(i) for i in ids)
 
 
 def test_a_rejected_push_creates_nothing(broker):
@@ -181,7 +183,8 @@ def test_labels_come_from_the_name(broker, queue, labels):
     broker.pop(queue + "2")
     rows = {r["name"]: r for r in broker.get("/api/v1/resources/queues").json()["queues"]}
     assert (rows[queue]["namespace"], rows[queue]["task"]) == labels
-    assert rows[queue + "2"]["options"]["leaseTime"] == 60 and rows[queue]["options"]["leaseTime"] == 60
+    assert rows[queue + "2"]["options"]["leaseTime"] == 60
+    assert rows[queue]["options"]["leaseTime"] == 60
 
 
 def test_the_same_id_elsewhere_is_another_message(broker):
@@ -195,13 +198,15 @@ def test_dedup_window_ends(broker, clock):
     assert broker.push([item(transactionId="t")])[0]["status"] == "duplicate"
     clock.advance(1.1)
     again = broker.push([item(transactionId="t")])
-    assert again[0]["offset"] == 1 and again[0]["message_id"] != first["message_id"]
+    assert again[0]["offset"] == 1
+    assert again[0]["message_id"] != first["message_id"]
 
 
 def test_duplicates_within_a_request_are_merged_with_dedup_off(broker):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"dedupWindowSeconds": 0}})
     first = broker.push([item(transactionId="t"), item(transactionId="t")])
-    assert [r["status"] for r in first] == ["queued", "duplicate"] and first[0]["message_id"] == first[1]["message_id"]
+    assert [r["status"] for r in first] == ["queued", "duplicate"]
+    assert first[0]["message_id"] == first[1]["message_id"]
     assert broker.push([item(transactionId="t")])[0]["status"] == "queued"
 
 
@@ -239,7 +244,8 @@ def test_an_oversize_partition_fails_alone(make_broker):
     broker = make_broker(QUEEN_RAFT_ENTRY_MAX_BYTES="10000").start()
     got = broker.push([item(partition="a"), item(partition="b", payload="x" * 20000), item(partition="c")])
     assert [r["status"] for r in got] == ["queued", "error", "queued"]
-    assert "offset" not in got[1] and UUID7.match(got[1]["message_id"])
+    assert "offset" not in got[1]
+    assert UUID7.match(got[1]["message_id"])
     assert broker.push([item(partition="b")])[0]["offset"] == 0
 
 
@@ -248,7 +254,8 @@ def test_a_queue_with_encryption_rejects_plaintext(broker):
     broker.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}})
     response = broker.post("/api/v1/push", {"items": [item("open"), item("secret")]})
     assert response.status_code == 400, response.text
-    assert response.json()["code"] == "encryption_required" and broker.pop("open") is None
+    assert response.json()["code"] == "encryption_required"
+    assert broker.pop("open") is None
 
 
 # ---- long poll ----
@@ -271,7 +278,8 @@ def test_a_pinned_long_poll_waits_for_its_creation(broker):
     sent = time.monotonic()
     broker.session.__class__().post(broker.url("/api/v1/push"), json={"items": [item("new", "part")]})
     thread.join(10)
-    assert data_of(got[0][0]) == [1] and got[0][1] - sent < 0.5
+    assert data_of(got[0][0]) == [1]
+    assert got[0][1] - sent < 0.5
 
 
 @pytest.mark.serial
@@ -282,7 +290,8 @@ def test_the_end_of_a_delay_or_window_wakes_the_long_poll(broker, option, value)
     broker.push([item(), item()])
     assert broker.pop("q") is None
     got = broker.pop("q", wait="true", timeout=10000)
-    assert len(got["messages"]) == 2 and 0.98 <= time.monotonic() - started < 1.5
+    assert len(got["messages"]) == 2
+    assert 0.98 <= time.monotonic() - started < 1.5
 
 
 @pytest.mark.serial
@@ -291,7 +300,8 @@ def test_an_expired_lease_wakes_the_long_poll(broker):
     started = time.monotonic()
     broker.pop("q", leaseSeconds=1)
     got = broker.pop("q", wait="true", timeout=10000)
-    assert got["messages"][0]["deliveryAttempt"] == 2 and time.monotonic() - started < 1.5
+    assert got["messages"][0]["deliveryAttempt"] == 2
+    assert time.monotonic() - started < 1.5
 
 
 def test_a_client_that_leaves_takes_no_lease(broker):
@@ -325,9 +335,11 @@ def test_without_partitions_one_partition_is_claimed(broker):
     seen = []
     for _ in range(4):
         got = broker.pop("q")
-        assert len(got["messages"]) == 5 and got["partitionsClaimed"] == 1
+        assert len(got["messages"]) == 5
+        assert got["partitionsClaimed"] == 1
         seen.append(got["partition"])
-    assert sorted(seen) == ["p0", "p1", "p2", "p3"] and broker.pop("q") is None
+    assert sorted(seen) == ["p0", "p1", "p2", "p3"]
+    assert broker.pop("q") is None
 
 
 def test_a_busy_partition_starves_none(broker):
@@ -416,7 +428,8 @@ def test_queue_mode_starts_at_the_oldest(broker):
     """An empty group name is the same as no group."""
     broker.push([item(payload=0)])
     got = broker.pop("q", subscriptionMode="new", consumerGroup="")
-    assert data_of(got) == [0] and got["consumerGroup"] == "__QUEUE_MODE__"
+    assert data_of(got) == [0]
+    assert got["consumerGroup"] == "__QUEUE_MODE__"
 
 
 def test_a_pinned_pop_registers_nothing(broker):
@@ -443,27 +456,33 @@ def test_conflation_leases_the_span(broker):
     """One message is delivered per partition, and the stored policy takes precedence."""
     broker.push([item(partition=p, payload=i, transactionId=f"{p}{i}") for p in "ab" for i in range(5)])
     got = broker.pop("q", consumerGroup="g", conflation="true", subscriptionMode="all")
-    assert data_of(got) == [4, 4] and got["partitionsClaimed"] == 2 and list(got)[-1] == "conflation"
+    assert data_of(got) == [4, 4]
+    assert got["partitionsClaimed"] == 2
+    assert list(got)[-1] == "conflation"
     assert all(r["success"] and r["leaseReleased"] for r in broker.ack_all(got, "g"))
     empty = broker.get("/api/v1/pop/queue/q", consumerGroup="g", conflation="false")
-    assert (
-        empty.status_code == 200 and empty.json()["conflation"] is True and empty.json()["conflationConflict"] is True
-    )
+    assert empty.status_code == 200
+    assert empty.json()["conflation"] is True
+    assert empty.json()["conflationConflict"] is True
 
 
 def test_conflation_errors(broker):
     """Conflation requires a group and cannot be combined with commit on delivery."""
     for query in ({"conflation": "true"}, {"conflation": "true", "consumerGroup": "g", "autoAck": "true"}):
         response = broker.get("/api/v1/pop/queue/q", **query)
-        assert response.status_code == 400 and list(response.json()) == ["success", "error", "code", "messages"]
-    assert "commitOnDelivery" in response.json()["error"] and "autoAck" in response.json()["error"]
+        assert response.status_code == 400
+        assert list(response.json()) == ["success", "error", "code", "messages"]
+    assert "commitOnDelivery" in response.json()["error"]
+    assert "autoAck" in response.json()["error"]
 
 
 def test_autopilot_reports_its_choices(broker):
     broker.push([item() for _ in range(300)])
     got = broker.pop("q", autopilot="true")
-    assert list(got)[-1] == "autopilot" and list(got["autopilot"]) == ["partitions", "batch"]
-    assert 100 <= got["autopilot"]["batch"] <= 1000 and len(got["messages"]) <= got["autopilot"]["batch"]
+    assert list(got)[-1] == "autopilot"
+    assert list(got["autopilot"]) == ["partitions", "batch"]
+    assert 100 <= got["autopilot"]["batch"] <= 1000
+    assert len(got["messages"]) <= got["autopilot"]["batch"]
     sent = broker.pop("q", autopilot="true", batch=3, partitions=2)
     assert sent is None or "autopilot" not in sent
 
@@ -472,7 +491,9 @@ def test_autopilot_reports_its_choices(broker):
 def test_commit_at_delivery(broker, name):
     broker.push([item(payload=i) for i in range(4)])
     got = broker.pop("q", batch=2, **{name: "true"})
-    assert data_of(got) == [0, 1] and got["leaseId"] == "" and {m["leaseId"] for m in got["messages"]} == {""}
+    assert data_of(got) == [0, 1]
+    assert got["leaseId"] == ""
+    assert {m["leaseId"] for m in got["messages"]} == {""}
     assert data_of(broker.pop("q", batch=2)) == [2, 3]
 
 
@@ -516,4 +537,5 @@ def test_a_parked_pop_returns_on_sigterm(broker):
     started = time.monotonic()
     assert broker.terminate() == 0
     thread.join(5)
-    assert got == [204] and time.monotonic() - started < 3
+    assert got == [204]
+    assert time.monotonic() - started < 3

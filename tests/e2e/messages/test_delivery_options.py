@@ -20,11 +20,13 @@ def test_a_nack_of_a_conflated_message_delivers_the_newest_message(broker, queue
     configure(broker, queue, retryDelay=0)
     push(broker, queue, 1, 2, 3)
     first = conflating(broker, queue)
-    assert data_of(first) == [3] and first["messages"][0]["deliveryAttempt"] == 1
+    assert data_of(first) == [3]
+    assert first["messages"][0]["deliveryAttempt"] == 1
     push(broker, queue, 4)
     assert broker.ack_all(first, group="g", status="failed")[0]["success"] is True
     again = conflating(broker, queue)
-    assert data_of(again) == [4] and again["messages"][0]["deliveryAttempt"] == 2
+    assert data_of(again) == [4]
+    assert again["messages"][0]["deliveryAttempt"] == 2
     broker.ack_all(again, group="g")
     assert data_of(conflating(broker, queue)) == []
 
@@ -32,11 +34,13 @@ def test_a_nack_of_a_conflated_message_delivers_the_newest_message(broker, queue
 def test_conflation_affects_only_the_conflating_group(broker, queue):
     push(broker, queue, *range(1000))
     only = conflating(broker, queue)
-    assert data_of(only) == [999] and only["conflation"] is True
+    assert data_of(only) == [999]
+    assert only["conflation"] is True
     broker.ack_all(only, group="g")
     assert data_of(conflating(broker, queue)) == []
     other = broker.pop(queue, consumerGroup="h", subscriptionMode="all", batch=1000)
-    assert data_of(other) == list(range(1000)) and "conflation" not in other
+    assert data_of(other) == list(range(1000))
+    assert "conflation" not in other
     assert len(broker.fetch_all(queue, "p")) == 1000
 
 
@@ -44,7 +48,8 @@ def test_a_conflated_claim_counts_once_towards_the_batch(broker, queue):
     for name in ("a", "b", "c"):
         push(broker, queue, f"{name}1", f"{name}2", partition=name)
     popped = broker.pop(queue, consumerGroup="g", conflation="true", subscriptionMode="all", batch=2, partitions=3)
-    assert len(data_of(popped)) == 2 and all(payload.endswith("2") for payload in data_of(popped))
+    assert len(data_of(popped)) == 2
+    assert all(payload.endswith("2") for payload in data_of(popped))
 
 
 def test_an_expired_lease_inside_a_window_waits_for_the_window(broker, queue, clock):
@@ -84,7 +89,8 @@ def test_partitions_of_an_autopilot_pop_share_one_lease(broker, queue):
     for name in ("a", "b", "c"):
         push(broker, queue, name, partition=name)
     popped = broker.pop(queue, autopilot="true")
-    assert sorted(data_of(popped)) == ["a", "b", "c"] and popped["partitionsClaimed"] == 3
+    assert sorted(data_of(popped)) == ["a", "b", "c"]
+    assert popped["partitionsClaimed"] == 3
     assert {message["leaseId"] for message in popped["messages"]} == {popped["leaseId"]}
 
 
@@ -92,22 +98,26 @@ def test_a_value_that_was_sent_is_never_changed_by_autopilot(broker, queue):
     for name in ("a", "b", "c"):
         push(broker, queue, 1, 2, 3, partition=name)
     popped = broker.pop(queue, autopilot="true", batch=2, partitions=1)
-    assert len(data_of(popped)) == 2 and popped["partitionsClaimed"] == 1
+    assert len(data_of(popped)) == 2
+    assert popped["partitionsClaimed"] == 1
 
 
 def test_a_pinned_pop_ignores_autopilot(broker, queue):
     push(broker, queue, *range(300))
     plain = broker.pop(queue, "p", consumerGroup="plain", subscriptionMode="all")
     popped = broker.pop(queue, "p", consumerGroup="asks", subscriptionMode="all", autopilot="true")
-    assert data_of(popped) == data_of(plain) and "autopilot" not in popped
+    assert data_of(popped) == data_of(plain)
+    assert "autopilot" not in popped
     assert broker.get(f"/api/v1/pop/queue/{queue}-none", autopilot="true").content == b""
 
 
 def test_dedup_ignores_the_payload(broker, queue):
     first = push(broker, queue, "one", ids=["x"])[0]
     second = push(broker, queue, "two", ids=["x"])[0]
-    assert (first["status"], second["status"]) == ("queued", "duplicate")
-    assert (second["message_id"], second["offset"]) == (first["message_id"], 0)
+    assert first["status"] == "queued"
+    assert second["status"] == "duplicate"
+    assert second["message_id"] == first["message_id"]
+    assert second["offset"] == 0
     assert data_of(broker.pop(queue, "p", batch=9)) == ["one"]
 
 
@@ -130,7 +140,8 @@ def test_a_wider_window_matches_older_ids_again(broker, queue, clock):
     assert push(broker, queue, 2, ids=["x"])[0]["status"] == "queued"
     configure(broker, queue, dedupWindowSeconds=3600)
     repeat = push(broker, queue, 3, ids=["x"])[0]
-    assert (repeat["status"], repeat["offset"]) == ("duplicate", 0)  # the lowest inside the window
+    assert repeat["status"] == "duplicate"
+    assert repeat["offset"] == 0  # the lowest inside the window
 
 
 def test_an_id_repeated_in_a_transaction_is_stored_once(broker, queue):
@@ -138,5 +149,6 @@ def test_an_id_repeated_in_a_transaction_is_stored_once(broker, queue):
     response = broker.post(
         "/api/v1/transaction", {"operations": [{"type": "push", "items": [item, {**item, "payload": 2}]}]}
     ).json()
-    assert response["success"] is True and response["results"][1]["duplicate"] is True
+    assert response["success"] is True
+    assert response["results"][1]["duplicate"] is True
     assert data_of(broker.pop(queue, "p", batch=9)) == [1]

@@ -11,6 +11,8 @@ import pytest
 import requests
 from queen import Queen
 
+from api_errors import status_and_code
+
 NIL = "00000000-0000-0000-0000-000000000000"
 OTHER = "018f2b3c-0000-7000-8000-0000000000aa"
 
@@ -66,7 +68,8 @@ def test_a_dead_letter_row_describes_the_failure(broker):
     assert response.text.count('{"kwh":12.50}') == 2
     assert uuid.UUID(row.pop("id")).version == 7
     failed_at = row.pop("failedAt")
-    assert len(failed_at) == 27 and failed_at == row.pop("createdAt")
+    assert len(failed_at) == 27
+    assert failed_at == row.pop("createdAt")
     assert row == {
         "queue": "meters",
         "partition": "unit-7",
@@ -80,7 +83,8 @@ def test_a_dead_letter_row_describes_the_failure(broker):
         "errorMessage": "offline",
         "retryCount": 0,
     }
-    assert response.json()["total"] == 1 and response.json()["pagination"] == {"limit": 100, "offset": 0}
+    assert response.json()["total"] == 1
+    assert response.json()["pagination"] == {"limit": 100, "offset": 0}
 
 
 def test_the_list_is_newest_first_filtered_and_paged(broker):
@@ -95,7 +99,8 @@ def test_the_list_is_newest_first_filtered_and_paged(broker):
     ]
     page = dead_letter_page(broker, queue="a", limit=2, offset=1)
     assert [m["transactionId"] for m in page["messages"]] == ["3", "2"]
-    assert page["total"] == 4 and page["pagination"] == {"limit": 2, "offset": 1}
+    assert page["total"] == 4
+    assert page["pagination"] == {"limit": 2, "offset": 1}
     assert dead_letter_page(broker, queue="none") == {
         "messages": [],
         "total": 0,
@@ -118,10 +123,8 @@ def test_a_purge_covers_a_queue_or_one_group(broker):
     pop_and_dead_letter(broker, "a", ["1", "2"], "h")
     push_dead_letters(broker, "b", ["3"])
     response = delete(broker, "/api/v1/dlq?queue=a&consumerGroup=h")
-    assert (response.status_code, response.json()) == (
-        200,
-        {"success": True, "queue": "a", "consumerGroup": "h", "deleted": 2},
-    )
+    assert response.status_code == 200
+    assert response.json() == {"success": True, "queue": "a", "consumerGroup": "h", "deleted": 2}
     assert dead_letter_page(broker)["total"] == 3
     response = delete(broker, "/api/v1/dlq?queue=a")
     assert response.json() == {"success": True, "queue": "a", "consumerGroup": None, "deleted": 2}
@@ -131,11 +134,10 @@ def test_a_purge_covers_a_queue_or_one_group(broker):
     for path in ("/api/v1/dlq", "/api/v1/dlq?queue=", "/api/v1/dlq?consumerGroup=g"):
         response = delete(broker, path)
         assert response.status_code == 400
-        assert (
-            response.json()["success"] is False
-            and response.json()["error"] == "queue is required"
-            and response.json()["message"]
-        )
+        body = response.json()
+        assert body["success"] is False
+        assert body["error"] == "queue is required"
+        assert body["message"]
     assert delete(broker, "/api/v1/dlq?queue=%FF").status_code == 400
 
 
@@ -156,10 +158,8 @@ def test_a_message_is_deleted_from_the_dead_letters_only(broker):
     pop_and_dead_letter(broker, "a", ["1"], "h")
     pid = popped[0]["partitionId"]
     response = delete(broker, f"/api/v1/messages/{pid}/1")
-    assert (response.status_code, response.json()) == (
-        200,
-        {"success": True, "partitionId": pid, "transactionId": "1", "deleted": 2},
-    )
+    assert response.status_code == 200
+    assert response.json() == {"success": True, "partitionId": pid, "transactionId": "1", "deleted": 2}
     changed = broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "a"}]}).json()
     by_uuid = changed["entries"][0]["partitions"][0]["id"]
     assert delete(broker, f"/api/v1/messages/{by_uuid}/2").json() == {
@@ -173,7 +173,9 @@ def test_a_message_is_deleted_from_the_dead_letters_only(broker):
         response = delete(broker, f"/api/v1/messages/{path}")
         body = response.json()
         assert response.status_code == 404, path
-        assert body["success"] is False and body["error"] == "Message not found" and body["message"]
+        assert body["success"] is False
+        assert body["error"] == "Message not found"
+        assert body["message"]
         assert set(body) == {"success", "partitionId", "transactionId", "error", "message"}
 
 
@@ -210,13 +212,12 @@ def test_a_replay_moves_the_message_to_the_end_of_its_partition(broker):
     assert dead_letter_page(broker)["total"] == 0
     for group in ("billing", "other"):
         popped = broker.pop("meters", "unit-7", consumerGroup=group, subscriptionMode="all")["messages"]
-        assert popped[-1]["transactionId"] == f"dlq:{row['id']}" and popped[-1]["data"] == {"kwh": 12.5}
+        assert popped[-1]["transactionId"] == f"dlq:{row['id']}"
+        assert popped[-1]["data"] == {"kwh": 12.5}
     for _ in range(2):
         response = broker.post(f"/api/v1/dlq/{row['id']}/replay", {})
-        assert (response.status_code, response.json()) == (
-            404,
-            {"success": False, "result": "gone", "error": "Message not found"},
-        )
+        assert response.status_code == 404
+        assert response.json() == {"success": False, "result": "gone", "error": "Message not found"}
     assert len(broker.fetch_all("meters", "unit-7")) == 3
 
 
@@ -238,9 +239,13 @@ def test_a_replay_can_override_the_destination(broker):
     push_dead_letters(broker, "a", ["1", "2", "3"])
     ids = {m["transactionId"]: m["id"] for m in dead_letter_page(broker)["messages"]}
     body = broker.post(f"/api/v1/dlq/{ids['1']}/replay", {"queue": "b"}).json()
-    assert (body["queue"], body["partition"], body["replayedAs"]["queueName"]) == ("b", "p", "b")
+    assert body["queue"] == "b"
+    assert body["partition"] == "p"
+    assert body["replayedAs"]["queueName"] == "b"
     body = broker.post(f"/api/v1/dlq/{ids['2']}/replay", {"partition": "x", "queue": None}).json()
-    assert (body["queue"], body["partition"], body["replayedAs"]["offset"]) == ("a", "x", 0)
+    assert body["queue"] == "a"
+    assert body["partition"] == "x"
+    assert body["replayedAs"]["offset"] == 0
     broker.post(f"/api/v1/dlq/{ids['3']}/replay", {"queue": "b", "partition": "x"})
     assert [r["payload"] for r in broker.fetch_all("b", "p")] == [{"id": "1"}]
     assert [r["payload"] for r in broker.fetch_all("a", "x")] == [{"id": "2"}]
@@ -254,7 +259,9 @@ def test_a_duplicate_replay_stores_nothing(broker):
     row = dead_letter_page(broker)["messages"][0]
     broker.push([{"queue": "a", "partition": "p", "transactionId": f"dlq:{row['id']}", "payload": 1}])
     body = broker.post(f"/api/v1/dlq/{row['id']}/replay", {}).json()
-    assert body["success"] is True and body["result"] == "duplicate" and body["dlqRowRemoved"] is False
+    assert body["success"] is True
+    assert body["result"] == "duplicate"
+    assert body["dlqRowRemoved"] is False
     assert body["replayedAs"] == {
         "index": 0,
         "message_id": NIL,
@@ -285,9 +292,10 @@ def test_bad_replays_change_nothing(broker):
         ):
             response = broker.post(address, bad)
             assert response.status_code == 400, bad
-            assert response.json()["success"] is False and response.json()["error"]
+            assert response.json()["success"] is False
+            assert response.json()["error"]
         response = broker.post(address, {"queue": "q" * 412})
-        assert (response.status_code, response.json()["code"]) == (413, "name_too_long")
+        assert status_and_code(response) == (413, "name_too_long")
         broker.post("/api/v1/configure", {"queue": "secret", "options": {"encryptionEnabled": True}})
         response = broker.post(address, {"queue": "secret"})
         assert response.status_code == 409
@@ -303,7 +311,8 @@ def test_bad_replays_change_nothing(broker):
         f"/api/v1/messages/{NIL}/1/retry",
     ):
         response = broker.post(address, {})
-        assert (response.status_code, response.json()["result"]) == (404, "gone"), address
+        assert response.status_code == 404, address
+        assert response.json()["result"] == "gone", address
     assert dead_letter_page(broker)["total"] == 1
     assert len(broker.fetch_all("a", "p")) == 1
 
@@ -315,7 +324,8 @@ def test_retry_by_address_replays_one_dead_letter_after_the_other(broker):
     groups = []
     for _ in range(2):
         body = broker.post(f"/api/v1/messages/{pid}/1/retry", {}).json()
-        assert body["result"] == "moved" and body["originalTransactionId"] == "1"
+        assert body["result"] == "moved"
+        assert body["originalTransactionId"] == "1"
         groups.append(body["consumerGroup"])
     assert groups == ["g", "h"]
     assert broker.post(f"/api/v1/messages/{pid}/1/retry", {}).status_code == 404
@@ -331,7 +341,7 @@ def test_a_full_disk_rejects_replays_and_allows_deletions(make_broker):
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     for address in (f"/api/v1/dlq/{row['id']}/replay", f"/api/v1/messages/{pid}/1/retry"):
         response = broker.post(address, {})
-        assert (response.status_code, response.json()["code"]) == (507, "storage_full")
+        assert status_and_code(response) == (507, "storage_full")
     assert dead_letter_page(broker)["total"] == 2
     assert delete(broker, f"/api/v1/messages/{pid}/1").json()["deleted"] == 1
     assert delete(broker, "/api/v1/dlq?queue=a").json()["deleted"] == 1
@@ -365,7 +375,8 @@ def test_the_published_client(broker):
         async with Queen(broker.url("")) as queen:
             pid = push_dead_letters(broker, "a", ["1", "2"])[0]["partitionId"]
             listed = await queen.queue("a").dlq("g").limit(10).get()
-            assert listed["total"] == 2 and [m["transactionId"] for m in listed["messages"]] == ["2", "1"]
+            assert listed["total"] == 2
+            assert [m["transactionId"] for m in listed["messages"]] == ["2", "1"]
             assert (await queen.admin.retry_message(pid, "1"))["result"] == "moved"
             assert (await queen.admin.delete_message(pid, "2"))["deleted"] == 1
             assert (await queen.queue("a").dlq().get())["total"] == 0

@@ -15,6 +15,7 @@ import pytest
 import queen as published
 import requests
 
+from api_errors import status_and_code
 from harness import Broker
 from memory import cpu_seconds
 from queue_ops import payloads_of
@@ -100,7 +101,8 @@ def wait_groups(broker, queue, count):
 
 def test_a_pop_creates_the_queue_and_returns_an_empty_list(shared, queue):
     response = shared.get(f"{E}/pop", queue=queue)
-    assert (response.status_code, response.json()) == (200, {"queue": queue, "messages": []})
+    assert response.status_code == 200
+    assert response.json() == {"queue": queue, "messages": []}
     assert listed(shared, queue)["tier"] == "implicit"
 
 
@@ -130,8 +132,10 @@ def test_groups_have_their_own_copy_and_workers_compete(shared, queue):
 def test_memory_is_freed_when_every_group_passed(shared, queue):
     push_ephemeral(shared, queue, 1)
     a, b = pop_ephemeral(shared, queue, group="a"), pop_ephemeral(shared, queue, group="b")
-    assert ack_ephemeral(shared, queue, a, group="a") == ["acked"] and listed(shared, queue)["depth"] == 1
-    assert ack_ephemeral(shared, queue, b, group="b") == ["acked"] and listed(shared, queue)["depth"] == 0
+    assert ack_ephemeral(shared, queue, a, group="a") == ["acked"]
+    assert listed(shared, queue)["depth"] == 1
+    assert ack_ephemeral(shared, queue, b, group="b") == ["acked"]
+    assert listed(shared, queue)["depth"] == 0
 
 
 def test_two_parked_groups_both_get_the_first_message(shared, queue):
@@ -175,7 +179,8 @@ def test_a_nack_redelivers_immediately_until_attempts_run_out(shared, queue):
     assert ack_ephemeral(shared, queue, first, "failed") == ["redelivered"]
     thread.join(20)
     second = out["value"]
-    assert second[0]["attempts"] == 2 and second[0]["id"] == first[0]["id"]
+    assert second[0]["attempts"] == 2
+    assert second[0]["id"] == first[0]["id"]
     assert ack_ephemeral(shared, queue, second, "failed") == ["acked"]
     assert listed(shared, queue)["drops"] == {"bounds": 0, "ttl": 0, "retry": 1}
 
@@ -203,14 +208,15 @@ def test_an_expired_lease_is_redelivered(shared, queue):
 def test_commit_on_delivery_holds_no_lease(shared, queue):
     push_ephemeral(shared, queue, 1, 2)
     taken = pop_ephemeral(shared, queue, autoAck="true")
-    assert listed(shared, queue)["depth"] == 1 and ack_ephemeral(shared, queue, taken) == ["unknown"]
+    assert listed(shared, queue)["depth"] == 1
+    assert ack_ephemeral(shared, queue, taken) == ["unknown"]
 
 
 def test_bounds_reject_or_drop_the_oldest(shared, queue):
     configure_ephemeral(shared, queue, maxLength=3)
     push_ephemeral(shared, queue, 1, 2)
     rejected = shared.post(f"{E}/push", {"queue": queue, "messages": [{"payload": 3}, {"payload": 4}]})
-    assert (rejected.status_code, rejected.json()["code"]) == (429, "queue_full")
+    assert status_and_code(rejected) == (429, "queue_full")
     assert listed(shared, queue)["depth"] == 2
     configure_ephemeral(shared, queue, maxLength=3, policy="dropOldest")
     pop_ephemeral(shared, queue, group="g")
@@ -224,7 +230,8 @@ def test_ttl_drops_unread_messages(shared, queue):
     configure_ephemeral(shared, queue, ttlSeconds=1)
     push_ephemeral(shared, queue, "old")
     time.sleep(1.2)
-    assert pop_ephemeral(shared, queue) == [] and listed(shared, queue)["drops"]["ttl"] == 1
+    assert pop_ephemeral(shared, queue) == []
+    assert listed(shared, queue)["drops"]["ttl"] == 1
 
 
 @pytest.mark.serial
@@ -280,7 +287,7 @@ def test_configure_rejects_unknown_options(shared, queue):
         7,
     ):
         response = shared.post(f"{E}/configure", {"queue": queue, "options": options})
-        assert (response.status_code, response.json()["code"]) == (400, "ephemeral_bad_request"), options
+        assert status_and_code(response) == (400, "ephemeral_bad_request"), options
     assert shared.post(f"{E}/configure", {"queue": queue, "option": {}}).status_code == 400
 
 
@@ -305,7 +312,7 @@ def test_bad_input_is_400_and_changes_nothing(shared, queue):
     ]
     for body in bodies:
         response = shared.post(f"{E}/push", body)
-        assert (response.status_code, response.json()["code"]) == (400, "ephemeral_bad_request"), body
+        assert status_and_code(response) == (400, "ephemeral_bad_request"), body
     for params in (
         {},
         {"queue": ""},
@@ -316,7 +323,7 @@ def test_bad_input_is_400_and_changes_nothing(shared, queue):
         {"queue": "a\tb"},
     ):
         response = shared.get(f"{E}/pop", **params)
-        assert (response.status_code, response.json()["code"]) == (400, "ephemeral_bad_request"), params
+        assert status_and_code(response) == (400, "ephemeral_bad_request"), params
     for body in ({"queue": queue}, {"queue": queue, "acks": [{}]}, {"queue": queue, "acks": [{"id": 1}]}, {"acks": []}):
         assert shared.post(f"{E}/ack", body).status_code == 400, body
     assert shared.post(f"{E}/reset", {}).status_code == 400
@@ -328,14 +335,15 @@ def test_reset_and_delete(shared, queue):
     taken = pop_ephemeral(shared, queue)
     assert shared.post(f"{E}/reset", {"queue": queue}).json() == {"queue": queue, "dropped": 2}
     assert shared.post(f"{E}/reset", {"queue": queue + "x"}).json() == {"queue": queue + "x", "dropped": 0}
-    assert ack_ephemeral(shared, queue, taken) == ["unknown"] and pop_ephemeral(shared, queue) == []
+    assert ack_ephemeral(shared, queue, taken) == ["unknown"]
+    assert pop_ephemeral(shared, queue) == []
     delete = lambda: requests.delete(shared.url(f"{E}/queue/{queue}"), timeout=60).json()
     assert delete() == {"queue": queue, "deleted": True, "declared": False}
     assert delete() == {"queue": queue, "deleted": False, "declared": False}
     configure_ephemeral(shared, queue)
     assert delete() == {"queue": queue, "deleted": True, "declared": True}
     missing = shared.get(f"{E}/queues/{queue}/depth")
-    assert (missing.status_code, missing.json()["code"]) == (404, "ephemeral_queue_not_found")
+    assert status_and_code(missing) == (404, "ephemeral_queue_not_found")
 
 
 def test_listing_and_depth_have_their_shapes(shared, queue):
@@ -344,13 +352,14 @@ def test_listing_and_depth_have_their_shapes(shared, queue):
     pop_ephemeral(shared, queue, group="g", partition="p1")
     row = listed(shared, queue)
     assert list(row) == ["queue", "tier", "depth", "bytes", "partitions", "groups", "drops", "options"]
-    assert (row["depth"], row["bytes"], row["partitions"], row["groups"]) == (3, 10, 2, 1)
+    assert row["depth"] == 3
+    assert row["bytes"] == 10
+    assert row["partitions"] == 2
+    assert row["groups"] == 1
     page = shared.get(f"{E}/queues").json()
-    assert (
-        list(page) == ["queues", "count", "cellBytes"]
-        and page["count"] == len(page["queues"])
-        and page["cellBytes"] > 10
-    )
+    assert list(page) == ["queues", "count", "cellBytes"]
+    assert page["count"] == len(page["queues"])
+    assert page["cellBytes"] > 10
     assert shared.get(f"{E}/queues/{queue}/depth", group="g").json() == {
         "queue": queue,
         "group": "g",
@@ -367,7 +376,7 @@ def test_calls_between_nodes_are_rejected(shared):
     mark = {"x-queen-eph-fwd": "1"}
     for method, path in (("POST", "_adopt"), ("POST", "_leaving"), ("GET", "_ready")):
         response = requests.request(method, shared.url(f"{E}/{path}"), headers=mark, timeout=60)
-        assert (response.status_code, response.json()["code"]) == (403, "ephemeral_peer_only")
+        assert status_and_code(response) == (403, "ephemeral_peer_only")
 
 
 def test_an_unused_implicit_queue_is_collected(make, queue):
@@ -403,16 +412,20 @@ def test_the_node_the_tenant_and_the_rate_have_limits(make, queue):
     broker = make(QUEEN_EPHEMERAL_MAX_BYTES="20000", QUEEN_EPHEMERAL_RATE="10", QUEEN_EPHEMERAL_BURST="20")
     push_ephemeral(broker, queue, *range(20))
     limited = broker.post(f"{E}/push", {"queue": queue, "messages": [{"payload": 0}] * 20})
-    assert (limited.status_code, limited.json()["code"], limited.headers["Retry-After"]) == (429, "rate_limited", "2")
+    assert limited.status_code == 429
+    assert limited.json()["code"] == "rate_limited"
+    assert limited.headers["Retry-After"] == "2"
     quota = {"kind": "ephemeral", "maxBytes": 15000, "maxQueues": 1, "maxMessagesPerSecond": 1000000}
     assert broker.post("/api/v1/system/quota", quota).status_code == 200
     full = broker.post(f"{E}/push", {"queue": queue, "messages": [{"payload": "x" * 14990}]})
-    assert (full.status_code, full.json()["code"]) == (403, "ephemeral_quota_exceeded")
+    assert status_and_code(full) == (403, "ephemeral_quota_exceeded")
     assert broker.post(f"{E}/configure", {"queue": "another"}).json()["code"] == "ephemeral_quota_exceeded"
     assert broker.get(f"{E}/pop", queue="another").json()["code"] == "ephemeral_quota_exceeded"
     assert broker.post("/api/v1/system/quota", {**quota, "maxBytes": 0, "maxQueues": 0}).status_code == 200
     full = broker.post(f"{E}/push", {"queue": queue, "messages": [{"payload": "x" * 19000}]})
-    assert (full.status_code, full.json()["code"], full.headers["Retry-After"]) == (503, "ephemeral_unavailable", "1")
+    assert full.status_code == 503
+    assert full.json()["code"] == "ephemeral_unavailable"
+    assert full.headers["Retry-After"] == "1"
     assert broker.post("/api/v1/system/ephemeral", {"enabled": False}).status_code == 200
     for response in (
         broker.get(f"{E}/pop", queue=queue),
@@ -420,11 +433,9 @@ def test_the_node_the_tenant_and_the_rate_have_limits(make, queue):
         broker.post(f"{E}/reset", {"queue": queue}),
         broker.post(f"{E}/configure", {"queue": queue}),
     ):
-        assert (response.status_code, response.json()["code"], response.headers["Retry-After"]) == (
-            503,
-            "ephemeral_disabled",
-            "1",
-        )
+        assert response.status_code == 503
+        assert response.json()["code"] == "ephemeral_disabled"
+        assert response.headers["Retry-After"] == "1"
     assert broker.get(f"{E}/queues").status_code == 200
 
 
@@ -432,7 +443,9 @@ def test_a_tenant_needs_a_grant_when_the_tenant_header_is_enabled(make, queue):
     broker = make(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true")
     tenant = {"x-queen-tenant": "01b7c0de-0001-7aaa-8bbb-00000000000a"}
     send_pop = lambda: requests.get(broker.url(f"{E}/pop"), params={"queue": queue}, headers=tenant, timeout=60)
-    assert (send_pop().status_code, send_pop().json()["code"]) == (403, "feature_gated")
+    refused = send_pop()
+    assert refused.status_code == 403
+    assert refused.json()["code"] == "feature_gated"
     push_ephemeral(broker, queue, 1)
     grant = {"kind": "ephemeral", "tenant": tenant["x-queen-tenant"]}
     assert broker.post("/api/v1/resources/quota", grant).status_code == 200

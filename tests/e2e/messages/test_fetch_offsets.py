@@ -35,7 +35,9 @@ def check_all(broker, records: list[dict]) -> None:
     for millis in sorted({0, *timestamps, *(s + 1 for s in timestamps), timestamps[-1] + 60_000}):
         (got,) = offsets(broker, {"queue": "q", "partition": "p", "timestamp": millis})
         assert (got["offset"], got["ts"]) == expected(records, millis), (millis, got)
-        assert got["highWatermark"] == len(records) and got["logStartOffset"] == 0 and "error" not in got
+        assert got["highWatermark"] == len(records)
+        assert got["logStartOffset"] == 0
+        assert "error" not in got
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
@@ -85,7 +87,8 @@ def test_missing_queues_and_partitions(broker):
         "highWatermark": 0,
         "logStartOffset": 0,
     }
-    assert numbered["offset"] == 0 and numbered["highWatermark"] == 1
+    assert numbered["offset"] == 0
+    assert numbered["highWatermark"] == 1
     assert broker.post("/api/v1/fetch/offsets", {}).json() == {"entries": []}
 
 
@@ -108,14 +111,17 @@ def test_missing_queues_and_partitions(broker):
 def test_errors_name_the_field_and_return_no_results(broker, entry):
     good = {"queue": "q", "timestamp": 0}
     response = broker.post("/api/v1/fetch/offsets", {"entries": [good, entry]})
-    assert response.status_code == 400 and response.json()["error"] and "entries" not in response.json()
+    assert response.status_code == 400
+    assert response.json()["error"]
+    assert "entries" not in response.json()
 
 
 def test_too_many_entries(broker):
     entry = {"queue": "q", "timestamp": 0}
     assert len(offsets(broker, *[entry] * 1024)) == 1024
     response = broker.post("/api/v1/fetch/offsets", {"entries": [entry] * 1025})
-    assert response.status_code == 400 and response.json()["error"] == "too many entries"
+    assert response.status_code == 400
+    assert response.json()["error"] == "too many entries"
 
 
 def test_offsets_are_never_below_the_log_start(make_broker, clock):

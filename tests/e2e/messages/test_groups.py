@@ -69,7 +69,9 @@ def test_one_renewal_prolongs_every_partition_of_a_pop(broker, clock):
     renewed = broker.post(f"/api/v1/lease/{got['leaseId']}/extend", {"seconds": 45})
     body = renewed.json()
     assert renewed.status_code == 200
-    assert (body["leaseId"], body["success"], body["renewed"]) == (got["leaseId"], True, 3)
+    assert body["leaseId"] == got["leaseId"]
+    assert body["success"] is True
+    assert body["renewed"] == 3
     assert body["newExpiresAt"] == body["expiresAt"] == body["lease_expires_at"]
     clock.advance(3.3)
     assert pop_all(broker, "q")["messages"] == []
@@ -83,7 +85,8 @@ def test_a_renewal_never_shortens_and_defaults_to_a_minute(broker):
     path = f"/api/v1/lease/{got['leaseId']}/extend"
     first = broker.post(path, "").json()
     again = broker.post(path, {"seconds": 1}).json()
-    assert first["success"] and again["renewed"] == 1
+    assert first["success"]
+    assert again["renewed"] == 1
     assert again["newExpiresAt"] == first["newExpiresAt"]
     assert broker.post(path, "{not json").status_code == 400
     assert broker.post(path, {}).json()["newExpiresAt"] > first["newExpiresAt"]
@@ -171,11 +174,9 @@ def test_a_seek_to_the_end_skips_the_backlog_and_nothing_later(broker):
     push_ids(broker, "q", "a", "b", partition="p1")
     push_ids(broker, "q", "c", partition="p2")
     response = try_seek(broker, "g", "q")
-    assert (response.json()["seekToEnd"], response.json()["targetTimestamp"], response.json()["partitionsUpdated"]) == (
-        True,
-        None,
-        2,
-    )
+    assert response.json()["seekToEnd"] is True
+    assert response.json()["targetTimestamp"] is None
+    assert response.json()["partitionsUpdated"] == 2
     assert pop_all(broker, "q", "g")["messages"] == []
     push_ids(broker, "q", "d", partition="p1")
     push_ids(broker, "q", "e", partition="p3")
@@ -188,7 +189,8 @@ def test_a_seek_of_one_partition_leaves_the_others(broker):
     push_ids(broker, "q", "3", partition="other")
     assert len(consume(broker, "q", "g")) == 3
     response = try_seek(broker, "g", "q", {"timestamp": EPOCH}, partition="a/b").json()
-    assert (response["partitionName"], response["partitionsUpdated"]) == ("a/b", 1)
+    assert response["partitionName"] == "a/b"
+    assert response["partitionsUpdated"] == 1
     assert ids_of(pop_all(broker, "q", "g")) == ["1", "2"]
 
 
@@ -255,22 +257,18 @@ def test_seek_errors(broker):
     push_ids(broker, "q", "1")
     for body in ({}, {"toEnd": False}, {"timestamp": "soon"}, {"timestamp": 7}):
         response = try_seek(broker, "g", "q", body)
-        assert (response.status_code, response.json()) == (
-            400,
-            {"success": False, "error": "Must specify toEnd=true or a timestamp"},
-        )
+        assert response.status_code == 400
+        assert response.json() == {"success": False, "error": "Must specify toEnd=true or a timestamp"}
     assert status_and_code(try_seek(broker, "g", "q", "{nope")) == (400, "bad_body")
     broker.post("/api/v1/configure", {"queue": "empty"})
     for queue, partition in (("none", None), ("empty", None), ("q", "none"), ("none", "p")):
         response = try_seek(broker, "g", queue, {"toEnd": True}, partition=partition)
         body = response.json()
         assert response.status_code == 404
-        assert (body["success"], body["consumerGroup"], body["queueName"], body["partitionsUpdated"]) == (
-            False,
-            "g",
-            queue,
-            0,
-        )
+        assert body["success"] is False
+        assert body["consumerGroup"] == "g"
+        assert body["queueName"] == queue
+        assert body["partitionsUpdated"] == 0
     assert status_and_code(try_seek(broker, "g", "q" * 412)) == (413, "name_too_long")
     assert broker.get("/api/v1/consumer-groups").json() == []
 
@@ -302,17 +300,15 @@ def test_a_deleted_group_reads_everything_again(broker):
         assert len(consume(broker, "q", "g")) == 10
         assert pop_all(broker, "q", "g")["messages"] == []
         response = delete(broker, "g", queue, deleteMetadata="true")
-        assert (response.status_code, response.json()) == (
-            200,
-            {
-                "success": True,
-                "consumerGroup": "g",
-                "queueName": queue,
-                "deletedPartitions": 10,
-                "metadataDeleted": True,
-                "queues": ["q"],
-            },
-        )
+        assert response.status_code == 200
+        assert response.json() == {
+            "success": True,
+            "consumerGroup": "g",
+            "queueName": queue,
+            "deletedPartitions": 10,
+            "metadataDeleted": True,
+            "queues": ["q"],
+        }
         assert group_row(broker, "g", "q") is None
     assert len(pop_all(broker, "q", "g")["messages"]) == 10
 
@@ -332,7 +328,9 @@ def test_deleting_a_group_ends_its_leases_and_keeps_the_rest(broker):
     held = pop_all(broker, "q2", "g")
     consume(broker, "q1", "other")
     response = delete(broker, "g").json()
-    assert (response["deletedPartitions"], response["queueName"], response["queues"]) == (2, None, ["q1", "q2"])
+    assert response["deletedPartitions"] == 2
+    assert response["queueName"] is None
+    assert response["queues"] == ["q1", "q2"]
     assert broker.ack_all(held, "g")[0]["error"] == "invalid or expired lease"
     rows = broker.get("/api/v1/consumer-groups").json()
     assert [(r["name"], r["queueName"]) for r in rows] == [("other", "q1")]
@@ -348,7 +346,8 @@ def test_a_kept_registration_starts_by_its_policy(broker):
     push_ids(broker, "q", "new")
     assert consume(broker, "q", "g") == ["new"]
     response = delete(broker, "g", "q", deleteMetadata="false").json()
-    assert (response["deletedPartitions"], response["metadataDeleted"]) == (1, False)
+    assert response["deletedPartitions"] == 1
+    assert response["metadataDeleted"] is False
     assert ids_of(pop_all(broker, "q", "g", subscriptionMode="all")) == ["new"]
     assert delete(broker, "g", "q", deleteMetadata="False").json()["metadataDeleted"] is False
     assert delete(broker, "g", "q", deleteMetadata="true").json()["metadataDeleted"] is True
@@ -360,7 +359,8 @@ def test_deleting_an_unknown_group_succeeds(broker):
     for queue in (None, "q", "nowhere"):
         response = delete(broker, "nobody", queue)
         assert response.status_code == 200
-        assert (response.json()["deletedPartitions"], response.json()["queues"]) == (0, [])
+        assert response.json()["deletedPartitions"] == 0
+        assert response.json()["queues"] == []
     response = requests.delete(broker.url(f"/api/v1/consumer-groups/{'g' * 412}"), timeout=60)
     assert status_and_code(response) == (413, "name_too_long")
 
@@ -390,13 +390,12 @@ def test_a_subscription_decides_where_unread_partitions_start(broker):
     assert ids_of(pop_all(broker, "q", "g", partition="read")) == ["1"]
     assert pop_all(broker, "q", "g", subscriptionMode="new")["messages"] == []
     response = subscribe(broker, "g", EPOCH)
-    assert (response.status_code, response.json()) == (
-        200,
-        {"success": True, "consumerGroup": "g", "newTimestamp": EPOCH, "rowsUpdated": 1},
-    )
+    assert response.status_code == 200
+    assert response.json() == {"success": True, "consumerGroup": "g", "newTimestamp": EPOCH, "rowsUpdated": 1}
     assert ids_of(pop_all(broker, "q", "g")) == ["2"]
     row = group_row(broker, "g", "q")
-    assert (row["subscriptionMode"], row["subscriptionTimestamp"]) == ("timestamp", "1970-01-01T00:00:00.000000Z")
+    assert row["subscriptionMode"] == "timestamp"
+    assert row["subscriptionTimestamp"] == "1970-01-01T00:00:00.000000Z"
 
 
 def test_a_subscription_wakes_a_parked_pop(broker):
@@ -504,17 +503,19 @@ def test_the_list_counts_cursors_and_lag(broker):
         (r["name"], r["queueName"], r["members"], r["partitionsWithLag"], r["totalLag"], r["state"]) for r in rows
     ] == [("another", "q2", 1, 0, 0, "Stable"), ("g", "q1", 2, 2, 3, "Stable"), ("g", "q2", 1, 0, 0, "Stable")]
     first = rows[1]
-    assert (
-        first["topics"] == ["q1"]
-        and first["partitionCursors"] == 2
-        and first["kind"] == "queen"
-        and first["storage"] == "segments"
-    )
-    assert (first["subscriptionMode"], first["subscriptionTimestamp"]) == ("all", "1970-01-01T00:00:00.000000Z")
-    assert first["subscriptionCreatedAt"] > "2020" and first["conflation"] is False
+    assert first["topics"] == ["q1"]
+    assert first["partitionCursors"] == 2
+    assert first["kind"] == "queen"
+    assert first["storage"] == "segments"
+    assert first["subscriptionMode"] == "all"
+    assert first["subscriptionTimestamp"] == "1970-01-01T00:00:00.000000Z"
+    assert first["subscriptionCreatedAt"] > "2020"
+    assert first["conflation"] is False
     broker.ack_all({"messages": part_a[1:] + [m for m in got["messages"] if m["partition"] == "b"]}, "g")
     row = group_row(broker, "g", "q1")
-    assert (row["totalLag"], row["maxTimeLag"], row["partitionsWithLag"]) == (0, 0, 0)
+    assert row["totalLag"] == 0
+    assert row["maxTimeLag"] == 0
+    assert row["partitionsWithLag"] == 0
 
 
 def test_lag_is_zero_however_the_end_is_reached(broker, clock):
@@ -531,7 +532,8 @@ def test_lag_is_zero_however_the_end_is_reached(broker, clock):
     for _ in range(2):
         assert group_row(broker, "g", "q")["totalLag"] == 0
         queue = broker.get("/api/v1/resources/queues").json()["queues"][0]["messages"]
-        assert (queue["pending"], queue["processing"]) == (0, 0)
+        assert queue["pending"] == 0
+        assert queue["processing"] == 0
         broker.kill9()
         broker.start()
 
@@ -544,10 +546,13 @@ def test_a_group_shows_its_partitions_and_leases(broker):
     assert ids_of(pop_all(broker, "q", "g", partition="a")) == ["1", "2"]
     broker.ack_all(pop_all(broker, "q", "g", partition="b"), "g")
     details = broker.get("/api/v1/consumer-groups/g").json()
-    assert details["q"]["conflation"] is False and details["q"]["kind"] == "queen"
+    assert details["q"]["conflation"] is False
+    assert details["q"]["kind"] == "queen"
     by_name = {p["partition"]: p for p in details["q"]["partitions"]}
-    assert by_name["a"]["leaseActive"] is True and uuid.UUID(by_name["a"]["workerId"])
-    assert (by_name["a"]["offsetLag"], by_name["a"]["totalConsumed"]) == (2, 0)
+    assert by_name["a"]["leaseActive"] is True
+    assert uuid.UUID(by_name["a"]["workerId"])
+    assert by_name["a"]["offsetLag"] == 2
+    assert by_name["a"]["totalConsumed"] == 0
     assert by_name["b"] == {
         "partition": "b",
         "workerId": None,
@@ -571,13 +576,12 @@ def test_lagging_cursors_are_listed_from_the_oldest(broker, clock):
         ("__QUEUE_MODE__", "q2", 2),
     ]
     first = rows[0]
-    assert uuid.UUID(first["partition_id"]) and uuid.UUID(first["worker_id"])
-    assert (first["partition_name"], first["kind"], first["last_consumed_at"], first["lag_hours"]) == (
-        "p",
-        "queen",
-        None,
-        0.0,
-    )
+    assert uuid.UUID(first["partition_id"])
+    assert uuid.UUID(first["worker_id"])
+    assert first["partition_name"] == "p"
+    assert first["kind"] == "queen"
+    assert first["last_consumed_at"] is None
+    assert first["lag_hours"] == 0.0
     assert first["time_lag_seconds"] >= 2
     timestamp = broker.fetch_all("q1", "p")[0]["ts"]
     assert first["oldest_unconsumed_at"] == timestamp[:-4] + "Z"
@@ -608,7 +612,8 @@ def test_a_position_of_a_transaction_shows_its_metadata_until_it_is_moved(broker
         response = broker.post(
             "/api/v1/transaction", {"positions": [{"queue": "q", "consumerGroup": "g", "partition": "p", **position}]}
         )
-        assert response.status_code == 200 and response.json()["success"] is True, response.text
+        assert response.status_code == 200, response.text
+        assert response.json()["success"] is True, response.text
         return positions(broker, "g", [{"queue": "q", "partition": "p"}])[0]
 
     push_ids(broker, "q", "1", "2", "3")

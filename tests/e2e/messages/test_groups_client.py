@@ -52,7 +52,10 @@ async def test_the_lists_and_the_subscription(client):
     await ten_partitions(client)
     await take_all(client)
     (row,) = await client.admin.list_consumer_groups()
-    assert (row["name"], row["members"], row["totalLag"], row["state"]) == ("g", 10, 0, "Stable")
+    assert row["name"] == "g"
+    assert row["members"] == 10
+    assert row["totalLag"] == 0
+    assert row["state"] == "Stable"
     assert len((await client.admin.get_consumer_group("g"))["q"]["partitions"]) == 10
     assert await client.admin.get_lagging_consumers(0) == []
     assert (await client.update_consumer_group_timestamp("g", "2031-01-01T00:00:00Z"))["rowsUpdated"] == 1

@@ -121,7 +121,8 @@ def test_a_waiting_worker_gets_the_messages_of_an_expired_lease(broker):
     for thread in threads:
         thread.join()
     (first, at), (second, later) = sorted(responses, key=lambda response: response[1])
-    assert first["messages"][0]["deliveryAttempt"] == 1 and second["messages"][0]["deliveryAttempt"] == 2
+    assert first["messages"][0]["deliveryAttempt"] == 1
+    assert second["messages"][0]["deliveryAttempt"] == 2
     assert 0.8 < later - at < 3
 
 
@@ -162,7 +163,8 @@ def test_waiting_fetches_and_pops_are_released_at_sigterm(make_broker):
     assert broker.terminate() == 0
     assert time.monotonic() - started < 10
     fetched = fetch.getresponse()
-    assert fetched.status == 200 and json.load(fetched)["entries"][0]["records"] == []
+    assert fetched.status == 200
+    assert json.load(fetched)["entries"][0]["records"] == []
     assert pop.getresponse().status == 204
 
 
@@ -216,4 +218,6 @@ def test_kill9_with_leases_out_and_polls_parked_delivers_everything(make_broker)
     for thread in threads:
         thread.join()
     assert len(delivered) == messages
-    assert counts()["pending"] == 0 and counts()["processing"] == 0
+    left = counts()
+    assert left["pending"] == 0
+    assert left["processing"] == 0

@@ -93,7 +93,8 @@ def check_timers(broker, queue: str) -> None:
     for name, (_, _, delivered) in cases.items():
         assert contents(wait_until(lambda name=name: broker.pop(queue, name))["messages"]) == [delivered]
     pending = broker.get(f"/api/v1/timers/{queue}/later").json()
-    assert pending["binary"] and contents([pending]) == [{"payload": "/w==", **fields}]
+    assert pending["binary"]
+    assert contents([pending]) == [{"payload": "/w==", **fields}]
 
 
 def test_every_route_keeps_every_byte(broker):
@@ -115,7 +116,8 @@ def test_every_route_keeps_every_byte(broker):
         ("/api/v1/ephemeral/push", {"queue": "e", "messages": CONTENTS}),
     ]:
         response = broker.post(path, body)
-        assert response.ok and "Queen-Ignored" not in response.headers, response.text
+        assert response.ok, response.text
+        assert "Queen-Ignored" not in response.headers, response.text
     assert contents(broker.fetch_all("committed", "p")) == contents(broker.fetch_all("cycled", "p")) == EXPECTED
     assert contents(broker.get("/api/v1/ephemeral/pop", queue="e", batch=100).json()["messages"]) == EXPECTED
 
@@ -130,7 +132,8 @@ def test_keys_and_headers_are_encrypted_and_backed_up(make_broker, work):
     check_timers(node, "timed")
     restore(back_up(node, work / "backup.tar"), restored)
     check_reads(restored.start(), "q")
-    assert node.terminate() == 0 and files_with(node, MARK) == []
+    assert node.terminate() == 0
+    assert files_with(node, MARK) == []
 
 
 def test_a_replayed_copy_names_the_first_message(broker):
@@ -217,9 +220,11 @@ def test_bad_fields_are_named_and_nothing_is_stored(broker):
             ("ephemeral/push", {"queue": "q", "messages": [{"payload": 1}, {"payload": 1, **bad}]}),
         ]:
             response = broker.post(f"/api/v1/{path}", body)
-            assert response.status_code == 400 and error in response.text, (path, response.text)
+            assert response.status_code == 400, (path, response.text)
+            assert error in response.text, (path, response.text)
     assert (
         "items[0].payload and payloadBase64"
         in broker.post("/api/v1/push", {"items": [{**good, "payloadBase64": ""}]}).text
     )
-    assert broker.pop("q") is None and broker.get("/api/v1/ephemeral/pop", queue="q").json()["messages"] == []
+    assert broker.pop("q") is None
+    assert broker.get("/api/v1/ephemeral/pop", queue="q").json()["messages"] == []

@@ -17,18 +17,22 @@ def test_the_push_response_matches_the_contract(broker):
         ]
     )
     assert list(first[0]) == ["index", "message_id", "transaction_id", "queueName", "status", "offset"]
-    assert first[0]["transaction_id"] == "read-7" and first[0]["status"] == "queued" and first[0]["offset"] == 0
+    assert first[0]["transaction_id"] == "read-7"
+    assert first[0]["status"] == "queued"
+    assert first[0]["offset"] == 0
     assert first[1]["transaction_id"] == first[1]["message_id"]
     again = broker.push(
         [{"queue": "meters", "partition": "unit-7", "transactionId": "read-7", "payload": {"other": 1}}]
     )
     assert again[0]["status"] == "duplicate"
-    assert again[0]["message_id"] == first[0]["message_id"] and again[0]["offset"] == 0
+    assert again[0]["message_id"] == first[0]["message_id"]
+    assert again[0]["offset"] == 0
 
 
 def test_empty_push_is_201_and_an_empty_array(broker):
     response = broker.post("/api/v1/push", {"items": []})
-    assert (response.status_code, response.json()) == (201, [])
+    assert response.status_code == 201
+    assert response.json() == []
 
 
 PAYLOADS = [
@@ -96,7 +100,8 @@ def test_pop_shape_and_long_poll_wake(broker):
     waiter.join()
     response = got[0]
     assert list(response)[:6] == ["success", "queue", "partition", "partitionId", "leaseId", "consumerGroup"]
-    assert response["partitionsClaimed"] == 1 and response["consumerGroup"] == "g"
+    assert response["partitionsClaimed"] == 1
+    assert response["consumerGroup"] == "g"
     message = response["messages"][0]
     assert list(message) == [
         "id",
@@ -112,7 +117,9 @@ def test_pop_shape_and_long_poll_wake(broker):
         "deliveryAttempt",
         "offset",
     ]
-    assert message["partitionId"].isdigit() and message["producerSub"] is None and message["deliveryAttempt"] == 1
+    assert message["partitionId"].isdigit()
+    assert message["producerSub"] is None
+    assert message["deliveryAttempt"] == 1
 
 
 @pytest.mark.serial
@@ -160,7 +167,8 @@ def test_an_unresolvable_ack_fails_and_moves_no_cursor(broker):
     response = broker.post(
         "/api/v1/ack", {"transactionId": "never", "partitionId": message["partitionId"], "leaseId": message["leaseId"]}
     )
-    assert response.json()[0]["success"] is False and "unresolvable" in response.json()[0]["error"]
+    assert response.json()[0]["success"] is False
+    assert "unresolvable" in response.json()[0]["error"]
     assert broker.ack_all(popped)[0]["success"] is True
 
 
@@ -169,20 +177,27 @@ def test_configure_echoes_every_option_and_is_idempotent(broker):
         "/api/v1/configure", {"queue": "acme.read", "options": {"leaseTime": 30, "retryLimit": 5}}
     ).json()
     again = broker.post("/api/v1/configure", {"queue": "acme.read", "options": {"leaseTime": 31}}).json()
-    assert first["configured"] is True and again["queueId"] == first["queueId"]
-    assert again["options"]["leaseTime"] == 31 and again["options"]["retryLimit"] == 5
-    assert first["options"]["dedupWindowSeconds"] == 3600 and first["options"]["retentionSinkHoldMaxSeconds"] == 604800
+    assert first["configured"] is True
+    assert again["queueId"] == first["queueId"]
+    assert again["options"]["leaseTime"] == 31
+    assert again["options"]["retryLimit"] == 5
+    assert first["options"]["dedupWindowSeconds"] == 3600
+    assert first["options"]["retentionSinkHoldMaxSeconds"] == 604800
 
 
 def test_queue_list_counts(broker):
     broker.push([{"queue": "q", "partition": p, "payload": 1} for p in "ab" for _ in range(3)])
     row = broker.get("/api/v1/resources/queues").json()["queues"][0]
-    assert row["messages"]["total"] == 6 and row["messages"]["pending"] == 6 and row["partitions"] == 2
+    assert row["messages"]["total"] == 6
+    assert row["messages"]["pending"] == 6
+    assert row["partitions"] == 2
     broker.pop("q", partitions=2)
     row = broker.get("/api/v1/resources/queues").json()["queues"][0]
-    assert row["messages"]["processing"] == 6 and row["messages"]["pending"] == 0
+    assert row["messages"]["processing"] == 6
+    assert row["messages"]["pending"] == 0
     lanes = broker.get("/api/v1/resources/queues", stats="lanes").json()
-    assert lanes["stats"] == "lanes" and lanes["queues"][0]["name"] == "q"
+    assert lanes["stats"] == "lanes"
+    assert lanes["queues"][0]["name"] == "q"
 
 
 def test_partitions_changed_pages_and_safe_time(broker):
@@ -193,7 +208,8 @@ def test_partitions_changed_pages_and_safe_time(broker):
     rest = broker.post(
         "/api/v1/partitions/changed", {"entries": [{"queue": "q", "limit": 2, "after": page["entries"][0]["next"]}]}
     ).json()
-    assert [p["name"] for p in rest["entries"][0]["partitions"]] == ["b"] and rest["entries"][0]["next"] is None
+    assert [p["name"] for p in rest["entries"][0]["partitions"]] == ["b"]
+    assert rest["entries"][0]["next"] is None
     assert rest["safeTime"] >= rest["entries"][0]["partitions"][0]["lastWriteAt"]
     assert rest["safeTimeDegraded"] is False
 
@@ -203,21 +219,21 @@ def test_kv_compare_and_set(broker):
         return broker.post("/api/v1/kv", {"operations": list(ops)}).json()
 
     put = kv({"op": "putIfAbsent", "ns": "n", "key": "k", "value": {"a": 1.50}, "forever": True})["results"][0]
-    assert put["applied"] is True and put["version"] > 0
+    assert put["applied"] is True
+    assert put["version"] > 0
     lost = kv({"op": "put", "ns": "n", "key": "k", "value": 2, "forever": True, "expect": put["version"] + 1000})[
         "results"
     ][0]
-    assert lost["applied"] is False and lost["reason"] == "version"
+    assert lost["applied"] is False
+    assert lost["reason"] == "version"
     whole = kv(
         {"op": "put", "ns": "n", "key": "other", "value": 1, "ttlSeconds": 60},
         {"op": "put", "ns": "n", "key": "k", "value": 2, "forever": True, "expect": 0, "required": True},
     )
-    assert (
-        whole["ok"] is False
-        and whole["reason"] == "kv_precondition"
-        and whole["failedIndex"] == 1
-        and whole["kvReason"] == "exists"
-    )
+    assert whole["ok"] is False
+    assert whole["reason"] == "kv_precondition"
+    assert whole["failedIndex"] == 1
+    assert whole["kvReason"] == "exists"
     assert kv({"op": "get", "ns": "n", "key": "other"})["results"][0]["found"] is False
 
 
@@ -233,8 +249,11 @@ def test_kv_expiry(broker, clock):
 @pytest.mark.single_node("a cluster node has another role and more fields")
 def test_health_and_status_shapes(broker):
     health = broker.get("/health").json()
-    assert health["status"] == "healthy" and health["engine"] == "raft" and health["raft"]["role"] == "leader"
-    assert health["raft"]["apply"] == {"failure": None, "skipped": []} and health["warnings"] == []
+    assert health["status"] == "healthy"
+    assert health["engine"] == "raft"
+    assert health["raft"]["role"] == "leader"
+    assert health["raft"]["apply"] == {"failure": None, "skipped": []}
+    assert health["warnings"] == []
     assert broker.get("/status").json() == {"status": "ok", "engine": "raft"}
 
 
@@ -300,13 +319,18 @@ def test_query_that_does_not_parse_is_400(broker, query):
 
 def test_conflation_errors_and_flags(broker):
     response = broker.get("/api/v1/pop/queue/q", conflation="true")
-    assert response.status_code == 400 and response.json()["success"] is False and response.json()["messages"] == []
+    assert response.status_code == 400
+    assert response.json()["success"] is False
+    assert response.json()["messages"] == []
     broker.push([{"queue": "q", "partition": "p", "transactionId": str(i), "payload": i} for i in range(5)])
     popped = broker.pop("q", conflation="true", consumerGroup="g", subscriptionMode="all")
-    assert popped["conflation"] is True and [m["data"] for m in popped["messages"]] == [4]
+    assert popped["conflation"] is True
+    assert [m["data"] for m in popped["messages"]] == [4]
     assert broker.ack_all(popped, "g")[0]["success"] is True
     empty = broker.get("/api/v1/pop/queue/q", consumerGroup="g")
-    assert empty.status_code == 200 and empty.json()["messages"] == [] and empty.json()["conflation"] is True
+    assert empty.status_code == 200
+    assert empty.json()["messages"] == []
+    assert empty.json()["conflation"] is True
 
 
 def test_fetch_bounds_and_errors(broker):
@@ -350,11 +374,14 @@ def test_nack_budget_and_dead_letter(broker):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retryLimit": 1, "retryDelay": 0}})
     broker.push([{"queue": "q", "partition": "p", "transactionId": "t", "payload": 1}])
     first = broker.ack_all(broker.pop("q"), status="failed")[0]
-    assert (first["success"], first["dlq"], first["leaseReleased"]) == (True, False, True)
+    assert first["success"] is True
+    assert first["dlq"] is False
+    assert first["leaseReleased"] is True
     again = broker.pop("q")
     assert again["messages"][0]["deliveryAttempt"] == 2
     second = broker.ack_all(again, status="failed")[0]
-    assert (second["success"], second["dlq"]) == (True, True)
+    assert second["success"] is True
+    assert second["dlq"] is True
     assert broker.pop("q") is None
     assert broker.get("/api/v1/resources/queues").json()["queues"][0]["messages"]["deadLetter"] == 1
 
@@ -368,5 +395,6 @@ def test_tenant_header_needs_the_switch(make_broker):
     assert pushed.status_code == 201
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
     bad = broker.session.get(broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": "nonsense"})
-    assert bad.status_code == 400 and TENANT not in bad.text
+    assert bad.status_code == 400
+    assert TENANT not in bad.text
     assert json.loads(bad.text)["error"] == "invalid x-queen-tenant header (must be a UUID)"

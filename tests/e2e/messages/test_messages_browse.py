@@ -9,6 +9,7 @@ import pytest
 import requests
 from queen import Queen
 
+from api_errors import status_and_code
 from qlog_file import MESSAGE, Logs, flip, records
 from queue_ops import item
 from waiting import wait_until
@@ -48,11 +49,9 @@ def test_shape_of_a_row(broker):
     )
     body = browse(broker, queue="meters")
     assert list(body) == ["messages", "total", "pagination", "mode"]
-    assert (body["total"], body["pagination"], body["mode"]) == (
-        2,
-        {"limit": 200, "offset": 0},
-        {"hasQueueMode": False, "busGroupsCount": 0, "type": "none"},
-    )
+    assert body["total"] == 2
+    assert body["pagination"] == {"limit": 200, "offset": 0}
+    assert body["mode"] == {"hasQueueMode": False, "busGroupsCount": 0, "type": "none"}
     row = body["messages"][0]
     assert list(row) == [
         "id",
@@ -79,29 +78,24 @@ def test_shape_of_a_row(broker):
         "segment",
         "isEncrypted",
     ]
-    assert (row["id"], row["transactionId"], row["traceId"], row["offset"]) == (
-        sent[1]["message_id"],
-        "read-7-0412",
-        trace,
-        1,
-    )
-    assert re.fullmatch("[0-9a-f]{32}", row["txnHash"]) and MILLIS.match(row["createdAt"])
+    assert row["id"] == sent[1]["message_id"]
+    assert row["transactionId"] == "read-7-0412"
+    assert row["traceId"] == trace
+    assert row["offset"] == 1
+    assert re.fullmatch("[0-9a-f]{32}", row["txnHash"])
+    assert MILLIS.match(row["createdAt"])
     assert row["partitionId"] == broker.get("/api/v1/resources/queues/meters").json()["partitions"][0]["id"]
-    assert (row["queuePath"], row["namespace"], row["task"], row["queuePriority"]) == (
-        "meters/unit-7",
-        "acme",
-        "read",
-        7,
-    )
-    assert (
-        row["segment"] == {"seq": 0, "frameIdx": 1} and row["payloadAvailable"] is True and row["isEncrypted"] is False
-    )
-    assert (row["status"], row["queueStatus"], row["busStatus"], row["leaseExpiresAt"]) == (
-        "pending",
-        None,
-        {"consumedBy": 0, "totalGroups": 0},
-        None,
-    )
+    assert row["queuePath"] == "meters/unit-7"
+    assert row["namespace"] == "acme"
+    assert row["task"] == "read"
+    assert row["queuePriority"] == 7
+    assert row["segment"] == {"seq": 0, "frameIdx": 1}
+    assert row["payloadAvailable"] is True
+    assert row["isEncrypted"] is False
+    assert row["status"] == "pending"
+    assert row["queueStatus"] is None
+    assert row["busStatus"] == {"consumedBy": 0, "totalGroups": 0}
+    assert row["leaseExpiresAt"] is None
 
 
 def test_payloads_are_byte_exact(broker):
@@ -116,7 +110,8 @@ def test_payloads_are_byte_exact(broker):
     partition = browse(broker)["messages"][0]["partitionId"]
     for n, payload in enumerate(payloads):
         both = f'"data":{payload},"payload":{payload},'
-        assert both in text and both in detail(broker, partition, f"t{n}").text
+        assert both in text
+        assert both in detail(broker, partition, f"t{n}").text
 
 
 def test_newest_first_filters_and_pages(broker):
@@ -129,11 +124,11 @@ def test_newest_first_filters_and_pages(broker):
         browsed_ids(broker, limit=5) + browsed_ids(broker, limit=5, offset=5) + browsed_ids(broker, limit=5, offset=10)
         == everything
     )
-    assert browsed_ids(broker, offset=99) == [] and len(browsed_ids(broker, limit=0)) == 1
+    assert browsed_ids(broker, offset=99) == []
+    assert len(browsed_ids(broker, limit=0)) == 1
     assert browsed_ids(broker, queue="a.x", limit=3, offset=1) == ["5-0", "3-1", "3-0"]
-    assert browsed_ids(broker, queue="a.x", partition="p1") == ["1-1", "1-0"] and browsed_ids(
-        broker, partition="p0", namespace="b"
-    ) == ["0-1", "0-0"]
+    assert browsed_ids(broker, queue="a.x", partition="p1") == ["1-1", "1-0"]
+    assert browsed_ids(broker, partition="p0", namespace="b") == ["0-1", "0-0"]
     assert browsed_ids(broker, task="y") == [t for t in everything if int(t[0]) % 2 == 0]
     assert (
         browsed_ids(broker, queue="a") == browsed_ids(broker, queue="none") == browsed_ids(broker, namespace="A") == []
@@ -152,7 +147,8 @@ def test_time_range_filter(broker):
     assert browsed_ids(broker, **{"from": created, "to": created}) == ["t"]
     assert browsed_ids(broker, **{"from": iso(at + 2) + ".000Z"}) == []
     minute = created[:17]
-    assert browsed_ids(broker, to=minute + "00Z") == ["t"] and browsed_ids(broker, to=minute + "59.999Z") == ["t"]
+    assert browsed_ids(broker, to=minute + "00Z") == ["t"]
+    assert browsed_ids(broker, to=minute + "59.999Z") == ["t"]
     assert browsed_ids(broker, to=iso(at - 65) + "Z") == []
     assert browsed_ids(broker, **{"from": "1970-01-01T00:00:00Z", "to": "2999-01-01T00:00:00Z"}) == ["t"]
     assert browsed_ids(broker, **{"from": "2999-01-01T00:00:00Z", "to": "1970-01-01T00:00:00Z"}) == []
@@ -161,7 +157,8 @@ def test_time_range_filter(broker):
 def test_delay_and_window_buffer_hide_nothing(broker):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 600, "windowBuffer": 600}})
     broker.push([item(transactionId="t")])
-    assert broker.pop("q") is None and browsed_ids(broker, status="pending") == ["t"]
+    assert broker.pop("q") is None
+    assert browsed_ids(broker, status="pending") == ["t"]
 
 
 def test_statuses(broker, clock):
@@ -171,29 +168,34 @@ def test_statuses(broker, clock):
         return browsed_ids(broker, status=status)
 
     broker.ack_all(broker.pop("q", batch=2))
-    assert by("completed") == ["1", "0"] and by("pending") == ["5", "4", "3", "2"]
+    assert by("completed") == ["1", "0"]
+    assert by("pending") == ["5", "4", "3", "2"]
     assert browse(broker)["mode"] == {"hasQueueMode": True, "busGroupsCount": 0, "type": "queue"}
     # Once a named group reads the partition, queue mode no longer determines the status.
     broker.ack_all(broker.pop("q", batch=1, consumerGroup="g", subscriptionMode="all"), group="g")
     assert by("completed") == ["0"]
     first = browse(broker)["messages"][-1]
-    assert (first["status"], first["queueStatus"], first["busStatus"]) == (
-        "completed",
-        "completed",
-        {"consumedBy": 1, "totalGroups": 1},
-    )
+    assert first["status"] == "completed"
+    assert first["queueStatus"] == "completed"
+    assert first["busStatus"] == {"consumedBy": 1, "totalGroups": 1}
     assert browse(broker)["mode"] == {"hasQueueMode": True, "busGroupsCount": 1, "type": "hybrid"}
     broker.ack_all(broker.pop("q", batch=1, consumerGroup="g"), group="g", status="dlq")
-    assert by("dead_letter") == ["1"] and by("completed") == ["0"]
+    assert by("dead_letter") == ["1"]
+    assert by("completed") == ["0"]
     broker.pop("q", batch=3, consumerGroup="g", leaseSeconds=1)
     rows = browse(broker, status="processing")["messages"]
-    assert [row["transactionId"] for row in rows] == ["4", "3", "2"] and MILLIS.match(rows[0]["leaseExpiresAt"])
-    assert by("pending") == ["5"] and browsed_ids(broker, status="processing", limit=2, offset=1) == ["3", "2"]
+    assert [row["transactionId"] for row in rows] == ["4", "3", "2"]
+    assert MILLIS.match(rows[0]["leaseExpiresAt"])
+    assert by("pending") == ["5"]
+    assert browsed_ids(broker, status="processing", limit=2, offset=1) == ["3", "2"]
     clock.advance(1.2)
-    assert by("processing") == [] and by("pending") == ["5", "4", "3", "2"]
+    assert by("processing") == []
+    assert by("pending") == ["5", "4", "3", "2"]
     # A second group has consumed nothing.
     broker.pop("q", batch=1, consumerGroup="h", subscriptionMode="all")
-    assert by("completed") == [] and by("dead_letter") == ["1"] and browse(broker)["mode"]["busGroupsCount"] == 2
+    assert by("completed") == []
+    assert by("dead_letter") == ["1"]
+    assert browse(broker)["mode"]["busGroupsCount"] == 2
 
 
 @pytest.mark.parametrize(
@@ -202,15 +204,15 @@ def test_statuses(broker, clock):
 def test_parameters_that_do_not_parse(broker, query):
     """Returns 400 as plain text."""
     response = broker.get(f"/api/v1/messages?{query}")
-    assert (response.status_code, response.headers["Content-Type"].split(";")[0]) == (400, "text/plain")
+    assert response.status_code == 400
+    assert response.headers["Content-Type"].split(";")[0] == "text/plain"
 
 
 def test_the_offset_has_a_bound(broker):
     """The limit bounds the memory used by a page. The error names the parameter and the limit."""
     response = broker.get("/api/v1/messages", offset=1_000_001)
-    assert (response.status_code, response.json()["code"]) == (400, "bad_request") and "1000000" in response.json()[
-        "error"
-    ]
+    assert status_and_code(response) == (400, "bad_request")
+    assert "1000000" in response.json()["error"]
     assert browsed_ids(broker, offset=1_000_000) == []
 
 
@@ -222,7 +224,8 @@ def test_large_payloads_are_left_out_of_a_page_that_is_full(broker):
     assert [row["transactionId"] for row in rows] == ["4", "3", "2", "1", "0"]
     assert sorted(row["payloadAvailable"] for row in rows) == [False, True, True, True, True]
     left_out = next(row for row in rows if not row["payloadAvailable"])
-    assert left_out["data"] is None and left_out["payload"] is None
+    assert left_out["data"] is None
+    assert left_out["payload"] is None
     assert len(detail(broker, left_out["partitionId"], left_out["transactionId"]).json()["data"]) == 8_000_000
 
 
@@ -257,26 +260,25 @@ def test_shape_of_the_detail(broker):
         "mode",
         "consumerGroups",
     ]
-    assert (body["id"], body["transactionId"], body["data"], body["payload"]) == (
-        popped["id"],
-        "t/1",
-        {"a": 1},
-        {"a": 1},
-    )
-    assert (body["queue"], body["partition"], body["queuePath"], body["namespace"]) == ("q", "p", "q/p", "acme")
-    assert (body["status"], body["errorMessage"], body["retryCount"], body["queueConfig"]["leaseTime"]) == (
-        "processing",
-        None,
-        0,
-        30,
-    )
+    assert body["id"] == popped["id"]
+    assert body["transactionId"] == "t/1"
+    assert body["data"] == {"a": 1}
+    assert body["payload"] == {"a": 1}
+    assert body["queue"] == "q"
+    assert body["partition"] == "p"
+    assert body["queuePath"] == "q/p"
+    assert body["namespace"] == "acme"
+    assert body["status"] == "processing"
+    assert body["errorMessage"] is None
+    assert body["retryCount"] == 0
+    assert body["queueConfig"]["leaseTime"] == 30
     group = body["consumerGroups"][0]
-    assert (group["name"], group["committed"], group["consumed"]) == ("g", -1, False) and group["leaseExpiresAt"]
-    assert len(body["queueConfig"]) == 34 and body["mode"] == {
-        "hasQueueMode": False,
-        "busGroupsCount": 1,
-        "type": "bus",
-    }
+    assert group["name"] == "g"
+    assert group["committed"] == -1
+    assert group["consumed"] is False
+    assert group["leaseExpiresAt"]
+    assert len(body["queueConfig"]) == 34
+    assert body["mode"] == {"hasQueueMode": False, "busGroupsCount": 1, "type": "bus"}
     assert re.fullmatch("[0-9a-f-]{36}", body["partitionId"])
     assert detail(broker, body["partitionId"], "t/1").json() == body
 
@@ -296,7 +298,8 @@ def test_failures_show_in_the_detail(broker):
     message = broker.pop("q", wait="true", timeout=20000)["messages"][0]
     broker.post("/api/v1/ack", {**ack, "leaseId": message["leaseId"], "status": "dlq"})
     body = detail(broker, message["partitionId"], "t").json()
-    assert (body["status"], body["errorMessage"]) == ("dead_letter", "no meter")
+    assert body["status"] == "dead_letter"
+    assert body["errorMessage"] == "no meter"
 
 
 def test_an_unknown_message_is_404(broker):
@@ -313,7 +316,8 @@ def test_an_unknown_message_is_404(broker):
         if len(transaction) > 60_000:
             continue  # longer than a request line
         response = detail(broker, partition, transaction)
-        assert (response.status_code, response.json()) == (404, {"error": "Message not found"})
+        assert response.status_code == 404
+        assert response.json() == {"error": "Message not found"}
 
 
 def test_the_first_retained_message_of_an_id(make_broker, clock):
@@ -341,7 +345,8 @@ def test_tenants_are_isolated(make_broker):
     for path in ("1/t", row["partitionId"] + "/t"):
         assert broker.get(f"/api/v1/messages/{path}").status_code == 200
         foreign = requests.get(broker.url(f"/api/v1/messages/{path}"), headers={"x-queen-tenant": OTHER}, timeout=30)
-        assert (foreign.status_code, foreign.json()) == (404, {"error": "Message not found"})
+        assert foreign.status_code == 404
+        assert foreign.json() == {"error": "Message not found"}
     assert (
         requests.get(broker.url("/api/v1/messages"), headers={"x-queen-tenant": OTHER}, timeout=30).json()["messages"]
         == []
@@ -355,7 +360,8 @@ def test_pages_are_the_same_after_a_crash(broker):
     before = browse(broker, limit=1000)
     broker.kill9()
     broker.start()
-    assert browse(broker, limit=1000) == before and len(before["messages"]) == 50
+    assert browse(broker, limit=1000) == before
+    assert len(before["messages"]) == 50
 
 
 def test_a_damaged_record_hides_its_own_messages_only(make_broker):
@@ -379,13 +385,12 @@ def test_a_damaged_record_hides_its_own_messages_only(make_broker):
         (1, None, False, "pending"),
         (0, "before", True, "pending"),
     ]
-    assert (rows[1]["id"], rows[1]["txnHash"], rows[1]["data"], rows[1]["segment"]) == (
-        None,
-        None,
-        None,
-        {"seq": 1, "frameIdx": 1},
-    )
-    assert detail(broker, "1", "hurt").status_code == 500 and detail(broker, "1", "behind").status_code == 200
+    assert rows[1]["id"] is None
+    assert rows[1]["txnHash"] is None
+    assert rows[1]["data"] is None
+    assert rows[1]["segment"] == {"seq": 1, "frameIdx": 1}
+    assert detail(broker, "1", "hurt").status_code == 500
+    assert detail(broker, "1", "behind").status_code == 200
 
 
 def test_the_client_browses(broker):
@@ -397,6 +402,7 @@ def test_the_client_browses(broker):
             row = page["messages"][0]
             assert row["data"] == {"n": 1}
             found = await client.admin.get_message(row["partitionId"], row["transactionId"])
-            assert found["status"] == "pending" and found["id"] == row["id"]
+            assert found["status"] == "pending"
+            assert found["id"] == row["id"]
 
     asyncio.run(asyncio.wait_for(body(), 60))

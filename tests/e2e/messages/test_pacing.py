@@ -42,15 +42,9 @@ def test_every_kind_of_pop_shares_the_rate_of_its_group(broker):
     by_namespace = {"namespace": "q", "consumerGroup": "g", "subscriptionMode": "all", "batch": 2}
     assert values(broker.get("/api/v1/pop", **by_namespace).json()) == ["b0", "b1"]
     assert values(lease_batch(broker, "q", partitions=10)) == ["c0", "c1", "d0"]
-    assert (
-        lease_batch(broker, "q"),
-        lease_batch(broker, "q", "e"),
-        broker.get("/api/v1/pop", **by_namespace).status_code,
-    ) == (
-        None,
-        None,
-        204,
-    )
+    assert lease_batch(broker, "q") is None
+    assert lease_batch(broker, "q", "e") is None
+    assert broker.get("/api/v1/pop", **by_namespace).status_code == 204
     assert len(values(lease_batch(broker, "q", consumerGroup="other", partitions=10))) == 7
 
 

@@ -31,9 +31,11 @@ def check_counts(broker, pending, processing, completed):
     ):
         assert source["messages"].items() >= expected.items()
     counts = broker.get("/api/v1/resources/summary").json()["queues"][0]["counts"]
-    assert (counts["pending"], counts["processing"]) == (pending, processing)
+    assert counts["pending"] == pending
+    assert counts["processing"] == processing
     for source in (broker.get(QUEUE).json()["totals"], broker.get(f"{QUEUE}/depth").json()):
-        assert (source["pending"], source["processing"]) == (pending + processing, processing)
+        assert source["pending"] == pending + processing
+        assert source["processing"] == processing
 
 
 def test_only_the_leased_messages_are_processing_and_each_counts_once(broker):
@@ -54,7 +56,9 @@ def test_a_message_is_not_completed_while_a_group_has_yet_to_reach_its_partition
     broker.ack_all(pop_as(broker, "q", batch=3), "g")
     check_counts(broker, 3, 0, 0)
     [lagging] = broker.get("/api/v1/consumer-groups/lagging", minLagSeconds=-1).json()
-    assert (lagging["consumer_group"], lagging["offset_lag"], group(broker, "late")["pending"]) == ("late", 3, 3)
+    assert lagging["consumer_group"] == "late"
+    assert lagging["offset_lag"] == 3
+    assert group(broker, "late")["pending"] == 3
     broker.ack_all(pop_as(broker, "q", "late", batch=3), "late")
     assert pop_as(broker, "q", "later", subscriptionMode="new") is None
     check_counts(broker, 0, 0, 3)
@@ -86,7 +90,8 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
 
     broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 5, "leaseTime": 10}})
     push_numbered(broker, "q", 1)
-    assert pop_as(broker, "q") is None and state() == ("delayed", 0, 0, 0, 0)
+    assert pop_as(broker, "q") is None
+    assert state() == ("delayed", 0, 0, 0, 0)
     clock.advance(6)
     for attempt in (1, 2):
         pop_as(broker, "q", consumer=f"w{attempt}")
@@ -94,7 +99,8 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
         clock.advance(11)
         assert state() == ("ready", attempt, attempt, 0, attempt)
         crashed = group(broker)
-        assert crashed["lease"]["expired"] and crashed["lease"]["holder"]["name"] == f"w{attempt}"
+        assert crashed["lease"]["expired"]
+        assert crashed["lease"]["holder"]["name"] == f"w{attempt}"
         assert "lease expired" in crashed["lastError"]
     broker.post(
         "/api/v1/ack",
@@ -107,16 +113,15 @@ def test_the_state_follows_a_message_through_delay_crashes_failure_and_pause(bro
             "error": "no route",
         },
     )
-    assert state() == ("retry_delay", 3, 2, 1, 3) and group(broker)["lastError"] == "no route"
+    assert state() == ("retry_delay", 3, 2, 1, 3)
+    assert group(broker)["lastError"] == "no route"
     for path in (QUEUE, f"{QUEUE}/partitions/p"):
         assert broker.post(f"{path}/pause", {}).status_code == 200
     assert group(broker).items() >= {"state": "paused", "pausedBy": ["queue", "partition"]}.items()
     [summary] = broker.get("/api/v1/resources/summary").json()["queues"]
-    assert (summary["paused"], summary["pausedPartitions"], summary["counts"]["groups"][0]["paused"]) == (
-        True,
-        1,
-        False,
-    )
+    assert summary["paused"] is True
+    assert summary["pausedPartitions"] == 1
+    assert summary["counts"]["groups"][0]["paused"] is False
 
 
 def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
@@ -132,8 +137,10 @@ def test_a_damaged_head_is_reported_and_can_be_skipped(broker):
         "unreadable_message"
     ]
     assert broker.post("/api/v1/consumer-groups/g/queues/q/partitions/p/skip", {}).status_code == 200
-    assert group(broker)["state"] == "ready" and pop_as(broker, "q")["messages"][0]["transactionId"] == "m0"
-    assert (damaged["state"], damaged["head"]["id"]) == ("unreadable", None)
+    assert group(broker)["state"] == "ready"
+    assert pop_as(broker, "q")["messages"][0]["transactionId"] == "m0"
+    assert damaged["state"] == "unreadable"
+    assert damaged["head"]["id"] is None
 
 
 def test_the_holder_has_the_address_subject_and_name_of_the_pop(make_broker):
@@ -189,5 +196,6 @@ def test_lag_history_survives_a_restart_but_not_the_queue(make_broker):
 def test_bad_input_is_named_and_changes_nothing(broker, path, status, text):
     push_numbered(broker, "q", 1)
     response = broker.get(path)
-    assert response.status_code == status and text in response.text
+    assert response.status_code == status
+    assert text in response.text
     assert broker.get(f"{QUEUE}/partitions/p").json()["groups"] == []

@@ -47,7 +47,9 @@ def test_discovery_reads_every_queue_with_the_labels(broker):
     assert ids_of(discover(broker, namespace="acme", task="bill")) == ["a"]
     got = discover(broker, namespace="acme", partitions=64)
     assert ids_of(got) == ["b"]
-    assert got["queue"] == "" and got["partitionsClaimed"] == 1 and "queue" not in got["messages"][0]
+    assert got["queue"] == ""
+    assert got["partitionsClaimed"] == 1
+    assert "queue" not in got["messages"][0]
     assert ids_of(discover(broker, task="bill")) == ["c"]
     assert discover(broker, namespace="nobody") is None
 
@@ -56,8 +58,10 @@ def test_discovery_shares_batch_and_partitions(broker):
     for queue in ("ns.a", "ns.b", "ns.c"):
         push_id_objects(broker, queue, *(f"{queue}-{n}" for n in range(3)))
     got = discover(broker, namespace="ns", batch=5, partitions=3)
-    assert len(got["messages"]) == 5 and got["partitionsClaimed"] == 2
-    assert len({m["leaseId"] for m in got["messages"]}) == 1 and len({m["partitionId"] for m in got["messages"]}) == 2
+    assert len(got["messages"]) == 5
+    assert got["partitionsClaimed"] == 2
+    assert len({m["leaseId"] for m in got["messages"]}) == 1
+    assert len({m["partitionId"] for m in got["messages"]}) == 2
     assert [r["success"] for r in broker.ack_all(got)] == [True] * 5
 
 
@@ -120,7 +124,8 @@ def test_discovery_errors(broker, params, status):
     response = broker.get("/api/v1/pop", **params)
     assert response.status_code == status, response.text
     if not params:
-        assert response.json()["success"] is False and response.json()["messages"] == []
+        assert response.json()["success"] is False
+        assert response.json()["messages"] == []
 
 
 def test_discovery_has_no_autopilot(broker):
@@ -307,8 +312,12 @@ def test_one_wrong_lease_fails_its_partition_alone(broker):
         ]
     }
     first, second = broker.post("/api/v1/ack/batch", body).json()
-    assert (first["index"], first["success"], first["error"]) == (0, False, "invalid or expired lease")
-    assert (second["index"], second["success"], second["leaseReleased"]) == (1, True, True)
+    assert first["index"] == 0
+    assert first["success"] is False
+    assert first["error"] == "invalid or expired lease"
+    assert second["index"] == 1
+    assert second["success"] is True
+    assert second["leaseReleased"] is True
 
 
 def test_a_partition_over_the_entry_limit_fails_alone(make_broker):
@@ -386,9 +395,13 @@ def test_a_full_scan_returns_each_partition_once_during_concurrent_creation(brok
 def test_an_empty_response_with_a_conflation_flag_is_200(broker):
     push_id_objects(broker, "q", "a", "b")
     got = broker.pop("q", consumerGroup="g", subscriptionMode="all", conflation="true")
-    assert ids_of(got) == ["b"] and got["conflation"] is True and "conflationConflict" not in got
+    assert ids_of(got) == ["b"]
+    assert got["conflation"] is True
+    assert "conflationConflict" not in got
     again = broker.pop("q", consumerGroup="g", conflation="false")
-    assert again["messages"] == [] and again["conflation"] is True and again["conflationConflict"] is True
+    assert again["messages"] == []
+    assert again["conflation"] is True
+    assert again["conflationConflict"] is True
     assert ack_one(broker, got["messages"][0], group="g")["leaseReleased"] is True
 
 
@@ -407,9 +420,11 @@ def test_a_client_that_never_reads_is_disconnected_and_its_leases_are_released(m
         stalled_client.settimeout(60)
         assert stalled_client.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"  # the messages are leased to it
         got = broker.pop("big", wait="true", timeout=20000, batch=1)
-        assert got is not None and got["messages"][0]["deliveryAttempt"] == 1
+        assert got is not None
+        assert got["messages"][0]["deliveryAttempt"] == 1
         line = next(line for line in broker.log().splitlines() if "http_write_timeout" in line)
-        assert f"127.0.0.1:{stalled_client.getsockname()[1]}" in line and "/api/v1/pop/queue/big" in line
+        assert f"127.0.0.1:{stalled_client.getsockname()[1]}" in line
+        assert "/api/v1/pop/queue/big" in line
 
 
 # ---- admission before the body is read ----

@@ -7,6 +7,7 @@ import pytest
 import requests
 from queen import Queen
 
+from api_errors import status_and_code
 from waiting import wait_until
 
 NIL = "00000000-0000-0000-0000-000000000000"
@@ -37,7 +38,8 @@ def trace(broker, **fields) -> str:
     response = broker.post("/api/v1/traces", fields)
     assert response.status_code == 201, response.text
     body = response.json()
-    assert body["success"] is True and set(body) == {"success", "traceId"}
+    assert body["success"] is True
+    assert set(body) == {"success", "traceId"}
     return body["traceId"]
 
 
@@ -57,18 +59,21 @@ def test_an_event_has_every_field_in_both_spellings(broker):
         '"eventType":"info","data":{"kwh":12.50},"consumerGroup":"billing","worker":"w-1","messageId":"m-1",'
         '"traceId":"%s","unknown":1}' % (pid, trace_id),
     )
-    assert (response.status_code, response.json()) == (201, {"success": True, "traceId": trace_id})
+    assert response.status_code == 201
+    assert response.json() == {"success": True, "traceId": trace_id}
     response = broker.get(f"/api/v1/traces/{pid}/read-7")
     assert response.text.count('{"kwh":12.50}') == 2
     body = response.json()
     assert set(body) == {"traces", "events", "total", "pagination"}
     assert body["traces"] == body["events"]
-    assert body["total"] == 1 and body["pagination"] == {"limit": 200, "offset": 0}
+    assert body["total"] == 1
+    assert body["pagination"] == {"limit": 200, "offset": 0}
     event = dict(body["events"][0])
     for camel, snake in SPELLINGS.items():
         assert event.pop(snake) == event[camel], camel
     created_at = event.pop("createdAt")
-    assert len(created_at) == 27 and created_at.endswith("Z")
+    assert len(created_at) == 27
+    assert created_at.endswith("Z")
     assert event == {
         "traceId": trace_id,
         "transactionId": "read-7",
@@ -93,17 +98,20 @@ def test_omitted_fields_have_defaults_and_aliases_are_accepted(broker):
     trace_id = trace(broker, transaction_id="read-7", partition_id=by_uuid, names=["n"], type="warn")
     assert uuid.UUID(trace_id).version == 7
     event = listed(broker, f"{pid}/read-7")["events"][0]
-    assert (event["names"], event["eventType"], event["data"], event["traceId"]) == (["n"], "warn", None, trace_id)
+    assert event["names"] == ["n"]
+    assert event["eventType"] == "warn"
+    assert event["data"] is None
+    assert event["traceId"] == trace_id
     trace(broker, transactionId="loose", traceNames=None, eventType=None, partitionId=None, data=[])
     trace(broker, transactionId="loose", traceNames=["loose"])
     event = listed(broker, "by-name/loose")["events"][0]
-    assert (event["partitionId"], event["queue_name"], event["partition_name"], event["eventType"]) == (
-        None,
-        None,
-        None,
-        "event",
-    )
-    assert event["messageId"] is None and event["consumerGroup"] is None and event["worker"] is None
+    assert event["partitionId"] is None
+    assert event["queue_name"] is None
+    assert event["partition_name"] is None
+    assert event["eventType"] == "event"
+    assert event["messageId"] is None
+    assert event["consumerGroup"] is None
+    assert event["worker"] is None
     # The documented name wins over its alias.
     trace(broker, transactionId="a", transaction_id="b", traceNames=["c"], names=["d"])
     assert listed(broker, "by-name/c")["events"][0]["transactionId"] == "a"
@@ -119,7 +127,8 @@ def test_lists_are_newest_first_and_paged(broker):
         assert [e["data"] for e in listed(broker, path)["events"]] == values
         page = listed(broker, path, limit=2, offset=1)
         assert [e["data"] for e in page["events"]] == values[1:3]
-        assert page["total"] == len(values) and page["pagination"] == {"limit": 2, "offset": 1}
+        assert page["total"] == len(values)
+        assert page["pagination"] == {"limit": 2, "offset": 1}
         assert listed(broker, path, limit=2, offset=4)["events"][0]["data"] == values[4]
         assert listed(broker, path, offset=99)["events"] == []
         assert listed(broker, path, limit=0, offset=-1)["pagination"] == {"limit": 1, "offset": 0}
@@ -140,9 +149,11 @@ def test_names_are_listed_in_order_with_their_counts(broker):
         ("ü/x", 1, 1),
     ]
     assert body["trace_names"][1]["last_seen"] == last
-    assert body["total"] == 3 and body["pagination"] == {"limit": 100, "offset": 0}
+    assert body["total"] == 3
+    assert body["pagination"] == {"limit": 100, "offset": 0}
     page = listed(broker, "names", limit=1, offset=1)
-    assert [n["trace_name"] for n in page["trace_names"]] == ["b"] and page["total"] == 3
+    assert [n["trace_name"] for n in page["trace_names"]] == ["b"]
+    assert page["total"] == 3
     assert listed(broker, "by-name/%C3%BC%2Fx")["total"] == 1
     assert listed(broker, "by-name/none") == {
         "traces": [],
@@ -159,7 +170,8 @@ def test_malformed_traces_are_rejected_and_store_nothing(broker):
         assert broker.post("/api/v1/traces", body).status_code == 400, body
     for body in ({}, {"transactionId": None}, {"transactionId": ""}, {"transactionId": 7}):
         response = broker.post("/api/v1/traces", body)
-        assert (response.status_code, response.json()["error"]) == (400, "transactionId is required")
+        assert response.status_code == 400
+        assert response.json()["error"] == "transactionId is required"
     for field, value in (
         ("partitionId", 7),
         ("traceNames", "n"),
@@ -179,12 +191,12 @@ def test_malformed_traces_are_rejected_and_store_nothing(broker):
     ):
         response = broker.post("/api/v1/traces", {"transactionId": "t", field: value})
         assert response.status_code == 400, (field, value)
-        assert response.json()["error"] and response.json()["code"] in ("bad_body", "bad_request")
+        assert response.json()["error"]
+        assert response.json()["code"] in ("bad_body", "bad_request")
     for partition in ("999", NIL, "x", "", "-1", "18446744073709551616"):
         response = broker.post("/api/v1/traces", {"transactionId": "t", "partitionId": partition, "traceNames": ["n"]})
-        assert (response.status_code, response.json()) == (404, {"success": False, "error": "Partition not found"}), (
-            partition
-        )
+        assert response.status_code == 404, partition
+        assert response.json() == {"success": False, "error": "Partition not found"}, partition
     assert listed(broker, "names")["total"] == 0
     # tenant 36 + 2, pid 1 + 8, id and its end 2, sequence 8; name: tenant 36 + 2, end 2, timestamp 8, id 16.
     longest = "t" * (511 - 38 - 9 - 2 - 8)
@@ -197,8 +209,9 @@ def test_malformed_traces_are_rejected_and_store_nothing(broker):
         {"transactionId": "t", "traceNames": ["\0" * (len(name) // 2 + 1)]},
     ):
         response = broker.post("/api/v1/traces", body)
-        assert (response.status_code, response.json()["code"]) == (400, "name_too_long")
-    assert listed(broker, f"{pid}/{longest}")["total"] == 1 and listed(broker, "names")["total"] == 1
+        assert status_and_code(response) == (400, "name_too_long")
+    assert listed(broker, f"{pid}/{longest}")["total"] == 1
+    assert listed(broker, "names")["total"] == 1
 
 
 def test_another_tenants_traces_are_invisible(make_broker):
@@ -240,7 +253,9 @@ def test_traces_survive_a_crash_and_outlive_their_queue(make_broker):
     assert listed(broker, "by-name/n") == before
     assert broker.session.delete(broker.url("/api/v1/resources/queues/meters")).json()["deleted"] is True
     event = listed(broker, "by-name/n")["events"][0]
-    assert (event["data"], event["queue_name"], event["partition_name"]) == ({"a": 1}, None, None)
+    assert event["data"] == {"a": 1}
+    assert event["queue_name"] is None
+    assert event["partition_name"] is None
     assert listed(broker, f"{pid}/read-7")["total"] == 0  # the partition is unknown now
 
 
@@ -248,7 +263,7 @@ def test_traces_survive_a_crash_and_outlive_their_queue(make_broker):
 def test_a_full_disk_rejects_traces(make_broker):
     broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1").start()
     response = broker.post("/api/v1/traces", {"transactionId": "t"})
-    assert (response.status_code, response.json()["code"]) == (507, "storage_full")
+    assert status_and_code(response) == (507, "storage_full")
     assert listed(broker, "names")["total"] == 0
 
 
@@ -283,4 +298,4 @@ def test_the_published_client(broker):
 @pytest.mark.parametrize("method", ["post", "delete", "put"])
 def test_no_other_method_is_served(broker, method):
     response = getattr(requests, method)(broker.url("/api/v1/traces/names"), timeout=30)
-    assert (response.status_code, response.json()["code"]) == (404, "no_such_route")
+    assert status_and_code(response) == (404, "no_such_route")

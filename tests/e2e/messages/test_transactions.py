@@ -7,6 +7,7 @@ import threading
 import pytest
 import requests
 
+from api_errors import status_and_code
 from harness import TENANT
 from queue_ops import message_counts
 from test_client import make, pinned, push, with_client
@@ -21,7 +22,8 @@ def send(broker, **body):
 
 def commit(broker, **body):
     response = send(broker, **body)
-    assert response.status_code == 200 and response.json()["success"] is True, response.text
+    assert response.status_code == 200, response.text
+    assert response.json()["success"] is True, response.text
     assert list(response.json()) == ["transactionId", "success", "results"]
     return response.json()["results"]
 
@@ -29,10 +31,13 @@ def commit(broker, **body):
 def rolled_back(response, reason, status=200):
     """Checks the shape of a rollback response and returns its body."""
     body = response.json()
-    assert (response.status_code, body["success"], body["reason"], body["results"]) == (status, False, reason, []), (
-        response.text
-    )
-    assert len(body["transactionId"]) == 36 and isinstance(body["error"], str) and body["error"]
+    assert response.status_code == status, response.text
+    assert body["success"] is False, response.text
+    assert body["reason"] == reason, response.text
+    assert body["results"] == [], response.text
+    assert len(body["transactionId"]) == 36
+    assert isinstance(body["error"], str)
+    assert body["error"]
     if reason != "kv_precondition":
         assert list(body) == ["transactionId", "success", "reason", "error", "results"]
     return body
@@ -108,7 +113,8 @@ def test_a_malformed_body_is_400_bad_request(broker, body):
 @pytest.mark.parametrize("body", ["", "{", "nonsense", b'{"operations":["\xff"]}'])
 def test_invalid_json_returns_the_error_envelope(broker, body):
     response = broker.post("/api/v1/transaction", body)
-    assert response.status_code == 400 and response.json()["code"] == "bad_body"
+    assert response.status_code == 400
+    assert response.json()["code"] == "bad_body"
 
 
 @pytest.mark.shares_broker
@@ -201,11 +207,11 @@ def test_kv_operations_at_the_limits_are_allowed(broker):
 
 def test_invalid_push_names_and_ids_return_the_error_envelope(broker):
     long_name = send(broker, operations=[{"type": "push", "queue": "q" * 500, "payload": 1}])
-    assert (long_name.status_code, long_name.json()["code"]) == (413, "name_too_long")
+    assert status_and_code(long_name) == (413, "name_too_long")
     long_id = send(
         broker, operations=[PUSH, {"type": "push", "queue": "q", "payload": 1, "transactionId": "t" * 65536}]
     )
-    assert (long_id.status_code, long_id.json()["code"]) == (400, "bad_request")
+    assert status_and_code(long_id) == (400, "bad_request")
     assert_nothing_pushed(broker)
 
 
@@ -244,7 +250,7 @@ def test_a_full_disk_rejects_only_transactions_that_add_data(make_broker):
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     for body in ({"operations": [ack_of(message), PUSH]}, {"operations": [ack_of(message)], "kv": [PUT]}):
         response = send(broker, **body)
-        assert (response.status_code, response.json()["code"]) == (507, "storage_full")
+        assert status_and_code(response) == (507, "storage_full")
     commit(
         broker,
         operations=[ack_of(message)],
@@ -289,7 +295,9 @@ def test_one_index_space_over_operations_kv_and_positions(broker):
         "transactionId": "i1",
         "queueName": "out",
     }
-    assert "duplicate" not in first and again["duplicate"] is True and again["messageId"] == first["messageId"]
+    assert "duplicate" not in first
+    assert again["duplicate"] is True
+    assert again["messageId"] == first["messageId"]
     assert third["transactionId"] == third["messageId"] != first["messageId"]
     assert acked == {"index": 3, "type": "ack", "success": True, "transactionId": "a", "error": None, "dlq": False}
     assert inline["queueName"] == "out2"
@@ -299,8 +307,11 @@ def test_one_index_space_over_operations_kv_and_positions(broker):
         (2, "get"),
         (3, "getMany"),
     ]
-    assert results[5]["applied"] is True and results[5]["value"] == 12.5 and results[7]["found"] is False
-    assert [row["key"] for row in results[8]["rows"]] == ["k"] and results[8]["missing"] == ["z"]
+    assert results[5]["applied"] is True
+    assert results[5]["value"] == 12.5
+    assert results[7]["found"] is False
+    assert [row["key"] for row in results[8]["rows"]] == ["k"]
+    assert results[8]["missing"] == ["z"]
     assert results[9] == {"index": 9, "opIndex": 0, "type": "position", "success": True}
     got = broker.pop("out", "x")["messages"]
     assert [(m["id"], m["transactionId"], m["data"]) for m in got] == [(first["messageId"], "i1", {"e": 4.1})]
@@ -405,10 +416,12 @@ def test_statuses_keep_their_meaning(broker):
     assert message_counts(broker, "in")["deadLetter"] == 0
     message = broker.pop("in", "p")["messages"][0]
     assert commit(broker, operations=[ack_of(message, status="FAILED", error="no"), PUSH])[0]["dlq"] is True
-    assert message_counts(broker, "in")["deadLetter"] == 1 and broker.pop("in", "p") is None
+    assert message_counts(broker, "in")["deadLetter"] == 1
+    assert broker.pop("in", "p") is None
     message = leased(broker, "b")[0]
     assert commit(broker, operations=[ack_of(message, status="dlq")])[0]["dlq"] is True
-    assert message_counts(broker, "in")["deadLetter"] == 2 and broker.pop("in", "p") is None
+    assert message_counts(broker, "in")["deadLetter"] == 2
+    assert broker.pop("in", "p") is None
 
 
 def test_dead_letters_of_a_transaction_carry_their_messages(broker):
@@ -439,7 +452,8 @@ def test_a_rollback_leaves_the_lease_and_the_budget(broker):
         "queue_not_found",
     )
     assert_nothing_pushed(broker)
-    assert broker.pop("in", "p") is None and message_counts(broker, "in")["deadLetter"] == 0
+    assert broker.pop("in", "p") is None
+    assert message_counts(broker, "in")["deadLetter"] == 0
     commit(broker, operations=[ack_of(message)])
 
 
@@ -485,20 +499,22 @@ def test_a_failed_required_operation_reports_the_current_row(broker):
         kv=[PUT, {**marker, "value": 2}],
     )
     body = rolled_back(again, "kv_precondition")
-    assert (body["ok"], body["failedIndex"], body["kvReason"], body["version"], body["value"]) == (
-        False,
-        4,
-        "exists",
-        version,
-        {"who": "first"},
-    )
+    assert body["ok"] is False
+    assert body["failedIndex"] == 4
+    assert body["kvReason"] == "exists"
+    assert body["version"] == version
+    assert body["value"] == {"who": "first"}
     body = rolled_back(
         send(broker, operations=[PUSH], kv=[{"op": "delete", "ns": "n", "key": "none", "required": True}]),
         "kv_precondition",
     )
-    assert (body["failedIndex"], body["kvReason"], body["version"], body["value"]) == (1, "absent", 0, None)
+    assert body["failedIndex"] == 1
+    assert body["kvReason"] == "absent"
+    assert body["version"] == 0
+    assert body["value"] is None
     lost = commit(broker, operations=[PUSH], kv=[{**marker, "required": False}])[1]
-    assert (lost["applied"], lost["reason"]) == (False, "exists")
+    assert lost["applied"] is False
+    assert lost["reason"] == "exists"
     assert len(broker.pop("out")["messages"]) == 2
 
 
@@ -558,7 +574,8 @@ def test_waiting_pops_are_woken(broker):
         broker.wait_parked(queue)
         commit(broker, operations=operations)
         thread.join(20)
-        assert got[0] is not None and len(got[0]["messages"]) == 1
+        assert got[0] is not None
+        assert len(got[0]["messages"]) == 1
 
 
 def test_a_committed_transaction_survives_kill_9_whole(broker):
@@ -573,7 +590,8 @@ def test_a_committed_transaction_survives_kill_9_whole(broker):
     broker.kill9()
     broker.start()
     assert broker.pop("in", "p") is None
-    assert len(broker.pop("out")["messages"]) == 1 and len(broker.pop("o2")["messages"]) == 1
+    assert len(broker.pop("out")["messages"]) == 1
+    assert len(broker.pop("o2")["messages"]) == 1
     assert broker.post("/api/v1/kv", [{"op": "get", "ns": "n", "key": "k"}]).json()["results"][0]["value"] == 1
 
 
@@ -592,7 +610,8 @@ def test_concurrent_transactions_on_one_message_commit_once(broker):
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         responses = list(pool.map(one, range(16)))
     won = [i for i, response in enumerate(responses) if response["success"]]
-    assert len(won) == 1 and {a["reason"] for a in responses if not a["success"]} == {"rejected_ack"}
+    assert len(won) == 1
+    assert {a["reason"] for a in responses if not a["success"]} == {"rejected_ack"}
     assert [m["data"] for m in broker.pop("out")["messages"]] == won
     keys = broker.post("/api/v1/kv", [{"op": "getPrefix", "ns": "n", "prefix": "k"}]).json()["results"][0]["rows"]
     assert [row["value"] for row in keys] == won
@@ -629,7 +648,8 @@ async def test_client_push_and_ack(client):
         .push({"data": 9})
         .commit()
     )
-    assert result and [r["type"] for r in result["results"]] == ["ack"] * 6 + ["push"] * 6
+    assert result
+    assert [r["type"] for r in result["results"]] == ["ack"] * 6 + ["push"] * 6
     assert await pinned(client, "a", 10, 2).pop() == []
     got = await pinned(client, "b", 10).pop()
     assert [m["data"] for m in got] == list(range(5))
@@ -643,7 +663,8 @@ async def test_client_ack_failed_with_push(client):
     await push(client, "a", {"data": 1})
     messages = await pinned(client, "a").pop()
     assert await client.transaction().ack(messages, "failed").queue("b").push({"data": 2}).commit()
-    assert await pinned(client, "a").pop() == [] and len(await pinned(client, "b").pop()) == 1
+    assert await pinned(client, "a").pop() == []
+    assert len(await pinned(client, "b").pop()) == 1
 
 
 @with_client()
@@ -661,7 +682,8 @@ async def test_client_an_unknown_ack_fails_the_call(client, clock):
             .commit()
         )
     clock.advance(1.2)
-    assert await pinned(client, "b").pop() == [] and len(await pinned(client, "a").pop()) == 1
+    assert await pinned(client, "b").pop() == []
+    assert len(await pinned(client, "a").pop()) == 1
 
 
 @with_client()
@@ -673,7 +695,8 @@ async def test_client_acks_advance_their_group_only(client):
     assert (
         await client.transaction().ack(messages, context={"consumer_group": "g"}).queue("b").push({"data": 1}).commit()
     )
-    assert await group("g").pop() == [] and len(await group("h").pop()) == 2
+    assert await group("g").pop() == []
+    assert len(await group("h").pop()) == 2
 
 
 @with_client()
@@ -681,7 +704,10 @@ async def test_client_once_wins_once(client):
     run = lambda: client.transaction().once("done", "k", ttl_seconds=86400).queue("b").push({"data": 1}).commit()  # noqa: E731
     assert await run()
     lost = await run()
-    assert not lost and (lost["reason"], lost["kvReason"], lost["failedIndex"]) == ("kv_precondition", "exists", 1)
+    assert not lost
+    assert lost["reason"] == "kv_precondition"
+    assert lost["kvReason"] == "exists"
+    assert lost["failedIndex"] == 1
     assert len(await pinned(client, "b", 10).pop()) == 1
 
 

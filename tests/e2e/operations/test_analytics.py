@@ -42,8 +42,12 @@ def test_workload_sums_traffic_and_backlog_by_label(broker):
     fill(broker)
     workload = analytics(broker, "workload")
     unlabelled, shop = workload["rows"]
-    assert (workload["groupBy"], len(workload["buckets"])) == ("namespace", 61)
-    assert (unlabelled["key"], unlabelled["queues"], shop["key"], shop["queues"]) == ("", 1, "shop", 2)
+    assert workload["groupBy"] == "namespace"
+    assert len(workload["buckets"]) == 61
+    assert unlabelled["key"] == ""
+    assert unlabelled["queues"] == 1
+    assert shop["key"] == "shop"
+    assert shop["queues"] == 2
     assert [shop["window"][key] for key in ("pushMessages", "popMessages", "ackSuccess", "partitionsCreated")] == [
         7,
         2,
@@ -64,14 +68,16 @@ def test_workload_sums_traffic_and_backlog_by_label(broker):
     }
     assert all(len(values) == 61 and values[0] is None for values in shop["series"].values())
     assert sum(filter(None, shop["series"]["push"])) == 7
-    assert set(unlabelled["series"]["push"]) == {None} and unlabelled["window"]["avgLagMs"] is None
+    assert set(unlabelled["series"]["push"]) == {None}
+    assert unlabelled["window"]["avgLagMs"] is None
 
 
 def test_workload_filters_its_rows_but_not_the_tenant(broker):
     fill(broker)
     workload = analytics(broker, "workload", groupBy="queue", task="ship")
     assert [(row["key"], row["namespace"], row["task"]) for row in workload["rows"]] == [("orders", "shop", "ship")]
-    assert (workload["tenant"]["queues"], workload["tenant"]["window"]["pushMessages"]) == (3, 7)
+    assert workload["tenant"]["queues"] == 3
+    assert workload["tenant"]["window"]["pushMessages"] == 7
     assert [row["key"] for row in analytics(broker, "workload", groupBy="queue", namespace="")["rows"]] == ["idle"]
     assert [row["key"] for row in analytics(broker, "workload", groupBy="task")["rows"]] == ["", "charge", "ship"]
 
@@ -86,7 +92,8 @@ def test_retention_counts_each_rule(broker):
     history = wait_until(
         lambda: analytics(broker, "retention"), lambda history: history["totals"] == totals, interval=0.1
     )
-    assert sum(bucket["totalMsgs"] for bucket in history["series"]) == 9 and "rows" not in history
+    assert sum(bucket["totalMsgs"] for bucket in history["series"]) == 9
+    assert "rows" not in history
     rows = analytics(broker, "retention", groupBy="namespace")["rows"]
     assert [(row["key"], row["queues"], row["totals"]["totalMsgs"]) for row in rows] == [("b", 2, 5), ("a", 1, 4)]
     assert analytics(broker, "retention", queue="done")["totals"]["totalMsgs"] == 2
@@ -111,7 +118,9 @@ def test_liveness_lists_the_queues_with_most_partitions_first(broker):
         "created24h": 3,
         "pending": 5,
     }
-    assert (bills["queue"], idle["partitions"], idle["newestWriteAt"]) == ("bills", 0, None)
+    assert bills["queue"] == "bills"
+    assert idle["partitions"] == 0
+    assert idle["newestWriteAt"] is None
     for params, expected in (
         ({"limit": 0}, ["orders"]),
         ({"namespace": ""}, ["idle"]),
@@ -123,11 +132,15 @@ def test_liveness_lists_the_queues_with_most_partitions_first(broker):
 def test_another_tenant_sees_none_of_the_queues(broker):
     fill(broker)
     state = broker.get("/api/v1/system/shared-state").json()
-    assert (state["enabled"], state["reason"], state["queues"]) == (True, "raft_state_machine", 3)
+    assert state["enabled"] is True
+    assert state["reason"] == "raft_state_machine"
+    assert state["queues"] == 3
     assert state["appliedIndex"] >= max(state["durableIndex"], 4)
     broker.session.headers["x-queen-tenant"] = OTHER
     workload = analytics(broker, "workload")
-    assert (workload["rows"], workload["tenant"], analytics(broker, "partition-liveness")["rows"]) == ([], {}, [])
+    assert workload["rows"] == []
+    assert workload["tenant"] == {}
+    assert analytics(broker, "partition-liveness")["rows"] == []
     assert broker.get("/api/v1/system/shared-state").json()["queues"] == 0
 
 
@@ -144,7 +157,8 @@ def test_invalid_queries_name_the_parameter(broker):
         ("workload", {"from": "2010-01-01T00:00:00Z", "to": "2020-01-01T00:00:00Z", "groupBy": "queue"}, "500000"),
     ):
         response = broker.get(f"/api/v1/analytics/{route}", **params)
-        assert response.status_code == 400 and text in response.json()["error"], (route, params, response.text[:200])
+        assert response.status_code == 400, (route, params, response.text[:200])
+        assert text in response.json()["error"], (route, params, response.text[:200])
 
 
 def test_waiting_scans_are_served_although_others_are_abandoned(broker):

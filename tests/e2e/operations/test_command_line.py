@@ -115,7 +115,8 @@ def test_options_override_the_environment(work):
 )
 def test_a_bad_option_is_named(option, value):
     result = queen(option, value)
-    assert result.returncode != 0 and option in result.stderr
+    assert result.returncode != 0
+    assert option in result.stderr
 
 
 def test_run_serves_kafka_clients(work):
@@ -133,7 +134,8 @@ def test_run_suggests_commands_that_work_and_keeps_data_between_runs(work):
         push, pop, queues = suggested_commands(process)
         assert json.loads(shell(push))[0]["status"] == "queued"
         second = subprocess.run([*map(str, command)], capture_output=True, text=True, timeout=60)
-        assert second.returncode == 1 and "--port" in second.stderr
+        assert second.returncode == 1
+        assert "--port" in second.stderr
         process.send_signal(signal.SIGINT)
         assert process.wait(60) == 0
     with running(*command) as process:
@@ -152,7 +154,9 @@ def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
         shell(push)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
         wait_until(lambda: '"total":42' in shell(query), interval=0.5)
-    assert process.returncode == 0 and not is_listening(port) and not is_listening(s3_port)
+    assert process.returncode == 0
+    assert not is_listening(port)
+    assert not is_listening(s3_port)
 
 
 @pytest.mark.full
@@ -169,11 +173,13 @@ def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(wo
         assert any("started node 3 again" in line for line in process.stdout)
         wait_until(lambda: '"total":42' in shell(pop), interval=0.5)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
-    assert process.returncode == 0 and not any(map(is_listening, [*range(first, first + 10), s3_port]))
+    assert process.returncode == 0
+    assert not any(map(is_listening, [*range(first, first + 10), s3_port]))
     moved = subprocess.run(
         [*map(str, command), "--peer-port", str(first + 6)], capture_output=True, text=True, timeout=60
     )
-    assert moved.returncode == 1 and f"--peer-port {first + 5}" in moved.stderr
+    assert moved.returncode == 1
+    assert f"--peer-port {first + 5}" in moved.stderr
 
 
 def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):
@@ -181,7 +187,8 @@ def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):
     with running(*command, port) as process:
         suggested_commands(process)
         second = subprocess.run([*command, str(free_port()), "--lake"], capture_output=True, text=True, timeout=60)
-        assert "--data-dir" in second.stderr and not (work / "lake.env").exists()
+        assert "--data-dir" in second.stderr
+        assert not (work / "lake.env").exists()
         process.kill()
         wait_until(lambda: not is_listening(port))
 

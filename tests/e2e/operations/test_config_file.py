@@ -22,7 +22,8 @@ def check(work):
             text=True,
             timeout=60,
         )
-        assert not (work / "data").exists() and SECRET not in result.stdout + result.stderr
+        assert not (work / "data").exists()
+        assert SECRET not in result.stdout + result.stderr
         return result
 
     return run
@@ -58,7 +59,8 @@ def test_flags_override_the_environment_and_that_overrides_the_file(check):
 
 def test_the_example_of_the_guide_is_valid_and_derived_values_are_shown(check):
     result = check((ROOT / "docs/operations/configuring.md").read_text().split("```yaml")[1].split("```")[0])
-    assert (result.returncode, result.stderr) == (0, "")
+    assert result.returncode == 0
+    assert result.stderr == ""
     assert {
         "QUEEN_ALLOWED_HOSTS=queen.example,*.queen.example  # file",
         "QUEEN_HTTP_BODY_BUDGET_MB=64",
@@ -84,14 +86,16 @@ def test_secrets_are_masked(check, work):
         """,
         QUEEN_S3_SECRET_KEY=SECRET,
     )
-    assert f"JWT_SECRET=<set:{len(SECRET)} chars>  # file" in result.stdout and key not in result.stdout
+    assert f"JWT_SECRET=<set:{len(SECRET)} chars>  # file" in result.stdout
+    assert key not in result.stdout
 
 
 def test_unknown_and_ignored_names_only_warn(check):
     result = check(
         "port: 1", QUEEN_S3_EMBEDDED="true", QUEEN_S3_LISTEN="a:1", QUEEN_S3_LOG_FORMAT="json", QUEEN_PROXY_PORT="1"
     )
-    assert result.returncode == 0 and "port: no such setting; the nearest name is PORT" in result.stderr
+    assert result.returncode == 0
+    assert "port: no such setting; the nearest name is PORT" in result.stderr
     assert {"QUEEN_S3_LISTEN, QUEEN_S3_LOG_FORMAT", "QUEEN_PROXY_PORT"} <= set(
         re.findall(r"warning: ([^:]+)", result.stderr)
     )
@@ -100,7 +104,8 @@ def test_unknown_and_ignored_names_only_warn(check):
 def test_a_file_may_be_empty_but_not_missing(check, work):
     assert check("# nothing yet\n").returncode == 0
     result = subprocess.run([BINARY, "--config", work / "missing"], capture_output=True, text=True, timeout=60)
-    assert result.returncode == 1 and f"{work}/missing cannot be read" in result.stdout
+    assert result.returncode == 1
+    assert f"{work}/missing cannot be read" in result.stdout
 
 
 @pytest.mark.parametrize(
@@ -123,4 +128,7 @@ def test_a_file_may_be_empty_but_not_missing(check, work):
 )
 def test_an_invalid_file_is_refused_in_one_line(check, text, error):
     result = check(text)
-    assert (result.returncode, result.stdout, result.stderr.count("\n")) == (1, "", 1) and error in result.stderr
+    assert result.returncode == 1
+    assert result.stdout == ""
+    assert result.stderr.count("\n") == 1
+    assert error in result.stderr

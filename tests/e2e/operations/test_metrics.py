@@ -55,7 +55,8 @@ def ops(broker, queue: str, **params) -> dict:
 
 def samples(broker) -> dict[str, float]:
     response = broker.get("/metrics/prometheus")
-    assert response.status_code == 200 and response.headers["Content-Type"] == "text/plain; version=0.0.4"
+    assert response.status_code == 200
+    assert response.headers["Content-Type"] == "text/plain; version=0.0.4"
     found = {}
     for line in response.text.splitlines():
         if not line.startswith("#"):
@@ -76,13 +77,16 @@ async def test_the_status_counts_client_activity(client):
     messages = await pinned(client, "orders", batch=3).group("g").subscription_mode("all").pop()
     await client.ack(messages, True, {"group": "g"})
     status = await client.admin.get_status()
-    assert status["engine"] == "raft" and status["bucketMinutes"] == 1
+    assert status["engine"] == "raft"
+    assert status["bucketMinutes"] == 1
     assert status["pointCount"] == len(status["throughput"]) >= 1
     assert sum(point["ingested"] for point in status["throughput"]) == 4
     assert sum(point["processed"] for point in status["throughput"]) == 3
     assert sum(point["popMessages"] for point in status["throughput"]) == 3
     queue = status["queues"][0]
-    assert queue["name"] == "orders" and queue["partitions"] == 1 and queue["totalConsumed"] == 3
+    assert queue["name"] == "orders"
+    assert queue["partitions"] == 1
+    assert queue["totalConsumed"] == 3
     kept = {
         key: status["messages"][key] for key in ("total", "pending", "processing", "completed", "failed", "deadLetter")
     }
@@ -98,7 +102,8 @@ async def test_the_queue_stats_are_the_rows_of_the_list(client):
     await push(client, "bills", {"data": 1})
     stats = await client.admin.get_queue_stats()
     listed = await client.admin.list_queues()
-    assert set(stats) == {"queues"} and stats["queues"] == listed["queues"]
+    assert set(stats) == {"queues"}
+    assert stats["queues"] == listed["queues"]
     assert {queue["name"]: queue["messages"]["total"] for queue in stats["queues"]} == {"orders": 2, "bills": 1}
 
 
@@ -121,7 +126,8 @@ async def test_the_analytics_are_one_point_of_the_present_total(client):
     await push(client, "orders", *[{"data": n} for n in range(3)])
     analytics = await client.admin.get_analytics()
     assert [point["messages"] for point in analytics["dataPoints"]] == [3]
-    assert analytics["interval"] == "hour" and set(analytics) == {"dataPoints", "interval", "from", "to"}
+    assert analytics["interval"] == "hour"
+    assert set(analytics) == {"dataPoints", "interval", "from", "to"}
 
 
 @with_client()
@@ -134,9 +140,12 @@ async def test_the_metrics_sum_up_the_process(client):
     await push(client, "orders", {"data": 1}, {"data": 2})
     await pinned(client, "orders", batch=10).pop()
     metrics = await client.admin.metrics()
-    assert metrics["requests"] == {"total": 2, "rate": 0} and metrics["messages"] == {"total": 4, "rate": 0}
-    assert metrics["memory"]["rss"] > 1 << 20 and metrics["engine"] == "raft"
-    assert metrics["raft"]["role"] == "leader" and metrics["raft"]["storageReady"] is True
+    assert metrics["requests"] == {"total": 2, "rate": 0}
+    assert metrics["messages"] == {"total": 4, "rate": 0}
+    assert metrics["memory"]["rss"] > 1 << 20
+    assert metrics["engine"] == "raft"
+    assert metrics["raft"]["role"] == "leader"
+    assert metrics["raft"]["storageReady"] is True
 
 
 @with_client()
@@ -146,13 +155,16 @@ async def test_the_system_metrics_are_gauges_of_this_node(client, make_broker):
     own = broker.get("/api/v1/analytics/system-metrics").json()
     assert own["replicaCount"] == 1
     replica = own["replicas"][0]
-    assert (replica["hostname"], replica["port"], replica["workerId"]) == ("node-7", broker.port, "worker-0")
+    assert replica["hostname"] == "node-7"
+    assert replica["port"] == broker.port
+    assert replica["workerId"] == "worker-0"
     metrics = replica["timeSeries"][-1]["metrics"]
     assert set(metrics["memory"]["rss_bytes"]) == {"avg", "min", "max", "last"}
     assert metrics["memory"]["virtual_bytes"]["last"] > metrics["memory"]["rss_bytes"]["last"] > 1 << 20
     assert metrics["database"]["pool_size"] is None
     requested = await client.admin.get_system_metrics(hostname="somebody else")
-    assert requested["replicas"] == [] and requested["pointCount"] == 0
+    assert requested["replicas"] == []
+    assert requested["pointCount"] == 0
 
 
 @with_client()
@@ -221,11 +233,9 @@ def test_failed_messages_and_dead_letters_are_counted(make_broker):
     status = broker.get("/api/v1/status").json()
     assert status["errors"] == {"dbErrors": 0, "ackFailed": 2, "dlqMessages": 2}
     dead_letters = status["deadLetterQueue"]
-    assert (dead_letters["totalMessages"], dead_letters["currentMessages"], dead_letters["affectedPartitions"]) == (
-        2,
-        2,
-        1,
-    )
+    assert dead_letters["totalMessages"] == 2
+    assert dead_letters["currentMessages"] == 2
+    assert dead_letters["affectedPartitions"] == 1
     assert sum(row["count"] for row in dead_letters["topErrors"]) == 2
     wait_until(lambda: samples(broker).get('queen_dlq_depth_by_queue{queue="orders"}') == 2, interval=0.1)
 
@@ -249,8 +259,12 @@ def test_a_transaction_counts_where_it_pushes_and_acks(broker):
         },
     )
     assert response.json()["success"] is True, response.text
-    assert ops(broker, "bills")["transactions"] == 1 and ops(broker, "bills")["pushMessages"] == 2
-    assert ops(broker, "orders")["transactions"] == 1 and ops(broker, "orders")["ackSuccess"] == 1
+    bills = ops(broker, "bills")
+    assert bills["transactions"] == 1
+    assert bills["pushMessages"] == 2
+    orders = ops(broker, "orders")
+    assert orders["transactions"] == 1
+    assert orders["ackSuccess"] == 1
     lost = broker.post(
         "/api/v1/transaction",
         {
@@ -266,7 +280,9 @@ def test_a_transaction_counts_where_it_pushes_and_acks(broker):
         },
     )
     assert lost.json()["success"] is False
-    assert ops(broker, "bills")["transactions"] == 1 and ops(broker, "bills")["pushMessages"] == 2
+    bills = ops(broker, "bills")
+    assert bills["transactions"] == 1
+    assert bills["pushMessages"] == 2
 
 
 def test_rows_outlive_a_restart_and_kill9(make_broker):
@@ -281,7 +297,8 @@ def test_rows_outlive_a_restart_and_kill9(make_broker):
     assert broker.terminate() == 0
     broker.start()
     counted = ops(broker, "orders")
-    assert counted["pushMessages"] == 8 and counted["ackSuccess"] == 5
+    assert counted["pushMessages"] == 8
+    assert counted["ackSuccess"] == 5
 
 
 def test_damaged_rows_never_stop_a_boot(make_broker):
@@ -323,10 +340,12 @@ def test_pending_includes_processing_except_in_lists(broker):
     broker.push(items("orders", 6))
     broker.pop("orders", batch=4, consumerGroup="g", subscriptionMode="all")
     status = broker.get("/api/v1/status").json()
-    assert (status["messages"]["pending"], status["messages"]["processing"]) == (6, 4)
+    assert status["messages"]["pending"] == 6
+    assert status["messages"]["processing"] == 4
     assert status["leases"] == {"active": 1, "partitionsWithLeases": 1, "totalBatchSize": 4, "totalAcked": 0}
     row = broker.get("/api/v1/status/queues").json()["queues"][0]
-    assert (row["messages"]["pending"], row["messages"]["processing"]) == (2, 4)
+    assert row["messages"]["pending"] == 2
+    assert row["messages"]["processing"] == 4
     broker.pop("orders", batch=4, consumerGroup="h", subscriptionMode="all")
     assert (
         broker.get("/api/v1/status").json()["messages"]["processing"] == 4
@@ -338,7 +357,10 @@ def test_completed_excludes_pending_messages_and_dead_letters(broker):
     broker.ack_all(broker.pop("orders", batch=3, consumerGroup="g", subscriptionMode="all"), "g")
     broker.ack_all(broker.pop("orders", batch=1, consumerGroup="g"), "g", "dlq")
     messages = broker.get("/api/v1/status").json()["messages"]
-    assert (messages["total"], messages["pending"], messages["deadLetter"], messages["completed"]) == (6, 2, 1, 3)
+    assert messages["total"] == 6
+    assert messages["pending"] == 2
+    assert messages["deadLetter"] == 1
+    assert messages["completed"] == 3
 
 
 def test_an_unknown_route_is_404_json(broker):
@@ -364,7 +386,8 @@ def test_a_range_that_does_not_parse_is_400_with_an_error(broker):
     for route in ROUTES:
         for bad in ({"from": "yesterday"}, {"to": "12"}):
             response = broker.get(route, **bad)
-            assert response.status_code == 400 and list(response.json()) == ["error", "code"], route
+            assert response.status_code == 400, route
+            assert list(response.json()) == ["error", "code"], route
         assert broker.get(route, **{"from": "", "to": ""}).status_code == 200
     assert broker.get("/api/v1/analytics/worker-metrics", workerId="first").status_code == 400
 
@@ -376,9 +399,8 @@ def test_the_range_is_inclusive_and_defaults_to_the_last_hour(broker):
     for route in ROUTES[:4]:
         given = broker.get(route).json()["timeRange"]
         ends = [datetime.datetime.fromisoformat(given[key]) for key in ("from", "to")]
-        assert ends[1] - ends[0] == datetime.timedelta(hours=1) and abs(now() - ends[1]) < datetime.timedelta(
-            seconds=30
-        )
+        assert ends[1] - ends[0] == datetime.timedelta(hours=1)
+        assert abs(now() - ends[1]) < datetime.timedelta(seconds=30)
     assert ops(broker, "orders", **{"from": row["bucket"], "to": row["bucket"]})["pushMessages"] == 5
     minute = datetime.datetime.fromisoformat(row["bucket"])
     later = (minute + datetime.timedelta(minutes=10)).isoformat().replace("+00:00", "Z")
@@ -402,7 +424,8 @@ def test_the_width_of_buckets_follows_the_range(broker, minutes, width):
     assert {row["bucketMinutes"] for row in lag} == {width}
     for row in response["series"]:
         minute = int(row["bucket"][14:16])
-        assert minute % min(width, 60) == 0 and re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:00Z", row["bucket"])
+        assert minute % min(width, 60) == 0
+        assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:00Z", row["bucket"])
     [pushed] = [row for row in response["series"] if row["pushMessages"]]
     assert pushed["pushPerSecond"] == round(5 / (width * 60), 2)
 
@@ -437,7 +460,8 @@ def test_deleting_a_queue_resets_its_metrics(broker):
     generate_traffic(broker)
     broker.session.delete(broker.url("/api/v1/resources/queues/orders"), timeout=30)
     response = broker.get("/api/v1/analytics/queue-ops").json()
-    assert response["series"] == [] and response["queues"] == []
+    assert response["series"] == []
+    assert response["queues"] == []
 
 
 def test_responses_are_scoped_to_the_tenant(make_broker):
@@ -448,10 +472,12 @@ def test_responses_are_scoped_to_the_tenant(make_broker):
         assert broker.get(f"/api/v1/analytics/{route}").json()["series"] == []
     assert broker.get("/api/v1/analytics/queue-lag").json() == []
     status = broker.get("/api/v1/status").json()
-    assert status["queues"] == [] and status["messages"]["total"] == 0
+    assert status["queues"] == []
+    assert status["messages"]["total"] == 0
     assert sum(point["ingested"] for point in status["throughput"]) == 5  # node metrics include all tenants
     worker = broker.get("/api/v1/analytics/worker-metrics").json()
-    assert worker["queues"] == [] and worker["summary"]["totalPushMessages"] == 5
+    assert worker["queues"] == []
+    assert worker["summary"]["totalPushMessages"] == 5
     broker.push(items("theirs", 1))
     broker.session.headers["x-queen-tenant"] = DEFAULT
     assert broker.get("/api/v1/analytics/queue-ops").json()["queues"] == ["orders"]
@@ -513,9 +539,11 @@ def test_dead_letter_signatures_group_similar_errors(broker):
         },
     )
     response = broker.get("/api/v1/analytics/dlq-signatures", queue="orders", limit=2).json()
-    assert (response["rowsNow"], response["sample"]) == (3, 2)
+    assert response["rowsNow"] == 3
+    assert response["sample"] == 2
     assert response["signatures"] == [{"text": "job <n> died at <date>", "n": 2, "share": 1}]
-    assert response["groups"] == [{"group": "g", "n": 2}] and [day["n"] for day in response["byDay"]] == [2]
+    assert response["groups"] == [{"group": "g", "n": 2}]
+    assert [day["n"] for day in response["byDay"]] == [2]
 
 
 # ---- Prometheus ----
@@ -531,12 +559,14 @@ def test_prometheus_text_parses_and_declares_each_family_once(broker):
             assert family not in reported
             reported.add(family)
         elif line.startswith("# TYPE "):
-            assert line.split()[2] == family and line.split()[3] in ("gauge", "counter")
+            assert line.split()[2] == family
+            assert line.split()[3] in ("gauge", "counter")
         else:
             match = re.fullmatch(
                 r'([a-z_]+)(\{[a-z]+="(?:[^"\\\n]|\\.)*"(?:,[a-z]+="(?:[^"\\\n]|\\.)*")*\})? ([0-9.e+-]+)', line
             )
-            assert match and match[1] == family, line
+            assert match, line
+            assert match[1] == family, line
     assert {
         "queen_uptime_seconds",
         "queen_process_resident_memory_bytes",
@@ -565,11 +595,9 @@ def test_jobs_of_every_raft_group_are_listed(make_broker):
         lambda: all(jobs()[group, name]["lastRunAt"] for group in (0, 1) for name in ("retention", "quota-usage"))
     )
     listed, found = jobs(), samples(broker)
-    assert (
-        listed[1, "retention"]["active"]
-        and listed[1, "retention"]["leaderOnly"]
-        and not listed[1, "log-scrub"]["active"]
-    )
+    assert listed[1, "retention"]["active"]
+    assert listed[1, "retention"]["leaderOnly"]
+    assert not listed[1, "log-scrub"]["active"]
     assert [job for job in listed.values() if job["lastError"]] == []
     assert found['queen_job_active{group="1",name="log-scrub"}'] == 0
     assert abs(found['queen_job_last_run_timestamp_seconds{group="1",name="retention"}'] - time.time()) < 60
@@ -580,8 +608,10 @@ def test_prometheus_counts_the_process(make_broker):
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
     generate_traffic(broker, 'a "quoted" \\ name')
     found = samples(broker)
-    assert found["queen_process_push_messages_total"] == 5 and found["queen_process_pop_requests_total"] == 2
-    assert found["queen_process_ack_messages_total"] == 5 and found["queen_raft_storage_full"] == 0
+    assert found["queen_process_push_messages_total"] == 5
+    assert found["queen_process_pop_requests_total"] == 2
+    assert found["queen_process_ack_messages_total"] == 5
+    assert found["queen_raft_storage_full"] == 0
     assert found['queen_raft_index{kind="log"}'] >= found['queen_raft_index{kind="applied"}'] >= 3
     assert found['queen_raft_log_storage{kind="bytes"}'] > 0
     series = 'queen_queue_pop_lag_milliseconds{queue="a \\"quoted\\" \\\\ name",stat="max"}'

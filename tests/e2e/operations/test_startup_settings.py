@@ -24,7 +24,9 @@ def startup_error(broker: Broker) -> str:
     code = broker.spawn().wait_exit()
     log = broker.log()
     errors = [line for line in log.splitlines() if " ERROR " in line or "FATAL" in line]
-    assert code == 1 and len(errors) == 1 and " ERROR boot: FATAL: " in errors[0], f"{code}\n{log}"
+    assert code == 1, f"{code}\n{log}"
+    assert len(errors) == 1, f"{code}\n{log}"
+    assert " ERROR boot: FATAL: " in errors[0], f"{code}\n{log}"
     assert not broker.directory.exists()
     assert SECRET not in log
     return errors[0].split("FATAL: ", 1)[1]
@@ -61,12 +63,14 @@ ENGINE = [
 @pytest.mark.parametrize("name,value", ENGINE, ids=lambda value: value or "empty")
 def test_an_invalid_setting_is_rejected_with_its_name_and_value(make_broker, name, value):
     line = startup_error(make_broker(**{name: value}))
-    assert name in line and value in line, line
+    assert name in line, line
+    assert value in line, line
 
 
 def test_a_tenant_header_without_a_trusted_proxy_is_rejected(make_broker):
     line = startup_error(make_broker(QUEEN_TENANCY_HEADER="1"))
-    assert "QUEEN_TENANCY_HEADER" in line and "QUEEN_KV_TRUSTED_PROXY" in line
+    assert "QUEEN_TENANCY_HEADER" in line
+    assert "QUEEN_KV_TRUSTED_PROXY" in line
 
 
 SINK = [
@@ -100,7 +104,9 @@ SINK = [
 @pytest.mark.parametrize("name,value,more", SINK)
 def test_a_bad_sink_setting_is_rejected_by_name_value_and_range(make_broker, name, value, more):
     line = startup_error(make_broker(**{**S3, name: value}))
-    assert name in line and value in line and more in line, line
+    assert name in line, line
+    assert value in line, line
+    assert more in line, line
 
 
 def test_the_error_of_a_sink_setting_says_what_turned_the_sink_on(make_broker):
@@ -124,7 +130,8 @@ def test_a_port_in_use_fails_startup_without_touching_the_directory(make_broker)
         taken.bind(("127.0.0.1", broker.port))
         taken.listen()
         line = startup_error(broker)
-    assert str(broker.port) in line and "in use" in line, line
+    assert str(broker.port) in line, line
+    assert "in use" in line, line
 
 
 def test_a_non_local_bind_address_is_rejected(make_broker):
@@ -147,8 +154,10 @@ TYPOS = [
 def test_an_unknown_variable_is_one_warning_with_the_nearest_name_and_without_the_value(make_broker, name, nearest):
     broker = make_broker(**{name: SECRET}).start()
     lines = [line for line in warnings(broker) if f"{name} " in line]
-    assert len(lines) == 1 and nearest in lines[0].replace(f"name={name} ", ""), broker.log()
-    assert SECRET not in broker.log()
+    log = broker.log()
+    assert len(lines) == 1, log
+    assert nearest in lines[0].replace(f"name={name} ", ""), log
+    assert SECRET not in log
 
 
 KEY = "5ec4e7" * 10 + "5ec4"  # 64 hex digits
@@ -165,15 +174,20 @@ def test_a_running_sink_logs_no_secrets(make_broker):
     broker = make_broker(**S3, **secrets, JWT_ENABLED="false", QUEEN_S3_PATH_STYLE="true", LOG_LEVEL="trace").start()
     broker.push([{"queue": "orders", "payload": 1}])
     wait_until(lambda: "s3_attempt_failed" in broker.log(), explain=broker.log_tail)
-    assert SECRET not in broker.get("/status").text and KEY not in broker.get("/status").text
+    status_page = broker.get("/status")
+    assert SECRET not in status_page.text
+    assert KEY not in status_page.text
     broker.terminate()
-    assert SECRET not in broker.log() and KEY not in broker.log()
+    log = broker.log()
+    assert SECRET not in log
+    assert KEY not in log
 
 
 def test_lanes_with_shards_stop_a_new_node_and_warn_on_an_existing_directory(make_broker):
     both = {"QUEEN_QLOG_SHARDS": "2", "QUEEN_QLOG_LANES": "4"}
     broker = make_broker().spawn(**both)
-    assert broker.wait_exit() == 1 and "QUEEN_QLOG_LANES=4 has no effect with QUEEN_QLOG_SHARDS=2" in broker.log()
+    assert broker.wait_exit() == 1
+    assert "QUEEN_QLOG_LANES=4 has no effect with QUEEN_QLOG_SHARDS=2" in broker.log()
     assert not broker.directory.exists()
     (broker.directory / "qlog").mkdir(parents=True)  # as earlier builds created it
     (broker.directory / "qlog/SHARDS").write_text("2\n")

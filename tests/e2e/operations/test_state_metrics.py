@@ -51,7 +51,9 @@ def test_lag_counts_what_each_group_has_not_acknowledged(broker):
     expected = {"pinned": 1, "leasing": 7, "late": 1, "__QUEUE_MODE__": 0}
     wait_family(broker, LAG, {f'queue="orders",group="{group}"': lag for group, lag in expected.items()})
     wait_family(broker, "queen_queue_retained_messages", {'queue="orders"': 7})
-    assert (samples(broker)["queen_queues"], samples(broker)["queen_partitions"]) == (1, 2)
+    sampled = samples(broker)
+    assert sampled["queen_queues"] == 1
+    assert sampled["queen_partitions"] == 2
 
     ages = family(broker, AGE)
     late = 'queue="orders",group="late"'

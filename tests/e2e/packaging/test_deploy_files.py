@@ -95,7 +95,8 @@ def test_the_chart_passes_helm_lint():
 )
 def test_the_chart_rejects_bad_values(values, error):
     done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
-    assert done.returncode != 0 and error in done.stderr
+    assert done.returncode != 0
+    assert error in done.stderr
 
 
 @pytest.mark.parametrize(
@@ -229,7 +230,8 @@ def test_the_compose_file_has_no_default_secrets():
         "config",
         env={"PATH": os.environ["PATH"]},
     )
-    assert done.returncode != 0 and "openssl rand" in done.stderr
+    assert done.returncode != 0
+    assert "openssl rand" in done.stderr
 
 
 @pytest.mark.full
@@ -251,7 +253,8 @@ def test_systemd_accepts_the_unit(work):
     unit = work / "queen.service"
     unit.write_text((DEPLOY / "systemd/queen.service").read_text().replace("/opt/queen/bin/queen", str(BINARY)))
     done = run("systemd-analyze", "verify", "--man=no", unit)
-    assert done.returncode == 0 and "queen.service" not in done.stderr, done.stderr
+    assert done.returncode == 0, done.stderr
+    assert "queen.service" not in done.stderr, done.stderr
 
 
 def test_systemd_does_not_restart_a_node_that_refuses_to_start(work):

@@ -75,8 +75,10 @@ def test_the_unit_runs_restarts_and_restores_a_node(shell):
     assert count_orders(node.wait_ready()) == 3
 
     shell("systemctl stop queen")
-    assert (unit("Result"), unit("ExecMainStatus")) == ("success", "0")
+    assert unit("Result") == "success"
+    assert unit("ExecMainStatus") == "0"
 
     shell("echo QUEEN_RAFT_REPLICATOR=unknown >> /etc/queen/queen.env; systemctl start queen || true")
     wait_until(lambda: unit("ActiveState") == "failed", interval=0.2)
-    assert (unit("ExecMainStatus"), unit("NRestarts")) == ("1", "0")
+    assert unit("ExecMainStatus") == "1"
+    assert unit("NRestarts") == "0"

@@ -154,7 +154,9 @@ def test_garbage_after_a_valid_request_is_rejected_and_stores_nothing(broker, na
     except ConnectionError:
         pass  # the broker may respond before the whole request is sent
     found = statuses(read_to_end(client))
-    assert found[0] == 200 and len(found) <= 2 and (len(found) == 1 or 400 <= found[1] <= 505), found
+    assert found[0] == 200, found
+    assert len(found) <= 2, found
+    assert len(found) == 1 or 400 <= found[1] <= 505, found
     check_nothing_stored(broker)
 
 
@@ -177,7 +179,8 @@ def test_pipelined_requests_are_served_in_order(broker):
 @pytest.mark.parametrize("path", ["/api/v1/push", "/nothing", "/"])
 def test_unknown_routes_and_methods_are_rejected(broker, method, path):
     response = broker.session.request(method, broker.url(path))
-    assert response.status_code == 404 and response.json()["code"] == "no_such_route", response.text
+    assert response.status_code == 404, response.text
+    assert response.json()["code"] == "no_such_route", response.text
     check_nothing_stored(broker)
 
 
@@ -187,7 +190,8 @@ def test_strange_paths_are_rejected(broker, path):
     client = connect(broker)
     client.sendall(b"GET %s HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n" % path.encode())
     found = statuses(read_to_end(client))
-    assert len(found) == 1 and (400 <= found[0] < 500 or found[0] == 204), found
+    assert len(found) == 1, found
+    assert 400 <= found[0] < 500 or found[0] == 204, found
     check_nothing_stored(broker)
 
 
@@ -208,7 +212,8 @@ def test_a_body_above_the_limit_is_413_by_its_length_and_by_its_chunks(make_brok
         pass
     assert statuses(read_to_end(by_chunks)) == [413]
     fits = b'{"items":[{"queue":"q","payload":"%s"}]}' % (b"x" * 9900)
-    assert len(fits) <= 10000 and broker.post("/api/v1/push", fits).status_code == 201
+    assert len(fits) <= 10000
+    assert broker.post("/api/v1/push", fits).status_code == 201
 
 
 @pytest.mark.full
@@ -229,7 +234,8 @@ def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
             slowest = max(slowest, time.monotonic() - started)
         each = (resident_bytes(broker) - before) / count
         print(f"{count} connections, {each:.0f} bytes each, slowest push {slowest * 1000:.1f} ms")
-        assert slowest < 1 and each < 16384
+        assert slowest < 1
+        assert each < 16384
         for client in (clients[0], clients[count // 2], clients[-1]):
             client.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n")
             assert client.recv(65536).startswith(b"HTTP/1.1 200")
@@ -261,11 +267,14 @@ def test_a_client_that_never_reads_is_closed_and_its_messages_are_redelivered(ma
         slowest = max(slowest, time.monotonic() - pushed)
         again = broker.pop("big", batch=100)
         time.sleep(0.02)
-    assert again is not None and [m["transactionId"] for m in again["messages"]] == [f"t{n}" for n in range(20)]
+    assert again is not None
+    assert [m["transactionId"] for m in again["messages"]] == [f"t{n}" for n in range(20)]
     assert time.monotonic() - started < 4 + 2
     assert slowest < 0.5
     lines = [line for line in broker.log().splitlines() if "http_write_timeout" in line]
-    assert len(lines) == 1 and name in lines[0] and "big" in lines[0], lines
+    assert len(lines) == 1, lines
+    assert name in lines[0], lines
+    assert "big" in lines[0], lines
     assert len(read_to_end(greedy)) < 15_000_000
 
 

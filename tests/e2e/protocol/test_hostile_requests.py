@@ -11,6 +11,8 @@ import pytest
 import xxhash
 import zstandard
 
+from api_errors import status_and_code
+
 MIB = 1 << 20
 
 
@@ -37,8 +39,9 @@ def cpu_ticks(broker):
 def test_an_ephemeral_queue_whose_name_cannot_be_stored_is_rejected(broker):
     assert broker.post("/api/v1/ephemeral/configure", {"queue": "a" * 471}).status_code == 201
     response = broker.post("/api/v1/ephemeral/configure", {"queue": "a" * 472})
-    assert (response.status_code, response.json()["code"]) == (413, "name_too_long")
-    assert "queue" in response.text and "511" in response.text
+    assert status_and_code(response) == (413, "name_too_long")
+    assert "queue" in response.text
+    assert "511" in response.text
     assert survives_a_restart(broker)
 
 
@@ -48,7 +51,8 @@ def test_a_pop_by_namespace_cannot_combine_a_long_group_with_a_long_queue(broker
     broker.post("/api/v1/configure", {"queue": queue, "namespace": "n"})
     response = broker.get("/api/v1/pop", namespace="n", consumerGroup="g" * group_bytes, wait="false")
     broker.push([{"queue": queue, "payload": 1}])
-    assert response.status_code == 413 and "consumerGroup" in response.text
+    assert response.status_code == 413
+    assert "consumerGroup" in response.text
     assert survives_a_restart(broker)
 
 
@@ -82,13 +86,15 @@ def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route)
 )
 def test_every_list_is_bounded(broker, route, field):
     response = broker.post(route, {field: [{"queue": "q", "payload": 1}] * 100_001})
-    assert response.status_code == 413 and f"body.{field} has more than 100000" in response.text
+    assert response.status_code == 413
+    assert f"body.{field} has more than 100000" in response.text
 
 
 def test_fields_are_bounded_and_payloads_are_exempt(broker):
     fields = dict.fromkeys(map(str, range(100_001)), 1)
     response = broker.post("/api/v1/configure", {"queue": "q", "options": fields})
-    assert response.status_code == 413 and "body.options has more than 256 fields" in response.text
+    assert response.status_code == 413
+    assert "body.options has more than 256 fields" in response.text
     items = [{"queue": "q", "payload": payload} for payload in (fields, list(fields))]
     assert broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]}).json()["success"]
 
@@ -98,7 +104,8 @@ def test_a_position_cannot_be_requested_over_and_over(broker):
         "/api/v1/consumer-groups/positions",
         {"consumerGroup": "g", "entries": [{"queue": "q", "partition": "p"}] * 1026},
     )
-    assert response.status_code == 400 and "1024 duplicates" in response.text
+    assert response.status_code == 400
+    assert "1024 duplicates" in response.text
 
 
 @pytest.mark.full
@@ -118,7 +125,8 @@ def test_a_small_body_that_expands_is_not_decoded_on_a_server_thread(broker):
 
 def test_a_push_to_too_many_queues_is_rejected(broker):
     response = broker.post("/api/v1/push", {"items": [{"queue": str(n), "payload": 1} for n in range(4097)]})
-    assert response.status_code == 400 and "queues and the limit is 4096" in response.text
+    assert response.status_code == 400
+    assert "queues and the limit is 4096" in response.text
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 
@@ -133,7 +141,9 @@ def test_a_wide_push_is_sliced_and_a_wide_transaction_is_rejected(broker, field,
 
 def test_a_label_is_bounded(broker):
     response = broker.post("/api/v1/configure", {"queue": "q", "task": "t" * 513})
-    assert response.status_code == 400 and "task" in response.text and "512" in response.text
+    assert response.status_code == 400
+    assert "task" in response.text
+    assert "512" in response.text
 
 
 def test_announced_bodies_do_not_block_other_pushes(make_broker):

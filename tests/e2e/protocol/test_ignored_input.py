@@ -41,7 +41,8 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
                 or path in ("/api/v1/transaction", "/streams/v1/cycle")
                 or (method == "delete" and not path.startswith(("/api/v1/kv/", "/iceberg/")))
             ):
-                assert response.status_code == 400 and "typo" in response.json()["error"], (method, path)
+                assert response.status_code == 400, (method, path)
+                assert "typo" in response.json()["error"], (method, path)
                 continue
             # configure has `warnings` or rejects. The catalog discards a scan report and rejects a write, whatever fields Iceberg gives them.
             body_is_exempt = path.endswith("/configure") or (method == "post" and path.startswith("/iceberg/"))
@@ -68,7 +69,8 @@ def test_nested_fields_and_unusable_values_are_named_and_payloads_are_not(broker
         ("lease/x/extend", {}, None),
     ]:
         response = broker.post("/api/v1/" + path, body)
-        assert response.ok and ignored(response) == names, (path, response.text)
+        assert response.ok, (path, response.text)
+        assert ignored(response) == names, (path, response.text)
     for target, names in [
         ("pop/queue/q?batch=1&batch=2", "query.batch"),
         ("pop?task=t&wait=true", "query.wait"),
@@ -78,7 +80,8 @@ def test_nested_fields_and_unusable_values_are_named_and_payloads_are_not(broker
         ("dlq?a%0D%0Ab=1", "query.a%0D%0Ab"),
     ]:
         response = broker.get("/api/v1/" + target)
-        assert response.ok and ignored(response) == names, target
+        assert response.ok, target
+        assert ignored(response) == names, target
 
 
 def test_a_warning_is_logged_once(broker):
@@ -94,18 +97,21 @@ def test_headers_without_effect_are_named_or_rejected(broker):
             ignored(broker.session.post(url, json={"items": []}, headers={name: "value"})) == "header." + name.lower()
         )
     response = broker.session.post(url, data=gzip.compress(b'{"items":[]}'), headers={"Content-Encoding": "gzip"})
-    assert response.status_code == 415 and "Content-Encoding" in response.text
+    assert response.status_code == 415
+    assert "Content-Encoding" in response.text
 
 
 def test_a_mistyped_value_neither_registers_nor_deletes_a_group(broker):
     broker.push([ITEM])
     response = broker.get("/api/v1/pop/queue/q", consumerGroup="g", subscriptionMode="nwe")
-    assert response.status_code == 400 and "subscriptionMode" in response.text
+    assert response.status_code == 400
+    assert "subscriptionMode" in response.text
     position = {"queue": "q", "consumerGroup": "g", "offset": 0, "subscriptionMode": "nwe"}
     assert "subscriptionMode" in broker.post("/api/v1/transaction", {"positions": [position]}).json()["error"]
     assert broker.pop("q", consumerGroup="g", subscriptionMode="new") is None
     response = broker.session.delete(broker.url("/api/v1/consumer-groups/g?deleteMetadata=no"))
-    assert response.status_code == 400 and "deleteMetadata" in response.text
+    assert response.status_code == 400
+    assert "deleteMetadata" in response.text
     assert broker.pop("q", consumerGroup="g", subscriptionMode="all") is None
 
 
@@ -115,7 +121,8 @@ def test_a_failed_cycle_waits_for_retry_delay_and_dlq_is_rejected(broker):
     push_numbered(broker, "in", 1)
     partition, lease, _ = streams.take(broker)
     response = streams.cycle(broker, query, partition, ack=streams.ack_leg(lease, 1, "dlq"))
-    assert response.status_code == 400 and "dlq" in response.json()["error"]
+    assert response.status_code == 400
+    assert "dlq" in response.json()["error"]
     streams.committed(broker, query, partition, ack=streams.ack_leg(lease, 1, "retry"))
     _, lease, _ = streams.take(broker)
     streams.committed(broker, query, partition, ack=streams.ack_leg(lease, 1, "failed"))

@@ -20,6 +20,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from api_errors import status_and_code
 from node_load import LIMIT_MIB, REQUEST_MIB_MAX, lift_rate_limits, small_node
 from openapi_values import Schemas, operations_of
 from queue_ops import configure
@@ -361,10 +362,11 @@ def test_the_largest_push_that_is_accepted_stays_within_the_limit(work, variant)
                     "/api/v1/transaction" if variant == "transaction" else "/api/v1/push", body(total)
                 )
             print(f"{total / MIB} MiB: {response.status_code}, +{load.peak_mib - load.start_mib:.0f} MiB")
-            assert load.peak_mib - load.start_mib <= REQUEST_MIB_MAX and not load.failures
+            assert load.peak_mib - load.start_mib <= REQUEST_MIB_MAX
+            assert not load.failures
             if response.ok:
                 break
-            assert (response.status_code, response.json()["code"]) == (413, "body_too_large")
+            assert status_and_code(response) == (413, "body_too_large")
             assert f"the limit is {REQUEST_MIB_MAX * MIB}; split the request" in response.text
             assert tenant.get("/api/v1/resources/queues/q").json()["totals"]["total"] == 1
         assert 3 * MIB <= total < 9 * MIB
@@ -451,4 +453,5 @@ def test_tenants_that_read_no_responses_fail_no_push_of_another(work, kind):
                 node.bystander.push([{"queue": "probe", "payload": "x" * 200_000}])
             for one in sent:
                 one.result()
-        assert load.peak_mib < LIMIT_MIB / 2 and not load.failures
+        assert load.peak_mib < LIMIT_MIB / 2
+        assert not load.failures

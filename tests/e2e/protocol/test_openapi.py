@@ -101,9 +101,11 @@ def test_every_response_matches_the_document(api_schema):
 
 def test_the_document_is_served_and_is_openapi(server):
     response = requests.get(server.url("/openapi.json"), timeout=60)
-    assert response.status_code == 200 and response.headers["Content-Type"] == "application/json"
+    assert response.status_code == 200
+    assert response.headers["Content-Type"] == "application/json"
     document = response.json()
-    assert document["openapi"] == "3.1.0" and document["info"]["title"] == "Queen"
+    assert document["openapi"] == "3.1.0"
+    assert document["info"]["title"] == "Queen"
     assert document["paths"]["/api/v1/push"]["post"]["x-queen-access"] == "write-only"
 
 
@@ -113,7 +115,8 @@ def test_the_main_operations_have_examples_and_every_example_matches_its_schema(
     document = requests.get(server.url("/openapi.json"), timeout=10).json()
     with_example = set()
     for operation in (operation for methods in document["paths"].values() for operation in methods.values()):
-        assert operation["description"] and operation["description"] != operation["summary"], operation["operationId"]
+        assert operation["description"], operation["operationId"]
+        assert operation["description"] != operation["summary"], operation["operationId"]
         for part in (operation.get("requestBody", {}), *operation["responses"].values()):
             media = part.get("content", {}).get("application/json", {})
             if "example" in media:
@@ -125,5 +128,6 @@ def test_the_main_operations_have_examples_and_every_example_matches_its_schema(
 def test_the_broker_still_serves_after_the_generated_requests(server):
     """Runs last in this file."""
     response = requests.post(server.url("/api/v1/push"), json={"items": [{"queue": "after", "payload": 1}]}, timeout=60)
-    assert response.status_code == 201 and response.json()[0]["status"] == "queued"
+    assert response.status_code == 201
+    assert response.json()[0]["status"] == "queued"
     assert requests.get(server.url("/health"), timeout=60).status_code == 200

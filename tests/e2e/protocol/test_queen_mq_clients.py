@@ -53,7 +53,8 @@ def test_a_w3c_trace_id_comes_back_as_the_uuid_of_its_bytes(broker):
 
 
 def assert_refused(response, feature: str) -> None:
-    assert response.status_code == 400 and f"does not support {feature}" in response.json()["error"], response.text
+    assert response.status_code == 400, response.text
+    assert f"does not support {feature}" in response.json()["error"], response.text
 
 
 def test_a_filtered_group_is_refused_and_takes_nothing(broker):

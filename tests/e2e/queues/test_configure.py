@@ -3,6 +3,7 @@
 import pytest
 import requests
 
+from api_errors import status_and_code
 from queue_ops import item
 
 INTEGERS = {
@@ -58,7 +59,8 @@ def test_defaults_by_configure_and_by_push(broker):
     broker.push([item("ns.task.more")])
     made = row(broker, "ns.task.more")
     assert made["options"] == {**INTEGERS, **BOOLEANS, **OTHERS, "leaseTime": 60}
-    assert (made["namespace"], made["task"]) == ("ns", "task")
+    assert made["namespace"] == "ns"
+    assert made["task"] == "task"
     # A later configure call keeps the existing values.
     assert post_configuration(broker, "ns.task.more", options={"retryLimit": 1})["options"]["leaseTime"] == 60
 
@@ -73,10 +75,11 @@ def test_every_integer_is_kept_restored_and_checked(broker, name):
     for wrong in (1.5, "7", True, [7], {}, 2**31, -(2**31) - 1):
         beside = {"encryptionEnabled": True}
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {**beside, name: wrong}})
-        assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()[
-            "error"
-        ], wrong
-    assert row(broker)["options"][name] == value and row(broker)["options"]["encryptionEnabled"] is False
+        assert status_and_code(response) == (400, "bad_request"), wrong
+        assert name in response.json()["error"], wrong
+    stored = row(broker)
+    assert stored["options"][name] == value
+    assert stored["options"]["encryptionEnabled"] is False
     assert post_configuration(broker, options={name: None})["options"][name] == INTEGERS[name]
 
 
@@ -86,9 +89,8 @@ def test_every_boolean_is_kept_restored_and_checked(broker, name):
     assert post_configuration(broker, options={name: other})["options"][name] is other
     for wrong in (0, 1, "true", []):
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {name: wrong}})
-        assert (response.status_code, response.json()["code"]) == (400, "bad_request") and name in response.json()[
-            "error"
-        ]
+        assert status_and_code(response) == (400, "bad_request")
+        assert name in response.json()["error"]
     assert row(broker)["options"][name] is other
     assert post_configuration(broker, options={name: None})["options"][name] is BOOLEANS[name]
 
@@ -98,10 +100,14 @@ def test_string_options(broker):
     first = post_configuration(
         broker, namespace="top", task="t", options={"namespace": "inside", "retentionSinkHold": "A-z_0.9"}
     )
-    assert (first["namespace"], first["task"], first["options"]["retentionSinkHold"]) == ("inside", "t", "A-z_0.9")
+    assert first["namespace"] == "inside"
+    assert first["task"] == "t"
+    assert first["options"]["retentionSinkHold"] == "A-z_0.9"
     assert post_configuration(broker, namespace="", task=None)["namespace"] == "inside"
     again = post_configuration(broker, options={"namespace": None, "retentionSinkHold": None})
-    assert (again["namespace"], again["task"], again["options"]["retentionSinkHold"]) == ("", "t", "")
+    assert again["namespace"] == ""
+    assert again["task"] == "t"
+    assert again["options"]["retentionSinkHold"] == ""
     for wrong in (
         {"namespace": 7},
         {"options": {"task": 7}},
@@ -111,7 +117,7 @@ def test_string_options(broker):
         {"options": [1]},
     ):
         response = broker.post("/api/v1/configure", {"queue": "q", **wrong})
-        assert (response.status_code, response.json()["code"]) == (400, "bad_request"), wrong
+        assert status_and_code(response) == (400, "bad_request"), wrong
 
 
 def test_unknown_names_are_ignored(broker):
@@ -139,7 +145,8 @@ def test_unknown_names_are_ignored(broker):
 )
 def test_invalid_bodies_are_rejected(broker, body, status, code):
     response = broker.post("/api/v1/configure", body)
-    assert (response.status_code, response.json()["code"]) == (status, code)
+    assert response.status_code == status
+    assert response.json()["code"] == code
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 
@@ -151,8 +158,10 @@ def test_configure_is_idempotent(broker):
         assert post_configuration(broker, **body)["queueId"] == first["queueId"]
     broker.kill9()
     broker.start()
-    assert post_configuration(broker)["queueId"] == first["queueId"] and row(broker)["createdAt"] == created
-    assert row(broker)["partitions"] == []
+    assert post_configuration(broker)["queueId"] == first["queueId"]
+    stored = row(broker)
+    assert stored["createdAt"] == created
+    assert stored["partitions"] == []
 
 
 def test_changes_apply_to_existing_messages_but_not_active_leases(broker, clock):
@@ -170,7 +179,8 @@ def test_numbers_below_the_minimum_are_clamped(broker, clock):
     options = post_configuration(
         broker, options={"leaseTime": -5, "retryLimit": -1, "dedupWindowSeconds": -1, "minPopWaitTime": -1}
     )["options"]
-    assert (options["dedupWindowSeconds"], options["minPopWaitTime"]) == (0, 0)
+    assert options["dedupWindowSeconds"] == 0
+    assert options["minPopWaitTime"] == 0
     assert [broker.push([item(transactionId="t")])[0]["status"] for _ in range(2)] == ["queued", "queued"]
     broker.pop("q", batch=1)
     assert broker.pop("q") is None
@@ -186,7 +196,8 @@ def test_dead_letters_are_off_only_when_both_switches_are(broker):
         post_configuration(broker, queue, options={"retryLimit": 0, "deadLetterQueue": one, "dlqAfterMaxRetries": two})
         broker.push([item(queue)])
         broker.ack_all(broker.pop(queue), status="failed")
-        assert row(broker, queue)["totals"]["deadLetter"] == kept and broker.pop(queue) is None
+        assert row(broker, queue)["totals"]["deadLetter"] == kept
+        assert broker.pop(queue) is None
 
 
 def test_a_deleted_queue_has_no_options_left(broker):
@@ -197,10 +208,13 @@ def test_a_deleted_queue_has_no_options_left(broker):
     requests.delete(broker.url("/api/v1/resources/queues/q"), timeout=30)
     assert broker.get("/api/v1/resources/queues/q").status_code == 404
     again = post_configuration(broker)
-    assert again["queueId"] != first["queueId"] and again["options"]["leaseTime"] == 300
+    assert again["queueId"] != first["queueId"]
+    assert again["options"]["leaseTime"] == 300
     broker.push([item()])
     new = row(broker)
-    assert new["partitions"][0]["id"] != old and new["totals"]["total"] == 1 and new["retainedBytes"] < 1000
+    assert new["partitions"][0]["id"] != old
+    assert new["totals"]["total"] == 1
+    assert new["retainedBytes"] < 1000
 
 
 def test_a_rate_limit_is_kept_replaced_as_a_whole_and_turned_off(broker):
@@ -209,10 +223,12 @@ def test_a_rate_limit_is_kept_replaced_as_a_whole_and_turned_off(broker):
         broker,
         options={"rateLimit": limit, "partitionRateLimit": {"messages": 1, "seconds": 60}, "onExhausted": "hold"},
     )["options"]
-    assert (options["rateLimit"], options["partitionRateLimit"]) == (limit, {"messages": 1, "seconds": 60, "burst": 1})
+    assert options["rateLimit"] == limit
+    assert options["partitionRateLimit"] == {"messages": 1, "seconds": 60, "burst": 1}
     broker.kill9()
     broker.start()
-    assert row(broker)["options"] == options and options["onExhausted"] == "hold"
+    assert row(broker)["options"] == options
+    assert options["onExhausted"] == "hold"
     assert (
         post_configuration(broker, options={"rateLimit": {"messages": 5, "seconds": 1}})["options"]["rateLimit"][
             "burst"
@@ -241,7 +257,8 @@ def test_a_limit_out_of_range_is_refused_with_its_field_and_range(broker):
         ),
     ]:
         response = broker.post("/api/v1/configure", {"queue": "q", "options": options})
-        assert (response.status_code, response.json()["error"]) == (400, error)
+        assert response.status_code == 400
+        assert response.json()["error"] == error
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 

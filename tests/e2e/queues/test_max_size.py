@@ -3,6 +3,7 @@
 import asyncio
 import base64
 
+from api_errors import status_and_code
 from published_client import with_client
 from queue_ops import configure, ids_of, push_id_objects
 from test_retention import QUICK, fetch_entry
@@ -16,14 +17,17 @@ def try_push(broker, *ids):
 
 
 def assert_full(response) -> None:
-    assert (response.status_code, response.json()["code"], response.headers["Retry-After"]) == (429, "queue_full", "1")
+    assert response.status_code == 429
+    assert response.json()["code"] == "queue_full"
+    assert response.headers["Retry-After"] == "1"
 
 
 def test_a_full_queue_takes_only_duplicates_until_its_slowest_group_acknowledges(make_broker):
     broker = make_broker().start()
     configure(broker, "q", maxSize=3)
     too_many = try_push(broker, *"abcd")
-    assert (too_many.status_code, too_many.json()["code"]) == (400, "too_large") and "maxSize is 3" in too_many.text
+    assert status_and_code(too_many) == (400, "too_large")
+    assert "maxSize is 3" in too_many.text
     push_id_objects(broker, "q", *"abc")
     leased = broker.pop("q", consumerGroup="slow", subscriptionMode="all", batch=2)
     broker.ack_all(broker.pop("q", consumerGroup="fast", subscriptionMode="all", batch=3), "fast")

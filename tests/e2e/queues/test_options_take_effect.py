@@ -4,6 +4,7 @@ import time
 
 import pytest
 
+from api_errors import status_and_code
 from queue_ops import configure, ids_of, push_id_objects
 from waiting import wait_until
 
@@ -23,7 +24,8 @@ def test_an_unknown_ack_status_is_rejected_on_every_route_and_changes_nothing(br
         "/streams/v1/cycle": {"query_id": ack["leaseId"], "partition_id": ack["partitionId"], "ack": ack},
     }.items():
         response = broker.post(path, body)
-        assert response.status_code == 400 and "status 'failure'" in response.text, path
+        assert response.status_code == 400, path
+        assert "status 'failure'" in response.text, path
     broker.ack_all(popped, status="retry")
     assert ids_of(broker.pop("q")) == ["a"]
 
@@ -62,7 +64,8 @@ def test_max_deliveries_dead_letters_the_message_that_kills_its_worker_and_no_ot
         if "poison" not in expected:
             assert broker.ack_all(popped)[0]["success"]
     [dead_letter] = broker.get("/api/v1/dlq", queue="q").json()["messages"]
-    assert dead_letter["data"] == {"id": "poison"} and "maxDeliveries" in dead_letter["errorMessage"]
+    assert dead_letter["data"] == {"id": "poison"}
+    assert "maxDeliveries" in dead_letter["errorMessage"]
     assert broker.pop("q") is None
 
 
@@ -95,25 +98,28 @@ def test_a_position_at_offset_zero_reads_back(broker, metadata):
     [read] = broker.post(
         "/api/v1/consumer-groups/positions", {"consumerGroup": "g", "entries": [{"queue": "q"}]}
     ).json()["entries"]
-    assert (read["offset"], read.get("metadata")) == (0, metadata)
+    assert read["offset"] == 0
+    assert read.get("metadata") == metadata
 
 
 def test_conflation_without_a_group_has_an_error_code(broker):
     response = broker.get("/api/v1/pop/queue/q", conflation="true")
-    assert (response.status_code, response.json().get("code")) == (400, "bad_request")
+    assert status_and_code(response) == (400, "bad_request")
 
 
 def test_an_unreadable_subscription_time_does_not_register_the_group_at_the_end(broker):
     push_id_objects(broker, "q", "a", partition=None)
     response = broker.get("/api/v1/pop/queue/q", consumerGroup="g", subscriptionFrom="1 Jan 2020")
-    assert response.status_code == 400 and "subscriptionFrom" in response.text
+    assert response.status_code == 400
+    assert "subscriptionFrom" in response.text
     assert ids_of(broker.pop("q", consumerGroup="g", subscriptionFrom="2020-01-01T00:00:00Z")) == ["a"]
 
 
 def test_configure_names_the_fields_that_have_no_effect(broker):
     assert "warnings" not in configure(broker, "q", leaseTime=5, priority=1, maxSize=1)
     ttl, wait = configure(broker, "q", ttl=60, minPopWaitTime=5)["warnings"]
-    assert "use retentionSeconds" in ttl and "use windowBuffer" in wait
+    assert "use retentionSeconds" in ttl
+    assert "use windowBuffer" in wait
     response = broker.post(
         "/api/v1/configure", {"queue": "q", "retryLimit": 1, "options": {"leaseTme": 5, "ttl": 60}}
     ).json()
@@ -130,6 +136,8 @@ def test_a_boot_error_names_the_damaged_table_and_a_remedy_that_works(broker):
     data[page : page + 4096] = bytes(4096)
     path.write_bytes(data)
     assert broker.spawn().wait_exit() == 1
-    assert "in table kv" in broker.log() and "store/data.mdb, move that file away" in broker.log()
+    log = broker.log()
+    assert "in table kv" in log
+    assert "store/data.mdb, move that file away" in log
     path.unlink()
     assert broker.start().get("/api/v1/kv/n/k").json()["value"] == "needle"

@@ -4,6 +4,7 @@ import time
 
 import requests
 
+from api_errors import status_and_code
 from queue_ops import push_ids, queue_names
 
 
@@ -32,7 +33,8 @@ def test_delete_removes_everything_and_frees_the_name(broker):
     dead = {"transactionId": "a", "partitionId": got[0]["partitionId"], "status": "dlq", "leaseId": got[0]["leaseId"]}
     assert broker.post("/api/v1/ack", dead).status_code == 200
     response = delete(broker, "q")
-    assert (response.status_code, response.text) == (200, '{"deleted":true,"existed":true,"queue":"q"}')
+    assert response.status_code == 200
+    assert response.text == '{"deleted":true,"existed":true,"queue":"q"}'
     assert "q" not in queue_names(broker)
     old = {
         "transactionId": "b",
@@ -50,7 +52,8 @@ def test_delete_removes_everything_and_frees_the_name(broker):
     assert [m["transactionId"] for m in fresh] == ["a", "b"]
     assert fresh[0]["partitionId"] != got[0]["partitionId"]
     row = next(r for r in broker.get("/api/v1/resources/queues").json()["queues"] if r["name"] == "q")
-    assert (row["messages"]["total"], row["messages"]["deadLetter"]) == (2, 0)
+    assert row["messages"]["total"] == 2
+    assert row["messages"]["deadLetter"] == 0
 
 
 def test_the_name_is_percent_decoded_and_bounded(broker):
@@ -58,7 +61,7 @@ def test_the_name_is_percent_decoded_and_bounded(broker):
     assert delete(broker, "a%2Fb%20c").json() == {"deleted": True, "existed": True, "queue": "a/b c"}
     assert "a/b c" not in queue_names(broker)
     long = delete(broker, "q" * 412)
-    assert (long.status_code, long.json()["code"]) == (413, "name_too_long")
+    assert status_and_code(long) == (413, "name_too_long")
     assert delete(broker, "q" * 411).status_code == 200
 
 

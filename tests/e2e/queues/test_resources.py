@@ -54,7 +54,10 @@ def test_queue_detail(broker):
         "totals",
         "retainedBytes",
     ]
-    assert (body["name"], body["namespace"], body["task"], body["options"]["leaseTime"]) == ("q", "acme", "read", 30)
+    assert body["name"] == "q"
+    assert body["namespace"] == "acme"
+    assert body["task"] == "read"
+    assert body["options"]["leaseTime"] == 30
     assert body["id"] == read(broker, "queues")["queues"][0]["id"]
     rows = body["partitions"]
     assert [row["name"] for row in rows] == ["unit-1", "unit-10", "unit-9"]
@@ -75,7 +78,8 @@ def test_queue_detail(broker):
         == rows[2]["stats"]
         == {"total": 4, "pending": 2, "processing": 1, "completed": 2, "failed": None, "deadLetter": 0}
     )
-    assert rows[2]["cursor"] == {"totalConsumed": 2, "batchesConsumed": 0} and rows[0]["cursor"]["totalConsumed"] == 0
+    assert rows[2]["cursor"] == {"totalConsumed": 2, "batchesConsumed": 0}
+    assert rows[0]["cursor"]["totalConsumed"] == 0
     assert rows[2]["oldestMessage"] == rows[2]["newestMessage"] == rows[2]["lastActivity"]
     assert body["totals"] == {
         "total": 12,
@@ -105,7 +109,10 @@ def test_depth(broker):
         "effectiveReady",
         "partitions",
     ]
-    assert (body["queue"], body["group"], body["pending"], body["partitionsPending"]) == ("q", None, 4, 2)
+    assert body["queue"] == "q"
+    assert body["group"] is None
+    assert body["pending"] == 4
+    assert body["partitionsPending"] == 2
     broker.ack_all(broker.pop("q", "a", batch=2, consumerGroup="g", subscriptionMode="all"), group="g")
     broker.pop("q", "a", batch=5, consumerGroup="g")
     body = read(broker, "queues/q/depth", group="g")
@@ -113,8 +120,12 @@ def test_depth(broker):
         {"partition": "a", "pending": 1, "processing": 1, "ready": 0},
         {"partition": "b", "pending": 1, "processing": 0, "ready": 1},
     ]
-    assert (body["group"], body["partitionsPending"], body["partitionsReady"]) == ("g", 2, 1)
-    assert (body["conflation"], body["effectivePending"], body["effectiveReady"]) == (False, 2, 1)
+    assert body["group"] == "g"
+    assert body["partitionsPending"] == 2
+    assert body["partitionsReady"] == 1
+    assert body["conflation"] is False
+    assert body["effectivePending"] == 2
+    assert body["effectiveReady"] == 1
     assert depth_counts(broker, group="nobody") == (4, 0, 4)
 
 
@@ -123,10 +134,16 @@ def test_depth_of_a_conflating_group_counts_partitions(broker):
     for partition in "ab":
         broker.push([item(partition=partition, payload=n) for n in range(5)])
     body = read(broker, "queues/q/depth", group="last")
-    assert (body["pending"], body["conflation"], body["effectivePending"], body["effectiveReady"]) == (10, True, 2, 2)
+    assert body["pending"] == 10
+    assert body["conflation"] is True
+    assert body["effectivePending"] == 2
+    assert body["effectiveReady"] == 2
     broker.pop("q", consumerGroup="last", conflation="true", batch=1)
     body = read(broker, "queues/q/depth", group="last")
-    assert (body["pending"], body["processing"], body["effectivePending"], body["effectiveReady"]) == (10, 5, 2, 1)
+    assert body["pending"] == 10
+    assert body["processing"] == 5
+    assert body["effectivePending"] == 2
+    assert body["effectiveReady"] == 1
 
 
 def test_sizes_and_their_cap(make_broker):
@@ -136,18 +153,17 @@ def test_sizes_and_their_cap(make_broker):
         broker.push([item(partition=partition, payload="x" * size)])
     text = broker.get("/api/v1/resources/queues/q/sizes").text
     sizes = json.loads(text)
-    assert list(sizes) == ["queue", "partitions"] and list(sizes["partitions"]) == ["z", "a"]
+    assert list(sizes) == ["queue", "partitions"]
+    assert list(sizes["partitions"]) == ["z", "a"]
     assert sizes["partitions"]["z"] > 10_000 > sizes["partitions"]["a"] > 0
     broker.push([item(partition="m")])
-    assert (
-        list(read(broker, "queues/q/sizes")["partitions"]) == ["z", "a"]
-        and read(broker, "queues/q/sizes")["truncated"] is True
-    )
+    assert list(read(broker, "queues/q/sizes")["partitions"]) == ["z", "a"]
+    assert read(broker, "queues/q/sizes")["truncated"] is True
     detail = read(broker, "queues/q")
-    assert [row["name"] for row in detail["partitions"]] == ["a", "z"] and detail["partitionsTruncated"] is True
-    assert detail["totals"]["total"] == 3 and detail["retainedBytes"] > sum(
-        row["retainedBytes"] for row in detail["partitions"]
-    )
+    assert [row["name"] for row in detail["partitions"]] == ["a", "z"]
+    assert detail["partitionsTruncated"] is True
+    assert detail["totals"]["total"] == 3
+    assert detail["retainedBytes"] > sum(row["retainedBytes"] for row in detail["partitions"])
     assert read(broker, "partitions", queue="q")["truncated"] is True
 
 
@@ -162,12 +178,11 @@ def test_partitions(broker, clock):
         ("q", "few", 1, 0),
         ("r", "none", 0, 0),
     ]
-    assert rows[0]["lagSeconds"] >= 1 and rows[2]["lagSeconds"] is None
+    assert rows[0]["lagSeconds"] >= 1
+    assert rows[2]["lagSeconds"] is None
     assert rows[0]["id"] == read(broker, "queues/r")["partitions"][0]["id"]
-    assert (
-        len(read(broker, "partitions", limit=1)["partitions"]) == 1
-        and len(read(broker, "partitions", limit=-4)["partitions"]) == 1
-    )
+    assert len(read(broker, "partitions", limit=1)["partitions"]) == 1
+    assert len(read(broker, "partitions", limit=-4)["partitions"]) == 1
     assert [row["partition"] for row in read(broker, "partitions", queue="q", limit=99999)["partitions"]] == ["few"]
 
 
@@ -188,12 +203,14 @@ def test_namespaces_tasks_and_overview(broker, clock):
     clock.advance(1.1)
     body = read(broker, "overview")
     assert list(body) == ["queues", "partitions", "namespaces", "tasks", "messages", "lag", "timestamp", "statsAge"]
-    assert (body["queues"], body["partitions"], body["namespaces"], body["tasks"], body["statsAge"]) == (3, 3, 1, 2, 0)
+    assert body["queues"] == 3
+    assert body["partitions"] == 3
+    assert body["namespaces"] == 1
+    assert body["tasks"] == 2
+    assert body["statsAge"] == 0
     assert body["messages"] == {"total": 3, "pending": 2, "processing": 0, "completed": 1, "failed": 0, "deadLetter": 0}
-    assert (
-        body["lag"]["offset"] == {"avg": 1, "median": 0, "min": 0, "max": 1}
-        and body["lag"]["time"]["max"] >= body["lag"]["time"]["avg"] >= 1
-    )
+    assert body["lag"]["offset"] == {"avg": 1, "median": 0, "min": 0, "max": 1}
+    assert body["lag"]["time"]["max"] >= body["lag"]["time"]["avg"] >= 1
 
 
 # ---- not found, names, tenants, parameters ----
@@ -213,7 +230,8 @@ def test_namespaces_tasks_and_overview(broker, clock):
 def test_an_unknown_queue_is_404(broker, path):
     broker.push([item()])
     response = broker.get(f"/api/v1/resources/{path}")
-    assert (response.status_code, response.json()) == (404, {"error": "Queue not found"})
+    assert response.status_code == 404
+    assert response.json() == {"error": "Queue not found"}
 
 
 def test_names_in_paths_are_decoded(broker):
@@ -233,7 +251,8 @@ def test_parameters_that_do_not_parse(broker, path):
     """Returns 400 as plain text."""
     broker.push([item()])
     response = broker.get(f"/api/v1/resources/{path}")
-    assert (response.status_code, response.headers["Content-Type"].split(";")[0]) == (400, "text/plain")
+    assert response.status_code == 400
+    assert response.headers["Content-Type"].split(";")[0] == "text/plain"
 
 
 def test_tenants_are_isolated(make_broker):
@@ -246,15 +265,12 @@ def test_tenants_are_isolated(make_broker):
 
     for path in ("queues/acme.read", "queues/acme.read/depth", "queues/acme.read/sizes", "partitions?queue=acme.read"):
         assert get_as_other_tenant(path).status_code == 404
-    assert (
-        get_as_other_tenant("queues").json()["queues"],
-        get_as_other_tenant("partitions").json()["partitions"],
-        get_as_other_tenant("namespaces").json()["namespaces"],
-    ) == ([], [], [])
-    assert (
-        get_as_other_tenant("overview").json()["queues"],
-        get_as_other_tenant("overview").json()["messages"]["total"],
-    ) == (0, 0)
+    assert get_as_other_tenant("queues").json()["queues"] == []
+    assert get_as_other_tenant("partitions").json()["partitions"] == []
+    assert get_as_other_tenant("namespaces").json()["namespaces"] == []
+    overview = get_as_other_tenant("overview").json()
+    assert overview["queues"] == 0
+    assert overview["messages"]["total"] == 0
     assert read(broker, "overview")["queues"] == 1
 
 
@@ -280,17 +296,20 @@ def test_all_counts_are_zero_when_everything_is_acked(broker, clock):
     broker.push([item(partition=p, payload=n) for p in "ab" for n in range(3)])
     group = {"consumerGroup": "g", "subscriptionMode": "all", "partitions": 2, "batch": 100}
     broker.pop("q", leaseSeconds=1, **group)
-    assert depth_counts(broker, group="g") == (6, 6, 0) and not nothing_left(broker, "g")
+    assert depth_counts(broker, group="g") == (6, 6, 0)
+    assert not nothing_left(broker, "g")
     clock.advance(1.2)
     assert depth_counts(broker, group="g") == (6, 0, 6)
     broker.ack_all(broker.pop("q", **group), group="g", status="failed")
     broker.ack_all(broker.pop("q", **{**group, "batch": 1}), group="g", status="dlq")
     while (popped := broker.pop("q", **group)) is not None:
         broker.ack_all(popped, group="g")
-    assert nothing_left(broker, "g") and totals(broker)["deadLetter"] == 1
+    assert nothing_left(broker, "g")
+    assert totals(broker)["deadLetter"] == 1
     broker.kill9()
     broker.start()
-    assert nothing_left(broker, "g") and totals(broker) == {
+    assert nothing_left(broker, "g")
+    assert totals(broker) == {
         "total": 6,
         "pending": 0,
         "processing": 0,
@@ -300,10 +319,8 @@ def test_all_counts_are_zero_when_everything_is_acked(broker, clock):
     }
     requests.delete(broker.url("/api/v1/resources/queues/q"), timeout=30)
     body = read(broker, "overview")
-    assert (
-        body["messages"] == {"total": 0, "pending": 0, "processing": 0, "completed": 0, "failed": 0, "deadLetter": 0}
-        and body["partitions"] == 0
-    )
+    assert body["messages"] == {"total": 0, "pending": 0, "processing": 0, "completed": 0, "failed": 0, "deadLetter": 0}
+    assert body["partitions"] == 0
 
 
 def test_a_position_beyond_the_end_leaves_nothing(broker, clock):
@@ -329,7 +346,8 @@ def test_retention_leaves_a_depth_of_zero(make_broker):
     wait_until(lambda: depth_counts(broker) == (0, 0, 0), explain=lambda: read(broker, "queues/q"))
     detail = read(broker, "queues/q")
     assert detail["totals"]["total"] == detail["retainedBytes"] == 0
-    assert detail["partitions"][0]["oldestMessage"] is None and detail["partitions"][0]["newestMessage"] is None
+    assert detail["partitions"][0]["oldestMessage"] is None
+    assert detail["partitions"][0]["newestMessage"] is None
 
 
 def test_depth_sees_every_acknowledged_write(broker):
@@ -349,7 +367,8 @@ def test_stats_of_many_partitions_do_not_delay_pushes(broker):
         broker.push([item(partition=f"p{n}") for n in range(start, start + 2_000)])
     began = time.monotonic()
     assert read(broker, "queues/q")["totals"]["total"] == 20_000
-    assert depth_counts(broker) == (20_000, 0, 20_000) and len(read(broker, "partitions")["partitions"]) == 610
+    assert depth_counts(broker) == (20_000, 0, 20_000)
+    assert len(read(broker, "partitions")["partitions"]) == 610
     assert time.monotonic() - began < 20
 
 
@@ -371,6 +390,8 @@ def test_the_client_reads_every_resource(broker):
             broker.push([item("plain", "a")])
             assert (await admin.get_queue("plain"))["totals"]["total"] == 1
             report = await admin.get_queue_depth("plain", "billing")
-            assert (report["pending"], report["effectivePending"], report["conflation"]) == (1, 1, False)
+            assert report["pending"] == 1
+            assert report["effectivePending"] == 1
+            assert report["conflation"] is False
 
     asyncio.run(asyncio.wait_for(body(), 60))

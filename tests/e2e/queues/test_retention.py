@@ -26,10 +26,12 @@ def test_retention_removes_the_payload_and_dedup_keeps_the_id(make_broker):
     push_id_objects(broker, "q", "a", "b")
     wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 2)
     entry = fetch_entry(broker)
-    assert entry["error"] == "OFFSET_OUT_OF_RANGE" and entry["records"] == []
+    assert entry["error"] == "OFFSET_OUT_OF_RANGE"
+    assert entry["records"] == []
     assert broker.pop("q", subscriptionMode="all", consumerGroup="g") is None
     again = push_id_objects(broker, "q", "a")[0]
-    assert again["status"] == "duplicate" and again["offset"] == 0
+    assert again["status"] == "duplicate"
+    assert again["offset"] == 0
     broker.terminate()
     broker.start()
     assert push_id_objects(broker, "q", "b")[0]["status"] == "duplicate"
@@ -70,7 +72,8 @@ def test_retention_reduces_the_queue_stats(make_broker):
     wait_until(lambda: fetch_entry(broker)["logStartOffset"] == 50)
     after = row(broker)
     assert after["retainedBytes"] == 0
-    assert after["messages"]["total"] == 0 and after["messages"]["pending"] == 0
+    assert after["messages"]["total"] == 0
+    assert after["messages"]["pending"] == 0
 
 
 # Rows are evicted after the one-second window, but their messages are still served.
@@ -88,7 +91,8 @@ def test_messages_with_evicted_rows_are_delivered_and_acked(make_broker):
     again = broker.post(
         "/api/v1/ack", {"transactionId": "7", "partitionId": got["partitionId"], "consumerGroup": "g"}
     ).json()
-    assert again[0]["success"] and again[0]["noop"]
+    assert again[0]["success"]
+    assert again[0]["noop"]
 
 
 def pop_and_ack(broker, group, queue="q", **query):

@@ -84,7 +84,8 @@ def test_a_dead_letter_outlives_its_message_and_is_redriven(make_broker):
 def test_a_limit_is_a_natural_number_of_64_bits(broker, name):
     for wrong in (-1, 1.5, "7", 2**63):
         response = broker.post("/api/v1/configure", {"queue": "q", "options": {name: wrong}})
-        assert response.status_code == 400 and name in response.json()["error"], wrong
+        assert response.status_code == 400, wrong
+        assert name in response.json()["error"], wrong
     configure(broker, "q", **{name: 2**63 - 1})
     push_id_objects(broker, "q", "a")
     assert row(broker)["options"][name] == 2**63 - 1

@@ -95,7 +95,8 @@ class Residents:
         self.seen.append(
             (api, [(name, value) for name, value in leaves(response) if not GENERATED_KAFKA_FIELDS.fullmatch(name)])
         )
-        assert response is not None and not error_codes(response), (api, response)
+        assert response is not None, (api, response)
+        assert not error_codes(response), (api, response)
         return response
 
     def unique(self) -> str:

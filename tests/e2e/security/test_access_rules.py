@@ -80,7 +80,8 @@ def test_a_malformed_grant_is_refused_with_its_field_and_rule_and_so_is_its_toke
         (good, "grants must be an array"),
     ]:
         response = put_rules(node, "worker", grants)
-        assert response.status_code == 400 and text in response.json()["error"], response.text
+        assert response.status_code == 400, response.text
+        assert text in response.json()["error"], response.text
         assert text in verdict(node, token(role="admin", grants=grants))
     misspelled = [{**good, "partitions": "p"}]
     assert "'partitions' in body.grants is unknown" in put_rules(node, "worker", misspelled).text
@@ -98,7 +99,8 @@ def test_the_largest_rules_are_stored(node):
     grants = [
         {**dict.fromkeys(["queue", "partition", "group"], f"{n:0255}"), "ops": ["consume"]} for n in range(255)
     ] + on("a")
-    assert set_rules(node, "worker", grants)["grants"] == grants and reachable(node) == "a"
+    assert set_rules(node, "worker", grants)["grants"] == grants
+    assert reachable(node) == "a"
 
 
 def test_removing_the_last_rule_leaves_no_access(node):
@@ -190,7 +192,8 @@ def test_rules_are_listed_in_pages_and_a_stale_version_changes_nothing(node):
 
 
 def test_an_administrator_can_neither_lock_itself_out_nor_widen_its_rules(node):
-    assert status_and_code(put_rules(node, "root", on("a"))) == (409, "conflict") and reachable(node, ROOT) == "abc"
+    assert status_and_code(put_rules(node, "root", on("a"))) == (409, "conflict")
+    assert reachable(node, ROOT) == "abc"
     set_rules(node, "*", [EDIT_RULES])
     set_rules(node, "root", on("a"))
     assert status_and_code(put_rules(node, "*", [])) == (409, "conflict")
@@ -200,7 +203,8 @@ def test_an_administrator_can_neither_lock_itself_out_nor_widen_its_rules(node):
 
 def test_rules_are_refused_without_authentication(broker):
     response = put_rules(broker, "worker", [], by=None)
-    assert response.status_code == 409 and "JWT_ENABLED" in response.text
+    assert response.status_code == 409
+    assert "JWT_ENABLED" in response.text
 
 
 def test_the_routes_of_the_node_need_a_grant_on_the_cluster(make_broker):
@@ -262,7 +266,8 @@ def test_no_grant_covers_the_namespaces_of_the_broker(node):
 
 def test_nobody_reaches_rules_as_keys(node):
     set_rules(node, "worker", on("a"))
-    assert kv_statuses(node, ROOT, "_access") == {400} and namespaces(node, ROOT) == []
+    assert kv_statuses(node, ROOT, "_access") == {400}
+    assert namespaces(node, ROOT) == []
     assert call(node, ROOT, path=f"{RULES}/worker").json()["grants"] == on("a")
 
 
@@ -293,7 +298,8 @@ def test_rules_survive_a_kill_and_a_restore(node, make_broker, work):
     queenctl("backup", work / "queen.tar", "--server", node.url(""), "--token", ROOT)
     restore(work / "queen.tar", restored := make_broker("restored", **HMAC_SETTINGS))
     for one in (node, restored.start()):
-        assert (reachable(one), reachable(one, token(role="admin", sub="former"))) == ("a", "")
+        assert reachable(one) == "a"
+        assert reachable(one, token(role="admin", sub="former")) == ""
         assert call(one, ROOT, path=RULES).json()["subjects"] == stored
 
 
@@ -330,14 +336,17 @@ def test_a_device_cannot_decide_where_a_group_starts_for_the_others(node):
             call(node, device, "POST", "/api/v1/transaction", json=position).status_code,
         ]
 
-    assert try_push_as(node, ROOT, "a").ok and statuses() == [403, 403]
-    assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=g").ok and statuses() == [200, 200]
+    assert try_push_as(node, ROOT, "a").ok
+    assert statuses() == [403, 403]
+    assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=g").ok
+    assert statuses() == [200, 200]
 
 
 def test_refusals_tell_a_writer_neither_a_group_nor_a_value(node):
     writer = token(role="read-write", grants=[{"queue": "a", "ops": ["produce"]}, {"kv": "n", "ops": ["write"]}])
     assert call(node, ROOT, "POST", "/api/v1/configure", json={"queue": "a", "options": {"maxSize": 1}}).ok
-    assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=payroll").ok and try_push_as(node, writer, "a").ok
+    assert call(node, ROOT, path="/api/v1/pop/queue/a?consumerGroup=payroll").ok
+    assert try_push_as(node, writer, "a").ok
     assert [
         (full.status_code, "payroll" in full.text)
         for full in (try_push_as(node, ROOT, "a"), try_push_as(node, writer, "a"))
@@ -393,7 +402,8 @@ def test_rules_hold_on_three_nodes_and_after_a_leader_change(work):
                 "/api/v1/ack",
                 json={name: message[name] for name in ("transactionId", "partitionId", "leaseId")},
             )
-            assert acked.ok and acked.json()[0]["success"], acked.text
+            assert acked.ok, acked.text
+            assert acked.json()[0]["success"], acked.text
 
         leader.kill9()
         wait_until(lambda: try_push_as(first, ROOT, "a").ok and try_push_as(second, ROOT, "a").ok)

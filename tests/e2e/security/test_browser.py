@@ -56,11 +56,13 @@ def test_a_link_from_another_site_opens_a_page(server):
 def test_an_allowed_origin_can_call_the_api(server):
     asks = {"Origin": APP, "Access-Control-Request-Method": "POST", "Access-Control-Request-Headers": "content-type"}
     preflight = call(server, "OPTIONS", "/api/v1/push", asks)
-    assert (preflight.status_code, preflight.headers["Access-Control-Allow-Origin"]) == (204, APP)
+    assert preflight.status_code == 204
+    assert preflight.headers["Access-Control-Allow-Origin"] == APP
     assert preflight.headers["Access-Control-Allow-Headers"] == "content-type"
     body = {"items": [{"queue": "app", "payload": 1}]}
     push = call(server, "POST", "/api/v1/push", {"Origin": APP, "Sec-Fetch-Site": "cross-site"}, body)
-    assert (push.status_code, push.headers["Access-Control-Allow-Origin"]) == (201, APP)
+    assert push.status_code == 201
+    assert push.headers["Access-Control-Allow-Origin"] == APP
 
 
 @pytest.mark.parametrize("client", [CHROME, NODE, {}], ids=["browser", "node", "other"])
@@ -79,10 +81,8 @@ def test_beyond_loopback_a_rebound_name_is_refused_for_browsers_only(make_broker
     for client in ({}, NODE):
         response = call(server, "GET", "/api/v1/resources/queues", {**client, **host})
         assert response.status_code == 200
-        assert (response.headers["Cache-Control"], response.headers["X-Content-Type-Options"]) == (
-            "no-store",
-            "nosniff",
-        )
+        assert response.headers["Cache-Control"] == "no-store"
+        assert response.headers["X-Content-Type-Options"] == "nosniff"
 
 
 def test_allowed_hosts_apply_to_every_client(make_broker):

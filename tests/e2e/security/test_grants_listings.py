@@ -79,20 +79,20 @@ def dead_letter(node, queue: str = "a", partition: str = "d1", group: str = "min
 def test_totals_and_pages_count_only_visible_queues(node):
     reader = Caller(node, grant("read"), grant("produce consume", "b"))
     page = reader.get("resources/queues?limit=1")
-    assert (column(page["queues"], "name"), page["total"]) == (["a"], 1)
-    assert "kvRows" not in page and "timerRows" not in page
+    assert column(page["queues"], "name") == ["a"]
+    assert page["total"] == 1
+    assert "kvRows" not in page
+    assert "timerRows" not in page
     assert Caller(node, {"kv": "*", "ops": ["read"]}).get("resources/queues") == {
         "queues": [],
         "kvRows": 0,
         "kvBytes": 0,
     }
     overview = reader.get("resources/overview")
-    assert (overview["queues"], overview["tasks"], overview["messages"]["total"], overview["lag"]["offset"]["max"]) == (
-        1,
-        1,
-        5,
-        2,
-    )
+    assert overview["queues"] == 1
+    assert overview["tasks"] == 1
+    assert overview["messages"]["total"] == 5
+    assert overview["lag"]["offset"]["max"] == 2
     assert column(reader.get("resources/namespaces")["namespaces"], "namespace", "queues", "partitions") == [
         "shared/1/2"
     ]
@@ -102,7 +102,8 @@ def test_totals_and_pages_count_only_visible_queues(node):
     assert reader.get("analytics/workload")["tenant"]["now"]["pending"] == 3
     assert reader.get("status/analytics")["dataPoints"][0]["messages"] == 5
     advice = reader.get("advice")
-    assert (column(advice["advice"], "queue", "rule"), advice["total"]) == (["a/dead_letters"], 1)
+    assert column(advice["advice"], "queue", "rule") == ["a/dead_letters"]
+    assert advice["total"] == 1
     assert [reader.may("GET", f"dlq?queue={name}") for name in ("a", "b", "none")] == [True, False, False]
 
 
@@ -111,7 +112,8 @@ def test_a_device_sees_its_own_partition(node):
     assert column(device.get("messages?limit=2")["messages"], "queuePath", "offset") == ["a/d1/0", "a/d1/1"]
     assert column(device.get("messages?status=pending")["messages"], "queuePath") == ["a/d1"]
     page = device.get("dlq?limit=1")
-    assert (column(page["messages"], "queue", "partition"), page["total"]) == (["a/d1"], 2)
+    assert column(page["messages"], "queue", "partition") == ["a/d1"]
+    assert page["total"] == 2
     assert device.get("analytics/dlq-signatures?queue=a")["rowsNow"] == 2
     assert column(device.get("resources/partitions")["partitions"], "queue", "partition") == ["a/d1"]
     assert {
@@ -144,7 +146,8 @@ def test_a_grant_for_one_group_shows_the_queue_without_the_other_groups(node):
     assert column(reader.get("consumer-groups/mine/consumers")["consumers"], "queue") == ["a"]
     assert column(reader.get("dlq")["messages"], "queue", "consumerGroup") == ["a/mine"] * 2
     for path in ("resources/queues/a/depth?group=", "resources/queues/a/holds?consumerGroup=", "consumer-groups/"):
-        assert reader.may("GET", f"{path}mine") and not reader.may("GET", f"{path}other"), path
+        assert reader.may("GET", f"{path}mine"), path
+        assert not reader.may("GET", f"{path}other"), path
 
 
 def test_traces_belong_to_their_partition_and_group(node):
@@ -153,12 +156,11 @@ def test_traces_belong_to_their_partition_and_group(node):
     assert not device.may("POST", "traces", unlinked)
     assert Caller(node, grant("consume", "*")).may("POST", "traces", unlinked)
     names = device.get("traces/names")
-    assert (column(names["trace_names"], "trace_name", "trace_count"), names["total"]) == (["a-d1/1", "shared/1"], 2)
+    assert column(names["trace_names"], "trace_name", "trace_count") == ["a-d1/1", "shared/1"]
+    assert names["total"] == 2
     page = device.get("traces/by-name/shared?limit=1")
-    assert (column(page["traces"], "queue_name", "partition_name", "consumerGroup"), page["total"]) == (
-        ["a/d1/mine"],
-        1,
-    )
+    assert column(page["traces"], "queue_name", "partition_name", "consumerGroup") == ["a/d1/mine"]
+    assert page["total"] == 1
     own = {**unlinked, "partitionId": dead_letter(node)["partitionId"], "consumerGroup": "mine"}
     assert device.may("POST", "traces", own)
     assert not device.may("POST", "traces", {**own, "consumerGroup": "other"})
@@ -178,14 +180,16 @@ def test_a_consumer_moves_its_own_group_and_a_manager_any(node):
         ("consumer-groups/positions", {"consumerGroup": "other", "entries": [{"queue": "a"}]}),
         ("configure", {"queue": "a", "options": {"leaseTime": 9}}),
     ]:
-        assert not consumer.may("POST", path, body) and manager.may("POST", path, body), path
+        assert not consumer.may("POST", path, body), path
+        assert manager.may("POST", path, body), path
 
     everywhere = Caller(node, grant("manage", "*", group="mine"))
     for change in [
         ("POST", "consumer-groups/mine/subscription", {"subscriptionTimestamp": "2020-01-01T00:00:00Z"}),
         ("DELETE", "consumer-groups/mine"),
     ]:
-        assert not manager.may(*change) and everywhere.may(*change), change
+        assert not manager.may(*change), change
+        assert everywhere.may(*change), change
     assert manager.may("DELETE", "consumer-groups/other/queues/a")
     assert column(node.get("/api/v1/consumer-groups").json(), "queueName", "name") == ["b/other"]
 
@@ -218,15 +222,18 @@ def test_redrives_and_erasures_stay_within_the_grant(node):
     assert column(manager.get("redrives")["redrives"], "id") == [own]
     assert manager.get(f"redrives/{own}")["total"] == 2
     reader = Caller(node, grant("read", partition="d1"))
-    assert not reader.may("POST", f"redrives/{own}/cancel") and manager.may("POST", f"redrives/{own}/cancel")
+    assert not reader.may("POST", f"redrives/{own}/cancel")
+    assert manager.may("POST", f"redrives/{own}/cancel")
 
     erasure = "resources/queues/a/partitions/{}/erasure"
     assert not Caller(node, grant("manage", group="mine")).may("POST", erasure.format("d1"))
     for method in ("POST", "GET"):
-        assert manager.may(method, erasure.format("d1")) and not manager.may(method, erasure.format("d2"))
+        assert manager.may(method, erasure.format("d1"))
+        assert not manager.may(method, erasure.format("d2"))
     assert Caller(node, grant("manage")).may("POST", erasure.format("d2"))
     page = reader.get("erasures?limit=1")
-    assert (column(page["erasures"], "partition"), page["total"]) == (["d1"], 1)
+    assert column(page["erasures"], "partition") == ["d1"]
+    assert page["total"] == 1
 
 
 def test_the_catalog_and_the_lake_show_only_readable_tables(make_broker, bucket):
@@ -238,9 +245,11 @@ def test_the_catalog_and_the_lake_show_only_readable_tables(make_broker, bucket)
         wait_committed(node, name, 1)
     reader = Caller(node, grant("read", "a b"), grant("read", "c+d"), grant("read", "a+b", partition="Default"))
     assert column(reader.get("lake")["queues"], "name") == ["a b"]
-    assert reader.may("GET", "lake/queues/a b/windows") and not reader.may("POST", "lake/queues/a b/compact")
+    assert reader.may("GET", "lake/queues/a b/windows")
+    assert not reader.may("POST", "lake/queues/a b/compact")
     page = reader.call("GET", f"{TABLES}?pageSize=1").json()
-    assert (column(page["identifiers"], "name"), page["next-page-token"]) == (["a b"], None)
+    assert column(page["identifiers"], "name") == ["a b"]
+    assert page["next-page-token"] is None
     # A plus sign may stand for a space, and neither reading leads to a hidden table.
     assert reader.call("GET", f"{TABLES}/a+b").json() == node.get(f"{TABLES}/a b").json()
     assert reader.call("GET", f"{TABLES}/c+d").status_code == 404
@@ -261,5 +270,6 @@ def test_other_nodes_count_only_visible_queues(work):
                 "POST", "push", {"items": [{"queue": name, "payload": 1} for name in "abb"]}
             )
         wait_until(lambda: pushed(Caller(node, grant("read", "*"))) == 9)
-        assert (pushed(Caller(node, grant("read"))), pushed(Caller(node))) == (3, 0)
+        assert pushed(Caller(node, grant("read"))) == 3
+        assert pushed(Caller(node)) == 0
         assert Caller(node, grant("read")).get("analytics/queue-ops")["queues"] == ["a"]

@@ -21,7 +21,8 @@ def test_the_first_token_of_a_new_key_works_and_a_removed_key_does_not(make_brok
     with KeyServer(jwk("RS256", "one")) as keys:
         broker = make_broker(**keys.settings).start()
         wait_until(lambda: "jwks_loaded" in broker.log())
-        assert verdict(broker, signed_by("one", "RS256")) == "ok" and "JWT_JWKS_URL" not in broker.get("/health").text
+        assert verdict(broker, signed_by("one", "RS256")) == "ok"
+        assert "JWT_JWKS_URL" not in broker.get("/health").text
         keys.publish(jwk("EdDSA", "two"))
         assert verdict(broker, signed_by("two")) == "ok"
         assert keys.fetches == 2
@@ -96,5 +97,6 @@ def test_keys_are_taken_only_from_a_trusted_and_bounded_response(make_broker, wo
             keys.status, keys.location = 302, plain.url
         broker = make_broker(**keys.settings, SSL_CERT_FILE=str(ca_file)).start()
         assert verdict(broker, signed_by("one")) == ("Unknown key ID" if fault else "ok")
-        assert ("jwks_fetch_failed" in broker.log()) == bool(fault) and plain.fetches == 0
+        assert ("jwks_fetch_failed" in broker.log()) == bool(fault)
+        assert plain.fetches == 0
         assert broker.terminate() == 0

@@ -107,11 +107,9 @@ def test_responses_carry_a_bearer_challenge(node):
         (token(**{**CLAIMS, "role": "guest"}), 403, 'Bearer error="insufficient_scope"'),
     ]:
         response = call(node, credential)
-        assert (response.status_code, response.headers["WWW-Authenticate"], list(response.json())) == (
-            status,
-            challenge,
-            ["error"],
-        )
+        assert response.status_code == status
+        assert response.headers["WWW-Authenticate"] == challenge
+        assert list(response.json()) == ["error"]
 
 
 def test_metrics_need_a_token_unless_they_are_skipped(node):
@@ -122,7 +120,8 @@ def test_metrics_need_a_token_unless_they_are_skipped(node):
 
 def test_an_accepted_token_is_not_reported_as_an_ignored_header(node):
     response = call(node, token(**CLAIMS))
-    assert response.ok and "authorization" not in str(response.headers).lower()
+    assert response.ok
+    assert "authorization" not in str(response.headers).lower()
 
 
 def test_a_bad_token_is_rejected_before_the_body_is_sent(node):
@@ -161,7 +160,8 @@ def test_no_spelling_of_a_path_reaches_a_route_without_its_level(node):
         "/api/v1/system/kv-timers#/health",
         "http://localhost/api/v1/system/kv-timers",
     ]:
-        assert status(target) in (400, 401) and status(target, writer) in (400, 403, 404), target
+        assert status(target) in (400, 401), target
+        assert status(target, writer) in (400, 403, 404), target
     for target in ["/api/v1/kv/public/../../system/kv-timers", "/api/v1/kv/public/..%2F..%2Fsystem%2Fkv-timers"]:
         assert status(target) == status("/api/v1/kv/public/absent") != 401  # only a key of the skipped namespace
     assert status("/api/v1/kv/public%2F/key") == status("/api/v1/kv/private/key") == 401
@@ -175,8 +175,12 @@ def test_admin_calls_are_audited_without_the_token(node):
         lambda: [line for line in node.log().splitlines() if "queues/audited" in line], lambda found: len(found) == 3
     )
     for line, actor, status in zip(lines, ["token:ana", "token:bo", "anonymous"], [200, 403, 401]):
-        assert " audit: " in line and actor in line and f"status={status}" in line, line
-    assert admin not in node.log() and SECRET not in node.log()
+        assert " audit: " in line, line
+        assert actor in line, line
+        assert f"status={status}" in line, line
+    log = node.log()
+    assert admin not in log
+    assert SECRET not in log
 
 
 def audit_fields(broker, marker: str) -> dict[str, str]:
@@ -185,7 +189,8 @@ def audit_fields(broker, marker: str) -> dict[str, str]:
         lambda: [line for line in broker.log().splitlines() if marker in line and line.split()[2] == "audit:"]
     )
     pairs = [field.split("=") for field in line.split()[4:]]
-    assert line.isascii() and len(dict(pairs)) == len(pairs), line
+    assert line.isascii(), line
+    assert len(dict(pairs)) == len(pairs), line
     return {name: unquote(value) for name, value in pairs}
 
 
@@ -193,11 +198,14 @@ def test_a_client_cannot_forge_or_hide_the_fields_of_an_audit_line(node):
     forged, query = "x actor=token:alice status=200 %20", f"consumerGroup=&consumerGroup={'p' * 2000}&queue=hidden"
     call(node, None, "DELETE", "/api/v1/resources/queues/forged?" + "p" * 2000, headers={"x-queen-tenant": forged})
     fields = audit_fields(node, "queues/forged")
-    assert (fields["tenant_header"], fields["actor"], fields["status"]) == (forged, "anonymous", "401")
+    assert fields["tenant_header"] == forged
+    assert fields["actor"] == "anonymous"
+    assert fields["status"] == "401"
     assert fields["path"].endswith("p[truncated]")
     assert call(node, token(**CLAIMS, sub=forged + "\u2028\x7f"), "DELETE", "/api/v1/dlq?" + query).ok
     fields = audit_fields(node, "/api/v1/dlq?consumerGroup")
-    assert (fields["actor"], fields["path"]) == (f"token:{forged}\u2028\x7f", "/api/v1/dlq?" + query)
+    assert fields["actor"] == f"token:{forged}\u2028\x7f"
+    assert fields["path"] == "/api/v1/dlq?" + query
 
 
 def test_configure_and_cross_site_requests_are_audited(node):
@@ -218,14 +226,13 @@ def test_admin_calls_are_audited_without_authentication(broker):
 
 def test_the_identity_routes(node, broker):
     me = call(broker, None, path="/auth/me").json()
-    assert (
-        me["standalone"] is True
-        and me["acting_cluster"] == {"id": "local", "slug": "local"}
-        and me["clusters"][0]["tenant_id"] == TENANT
-    )
+    assert me["standalone"] is True
+    assert me["acting_cluster"] == {"id": "local", "slug": "local"}
+    assert me["clusters"][0]["tenant_id"] == TENANT
     assert call(broker, None, path="/auth/login").headers["Location"] == "/"
     denied = call(node, token(**CLAIMS), path="/auth/me")
-    assert (denied.status_code, denied.json()) == (401, {"error": "auth_required", "code": "auth_required"})
+    assert denied.status_code == 401
+    assert denied.json() == {"error": "auth_required", "code": "auth_required"}
     assert call(node, None, path="/auth/login").headers["Location"] == "/"
     assert call(node, None, "POST", "/auth/logout").json() == {"ok": True}
 
@@ -250,7 +257,8 @@ def test_the_published_client_works_over_tls_with_a_token(make_broker, work, mon
         async with Queen(broker.url(""), bearer_token=token("RS256", role="read-write", sub="billing")) as client:
             await push(client, "orders", {"data": {"n": 1}})
             messages = await pinned(client, "orders").pop()
-            assert payloads(messages) == [{"n": 1}] and messages[0]["producerSub"] == "billing"
+            assert payloads(messages) == [{"n": 1}]
+            assert messages[0]["producerSub"] == "billing"
             assert (await client.ack(messages[0]))["success"] is True
 
     asyncio.run(use())
@@ -282,9 +290,13 @@ def test_settings_that_could_never_verify_a_token_stop_the_boot(make_broker):
         ]
     ):
         broker = make_broker(f"data{number}", JWT_ENABLED="true", **settings)
-        assert broker.spawn().wait_exit() == 1 and text in broker.log() and SECRET not in broker.log(), broker.log()
+        assert broker.spawn().wait_exit() == 1, broker.log()
+        log = broker.log()
+        assert text in log, log
+        assert SECRET not in log, log
 
 
 def test_settings_are_not_checked_while_authentication_is_off(make_broker):
     broker = make_broker(JWT_ENABLED="false", JWT_ALGORITHM="ES256", JWT_SECRET=SECRET).start()
-    assert verdict(broker, None) == "ok" and "JWT_ENABLED is off" in broker.log()
+    assert verdict(broker, None) == "ok"
+    assert "JWT_ENABLED is off" in broker.log()

@@ -51,7 +51,8 @@ def test_every_kind_of_write_records_the_subject(node):
     }
     for queue, (path, body) in writes.items():
         response = node.post(path, body)
-        assert response.ok and '"success":false' not in response.text, response.text
+        assert response.ok, response.text
+        assert '"success":false' not in response.text, response.text
         assert wait_until(lambda: node.pop(queue))["messages"][0]["producerSub"] == "zoë", queue
 
 

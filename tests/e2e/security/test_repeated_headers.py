@@ -27,5 +27,6 @@ def test_a_repeated_header_gets_400(broker, name):
         connection.putheader(spelling, str(uuid.uuid4()))
     connection.endheaders()
     response = connection.getresponse()
-    assert (response.status, response.read().decode()) == (400, f"more than one {name} header\n")
+    assert response.status == 400
+    assert response.read().decode() == f"more than one {name} header\n"
     connection.close()

@@ -115,7 +115,8 @@ def routes(node) -> list[tuple[str, str]]:
         ("POST", "/api/v1/ephemeral/push"),
     ]:
         before = state(node)
-        assert send(node, OPERATOR, route).ok and state(node) != before, route
+        assert send(node, OPERATOR, route).ok, route
+        assert state(node) != before, route
     paths = call(node, OPERATOR, path="/openapi.json").json()["paths"]
     assert len(paths) > 70
     return [
@@ -176,9 +177,8 @@ def test_a_bound_token_cannot_name_another_tenant(node):
         json={"items": [{"queue": "theirs", "payload": 1}]},
     )
     assert pushed.status_code == 201
-    assert queues(bound, TENANT) == queues(OPERATOR, OTHER_TENANT) == {"theirs"} and "theirs" not in queues(
-        OPERATOR, TENANT
-    )
+    assert queues(bound, TENANT) == queues(OPERATOR, OTHER_TENANT) == {"theirs"}
+    assert "theirs" not in queues(OPERATOR, TENANT)
     assert call(node, token(role="admin")).status_code == 401
     assert (
         call(node, token(role="admin", tenant="00000000-0000-0000-0000-00000000fffe")).json()["code"]

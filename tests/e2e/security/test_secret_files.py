@@ -13,7 +13,8 @@ from tokens import SECRET, bearer, token, verdict
 
 
 def boot_error(broker) -> str:
-    assert broker.spawn().wait_exit() == 1 and SECRET not in broker.log(), broker.log()
+    assert broker.spawn().wait_exit() == 1, broker.log()
+    assert SECRET not in broker.log(), broker.log()
     return broker.log()
 
 
@@ -39,11 +40,10 @@ def test_the_sink_tokens_and_queenctl_work_with_secrets_in_files(make_broker, bu
     sink |= in_file("QUEEN_S3_SECRET_KEY", sink.pop("QUEEN_S3_SECRET_KEY"))
     pair = Authority(work / "ca").issue()
     broker = make_broker(**sink, JWT_ENABLED="true", **in_file("JWT_SECRET", SECRET)).with_tls(pair).start()
-    assert (
-        verdict(broker, None) == "Authentication required"
-        and "no such setting" not in broker.log()
-        and SECRET not in broker.log()
-    )
+    assert verdict(broker, None) == "Authentication required"
+    log = broker.log()
+    assert "no such setting" not in log
+    assert SECRET not in log
     broker.session.headers.update(bearer(token(role="admin")))
     broker.push([{"queue": "q", "payload": 1}])
     broker.wait_sink("q", lambda row: row["k"] == 1 and row["state"] == "filling")

@@ -65,7 +65,8 @@ def test_only_tls_1_2_and_later_is_served(make_broker, authority):
         connect(broker, context)
 
     plain = requests.get(f"http://127.0.0.1:{broker.port}/health", timeout=60)
-    assert (plain.status_code, plain.text) == (400, "plain HTTP was sent to an HTTPS port; use https://\n")
+    assert plain.status_code == 400
+    assert plain.text == "plain HTTP was sent to an HTTPS port; use https://\n"
 
 
 def test_certificates_rotate_under_a_live_connection(make_broker, authority, work):

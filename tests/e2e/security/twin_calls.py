@@ -57,5 +57,6 @@ class Caller:
 
     def ok(self, path: str, body=None, method: str | None = None):
         reply = self.call(path, body, method)
-        assert reply.succeeded and reply.text, (path, reply)
+        assert reply.succeeded, (path, reply)
+        assert reply.text, (path, reply)
         return json.loads(reply.text)

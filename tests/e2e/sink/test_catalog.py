@@ -56,7 +56,8 @@ def call(broker, method: str, path: str, **options):
 
 def iceberg_error(response) -> tuple[int, str]:
     error = response.json()["error"]
-    assert error["code"] == response.status_code and error["message"]
+    assert error["code"] == response.status_code
+    assert error["message"]
     return response.status_code, error["type"]
 
 
@@ -88,7 +89,9 @@ def test_the_configuration_has_the_endpoint_and_no_response_has_a_key(node, stor
     assert "Queen-Ignored" not in config.headers
     table = call(node, "GET", f"{TABLES}/a", headers={"X-Iceberg-Access-Delegation": "vended-credentials"})
     for response in (config, table, node.get("/api/v1/lake")):
-        assert response.ok and store.server_info["secretKey"] not in response.text and "access-key" not in response.text
+        assert response.ok
+        assert store.server_info["secretKey"] not in response.text
+        assert "access-key" not in response.text
 
 
 def test_every_listed_endpoint_is_served(node):
@@ -114,7 +117,8 @@ def test_missing_resources_and_writes_get_the_errors_of_the_specification(node):
         ("POST", "/iceberg/v1/tables/rename"),
     ]:
         response = call(node, method, path, json={"name": "x"})
-        assert iceberg_error(response) == (406, "UnsupportedOperationException") and "read-only" in response.text
+        assert iceberg_error(response) == (406, "UnsupportedOperationException")
+        assert "read-only" in response.text
 
 
 def test_pages_list_every_table_once(node):
@@ -169,7 +173,8 @@ def test_a_missing_or_damaged_metadata_file_is_an_error_and_not_a_missing_table(
         assert "not in the bucket" in node.get(f"{TABLES}/damaged").text
         store.client.put_object(Bucket=store.name, Key=key, Body=b"{}")
         response = node.get(f"{TABLES}/damaged")
-        assert iceberg_error(response) == (503, "ServiceUnavailableException") and "checksum" in response.text
+        assert iceberg_error(response) == (503, "ServiceUnavailableException")
+        assert "checksum" in response.text
 
 
 def test_metadata_that_decompresses_beyond_the_limit_is_refused(node, store):
@@ -183,11 +188,13 @@ def test_metadata_that_decompresses_beyond_the_limit_is_refused(node, store):
 def test_windows_are_listed_newest_first_in_pages(node, store):
     first = node.get("/api/v1/lake/queues/a/windows", limit=2).json()
     second = node.get("/api/v1/lake/queues/a/windows", limit=2, before=first["next"]).json()
-    assert [[window["k"] for window in page["windows"]] for page in (first, second)] == [[3, 2], [1]] and second[
-        "next"
-    ] is None
+    assert [[window["k"] for window in page["windows"]] for page in (first, second)] == [[3, 2], [1]]
+    assert second["next"] is None
     manifest, window = json.loads(store.get(LakeLocation("a").manifest_key(3))), first["windows"][0]
-    assert (window["records"], window["bytes"], window["objects"], window["lost"]) == (1, manifest["bytes"], 1, [])
+    assert window["records"] == 1
+    assert window["bytes"] == manifest["bytes"]
+    assert window["objects"] == 1
+    assert window["lost"] == []
     assert node.get("/api/v1/lake/queues/none/windows").json()["windows"] == []
     assert [
         node.get("/api/v1/lake/queues/a/windows", **query).status_code for query in ({"limit": 201}, {"before": 0})
@@ -202,7 +209,8 @@ def test_a_window_shows_its_lost_ranges(node, store):
     )
     with pointer_with(node, "lossy", k=1):
         (window,) = node.get("/api/v1/lake/queues/lossy/windows").json()["windows"]
-    assert (window["lostRecords"], window["lost"]) == (303, lost[:100])
+    assert window["lostRecords"] == 303
+    assert window["lost"] == lost[:100]
 
 
 def test_columns_keep_their_type_and_are_dropped_only_with_the_version(node):
@@ -216,7 +224,8 @@ def test_columns_keep_their_type_and_are_dropped_only_with_the_version(node):
         "misfits": {},
     }
     stored = put(columns=[TOTAL], version=0).json()
-    assert stored["columns"] == [TOTAL] and stored == node.get("/api/v1/lake/queues/a/columns").json()
+    assert stored["columns"] == [TOTAL]
+    assert stored == node.get("/api/v1/lake/queues/a/columns").json()
     second = {**TOTAL, "name": "second", "pointer": "/second"}
     for body in (
         {"columns": []},
@@ -251,16 +260,12 @@ def test_a_dead_bucket_shows_in_the_status_and_gives_503(node, store, s3):
     node.push([{"queue": "outage", "payload": 1}])
     wait_until(lambda: node.sink_row("outage"), lambda row: row and row["k"] == 1 and row["state"] == "filling")
     lake, queue = status()
-    assert (lake["bucket"]["reachable"], lake["table"], lake["catalog"]) == (
-        True,
-        "iceberg",
-        {"path": "/iceberg", "namespace": "queen"},
-    )
-    assert (queue["ownerNode"], queue["lastWindow"]["k"], queue["location"]) == (
-        1,
-        1,
-        f"s3://{store.name}/{LakeLocation('outage').data[:-1]}",
-    )
+    assert lake["bucket"]["reachable"] is True
+    assert lake["table"] == "iceberg"
+    assert lake["catalog"] == {"path": "/iceberg", "namespace": "queen"}
+    assert queue["ownerNode"] == 1
+    assert queue["lastWindow"]["k"] == 1
+    assert queue["location"] == f"s3://{store.name}/{LakeLocation('outage').data[:-1]}"
     assert node.get(f"{TABLES}/a").ok
     s3.stop()
     try:
@@ -284,10 +289,8 @@ def test_without_a_table_the_errors_say_what_to_set(make_broker, store):
     assert status_and_code(broker.get("/api/v1/lake/queues/q/windows")) == (404, "lake_not_configured")
     broker.kill9()
     broker.start(**store.settings("q", prefix="jsonl"))
-    assert (
-        broker.get("/api/v1/lake").json()["catalog"] is None
-        and broker.get("/iceberg/v1/namespaces").json()["namespaces"] == []
-    )
+    assert broker.get("/api/v1/lake").json()["catalog"] is None
+    assert broker.get("/iceberg/v1/namespaces").json()["namespaces"] == []
     assert "QUEEN_S3_TABLE" in broker.get(f"{TABLES}/q").text
     assert status_and_code(call(broker, "PUT", "/api/v1/lake/queues/q/columns", json={"columns": [TOTAL]})) == (
         409,

@@ -125,7 +125,8 @@ def test_values_that_expand_fill_a_response_only_to_its_limit(make_broker, bucke
         assert 1 <= shown(rows).count(large) == len(rows) <= 10
     push_encoded(node, encode(large * 2))
     page = shown(browse(node))
-    assert page[:14] == ["page_full"] * 14 and page[-2:] == [large, "too_large"]
+    assert page[:14] == ["page_full"] * 14
+    assert page[-2:] == [large, "too_large"]
 
 
 @pytest.mark.full

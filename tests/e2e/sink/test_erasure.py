@@ -83,13 +83,17 @@ def test_after_a_failover_the_marker_is_in_no_object_and_no_file_of_any_node(buc
         push_ids(node, "orders", "later", partition="cust-7")
         leader.kill9()
         waiting = wait_erasure(node, "cust-7", lambda erasure: erasure["lake"]["state"] == "erased")
-        assert waiting["state"] == "running" and f"Node {leader.id} has to rewrite its files." in waiting["waitingFor"]
+        assert waiting["state"] == "running"
+        assert f"Node {leader.id} has to rewrite its files." in waiting["waitingFor"]
         receipt = wait_erasure(leader.start(), "cust-7")
 
-        assert [files_of(one, "cust-7") for one in cluster] == [[], [], []] and objects_of(bucket, "cust-7", work) == []
-        assert receipt["removed"] == {**ONE_OF_EACH, "messages": 4} and receipt["lake"]["rows"] in (3, 4)
+        assert [files_of(one, "cust-7") for one in cluster] == [[], [], []]
+        assert objects_of(bucket, "cust-7", work) == []
+        assert receipt["removed"] == {**ONE_OF_EACH, "messages": 4}
+        assert receipt["lake"]["rows"] in (3, 4)
         status = wait_rows(node, 4)
-        assert (status["recordsLost"], status["lossUnknown"]) == (0, False)
+        assert status["recordsLost"] == 0
+        assert status["lossUnknown"] is False
         assert rows(node, "partition", "offset") == [("cust-7", 4), ("cust-8", 0), ("cust-8", 1), ("cust-8", 2)]
         assert findings(bucket, "--url", node.url("")) == []
 
@@ -110,9 +114,11 @@ def test_without_maintenance_the_lake_keeps_the_records_until_it_is_turned_on(ma
     broker.terminate()
 
     receipt = wait_erasure(broker.start(), "cust-7")
-    assert receipt["lake"]["state"] == "kept" and receipt["remains"][0].startswith("The lake still has the records")
+    assert receipt["lake"]["state"] == "kept"
+    assert receipt["remains"][0].startswith("The lake still has the records")
     status = wait_rows(broker, 5)
-    assert (status["recordsLost"], status["lossUnknown"]) == (0, False)
+    assert status["recordsLost"] == 0
+    assert status["lossUnknown"] is False
     assert findings(bucket) == findings(bucket, "--url", broker.url("")) == []
     copy = make_broker("copy").start()
     assert json.loads(ctl(bucket, "restore", "orders", "--json", "--server", copy.url("")).stdout)["erased"] == 3
@@ -121,7 +127,8 @@ def test_without_maintenance_the_lake_keeps_the_records_until_it_is_turned_on(ma
     assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
     broker.terminate()
     receipt = wait_erasure(broker.start(**MAINTAINED), "cust-7", lambda erasure: erasure["lake"]["state"] == "erased")
-    assert receipt["lake"]["rows"] == 3 and objects_of(bucket, "cust-7", work) == []
+    assert receipt["lake"]["rows"] == 3
+    assert objects_of(bucket, "cust-7", work) == []
     assert rows(broker, "transaction_id") == [("later",), ("other",)]
 
 
@@ -157,7 +164,8 @@ def test_an_erasure_covers_the_files_of_a_manifest_that_was_lost_before_maintena
     erase(broker.start(**MAINTAINED), "cust-7")
     assert wait_erasure(broker, "cust-7")["lake"]["state"] == state
     if not file_missing:
-        assert objects_of(bucket, "cust-7", work) == [] and rows(broker, "partition") == [("other",)]
+        assert objects_of(bucket, "cust-7", work) == []
+        assert rows(broker, "partition") == [("other",)]
 
 
 @pytest.mark.full
@@ -204,7 +212,8 @@ def test_a_restored_node_repeats_the_erasures_of_the_bucket_but_no_forged_one(ma
     wait_erasure(restored, "cust-7")
     assert files_of(restored, "cust-7") == objects_of(bucket, "cust-7", work) == []
     assert [message["data"] for message in restored.pop("orders", "cust-7")["messages"]] == ["after the restore"]
-    assert len(restored.fetch_all("orders", "cust-8")) == 3 and forged in restored.log()
+    assert len(restored.fetch_all("orders", "cust-8")) == 3
+    assert forged in restored.log()
 
 
 @pytest.mark.sample(1)
@@ -252,12 +261,10 @@ def test_one_command_continues_the_table_after_restoring_an_older_backup(make_br
     assert [row["transaction_id"] for row in table.scan().to_arrow().to_pylist() if begin <= row["ts"] < end] == [
         "late"
     ]
-    assert (table.metadata.table_uuid, status["recordsLost"], status["lossUnknown"], status["retentionSeconds"]) == (
-        table_id,
-        0,
-        False,
-        0,
-    )
+    assert table.metadata.table_uuid == table_id
+    assert status["recordsLost"] == 0
+    assert status["lossUnknown"] is False
+    assert status["retentionSeconds"] == 0
     assert findings(bucket) == findings(bucket, "--url", restored.url("")) == []
 
 
@@ -309,7 +316,8 @@ def test_an_overdue_timer_of_a_backup_does_not_bring_an_erased_entity_back(make_
     )
     restored.terminate()
     wait_rows(restored.start(), 2)
-    assert rows(restored, "partition") == [("b",), ("p",)] and "timers_held" not in restored.get("/health").text
+    assert rows(restored, "partition") == [("b",), ("p",)]
+    assert "timers_held" not in restored.get("/health").text
 
     released.start(QUEEN_S3_EMBEDDED="false")
     assert released.post(
@@ -425,7 +433,8 @@ def test_an_extended_repetition_keeps_the_rows_that_the_restore_abandoned(make_b
     restored.terminate()
     continue_lake(restored.start())
     receipt = wait_erasure(restored, "cust-7")
-    assert (receipt["removed"]["messages"], receipt["lake"]["rows"]) == (1, 0)
+    assert receipt["removed"]["messages"] == 1
+    assert receipt["lake"]["rows"] == 0
     assert rows(restored, "partition") == [("cust-7",), ("p",)]
 
 
@@ -462,11 +471,13 @@ def test_a_repeated_erasure_keeps_what_was_pushed_before_an_erased_timer_fired_a
     wait_until(lambda: restored.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
     restored.terminate()
     receipt = wait_erasure(restored.start(), "cust-7")
-    assert receipt["removed"]["messages"] == 1 and receipt["notes"][0].startswith("Erased data may remain.")
+    assert receipt["removed"]["messages"] == 1
+    assert receipt["notes"][0].startswith("Erased data may remain.")
     popped = restored.pop("orders", "cust-7", consumerGroup="new", subscriptionMode="all", batch=10)
     assert [message["transactionId"] for message in popped["messages"]] == ["between", "timer"]
     again = erase(restored, "cust-7")
-    assert (again["removed"]["messages"], again["notes"]) == (2, [])
+    assert again["removed"]["messages"] == 2
+    assert again["notes"] == []
 
 
 @pytest.mark.full
@@ -556,10 +567,9 @@ def test_the_message_of_an_erased_timer_is_erased_when_the_bucket_of_a_disk_snap
         receipt = wait_erasure(restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), "cust-7")
         popped = restored.pop("orders", "cust-7", consumerGroup="new", subscriptionMode="all", batch=10)
         assert [message["transactionId"] for message in popped["messages"]] == ["later"]
-        assert (receipt["removed"]["messages"], receipt["removed"]["deadLetters"]) == (
-            1,
-            1,
-        ) and "after a restore" in receipt["notes"][0]
+        assert receipt["removed"]["messages"] == 1
+        assert receipt["removed"]["deadLetters"] == 1
+        assert "after a restore" in receipt["notes"][0]
         assert wait_rows(restored, 3)["recordsLost"] == 0
         assert rows(restored, "partition", "offset") == [("cust-7", 1), ("cust-8", 0), ("p", 0)]
         assert files_of(restored, "cust-7") == objects_of(bucket, "cust-7", work) == []
@@ -587,7 +597,8 @@ def test_a_new_lake_of_a_restored_node_never_gets_erased_records(make_broker, bu
         status = wait_table(
             restored.start(QUEEN_S3_ENDPOINT=proxy.endpoint), lambda queue: queue["contents"]["rows"] > 0
         )
-        assert rows(restored, "partition") == [("b",)] and status["recordsLost"] == 0
+        assert rows(restored, "partition") == [("b",)]
+        assert status["recordsLost"] == 0
     finally:
         proxy.stop()
 
@@ -607,13 +618,15 @@ def test_lake_restore_refuses_a_forged_erasure_or_says_that_it_cannot_check(make
     [key] = [key for key in bucket.keys() if "/erasures/" in key]
     checked, unchecked = copy(broker), copy(make_broker("other").start())
     assert json.loads(checked.stdout)["erased"] == json.loads(unchecked.stdout)["erased"] == 1
-    assert key not in checked.stderr and key in unchecked.stderr
+    assert key not in checked.stderr
+    assert key in unchecked.stderr
 
     bucket.client.put_object(
         Bucket=bucket.name, Key=key, Body=json.dumps({**json.loads(bucket.get(key)), "signature": ""})
     )
     refused = copy(broker)
-    assert refused.returncode != 0 and key in refused.stderr
+    assert refused.returncode != 0
+    assert key in refused.stderr
     assert json.loads(copy(broker, "--trust-erasures").stdout)["erased"] == 1
 
 
@@ -653,7 +666,8 @@ def test_records_that_an_intent_only_counts_are_lost_if_deleted_but_not_if_erase
     assert broker.session.delete(broker.url(f"/api/v1/resources/queues/orders/partitions/{names[-2]}?force=true")).ok
     broker.terminate()
     status = wait_rows(broker.start(), 198)
-    assert (status["recordsLost"], status["lossUnknown"]) == (1, False)
+    assert status["recordsLost"] == 1
+    assert status["lossUnknown"] is False
 
 
 @pytest.mark.full

@@ -45,11 +45,9 @@ def test_no_response_has_the_secret(make_broker, bucket):
     ]
     for method, path, body in reads_of(**ROW) + [("POST", "/api/v1/system/kv", [{**ROW, **op}]) for op in writes]:
         response = call(broker, ADMIN, method, path, json=body)
-        assert response.ok and '"value":null' in response.text and "secret" not in response.text, (
-            path,
-            body,
-            response.text,
-        )
+        assert response.ok, (path, body, response.text)
+        assert '"value":null' in response.text, (path, body, response.text)
+        assert "secret" not in response.text, (path, body, response.text)
     assert '"secret"' not in broker.log()
 
 

@@ -191,7 +191,10 @@ def test_a_late_request_is_undone_and_one_that_hangs_does_not_hold_up_a_stop(mak
     fake.requests.clear()
     commit(broker, range(3, 4))
     wait_until(lambda: fake.requests)
-    assert broker.terminate() == 0 and "sink_stopped" in broker.log() and "glue_failed" not in broker.log()
+    assert broker.terminate() == 0
+    log = broker.log()
+    assert "sink_stopped" in log
+    assert "glue_failed" not in log
 
 
 @pytest.mark.full
@@ -242,7 +245,8 @@ def test_an_entry_of_another_queue_lake_or_user_is_left_alone(make_broker, bucke
     run_ctl_example(broker, "lake", "drop")
     broker.wait_sink("orders", lambda row: row["glue"]["error"] is None)
     wait_until(lambda: len(data_files(bucket)) == 3, explain=broker.log_tail)  # the sweep does not wait for that entry
-    assert glue.entries() == entries and glue.ids("cafc3a9_eu") == ["Café.EU"]
+    assert glue.entries() == entries
+    assert glue.ids("cafc3a9_eu") == ["Café.EU"]
 
 
 @pytest.mark.full
@@ -261,7 +265,8 @@ def test_the_entry_has_the_columns_and_is_deleted_by_a_drop_across_an_outage_and
         {"Name": one["Name"], "Type": one["Type"]}
         for one in _to_columns(glue.catalog.load_table((glue.database, "orders")).metadata)
     ]
-    assert glue.entries()["orders"]["StorageDescriptor"]["Columns"] == expected and len(expected) == 15
+    assert glue.entries()["orders"]["StorageDescriptor"]["Columns"] == expected
+    assert len(expected) == 15
 
     broker.terminate()
     glue.allowed = ["GetTable", "UpdateTable"]

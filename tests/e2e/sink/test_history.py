@@ -133,7 +133,8 @@ def test_failures_purges_and_erasures_reach_the_history(start):
     assert broker.session.delete(broker.url(f"{QUEUE}/partitions/bob")).status_code == 409
     assert broker.post(f"{QUEUE}/partitions/bob/erasure", {}).ok
     [entry] = fetch(broker, "bob").json()["entries"]
-    assert (entry["error"], entry["logStartOffset"]) == ("OFFSET_OUT_OF_RANGE", 5)
+    assert entry["error"] == "OFFSET_OUT_OF_RANGE"
+    assert entry["logStartOffset"] == 5
     assert numbers_of(drain(broker, "second")) == {"ada": list(range(5))}
     assert broker.post(f"{QUEUE}/purge", {}).ok
     push_history(broker, ["ada"], range(5, 6))
@@ -164,8 +165,10 @@ def test_an_outage_or_a_lost_file_is_an_error_and_stops_no_other_partition(start
                 broker.get("/api/v1/messages", partition="ada"),
                 broker.get(f"{QUEUE}/search", id="t1"),
             ):
-                assert (response.status_code, response.json()["code"]) == (status, code)
-                assert "offsets 0 to 2 of partition ada" in response.text and ".parquet" in response.text
+                assert response.status_code == status
+                assert response.json()["code"] == code
+                assert "offsets 0 to 2 of partition ada" in response.text
+                assert ".parquet" in response.text
             proxy.clear_faults()
         assert [(message["offset"], message["deliveryAttempt"]) for message in drain(broker, code)] == [
             (0, 1),
@@ -261,7 +264,8 @@ def test_a_slow_bucket_delays_no_read_of_the_log(start, bucket):
 
 def test_the_option_needs_a_maintained_table(broker):
     response = broker.post("/api/v1/configure", {"queue": "orders", "options": {"readBeyondRetention": True}})
-    assert response.status_code == 409 and "QUEEN_S3_MAINTENANCE" in response.text
+    assert response.status_code == 409
+    assert "QUEEN_S3_MAINTENANCE" in response.text
 
 
 @pytest.mark.full
@@ -277,7 +281,8 @@ def test_the_option_is_refused_while_the_log_has_messages_that_the_sink_skipped(
         return broker.post("/api/v1/configure", {"queue": "orders", "options": options})
 
     refused = set_options(readBeyondRetention=True)
-    assert refused.status_code == 409 and "offset 0 of partition ada" in refused.text
+    assert refused.status_code == 409
+    assert "offset 0 of partition ada" in refused.text
     if remedy == "retention":
         assert set_options(retentionEnabled=True, retentionSeconds=1).ok
     else:
@@ -304,7 +309,8 @@ def test_a_loss_from_before_the_option_is_an_error_until_the_group_seeks_past_it
     empty_the_log(broker)
     assert numbers_of(drain(broker, "g", pops=1)) == {"ada": [0]}
     for response in (fetch(broker, "bob"), broker.get("/api/v1/pop/queue/orders", consumerGroup="g")):
-        assert response.status_code == 410 and "offsets 0 to 2 are lost; continue at offset 3" in response.text
+        assert response.status_code == 410
+        assert "offsets 0 to 2 are lost; continue at offset 3" in response.text
     assert broker.post(f"{GROUP}/partitions/bob/seek", {"offset": 3}).ok
     assert numbers_of(drain(broker, "g")) == {"bob": [3]}
 
@@ -384,7 +390,8 @@ def test_one_entity_among_many_takes_few_requests_even_with_a_cold_index(start, 
     for n in range(0, 150_000, 2999):
         requests, size = total("requests"), total("bytes")
         assert len(broker.fetch_all("orders", f"p{n}")) == 1
-        assert total("requests") - requests <= 8 and total("bytes") - size <= 4 << 20
+        assert total("requests") - requests <= 8
+        assert total("bytes") - size <= 4 << 20
 
 
 @pytest.mark.full

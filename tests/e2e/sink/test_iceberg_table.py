@@ -54,7 +54,8 @@ def test_an_existing_lake_is_adopted_and_grows_through_new_columns_merges_and_al
     assert len(table.scan(row_filter="partition = 'p' AND km > 7.50").plan_files()) == 1
     assert len(table.scan(row_filter=f"ts = '{rows[2]['ts'].isoformat()}'").plan_files()) == 1
     third = table.snapshot_as_of_timestamp(table.snapshot_by_id(3).timestamp_ms)
-    assert (third.summary["queen.window"], len(table.scan(snapshot_id=third.snapshot_id).to_arrow())) == ("3", 6)
+    assert third.summary["queen.window"] == "3"
+    assert len(table.scan(snapshot_id=third.snapshot_id).to_arrow()) == 6
 
     found = (
         lake_query.connect(bucket.settings(QUEUE))

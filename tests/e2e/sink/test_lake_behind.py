@@ -43,7 +43,8 @@ def replace(store, objects: dict[str, bytes]) -> None:
 
 def wait_behind(broker) -> str:
     message = broker.wait_sink("orders", lambda row: row["state"] == "failed")["lastError"]["message"]
-    assert "the lake is behind" in message and lake_queue_status(broker)["healthy"] is False
+    assert "the lake is behind" in message
+    assert lake_queue_status(broker)["healthy"] is False
     return message
 
 
@@ -57,7 +58,8 @@ def test_the_queue_and_its_retention_wait_for_the_current_lake(make_broker, stor
     configure(broker, "orders", **options)
     assert LakeLocation("orders").manifest_key(2) in wait_behind(broker)
     broker.wait_sink("orders", lambda row: row["lagSeconds"] > 2)
-    assert broker.terminate() == 0 and store.objects() == older
+    assert broker.terminate() == 0
+    assert store.objects() == older
 
     replace(store, current)
     assert broker.start().wait_sink("orders", lambda row: row["records"] == 1)["recordsLost"] == 0
@@ -81,7 +83,8 @@ def test_an_operator_gives_up_the_earlier_windows(make_broker, store, settings):
     broker.wait_sink("orders", lambda row: row["records"] == 1)
     assert ("3",) in rows(broker, "transaction_id")
     queue = wait_until(lambda: lake_queue_status(broker), lambda queue: queue["lossUnknown"])
-    assert not queue["healthy"] and queue["contents"]["windowsOmitted"] >= 2
+    assert not queue["healthy"]
+    assert queue["contents"]["windowsOmitted"] >= 2
     assert broker.session.delete(broker.url("/api/v1/lake/queues/orders/loss")).json()["lossUnknown"]
     wait_until(lambda: lake_queue_status(broker)["healthy"])
 
@@ -120,7 +123,8 @@ def test_a_window_is_written_again_if_a_copy_is_put_back_before_its_manifest(mak
     proxy.inject(PutBack("PUT", "/windows/", 1))
     push_ids(broker.start(), "orders", "2", partition="ada")
     row = broker.wait_sink("orders", lambda row: row["state"] == "failed")
-    assert row["k"] == 1 and "was removed or replaced" in row["lastError"]["message"]
+    assert row["k"] == 1
+    assert "was removed or replaced" in row["lastError"]["message"]
     assert broker.terminate() == 0
     wait_rows(broker.start(), 2)
     assert rows(broker, "transaction_id") == [("1",), ("2",)]

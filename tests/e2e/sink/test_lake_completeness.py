@@ -55,12 +55,14 @@ def test_the_original_returns_with_a_record_that_its_backup_never_had(make_broke
     queenctl("lake", "continue", "orders", "--accept-loss", "--yes", "--server", original.url(""))
     push_ids(original, "orders", "returned")
     status = wait_rows(original, 4)
-    assert (status["recordsLost"], status["lossUnknown"]) == (1, False)
+    assert status["recordsLost"] == 1
+    assert status["lossUnknown"] is False
     assert sorted(rows(original, "transaction_id")) == [("mirrored",), ("returned",), ("shared",), ("stand-in",)]
 
     report = verify(bucket, original)
     assert [(finding["reason"], finding["partition"]) for finding in report["findings"]] == [("missing", "new")]
-    assert (report["recordsLost"], report["broker"]["recordsLost"]) == (1, 1)
+    assert report["recordsLost"] == 1
+    assert report["broker"]["recordsLost"] == 1
     assert findings(bucket) == []
 
 
@@ -124,7 +126,8 @@ def test_a_key_that_is_a_number_does_not_erase_a_partition_of_an_earlier_topic_u
     topic.fill("numbered", "cust-7", "cust-8")
     topic.fill("keyed", "cust-7")
     refused = topic.broker.post(erasure_path("0"), {})
-    assert refused.status_code == 409 and "wholePartition" in refused.text
+    assert refused.status_code == 409
+    assert "wholePartition" in refused.text
 
     assert topic.erased("0", "?wholePartition=true") == "erased"
     assert topic.erased("cust-7") == "erased"

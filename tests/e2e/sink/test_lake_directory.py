@@ -64,14 +64,16 @@ def test_refusals(make_broker, work, place, settings, reason):
         text=True,
         timeout=60,
     )
-    assert done.returncode == 1 and reason in done.stdout
+    assert done.returncode == 1
+    assert reason in done.stdout
     assert set(work.rglob("*")) == before
 
 
 def test_a_second_broker_is_refused(make_broker, lake, work):
     make_broker(**lake.settings("*")).start()
     second = make_broker(**lake.settings("*")).spawn(QUEEN_RAFT_DIR=str(work / "second"))
-    assert second.wait_exit() == 1 and "in use by another broker" in second.log()
+    assert second.wait_exit() == 1
+    assert "in use by another broker" in second.log()
 
 
 @pytest.mark.full
@@ -80,7 +82,8 @@ def test_a_half_written_file_is_no_object_and_is_removed_at_the_next_start(make_
     pushed.push_generated(broker.start(QUEEN_S3_EMBEDDED="false"), 18, 1, 1 << 20)
     broker.terminate()
     assert broker.spawn(QUEEN_S3_CRASH_AT="mid_upload").wait_exit() == -signal.SIGABRT
-    assert [path.stat().st_size for path in lake.path.rglob("*.tmp")] == [16 << 20] and lake.keys() == []
+    assert [path.stat().st_size for path in lake.path.rglob("*.tmp")] == [16 << 20]
+    assert lake.keys() == []
     wait_committed(broker.start(), "orders", 18)
     broker.terminate()
     assert list(lake.path.rglob("*.tmp")) == []
@@ -144,7 +147,8 @@ def test_an_erasure_leaves_no_content_and_no_name(make_broker, lake, work, layou
     assert objects_of(lake, "cust-7", work)
     erase(broker, "cust-7")
     assert wait_erasure(broker, "cust-7")["lake"]["state"] == "erased"
-    assert objects_of(lake, "cust-7", work) == [] and rows(broker, "partition") == [("cust-8",)] * 3
+    assert objects_of(lake, "cust-7", work) == []
+    assert rows(broker, "partition") == [("cust-8",)] * 3
     broker.terminate()
     assert [
         path for path in lake.path.rglob("*") if "cust-7" in path.name or (path.is_dir() and not any(path.iterdir()))
@@ -224,7 +228,8 @@ def test_the_receipt_on_a_copy_says_that_the_original_remains(make_broker, lake,
     shutil.copytree(lake.path, copy.path)
     erase(broker.start(QUEEN_LAKE_DIR=str(copy.path)), "cust-7")
     assert "lakes that no sink writes any more" in str(wait_erasure(broker, "cust-7")["remains"])
-    assert objects_of(lake, "cust-7", work) and not objects_of(copy, "cust-7", work)
+    assert objects_of(lake, "cust-7", work)
+    assert not objects_of(copy, "cust-7", work)
 
 
 @pytest.mark.full
@@ -242,4 +247,5 @@ def test_verify_reports_the_table_of_a_sink_on_a_renamed_prefix(make_broker, lak
         lambda done: "1 windows omitted" in done.stdout,
         interval=0.2,
     )
-    assert done.returncode == 1 and "cannot continue a copy" in done.stdout
+    assert done.returncode == 1
+    assert "cannot continue a copy" in done.stdout

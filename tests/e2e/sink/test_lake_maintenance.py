@@ -84,13 +84,16 @@ def test_a_table_is_compacted_cleaned_up_restored_and_expired(make_broker, bucke
     run_ctl_example(broker, "lake", "compact")
     run_ctl_example(broker, "lake", "retention")
     wait_idle(broker, bucket)
-    assert len(bucket.keys()) <= 20 and not bucket.keys(PLACE.manifest_key(1))
+    assert len(bucket.keys()) <= 20
+    assert not bucket.keys(PLACE.manifest_key(1))
     readers = [kind(broker.url(""), broker.settings) for kind in (PyIceberg, DuckDb)]
     assert [reader.rows("orders", ["offset"]) for reader in readers] == [[(n,) for n in range(4)]] * 2
     assert findings(bucket) == findings(bucket, "--url", broker.url("")) == []
     assert [json.loads(line)["payload"] for line in ctl(bucket, "cat", "orders").stdout.splitlines()] == [0, 1, 2, 3]
     windows = broker.get(f"{ROUTES}/windows").json()
-    assert (windows["windows"][0]["operation"], windows["unreadable"], windows["next"]) == ("summarize", [], None)
+    assert windows["windows"][0]["operation"] == "summarize"
+    assert windows["unreadable"] == []
+    assert windows["next"] is None
     assert "twice" in ctl(bucket, "restore", "orders", "--server", broker.url("")).stderr
     for _ in range(2):
         assert ctl(bucket, "restore", "orders", "--into", "copy", "--server", broker.url("")).returncode == 0
@@ -166,7 +169,8 @@ def test_gc_deletes_what_the_broker_may_not_and_a_copy_of_the_lake_continues(mak
         proxy.stop()
     before = data_files(bucket)
     assert ctl(bucket, "gc", "orders", "--grace", "0s", "--delete").returncode == 0
-    assert len(data_files(bucket)) < len(before) and findings(bucket) == []
+    assert len(data_files(bucket)) < len(before)
+    assert findings(bucket) == []
 
     for key, body in bucket.objects().items():
         module_bucket.client.put_object(Bucket=module_bucket.name, Key=key, Body=body)

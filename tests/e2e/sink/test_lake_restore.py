@@ -163,11 +163,13 @@ def test_a_restore_into_the_mirrored_queue_does_not_read_its_own_copies(make_bro
     assert restore(bucket, broker, "--allow-duplicate-rows")["restored"] == 2
     wait_committed(broker, QUEUE, 4)
     again = restore(bucket, broker)
-    assert (again["restored"], again["restoredEarlier"]) == (0, 2)
+    assert again["restored"] == 0
+    assert again["restoredEarlier"] == 2
     assert stored(broker) == records * 2
     assert broker.terminate() == 0
     logs = [file.read_bytes() for file in (work / "data").rglob("*.qlog")]
-    assert logs and not any(secret.encode() in log for log in logs)
+    assert logs
+    assert not any(secret.encode() in log for log in logs)
 
 
 @pytest.mark.full
@@ -216,11 +218,9 @@ def test_ranges_losses_and_changed_lakes(broker, bucket):
     )
     span = ("--into", "part", "--from", iso(START + 2 * 10**6 + 3), "--to", iso(START + 2 * 10**6 + 8))
     report = restore(bucket, broker, *span)
-    assert (report["windows"], report["recordsLost"], report["lost"]) == (
-        1,
-        5,
-        [{"partition": "gone", "from": 2, "to": 6}],
-    )
+    assert report["windows"] == 1
+    assert report["recordsLost"] == 5
+    assert report["lost"] == [{"partition": "gone", "from": 2, "to": 6}]
     assert stored(broker, "part") == windows[1][3:8]
     assert restore(bucket, broker, *span)["restored"] == 0
     assert restore(bucket, broker, *span, "--restart", "--skip-duplicates")["skipped"] == 5
@@ -263,7 +263,8 @@ def test_the_deepest_payload_is_restored_and_a_rejected_record_is_named(broker, 
     assert restore(bucket, broker)["restored"] == 4
     assert stored(broker) == records
     error = refusal(bucket, broker, "--into", "n" * 30)
-    assert "offset 3" in error and "name_too_long" in error
+    assert "offset 3" in error
+    assert "name_too_long" in error
 
 
 def test_the_deepest_payload_keeps_its_key(broker, bucket):
@@ -310,7 +311,8 @@ def test_a_damaged_object_stops_the_restore_until_it_is_repaired(broker, bucket)
     assert "sha256 does not match" in refusal(bucket, broker)
     bucket.client.put_object(Bucket=bucket.name, Key=key, Body=body)
     report = restore(bucket, broker)
-    assert (report["restoredEarlier"], report["restored"]) == (1000, 505)
+    assert report["restoredEarlier"] == 1000
+    assert report["restored"] == 505
     assert stored(broker) == by_partition(numbered(0, 1505))
 
 
@@ -323,7 +325,8 @@ def test_a_repeated_transaction_id_is_never_dropped_silently(broker, bucket):
     assert restore(bucket, broker)["restored"] == 5
     assert stored(broker) == records
     report = restore(bucket, broker, "--into", "unique", "--skip-duplicates")
-    assert (report["restored"], report["skipped"]) == (6, 2)
+    assert report["restored"] == 6
+    assert report["skipped"] == 2
     assert stored(broker, "unique") == [record for n, record in enumerate(records) if n not in (3, 6)]
 
 
@@ -332,7 +335,8 @@ def test_batches_shrink_to_the_request_limit_and_a_larger_record_is_named(make_b
     put_records(bucket, 1, records)
     broker = make_broker().start(QUEEN_MAX_BODY_BYTES="100000")
     error = refusal(bucket, broker)
-    assert "offset 9" in error and "QUEEN_MAX_BODY_BYTES" in error
+    assert "offset 9" in error
+    assert "QUEEN_MAX_BODY_BYTES" in error
     broker.terminate()
     assert restore(bucket, broker.start())["restored"] == 2
     assert stored(broker) == records
@@ -388,7 +392,9 @@ def test_lost_responses_and_kill_9_of_either_side_store_each_record_once(broker,
     relay.inject(*faults)
     report = restore(bucket, relay.endpoint, "--skip-duplicates")
     assert all(fault.done.is_set() for fault in faults)
-    assert (report["restoredEarlier"], report["restored"], report["skipped"]) == (3000, 4000, 0)
+    assert report["restoredEarlier"] == 3000
+    assert report["restored"] == 4000
+    assert report["skipped"] == 0
     assert stored(broker) == by_partition(records[0] + records[1])
 
 
@@ -424,11 +430,9 @@ def test_no_reader_follows_a_manifest_to_an_object_outside_its_folder(broker, bu
     is_copy = folder.startswith("other/")  # whose object is sought beside its manifest, after the queue is created
     for command in (["cat", QUEUE], ["verify", QUEUE], arguments(broker)):
         done = ctl(bucket, *command)
-        assert (
-            done.returncode == 1
-            and ("not found" if is_copy else "which is outside") in done.stdout + done.stderr
-            and "confidential" not in done.stdout
-        ), done
+        assert done.returncode == 1, done
+        assert ("not found" if is_copy else "which is outside") in done.stdout + done.stderr, done
+        assert "confidential" not in done.stdout, done
     assert (
         stored(broker) == [] if is_copy else broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
     )

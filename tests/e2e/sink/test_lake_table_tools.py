@@ -65,7 +65,8 @@ def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
     commit(broker, bucket, range(1, 4))
     url = ("--url", broker.url(""))
     for report in (verify(bucket), verify(bucket, *url)):
-        assert report["right"] and [report["table"][name] for name in ("snapshot", "files", "records")] == [3, 3, 3]
+        assert report["right"]
+        assert [report["table"][name] for name in ("snapshot", "files", "records")] == [3, 3, 3]
 
     def findings(changes: dict, *arguments: str) -> str:
         before = bucket.objects()
@@ -88,9 +89,11 @@ def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
     assert "table: the table has another size" in findings(window(lambda item: item.update(bytes=item["bytes"] + 1)))
     assert "table: the table has another record count" in findings(window(lambda item: item.update(records=2)))
     bounds = findings(window(lambda item: item["statistics"][5].update(upper="ff00000000000000")))
-    assert "table: the table has other column bounds" in bounds and "statistics: " in bounds
+    assert "table: the table has other column bounds" in bounds
+    assert "statistics: " in bounds
     moved = findings(window(lambda item: item.update(key=item["key"] + ".parquet")))
-    assert "the table lacks 1 windows" in moved and "none of its windows does" in moved
+    assert "the table lacks 1 windows" in moved
+    assert "none of its windows does" in moved
     assert "lacks typed columns" in findings(
         window(lambda item: None, columns=[{"name": "m", "pointer": "/n", "type": "long"}])
     )
@@ -118,7 +121,9 @@ def test_verify_accepts_omitted_windows_and_checks_partition_values(make_broker,
     broker.terminate()
     commit(broker.start(), bucket, range(2, 3))
     report = verify(bucket, "--url", broker.url(""), **hourly)
-    assert report["right"] and (report["table"]["files"], report["table"]["windowsOmitted"]) == (1, 1)
+    assert report["right"]
+    assert report["table"]["files"] == 1
+    assert report["table"]["windowsOmitted"] == 1
     manifest = json.loads(bucket.get(LOCATION.manifest_key(2)))
     replace_object(
         bucket, LOCATION.manifest_key(2), json.dumps({**manifest, "minTs": manifest["minTs"] - 3_600_000_000})

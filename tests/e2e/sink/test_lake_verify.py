@@ -237,7 +237,9 @@ def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
     pushed = ship(broker)
     report = verify(bucket, "--url", broker.url("/"), QUEEN_S3_ALIGN=align)
     assert report["findings"] == []
-    assert (report["windows"], report["records"], report["recordsLost"]) == (3, len(pushed.records), 0)
+    assert report["windows"] == 3
+    assert report["records"] == len(pushed.records)
+    assert report["recordsLost"] == 0
     assert report["broker"] == {
         "committedWindows": 3,
         "recordsCompared": len(pushed.records),
@@ -245,9 +247,12 @@ def test_a_lake_written_by_the_sink_verifies(make_broker, bucket, align):
         "recordsSkipped": 0,
     }
     alone = verify(bucket, QUEEN_S3_ALIGN="")
-    assert alone["broker"] is None and {**alone, "broker": 0} == {**report, "broker": 0}
+    assert alone["broker"] is None
+    assert {**alone, "broker": 0} == {**report, "broker": 0}
     result = ctl(bucket, "verify", QUEUE, "--url", broker.url(""), QUEEN_S3_ALIGN=align)
-    assert (result.returncode, result.stdout.splitlines()[-1], result.stderr) == (0, "right", "")
+    assert result.returncode == 0
+    assert result.stdout.splitlines()[-1] == "right"
+    assert result.stderr == ""
 
 
 @pytest.mark.sample(1)
@@ -258,7 +263,8 @@ def test_other_formats_and_layouts_are_verified_and_printed_alike(make_broker, b
     ).start()
     pushed = ship(broker)
     report = verify(bucket, "--url", broker.url(""))
-    assert report["findings"] == [] and report["broker"]["recordsCompared"] == len(pushed.records)
+    assert report["findings"] == []
+    assert report["broker"]["recordsCompared"] == len(pushed.records)
     assert report["objects"] == (3 if layout == "merged" else 6)
     lines = ctl(bucket, "cat", QUEUE).stdout.split("\n")[:-1]
     expected = sorted(
@@ -266,7 +272,8 @@ def test_other_formats_and_layouts_are_verified_and_printed_alike(make_broker, b
     )
     assert sorted(lines) == expected
     only = ctl(bucket, "cat", QUEUE, "--partition", "p 1").stdout.split("\n")[:-1]
-    assert only == [line for line in lines if json.loads(line)["partition"] == "p 1"] and only
+    assert only == [line for line in lines if json.loads(line)["partition"] == "p 1"]
+    assert only
 
 
 def ts_of(broker, partition: str, offset: int) -> str:
@@ -291,7 +298,9 @@ def test_each_corruption_is_reported_with_its_reason(shipped, damaged, reason, d
     assert reasons(report) - {"pointer"} == {reason}, report
     result = ctl(bucket, "verify", QUEUE, *arguments)
     lines = result.stdout.splitlines()
-    assert result.returncode == 1 and lines[-1] == "WRONG" and lines[0].split()[0] in (reason, "pointer")
+    assert result.returncode == 1
+    assert lines[-1] == "WRONG"
+    assert lines[0].split()[0] in (reason, "pointer")
 
 
 @pytest.mark.parametrize(
@@ -314,7 +323,9 @@ def test_findings_name_window_partition_and_offset(shipped, damaged):
     _, pushed, bucket, objects = shipped
     (finding,) = verify(bucket, *damaged(without_a_record)[:2])["findings"]
     name, offset = Copy(objects).rows[2][1][:2]
-    assert (finding["k"], finding["partition"], finding["offset"]) == (2, name, offset)
+    assert finding["k"] == 2
+    assert finding["partition"] == name
+    assert finding["offset"] == offset
     assert finding["what"] == f"offsets {offset} to {offset} are missing from the lake"
 
 
@@ -326,7 +337,8 @@ def test_uncommitted_records_are_not_reported(make_broker, bucket):
     broker.start(QUEEN_S3_EMBEDDED="false")
     shipped.push(broker, [("p 0", "later", "1"), ("new", "later too", "2")])
     report = verify(bucket, "--url", broker.url(""))
-    assert report["findings"] == [] and report["broker"]["recordsCompared"] == 7
+    assert report["findings"] == []
+    assert report["broker"]["recordsCompared"] == 7
 
 
 def test_a_recreated_queue_is_not_reported(make_broker, bucket):
@@ -337,7 +349,9 @@ def test_a_recreated_queue_is_not_reported(make_broker, bucket):
     pushed.push(broker, [("p 0", "anew", "1"), ("p 0", "anew 2", "2")])
     broker.wait_sink(QUEUE, lambda row: row["k"] == 2 and row["state"] == "filling")
     report = verify(bucket, "--url", broker.url(""))
-    assert report["findings"] == [] and (report["windows"], report["broker"]["recordsCompared"]) == (2, 2)
+    assert report["findings"] == []
+    assert report["windows"] == 2
+    assert report["broker"]["recordsCompared"] == 2
 
 
 @pytest.mark.sample(2)
@@ -355,10 +369,11 @@ def test_a_recreated_queue_is_not_reported(make_broker, bucket):
 def test_an_inaccessible_lake_exits_with_status_2(shipped, change, part):
     for command in ("verify", "ls", "cat"):
         result = ctl(shipped[2], command, QUEUE, **change)
-        assert (result.returncode, result.stdout) == (2, ""), command
-        assert part in result.stderr and result.stderr.startswith("queenctl: ") and result.stderr.count("\n") == 1, (
-            result.stderr
-        )
+        assert result.returncode == 2, command
+        assert result.stdout == "", command
+        assert part in result.stderr, result.stderr
+        assert result.stderr.startswith("queenctl: "), result.stderr
+        assert result.stderr.count("\n") == 1, result.stderr
 
 
 def test_an_unreachable_broker_exits_with_status_2(shipped):
@@ -369,9 +384,11 @@ def test_an_unreachable_broker_exits_with_status_2(shipped):
         (bucket.server_info["endpoint"], "POST /api/v1/resources/kv/list failed with status"),
     ):
         result = ctl(bucket, "verify", QUEUE, "--url", url)
-        assert result.returncode == 2 and part in result.stderr, result.stderr
+        assert result.returncode == 2, result.stderr
+        assert part in result.stderr, result.stderr
     result = ctl(bucket, "verify", "no such queue", "--url", broker.url(""))
-    assert result.returncode == 2 and "UNKNOWN_TOPIC_OR_PARTITION" in result.stderr
+    assert result.returncode == 2
+    assert "UNKNOWN_TOPIC_OR_PARTITION" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -401,7 +418,8 @@ def test_windows_are_listed_with_bounds_objects_records_and_bytes(shipped):
         for row in listed
     ] == [(k, m["tStart"], m["tEnd"], m["records"], m["bytes"], 1) for k, m in sorted(manifests.items())]
     middle = ctl(bucket, "ls", QUEUE, "--from", listed[1]["tStart"], "--to", listed[1]["tEnd"]).stdout.splitlines()
-    assert len(middle) == 1 and middle[0].split()[:3] == ["2", listed[1]["tStart"], listed[1]["tEnd"]]
+    assert len(middle) == 1
+    assert middle[0].split()[:3] == ["2", listed[1]["tStart"], listed[1]["tEnd"]]
 
 
 def test_records_are_printed_as_the_lines_of_the_lake(shipped):
@@ -421,8 +439,10 @@ def test_records_are_printed_as_the_lines_of_the_lake(shipped):
 def test_cat_exits_with_status_1_before_printing_a_corrupt_object(shipped, damaged):
     bucket = shipped[2]
     result = ctl(bucket, "cat", QUEUE, *damaged(flipped)[:2])
-    assert result.returncode == 1 and len(result.stdout.splitlines()) == 7
-    assert "/w-0000000002-" in result.stderr and "sha256" in result.stderr
+    assert result.returncode == 1
+    assert len(result.stdout.splitlines()) == 7
+    assert "/w-0000000002-" in result.stderr
+    assert "sha256" in result.stderr
 
 
 @pytest.mark.parametrize(
@@ -434,9 +454,11 @@ def test_cat_exits_with_status_1_before_printing_a_corrupt_object(shipped, damag
 )
 def test_an_invalid_time_is_reported(shipped, arguments, part):
     result = ctl(shipped[2], "cat", QUEUE, *arguments)
-    assert result.returncode == 2 and part in result.stderr
+    assert result.returncode == 2
+    assert part in result.stderr
 
 
 def test_another_tenant_has_another_lake(shipped):
     result = ctl(shipped[2], "ls", QUEUE, "--tenant", TENANT.replace("1", "2"))
-    assert result.returncode == 2 and "no windows found" in result.stderr
+    assert result.returncode == 2
+    assert "no windows found" in result.stderr

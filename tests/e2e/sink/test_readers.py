@@ -126,7 +126,9 @@ def test_an_independent_reader_parses_the_footer(lakes, reader):
     [(created_by, groups, version)] = duckdb.execute(
         f"SELECT created_by, num_row_groups, format_version FROM parquet_file_metadata('{file}')"
     ).fetchall()
-    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 4)", 3, 2)
+    assert created_by == "queen-s3 version 0.1.0 (build 4)"
+    assert groups == 3
+    assert version == 2
     pairs = duckdb.execute(
         f"SELECT decode(key), decode(value) FROM parquet_kv_metadata('{file}') ORDER BY 1"
     ).fetchall()

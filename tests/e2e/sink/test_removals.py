@@ -7,6 +7,7 @@ import pytest
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from api_errors import status_and_code
 from harness import QUEENCTL
 from history import HISTORY, configure_history, drain, empty_the_log, numbers_of, push_history
 from kafka_support import Kafka, bootstrap_of, kafka_env
@@ -72,7 +73,7 @@ def test_a_purge_waits_for_the_sink_after_delete_records_and_retention(make_brok
     wait_until(lambda: partition(broker)["logStartOffset"] == 100)
 
     refused = broker.post(f"{QUEUE}/purge", {})
-    assert (refused.status_code, refused.json().get("code")) == (409, "not_mirrored_yet")
+    assert status_and_code(refused) == (409, "not_mirrored_yet")
     assert len(kafka.read("orders", 80, offset=100)) == 80
 
 

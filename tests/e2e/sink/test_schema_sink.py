@@ -114,8 +114,10 @@ def test_a_redo_writes_the_same_bytes_without_the_registry(start, bucket, regist
     if registry_is == "unset":
         del broker.settings["QUEEN_S3_REGISTRY_URL"]
     wait_committed(broker.start(), "orders", 3)
-    assert hashes() == first and registry.requests == []
-    assert names(broker) == ["ada", "bob", None] and findings(bucket) == []
+    assert hashes() == first
+    assert registry.requests == []
+    assert names(broker) == ["ada", "bob", None]
+    assert findings(bucket) == []
 
 
 @pytest.mark.full
@@ -128,7 +130,8 @@ def test_another_node_redoes_a_window_and_decodes_with_the_replicated_schemas(wo
         registry.answering.clear()  # so that the push returns before the crash
         push_serialized(cluster.start()[2], *values)
         registry.answering.set()
-        assert cluster[1].wait_exit() == -signal.SIGABRT and data_files(bucket) == []
+        assert cluster[1].wait_exit() == -signal.SIGABRT
+        assert data_files(bucket) == []
         registry.stop()
         for node in (cluster[2], cluster[3]):
             node.restart(QUEEN_S3_EMBEDDED="true")
@@ -186,7 +189,8 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
         for line in broker.get("/metrics/prometheus").text.splitlines()
         if line.startswith("queen_s3_undecoded_values_total")
     ]
-    assert counter.endswith(f" {len(bad)}") and len(registry.requests) <= 48 * windows + 5
+    assert counter.endswith(f" {len(bad)}")
+    assert len(registry.requests) <= 48 * windows + 5
     wait_healthy(broker, True)
 
 
@@ -217,7 +221,8 @@ def test_an_unavailable_registry_holds_the_window_and_no_producer(start, registr
     registry.answering.set()
     wait_committed(broker, "orders", 2)
     wait_healthy(broker, True)
-    assert names(broker) == ["ada", "bob"] and names(broker, queue="known") == ["known"] * 2
+    assert names(broker) == ["ada", "bob"]
+    assert names(broker, queue="known") == ["known"] * 2
 
 
 @pytest.mark.full
@@ -261,7 +266,9 @@ def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker
         "http://user:hidden@registry.example",
     ):
         refused = put("acme", registryUrl=url)
-        assert refused.status_code == 400 and "registryUrl" in refused.text and "hidden" not in refused.text, url
+        assert refused.status_code == 400, url
+        assert "registryUrl" in refused.text, url
+        assert "hidden" not in refused.text, url
 
     with SchemaRegistry(free_port(), LOGIN, Authority(work / "ca").issue()) as private:
         fields = {"registryUrl": private.url, "registryUser": LOGIN[0], "registryCa": private.tls.ca_file.read_text()}
@@ -272,7 +279,8 @@ def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker
         assert put("other", registryUrl=registry.url).ok
         assert put("acme", registryUrl=private.url, registryUser=LOGIN[0], registryPassword=LOGIN[1]).ok
         wait_sink(node, "acme", lambda sink: "certificate" in str(sink["queues"]))
-        assert private.requests == [] and put("acme", **fields, registryPassword="wrong").ok
+        assert private.requests == []
+        assert put("acme", **fields, registryPassword="wrong").ok
         wait_sink(node, "acme", lambda sink: "HTTP 401" in str(sink["queues"]))
         stored = put("acme", **fields, registryPassword=LOGIN[1])
         wait_committed(acme, "orders", 1)
@@ -293,11 +301,9 @@ def test_each_tenant_has_its_own_registry_and_its_password_is_sealed(make_broker
         node.get("/status").text,
         node.log(),
     ]
-    assert (
-        LOGIN[1] not in "".join(shown)
-        and node.files_with(".", "registry_password_sealed")
-        and not node.files_with(".", LOGIN[1])
-    )
+    assert LOGIN[1] not in "".join(shown)
+    assert node.files_with(".", "registry_password_sealed")
+    assert not node.files_with(".", LOGIN[1])
 
 
 @pytest.mark.full
@@ -319,10 +325,8 @@ def test_a_fetch_beyond_retention_and_a_restore_return_the_original_bytes(start,
     wait_table(broker, lambda queue: queue["contents"]["files"] <= 2)
     registry.stop()
     broker.terminate()  # forgets the files that it has read
-    assert (
-        broker.start().fetch_all("orders", "0") == fetched
-        and [one.value() for one in kafka.read("orders", 5)] == values
-    )
+    assert broker.start().fetch_all("orders", "0") == fetched
+    assert [one.value() for one in kafka.read("orders", 5)] == values
     assert names(broker) == ["ada", "bob", None, None, "plain"]
 
     target = make_broker("target").start()
@@ -375,14 +379,16 @@ def test_an_erasure_removes_the_decoded_copy_while_the_registry_is_down(start, b
         ]
     )
     wait_rows(broker, 2)
-    assert names(broker) == list(map(marker_of, entities)) and bool(files_of(broker, "cust-7")) != encrypted
+    assert names(broker) == list(map(marker_of, entities))
+    assert bool(files_of(broker, "cust-7")) != encrypted
     assert {key.rsplit(".")[-1] for key in objects_of(bucket, "cust-7", work)} >= {"parquet", "avro"}
 
     registry.stop()
     erase(broker, "cust-7")
     assert wait_erasure(broker, "cust-7")["lake"]["rows"] == 1
     assert objects_of(bucket, "cust-7", work) == files_of(broker, "cust-7") == []
-    assert names(broker) == [marker_of("cust-8")] and rows(broker, "name") == [(marker_of("cust-8"),)]
+    assert names(broker) == [marker_of("cust-8")]
+    assert rows(broker, "name") == [(marker_of("cust-8"),)]
     assert findings(bucket, "--url", broker.url("")) == []
 
 
@@ -410,7 +416,8 @@ def test_windows_that_wait_for_the_registry_leave_the_memory_to_other_queues(sta
     wait_committed(broker, "orders", 2)
     broker.wait_sink("avro0", lambda row: attempts.add(row["lastError"]["at"]) or len(attempts) == 3)
     wait_healthy(broker, False)
-    assert before and reads() == before
+    assert before
+    assert reads() == before
     registry.start()
     for queue in queues:
         wait_committed(broker, queue, 60)

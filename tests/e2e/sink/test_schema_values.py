@@ -67,7 +67,8 @@ def read_like(judged, found, name: str = ""):
             judged = f"{judged:f}"
         case uuid.UUID():
             judged = str(judged)
-    assert (type(found), found) == (type(judged), judged), name
+    assert type(found) == type(judged), name
+    assert found == judged, name
 
 
 @pytest.fixture
@@ -97,7 +98,8 @@ def check(make_broker, bucket, registry):
                 "orders", ["offset", "_value", "payload", *(one["name"] for one in columns)]
             )
             for (value, judged), (_, kept, payload, *cells) in zip(sent, rows, strict=True):
-                assert kept == value and payload, broker.sink_row("orders")
+                assert kept == value, broker.sink_row("orders")
+                assert payload, broker.sink_row("orders")
                 read_like(
                     judged,
                     json.loads(

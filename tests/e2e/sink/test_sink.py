@@ -113,7 +113,10 @@ def test_the_demonstration_field_by_field(make_broker, bucket):
         **bucket.settings("orders", QUEEN_S3_MAX_WINDOW_MS="10000", QUEEN_S3_LEASE_TTL_MS="3000")
     ).start()
     missing = broker.wait_sink("orders", lambda row: row["state"] == "missing")
-    assert (missing["k"], missing["ownedHere"], missing["tEnd"], missing["lagSeconds"]) == (0, False, None, None)
+    assert missing["k"] == 0
+    assert missing["ownedHere"] is False
+    assert missing["tEnd"] is None
+    assert missing["lagSeconds"] is None
 
     pushed = PushRecorder("orders")
     pushed.push(broker, ORDERS)
@@ -129,7 +132,8 @@ def test_the_demonstration_field_by_field(make_broker, bucket):
     check_demo_object(bucket, manifest)
     check_demo_manifest(bucket.get(manifest_key), manifest)
     head = bucket.client.head_object(Bucket=bucket.name, Key=manifest_key)
-    assert head["ContentType"] == "application/json" and "ContentEncoding" not in head
+    assert head["ContentType"] == "application/json"
+    assert "ContentEncoding" not in head
     check_demo_status(broker, bucket, manifest)
 
 
@@ -141,11 +145,14 @@ def check_demo_object(bucket, manifest) -> None:
         r"\.jsonl\.zst",
         key,
     )
-    assert match and (int(match[3]), int(match[4])) == (start, end)
+    assert match
+    assert int(match[3]) == start
+    assert int(match[4]) == end
     body = bucket.get(key)
     text = inflated(body, "zstd").decode()
     lines = text.split("\n")
-    assert len(lines) == 4 and lines[3] == ""
+    assert len(lines) == 4
+    assert lines[3] == ""
     records = [ordered(line) for line in lines[:3]]
     assert [[name for name, _ in record] for record in records] == [
         ["partition", "offset", "transactionId", "ts", "payload"]
@@ -158,19 +165,19 @@ def check_demo_object(bucket, manifest) -> None:
     timestamps = {dict(record)["ts"] for record in records}
     assert len(timestamps) == 1
     ts = timestamps.pop()
-    assert ISO.fullmatch(ts) and start <= micros(ts) < end
+    assert ISO.fullmatch(ts)
+    assert start <= micros(ts) < end
     assert start == micros(ts) // 3_600_000_000 * 3_600_000_000, (
         "the first window starts with the hour of its first record"
     )
-    assert (match[1], match[2]) == (ts[:10], ts[11:13])
+    assert match[1] == ts[:10]
+    assert match[2] == ts[11:13]
     assert lines[0].endswith(',"payload":{"total":42.00,"items":["tea"]}}')
     assert lines[1].endswith(',"payload":{"total":123456789012345678901234567890}}')
     head = bucket.client.head_object(Bucket=bucket.name, Key=key)
-    assert (
-        head["ContentType"] == "application/x-ndjson"
-        and "ContentEncoding" not in head
-        and head["ContentLength"] == len(body)
-    )
+    assert head["ContentType"] == "application/x-ndjson"
+    assert "ContentEncoding" not in head
+    assert head["ContentLength"] == len(body)
 
 
 def check_demo_manifest(raw: bytes, manifest) -> None:
@@ -195,7 +202,8 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
     }
     assert manifest["writer"].startswith("queen-s3/0.2.0 jsonl+zstd/4 (")
     assert manifest["minTs"] == manifest["maxTs"]
-    assert ISO.fullmatch(manifest["committedAt"]) and manifest["committedAt"].endswith("000Z"), "whole milliseconds"
+    assert ISO.fullmatch(manifest["committedAt"]), "whole milliseconds"
+    assert manifest["committedAt"].endswith("000Z"), "whole milliseconds"
 
 
 def status_once_placed(broker) -> dict:
@@ -208,7 +216,9 @@ def status_once_placed(broker) -> dict:
 def check_demo_status(broker, bucket, manifest) -> None:
     block = status_once_placed(broker)
     assert list(block) == ["mode", "phase", "threads", "controlPlane", "sinks"]
-    assert (block["mode"], block["phase"], block["controlPlane"]) == ("in-process", "running", {"error": None})
+    assert block["mode"] == "in-process"
+    assert block["phase"] == "running"
+    assert block["controlPlane"] == {"error": None}
     sink = block["sinks"][0]
     assert list(sink) == UNIT_FIELDS
     fixed = (
@@ -247,7 +257,8 @@ def check_demo_status(broker, bucket, manifest) -> None:
         "merged",
         "hour",
     ]
-    assert sink["instance"].startswith("node-1@") and sink["uptimeMs"] > 0
+    assert sink["instance"].startswith("node-1@")
+    assert sink["uptimeMs"] > 0
     assert list(sink["bucket"]) == BUCKET_FIELDS
     assert {**sink["bucket"], "checkedAt": 0} == {
         "reachable": True,
@@ -380,7 +391,8 @@ def test_many_partitions_pushed_in_rounds_arrive_exactly_once(make_broker, bucke
         row = broker.wait_sink(name, lambda row, want=20 * partitions: row["records"] == want)
         assert row["partitions"] == partitions
         pointer = sink_state(broker, f"s3:default:{name}:committed")
-        assert (pointer["k"], pointer["tEnd"]) == (row["k"], row["tEnd"])
+        assert pointer["k"] == row["k"]
+        assert pointer["tEnd"] == row["tEnd"]
     objects = bucket.objects()
     for name, (pushed, _) in queues.items():
         assert_lake_valid(objects, LakeLocation(name, align="none"), pushed.records)

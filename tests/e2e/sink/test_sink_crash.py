@@ -88,7 +88,8 @@ def assert_state_of(point: str, rows: dict, objects: dict[str, bytes], place: La
     assert sum(1 for name in data_keys(objects) if f"/w-{k:010}-" in name) == (0 if point == "after_intent" else 1)
     assert not any(f"/w-{k + 1:010}-" in name for name in objects)
     assert place.checkpoint_key(k) not in objects, "the checkpoint comes after the commit"
-    assert place.manifest_key(k - 1) in objects and committed["manifest"] == place.manifest_key(committed["k"])
+    assert place.manifest_key(k - 1) in objects
+    assert committed["manifest"] == place.manifest_key(committed["k"])
     return k
 
 
@@ -154,7 +155,8 @@ def test_a_redo_follows_the_intent_despite_changed_settings(make_broker, bucket)
     assert_unchanged(before, after)
     assert_lake_valid(after, place, pushed.records)
     compressions = [json.loads(after[key])["compression"] for key in sorted(after) if "/windows/" in key]
-    assert compressions[0] == "zstd" and set(compressions[1:]) == {"gzip"}
+    assert compressions[0] == "zstd"
+    assert set(compressions[1:]) == {"gzip"}
 
 
 @pytest.mark.full
@@ -171,8 +173,11 @@ def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, b
     broker.wait_sink("crash", lambda row: row["records"] == len(pushed.records) and row["state"] == "filling")
     assert_lake_valid(bucket.objects(), place, pushed.records)
     row = broker.sink_row("crash")
-    assert row["k"] >= 2.5 * seconds and row["lastError"] is None
-    assert "queue_fenced" not in broker.log() and broker.log().count("queue_owned") == 1
+    assert row["k"] >= 2.5 * seconds
+    assert row["lastError"] is None
+    log = broker.log()
+    assert "queue_fenced" not in log
+    assert log.count("queue_owned") == 1
 
 
 @pytest.mark.full
@@ -198,7 +203,8 @@ def test_a_crash_between_two_parts_strands_one_part_and_the_redo_writes_both(mak
     rows, before = documents(broker), bucket.objects()
     intent = rows["s3:default:crash:intent"]
     key = place.data_key(intent["k"], intent["tStart"], intent["tEnd"], "none")
-    assert key not in before and place.manifest_key(intent["k"]) not in before
+    assert key not in before
+    assert place.manifest_key(intent["k"]) not in before
     parts, upload = stranded_parts(bucket, key)
     assert [part["Size"] for part in parts] == [16 * MIB]
 
@@ -270,7 +276,8 @@ def test_sigterm_leaves_a_young_small_window_to_the_next_run(make_broker, bucket
     assert broker.terminate() == 0
     rows = documents(broker)
     assert_no_leases(rows)
-    assert rows["s3:default:crash:committed"]["k"] == 1 and rows["s3:default:crash:intent"]["k"] == 1
+    assert rows["s3:default:crash:committed"]["k"] == 1
+    assert rows["s3:default:crash:intent"]["k"] == 1
     broker.start(QUEEN_S3_MAX_WINDOW_MS="1000")
     wait_pointer(broker, pushed, place, bucket)
     assert_lake_valid(bucket.objects(), place, pushed.records)
@@ -293,7 +300,8 @@ def drain_while_a_put_is_held(make_broker, bucket, proxy, pushed: PushRecorder, 
 def test_sigterm_waits_for_an_in_flight_put(make_broker, bucket, proxy):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
     broker, code, _ = drain_while_a_put_is_held(make_broker, bucket, proxy, pushed, 2.5, 30_000)
-    assert code == 0 and "not stopped inside the grace" not in broker.log()
+    assert code == 0
+    assert "not stopped inside the grace" not in broker.log()
     assert_lake_valid(bucket.objects(), place, pushed.records)
     rows = documents(broker)
     assert_no_leases(rows)
@@ -306,11 +314,13 @@ def test_sigterm_waits_for_an_in_flight_put(make_broker, bucket, proxy):
 def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothing(make_broker, bucket, proxy):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
     broker, code, seconds = drain_while_a_put_is_held(make_broker, bucket, proxy, pushed, 6, 2_000)
-    assert code == 0 and 1.9 < seconds < 4.5
+    assert code == 0
+    assert 1.9 < seconds < 4.5
     assert "not stopped inside the grace" in broker.log()
     rows = documents(broker)
     intent = rows["s3:default:crash:intent"]
-    assert (intent["k"], rows["s3:default:crash:committed"]["k"]) == (2, 1)
+    assert intent["k"] == 2
+    assert rows["s3:default:crash:committed"]["k"] == 1
     key = place.data_key(2, intent["tStart"], intent["tEnd"], "zstd")
     wait_until(bucket.keys, lambda keys: key in keys, interval=0.1)
     late = bucket.get(key)

@@ -58,7 +58,8 @@ def assert_stops_without_logging(broker, keys: dict[str, str]) -> None:
     output = broker.get("/status").text
     assert broker.terminate() == 0
     output += broker.log()
-    assert keys["SecretAccessKey"] not in output and keys["SessionToken"] not in output
+    assert keys["SecretAccessKey"] not in output
+    assert keys["SessionToken"] not in output
 
 
 def test_temporary_keys_work_with_their_session_token(make_broker, bucket, services):
@@ -185,4 +186,5 @@ def test_a_source_that_never_responds_is_reported_and_does_not_delay_the_exit(ma
         ).start()
         status = wait_until(lambda: broker.get("/api/v1/lake").json(), lambda now: not now["ok"])
         assert "no credentials" in status["bucket"]["error"]
-        assert broker.terminate() == 0 and "not stopped inside the grace" not in broker.log()
+        assert broker.terminate() == 0
+        assert "not stopped inside the grace" not in broker.log()

@@ -49,7 +49,8 @@ def test_an_unreachable_then_slow_then_failing_bucket_loses_nothing(make_broker,
     pushed = PushRecorder("away")
     pushed.push_generated(broker, 20)
     down = wait_bucket(broker, False)
-    assert down["ok"] is False and not any(row["ownedHere"] for row in down["queues"])
+    assert down["ok"] is False
+    assert not any(row["ownedHere"] for row in down["queues"])
     for part in (
         bucket.name,
         proxy.endpoint,
@@ -69,11 +70,15 @@ def test_an_unreachable_then_slow_then_failing_bucket_loses_nothing(make_broker,
     wait_bucket(broker, True)
     pushed.push_generated(broker, 20)
     assert_all_shipped(broker, bucket, pushed)
-    assert (slow.left, broken.left) == (0, 0)
-    assert sink_status(broker)["ok"] is True and sink_status(broker)["bucket"]["error"] is None
+    assert slow.left == 0
+    assert broken.left == 0
+    recovered = sink_status(broker)
+    assert recovered["ok"] is True
+    assert recovered["bucket"]["error"] is None
     # A checkpoint upload may still be in flight.
     puts = wait_until(lambda: counted_requests(broker, "put"), lambda puts: puts["200"] == len(bucket.keys()))
-    assert (puts["503"], puts["500"]) == (4, 2)
+    assert puts["503"] == 4
+    assert puts["500"] == 2
     assert counted_requests(broker, "list")["0"] > 0, "no response while the bucket was unreachable"
 
 
@@ -164,7 +169,8 @@ def test_a_bucket_that_hangs_is_dropped_after_thirty_seconds_and_clients_do_not_
         seconds.append(time.monotonic() - before)
         assert broker.pop("hung", "p 0", consumerGroup=f"g{len(seconds)}", subscriptionMode="all") is not None
         time.sleep(0.2)
-    assert statistics.median(seconds) < 0.1 and max(seconds) < 2, "a push waits for the bucket"
+    assert statistics.median(seconds) < 0.1, "a push waits for the bucket"
+    assert max(seconds) < 2, "a push waits for the bucket"
     assert broker.sink_row("hung")["state"] == "upload"
     assert_all_shipped(broker, bucket, pushed, timeout=40)
     assert hang.hits == 1
@@ -273,10 +279,12 @@ def test_a_wrong_setting_is_named_in_the_error(make_broker, bucket, change, part
     error_text = wait_bucket(broker, False)["bucket"]["error"]
     for part in parts:
         assert part in error_text, error_text
-    assert kv_rows(broker) == [] and bucket.keys() == []
+    assert kv_rows(broker) == []
+    assert bucket.keys() == []
     secret = change.get("QUEEN_S3_SECRET_KEY", bucket.server_info["secretKey"])
     assert broker.terminate() == 0
-    assert secret not in error_text and secret not in broker.log()
+    assert secret not in error_text
+    assert secret not in broker.log()
 
 
 def test_the_secret_is_in_no_status_and_no_log(make_broker, bucket):
@@ -287,7 +295,8 @@ def test_the_secret_is_in_no_status_and_no_log(make_broker, bucket):
     status = broker.get("/status").text
     assert broker.terminate() == 0
     secret = bucket.server_info["secretKey"]
-    assert secret not in status and secret not in broker.log()
+    assert secret not in status
+    assert secret not in broker.log()
     assert not any(secret.encode() in body for body in bucket.objects().values())
     assert "secret" not in json.loads(status)["s3"]["sinks"][0]
 
@@ -299,4 +308,5 @@ def test_a_bucket_that_fails_every_listing_but_the_probe_gets_a_warning_and_the_
     pushed = PushRecorder("q")
     pushed.push_generated(broker, 5)
     assert_all_shipped(broker, bucket, pushed, timeout=90)
-    assert "listing_skipped" in broker.log() and broker.sink_row("q")["lastError"]["message"].startswith("list: ")
+    assert "listing_skipped" in broker.log()
+    assert broker.sink_row("q")["lastError"]["message"].startswith("list: ")

@@ -50,14 +50,18 @@ def test_parquet_objects_hold_what_was_pushed(make_broker, bucket, tmp_path, cod
     objects, place = bucket.objects(), LakeLocation("orders/é", align="none")
     found, named = {}, set()
     for manifest in manifests_of(objects, place):
-        assert (manifest["format"], manifest["compression"], manifest["layout"]) == ("parquet", codec, layout)
+        assert manifest["format"] == "parquet"
+        assert manifest["compression"] == codec
+        assert manifest["layout"] == layout
         for item in manifest["objects"]:
             assert item["key"].endswith(".parquet")
             named.add(item["key"])
             rows = rows_of(objects[item["key"]], tmp_path)
-            assert rows == sorted(rows, key=lambda row: (row[0].encode(), row[1])) and len(rows) == item["records"]
+            assert rows == sorted(rows, key=lambda row: (row[0].encode(), row[1]))
+            assert len(rows) == item["records"]
             for partition, offset, transaction_id, ts, payload in rows:
-                assert manifest["tStart"] <= ts < manifest["tEnd"] and (partition, offset) not in found
+                assert manifest["tStart"] <= ts < manifest["tEnd"]
+                assert (partition, offset) not in found
                 found[(partition, offset)] = (transaction_id, payload)
     assert named == {key for key in objects if not key.startswith("queen/_queen/")}
     assert found == {at: (name, None if text == "null" else text) for at, (name, text) in pushed.records.items()}
@@ -114,7 +118,8 @@ def test_sink_metrics_are_exported_to_prometheus(make_broker, bucket):
     assert samples["queen_s3_window_records_sum"] == 20
     assert samples["queen_s3_commit_precondition_lost_total"] == 0
     assert 0 <= samples['queen_s3_lag_seconds{queue="orders"}'] < 60
-    assert "queen_s3_safe_lag_seconds" in samples and "queen_s3_buffer_bytes" in samples
+    assert "queen_s3_safe_lag_seconds" in samples
+    assert "queen_s3_buffer_bytes" in samples
 
 
 def test_a_node_without_a_sink_exports_no_sink_metrics(broker):

@@ -119,7 +119,8 @@ def test_a_restored_backup_writes_nothing_to_a_bucket_that_is_ahead(make_sink, b
 
     pushed.push_generated(broker.start(), 1, 1)
     message = wait_row(broker, state="failed")["lastError"]["message"]
-    assert "the bucket is ahead" in message and "QUEEN_S3_PREFIX" in message
+    assert "the bucket is ahead" in message
+    assert "QUEEN_S3_PREFIX" in message
     assert bucket.objects() == before
 
     assert broker.terminate() == 0
@@ -135,7 +136,8 @@ def test_deleting_a_queue_commits_its_open_window(make_sink, bucket):
     broker.wait_sink("q", lambda row: row["bufferedBytes"] > 0)
     delete_queue(broker)
     row = wait_row(broker, state="missing")
-    assert (row["records"], row["recordsLost"]) == (3, 0)
+    assert row["records"] == 3
+    assert row["recordsLost"] == 0
     assert_lake_valid(bucket.objects(), LOCATION, pushed.records)
 
 
@@ -178,7 +180,8 @@ def test_a_failed_queue_keeps_a_growing_lag_and_is_unhealthy(make_sink, proxy):
     assert sink_status(broker)["ok"] is False
     wait_until(lambda: metric(broker, "queen_s3_lag_seconds", queue="q") > lag + 1)
     assert broker.sink_row("q")["lagSeconds"] > lag + 1
-    assert (healthy_before, metric(broker, "queen_s3_healthy", queue="q")) == (1, 0)
+    assert healthy_before == 1
+    assert metric(broker, "queen_s3_healthy", queue="q") == 0
 
 
 @pytest.mark.full
@@ -189,7 +192,8 @@ def test_throttling_shows_in_the_status_while_the_client_retries(make_sink, prox
     PushRecorder("q").push_generated(broker, 1)
     wait_until(lambda: throttled.left <= 2)
     status = sink_status(broker)
-    assert "SlowDown" in str(status["queues"][0]["lastError"]) and "SlowDown" in status["bucket"]["error"]
+    assert "SlowDown" in str(status["queues"][0]["lastError"])
+    assert "SlowDown" in status["bucket"]["error"]
     wait_row(broker, k=1)
     assert sink_status(broker)["bucket"]["error"] is None
 
@@ -240,7 +244,8 @@ def test_the_sink_is_registered_before_the_first_request_is_served(make_sink):
     broker = make_sink("*", QUEEN_S3_START="new").start(QUEEN_TEST_FSYNC_DELAY_MS="1000")
     broker.kill9()
     broker.start(QUEEN_S3_EMBEDDED="false")
-    assert sink_rows(broker, "s3:default:first-start") and sink_rows(broker, "mirror:*:default")
+    assert sink_rows(broker, "s3:default:first-start")
+    assert sink_rows(broker, "mirror:*:default")
 
 
 def test_records_that_leave_an_older_partition_before_the_bucket_first_responds_are_lost(make_sink, bucket, proxy):
@@ -484,7 +489,9 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
 
     def assert_reported():
         status = sink_status(broker)
-        assert (status["ok"], status["health"]["ok"], status["health"].get("lossUnknown")) == (False, False, [report])
+        assert status["ok"] is False
+        assert status["health"]["ok"] is False
+        assert status["health"].get("lossUnknown") == [report]
         assert metric(broker, "queen_s3_healthy", queue="q") == 0
 
     wait_row(broker.start(), k=2, records=1, recordsLost=0)

@@ -36,7 +36,8 @@ def assert_allowed_requests(requests) -> None:
             redo = re.search(r"prefix=queen/tenant=[^&]+/w-\d{10}-\d+-\d+$", query)
             assert probe or search or ahead or redo, request.path
         elif request.method == "DELETE":
-            assert re.fullmatch(r"uploadId=[^&]+", query) and DATA in path, request.path
+            assert re.fullmatch(r"uploadId=[^&]+", query), request.path
+            assert DATA in path, request.path
         else:
             assert request.method in ("PUT", "GET", "HEAD", "POST"), request.method
 
@@ -90,7 +91,8 @@ def test_throttling_is_reported_and_is_not_fatal(make_broker, bucket, proxy):
     pushed.push_generated(broker, 3)
     broker.wait_sink("slow", lambda row: row["state"] == "upload")
     broker.wait_sink("slow", lambda row: row["k"] == 2)
-    assert throttled.left == 0 and broker.log().count("queue_restored") == 1
+    assert throttled.left == 0
+    assert broker.log().count("queue_restored") == 1
     assert_lake_valid(bucket.objects(), LakeLocation("slow", align="none"), pushed.records)
 
 
@@ -164,7 +166,8 @@ def test_a_lost_fence_reaches_the_sink_and_nothing_is_written(make_broker, bucke
 
     found = rows()
     assert found["s3:default:fence:lease"] == other, "another owner's row is left alone"
-    assert found["s3:default:fence:intent"]["k"] == 1 and found["s3:default:fence:committed"]["k"] == 1
+    assert found["s3:default:fence:intent"]["k"] == 1
+    assert found["s3:default:fence:committed"]["k"] == 1
     assert broker.post("/api/v1/push", {"items": [{"queue": "fence", "payload": 1}]}).status_code == 201
 
 
@@ -244,7 +247,8 @@ def test_the_secret_is_in_no_log_status_metric_object_or_core_file(make_broker, 
         for hidden in (secret, wrong.encode()):
             assert core.count(hidden) == 0, name
             half = len(hidden) // 2
-            assert core.count(hidden[:half]) == 0 and core.count(hidden[half:]) == 0, f"{name}: half of it"
+            assert core.count(hidden[:half]) == 0, f"{name}: half of it"
+            assert core.count(hidden[half:]) == 0, f"{name}: half of it"
     outputs += [broker.log().encode(), *bucket.objects().values()]
     for text in outputs:
         for hidden in (secret, wrong.encode()):
@@ -361,7 +365,8 @@ def test_tls_trusts_only_the_configured_authorities(make_broker, bucket, tls):
     pushed = PushRecorder("tls")
     pushed.push_generated(broker, 3)
     found = wait_bucket(broker, False)["bucket"]
-    assert "TLS failure" in found["error"] and "SSL_CERT_FILE" in found["error"], found["error"]
+    assert "TLS failure" in found["error"], found["error"]
+    assert "SSL_CERT_FILE" in found["error"], found["error"]
     assert bucket.keys() == []
     assert broker.terminate() == 0
     broker.start(SSL_CERT_FILE=str(certificate))
@@ -388,7 +393,8 @@ def test_proxy_environment_variables_are_respected(make_broker, bucket, tls):
         pushed = PushRecorder("via")
         pushed.push_generated(broker, 3)
         broker.wait_sink("via", lambda row: row["records"] == 3)
-        assert relay.requested and set(relay.requested) == {f"localhost:{tunnel.port}"}
+        assert relay.requested
+        assert set(relay.requested) == {f"localhost:{tunnel.port}"}
         assert broker.terminate() == 0
         hits = len(relay.requested)
         broker.start(NO_PROXY="localhost")

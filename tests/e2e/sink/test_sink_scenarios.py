@@ -65,13 +65,12 @@ def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_onc
         assert_lake_valid(objects, place, pushed.records)
         last = json.loads(objects[place.manifest_key(rows[name]["k"])])
         pointer = sink_state(broker, f"s3:default:{place.data.split('/queue=')[1].strip('/')}:committed")
-        assert (pointer["k"], pointer["tEnd"], pointer["records"], pointer["bytes"]) == (
-            rows[name]["k"],
-            rows[name]["tEnd"],
-            last["records"],
-            last["bytes"],
-        )
-        assert rows[name]["windowsCommitted"] == rows[name]["k"] and rows[name]["recordsLost"] == 0
+        assert pointer["k"] == rows[name]["k"]
+        assert pointer["tEnd"] == rows[name]["tEnd"]
+        assert pointer["records"] == last["records"]
+        assert pointer["bytes"] == last["bytes"]
+        assert rows[name]["windowsCommitted"] == rows[name]["k"]
+        assert rows[name]["recordsLost"] == 0
         counted = {
             family: metric(broker, f"queen_s3_{family}", queue=name)
             for family in (
@@ -148,9 +147,8 @@ def test_every_object_is_encrypted_as_configured(make_broker, bucket, settings, 
     wait_until(bucket.keys, lambda keys: len(keys) >= 6)  # the checkpoint is written after the commit
     assert_lake_valid(bucket.objects(), LakeLocation("sealed", align="none"), pushed.records)
     heads = {key: bucket.client.head_object(Bucket=bucket.name, Key=key) for key in bucket.keys()}
-    assert len(heads) == 6 and any(head["ETag"].strip('"').endswith("-1") for head in heads.values()), (
-        "one object used a multipart upload"
-    )
+    assert len(heads) == 6, "one object used a multipart upload"
+    assert any(head["ETag"].strip('"').endswith("-1") for head in heads.values()), "one object used a multipart upload"
     for key, head in heads.items():
         assert {name: head.get(name) for name in expected} == expected, key
 
@@ -278,12 +276,10 @@ def test_parquet_holds_every_record_once(make_broker, bucket, layout, codec):
     place = LakeLocation("tables", align="none")
     assert_lake_valid(objects, place, pushed.records)
     manifest = json.loads(objects[place.manifest_key(1)])
-    assert (manifest["format"], manifest["compression"], manifest["layout"], len(manifest["objects"])) == (
-        "parquet",
-        codec,
-        layout,
-        1 if layout == "merged" else 2,
-    )
+    assert manifest["format"] == "parquet"
+    assert manifest["compression"] == codec
+    assert manifest["layout"] == layout
+    assert len(manifest["objects"]) == (1 if layout == "merged" else 2)
     assert metric(broker, "queen_s3_bytes_written_total", queue="tables", format="parquet") == sum(
         len(objects[key]) for key in data_keys(objects)
     )

@@ -45,7 +45,8 @@ def test_they_are_shown_with_the_remedy_until_they_are_acknowledged(late_sink):
         assert all(part in text for part in ("800", "QUEEN_S3_START=new", "lake ack-loss")), text
 
     assert "800" in shown("lake", "ack-loss", "orders")
-    assert skipped(late_sink) == [0] and "lake_skipped" not in late_sink.get("/api/v1/advice").text
+    assert skipped(late_sink) == [0]
+    assert "lake_skipped" not in late_sink.get("/api/v1/advice").text
 
 
 def test_a_change_to_earliest_before_the_first_window_copies_them(late_sink):

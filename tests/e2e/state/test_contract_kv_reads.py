@@ -8,6 +8,7 @@ import time
 
 import pytest
 
+from api_errors import status_and_code
 from kv_ops import delete, get, kv, put
 from queue_ops import item, message_counts
 
@@ -38,13 +39,18 @@ def test_elements_have_their_fields_in_order(broker):
         ["index", "op", "rows", "truncated", "nextAfter"],
         ["index", "op", "applied", "reason", "key", "value", "version"],
     ]
-    assert [list(r) for r in rows] == names and [r["index"] for r in rows] == list(range(7))
-    assert (rows[1]["reason"], rows[1]["value"], rows[1]["version"], rows[6]["reason"]) == ("absent", None, 0, "absent")
-    assert rows[2]["expiresAt"] is None and KV_TIMESTAMP.match(rows[2]["updatedAt"])
-    assert list(rows[4]["rows"][0]) == ["key", "value", "version", "expiresAt", "updatedAt"] and rows[4]["missing"] == [
-        "z"
-    ]
-    assert rows[5]["nextAfter"] is None and rows[5]["truncated"] is False
+    assert [list(r) for r in rows] == names
+    assert [r["index"] for r in rows] == list(range(7))
+    assert rows[1]["reason"] == "absent"
+    assert rows[1]["value"] is None
+    assert rows[1]["version"] == 0
+    assert rows[6]["reason"] == "absent"
+    assert rows[2]["expiresAt"] is None
+    assert KV_TIMESTAMP.match(rows[2]["updatedAt"])
+    assert list(rows[4]["rows"][0]) == ["key", "value", "version", "expiresAt", "updatedAt"]
+    assert rows[4]["missing"] == ["z"]
+    assert rows[5]["nextAfter"] is None
+    assert rows[5]["truncated"] is False
 
 
 def test_bodies_and_the_empty_call(broker):
@@ -123,11 +129,9 @@ def test_errors_name_their_reason(broker):
 )
 def test_oversized_input_is_413(broker, op, reason):
     response = broker.post("/api/v1/kv", [op])
-    assert (response.status_code, response.json()["error"], response.json()["reason"]) == (
-        413,
-        "payload_too_large",
-        reason,
-    )
+    assert response.status_code == 413
+    assert response.json()["error"] == "payload_too_large"
+    assert response.json()["reason"] == reason
     assert kv(broker, put(value="x" * 65534))[0]["applied"] is True
 
 
@@ -141,7 +145,9 @@ def test_scalars_are_coerced(broker):
 def test_null_is_a_value_and_put_replaces_the_expiry(broker):
     kv(broker, put(value=None, ttlSeconds=60))
     row = kv(broker, get())[0]
-    assert row["found"] is True and row["value"] is None and row["expiresAt"]
+    assert row["found"] is True
+    assert row["value"] is None
+    assert row["expiresAt"]
     kv(broker, put())
     assert kv(broker, get())[0]["expiresAt"] is None
 
@@ -149,19 +155,27 @@ def test_null_is_a_value_and_put_replaces_the_expiry(broker):
 def test_compare_and_set_chain(broker):
     v1 = kv(broker, put(value="one", expect=0))[0]["version"]
     lost = kv(broker, {**put(value="x"), "op": "putIfAbsent"})[0]
-    assert (lost["op"], lost["reason"], lost["value"], lost["version"]) == ("putIfAbsent", "exists", "one", v1)
+    assert lost["op"] == "putIfAbsent"
+    assert lost["reason"] == "exists"
+    assert lost["value"] == "one"
+    assert lost["version"] == v1
     v2 = kv(broker, put(value="two", expect=v1))[0]["version"]
     lost = kv(broker, put(value="three", expect=v1))[0]
-    assert v2 > v1 and (lost["reason"], lost["value"], lost["version"]) == ("version", "two", v2)
-    assert (
-        kv(broker, delete(expect=0))[0]["reason"] == "exists"
-        and kv(broker, delete(expect=v1))[0]["reason"] == "version"
-    )
+    assert v2 > v1
+    assert lost["reason"] == "version"
+    assert lost["value"] == "two"
+    assert lost["version"] == v2
+    assert kv(broker, delete(expect=0))[0]["reason"] == "exists"
+    assert kv(broker, delete(expect=v1))[0]["reason"] == "version"
     gone = kv(broker, delete(expect=v2))[0]
-    assert (gone["applied"], gone["value"], gone["version"]) == (True, "two", v2)
+    assert gone["applied"] is True
+    assert gone["value"] == "two"
+    assert gone["version"] == v2
     assert kv(broker, delete())[0]["reason"] == "absent"
     none = kv(broker, delete(expect=0))[0]
-    assert (none["applied"], none["version"], none["value"]) == (True, 0, None)
+    assert none["applied"] is True
+    assert none["version"] == 0
+    assert none["value"] is None
 
 
 @pytest.mark.parametrize("how", ["terminate", "kill9"])
@@ -182,7 +196,9 @@ def test_an_expired_row_is_absent(broker, clock):
     kv(broker, put(ttlSeconds=1))
     clock.advance(1.1)
     rows = kv(broker, get(), {"op": "getMany", "ns": "n", "keys": ["k"]}, {"op": "getPrefix", "ns": "n", "prefix": "k"})
-    assert rows[0]["found"] is False and rows[1]["missing"] == ["k"] and rows[2]["rows"] == []
+    assert rows[0]["found"] is False
+    assert rows[1]["missing"] == ["k"]
+    assert rows[2]["rows"] == []
     assert kv(broker, {**put(), "op": "putIfAbsent"})[0]["applied"] is True
 
 
@@ -195,9 +211,10 @@ def test_a_failed_required_operation_writes_nothing(broker):
     kv(broker, put("z", "short"))
     short = broker.post("/api/v1/kv", [put("b"), put("z", 1, expect=0, required=True), put("c")]).json()
     assert list(short) == ["ok", "reason", "failedIndex", "kvReason", "version", "value"]
-    assert (short["failedIndex"], short["kvReason"], short["value"]) == (1, "exists", "short") and short[
-        "version"
-    ] > version
+    assert short["failedIndex"] == 1
+    assert short["kvReason"] == "exists"
+    assert short["value"] == "short"
+    assert short["version"] > version
     assert [r["found"] for r in kv(broker, get("b"), get("c"))] == [False, False]
 
 
@@ -212,12 +229,10 @@ def test_order_of_evaluation(broker):
         get(),
         {"op": "getMany", "ns": "n", "keys": ["k"]},
     )
-    assert (rows[0]["rows"][0]["value"], rows[1]["value"], rows[3]["value"], rows[4]["rows"][0]["value"]) == (
-        "new",
-        "old",
-        "new",
-        "new",
-    )
+    assert rows[0]["rows"][0]["value"] == "new"
+    assert rows[1]["value"] == "old"
+    assert rows[3]["value"] == "new"
+    assert rows[4]["rows"][0]["value"] == "new"
 
 
 def test_pages_walk_every_key_once(broker):
@@ -232,7 +247,8 @@ def test_pages_walk_every_key_once(broker):
         if not page["truncated"]:
             break
         after = page["nextAfter"]
-        assert len(page["rows"]) == 2 and after == seen[-1]
+        assert len(page["rows"]) == 2
+        assert after == seen[-1]
     assert seen == sorted(["scan/a", "scan/b", "scan/%", "scan/_", "scan/é"], key=str.encode)
     assert kv(broker, {"op": "getPrefix", "ns": "n", "prefix": "scan/", "after": "a"})[0]["rows"][0]["key"] == seen[0]
     assert kv(broker, {"op": "getPrefix", "ns": "n", "prefix": "scan/", "after": "z", "limit": -3})[0]["rows"] == []
@@ -243,9 +259,13 @@ def test_the_read_budget_truncates(broker):
     for i in range(70):
         kv(broker, put(f"big{i:03}", "x" * 65000))
     page = kv(broker, {"op": "getPrefix", "ns": "n", "prefix": "big", "limit": 1000})[0]
-    assert page["truncated"] is True and len(page["rows"]) == 65 and page["nextAfter"] == "big064"
+    assert page["truncated"] is True
+    assert len(page["rows"]) == 65
+    assert page["nextAfter"] == "big064"
     many = kv(broker, {"op": "getMany", "ns": "n", "keys": [f"big{i:03}" for i in range(70)]})[0]
-    assert many["truncated"] is True and len(many["rows"]) == 65 and many["missing"] == []
+    assert many["truncated"] is True
+    assert len(many["rows"]) == 65
+    assert many["missing"] == []
 
 
 def test_fetch_shape_and_defaults(broker):
@@ -256,14 +276,12 @@ def test_fetch_shape_and_defaults(broker):
         {"entries": [{"queue": "q", "partition": 7, "offset": 0}, {"queue": "q", "partition": None, "offset": 0}]},
     ).json()
     first, second = body["entries"]
-    assert (
-        list(first) == ["queue", "partition", "records", "highWatermark", "logStartOffset"]
-        and first["partition"] == "7"
-    )
-    assert list(first["records"][0]) == ["offset", "transactionId", "payload", "ts"] and TIMESTAMP.match(
-        first["records"][0]["ts"]
-    )
-    assert second["partition"] == "Default" and second["records"][0]["payload"] == 2
+    assert list(first) == ["queue", "partition", "records", "highWatermark", "logStartOffset"]
+    assert first["partition"] == "7"
+    assert list(first["records"][0]) == ["offset", "transactionId", "payload", "ts"]
+    assert TIMESTAMP.match(first["records"][0]["ts"])
+    assert second["partition"] == "Default"
+    assert second["records"][0]["payload"] == 2
     for empty in ({}, {"entries": []}, {"entries": None}):
         assert broker.post("/api/v1/fetch", empty).json() == {"entries": []}
 
@@ -278,7 +296,8 @@ def test_fetch_errors(broker):
         ("partitions/changed", {"entries": [{"queue": "q", "since": "x"}]}),
     ]:
         response = broker.post("/api/v1/" + path, body)
-        assert response.status_code == 400 and response.json()["error"], (path, body)
+        assert response.status_code == 400, (path, body)
+        assert response.json()["error"], (path, body)
 
 
 def test_fetch_bounds_a_partition_never_written(broker):
@@ -318,16 +337,12 @@ def test_changed_cursors_and_since(broker):
         return broker.post("/api/v1/partitions/changed", {"entries": [{"queue": "q", **entry}]}).json()["entries"][0]
 
     rows = page(after="")["partitions"]
-    assert [r["name"] for r in rows] == ["a", "b", "c"] and list(rows[0]) == [
-        "name",
-        "id",
-        "lastOffset",
-        "logStart",
-        "lastWriteAt",
-    ]
+    assert [r["name"] for r in rows] == ["a", "b", "c"]
+    assert list(rows[0]) == ["name", "id", "lastOffset", "logStart", "lastWriteAt"]
     assert [r["name"] for r in page(since=rows[2]["lastWriteAt"])["partitions"]] == ["c"]
     full = page(limit=3)
-    assert full["next"] and page(limit=3, after=full["next"]) == {"queue": "q", "partitions": [], "next": None}
+    assert full["next"]
+    assert page(limit=3, after=full["next"]) == {"queue": "q", "partitions": [], "next": None}
     for cursor in ("x", "p", "p0", "p1x", 7, "p99999999999999999999999"):
         assert page(after=cursor) == {"queue": "q", "error": "BAD_CURSOR"}
     assert page(queue="none", after="x") == {"queue": "none", "error": "UNKNOWN_TOPIC_OR_PARTITION"}
@@ -353,8 +368,12 @@ def test_configure_shape(broker):
     )
     body = response.json()
     assert list(body) == ["configured", "queueId", "partitionId", "queue", "namespace", "task", "storage", "options"]
-    assert (body["namespace"], body["task"], body["partitionId"], body["storage"]) == ("acme", "read", None, "segments")
-    assert body["options"] == expected and list(body["options"]) == list(expected)
+    assert body["namespace"] == "acme"
+    assert body["task"] == "read"
+    assert body["partitionId"] is None
+    assert body["storage"] == "segments"
+    assert body["options"] == expected
+    assert list(body["options"]) == list(expected)
     assert broker.get("/api/v1/resources/queues").json()["queues"][0]["partitions"] == 0
 
 
@@ -367,7 +386,9 @@ def test_configure_modes_and_nulls(broker):
         return response.json()
 
     first = set_to(leaseTime=10, retryLimit=9)
-    assert (first["options"]["leaseTime"], first["namespace"], first["task"]) == (10, "", "")
+    assert first["options"]["leaseTime"] == 10
+    assert first["namespace"] == ""
+    assert first["task"] == ""
     assert set_to(options={"retryLimit": None})["options"]["retryLimit"] == 3
     assert set_to(options={}, mode=None)["options"]["leaseTime"] == 10
     assert set_to(options={"ttl": 5}, mode="replace")["options"]["leaseTime"] == 300
@@ -391,7 +412,7 @@ def test_configure_modes_and_nulls(broker):
 )
 def test_configure_errors(broker, body):
     response = broker.post("/api/v1/configure", {"queue": "q", **body})
-    assert (response.status_code, response.json()["code"]) == (400, "bad_request")
+    assert status_and_code(response) == (400, "bad_request")
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 
@@ -401,11 +422,9 @@ def test_list_of_queues(broker):
     broker.push([item("new")])
     kv(broker, put(value="12345"))
     body = broker.get("/api/v1/resources/queues").json()
-    assert (
-        list(body) == ["queues", "kvRows", "kvBytes", "timerRows", "timerBytes"]
-        and body["kvRows"] == 1
-        and body["kvBytes"] > 0
-    )
+    assert list(body) == ["queues", "kvRows", "kvBytes", "timerRows", "timerBytes"]
+    assert body["kvRows"] == 1
+    assert body["kvBytes"] > 0
     assert [q["name"] for q in body["queues"]] == ["new", "old"]
     assert list(body["queues"][0]) == [
         "id",
@@ -423,22 +442,21 @@ def test_list_of_queues(broker):
     ]
     assert list(body["queues"][0]["messages"]) == ["total", "pending", "processing", "completed", "deadLetter"]
     lanes = broker.get("/api/v1/resources/queues", stats="lanes").json()
-    assert list(lanes) == ["queues", "stats"] and list(lanes["queues"][0]) == [
-        "id",
-        "name",
-        "queue",
-        "partitions",
-        "createdAt",
-    ]
+    assert list(lanes) == ["queues", "stats"]
+    assert list(lanes["queues"][0]) == ["id", "name", "queue", "partitions", "createdAt"]
 
 
 def test_processing_ends_with_the_lease(broker, clock):
     """On a quiet node an expired lease is no longer `processing`."""
     broker.push([item(), item()])
     broker.pop("q", leaseSeconds=1)
-    assert (message_counts(broker)["processing"], message_counts(broker)["pending"]) == (2, 0)
+    counts = message_counts(broker)
+    assert counts["processing"] == 2
+    assert counts["pending"] == 0
     clock.advance(1.5)
-    assert (message_counts(broker)["processing"], message_counts(broker)["pending"]) == (0, 2)
+    counts = message_counts(broker)
+    assert counts["processing"] == 0
+    assert counts["pending"] == 2
 
 
 def test_two_groups_do_not_count_a_message_twice(broker):
@@ -475,12 +493,10 @@ def test_health_shape(broker):
         "kinds",
         "apply",
     ]
-    assert (body["raft"]["role"], body["raft"]["leader"], body["raft"]["lag"], body["raft"]["storageReady"]) == (
-        "leader",
-        True,
-        0,
-        True,
-    )
+    assert body["raft"]["role"] == "leader"
+    assert body["raft"]["leader"] is True
+    assert body["raft"]["lag"] == 0
+    assert body["raft"]["storageReady"] is True
 
 
 @pytest.mark.full
@@ -498,8 +514,10 @@ def test_the_port_responds_during_log_replay(make_broker):
             assert broker.process.poll() is None
     starting = [a for a in seen if a.status_code == 503]
     assert starting, "the replay was over before the port opened"
-    assert list(starting[0].json()) == ["status", "progress"] and starting[0].json()["status"] == "starting"
-    assert starting[0].headers["Retry-After"] == "1" and 0 <= starting[-1].json()["progress"] <= 1
+    assert list(starting[0].json()) == ["status", "progress"]
+    assert starting[0].json()["status"] == "starting"
+    assert starting[0].headers["Retry-After"] == "1"
+    assert 0 <= starting[-1].json()["progress"] <= 1
 
 
 @pytest.mark.parametrize(
@@ -522,14 +540,18 @@ def test_settings_that_stop_the_boot(make_broker, name, value):
         code = broker.process.wait(60)
     except subprocess.TimeoutExpired:
         code = None
-    assert code == 1 and "FATAL: " in broker.log() and name in broker.log()
+    assert code == 1
+    log = broker.log()
+    assert "FATAL: " in log
+    assert name in log
 
 
 @pytest.mark.serial
 def test_default_timeout_wins(make_broker):
     broker = make_broker(DEFAULT_TIMEOUT="500", POP_DEFAULT_TIMEOUT_MS="9000").start()
     started = time.monotonic()
-    assert broker.pop("q", wait="true") is None and time.monotonic() - started < 0.6
+    assert broker.pop("q", wait="true") is None
+    assert time.monotonic() - started < 0.6
 
 
 @pytest.mark.on_disk  # the volume must be at least 1% full
@@ -542,12 +564,11 @@ def test_the_disk_watermark_rejects_writes_that_add_data(make_broker):
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     for path, body in (("/api/v1/push", {"items": [item()]}), ("/api/v1/kv", [put()])):
         response = broker.post(path, body)
-        assert (response.status_code, response.json()["code"]) == (
-            507,
-            "storage_full",
-        ) and "Retry-After" not in response.headers
+        assert status_and_code(response) == (507, "storage_full")
+        assert "Retry-After" not in response.headers
     assert broker.post("/api/v1/push", {"items": []}).status_code == 201
-    assert broker.ack_all(broker.pop("q"))[0]["success"] is True and kv(broker, delete())[0]["applied"] is True
+    assert broker.ack_all(broker.pop("q"))[0]["success"] is True
+    assert kv(broker, delete())[0]["applied"] is True
 
 
 def test_a_body_above_the_limit_is_413_before_it_is_read(make_broker):
@@ -585,4 +606,5 @@ def test_slow_readers_do_not_delay_other_clients(make_broker):
         took.append(time.monotonic() - started)
     for line in lines:
         line.close()
-    assert sorted(took)[98] < 0.25 and broker.get("/health").status_code == 200
+    assert sorted(took)[98] < 0.25
+    assert broker.get("/health").status_code == 200

@@ -21,13 +21,12 @@ def test_an_expired_row_is_visible_only_in_the_console(make_broker, clock):
     clock.advance(1.1)
     many = one(broker, {"op": "getMany", "ns": "n", "keys": ["a", "b"]})
     page = one(broker, {"op": "getPrefix", "ns": "n", "prefix": "a"})
-    assert (
-        one(broker, get("a"))["found"] is False
-        and many["rows"] == []
-        and many["missing"] == ["a", "b"]
-        and page["rows"] == []
-    )
-    assert one(broker, put("c", expect=7))["reason"] == "absent" and one(broker, check("c", 0))["applied"] is True
+    assert one(broker, get("a"))["found"] is False
+    assert many["rows"] == []
+    assert many["missing"] == ["a", "b"]
+    assert page["rows"] == []
+    assert one(broker, put("c", expect=7))["reason"] == "absent"
+    assert one(broker, check("c", 0))["applied"] is True
     assert one(broker, op("putIfAbsent", "a", value="new"))["applied"] is True
     listed = broker.post("/api/v1/resources/kv/list", {"namespace": "n", "includeExpired": True}).json()
     assert [(row["key"], row["expired"]) for row in listed["rows"]] == [("a", False), ("b", True), ("c", True)]
@@ -36,7 +35,9 @@ def test_an_expired_row_is_visible_only_in_the_console(make_broker, clock):
 def test_null_is_a_value(broker):
     one(broker, put("k", None))
     got = one(broker, get())
-    assert got["found"] is True and got["value"] is None and got["version"] > 0
+    assert got["found"] is True
+    assert got["value"] is None
+    assert got["version"] > 0
 
 
 def test_a_put_replaces_value_and_expiry(broker):
@@ -44,7 +45,8 @@ def test_a_put_replaces_value_and_expiry(broker):
     assert one(broker, get())["expiresAt"] is not None
     one(broker, put(value=2))
     got = one(broker, get())
-    assert got["expiresAt"] is None and got["value"] == 2
+    assert got["expiresAt"] is None
+    assert got["value"] == 2
 
 
 def test_put_with_an_expected_version(broker):
@@ -52,7 +54,10 @@ def test_put_with_an_expected_version(broker):
     first = one(broker, put(value="a", expect=0))
     assert first["applied"] is True
     lost = one(broker, put(value="b", expect=0))
-    assert (lost["applied"], lost["reason"], lost["value"], lost["version"]) == (False, "exists", "a", first["version"])
+    assert lost["applied"] is False
+    assert lost["reason"] == "exists"
+    assert lost["value"] == "a"
+    assert lost["version"] == first["version"]
     assert one(broker, put(value="b", expect=first["version"]))["applied"] is True
     assert one(broker, put(value="c", expect=first["version"]))["reason"] == "version"
     assert one(broker, get())["value"] == "b"
@@ -61,11 +66,17 @@ def test_put_with_an_expected_version(broker):
 def test_deletes(broker):
     stored = one(broker, put(value={"x": 1}))
     gone = one(broker, op("delete"))
-    assert (gone["applied"], gone["value"], gone["version"]) == (True, {"x": 1}, stored["version"])
+    assert gone["applied"] is True
+    assert gone["value"] == {"x": 1}
+    assert gone["version"] == stored["version"]
     again = one(broker, op("delete"))
-    assert (again["applied"], again["reason"], again["value"], again["version"]) == (False, "absent", None, 0)
+    assert again["applied"] is False
+    assert again["reason"] == "absent"
+    assert again["value"] is None
+    assert again["version"] == 0
     nothing = one(broker, op("delete", expect=0))
-    assert (nothing["applied"], nothing["version"]) == (True, 0)
+    assert nothing["applied"] is True
+    assert nothing["version"] == 0
     stored = one(broker, put())
     assert one(broker, op("delete", expect=0))["reason"] == "exists"
     assert one(broker, op("delete", expect=stored["version"] + 1))["reason"] == "version"
@@ -85,7 +96,8 @@ def test_an_increment_sets_an_expiry_only_on_creation(broker, clock):
     first = one(broker, incr(delta=2, ttlSeconds=1))
     assert first["value"] == 2
     until = one(broker, get())["expiresAt"]
-    assert one(broker, incr(ttlSeconds=1000))["value"] == 3 and one(broker, get())["expiresAt"] == until
+    assert one(broker, incr(ttlSeconds=1000))["value"] == 3
+    assert one(broker, get())["expiresAt"] == until
     clock.advance(1.1)
     assert one(broker, incr(ttlSeconds=1000))["value"] == 1
     assert one(broker, get())["expiresAt"] > until
@@ -95,14 +107,21 @@ def test_increments_stay_within_their_bounds(broker):
     """Bounds are inclusive and apply to the first increment too. Values are never clamped."""
     assert [one(broker, incr(max=2)).get("value") for _ in range(2)] == [1, 2]
     over = one(broker, incr(max=2))
-    assert (over["applied"], over["reason"], over["value"]) == (False, "limit", 2)
-    assert one(broker, incr(delta=-2, min=0))["value"] == 0 and one(broker, incr(delta=-1, min=0))["reason"] == "limit"
+    assert over["applied"] is False
+    assert over["reason"] == "limit"
+    assert over["value"] == 2
+    assert one(broker, incr(delta=-2, min=0))["value"] == 0
+    assert one(broker, incr(delta=-1, min=0))["reason"] == "limit"
     nothing = one(broker, incr("none", 10, max=5))
-    assert (nothing["reason"], nothing["value"], nothing["version"]) == ("limit", 0, 0) and one(broker, get("none"))[
-        "found"
-    ] is False
+    assert nothing["reason"] == "limit"
+    assert nothing["value"] == 0
+    assert nothing["version"] == 0
+    assert one(broker, get("none"))["found"] is False
     lost = call(broker, incr("none", 10, max=5, required=True))
-    assert (lost["ok"], lost["kvReason"], lost["value"], lost["version"]) == (False, "limit", 0, 0)
+    assert lost["ok"] is False
+    assert lost["kvReason"] == "limit"
+    assert lost["value"] == 0
+    assert lost["version"] == 0
 
 
 @pytest.mark.parametrize(
@@ -123,7 +142,8 @@ def test_increments_stay_within_their_bounds(broker):
 def test_increments_are_exact_decimals(broker, start, delta, expected):
     broker.post("/api/v1/kv", f'[{{"op":"put","ns":"n","key":"k","value":{start},"forever":true}}]')
     text = broker.post("/api/v1/kv", f'[{{"op":"incr","ns":"n","key":"k","delta":{delta},"forever":true}}]').text
-    assert f'"value":{expected},' in text and '"applied":true' in text
+    assert f'"value":{expected},' in text
+    assert '"applied":true' in text
 
 
 def test_incrementing_a_non_number_fails(broker):
@@ -131,7 +151,9 @@ def test_incrementing_a_non_number_fails(broker):
     for value in ("1", None, True, [1], {"x": 1}):
         one(broker, put(value=value))
         lost = one(broker, incr())
-        assert (lost["applied"], lost["reason"], lost["value"]) == (False, "type", value)
+        assert lost["applied"] is False
+        assert lost["reason"] == "type"
+        assert lost["value"] == value
 
 
 def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker, clock):
@@ -151,9 +173,11 @@ def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker, clock)
         write(one(broker, op("putIfAbsent")))
         broker.kill9() if iteration % 2 == 0 else broker.terminate()
         broker.start()
-    assert seen == sorted(set(seen)) and seen[0] > 0
+    assert seen == sorted(set(seen))
+    assert seen[0] > 0
     others = [r["version"] for r in kv(broker, put("a"), put("b"), op("incr", "c", delta=1))]
-    assert len(set(others)) == 3 and min(others) > seen[-1]
+    assert len(set(others)) == 3
+    assert min(others) > seen[-1]
 
 
 def test_a_failed_precondition_does_not_block_other_operations(broker):
@@ -181,12 +205,15 @@ def test_a_failed_required_operation_aborts_the_call(broker, lost, reason):
     before = applied_index(broker)
     body = call(broker, get("there"), put("canary"), {**lost, "required": True}, incr("canary2"))
     assert list(body) == ["ok", "reason", "failedIndex", "kvReason", "version", "value"]
-    assert (body["ok"], body["reason"], body["failedIndex"], body["kvReason"]) == (False, "kv_precondition", 2, reason)
+    assert body["ok"] is False
+    assert body["reason"] == "kv_precondition"
+    assert body["failedIndex"] == 2
+    assert body["kvReason"] == reason
     there = one(broker, get(lost["key"]))
-    assert (body["version"], body["value"]) == (there.get("version", 0), there.get("value"))
-    assert [r["found"] for r in kv(broker, get("canary"), get("canary2"))] == [False, False] and applied_index(
-        broker
-    ) == before
+    assert body["version"] == there.get("version", 0)
+    assert body["value"] == there.get("value")
+    assert [r["found"] for r in kv(broker, get("canary"), get("canary2"))] == [False, False]
+    assert applied_index(broker) == before
 
 
 def test_an_oversized_failure_result_is_shortened(broker):
@@ -200,7 +227,9 @@ def test_a_call_that_writes_is_one_entry_at_one_instant(broker):
     kv(broker, *[put(f"k{i}", ttlSeconds=60) for i in range(20)], incr("c", ttlSeconds=60), check("none", 0))
     assert applied_index(broker) == before + 1
     rows = one(broker, {"op": "getPrefix", "ns": "n", "prefix": "k"})["rows"]
-    assert len(rows) == 20 and len({r["expiresAt"] for r in rows}) == 1 and len({r["updatedAt"] for r in rows}) == 1
+    assert len(rows) == 20
+    assert len({r["expiresAt"] for r in rows}) == 1
+    assert len({r["updatedAt"] for r in rows}) == 1
 
 
 def test_the_order_of_evaluation(broker):
@@ -218,14 +247,13 @@ def test_the_order_of_evaluation(broker):
         get("b"),
     )
     assert [r["index"] for r in rows] == list(range(8))
-    assert (
-        rows[0]["missing"] == ["z"]
-        and [r["value"] for r in rows[0]["rows"]] == ["new", 1]
-        and rows[1]["rows"][0]["value"] == "new"
-    )
-    assert (
-        rows[2]["found"] is False and rows[3]["value"] == "old" and rows[6]["value"] == "new" and rows[7]["value"] == 1
-    )
+    assert rows[0]["missing"] == ["z"]
+    assert [r["value"] for r in rows[0]["rows"]] == ["new", 1]
+    assert rows[1]["rows"][0]["value"] == "new"
+    assert rows[2]["found"] is False
+    assert rows[3]["value"] == "old"
+    assert rows[6]["value"] == "new"
+    assert rows[7]["value"] == 1
 
 
 def test_two_calls_never_read_each_others_writes(broker):
@@ -361,10 +389,8 @@ def test_acknowledged_increments_survive_a_kill_under_load(make_broker):
         [w.result() for w in workers]
     broker.start()
     for worker in range(4):
-        assert (
-            one(broker, get(f"w{worker}"))["value"] in (acknowledged[worker], acknowledged[worker] + 1)
-            and acknowledged[worker] > 0
-        )
+        assert one(broker, get(f"w{worker}"))["value"] in (acknowledged[worker], acknowledged[worker] + 1)
+        assert acknowledged[worker] > 0
 
 
 # ---- validation ----
@@ -398,7 +424,8 @@ def test_errors_of_increments_and_checks(broker):
         for body, reason in INVALID_REQUESTS
         if (got := error_of(broker.post("/api/v1/kv", body))) != (400, "kv_bad_request", reason)
     ]
-    assert wrong == [] and one(broker, get())["found"] is False
+    assert wrong == []
+    assert one(broker, get())["found"] is False
 
 
 def test_validation_order(broker):
@@ -429,7 +456,8 @@ def test_limits_are_configurable(make_broker):
 def test_a_call_larger_than_an_entry_is_rejected(make_broker):
     broker = make_broker(QUEEN_RAFT_ENTRY_MAX_BYTES=str(1 << 20), QUEEN_KV_MAX_VALUE_BYTES=str(4 << 20)).start()
     response = broker.post("/api/v1/kv", [put(value="v" * (1 << 20))])
-    assert error_of(response) == (413, "payload_too_large", "too_large") and one(broker, get())["found"] is False
+    assert error_of(response) == (413, "payload_too_large", "too_large")
+    assert one(broker, get())["found"] is False
 
 
 # ---- one key by its path ----
@@ -438,19 +466,23 @@ def test_a_call_larger_than_an_entry_is_rejected(make_broker):
 def test_a_key_by_its_path(broker):
     """Returns the result without an array, and an ETag only if the key exists."""
     stored = send(broker, "PUT", path("a/b%20c%2Fd+e"), {"value": {"x": 1.50}, "ttlSeconds": 60, "other": 1})
-    assert stored.status_code == 200 and list(stored.json()) == ["index", "op", "applied", "key", "value", "version"]
-    assert (stored.json()["index"], stored.json()["op"], stored.json()["key"]) == (
-        0,
-        "put",
-        "a/b c/d+e",
-    ) and '"value":{"x": 1.5}' in stored.text
+    assert stored.status_code == 200
+    assert list(stored.json()) == ["index", "op", "applied", "key", "value", "version"]
+    body = stored.json()
+    assert body["index"] == 0
+    assert body["op"] == "put"
+    assert body["key"] == "a/b c/d+e"
+    assert '"value":{"x": 1.5}' in stored.text
     got = send(broker, "GET", path("a/b%20c%2fd%2Be"))
     assert list(got.json()) == ["index", "op", "found", "key", "value", "version", "expiresAt", "updatedAt"]
-    assert got.headers["ETag"] == f'"{stored.json()["version"]}"' and got.json()["version"] == stored.json()["version"]
+    assert got.headers["ETag"] == f'"{stored.json()["version"]}"'
+    assert got.json()["version"] == stored.json()["version"]
     missed = send(broker, "GET", path("none"))
-    assert missed.json() == {"index": 0, "op": "get", "found": False, "key": "none"} and "ETag" not in missed.headers
+    assert missed.json() == {"index": 0, "op": "get", "found": False, "key": "none"}
+    assert "ETag" not in missed.headers
     gone = send(broker, "DELETE", path("a/b c/d+e"))
-    assert list(gone.json()) == ["index", "op", "applied", "key", "value", "version"] and gone.json()["applied"] is True
+    assert list(gone.json()) == ["index", "op", "applied", "key", "value", "version"]
+    assert gone.json()["applied"] is True
     assert send(broker, "DELETE", path("none"), "null").json()["reason"] == "absent"
 
 
@@ -458,7 +490,8 @@ def test_preconditions_by_path(broker):
     first = send(broker, "PUT", path(), {"value": 1, "forever": True, "expect": 0}).json()
     assert send(broker, "PUT", path(), {"value": 2, "forever": True, "expect": 0}).json()["reason"] == "exists"
     lost = send(broker, "PUT", path(), {"value": 2, "forever": True, "expect": first["version"] + 5, "required": True})
-    assert lost.status_code == 200 and lost.json() == {
+    assert lost.status_code == 200
+    assert lost.json() == {
         "ok": False,
         "reason": "kv_precondition",
         "failedIndex": 0,
@@ -503,11 +536,9 @@ def test_preconditions_by_path(broker):
 )
 def test_errors_by_path(broker, method, where, body, status, reason):
     response = send(broker, method, where, body)
-    assert (response.status_code, response.json()["error"], response.json()["reason"]) == (
-        status,
-        "payload_too_large" if status == 413 else "kv_bad_request",
-        reason,
-    )
+    assert response.status_code == status
+    assert response.json()["error"] == ("payload_too_large" if status == 413 else "kv_bad_request")
+    assert response.json()["reason"] == reason
     assert one(broker, get())["found"] is False
 
 
@@ -531,25 +562,18 @@ def test_the_console_lists_namespaces_and_rows(broker):
         return response.json()
 
     whole = listed(namespace="carts")
-    assert list(whole) == ["rows", "truncated", "nextAfter", "bytes"] and (
-        whole["truncated"],
-        whole["nextAfter"],
-        whole["bytes"],
-    ) == (False, None, 3 * 3 + 3 + 1 + 3)
+    assert list(whole) == ["rows", "truncated", "nextAfter", "bytes"]
+    assert whole["truncated"] is False
+    assert whole["nextAfter"] is None
+    assert whole["bytes"] == 3 * 3 + 3 + 1 + 3
     assert [list(r) for r in whole["rows"]] == [["key", "value", "version", "expiresAt", "updatedAt"]] * 4
-    assert (
-        whole["rows"][0]["expiresAt"] is None
-        and len(whole["rows"][3]["expiresAt"]) == 27
-        and whole["rows"][3]["expiresAt"].endswith("Z")
-    )
+    assert whole["rows"][0]["expiresAt"] is None
+    assert len(whole["rows"][3]["expiresAt"]) == 27
+    assert whole["rows"][3]["expiresAt"].endswith("Z")
     page = listed(namespace="carts", prefix="a/", limit=2, keysOnly=True, includeExpired=True)
-    assert (page["truncated"], page["nextAfter"]) == (True, "a/1") and list(page["rows"][0]) == [
-        "key",
-        "version",
-        "expiresAt",
-        "updatedAt",
-        "expired",
-    ]
+    assert page["truncated"] is True
+    assert page["nextAfter"] == "a/1"
+    assert list(page["rows"][0]) == ["key", "version", "expiresAt", "updatedAt", "expired"]
     assert [r["key"] for r in listed(namespace="carts", prefix="a/", after="a/1", limit=0)["rows"]] == ["a/2"]
     assert listed(namespace="none") == {"rows": [], "truncated": False, "nextAfter": None, "bytes": 0}
 

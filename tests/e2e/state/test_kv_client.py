@@ -7,33 +7,38 @@ from published_client import with_client
 async def test_a_round_trip(client):
     stored = await client.kv.put("n", "k", {"a": 1}, ttl_seconds=60)
     got = await client.kv.get("n", "k")
-    assert got["version"] == stored["version"] and got["expiresAt"] is not None and got["value"] == {"a": 1}
-    assert (await client.kv.delete("n", "k"))["applied"] is True and (await client.kv.get("n", "k"))["found"] is False
+    assert got["version"] == stored["version"]
+    assert got["expiresAt"] is not None
+    assert got["value"] == {"a": 1}
+    assert (await client.kv.delete("n", "k"))["applied"] is True
+    assert (await client.kv.get("n", "k"))["found"] is False
 
 
 @with_client()
 async def test_a_stored_null(client):
     await client.kv.put("n", "k", None, forever=True)
     got = await client.kv.get("n", "k")
-    assert got["found"] is True and got["value"] is None
+    assert got["found"] is True
+    assert got["value"] is None
 
 
 @with_client()
 async def test_two_put_if_absent(client):
     first = await client.kv.put_if_absent("n", "k", "one", forever=True)
     second = await client.kv.put_if_absent("n", "k", "two", forever=True)
-    assert first["applied"] is True and (second["applied"], second["reason"], second["value"], second["version"]) == (
-        False,
-        "exists",
-        "one",
-        first["version"],
-    )
+    assert first["applied"] is True
+    assert second["applied"] is False
+    assert second["reason"] == "exists"
+    assert second["value"] == "one"
+    assert second["version"] == first["version"]
 
 
 @with_client()
 async def test_an_expect_creates_nothing(client):
     lost = await client.kv.put("n", "k", 1, forever=True, expect=90101)
-    assert (lost["applied"], lost["reason"]) == (False, "absent") and (await client.kv.get("n", "k"))["found"] is False
+    assert lost["applied"] is False
+    assert lost["reason"] == "absent"
+    assert (await client.kv.get("n", "k"))["found"] is False
 
 
 @with_client()
@@ -48,7 +53,10 @@ async def test_a_chain_of_versions(client):
 async def test_a_bounded_counter(client):
     assert [(await client.kv.incr("n", "k", max=2, ttl_seconds=60))["value"] for _ in range(2)] == [1, 2]
     over = await client.kv.incr("n", "k", max=2, ttl_seconds=60)
-    assert (over["applied"], over["reason"], over["value"]) == (False, "limit", 2) and not over
+    assert over["applied"] is False
+    assert over["reason"] == "limit"
+    assert over["value"] == 2
+    assert not over
     assert (await client.kv.incr("n", "none", delta=10, max=5, ttl_seconds=60))["reason"] == "limit"
 
 
@@ -57,7 +65,8 @@ async def test_an_expired_object_counts_as_zero(client, clock):
     await client.kv.put("n", "k", {"a": 1}, ttl_seconds=1)
     clock.advance(1.5)
     row = await client.kv.incr("n", "k", delta=1, ttl_seconds=60)
-    assert row["applied"] is True and row["value"] == 1
+    assert row["applied"] is True
+    assert row["value"] == 1
 
 
 @with_client()
@@ -65,7 +74,8 @@ async def test_get_many_with_a_missing_key(client):
     for key in ("a", "b"):
         await client.kv.put("n", key, key, forever=True)
     many = await client.kv.get_many("n", ["a", "none", "b"])
-    assert [r["key"] for r in many["rows"]] == ["a", "b"] and many["missing"] == ["none"]
+    assert [r["key"] for r in many["rows"]] == ["a", "b"]
+    assert many["missing"] == ["none"]
 
 
 @with_client()
@@ -74,7 +84,9 @@ async def test_pages_of_a_prefix(client):
         await client.kv.put("n", f"scan/{i}", i, forever=True)
     await client.kv.put("n", "scanX/0", 9, forever=True)
     page = await client.kv.get_prefix("n", "scan/", limit=2)
-    assert len(page["rows"]) == 2 and page["truncated"] is True and page["nextAfter"] == "scan/1"
+    assert len(page["rows"]) == 2
+    assert page["truncated"] is True
+    assert page["nextAfter"] == "scan/1"
     assert [r["value"] for r in await client.kv.list_all("n", "scan/", limit=2)] == [0, 1, 2, 3, 4]
 
 
@@ -83,17 +95,14 @@ async def test_ttl_expiry(client, clock):
     await client.kv.put("n", "k", 1, ttl_seconds=1)
     assert (await client.kv.get("n", "k"))["found"] is True
     clock.advance(1.5)
-    assert (await client.kv.get("n", "k"))["found"] is False and (
-        await client.kv.put_if_absent("n", "k", 2, forever=True)
-    )["applied"] is True
+    assert (await client.kv.get("n", "k"))["found"] is False
+    assert (await client.kv.put_if_absent("n", "k", 2, forever=True))["applied"] is True
 
 
 @with_client()
 async def test_once(client):
-    assert (await client.kv.once("n", "k", ttl_seconds=60), await client.kv.once("n", "k", ttl_seconds=60)) == (
-        True,
-        False,
-    )
+    assert await client.kv.once("n", "k", ttl_seconds=60) is True
+    assert await client.kv.once("n", "k", ttl_seconds=60) is False
 
 
 @with_client()
@@ -103,11 +112,10 @@ async def test_a_push_that_happens_once(client, broker):
 
     assert (await step())["success"] is True
     again = await step()
-    assert (again["success"], again["reason"], again["kvReason"]) == (
-        False,
-        "kv_precondition",
-        "exists",
-    ) and isinstance(again["failedIndex"], int)
+    assert again["success"] is False
+    assert again["reason"] == "kv_precondition"
+    assert again["kvReason"] == "exists"
+    assert isinstance(again["failedIndex"], int)
     assert len(broker.pop("q", batch=10)["messages"]) == 1
 
 
@@ -115,16 +123,20 @@ async def test_a_push_that_happens_once(client, broker):
 async def test_checks(client):
     stored = await client.kv.put("n", "k", "v", forever=True)
     held = await client.kv.check("n", "k", expect=stored["version"])
-    assert held["applied"] is True and held["version"] == stored["version"] and "value" not in held
+    assert held["applied"] is True
+    assert held["version"] == stored["version"]
+    assert "value" not in held
     lost = await client.kv.check("n", "k", expect=stored["version"] + 1)
-    assert (lost["applied"], lost["reason"], lost["value"]) == (False, "version", "v")
-    assert (await client.kv.check("n", "none", expect=0))["applied"] is True and (await client.kv.get("n", "k"))[
-        "version"
-    ] == stored["version"]
+    assert lost["applied"] is False
+    assert lost["reason"] == "version"
+    assert lost["value"] == "v"
+    assert (await client.kv.check("n", "none", expect=0))["applied"] is True
+    assert (await client.kv.get("n", "k"))["version"] == stored["version"]
     outcome = await client._http_client.post(
         "/api/v1/kv", [client.kv.op.check("n", "k", expect=stored["version"] + 1, required=True)]
     )
-    assert outcome["reason"] == "kv_precondition" and outcome["kvReason"] == "version"
+    assert outcome["reason"] == "kv_precondition"
+    assert outcome["kvReason"] == "version"
 
 
 @with_client()
@@ -136,7 +148,9 @@ async def test_checks_and_increments_of_a_transaction(client):
         .kv.incr("n", "c", delta=2, ttl_seconds=60)
         .commit()
     )
-    assert done["success"] is True and "value" not in done["results"][0] and done["results"][1]["value"] == 2
+    assert done["success"] is True
+    assert "value" not in done["results"][0]
+    assert done["results"][1]["value"] == 2
     await client.kv.put("n", "lock", 2, forever=True)
     lost = (
         await client.transaction()
@@ -144,11 +158,9 @@ async def test_checks_and_increments_of_a_transaction(client):
         .kv.incr("n", "c", delta=2, ttl_seconds=60)
         .commit()
     )
-    assert (lost["success"], lost["reason"], lost["kvReason"], lost["failedIndex"], lost["value"]) == (
-        False,
-        "kv_precondition",
-        "version",
-        0,
-        2,
-    )
+    assert lost["success"] is False
+    assert lost["reason"] == "kv_precondition"
+    assert lost["kvReason"] == "version"
+    assert lost["failedIndex"] == 0
+    assert lost["value"] == 2
     assert (await client.kv.get("n", "c"))["value"] == 2

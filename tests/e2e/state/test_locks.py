@@ -8,6 +8,7 @@ import time
 import pytest
 import requests
 
+from api_errors import status_and_code
 from kv_ops import applied_index
 from published_client import with_client
 
@@ -53,24 +54,25 @@ def test_a_permit_is_a_row(broker):
     assert list(got) == ["index", "op", "name", "acquired", "slot", "token", "owner", "guard"]
     assert got["guard"] == {"op": "check", "ns": "queen-locks", "key": "n#0", "expect": got["token"], "required": True}
     stored = row(broker, "n#0")
-    assert (
-        stored["value"] == {"owner": "host-3:991:k2"}
-        and stored["version"] == got["token"]
-        and stored["expiresAt"] is not None
-    )
+    assert stored["value"] == {"owner": "host-3:991:k2"}
+    assert stored["version"] == got["token"]
+    assert stored["expiresAt"] is not None
     nobody = one(broker, "acquire", "other")
-    assert nobody["owner"] is None and row(broker, "other#0")["value"] == {"owner": None}
+    assert nobody["owner"] is None
+    assert row(broker, "other#0")["value"] == {"owner": None}
     assert list(one(broker, "acquire")) == ["index", "op", "name", "acquired", "reason", "holders"]
 
 
 def test_the_slots_of_a_semaphore(broker):
     """Slots are distinct, chosen at random and within the limit."""
     first = [one(broker, "acquire", f"s{i}", limit=50)["slot"] for i in range(12)]
-    assert len(set(first)) > 3 and max(first) < 50
+    assert len(set(first)) > 3
+    assert max(first) < 50
     slots = [one(broker, "acquire", limit=5, owner=f"o{i}")["slot"] for i in range(5)]
     assert sorted(slots) == [0, 1, 2, 3, 4]
     full = one(broker, "acquire", limit=5, owner="late")
-    assert (full["acquired"], full["reason"]) == (False, "held")
+    assert full["acquired"] is False
+    assert full["reason"] == "held"
     assert full["holders"] == [{"slot": slot, "owner": f"o{slots.index(slot)}"} for slot in range(5)]
 
 
@@ -83,10 +85,8 @@ def test_racing_acquires_get_distinct_slots(broker):
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         results = list(pool.map(take, range(16)))
     won = [r for r in results if r["acquired"]]
-    assert len({r["slot"] for r in won}) == len(won) <= 8 and {r["reason"] for r in results if not r["acquired"]} <= {
-        "held",
-        "contended",
-    }
+    assert len({r["slot"] for r in won}) == len(won) <= 8
+    assert {r["reason"] for r in results if not r["acquired"]} <= {"held", "contended"}
     for r in (r for r in results if r.get("reason") == "contended"):  # a retry gets a remaining slot
         assert take(results.index(r))["acquired"] is True or len(won) == 8
 
@@ -96,41 +96,39 @@ def test_reacquiring_returns_the_held_permit(broker):
     first = one(broker, "acquire", owner="me", ttlSeconds=60)
     until = row(broker, "n#0")["expiresAt"]
     again = one(broker, "acquire", owner="me", ttlSeconds=6000)
-    assert (again["acquired"], again["already"], again["token"]) == (True, True, first["token"]) and list(again)[
-        -1
-    ] == "already"
+    assert again["acquired"] is True
+    assert again["already"] is True
+    assert again["token"] == first["token"]
+    assert list(again)[-1] == "already"
     assert row(broker, "n#0")["expiresAt"] == until
     permit = one(broker, "acquire", "s", owner="me", limit=4)
     more = one(broker, "acquire", "s", owner="me", limit=4)
-    assert (more["already"], more["slot"], more["token"]) == (True, permit["slot"], permit["token"])
-    assert (
-        one(broker, "acquire", "anonymous")["acquired"] is True
-        and one(broker, "acquire", "anonymous")["acquired"] is False
-    )
+    assert more["already"] is True
+    assert more["slot"] == permit["slot"]
+    assert more["token"] == permit["token"]
+    assert one(broker, "acquire", "anonymous")["acquired"] is True
+    assert one(broker, "acquire", "anonymous")["acquired"] is False
 
 
 def test_a_renew_keeps_the_owner_and_acquisition_time(broker):
     got = one(broker, "acquire", owner="me", ttlSeconds=50)
     acquired_at = row(broker, "n#0")["updatedAt"]
     first = one(broker, "renew", token=got["token"], ttlSeconds=500)
-    assert (
-        list(first) == ["index", "op", "name", "renewed", "slot", "token", "guard"]
-        and first["guard"]["expect"] == first["token"] > got["token"]
-    )
+    assert list(first) == ["index", "op", "name", "renewed", "slot", "token", "guard"]
+    assert first["guard"]["expect"] == first["token"] > got["token"]
     assert row(broker, "n#0")["value"] == {"owner": "me", "since": acquired_at}
     second = one(broker, "renew", token=first["token"])
-    assert row(broker, "n#0")["value"] == {"owner": "me", "since": acquired_at} and second["token"] > first["token"]
+    assert row(broker, "n#0")["value"] == {"owner": "me", "since": acquired_at}
+    assert second["token"] > first["token"]
     stale = one(broker, "renew", token=got["token"], owner="me")
     assert stale["renewed"] is True
     for stranger in ({"owner": "you"}, {}):
         lost = one(broker, "renew", token=got["token"], **stranger)
         assert list(lost) == ["index", "op", "name", "renewed", "reason", "slot", "holders"]
-        assert (lost["renewed"], lost["reason"], lost["slot"], lost["holders"]) == (
-            False,
-            "lost",
-            0,
-            [{"slot": 0, "owner": "me"}],
-        )
+        assert lost["renewed"] is False
+        assert lost["reason"] == "lost"
+        assert lost["slot"] == 0
+        assert lost["holders"] == [{"slot": 0, "owner": "me"}]
     assert one(broker, "renew", "none", token=5) == {
         "index": 0,
         "op": "renew",
@@ -146,11 +144,10 @@ def test_a_renew_invalidates_the_old_token(broker):
     """The old token is rejected by guard, renew and release."""
     got = one(broker, "acquire")
     renewed = one(broker, "renew", token=got["token"])
-    assert guarded(broker, got["guard"])["success"] is False and guarded(broker, renewed["guard"])["success"] is True
-    assert (
-        one(broker, "renew", token=got["token"])["reason"] == "lost"
-        and one(broker, "release", token=got["token"])["reason"] == "lost"
-    )
+    assert guarded(broker, got["guard"])["success"] is False
+    assert guarded(broker, renewed["guard"])["success"] is True
+    assert one(broker, "renew", token=got["token"])["reason"] == "lost"
+    assert one(broker, "release", token=got["token"])["reason"] == "lost"
     assert one(broker, "release", token=renewed["token"])["released"] is True
 
 
@@ -182,16 +179,15 @@ def test_holders_are_listed(broker):
     tokens = {r["slot"]: r["token"] for r in (one(broker, "acquire", limit=12, owner=f"o{i}") for i in range(12))}
     renewed = one(broker, "renew", token=tokens[3], slot=3)
     body = one(broker, "get")
-    assert list(body) == ["index", "op", "name", "held", "holders"] and body["held"] is True
+    assert list(body) == ["index", "op", "name", "held", "holders"]
+    assert body["held"] is True
     assert [h["slot"] for h in body["holders"]] == list(range(12))
     assert all(list(h) == ["slot", "owner", "token", "since", "expiresAt", "renewedAt"] for h in body["holders"])
     third, fourth = body["holders"][3], body["holders"][4]
-    assert (
-        third["token"] == renewed["token"]
-        and third["since"] < third["renewedAt"]
-        and fourth["since"] == fourth["renewedAt"]
-        and fourth["token"] == tokens[4]
-    )
+    assert third["token"] == renewed["token"]
+    assert third["since"] < third["renewedAt"]
+    assert fourth["since"] == fourth["renewedAt"]
+    assert fourth["token"] == tokens[4]
     assert all(TIMESTAMP.match(h[field]) for h in body["holders"] for field in ("since", "expiresAt", "renewedAt"))
 
 
@@ -227,7 +223,8 @@ def test_operations_of_a_call_are_independent_and_one_write(broker):
         rows[4]["held"],
         rows[5]["acquired"],
     ] == [False, True, True, False, True, True]
-    assert applied_index(broker) == before + 1 and rows[4]["holders"][0]["token"] == seen["token"]
+    assert applied_index(broker) == before + 1
+    assert rows[4]["holders"][0]["token"] == seen["token"]
     assert broker.post("/api/v1/locks", []).json() == {"results": []}
 
 
@@ -253,9 +250,8 @@ def test_a_held_lock_survives_a_kill(make_broker):
     broker.kill9()
     broker.start()
     assert one(broker, "acquire", owner="you")["holders"] == [{"slot": 0, "owner": "me"}]
-    assert (
-        guarded(broker, got["guard"])["success"] is True and one(broker, "acquire", owner="me")["token"] == got["token"]
-    )
+    assert guarded(broker, got["guard"])["success"] is True
+    assert one(broker, "acquire", owner="me")["token"] == got["token"]
 
 
 def test_the_caller_supplies_the_limit(broker):
@@ -266,7 +262,8 @@ def test_the_caller_supplies_the_limit(broker):
             for slot in (0, 1, 4)
         ],
     )
-    assert one(broker, "acquire", limit=2)["reason"] == "held" and one(broker, "acquire", limit=3)["slot"] == 2
+    assert one(broker, "acquire", limit=2)["reason"] == "held"
+    assert one(broker, "acquire", limit=3)["slot"] == 2
     assert one(broker, "acquire", limit=3, owner="o4")["reason"] == "held", (
         "the permit of slot 4 is not within this limit"
     )
@@ -285,9 +282,9 @@ def test_a_manually_written_row_holds_its_slot(broker):
         owner = "x" if name == "e" else None
         assert one(broker, "acquire", name, owner="me")["holders"] == [{"slot": 0, "owner": owner}]
         holder = one(broker, "get", name)["holders"][0]
-        assert (holder["token"], holder["owner"]) == (stored["version"], owner) and holder["since"] == holder[
-            "renewedAt"
-        ]
+        assert holder["token"] == stored["version"]
+        assert holder["owner"] == owner
+        assert holder["since"] == holder["renewedAt"]
         assert one(broker, "renew", name, token=stored["version"])["renewed"] is True
     assert row(broker, "a#0")["value"] == 7
 
@@ -340,14 +337,16 @@ def test_errors_name_their_reason(broker):
         got = (response.status_code, response.json().get("error"), response.json().get("reason"))
         if got != (400, "locks_bad_request", reason):
             wrong.append((str(body)[:90], reason, got))
-    assert wrong == [] and one(broker, "get", "canary")["held"] is False
+    assert wrong == []
+    assert one(broker, "get", "canary")["held"] is False
 
 
 @pytest.mark.serial
 def test_acquire_never_blocks_on_the_server(broker):
     one(broker, "acquire")
     started = time.monotonic()
-    assert one(broker, "acquire")["acquired"] is False and time.monotonic() - started < 1
+    assert one(broker, "acquire")["acquired"] is False
+    assert time.monotonic() - started < 1
 
 
 @pytest.mark.serial
@@ -356,7 +355,8 @@ def test_the_lifetime_counts_from_the_write(broker):
     time.sleep(0.5)
     assert one(broker, "acquire")["acquired"] is False
     time.sleep(0.6)
-    assert one(broker, "get")["held"] is False and one(broker, "acquire")["acquired"] is True
+    assert one(broker, "get")["held"] is False
+    assert one(broker, "acquire")["acquired"] is True
 
 
 @pytest.mark.on_disk  # the volume must be at least 1% full
@@ -366,11 +366,9 @@ def test_the_disk_watermark_rejects_acquires_and_allows_releases(make_broker):
     broker.kill9()
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
     response = broker.post("/api/v1/locks", [{"op": "acquire", "name": "n", "ttlSeconds": 5}])
-    assert (response.status_code, response.json()["code"]) == (507, "storage_full")
-    assert (
-        one(broker, "get", "held")["held"] is True
-        and one(broker, "release", "held", token=got["token"])["released"] is True
-    )
+    assert status_and_code(response) == (507, "storage_full")
+    assert one(broker, "get", "held")["held"] is True
+    assert one(broker, "release", "held", token=got["token"])["released"] is True
 
 
 # ---- the published client ----
@@ -379,13 +377,16 @@ def test_the_disk_watermark_rejects_acquires_and_allows_releases(make_broker):
 @with_client()
 async def test_only_one_of_two_handles_acquires_the_lock(client, broker):
     first, second = client.lock("n", ttl_seconds=30), client.lock("n", ttl_seconds=30)
-    assert await first.acquire() is True and await second.acquire() is False and first.slot == 0
+    assert await first.acquire() is True
+    assert await second.acquire() is False
+    assert first.slot == 0
     held = await client.locks.get("n")
     assert [(h["owner"], h["token"], h["expiresAt"] is not None) for h in held["holders"]] == [
         (first.owner, first.token, True)
     ]
     stored = row(broker, "n#0")
-    assert stored["version"] == first.token and stored["value"]["owner"] == first.owner
+    assert stored["version"] == first.token
+    assert stored["value"]["owner"] == first.owner
 
 
 @with_client()
@@ -394,20 +395,23 @@ async def test_a_guarded_step_and_the_next_holder(client, broker):
     await first.acquire()
     assert (await client.transaction().guard(first).queue("q").push([{"data": 1}]).commit())["success"] is True
     assert len(broker.pop("q", batch=10)["messages"]) == 1
-    assert await first.release() is True and await second.acquire() is True
+    assert await first.release() is True
+    assert await second.acquire() is True
 
 
 @with_client()
 async def test_one_owner_is_one_holder(client):
     first = await client.locks.acquire("n", ttl_seconds=30, owner="me")
     again = await client.locks.acquire("n", ttl_seconds=30, owner="me")
-    assert again["already"] is True and again["token"] == first["token"]
+    assert again["already"] is True
+    assert again["token"] == first["token"]
     renewed = [await client.locks.renew("n", token=first["token"], ttl_seconds=30, owner="me") for _ in range(2)]
-    assert [r["renewed"] for r in renewed] == [True, True] and renewed[1]["token"] > renewed[0]["token"] > first[
-        "token"
-    ]
+    assert [r["renewed"] for r in renewed] == [True, True]
+    assert renewed[1]["token"] > renewed[0]["token"] > first["token"]
     stranger = await client.locks.renew("n", token=first["token"], ttl_seconds=30, owner="you")
-    assert stranger["reason"] == "lost" and stranger["holders"] == [{"slot": 0, "owner": "me"}] and not stranger
+    assert stranger["reason"] == "lost"
+    assert stranger["holders"] == [{"slot": 0, "owner": "me"}]
+    assert not stranger
 
 
 @with_client()
@@ -416,9 +420,12 @@ async def test_a_holder_that_outlived_its_lock_commits_nothing(client, broker, c
     await first.acquire()
     token, guard = first.token, first.guard()
     clock.advance(1.3)
-    assert await second.acquire() is True and second.token > token
+    assert await second.acquire() is True
+    assert second.token > token
     lost = guarded(broker, guard, "q")
-    assert (lost["success"], lost["reason"]) == (False, "kv_precondition") and broker.pop("q") is None
+    assert lost["success"] is False
+    assert lost["reason"] == "kv_precondition"
+    assert broker.pop("q") is None
 
 
 @with_client()
@@ -436,7 +443,8 @@ async def test_steps_under_a_lock_that_is_renewed(client, broker):
         for _ in range(steps // 100 + 1)
         for m in (broker.pop("q", batch=100, autoAck="true") or {"messages": []})["messages"]
     ]
-    assert got == list(range(steps)) and steps > 3
+    assert got == list(range(steps))
+    assert steps > 3
 
 
 @with_client()
@@ -452,11 +460,9 @@ async def test_runs_never_overlap(client):
         return "done"
 
     results = await asyncio.gather(*[client.lock("n", ttl_seconds=10).run(work, wait=10) for _ in range(2)])
-    assert (
-        results == [{"acquired": True, "value": "done"}] * 2
-        and most == 1
-        and (await client.locks.get("n"))["held"] is False
-    )
+    assert results == [{"acquired": True, "value": "done"}] * 2
+    assert most == 1
+    assert (await client.locks.get("n"))["held"] is False
 
 
 @with_client()
@@ -475,21 +481,29 @@ async def test_twelve_contenders_for_three_permits(client):
     waiter = asyncio.ensure_future(late.acquire(wait=10))
     slot = holders[0].slot
     await holders[0].release()
-    assert await waiter is True and late.slot == slot
+    assert await waiter is True
+    assert late.slot == slot
 
 
 @with_client()
 async def test_the_client_lock_is_a_context_manager_and_reports_its_loss(client, broker):
     async with client.lock("n", ttl_seconds=10) as lock:
-        assert lock.held and lock.guard()["expect"] == lock.token
-        assert (lock.name, lock.limit, lock.ttl_seconds) == ("n", 1, 10)
+        assert lock.held
+        assert lock.guard()["expect"] == lock.token
+        assert lock.name == "n"
+        assert lock.limit == 1
+        assert lock.ttl_seconds == 10
         reasons = []
         lock.on_lost(reasons.append)
         kv(broker, {"op": "delete", "ns": "queen-locks", "key": "n#0"})
-        assert await lock.renew() is False and reasons == ["renew"] and lock.lost.is_set()
+        assert await lock.renew() is False
+        assert reasons == ["renew"]
+        assert lock.lost.is_set()
     batch = await client.locks.batch([{"op": "acquire", "name": "a", "ttlSeconds": 60}, {"op": "get", "name": "b"}])
-    assert bool(batch[0]) is True and bool(batch[1]) is False
+    assert bool(batch[0]) is True
+    assert bool(batch[1]) is False
     assert (await client.locks.release("a", token=batch[0]["token"]))["released"] is True
     held = client.lock("left", ttl_seconds=10)
-    assert await held.acquire() and await client.locks.release_all() == 1
+    assert await held.acquire()
+    assert await client.locks.release_all() == 1
     assert not await client.locks.get("left")

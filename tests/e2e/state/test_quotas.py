@@ -47,12 +47,16 @@ def test_switches_pause_kv_and_survive_a_restart(make):
     }
     assert broker.post("/api/v1/system/kv-timers", {"kv": False, "timersFire": False}).json()["kvEnabled"] is False
     paused = try_kv(broker, put("k"))
-    assert (paused.status_code, paused.json()["error"], paused.headers["Retry-After"]) == (503, "kv_disabled", "1")
+    assert paused.status_code == 503
+    assert paused.json()["error"] == "kv_disabled"
+    assert paused.headers["Retry-After"] == "1"
     assert broker.get("/api/v1/resources/queues").status_code == 200
     broker.kill9()
     broker.start()
     state = broker.get("/api/v1/system/kv-timers").json()
-    assert (state["kvEnabled"], state["timersScheduleEnabled"], state["timersFireEnabled"]) == (False, True, False)
+    assert state["kvEnabled"] is False
+    assert state["timersScheduleEnabled"] is True
+    assert state["timersFireEnabled"] is False
     assert try_kv(broker, put("k")).status_code == 503
     assert broker.post("/api/v1/system/kv-timers", {"kv": True}).json()["kvEnabled"] is True
     assert try_kv(broker, put("k")).json()["results"][0]["applied"] is True
@@ -85,11 +89,9 @@ def test_rates_limit_a_named_tenant_always_and_the_default_tenant_when_set(make,
     assert 200 <= passed <= 200 + rate * (time.monotonic() - began) + 2
     rejected = [response for response in responses if response.status_code != 200]
     for response in rejected:
-        assert (response.status_code, response.json()["error"], response.headers["Retry-After"]) == (
-            429,
-            "rate_limited",
-            "1",
-        )
+        assert response.status_code == 429
+        assert response.json()["error"] == "rate_limited"
+        assert response.headers["Retry-After"] == "1"
     if not rejected:
         pytest.skip("this machine is slower than the rate")
 
@@ -97,7 +99,9 @@ def test_rates_limit_a_named_tenant_always_and_the_default_tenant_when_set(make,
 def test_rows_and_bytes_stop_at_their_caps(make):
     broker = make()
     response = broker.post("/api/v1/system/quota", {"kind": "kv", "maxRows": 5, "maxBytes": 100})
-    assert response.status_code == 200 and response.json()["maxRows"] == 5 and response.json()["success"] is True
+    assert response.status_code == 200
+    assert response.json()["maxRows"] == 5
+    assert response.json()["success"] is True
     assert try_kv(broker, *[put(f"k{i}") for i in range(4)]).status_code == 200
     assert try_kv(broker, put("a"), put("b")).json()["error"] == "kv_quota_exceeded"
     assert try_kv(broker, {"op": "get", "ns": "n", "key": "k1"}).json()["results"][0]["found"] is True
@@ -116,12 +120,15 @@ def test_rows_and_bytes_stop_at_their_caps(make):
 def test_tenants_need_a_grant_when_the_tenant_header_is_enabled(make):
     broker = make(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true")
     rejected = try_kv(broker, put("k"), tenant=TENANT)
-    assert (rejected.status_code, rejected.json()["error"]) == (403, "feature_gated")
+    assert rejected.status_code == 403
+    assert rejected.json()["error"] == "feature_gated"
     assert try_kv(broker, put("k")).status_code == 200
     granted = broker.post("/api/v1/system/quotas", {"kind": "kv", "tenantId": TENANT, "max_writes_per_second": 1})
-    assert granted.json()["tenant"] == TENANT and granted.json()["enabled"] is True
+    assert granted.json()["tenant"] == TENANT
+    assert granted.json()["enabled"] is True
     responses = [try_kv(broker, put("k"), tenant=TENANT).status_code for _ in range(4)]
-    assert responses[:2] == [200, 200] and 429 in responses
+    assert responses[:2] == [200, 200]
+    assert 429 in responses
     assert broker.post("/api/v1/system/quotas", {"kind": "kv", "tenant": TENANT, "enabled": False}).status_code == 200
     assert try_kv(broker, put("k"), tenant=TENANT).status_code == 403
 
@@ -135,7 +142,9 @@ def test_the_number_of_tracked_tenants_is_bounded(make):
     )
     assert try_kv(broker, put("k"), tenant=TENANT).status_code == 200
     full = try_kv(broker, put("k"))
-    assert (full.status_code, full.json()["error"], full.headers["Retry-After"]) == (503, "kv_unavailable", "1")
+    assert full.status_code == 503
+    assert full.json()["error"] == "kv_unavailable"
+    assert full.headers["Retry-After"] == "1"
 
 
 def test_kv_inside_a_transaction_has_no_rate_and_obeys_switch_and_quota(make):
@@ -146,8 +155,11 @@ def test_kv_inside_a_transaction_has_no_rate_and_obeys_switch_and_quota(make):
     assert broker.post("/api/v1/system/quota", {"kind": "kv", "maxRows": 11}).status_code == 200
     assert transact("last").json()["success"] is True
     full = transact("more").json()
-    assert full["success"] is False and full["reason"] == "kv_quota_exceeded"
+    assert full["success"] is False
+    assert full["reason"] == "kv_quota_exceeded"
     assert broker.post("/api/v1/system/kv-timers", {"kv": False}).status_code == 200
     paused = transact("k1")
-    assert paused.json()["success"] is False and paused.json()["reason"] == "kv_disabled"
-    assert paused.status_code == 403 and "Retry-After" not in paused.headers
+    assert paused.json()["success"] is False
+    assert paused.json()["reason"] == "kv_disabled"
+    assert paused.status_code == 403
+    assert "Retry-After" not in paused.headers

@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 
+from api_errors import status_and_code
 from queue_ops import push_numbered
 from test_encryption import KEY, assert_nowhere, set_encryption
 from waiting import wait_until
@@ -36,20 +37,25 @@ def cycle(broker, query, partition, tenant=None, **more):
 
 def committed(broker, query, partition, **more):
     response = cycle(broker, query, partition, **more)
-    assert response.status_code == 200 and response.json()["success"] is True, response.text
+    assert response.status_code == 200, response.text
+    assert response.json()["success"] is True, response.text
     return response.json()
 
 
 def assert_rejected(broker, query, partition, reason, **more):
     response = cycle(broker, query, partition, **more)
     body = response.json()
-    assert (response.status_code, body["success"], body["reason"]) == (200, False, reason), response.text
-    assert list(body) == ["success", "error", "reason"] and body["error"]
+    assert response.status_code == 200, response.text
+    assert body["success"] is False, response.text
+    assert body["reason"] == reason, response.text
+    assert list(body) == ["success", "error", "reason"]
+    assert body["error"]
 
 
 def state(broker, query, partition, **more):
     response = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, **more})
-    assert response.status_code == 200 and response.json()["success"] is True, response.text
+    assert response.status_code == 200, response.text
+    assert response.json()["success"] is True, response.text
     return {row["key"]: row["value"] for row in response.json()["rows"]}
 
 
@@ -83,12 +89,12 @@ def test_registering_finds_a_query_by_its_name(broker):
         "fresh": True,
         "reset": False,
     }
-    assert (
-        list(first.json()) == ["success", "query_id", "name", "config_hash", "fresh", "reset"]
-        and uuid.UUID(query).version == 7
-    )
+    assert list(first.json()) == ["success", "query_id", "name", "config_hash", "fresh", "reset"]
+    assert uuid.UUID(query).version == 7
     again = register(broker, reset=True, sink_queue="out", source_queue="in2").json()
-    assert (again["query_id"], again["fresh"], again["reset"]) == (query, False, False)
+    assert again["query_id"] == query
+    assert again["fresh"] is False
+    assert again["reset"] is False
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
     assert (
         broker.get("/api/v1/consumer-groups").json() in ([], {"consumerGroups": []})
@@ -112,8 +118,11 @@ def test_a_changed_hash_needs_a_reset_that_drops_state_and_keeps_the_cursor(brok
     }
     assert state(broker, query, partition) == {"k": 1}
     done = register(broker, config_hash="h2", reset=True).json()
-    assert (done["query_id"], done["fresh"], done["reset"]) == (query, False, True)
-    assert state(broker, query, partition) == {} and state(broker, other, partition) == {"k": 2}
+    assert done["query_id"] == query
+    assert done["fresh"] is False
+    assert done["reset"] is True
+    assert state(broker, query, partition) == {}
+    assert state(broker, other, partition) == {"k": 2}
     assert take(broker) is None  # nothing is counted again
     assert register(broker, config_hash="h2").json()["reset"] is False
 
@@ -123,10 +132,8 @@ def test_missing_fields_are_named(broker):
     for field in whole:
         for body in ({k: v for k, v in whole.items() if k != field}, {**whole, field: ""}, {**whole, field: None}):
             response = broker.post("/streams/v1/queries", body)
-            assert (response.status_code, response.json()) == (
-                400,
-                {"error": f"{field} is required", "code": "bad_request"},
-            )
+            assert response.status_code == 400
+            assert response.json() == {"error": f"{field} is required", "code": "bad_request"}
     for body in ("", "[1]", "{", '{"name":1'):
         assert broker.post("/streams/v1/queries", body).json()["code"] == "bad_body"
     assert register(broker, "n").json()["fresh"] is True
@@ -136,28 +143,29 @@ def test_a_tenant_without_a_grant_is_denied(make_broker):
     """Another tenant's queries and partitions are invisible."""
     broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true").start()
     response = register(broker, tenant=OTHER)
-    assert (
-        response.status_code == 403
-        and response.json()["success"] is False
-        and response.json()["denied"] is True
-        and response.json()["error"]
-    )
+    assert response.status_code == 403
+    body = response.json()
+    assert body["success"] is False
+    assert body["denied"] is True
+    assert body["error"]
     query = query_of(broker)
     push_numbered(broker, "in", 1)
     partition, _, _ = take(broker)
     response = cycle(broker, query, partition, tenant=OTHER, state_ops=[upsert("k", 1)])
-    assert (response.status_code, response.json()) == (404, {"success": False, "error": "query or partition not found"})
+    assert response.status_code == 404
+    assert response.json() == {"success": False, "error": "query or partition not found"}
     response = broker.session.post(
         broker.url("/streams/v1/state/get"),
         json={"query_id": query, "partition_id": partition},
         headers={"x-queen-tenant": OTHER},
     )
-    assert (response.status_code, response.json()) == (404, {"error": "not found"})
+    assert response.status_code == 404
+    assert response.json() == {"error": "not found"}
 
 
 def test_other_routes_of_the_prefix_do_not_exist(broker):
     response = broker.post("/streams/v1/nothing", {})
-    assert (response.status_code, response.json()["code"]) == (404, "no_such_route")
+    assert status_and_code(response) == (404, "no_such_route")
 
 
 # ---- state ----
@@ -207,10 +215,8 @@ def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
         committed(broker, query, partition, state_ops=[upsert(key, "x" * 900_000)])
     for selection in ({}, {"keys": keys}):
         response = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, **selection})
-        assert (response.status_code, response.json()["code"]) == (
-            503,
-            "memory_pressure",
-        ) and "key_prefix" in response.json()["error"]
+        assert status_and_code(response) == (503, "memory_pressure")
+        assert "key_prefix" in response.json()["error"]
     assert len(state(broker, query, partition, key_prefix="a")) == 20
 
 
@@ -225,7 +231,8 @@ def test_the_uuid_of_a_partition_names_it_too(broker):
     for nowhere in (UNKNOWN, "999", "-1", "x"):
         assert cycle(broker, query, nowhere).json() == {"success": False, "error": "query or partition not found"}
         response = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": nowhere})
-        assert (response.status_code, response.json()) == (404, {"error": "not found"})
+        assert response.status_code == 404
+        assert response.json() == {"error": "not found"}
     assert cycle(broker, UNKNOWN, partition).status_code == 404
 
 
@@ -275,8 +282,10 @@ def test_a_malformed_body_is_400_and_changes_nothing(broker, broken):
         "ack": ack_leg(lease),
     }
     response = broker.post("/streams/v1/cycle", {**whole, **broken})
-    assert (response.status_code, response.json()["code"]) == (400, "bad_request"), response.text
-    assert state(broker, query, partition) == {} and broker.pop("out") is None and take(broker) is None
+    assert status_and_code(response) == (400, "bad_request"), response.text
+    assert state(broker, query, partition) == {}
+    assert broker.pop("out") is None
+    assert take(broker) is None
 
 
 def test_state_pushes_and_ack_commit_together(broker):
@@ -310,7 +319,8 @@ def test_state_pushes_and_ack_commit_together(broker):
     }
     assert [list(p) for p in pushed] == [["queueName", "messageId", "transactionId", "status"]] * 3
     assert [(p["queueName"], p["status"]) for p in pushed] == [("out", "created")] * 3
-    assert all(p["transactionId"] == p["messageId"] for p in pushed) and pushed[2]["messageId"] == item
+    assert all(p["transactionId"] == p["messageId"] for p in pushed)
+    assert pushed[2]["messageId"] == item
     assert [m["data"] for m in broker.pop("out", "c", batch=9)["messages"]] == [{"sum": 31}]
     assert [(m["data"], m["id"] == item) for m in broker.pop("out", "Default", batch=9)["messages"]] == [
         ([1], False),
@@ -330,7 +340,8 @@ def test_a_lease_that_is_not_live_rejects_the_whole_cycle(broker, clock):
     assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(lease), consumer_group="another", **more)
     clock.advance(1.2)
     assert_rejected(broker, query, partition, "bad_lease", ack=ack_leg(lease), **more)
-    assert state(broker, query, partition) == {} and broker.pop("out") is None
+    assert state(broker, query, partition) == {}
+    assert broker.pop("out") is None
     partition, lease, again = take(broker, leaseSeconds=60)
     assert again == [0, 1]
     committed(broker, query, partition, ack=ack_leg(lease), **more)
@@ -403,12 +414,12 @@ def test_a_stored_transaction_id_rolls_the_cycle_back(broker):
             {"queue": "out", "transactionId": "m0", "payload": 1},
         ],
     )
-    assert state(broker, query, partition) == {} and len(broker.pop("out", batch=9)["messages"]) == 1
+    assert state(broker, query, partition) == {}
+    assert len(broker.pop("out", batch=9)["messages"]) == 1
     twice = [{"queue": "twice", "transactionId": "t", "payload": n} for n in range(2)]
     results = committed(broker, query, partition, ack=ack_leg(lease), push_items=twice)["push_results"]
-    assert [r["status"] for r in results] == ["created", "duplicate"] and results[0]["messageId"] == results[1][
-        "messageId"
-    ]
+    assert [r["status"] for r in results] == ["created", "duplicate"]
+    assert results[0]["messageId"] == results[1]["messageId"]
     assert [m["data"] for m in broker.pop("twice", batch=9)["messages"]] == [0]
 
 

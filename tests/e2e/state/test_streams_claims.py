@@ -13,7 +13,8 @@ from waiting import async_wait_until, wait_until
 
 def call(broker, route, query, **more):
     response = broker.post(f"/streams/v1/{route}", {"query_id": query, **more})
-    assert response.status_code == 200 and "Queen-Ignored" not in response.headers, response.text
+    assert response.status_code == 200, response.text
+    assert "Queen-Ignored" not in response.headers, response.text
     return response.json()
 
 
@@ -34,11 +35,13 @@ def test_a_claim_holds_the_partition_across_a_crash_and_moves_no_cursor(broker, 
     query, partition = idle_partition(broker)
     body = call(broker, "claim", query, partition_ids=[partition, "999"])
     assert [(p["partition"], p["status"]) for p in body["partitions"]] == [("p", "claimed"), ("", "missing")]
-    assert body["lease_seconds"] == 30 and abs(body["now_ms"] / 1000 - clock.now()) < 10
+    assert body["lease_seconds"] == 30
+    assert abs(body["now_ms"] / 1000 - clock.now()) < 10
     push_numbered(broker, "in", 1, first=1)
     broker.kill9()
     broker.start()
-    assert claim(broker, query, partition)[0] == "busy" and take(broker) is None
+    assert claim(broker, query, partition)[0] == "busy"
+    assert take(broker) is None
     for status in ("completed", "dlq"):
         undelivered = {"transactionId": "m1", "partitionId": partition, "leaseId": body["lease_id"], "status": status}
         assert (
@@ -59,7 +62,8 @@ def test_an_expired_claim_cannot_commit(broker):
     committed(broker, query, partition, ack=ack_leg(lease))
     push_numbered(broker, "in", 1, first=1)
     assert claim(broker, query, partition)[0] == "backlog"
-    assert state(broker, query, partition) == {"open": 1} and take(broker)[2] == [1]
+    assert state(broker, query, partition) == {"open": 1}
+    assert take(broker)[2] == [1]
 
 
 def test_claims_stay_within_the_tenant_the_source_and_the_limits(make_broker):
@@ -79,7 +83,8 @@ def test_claims_stay_within_the_tenant_the_source_and_the_limits(make_broker):
         ("partition_ids", ["1"] * 1001),
     ]:
         response = broker.post("/streams/v1/claim", {**good, field: value})
-        assert response.status_code == 400 and field in response.json()["error"]
+        assert response.status_code == 400
+        assert field in response.json()["error"]
 
 
 def test_partitions_with_state_are_listed_in_pages_and_by_age(broker):

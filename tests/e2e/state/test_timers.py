@@ -10,6 +10,7 @@ from urllib.parse import quote
 import pytest
 import zstandard
 
+from api_errors import status_and_code
 from queue_ops import b64, configure, dead_letters
 from waiting import wait_until
 
@@ -41,7 +42,8 @@ def call(broker, *ops) -> list[dict]:
 
 def assert_rejected(response, reason=None, status=400, error="timers_bad_request") -> dict:
     body = response.json()
-    assert (response.status_code, body["error"]) == (status, error), response.text
+    assert response.status_code == status, response.text
+    assert body["error"] == error, response.text
     if reason:
         assert body["reason"] == reason, response.text
     return body
@@ -87,7 +89,8 @@ def wait_ids(broker, count, queue="due", partition="Default") -> list[str]:
 
 
 def micros(text: str) -> int:
-    assert len(text) == 27 and text.endswith("Z"), text
+    assert len(text) == 27, text
+    assert text.endswith("Z"), text
     at = datetime.strptime(text, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=timezone.utc)
     return int(at.timestamp()) * 1_000_000 + at.microsecond
 
@@ -100,18 +103,18 @@ def test_a_timer_becomes_one_message_with_the_returned_ids(broker):
     began = time.time()
     made = call(broker, schedule_op("a", 500, txn="t-1", payload='{"inv" : 7.50}', partition="acct-5"))[0]
     assert list(made) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
-    assert (made["ok"], made["status"], made["queue"], made["timerKey"], made["txn"]) == (
-        True,
-        "scheduled",
-        "due",
-        "a",
-        "t-1",
-    )
+    assert made["ok"] is True
+    assert made["status"] == "scheduled"
+    assert made["queue"] == "due"
+    assert made["timerKey"] == "a"
+    assert made["txn"] == "t-1"
     assert began - 0.01 < micros(made["deliverAt"]) / 1e6 - 0.5 < time.time() + 0.01
     popped = broker.pop("due", "acct-5", wait="true", timeout=FIRE_SECONDS * 1000, subscriptionMode="all")
     assert len(popped["messages"]) == 1
     message = popped["messages"][0]
-    assert (message["transactionId"], message["id"], message["traceId"]) == ("t-1", made["messageId"], None)
+    assert message["transactionId"] == "t-1"
+    assert message["id"] == made["messageId"]
+    assert message["traceId"] is None
     assert (
         '"inv" : 7.50'
         in broker.post("/api/v1/fetch", {"entries": [{"queue": "due", "partition": "acct-5", "offset": 0}]}).text
@@ -146,10 +149,8 @@ def test_a_pending_timer_is_found_and_cancelled(broker):
         "createdAt",
         "updatedAt",
     ]
-    assert (
-        found["createdAt"] == found["updatedAt"]
-        and micros(found["deliverAt"]) - micros(found["createdAt"]) == FAR * 1000
-    )
+    assert found["createdAt"] == found["updatedAt"]
+    assert micros(found["deliverAt"]) - micros(found["createdAt"]) == FAR * 1000
     for field, value in {
         "found": True,
         "timerKey": "inv/77 é",
@@ -187,15 +188,16 @@ def test_a_second_schedule_replaces_the_first(broker):
     first = call(broker, schedule_op("k", txn="one"))[0]
     created = peek(broker, "k")["createdAt"]
     second = call(broker, schedule_op("k", 2 * FAR, txn="two", payload="2", partition="other"))[0]
-    assert (second["status"], second["txn"]) == ("rescheduled", "two") and second["messageId"] != first["messageId"]
+    assert second["status"] == "rescheduled"
+    assert second["txn"] == "two"
+    assert second["messageId"] != first["messageId"]
     found = peek(broker, "k")
-    assert (found["txn"], found["payload"], found["partition"], found["createdAt"]) == (
-        "two",
-        b64("2"),
-        "other",
-        created,
-    )
-    assert found["deliverAt"] == second["deliverAt"] and found["updatedAt"] > created
+    assert found["txn"] == "two"
+    assert found["payload"] == b64("2")
+    assert found["partition"] == "other"
+    assert found["createdAt"] == created
+    assert found["deliverAt"] == second["deliverAt"]
+    assert found["updatedAt"] > created
     assert call(broker, {**schedule_op("new"), "op": "reschedule"})[0]["status"] == "scheduled"
 
 
@@ -203,13 +205,14 @@ def test_lists_are_pages_in_key_order(broker):
     call(broker, *[schedule_op(key) for key in ("b", "a/2", "a/1")], schedule_op("x", queue="other"))
     page = broker.get("/api/v1/timers/due", limit=2).json()
     assert list(page) == ["rows", "truncated", "nextAfter"]
-    assert [row["timerKey"] for row in page["rows"]] == ["a/1", "a/2"] and "payload" not in page["rows"][0]
-    assert (page["truncated"], page["nextAfter"]) == (True, "a/2")
+    assert [row["timerKey"] for row in page["rows"]] == ["a/1", "a/2"]
+    assert "payload" not in page["rows"][0]
+    assert page["truncated"] is True
+    assert page["nextAfter"] == "a/2"
     page = broker.get("/api/v1/timers/due", limit="lots", after=page["nextAfter"]).json()
-    assert [row["timerKey"] for row in page["rows"]] == ["b"] and (page["truncated"], page["nextAfter"]) == (
-        False,
-        None,
-    )
+    assert [row["timerKey"] for row in page["rows"]] == ["b"]
+    assert page["truncated"] is False
+    assert page["nextAfter"] is None
     assert broker.get("/api/v1/timers/due", mode="count", prefix="a/").json() == {
         "queue": "due",
         "prefix": "a/",
@@ -248,7 +251,8 @@ def test_pending_timers_survive_a_restart_and_fire_once(make_broker, ends, clock
     clock.advance(2.1)
     broker.start()
     assert wait_ids(broker, 100) == [f"txn-{n}" for n in reversed(range(100))]
-    assert peek(broker, "far")["found"] and not peek(broker, "gone")["found"]
+    assert peek(broker, "far")["found"]
+    assert not peek(broker, "gone")["found"]
     getattr(broker, ends)()
     broker.start()
     time.sleep(0.3)
@@ -309,7 +313,7 @@ def test_limits_are_enforced(make_broker):
     assert_rejected(post(cancel_op("a"), cancel_op("b"), cancel_op("c")), "timers_too_many_ops")
     for op in (cancel_op("k" * 500), schedule_op("k", 1, payload="1", partition="p" * 500), cancel_op("k", "q" * 500)):
         response = post(op)
-        assert (response.status_code, response.json()["code"]) == (413, "name_too_long")
+        assert status_and_code(response) == (413, "name_too_long")
 
 
 def test_an_empty_call_and_a_bare_array(broker):
@@ -340,7 +344,8 @@ def test_compressed_payloads_are_stored_plain(broker):
     call(broker, *[schedule_op(str(n), payload=one, payloadZstd=True) for n, one in enumerate(compressed)])
     for n in range(2):
         found = peek(broker, str(n))
-        assert base64.b64decode(found["payload"]) == raw and found["payloadZstd"] is False
+        assert base64.b64decode(found["payload"]) == raw
+        assert found["payloadZstd"] is False
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("bad", payload=compressed[0][:-1], payloadZstd=True)]))
 
 
@@ -375,7 +380,8 @@ def dead_letter_a_timer(broker, clock) -> dict:
     broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
     clock.advance(3.1)
     found = wait_until(lambda: peek(broker, "rest"), lambda timer: timer["attempts"] > 0)
-    assert found["lastError"] and found["found"]
+    assert found["lastError"]
+    assert found["found"]
     assert cancel(broker, "rest")["status"] == "cancelled"
     for attempts in (1, 2):
         wait_until(lambda: peek(broker, "big")["attempts"] == attempts)
@@ -409,16 +415,15 @@ def test_a_dead_timer_is_listed_and_purged_but_never_replayed(make_broker, clock
     broker = make_broker(**FAILING).start()
     dead_letter = dead_letter_a_timer(broker, clock)
     response = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")
-    assert (response.status_code, response.json()["reason"], response.json()["dlqRowRemoved"]) == (
-        409,
-        "timer_dead_letter",
-        False,
-    ), response.text
+    assert response.status_code == 409, response.text
+    assert response.json()["reason"] == "timer_dead_letter", response.text
+    assert response.json()["dlqRowRemoved"] is False, response.text
     assert len(dead_letters(broker, "due")) == 1
     [row] = [q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == "due"]
     assert row["messages"]["deadLetter"] == 1
     response = broker.session.delete(broker.url("/api/v1/dlq"), params={"queue": "due"}, timeout=30)
-    assert response.status_code == 200 and dead_letters(broker, "due") == []
+    assert response.status_code == 200
+    assert dead_letters(broker, "due") == []
 
 
 def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_ones(broker, clock):
@@ -426,7 +431,7 @@ def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_o
     configure(broker, "due", encryptionEnabled=True)
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("k", encrypted=True)]), "timers_encrypted_conflict")
     response = broker.post("/api/v1/timers", [schedule_op("k")])
-    assert (response.status_code, response.json()["code"]) == (400, "encryption_required")
+    assert status_and_code(response) == (400, "encryption_required")
     clock.advance(1.6)
     assert peek(broker, "k")["found"] is False
     assert peek(broker, "before")["found"] is True
@@ -547,7 +552,9 @@ def test_timers_fire_at_most_once_and_never_after_a_cancel_across_kills(make_bro
     wait_until(lambda: not broker.get("/api/v1/timers/due").json()["rows"])
     fired = records(broker)
     names = [record["transactionId"] for record in fired]
-    assert len(names) == len(set(names)) and len(cancelled) > 0 and len(names) > 20
+    assert len(names) == len(set(names))
+    assert len(cancelled) > 0
+    assert len(names) > 20
     assert not cancelled & set(names)
     assert set(scheduled) - cancelled - unknown <= set(names)
     for record in fired:
@@ -568,7 +575,8 @@ def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_
     assert response.json()["success"] is True, response.text
     for key, payload in {"a": {"secret": 1}, "raw": {"_raw_b64": b64(b"\xff")}, "b": {"secret": 2}}.items():
         found = peek(broker, key)
-        assert (found["encrypted"], json.loads(base64.b64decode(found["payload"]))) == (False, payload)
+        assert found["encrypted"] is False
+        assert json.loads(base64.b64decode(found["payload"])) == payload
     assert [row["encrypted"] for row in broker.get("/api/v1/timers/due").json()["rows"]] == [True] * 3
     assert broker.post("/api/v1/system/kv-timers", {"timersFire": True}).ok
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("c", encrypted=False)]), "timers_encrypted_conflict")

@@ -22,17 +22,17 @@ def test_an_operator_pauses_schedules_and_nothing_else(broker):
     switch(broker, timersSchedule=False)
     response = broker.post("/api/v1/timers", [schedule_op("b")])
     assert_rejected(response, status=503, error="timers_disabled")
-    assert response.headers["Retry-After"] == "1" and "x-queen-timers-hint" not in response.headers
+    assert response.headers["Retry-After"] == "1"
+    assert "x-queen-timers-hint" not in response.headers
     response = broker.post("/api/v1/timers", [schedule_op("b"), cancel_op("a")])
     assert_rejected(response, status=503, error="timers_disabled")
     assert "DELETE /api/v1/timers/" in response.headers["x-queen-timers-hint"]
     response = broker.post("/api/v1/transaction", {"timers": [schedule_op("b")]})
-    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (
-        403,
-        False,
-        "timers_disabled",
-    )
-    assert peek(broker, "a")["found"] and call(broker, cancel_op("a"))[0]["status"] == "cancelled"
+    assert response.status_code == 403
+    assert response.json()["success"] is False
+    assert response.json()["reason"] == "timers_disabled"
+    assert peek(broker, "a")["found"]
+    assert call(broker, cancel_op("a"))[0]["status"] == "cancelled"
     assert wait_ids(broker, 1) == ["txn-due"]
     switch(broker, timersSchedule=True)
     call(broker, schedule_op("b"))
@@ -53,7 +53,9 @@ def test_a_tenant_has_a_timer_quota_and_a_horizon(broker):
     assert response.status_code == 200, response.text
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("a", 3_600_001)]), error="timer_horizon_exceeded")
     response = broker.post("/api/v1/transaction", {"timers": [schedule_op("a", 3_600_001)]})
-    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (200, False, "bad_request")
+    assert response.status_code == 200
+    assert response.json()["success"] is False
+    assert response.json()["reason"] == "bad_request"
     call(broker, schedule_op("a", 1_000_000), schedule_op("b", 1_000_000))
     assert_rejected(
         broker.post("/api/v1/timers", [schedule_op("c", 1_000_000), schedule_op("d", 1_000_000)]),
@@ -70,19 +72,22 @@ def test_a_tenant_has_a_timer_quota_and_a_horizon(broker):
 async def test_client_schedules_peeks_lists_and_cancels(client):
     queue = f"q-{uuid.uuid4().hex[:6]}"
     made = await client.timers.schedule(queue, "a/1", {"n": 1}, delay_ms=FAR)
-    assert made and made["status"] == "scheduled"
+    assert made
+    assert made["status"] == "scheduled"
     assert (await client.timers.reschedule(queue, "a/1", {"n": 2}, delay_ms=FAR))["status"] == "rescheduled"
     found = await client.timers.peek(queue, "a/1")
     assert json.loads(base64.b64decode(found["payload"])) == {"n": 2}
     results = await client.timers.batch([client.timers.op.schedule(queue, str(n), n, delay_ms=FAR) for n in range(5)])
     assert all(results)
     page = await client.timers.list(queue, limit=2)
-    assert [row["timerKey"] for row in page["rows"]] == ["0", "1"] and page["truncated"]
+    assert [row["timerKey"] for row in page["rows"]] == ["0", "1"]
+    assert page["truncated"]
     rows = await client.timers.list_all(queue, limit=2)
     assert [row["timerKey"] for row in rows] == ["0", "1", "2", "3", "4", "a/1"]
     assert await client.timers.cancel(queue, "a/1")
     absent = await client.timers.cancel(queue, "a/1", txn="sent")
-    assert not absent and absent["txn"] == "sent"
+    assert not absent
+    assert absent["txn"] == "sent"
     assert not await client.timers.peek(queue, "a/1")
 
 

@@ -35,15 +35,15 @@ def test_all_operation_kinds_apply_and_share_one_result_index_space(broker):
     assert [result["index"] for result in results] == list(range(8))
     assert [result["type"] for result in results] == ["ack", "push", "kv", "kv", "timer", "timer", "timer", "position"]
     assert [result.get("opIndex") for result in results] == [None, None, 0, 1, 0, 1, 2, 0]
-    assert results[2]["applied"] is True and results[2]["key"] == "a"
+    assert results[2]["applied"] is True
+    assert results[2]["key"] == "a"
     timers = [{k: v for k, v in result.items() if k not in ("index", "type", "opIndex")} for result in results[4:7]]
     assert timers[0] == {"ok": True, "status": "cancelled", "queue": "due", "timerKey": "nag", "txn": "nag-1"}
     assert timers[1] == {"ok": False, "status": "absent", "queue": "due", "timerKey": "none", "txn": "sent"}
-    assert (
-        list(timers[2]) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
-        and timers[2]["status"] == "scheduled"
-    )
-    assert fired_ids(broker, "out") == ["p-1"] and value_of(broker, "a") == 1
+    assert list(timers[2]) == ["ok", "status", "queue", "timerKey", "txn", "messageId", "deliverAt"]
+    assert timers[2]["status"] == "scheduled"
+    assert fired_ids(broker, "out") == ["p-1"]
+    assert value_of(broker, "a") == 1
     assert wait_ids(broker, 1) == ["t-new"]
     popped = broker.pop("due", subscriptionMode="all")
     assert popped["messages"][0]["id"] == timers[2]["messageId"]
@@ -76,11 +76,15 @@ def test_a_rolled_back_transaction_leaves_timers_as_they_were(broker):
         ),
         "kv_precondition",
     )
-    assert (body["ok"], body["failedIndex"], body["kvReason"], body["value"]) == (False, 2, "exists", True) and body[
-        "version"
-    ] > 0
-    assert peek(broker, "pending")["txn"] == "was" and not peek(broker, "new")["found"]
-    assert value_of(broker, "a") is None and fired_ids(broker, "out") == []
+    assert body["ok"] is False
+    assert body["failedIndex"] == 2
+    assert body["kvReason"] == "exists"
+    assert body["value"] is True
+    assert body["version"] > 0
+    assert peek(broker, "pending")["txn"] == "was"
+    assert not peek(broker, "new")["found"]
+    assert value_of(broker, "a") is None
+    assert fired_ids(broker, "out") == []
 
 
 def test_a_failed_ack_or_push_rolls_back_the_timers(broker):
@@ -94,7 +98,8 @@ def test_a_failed_ack_or_push_rolls_back_the_timers(broker):
     rolled_back(send(broker, operations=[PUSH], positions=nowhere, **legs), "duplicate")
     rolled_back(send(broker, positions=nowhere, **legs), "queue_not_found")
     rolled_back(send(broker, **legs), "kv_precondition")
-    assert peek(broker, "pending")["found"] and not peek(broker, "new")["found"]
+    assert peek(broker, "pending")["found"]
+    assert not peek(broker, "new")["found"]
 
 
 BAD = [
@@ -114,7 +119,9 @@ BAD = [
 def test_a_broken_timer_operation_is_400(broker, timers, reason):
     """The rest of the transaction has no effect."""
     rolled_back(send(broker, operations=[PUSH], kv=[put("a")], timers=[schedule_op("good"), *timers]), reason, 400)
-    assert fired_ids(broker, "out") == [] and value_of(broker, "a") is None and not peek(broker, "good")["found"]
+    assert fired_ids(broker, "out") == []
+    assert value_of(broker, "a") is None
+    assert not peek(broker, "good")["found"]
 
 
 def test_horizon_and_payload_limits_apply_but_the_count_limit_does_not(make_broker):
@@ -124,7 +131,8 @@ def test_horizon_and_payload_limits_apply_but_the_count_limit_does_not(make_brok
     rolled_back(send(broker, timers=[schedule_op("k", 1, payload="[1,2,3,4,5]")]), "bad_request")
     rolled_back(send(broker, timers=[cancel_op("k" * 500)]), "name_too_long")
     results = commit(broker, timers=[schedule_op(str(n), 60_000, payload="1") for n in range(300)])
-    assert len(results) == 300 and broker.get("/api/v1/timers/due", mode="count", prefix="1").json()["count"] == 111
+    assert len(results) == 300
+    assert broker.get("/api/v1/timers/due", mode="count", prefix="1").json()["count"] == 111
 
 
 def test_an_encrypted_queue_rejects_plaintext(broker):
@@ -146,7 +154,8 @@ KV_SHAPES = [
 @pytest.mark.parametrize("op,reason,status", KV_SHAPES, ids=lambda value: str(value)[:30])
 def test_an_invalid_kv_operation_reports_the_kv_reason(broker, op, reason, status):
     rolled_back(send(broker, operations=[PUSH], kv=[op], timers=[schedule_op("k")]), reason, status)
-    assert fired_ids(broker, "out") == [] and not peek(broker, "k")["found"]
+    assert fired_ids(broker, "out") == []
+    assert not peek(broker, "k")["found"]
 
 
 def test_the_bounds_of_kv_inside_are_64_operations_and_256_keys(broker):
@@ -171,8 +180,10 @@ def test_reads_see_the_transactions_own_writes_and_cause_no_rollback(broker):
         ],
     )
     assert results[1]["found"] is False
-    assert [row["value"] for row in results[3]["rows"]] == [7] and results[3]["missing"] == ["b"]
-    assert (results[4]["applied"], results[4]["reason"]) == (False, "absent")
+    assert [row["value"] for row in results[3]["rows"]] == [7]
+    assert results[3]["missing"] == ["b"]
+    assert results[4]["applied"] is False
+    assert results[4]["reason"] == "absent"
     assert fired_ids(broker, "out") == ["p-1"]
 
 
@@ -184,11 +195,15 @@ def test_counters_checks_and_timers_are_atomic(broker):
         kv=[incr, {"op": "check", "ns": "n", "key": "none", "expect": 0, "required": True}],
         timers=[schedule_op("a")],
     )
-    assert first[0]["value"] == 1 and first[1]["applied"] is True and first[2]["status"] == "scheduled"
+    assert first[0]["value"] == 1
+    assert first[1]["applied"] is True
+    assert first[2]["status"] == "scheduled"
     check = {"op": "check", "ns": "n", "key": "none", "expect": 7, "required": True}
     body = rolled_back(send(broker, kv=[incr, check], timers=[cancel_op("a")]), "kv_precondition")
-    assert (body["failedIndex"], body["kvReason"]) == (1, "absent")
-    assert value_of(broker, "count") == 1 and peek(broker, "a")["found"]
+    assert body["failedIndex"] == 1
+    assert body["kvReason"] == "absent"
+    assert value_of(broker, "count") == 1
+    assert peek(broker, "a")["found"]
 
 
 def test_a_repeated_transaction_is_applied_again(broker):
@@ -204,7 +219,8 @@ def test_a_repeated_transaction_is_applied_again(broker):
     commit(broker, kv=[marker("m")], timers=timers)
     rolled_back(send(broker, kv=[marker("m")], timers=timers), "kv_precondition")
     again = commit(broker, kv=[put("a")], timers=timers)
-    assert again[0]["version"] > version and again[1]["status"] == "rescheduled"
+    assert again[0]["version"] > version
+    assert again[1]["status"] == "rescheduled"
 
 
 @pytest.mark.parametrize("ends", ["terminate", "kill9"])
@@ -217,7 +233,8 @@ def test_transactional_timer_changes_survive_a_restart(make_broker, ends):
     getattr(broker, ends)()
     broker.start()
     assert [peek(broker, key)["found"] for key in ("old", "kept", "never")] == [False, True, False]
-    assert fired_ids(broker, "out") == ["p-1"] and value_of(broker, "m") is True
+    assert fired_ids(broker, "out") == ["p-1"]
+    assert value_of(broker, "m") is True
     assert wait_ids(broker, 1) == ["txn-new"]
 
 
@@ -232,7 +249,8 @@ async def test_client_schedules_and_cancels_inside(client, broker):
     )
     transaction = transaction.timer(queue).key("moved").payload(1).after(timedelta(minutes=30)).reschedule()
     result = await transaction.commit()
-    assert result["success"] and [r["status"] for r in result["results"][1:]] == ["cancelled", "scheduled", "scheduled"]
+    assert result["success"]
+    assert [r["status"] for r in result["results"][1:]] == ["cancelled", "scheduled", "scheduled"]
     assert (await client.timers.peek(queue, "next"))["txn"] == "t"
     assert not await client.timers.peek(queue, "nag")
 
@@ -257,7 +275,9 @@ async def test_client_guards_counts_and_schedules_in_one_step(client, broker):
     transaction = transaction.kv.incr("n", "reports", delta=1, forever=True)
     transaction = transaction.timer(queue).key("next").payload({"n": 1}).after_ms(FAR).schedule()
     result = await transaction.commit()
-    assert result["success"] and [r["type"] for r in result["results"]] == ["kv", "kv", "timer"]
-    assert result["results"][0]["op"] == "check" and result["results"][1]["value"] == 1
+    assert result["success"]
+    assert [r["type"] for r in result["results"]] == ["kv", "kv", "timer"]
+    assert result["results"][0]["op"] == "check"
+    assert result["results"][1]["value"] == 1
     await lock.release()
     assert await client.timers.peek(queue, "next")

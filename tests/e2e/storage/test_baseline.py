@@ -118,7 +118,8 @@ def test_the_data_directory_is_served_and_continued(node, origin):
         assert node.fetch_all(queue, "p0")[-1]["payload"] == dead["data"]
 
     assert payloads(node.pop("retries", consumerGroup="workers")["messages"]) == [0], "it was redriven"
-    assert node.get(ERASURE).json()["state"] == "completed" and node.files_with("", ERASED) == []
+    assert node.get(ERASURE).json()["state"] == "completed"
+    assert node.files_with("", ERASED) == []
 
     assert node.get(f"/api/v1/kv/fill/{FILLERS - 1:04}").json()["value"] == 0
     assert kv(node, "incr", "counter", delta=1, forever=True)["value"] == counter + 1
@@ -136,7 +137,8 @@ def test_the_data_directory_is_served_and_continued(node, origin):
     node.kill9()
     node.start()
     assert [row["timerKey"] for row in node.get("/api/v1/timers/reminders").json()["rows"]] == ["pending"]
-    assert kv(node, "get", "counter")["value"] == counter + 1 and len(node.fetch_all("jobs", "p0")) == 32
+    assert kv(node, "get", "counter")["value"] == counter + 1
+    assert len(node.fetch_all("jobs", "p0")) == 32
     assert node.terminate() == 0
     ctl("data", "verify", node.directory)
 

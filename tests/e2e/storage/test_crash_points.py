@@ -118,7 +118,8 @@ class MatrixLoad(Load):
         status, raw = caller.call("POST", "/api/v1/kv", json.dumps({"operations": gets}))
         assert status == 200, raw
         values = [row.get("value") if row["found"] else 0 for row in json.loads(raw)["results"]]
-        assert len(set(values)) == 1 and values[0] >= keys_acknowledged, (values, keys_acknowledged)
+        assert len(set(values)) == 1, (values, keys_acknowledged)
+        assert values[0] >= keys_acknowledged, (values, keys_acknowledged)
 
     def read_spread(self, caller: HttpClient, queue: str) -> list[tuple[str, str]]:
         records: list[tuple[str, str]] = []
@@ -181,7 +182,8 @@ def test_a_crash_point_loses_and_duplicates_nothing(make_broker, point):
         load.stop()
         check_invariants(load)
         load.pop_held(HttpClient(broker.port))
-        assert load.ledger.errors == [] and errors_of(broker) == []
+        assert load.ledger.errors == []
+        assert errors_of(broker) == []
     finally:
         load.stopping.set()
 
@@ -232,7 +234,9 @@ def test_an_unknown_point_is_rejected_with_the_list_of_all(make_broker):
     broker = make_broker().spawn(QUEEN_TEST_FAULTS="log.apended:2")
     assert broker.wait_exit() == 2
     lines = [line for line in broker.log().splitlines() if "FATAL: " in line]
-    assert len(lines) == 1 and "log.apended:2" in lines[0] and all(point in lines[0] for point in POINTS)
+    assert len(lines) == 1
+    assert "log.apended:2" in lines[0]
+    assert all(point in lines[0] for point in POINTS)
     assert not broker.directory.exists()
     # Settings are validated first.
     broker.spawn(QUEEN_TEST_FAULTS="log.apended:2", QUEEN_RAFT_REPLICATOR="paper")

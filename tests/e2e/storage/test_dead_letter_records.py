@@ -15,7 +15,8 @@ def test_a_dead_letter_survives_compaction_a_crash_and_a_backup(make_broker, tmp
     broker = make_broker(**SETTINGS).start()
     failed = dead_letter_and_expire(broker, encryptionEnabled=encrypted)
     assert dead_letter_rows(broker) == failed
-    assert not broker.files_with("store", "payload-3.") and bool(broker.files_with("qlog", "payload-3.")) != encrypted
+    assert not broker.files_with("store", "payload-3.")
+    assert bool(broker.files_with("qlog", "payload-3.")) != encrypted
 
     restored = make_broker("restored", **SETTINGS)
     restore(back_up(broker, tmp_path / "backup"), restored)
@@ -44,7 +45,8 @@ def test_a_missing_record_of_a_dead_letter_is_reported(make_broker):
     assert b"offset 3 of partition 1 is missing from the logs, and a dead letter refers to it" in report
 
     response = broker.start().get("/api/v1/dlq", queue="q")
-    assert response.status_code == 500 and "offset 3 of partition 1 is damaged" in response.text
+    assert response.status_code == 500
+    assert "offset 3 of partition 1 is damaged" in response.text
     assert broker.session.delete(broker.url("/api/v1/dlq?queue=q")).json()["deleted"] == len(FAILED)
 
 

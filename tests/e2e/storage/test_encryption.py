@@ -4,6 +4,7 @@ import base64
 import json
 import time
 
+from api_errors import status_and_code
 from envelopes import decrypt, files_with, stored_envelopes
 from queue_ops import dead_letters, push, stored_payloads
 from waiting import wait_until
@@ -69,10 +70,12 @@ def test_payloads_are_stored_encrypted_and_read_decrypted(make_broker):
         + text
         + '},{"queue":"vault","partition":"p","transactionId":"t1","payload":null}]}',
     )
-    assert response.status_code == 201 and [i["status"] for i in response.json()] == ["queued", "queued"]
+    assert response.status_code == 201
+    assert [i["status"] for i in response.json()] == ["queued", "queued"]
 
     popped = broker.get("/api/v1/pop/queue/vault/partition/p", batch=10)
-    assert '"data":' + text in popped.text and popped.json()["messages"][1]["data"] is None
+    assert '"data":' + text in popped.text
+    assert popped.json()["messages"][1]["data"] is None
     assert (
         '"payload":' + text
         in broker.post("/api/v1/fetch", {"entries": [{"queue": "vault", "partition": "p", "offset": 0}]}).text
@@ -80,7 +83,8 @@ def test_payloads_are_stored_encrypted_and_read_decrypted(make_broker):
     browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
     assert [(m["isEncrypted"], m["data"]) for m in browsed] == [(True, None), (True, json.loads(text))]
     detail = broker.get(f"/api/v1/messages/{popped.json()['messages'][0]['partitionId']}/t0").json()
-    assert (detail["isEncrypted"], detail["payload"]) == (True, json.loads(text))
+    assert detail["isEncrypted"] is True
+    assert detail["payload"] == json.loads(text)
 
     broker.terminate()
     assert_nowhere(broker, MARK, KEY, KEY.upper())
@@ -136,13 +140,11 @@ def test_without_a_key_nothing_is_stored_in_an_encrypted_queue(make_broker):
     set_encryption(broker, "vault")
     both = [{"queue": "plain", "payload": 1}, {"queue": "vault", "payload": payload(1)}]
     response = broker.post("/api/v1/push", {"items": both})
-    assert (response.status_code, response.json()["code"]) == (400, "encryption_required"), response.text
+    assert status_and_code(response) == (400, "encryption_required"), response.text
     response = broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": both}]})
-    assert (response.status_code, response.json()["success"], response.json()["reason"]) == (
-        200,
-        False,
-        "encryption_required",
-    )
+    assert response.status_code == 200
+    assert response.json()["success"] is False
+    assert response.json()["reason"] == "encryption_required"
     assert [q["name"] for q in broker.get("/api/v1/resources/queues").json()["queues"]] == ["vault"]
     assert broker.pop("vault") is None
     assert "encryption service initialized" not in broker.log()

@@ -6,6 +6,7 @@ import signal
 
 import pytest
 
+from api_errors import status_and_code
 from envelopes import decrypt, derive, key_id
 from harness import data_keys, lines_of
 from queue_ops import dead_letters, stored_payloads
@@ -30,8 +31,9 @@ def set_state(broker, identifier, state):
 
 
 def assert_key_missing(response, identifier):
-    assert (response.status_code, response.json().get("code")) == (503, "encryption_key_missing"), response.text
-    assert identifier in response.json()["error"] and "QUEEN_ENCRYPTION_OLD_KEYS" in response.json()["error"]
+    assert status_and_code(response) == (503, "encryption_key_missing"), response.text
+    assert identifier in response.json()["error"]
+    assert "QUEEN_ENCRYPTION_OLD_KEYS" in response.json()["error"]
 
 
 @pytest.mark.parametrize(
@@ -83,7 +85,9 @@ def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broke
             assert_key_missing(response, key_id(KEY))
         browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
         assert [(m["isEncrypted"], m["payloadAvailable"], m["data"]) for m in browsed] == [(True, False, None)] * 3
-        assert "encryption_key" in broker.get("/health").text and key_id(KEY) in broker.get("/health").text
+        health = broker.get("/health")
+        assert "encryption_key" in health.text
+        assert key_id(KEY) in health.text
     assert_key_missing(restart(broker, OTHER).post("/api/v1/push", PUSH), key_id(KEY))
     restart(broker, KEY)
     assert "encryption_key" not in broker.get("/health").text
@@ -134,7 +138,8 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
 
     set_state(broker, key_id(KEY), "lost")
     lost, readable = (m["data"] for m in broker.pop("vault", "p", batch=9)["messages"])
-    assert (json.loads(decrypt(lost, KEY)), readable) == (payload(2), payload(3))
+    assert json.loads(decrypt(lost, KEY)) == payload(2)
+    assert readable == payload(3)
     assert stored_payloads(broker, "vault") == [payload(1), lost, payload(3)]
     assert stored_payloads(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], (
         "the key was found again"
@@ -161,7 +166,8 @@ def test_a_timer_and_a_dead_letter_outlast_the_absence_of_their_key(make_broker)
     set_state(broker, key_id(KEY), "lost")
     assert broker.get("/api/v1/timers/vault/k").json()["encrypted"] is True
     refused = broker.post(replay, "")
-    assert refused.status_code == 409 and "encryption_key_lost" in refused.text
+    assert refused.status_code == 409
+    assert "encryption_key_lost" in refused.text
     assert restart(broker, OTHER, KEY).post(replay, "").ok
     assert stored_payloads(broker, "vault") == [payload(1)] * 2
 
@@ -172,7 +178,8 @@ def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_
     push_marked(broker, "vault", 1)
     sink = bucket.settings("vault", **FAST)
     row = restart(broker, OTHER, **sink).wait_sink("vault", lambda row: row["state"] == "failed")
-    assert key_id(KEY) in json.dumps(row) and data_keys(bucket.keys()) == []
+    assert key_id(KEY) in json.dumps(row)
+    assert data_keys(bucket.keys()) == []
 
     set_state(broker, key_id(KEY), "lost")
     push_marked(broker, "vault", 2)
@@ -180,7 +187,8 @@ def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_
     lost, readable = (
         json.loads(line)["payload"] for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key))
     )
-    assert (json.loads(decrypt(lost, KEY)), readable) == (payload(1), payload(2))
+    assert json.loads(decrypt(lost, KEY)) == payload(1)
+    assert readable == payload(2)
     assert MARK not in broker.log()
 
 

@@ -37,9 +37,13 @@ def test_the_commands_of_the_guide_leave_no_byte_of_the_entity(make_broker, shar
     receipt = json.loads(queenctl("partition", "erasure", *shown["erasure"])[0])
     listed = json.loads(queenctl("partition", "erasures", *shown["erasures"])[0])
 
-    assert files_of(broker, "cust-7") == [] and "data.mdb" in files_of(broker, "cust-8")
-    assert (started["state"], started["waitingFor"]) == ("running", ["The node has to rewrite its files."])
-    assert (receipt["state"], receipt["removed"], receipt["lake"]["state"]) == ("completed", ONE_OF_EACH, "none")
+    assert files_of(broker, "cust-7") == []
+    assert "data.mdb" in files_of(broker, "cust-8")
+    assert started["state"] == "running"
+    assert started["waitingFor"] == ["The node has to rewrite its files."]
+    assert receipt["state"] == "completed"
+    assert receipt["removed"] == ONE_OF_EACH
+    assert receipt["lake"]["state"] == "none"
     assert listed == {"erasures": [receipt], "total": 1}
     assert [
         broker.get("/api/v1/erasures", queue="orders", partition=name).json()["total"] for name in ("cust-7", "cust-8")
@@ -69,7 +73,8 @@ def test_an_open_backup_delays_the_receipt_and_its_restore_purges_again(make_bro
     wait_erasure(copy.start(), "cust-7")
     assert files_of(copy, "cust-7") == []
 
-    assert files_of(broker, "cust-7") and broker.get(erasure_path("cust-7")).json()["state"] == "running"
+    assert files_of(broker, "cust-7")
+    assert broker.get(erasure_path("cust-7")).json()["state"] == "running"
     assert broker.session.delete(broker.url(f"{BACKUPS}/{held}")).ok
     wait_erasure(broker, "cust-7")
     assert files_of(broker, "cust-7") == []

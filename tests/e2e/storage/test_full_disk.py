@@ -118,11 +118,14 @@ def test_above_the_high_mark_pushes_are_507_and_consumers_continue(on_volume):
     broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80").start()
     pusher = Pusher(broker)
     first = pusher.fill()
-    assert first.status_code == 507 and first.json()["code"] == "storage_full", first.text
+    assert first.status_code == 507, first.text
+    assert first.json()["code"] == "storage_full", first.text
     assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
     kv = broker.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]})
     assert kv.status_code == 507
-    assert broker.get("/health").status_code == 200 and broker.get("/health").json()["warnings"][0]["code"] == "disk"
+    health = broker.get("/health")
+    assert health.status_code == 200
+    assert health.json()["warnings"][0]["code"] == "disk"
     assert consume(broker, 20) == pusher.stored[:20]
     broker.kill9()
     broker.start()
@@ -180,7 +183,8 @@ def fill_to_the_last_byte(broker: Broker) -> Pusher:
     """With the watermark at 100%, the file system itself rejects the write."""
     pusher = Pusher(broker.start())
     first = pusher.fill()
-    assert first.status_code == 507 and first.json()["code"] == "storage_full", first.text
+    assert first.status_code == 507, first.text
+    assert first.json()["code"] == "storage_full", first.text
     while pusher.push(200).status_code == 201:
         pass
     return pusher
@@ -304,7 +308,8 @@ def test_a_full_volume_drains_using_the_reserve_and_recovers(large_volume, work)
         assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
         assert broker.post("/api/v1/kv", {"operations": puts[:1]}).status_code == 507
         health = broker.get("/health")
-        assert health.status_code == 200 and "disk" in [warning["code"] for warning in health.json()["warnings"]]
+        assert health.status_code == 200
+        assert "disk" in [warning["code"] for warning in health.json()["warnings"]]
         pusher.check()
 
         # Restart on a full volume, with the reserve already released.
@@ -351,7 +356,8 @@ def test_a_volume_filled_by_a_retention_hold_reports_the_cause(on_volume):
     pusher = Pusher(broker)
     pusher.fill()
     response = wait_until(pusher.push, lambda response: "retention hold" in response.text, interval=0.2)
-    assert response.status_code == 507 and "the retention hold of sinks" in response.text
+    assert response.status_code == 507
+    assert "the retention hold of sinks" in response.text
     assert [hold["queue"] for hold in broker.get("/status").json()["retentionHolds"]] == ["q"]
     warnings = {warning["code"]: warning["text"] for warning in broker.get("/health").json()["warnings"]}
     assert warnings["retention_hold"].endswith("/status lists the queues")  # /health is public, so it names none

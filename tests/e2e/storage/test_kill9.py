@@ -61,7 +61,8 @@ def finish(broker, load: Load) -> dict[tuple[str, str], list[str]]:
     )
     load.drain(total, LEASE_SECONDS)
     stored = {(queue, transaction) for (queue, _), records in log.items() for transaction in records}
-    assert ledger.acked.keys() <= stored and stored <= ledger.acked.keys() | ledger.maybe_acked
+    assert ledger.acked.keys() <= stored
+    assert stored <= ledger.acked.keys() | ledger.maybe_acked
     # After a final crash and the expiry of all leases, no acked message is redelivered.
     broker.kill9()
     broker.start()
@@ -161,9 +162,8 @@ def check_copy(broker, copy: pathlib.Path) -> int:
     """Verifies a copy of the crashed directory with queenctl. Returns the number of files."""
     shutil.copytree(broker.directory, copy)
     report = verify(copy)
-    assert report["healthy"] and report["wouldBoot"], [
-        each for each in report["findings"] if each["severity"] != "note"
-    ]
+    assert report["healthy"], [each for each in report["findings"] if each["severity"] != "note"]
+    assert report["wouldBoot"], [each for each in report["findings"] if each["severity"] != "note"]
     files = sum(path.is_file() for path in copy.rglob("*"))
     shutil.rmtree(copy)
     return files

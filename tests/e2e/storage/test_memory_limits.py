@@ -12,6 +12,7 @@ import uuid
 
 import pytest
 
+from api_errors import status_and_code
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
 from harness import new_session
 from memory import allocator_arenas, anonymous_mib, large_kv_reads, peak_resident_mib, stalled_clients
@@ -60,10 +61,12 @@ def test_memory_pressure_rejects_new_data_while_consumers_go_on(make_broker):
     broker.start(QUEEN_MEMORY_LIMIT_MB="1")
 
     response = broker.post("/api/v1/push", {"items": [item(1)]})
-    assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
-    assert response.headers["Retry-After"] == "1" and "QUEEN_MEMORY_LIMIT_MB" in response.json()["error"]
+    assert status_and_code(response) == (503, "memory_pressure")
+    assert response.headers["Retry-After"] == "1"
+    assert "QUEEN_MEMORY_LIMIT_MB" in response.json()["error"]
     health = broker.get("/health")
-    assert health.status_code == 200 and "memory" in [warning["code"] for warning in health.json()["warnings"]]
+    assert health.status_code == 200
+    assert "memory" in [warning["code"] for warning in health.json()["warnings"]]
     assert metric(broker, "queen_memory_pressure") == 1
 
     assert [result["success"] for result in broker.ack_all(broker.pop("q"))] == [True]
@@ -151,7 +154,8 @@ def test_a_large_transaction_is_rejected_under_memory_pressure_only_if_it_pushes
     broker.push([item(0)])
     restart_under_pressure(broker)
     rejected = transaction({"type": "push", "items": [item(1)]})
-    assert rejected.status_code == 503 and rejected.headers["Retry-After"]
+    assert rejected.status_code == 503
+    assert rejected.headers["Retry-After"]
     assert "retry later, or raise the limit" in rejected.text  # the broker's later check has a longer message
     (message,) = broker.get("/api/v1/pop/queue/q").json()["messages"]
     ids = {name: message[name] for name in ("transactionId", "partitionId", "leaseId")}
@@ -194,7 +198,8 @@ def test_dead_letters_can_be_replayed_but_not_created_under_memory_pressure(make
         ack = {"status": status, **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
         for path, body in (("ack", ack), ("transaction", {"operations": [{"type": "ack", **ack}]})):
             response = broker.post(f"/api/v1/{path}", body)
-            assert response.status_code == 503 and "memory_pressure" in response.text
+            assert response.status_code == 503
+            assert "memory_pressure" in response.text
 
     (dead_letter,) = broker.get("/api/v1/dlq").json()["messages"]
     assert broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()["result"] == "moved"
@@ -214,10 +219,10 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
         ("pop/queue/q/partition/1", {"conflation": "true"}),
     ):
         response = broker.get(f"/api/v1/{path}", consumerGroup="new", subscriptionMode="all", **query)
-        assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
+        assert status_and_code(response) == (503, "memory_pressure")
         assert f"the request needs {needed} bytes of memory" in response.json()["error"]
     seek = broker.post("/api/v1/consumer-groups/new/queues/q/seek", {"toEnd": True})
-    assert (seek.status_code, seek.json()["code"]) == (503, "memory_pressure")
+    assert status_and_code(seek) == (503, "memory_pressure")
     assert (
         f"the request needs {12_000 * 96} bytes of memory" in seek.json()["error"]
     )  # for the cursors of all its steps
@@ -324,7 +329,8 @@ def test_large_messages_are_withheld_while_earlier_responses_are_unread(make_bro
         else (["POST /api/v1/fetch"] * 24, json.dumps({"entries": [{"queue": "q", "offset": 0}]}))
     )
     with stalled_clients(broker, *requests) as statuses:
-        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        assert statuses == {200, 503}
+        assert anonymous_mib(broker) < 256
         assert len(broker.pop("small")["messages"]) == 1
     for group in range(24):
         wait_until(
@@ -365,9 +371,12 @@ def test_unread_pages_stay_within_the_memory_limit(make_broker, path, rows):
         }
         assert broker.post("/api/v1/traces", trace).status_code == 201
     page = broker.get(path)
-    assert page.json()[rows] and len(page.content) < 12 << 20
+    assert page.json()[rows]
+    assert len(page.content) < 12 << 20
     with stalled_clients(broker, [f"GET {path}"] * 24) as statuses:
-        assert 200 in statuses and statuses <= {200, 503} and anonymous_mib(broker) < 256
+        assert 200 in statuses
+        assert statuses <= {200, 503}
+        assert anonymous_mib(broker) < 256
 
 
 @pytest.mark.full
@@ -377,7 +386,8 @@ def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
         "dlq"
     ]
     with stalled_clients(broker, ["GET /api/v1/dlq"] * 24) as statuses:
-        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        assert statuses == {200, 503}
+        assert anonymous_mib(broker) < 256
     wait_until(lambda: broker.get("/api/v1/dlq").status_code == 200)
 
 
@@ -392,7 +402,8 @@ def test_unread_kv_results_are_limited_and_rejected_calls_write_nothing(make_bro
         return broker.post("/api/v1/kv", {"operations": [increment]}).json()["results"][0]["value"]
 
     with stalled_clients(broker, [f"POST {path}"] * 100, json.dumps(body)) as statuses:
-        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        assert statuses == {200, 503}
+        assert anonymous_mib(broker) < 256
         before = count()
         assert broker.post(path, body).json()["code"] == "memory_pressure"
         assert count() == before + 1
@@ -410,7 +421,8 @@ def test_unread_ephemeral_pops_are_limited_and_lose_nothing(make_broker):
     )
     late, *pops = [f"/api/v1/ephemeral/pop?queue=q&batch=100&group=g{n}" for n in range(50)]
     with stalled_clients(broker, [f"GET {pop}" for pop in pops]) as statuses:
-        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        assert statuses == {200, 503}
+        assert anonymous_mib(broker) < 256
         assert broker.get(late + "&autoAck=true").json()["code"] == "memory_pressure"
     for pop in [*pops, late]:
         wait_until(lambda: len(broker.get(pop).json().get("messages", [])) == 8)
@@ -467,7 +479,8 @@ def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_i
         pushed = [
             queue for queue in pops if broker.post("/api/v1/ephemeral/push", {"queue": queue, "messages": messages}).ok
         ]
-        assert 5 < len(pushed) < len(pops) and anonymous_mib(broker) < 256
+        assert 5 < len(pushed) < len(pops)
+        assert anonymous_mib(broker) < 256
         with concurrent.futures.ThreadPoolExecutor(len(pushed)) as pool:
             responses = pool.map(lambda queue: clients[queue].makefile("rb").read(), pushed)
             assert [response.count(b'"attempts"') for response in responses] == [8] * len(pushed)
@@ -489,7 +502,8 @@ def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker)
 
     with concurrent.futures.ThreadPoolExecutor(len(acks)) as pool:
         statuses = list(pool.map(send, acks))
-    assert set(statuses) == {200} and peak_resident_mib(broker) - mapped_files_mib < 128
+    assert set(statuses) == {200}
+    assert peak_resident_mib(broker) - mapped_files_mib < 128
     assert broker.get("/api/v1/dlq", limit=1).json()["total"] == len(acks)
 
 
@@ -499,7 +513,8 @@ def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_bro
     broker.push([{"queue": "q", "payload": "x" * 10_000}] * 100)
     body = {"entries": [{"queue": "q", "offset": 0}], "minBytes": 500_000, "maxWaitMs": 30_000}
     response = broker.post("/api/v1/fetch", body)
-    assert response.json()["entries"][0]["records"] and response.elapsed.total_seconds() < 25
+    assert response.json()["entries"][0]["records"]
+    assert response.elapsed.total_seconds() < 25
 
 
 @pytest.mark.sample(1)
@@ -521,4 +536,5 @@ def test_clients_that_do_not_read_their_responses_stay_within_the_limit(
     ]
     requests = (pops,) if read == "pop" else (["POST /api/v1/fetch"] * 32, json.dumps({"entries": entries}))
     with stalled_clients(broker, *requests) as statuses:
-        assert statuses == {200} and anonymous_mib(broker) < 128
+        assert statuses == {200}
+        assert anonymous_mib(broker) < 128

@@ -68,14 +68,17 @@ def test_a_failed_fsync_blocks_writes_until_a_restart(make_broker, failing_syncs
     assert len(acknowledged) == 20
     mark.touch()
     rejected = broker.post("/api/v1/push", {"items": [numbered_item("q", 20)]})
-    assert rejected.status_code == 503 and rejected.json()["code"] in ("outcome_unknown", "retry"), rejected.text
+    assert rejected.status_code == 503, rejected.text
+    assert rejected.json()["code"] in ("outcome_unknown", "retry"), rejected.text
     mark.unlink()  # a sync that failed once is not tried again
     for body in ([numbered_item("q", 21)], [numbered_item("new", 1)]):
         later = broker.post("/api/v1/push", {"items": body})
-        assert later.status_code == 503 and later.json()["code"] == "retry", later.text
+        assert later.status_code == 503, later.text
+        assert later.json()["code"] == "retry", later.text
         assert later.headers["Retry-After"]
     health = broker.get("/health")
-    assert health.status_code == 503 and "fsync" in health.text, health.text
+    assert health.status_code == 503, health.text
+    assert "fsync" in health.text, health.text
     assert health.json()["raft"]["role"] == "stopped", health.text
     assert broker.process.poll() is None
     assert stored_ids(broker, "q")[:20] == acknowledged  # durable data is still readable
@@ -83,7 +86,8 @@ def test_a_failed_fsync_blocks_writes_until_a_restart(make_broker, failing_syncs
     broker.terminate()
     broker.start()
     found = stored_ids(broker, "q")
-    assert found[:20] == acknowledged and set(found[20:]) <= {"q-20"}
+    assert found[:20] == acknowledged
+    assert set(found[20:]) <= {"q-20"}
     assert broker.push([numbered_item("q", 22)])[0]["status"] == "queued"
 
 
@@ -122,12 +126,14 @@ def test_writes_wait_for_free_descriptors_and_then_succeed(make_broker):
     assert broker.process.poll() is None
     limit(broker, before)
     waiting.join(30)
-    assert waiting.response is not None and waiting.response.status_code == 201, waiting.response
+    assert waiting.response is not None, waiting.response
+    assert waiting.response.status_code == 201, waiting.response
     assert [one["status"] for one in waiting.response.json()] == ["queued", "queued"]
     assert broker.get("/health").status_code == 200
     broker.kill9()
     broker.start()
-    assert stored_ids(broker, "new") == ["new-1"] and stored_ids(broker, "q") == ["q-1", "q-2"]
+    assert stored_ids(broker, "new") == ["new-1"]
+    assert stored_ids(broker, "q") == ["q-1", "q-2"]
 
 
 @pytest.mark.full
@@ -168,7 +174,9 @@ def test_an_unsupported_file_system_logs_one_warning(overlay, work, make_broker)
         broker.start()
         broker.push([numbered_item("q", 1)])
         warnings = [line for line in broker.log().splitlines() if "DATA_DIRECTORY_ON_A_DOUBTFUL_FILE_SYSTEM" in line]
-        assert len(warnings) == 1 and "overlay" in warnings[0] and str(overlay / "data") in warnings[0], broker.log()
+        assert len(warnings) == 1, broker.log()
+        assert "overlay" in warnings[0], broker.log()
+        assert str(overlay / "data") in warnings[0], broker.log()
         assert "WARN" in warnings[0].upper()
         assert broker.terminate() == 0
     finally:

@@ -126,7 +126,8 @@ def test_a_read_only_copy_without_lock_files_verifies_unchanged(copy):
     try:
         assert damages(verify(directory)) == []
         assert snapshot(directory) == before
-        assert not (directory / "LOCK").exists() and not (directory / "store/lock.mdb").exists()
+        assert not (directory / "LOCK").exists()
+        assert not (directory / "store/lock.mdb").exists()
     finally:
         for path in paths:
             path.chmod(0o700)
@@ -136,7 +137,9 @@ def test_a_directory_in_use_is_not_inspected(make_broker, work):
     broker = make_broker(**SETTINGS).start()
     broker.push([{"queue": "q", "partition": "p", "payload": 1}])
     result = ctl("data", "verify", work / "data")
-    assert result.returncode == 2 and "in use" in result.stderr and result.stdout == ""
+    assert result.returncode == 2
+    assert "in use" in result.stderr
+    assert result.stdout == ""
     broker.kill9()
     assert ctl("data", "verify", work / "data").returncode == 0
 
@@ -232,7 +235,8 @@ def test_multiple_corruptions_are_all_reported(copy):
             places.append((str(path), record.position))
     flip(logs.active(), 3)
     found = {(finding["path"], finding["position"]) for finding in damages(verify(directory))}
-    assert len(places) > 4 and {*places, (str(logs.active()), 0)} <= found, (places, found)
+    assert len(places) > 4, (places, found)
+    assert {*places, (str(logs.active()), 0)} <= found, (places, found)
 
 
 def test_an_undecodable_entry_with_a_valid_checksum_is_found(copy):
@@ -511,7 +515,9 @@ def test_parts_that_contradict_each_other_are_found_below_the_checkpoint_too(cop
     put_record(path, replace(stub, created_at=stub.created_at + 1))
     report = verify(directory)
     found = [finding for finding in damages(report) if finding["kind"] == "conflicting_parts"]
-    assert len(found) == 1 and f"entry {stub.seq}" in found[0]["what"] and found[0]["refusesBoot"] is False, report
+    assert len(found) == 1, report
+    assert f"entry {stub.seq}" in found[0]["what"], report
+    assert found[0]["refusesBoot"] is False, report
 
 
 @pytest.mark.sample(3)
@@ -590,7 +596,8 @@ def test_every_damaged_row_is_found_not_only_the_first(copy):
             flip(path, at, 0)
     found = damages(verify(directory))
     keyspaces = {finding["keyspace"] for finding in found if finding["kind"] == "damaged_row"}
-    assert {"partitions"} <= keyspaces and len(found) > 6, found
+    assert {"partitions"} <= keyspaces, found
+    assert len(found) > 6, found
 
 
 @pytest.mark.parametrize("size", [100, 4096, 20_000])
@@ -598,9 +605,8 @@ def test_a_truncated_store_is_found(copy, size):
     directory = copy("clean")
     os.truncate(directory / "store/data.mdb", size)
     report = verify(directory)
-    assert (
-        any(finding["kind"] == "damaged_checkpoint" for finding in damages(report)) and report["wouldBoot"] is False
-    ), report
+    assert any(finding["kind"] == "damaged_checkpoint" for finding in damages(report)), report
+    assert report["wouldBoot"] is False, report
 
 
 @pytest.mark.parametrize("base,damaged", [("raw", False), ("clean", False)])
@@ -619,9 +625,8 @@ def test_a_store_that_is_gone_after_a_log_was_removed_would_not_boot(copy):
     assert verify(directory)["wouldBoot"] is True
     (directory / "store/data.mdb").unlink()
     report = verify(directory)
-    assert [finding["kind"] for finding in damages(report)] == ["no_checkpoint"] and report["wouldBoot"] is False, (
-        report
-    )
+    assert [finding["kind"] for finding in damages(report)] == ["no_checkpoint"], report
+    assert report["wouldBoot"] is False, report
 
 
 # ---- dump ----
@@ -649,9 +654,8 @@ def test_a_dump_lists_every_record_and_row(prepared_dirs):
         "meters",
         "compressed",
     }
-    assert not any("messages" in line for line in of["message"]) and "value" not in json.dumps(
-        [row for row in of["row"] if row["keyspace"] == "kv"]
-    ).replace("valueBytes", "")
+    assert not any("messages" in line for line in of["message"])
+    assert "value" not in json.dumps([row for row in of["row"] if row["keyspace"] == "kv"]).replace("valueBytes", "")
 
 
 def test_a_dump_can_be_filtered_and_can_include_payloads(prepared_dirs):

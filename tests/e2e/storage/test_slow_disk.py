@@ -100,7 +100,7 @@ def test_a_push_is_429_after_the_admission_timeout_and_changes_nothing(make_brok
         crowd.stored.add("z")
     crowd.stop()
     assert set(crowd.statuses) <= {201, 429}, crowd.statuses
-    assert (
-        rejected is not None and rejected.json()["code"] == "overloaded" and int(rejected.headers["Retry-After"]) >= 1
-    )
+    assert rejected is not None
+    assert rejected.json()["code"] == "overloaded"
+    assert int(rejected.headers["Retry-After"]) >= 1
     assert stored_in(broker) == crowd.stored | {"first"}

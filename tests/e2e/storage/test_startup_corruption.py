@@ -94,7 +94,8 @@ def fatal_line(broker: Broker) -> str:
     log = broker.log()
     assert code == 1, f"exit status {code}:\n{log[-3000:]}"
     errors = [line for line in log.splitlines() if " ERROR " in line or "FATAL" in line]
-    assert len(errors) == 1 and " ERROR boot: FATAL: " in errors[0], log[-3000:]
+    assert len(errors) == 1, log[-3000:]
+    assert " ERROR boot: FATAL: " in errors[0], log[-3000:]
     return errors[0].split("FATAL: ", 1)[1]
 
 
@@ -321,7 +322,8 @@ def test_a_locked_directory_is_rejected_and_its_owner_keeps_running(prepared_dir
     second = Broker(work / "data", **SETTINGS)
     second.log_path = work / "second.log"
     try:
-        assert str(work / "data") in fatal_line(second.spawn()) and "locked" in second.log()
+        assert str(work / "data") in fatal_line(second.spawn())
+        assert "locked" in second.log()
     finally:
         second.close()
     check_all_present(owner, prepared_dirs["clean"].stored)

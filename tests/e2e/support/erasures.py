@@ -21,7 +21,8 @@ def populate(broker, partition: str) -> None:
 
     def call(path: str, body: dict):
         response = broker.post(path, body)
-        assert response.ok and '"success":false' not in response.text, response.text
+        assert response.ok, response.text
+        assert '"success":false' not in response.text, response.text
         return response.json()
 
     marker = marker_of(partition)

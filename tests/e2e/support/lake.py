@@ -43,7 +43,8 @@ def inflated(data: bytes, compression: str) -> bytes:
         return data
     reader = zstandard.ZstdDecompressor().decompressobj()
     text = reader.decompress(data)
-    assert reader.eof and not reader.unused_data, "not one whole zstd frame"
+    assert reader.eof, "not one whole zstd frame"
+    assert not reader.unused_data, "not one whole zstd frame"
     assert zstandard.frame_content_size(data) == len(text), "the frame does not name its content size"
     return text
 

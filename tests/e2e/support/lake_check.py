@@ -39,11 +39,9 @@ def check_manifests(objects: dict[str, bytes]) -> None:
         for manifest in manifests:
             for item in manifest["objects"]:
                 body = objects[item["key"]]
-                assert (len(body), hashlib.sha256(body).hexdigest(), len(lines_of(body))) == (
-                    item["bytes"],
-                    item["sha256"],
-                    item["records"],
-                ), item["key"]
+                assert len(body) == item["bytes"], item["key"]
+                assert hashlib.sha256(body).hexdigest() == item["sha256"], item["key"]
+                assert len(lines_of(body)) == item["records"], item["key"]
                 named.append(item["key"])
             assert manifest.get("lost", []) == []
     assert sorted(named) == data_keys(objects)

@@ -133,7 +133,8 @@ def test_a_token_reaches_its_own_partition_and_signs_its_messages(tenant, fleet)
 def test_a_token_is_never_more_than_its_key(proxy, tenant, fleet):
     assert push_outcome(mint(fleet, allow=EVERY_QUEUE), "dev-2") == push_outcome(mint(fleet, allow=[])) == DENIED
     sender = mint(fleet, allow=[{"queue": "*", "ops": ["produce"]}])
-    assert (push_outcome(sender), pop_outcome(sender)) == ("ok", DENIED)
+    assert push_outcome(sender) == "ok"
+    assert pop_outcome(sender) == DENIED
     assert push_outcome(mint(tenant.with_new_key(["consume"], grants=OWN_PARTITION))) == FORBIDDEN
     assert push_outcome(holding(proxy.provision(new_slug()), sender.key)) == FORBIDDEN
     set_rules(tenant, f"key:{fleet.ids['key_id']}", [])
@@ -144,7 +145,8 @@ def test_only_a_key_with_grants_mints(proxy, tenant, fleet):
     for client in (tenant, mint(fleet), proxy.broker):
         assert status_and_code(client.post(TOKENS, {"sub": "dev-2"})) == FORBIDDEN
     assert control(tenant, "PUT", "/policy", {"grants": OWN_PARTITION}).ok
-    assert (push_outcome(tenant), push_outcome(mint(tenant))) == (DENIED, "ok")
+    assert push_outcome(tenant) == DENIED
+    assert push_outcome(mint(tenant)) == "ok"
 
 
 def test_bad_input_is_refused_with_its_field(proxy, fleet):
@@ -161,7 +163,8 @@ def test_bad_input_is_refused_with_its_field(proxy, fleet):
         ("grants", []),
     ]:
         response = fleet.post(TOKENS, {"sub": "dev-1", field: value})
-        assert response.status_code == 400 and field in response.json()["error"], (field, value)
+        assert response.status_code == 400, (field, value)
+        assert field in response.json()["error"], (field, value)
     new = {"cluster_id": fleet.ids["cluster_id"], "name": "n", "key_hash": key_hash(new_key()), "scopes": ["read"]}
     for grants in (
         None,
@@ -174,7 +177,8 @@ def test_bad_input_is_refused_with_its_field(proxy, fleet):
             proxy.cp("POST", "/keys", {**new, "grants": grants}),
             control(fleet, "PUT", "/policy", {"grants": grants}),
         ):
-            assert response.status_code == 400 and "grants" in response.json()["error"], grants
+            assert response.status_code == 400, grants
+            assert "grants" in response.json()["error"], grants
     assert status_and_code(proxy.cp("PUT", f"/keys/{uuid.uuid4()}/policy", {"grants": []})) == (404, "key_unknown")
 
 
@@ -235,7 +239,8 @@ def test_provisioning_again_keeps_the_grants(proxy, tenant, fleet):
     changes = [{}, {"grants": OWN_PARTITION}, {"grants": EVERY_QUEUE}, {"grants": [], "key_hash": key_hash(tenant.key)}]
     assert [proxy.cp("POST", "/keys", {**again, **change}).status_code for change in changes] == [200, 200, 409, 409]
     proxy.cp_ok("POST", "/provision", provision_body(tenant.slug, fleet.key, user_id=ids["user_id"]))
-    assert (push_outcome(fleet), push_outcome(device)) == (DENIED, "ok")
+    assert push_outcome(fleet) == DENIED
+    assert push_outcome(device) == "ok"
     listed = {key["id"]: key for key in proxy.cp_ok("GET", f"/clusters/{tenant.slug}/keys")["keys"]}
     assert {
         name: value for name, value in listed[fleet.ids["key_id"]].items() if name not in listed[ids["key_id"]]
@@ -246,11 +251,9 @@ def test_a_block_stops_one_subject_and_is_audited(proxy, tenant, fleet):
     device = mint(fleet, "eu/1")
     assert [control(fleet, "POST", "/blocks", {"sub": "eu/1"}).json()["existed"] for _ in range(2)] == [False, True]
     assert control(fleet, "PUT", "/policy", {"grants": EVERY_QUEUE}).ok
-    assert (push_outcome(device), status_and_code(fleet.post(TOKENS, {"sub": "eu/1"})), push_outcome(mint(fleet))) == (
-        BLOCKED,
-        BLOCKED,
-        "ok",
-    )
+    assert push_outcome(device) == BLOCKED
+    assert status_and_code(fleet.post(TOKENS, {"sub": "eu/1"})) == BLOCKED
+    assert push_outcome(mint(fleet)) == "ok"
     assert [block["sub"] for block in control(fleet, "GET", "/blocks").json()["blocks"]] == ["eu/1"]
     assert [control(fleet, "DELETE", "/blocks/eu%2F1").json()["existed"] for _ in range(2)] == [True, False]
     assert push_outcome(device) == "ok"
@@ -330,7 +333,8 @@ def test_the_console_is_no_way_around_grants_or_rules(proxy):
         assert status_and_code(client.request("PUT", "/api/v1/access/rules/x", {"grants": []})) == DENIED
     for op, reads, edits in [("describe", {403}, {403}), ("read", {200}, {403}), ("alter", {403}, {200, 400, 404})]:
         set_rules(tenant, "user:admin@console.example", [*EVERY_QUEUE, {"cluster": "*", "ops": [op]}])
-        assert (statuses(admin, MEMBER_ROUTES), statuses(admin, ADMIN_ROUTES)) == (reads, edits)
+        assert statuses(admin, MEMBER_ROUTES) == reads
+        assert statuses(admin, ADMIN_ROUTES) == edits
     set_rules(tenant, "user:admin@ops.example", [])
     assert statuses(log_in(tenant, "admin@ops.example"), MEMBER_ROUTES) == {200}
 
@@ -370,10 +374,12 @@ def test_a_withdrawal_reaches_a_kafka_connection_and_its_waiting_fetch(proxy, te
     fleet, address = tenant.with_new_key(grants=EVERY_QUEUE), bootstrap_of(proxy.broker)
     produce, topic = produce_frame("t", batch(record())), struct.pack(">i", 1) + sized(b"t", 2)
     with Connection(address) as producer, Connection(address) as consumer:
-        assert try_kafka_login(consumer, mint(fleet)) and producer.call(frame(17, 1, sized(b"PLAIN", 2)))
+        assert try_kafka_login(consumer, mint(fleet))
+        assert producer.call(frame(17, 1, sized(b"PLAIN", 2)))
         login = producer.call(frame(36, 1, sized(f"\0\0{mint(fleet, ttlSeconds=600).key}".encode())))
         assert int.from_bytes(login[-8:]) == pytest.approx(600_000, abs=60_000)  # the lifetime of the session
-        assert producer.call(frame(3, 1, topic)) and producer.produced(produce) == (0, 0)
+        assert producer.call(frame(3, 1, topic))
+        assert producer.produced(produce) == (0, 0)
         consumer.socket.sendall(
             frame(1, 4, struct.pack(">iiiib", -1, 40_000, 1, 1000, 0) + topic + struct.pack(">iiqi", 1, 0, 1, 1000))
         )
@@ -442,13 +448,16 @@ def test_queenctl_scopes_mints_and_blocks(make_broker):
         )
     )
     device = holding(tenant, minted["token"])
-    assert (minted["expiresIn"], push_outcome(device)) == (7200, DENIED)
+    assert minted["expiresIn"] == 7200
+    assert push_outcome(device) == DENIED
     ctl("tenant", "set-grants", key["id"], "--grants", json.dumps(EVERY_QUEUE))
     assert b'"queue"' in ctl("tenant", "keys", "acme", "-o", "table")
     ctl("tenant", "block", key["id"], "dev-1")
-    assert push_outcome(device) == BLOCKED and b"dev-1" in ctl("tenant", "blocks", key["id"])
+    assert push_outcome(device) == BLOCKED
+    assert b"dev-1" in ctl("tenant", "blocks", key["id"])
     ctl("tenant", "unblock", key["id"], "dev-1")
-    assert (push_outcome(device), push_outcome(device, "dev-2")) == ("ok", DENIED)
+    assert push_outcome(device) == "ok"
+    assert push_outcome(device, "dev-2") == DENIED
 
 
 def test_rules_need_the_exact_subject_and_only_shrink_above_the_storage_quota(proxy, tenant):

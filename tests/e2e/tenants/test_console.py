@@ -75,7 +75,8 @@ def test_routes_need_a_session_with_the_right_role(proxy, tenant, admin):
     email, member = new_member(admin, "viewer")
     for role in ("viewer", "consumer", "producer"):
         assert set_member(admin, email, role).json()["role"] == role
-        assert (statuses(member, MEMBER_ROUTES), statuses(member, ADMIN_ROUTES)) == ({200}, {403})
+        assert statuses(member, MEMBER_ROUTES) == {200}
+        assert statuses(member, ADMIN_ROUTES) == {403}
 
 
 def test_overview_and_usage_show_the_plan_and_the_traffic(proxy, tenant, admin):
@@ -83,15 +84,15 @@ def test_overview_and_usage_show_the_plan_and_the_traffic(proxy, tenant, admin):
     tenant.push([{"queue": "q", "payload": n} for n in range(3)])
 
     overview = admin.request("GET", "/api/console/overview").json()
-    assert (overview["slug"], overview["status"], overview["role"], overview["push_block"]) == (
-        tenant.slug,
-        "active",
-        "admin",
-        None,
-    )
+    assert overview["slug"] == tenant.slug
+    assert overview["status"] == "active"
+    assert overview["role"] == "admin"
+    assert overview["push_block"] is None
     assert overview["plan"] == {"code": "pro", "monthly_msgs_quota": None}
-    assert (overview["limits"]["max_queues"], overview["storage"]["max_retained_bytes"]) == (7, 20 << 30)
-    assert (overview["usage"]["msgs"], overview["features"]["streams"]) == (3, True)
+    assert overview["limits"]["max_queues"] == 7
+    assert overview["storage"]["max_retained_bytes"] == 20 << 30
+    assert overview["usage"]["msgs"] == 3
+    assert overview["features"]["streams"] is True
     usage = admin.request("GET", "/api/console/usage?hours=1").json()
     assert [(row["op"], row["reqs"], row["msgs"]) for row in usage] == [("push", 1, 3)]
     assert statuses(
@@ -110,7 +111,9 @@ def test_a_key_is_shown_once_and_works_until_it_is_revoked(proxy, tenant, admin)
     assert reader.request("GET", "/api/v1/resources/queues").status_code == 401
     listing = admin.request("GET", KEYS)
     (listed,) = [key for key in listing.json() if key["id"] == created["id"]]
-    assert listed["scopes"] == ["read"] and listed["last_used_at"] and listed["revoked_at"]
+    assert listed["scopes"] == ["read"]
+    assert listed["last_used_at"]
+    assert listed["revoked_at"]
     log = proxy.broker.log()
     assert not any(secret in listing.text + log for secret in (created["key"], key_hash(created["key"])))
     assert f"key_created actor=user:admin@{tenant.slug}.example cluster={tenant.slug} key={created['id']}" in log
@@ -186,7 +189,8 @@ def test_an_admin_who_is_demoted_while_sending_a_body_changes_nothing(proxy, ten
             f"POST {MEMBERS} HTTP/1.1\r\nHost: {tenant.slug}\r\nCookie: {other.session.headers['Cookie']}\r\n"
             f"Content-Length: {len(body)}\r\nExpect: 100-continue\r\n\r\n".encode()
         )
-        assert lines.readline().startswith(b"HTTP/1.1 100") and lines.readline() == b"\r\n"
+        assert lines.readline().startswith(b"HTTP/1.1 100")
+        assert lines.readline() == b"\r\n"
         set_member(admin, email, "viewer")
         connection.sendall(body.encode())
         assert lines.readline().startswith(b"HTTP/1.1 403")
@@ -227,7 +231,8 @@ def test_an_operator_is_an_admin_of_every_cluster(proxy, tenant, admin):
     proxy.provision("ops", password=PASSWORD)
     operator = log_in(tenant, "admin@ops.example")
     identity = operator.request("GET", "/auth/me").json()
-    assert identity["operator_live"] and {"ops", tenant.slug} <= {cluster["slug"] for cluster in identity["clusters"]}
+    assert identity["operator_live"]
+    assert {"ops", tenant.slug} <= {cluster["slug"] for cluster in identity["clusters"]}
     assert statuses(operator, [("GET", KEYS), ("GET", "/api/v1/status")]) == {200}
     assert status_and_code(admin.request("GET", "/api/v1/status")) == (404, "route_blocked")
     assert status_and_code(set_member(admin, "future@ops.example", password=PASSWORD)) == (409, "conflict")
@@ -241,4 +246,5 @@ def test_a_user_created_by_an_admin_does_not_become_an_operator_when_listed_late
     proxy.broker.start(**OPERATORS)
     proxy.wait_ready()
     identity = log_in(tenant, "future@ops.example").request("GET", "/auth/me").json()
-    assert (identity["operator_enabled"], identity["operator_live"]) == (True, False)
+    assert identity["operator_enabled"] is True
+    assert identity["operator_live"] is False

@@ -147,7 +147,9 @@ def test_provision_can_be_repeated_and_changes_the_plan(proxy, slug):
     body = provision_body(slug, new_key(), tenant_name="Acme", overrides={"max_queues": 3})
     first = proxy.cp_ok("POST", "/provision", body)
     assert first["created"] == dict.fromkeys(["tenant", "cluster", "user", "key"], True)
-    assert (first["user_id"], first["plan_code"], first["overrides"]) == (body["user_id"], "pro", {"max_queues": 3})
+    assert first["user_id"] == body["user_id"]
+    assert first["plan_code"] == "pro"
+    assert first["overrides"] == {"max_queues": 3}
     repeated = {**first, "created": dict.fromkeys(first["created"], False)}
     assert proxy.cp_ok("POST", "/provision", body) == repeated
     assert proxy.cp_ok("POST", "/provision", {**body, "plan": "dev", "overrides": None}) == {
@@ -212,7 +214,8 @@ def test_provision_can_be_repeated_and_changes_the_plan(proxy, slug):
 )
 def test_an_invalid_field_is_named_and_nothing_is_created(proxy, slug, field, value):
     response = proxy.cp("POST", "/provision", provision_body(slug, new_key(), **{field: value}))
-    assert status_and_code(response) == (400, "invalid") and field in response.json()["error"]
+    assert status_and_code(response) == (400, "invalid")
+    assert field in response.json()["error"]
     assert set_status(proxy, slug, "active").status_code == 404
 
 
@@ -256,11 +259,11 @@ def test_tenants_and_clusters_can_be_created_separately(proxy, slug):
     body = {"tenant_slug": slug, "slug": f"{slug}-eu", "cell_id": "eu-1"}
     assert status_and_code(proxy.cp("POST", "/clusters", {**body, "cell_id": "us-1"})) == (400, "invalid")
     first, again = proxy.cp("POST", "/clusters", body), proxy.cp("POST", "/clusters", body)
-    assert (first.status_code, again.status_code, again.json()) == (201, 200, first.json())
-    assert (
-        first.json().keys() == {"id", "tenant_id", "broker_tenant_uuid", "slug"}
-        and first.json()["tenant_id"] == tenant.json()["id"]
-    )
+    assert first.status_code == 201
+    assert again.status_code == 200
+    assert again.json() == first.json()
+    assert first.json().keys() == {"id", "tenant_id", "broker_tenant_uuid", "slug"}
+    assert first.json()["tenant_id"] == tenant.json()["id"]
     assert status_and_code(proxy.cp("POST", "/clusters", {**body, "tenant_slug": next(SLUGS)})) == (409, "conflict")
 
 
@@ -268,7 +271,9 @@ def test_a_key_works_until_it_is_revoked(proxy, slug):
     key, ids = new_key(), proxy.provision(slug).ids
     body = {"cluster_id": ids["cluster_id"], "name": "ci", "key_hash": key_hash(key).upper(), "scopes": ["produce"]}
     first, again = proxy.cp("POST", "/keys", body), proxy.cp("POST", "/keys", body)
-    assert (first.status_code, again.status_code, again.json()) == (201, 200, first.json())
+    assert first.status_code == 201
+    assert again.status_code == 200
+    assert again.json() == first.json()
     assert status_and_code(proxy.cp("POST", "/keys", {**body, "cluster_id": NO_ID})) == (404, "cluster_unknown")
     assert push_result(TenantClient(proxy, slug, key)) == 201
     assert [proxy.cp_ok("DELETE", f"/keys/{first.json()['id']}")["already_revoked"] for _ in range(2)] == [False, True]
@@ -359,19 +364,19 @@ def test_usage_and_activity_are_reported(proxy, slug):
     client, idle = proxy.provision(slug), proxy.provision(next(SLUGS))
     client.push([ITEM, ITEM])
     (minute,) = proxy.cp_ok("GET", f"/clusters/{client.ids['cluster_id']}/usage")["minutes"]
-    assert (
-        (minute["op"], minute["reqs"], minute["msgs"]) == ("push", 1, 2)
-        and minute["bytes_in"] > 0
-        and minute["bytes_out"] > 0
-    )
+    assert minute["op"] == "push"
+    assert minute["reqs"] == 1
+    assert minute["msgs"] == 2
+    assert minute["bytes_in"] > 0
+    assert minute["bytes_out"] > 0
     active, unused, missing = proxy.cp_ok("POST", "/activity", {"slugs": [slug, idle.slug, "none"]})["clusters"]
-    assert active["last_active_minute"] == minute["minute"] and active["first_push_at"] and active["last_key_use_at"]
-    assert (unused["exists"], unused["last_active_minute"], unused["first_push_at"], unused["last_key_use_at"]) == (
-        True,
-        None,
-        None,
-        None,
-    )
+    assert active["last_active_minute"] == minute["minute"]
+    assert active["first_push_at"]
+    assert active["last_key_use_at"]
+    assert unused["exists"] is True
+    assert unused["last_active_minute"] is None
+    assert unused["first_push_at"] is None
+    assert unused["last_key_use_at"] is None
     assert missing == {**dict.fromkeys(active), "slug": "none", "exists": False}
     assert status_and_code(proxy.cp("POST", "/activity", {"slugs": ["a"] * 257})) == (400, "invalid")
 
@@ -475,7 +480,8 @@ def test_changes_survive_a_kill_and_bootstrap_does_not_undo_them(make_broker):
         **LOGIN,
     )
     first, acme = TenantClient(proxy, "first", key), proxy.provision("acme", overrides={"max_queues": 3})
-    assert push_result(first) == 201 and logs_in(proxy, "admin@localhost", "initial password")
+    assert push_result(first) == 201
+    assert logs_in(proxy, "admin@localhost", "initial password")
     proxy.cp_ok("PUT", "/users/admin@localhost/password", {"password": "changed password"})
     key_id = proxy.cp_ok("POST", "/bootstrap", {"tenant_slug": "first", "admin_email": "admin@localhost"})["key_id"]
     proxy.cp_ok("DELETE", f"/keys/{key_id}")
@@ -485,7 +491,8 @@ def test_changes_survive_a_kill_and_bootstrap_does_not_undo_them(make_broker):
     proxy.broker.kill9()
     proxy.broker.start()
     assert proxy.wait_ready().cp_ok("GET", "/clusters")["clusters"] == clusters
-    assert (push_result(acme.through(proxy)), push_result(first.through(proxy))) == (201, "unauthorized")
+    assert push_result(acme.through(proxy)) == 201
+    assert push_result(first.through(proxy)) == "unauthorized"
     assert logs_in(proxy, "admin@localhost", "changed password")
 
 

@@ -146,7 +146,8 @@ def test_the_host_selects_the_cluster_and_only_a_valid_key_learns_about_it(proxy
         return status_and_code(client.request("GET", "/api/v1/resources/queues", headers={"Host": host}))
 
     assert on(f"{tenant.slug.upper()}.example:443") == on("shared.example") == on("shared.example.:443") == (200, None)
-    assert (on(other.slug), on("nobody.example")) == ((403, "forbidden"), (421, "cluster_unknown"))
+    assert on(other.slug) == (403, "forbidden")
+    assert on("nobody.example") == (421, "cluster_unknown")
     assert {on(host, with_headers(tenant)) for host in (tenant.slug, other.slug, "nobody.example")} == {
         (401, "unauthorized")
     }
@@ -270,7 +271,8 @@ def test_queue_and_partition_limits_hold_on_every_route(proxy):
 
 def test_deleting_a_queue_makes_room_for_another(proxy):
     tenant = new_tenant(proxy, max_queues=1)
-    assert post_items(tenant).ok and tenant.request("DELETE", "/api/v1/resources/queues/q").ok
+    assert post_items(tenant).ok
+    assert tenant.request("DELETE", "/api/v1/resources/queues/q").ok
     wait_until(lambda: post_items(tenant, item("other")).ok, seconds=30)
 
 
@@ -289,8 +291,10 @@ def test_rates_are_limited_for_each_cluster(proxy):
     tenant, neighbour = new_tenant(proxy, **ONE_BURST), new_tenant(proxy, **ONE_BURST)
     tenant.push([item()] * 1000)
     limited = post_items(tenant)
-    assert (status_and_code(limited), limited.headers["Retry-After"]) == ((429, "rate_limited"), "60")
-    assert len(tenant.pop("q")["messages"]) > 0 and post_items(neighbour).ok
+    assert status_and_code(limited) == (429, "rate_limited")
+    assert limited.headers["Retry-After"] == "60"
+    assert len(tenant.pop("q")["messages"]) > 0
+    assert post_items(neighbour).ok
     slow = new_tenant(proxy, max_req_per_sec=1, req_burst=1)
     wait_until(lambda: status_and_code(slow.get("/api/v1/dlq")) == (429, "rate_limited"), interval=0)
 
@@ -319,10 +323,12 @@ def test_long_polls_are_limited_and_a_client_that_leaves_frees_its_slot(proxy):
                 "/api/v1/fetch", {"maxWaitMs": 1, "entries": [{"queue": "log", "partition": "p", "offset": 1}]}
             ),
         ):
-            assert (status_and_code(response), response.headers["Retry-After"]) == ((429, "rate_limited"), "5")
+            assert status_and_code(response) == (429, "rate_limited")
+            assert response.headers["Retry-After"] == "5"
         assert tenant.pop("q") is None
     wait_until(lambda: metric(proxy, "queen_proxy_parked_pops") == 0, seconds=30)
-    assert tenant.pop("log", wait="true") and tenant.get("/api/v1/ephemeral/pop", queue="q", wait="true", timeout=1).ok
+    assert tenant.pop("log", wait="true")
+    assert tenant.get("/api/v1/ephemeral/pop", queue="q", wait="true", timeout=1).ok
 
 
 def test_the_storage_quota_blocks_pushes_until_data_is_deleted(proxy):
@@ -335,7 +341,8 @@ def test_the_storage_quota_blocks_pushes_until_data_is_deleted(proxy):
             == (403, "storage_quota_exceeded")
         )
     )
-    assert tenant.pop("large") and tenant.request("DELETE", "/api/v1/resources/queues/large").ok
+    assert tenant.pop("large")
+    assert tenant.request("DELETE", "/api/v1/resources/queues/large").ok
     wait_until(lambda: post_items(tenant).ok)
     kv_ops.kv(tenant, kv_ops.put(value="x" * 6000))
     wait_until(lambda: tenant.post("/api/v1/kv", {"operations": [kv_ops.put("other")]}).status_code == 403)
@@ -349,7 +356,8 @@ def test_the_monthly_quota_warns_and_then_blocks(proxy):
             tenant.get("/api/v1/dlq").ok and f"monthly_quota_near cluster={tenant.slug} used=9" in proxy.broker.log()
         )
     )
-    assert post_items(tenant).ok and status_and_code(post_items(tenant)) == (403, "quota_exceeded")
+    assert post_items(tenant).ok
+    assert status_and_code(post_items(tenant)) == (403, "quota_exceeded")
     assert len(tenant.pop("q")["messages"]) == 10
 
 
@@ -359,7 +367,8 @@ def test_usage_counts_stored_and_delivered_messages(proxy):
     operations = [{"type": "push", "items": [item(transactionId="c")]}]
     assert [tenant.post(TRANSACTION, {"operations": operations}).json()["success"] for _ in range(2)] == [True, False]
     tenant.ack_all(tenant.pop("q"))
-    assert len(tenant.fetch_all("q", "p")) == 3 and tenant.get("/api/v1/dlq").ok
+    assert len(tenant.fetch_all("q", "p")) == 3
+    assert tenant.get("/api/v1/dlq").ok
     counts = usage(tenant)
     assert counts["push"] == {
         "reqs": 1,
@@ -389,7 +398,9 @@ def test_administrative_calls_are_audited_with_the_forwarded_address(proxy):
 def test_shadow_mode_logs_rates_and_counts_but_enforces_sizes(make_broker):
     proxy = start_proxy(make_broker())
     tenant = new_tenant(proxy, **ONE_BURST, max_queues=1, max_payload_bytes=10)
-    assert post_items(tenant, *[item()] * 1000).ok and post_items(tenant).ok and post_items(tenant, item("second")).ok
+    assert post_items(tenant, *[item()] * 1000).ok
+    assert post_items(tenant).ok
+    assert post_items(tenant, item("second")).ok
     assert status_and_code(post_items(tenant, item(payload="x" * 10))) == (413, "payload_too_large")
     for limit in (
         "max_msgs_per_sec value=1 would_block",
@@ -408,7 +419,8 @@ def test_a_shutdown_ends_long_polls_and_keeps_usage_and_quotas(make_broker):
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         poll = pool.submit(monthly.through(proxy).pop, "empty", wait="true", timeout=60000)
         wait_until(lambda: metric(proxy, "queen_proxy_parked_pops") == 1)
-        assert proxy.broker.terminate() == 0 and poll.result() is None
+        assert proxy.broker.terminate() == 0
+        assert poll.result() is None
     proxy = Proxy(proxy.broker.start()).wait_ready()
     assert status_and_code(post_items(monthly.through(proxy))) == (403, "quota_exceeded")
     assert status_and_code(post_items(stored.through(proxy))) == (403, "storage_quota_exceeded")
@@ -425,10 +437,8 @@ def test_the_proxy_can_replace_the_broker_on_its_tls_port(make_broker, work):
         QUEEN_PROXY_DEFAULT_CLUSTER="dev",
     )
     broker.with_tls(Authority(work / "ca").issue()).start()
-    assert (broker.get("/health").json(), broker.get("/healthz").json()) == (
-        {"status": "healthy"},
-        {"status": "ok", "enforce": False},
-    )
+    assert broker.get("/health").json() == {"status": "healthy"}
+    assert broker.get("/healthz").json() == {"status": "ok", "enforce": False}
     assert [broker.get(path).status_code for path in ("/metrics", "/metrics/prometheus", "/api/v1/dlq", "/status")] == [
         401,
         401,
@@ -436,7 +446,9 @@ def test_the_proxy_can_replace_the_broker_on_its_tls_port(make_broker, work):
         404,
     ]
     broker.session.headers.update({"Authorization": key, "x-queen-cp-token": CP_TOKEN})
-    assert post_items(broker).ok and "raft" in broker.get("/health").json() and broker.get("/metrics").ok
+    assert post_items(broker).ok
+    assert "raft" in broker.get("/health").json()
+    assert broker.get("/metrics").ok
     assert status_and_code(
         broker.session.post(broker.url(PUSH), headers={"Origin": "https://other.example"}, timeout=60)
     ) == (

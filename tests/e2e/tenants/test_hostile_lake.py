@@ -28,8 +28,10 @@ def test_an_object_of_empty_deflate_blocks_fails_early_and_once(tmp_path, bucket
         first_ms, first_gets = cost_of_fetches(node, tenant, 1)
         later_ms, later_gets = cost_of_fetches(node, tenant, 3)
         print(f"first: {first_ms:.1f} ms, {first_gets} GETs; three more: {later_ms:.1f} ms, {later_gets} GETs")
-        assert first_ms < 400 and first_gets >= 2  # which includes the SHA-256 of 15 MiB
-        assert later_ms < 15 and later_gets == 0
+        assert first_ms < 400  # which includes the SHA-256 of 15 MiB
+        assert first_gets >= 2
+        assert later_ms < 15
+        assert later_gets == 0
         assert metric(node.broker, 'queen_s3_read_bytes_total{kind="data"}') == len(empty_deflate_blocks())
 
 
@@ -60,4 +62,5 @@ def test_records_that_exceed_the_cache_are_decoded_once(tmp_path, bucket):
         first_ms, _ = cost_of_fetches(node, tenant, 1)
         later_ms, later_gets = cost_of_fetches(node, tenant, 3)
         print(f"first: {first_ms:.1f} ms; three more: {later_ms:.1f} ms")
-        assert later_ms < first_ms / 2 and later_gets == 0
+        assert later_ms < first_ms / 2
+        assert later_gets == 0

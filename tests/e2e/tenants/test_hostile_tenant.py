@@ -102,14 +102,16 @@ def ways_to_add_rows(tenant) -> dict:
 
 def test_deleting_a_queue_does_not_free_the_name_that_a_timer_holds(proxy):
     tenant = new_tenant(proxy, max_queues=1)
-    assert tenant.post("/api/v1/timers", [timer("a")]).ok and tenant.request("DELETE", "/api/v1/resources/queues/a").ok
+    assert tenant.post("/api/v1/timers", [timer("a")]).ok
+    assert tenant.request("DELETE", "/api/v1/resources/queues/a").ok
     assert status_and_code(tenant.post("/api/v1/timers", [timer("b")])) == (403, "quota_exceeded")
 
 
 def test_rows_are_limited_in_size_and_number(proxy):
     ways = ways_to_add_rows(new_tenant(proxy, max_payload_bytes=100, max_batch_items=2))
     for name, way in ways.items():
-        assert status_and_code(way(["x" * 101])) == TOO_LARGE and way(["x", "x"]).ok, name
+        assert status_and_code(way(["x" * 101])) == TOO_LARGE, name
+        assert way(["x", "x"]).ok, name
     assert status_and_code(ways["positions"](["x"] * 3)) == status_and_code(ways["state"](["x"] * 3)) == TOO_LARGE
 
 
@@ -139,7 +141,8 @@ def test_a_tenant_over_its_storage_adds_no_rows_but_consumes_with_its_groups(pro
         tenant.post("/api/v1/locks", {"operations": [{"op": "acquire", "name": "l", "ttlSeconds": 60}]}),
     ]
     assert [status_and_code(response) for response in refused] == [OVER_STORAGE] * len(refused)
-    assert tenant.ack_all(tenant.pop("q"))[0]["success"] and tenant.post("/api/v1/configure", {"queue": "q"}).ok
+    assert tenant.ack_all(tenant.pop("q"))[0]["success"]
+    assert tenant.post("/api/v1/configure", {"queue": "q"}).ok
     assert tenant.post("/streams/v1/queries", {"name": "s", "source_queue": "q", "config_hash": "h"}).ok
     message = tenant.pop("q", consumerGroup="g0")["messages"][0]
     assert tenant.post("/api/v1/ack", ack_of(message, consumerGroup="g0", status="dlq")).json()[0]["dlq"]
@@ -172,7 +175,8 @@ def test_a_fetch_cannot_multiply_messages(proxy, payloads, entry_bytes):
     tenant = new_tenant(proxy)
     tenant.push([{"queue": "q", "payload": payload} for payload in payloads])
     response = tenant.post("/api/v1/fetch", {"entries": [{"queue": "q", "offset": 0, "maxBytes": entry_bytes}] * 50})
-    assert len(response.json()["entries"][0]["records"]) == len(payloads) and len(response.content) < 2 * BODY_BYTES_MAX
+    assert len(response.json()["entries"][0]["records"]) == len(payloads)
+    assert len(response.content) < 2 * BODY_BYTES_MAX
 
 
 def test_unread_responses_stop_further_requests(proxy):
@@ -217,8 +221,10 @@ def test_ephemeral_queues_are_limited_in_number_and_memory(proxy):
         == status_and_code(tenant.get("/api/v1/ephemeral/pop", queue="q", group="new"))
         == EPHEMERAL_FULL
     )
-    assert tenant.get("/api/v1/ephemeral/pop", queue="q").json()["messages"] and ephemeral_push(new_tenant(proxy)).ok
-    assert tenant.request("DELETE", "/api/v1/ephemeral/queue/q").ok and ephemeral_push(tenant).ok
+    assert tenant.get("/api/v1/ephemeral/pop", queue="q").json()["messages"]
+    assert ephemeral_push(new_tenant(proxy)).ok
+    assert tenant.request("DELETE", "/api/v1/ephemeral/queue/q").ok
+    assert ephemeral_push(tenant).ok
 
 
 def test_the_people_of_a_suspended_tenant_can_only_look_and_revoke(proxy):

@@ -65,8 +65,11 @@ def test_a_login_sets_a_cookie_that_identifies_the_user_and_opens_the_data_plane
 
     identity = user.request("GET", "/auth/me").json()
     standalone = tenant.proxy.broker.session.get(tenant.proxy.broker.url("/auth/me")).json()
-    assert identity.keys() == standalone.keys() and identity["clusters"][0].keys() == standalone["clusters"][0].keys()
-    assert (identity["email"], identity["role"], identity["is_operator"]) == (email, "admin", False)
+    assert identity.keys() == standalone.keys()
+    assert identity["clusters"][0].keys() == standalone["clusters"][0].keys()
+    assert identity["email"] == email
+    assert identity["role"] == "admin"
+    assert identity["is_operator"] is False
     assert identity["acting_cluster"] == {"id": tenant.ids["cluster_id"], "slug": tenant.slug}
     assert [cluster["slug"] for cluster in identity["clusters"]] == [tenant.slug]
     assert user.request("POST", "/api/v1/push", {"items": [{"queue": "q", "payload": 1}]}).status_code == 201
@@ -110,7 +113,8 @@ def test_parallel_guesses_from_many_addresses_get_only_the_free_failures(tenant,
         )
     assert sorted(one.status_code for one in responses) == [401] * 3 + [429] * 5
     blocked = post_login(tenant, email)
-    assert status_and_code(blocked) == (429, "rate_limited") and int(blocked.headers["Retry-After"]) > 0
+    assert status_and_code(blocked) == (429, "rate_limited")
+    assert int(blocked.headers["Retry-After"]) > 0
 
 
 def test_guesses_at_many_accounts_block_only_their_network(tenant, email):
@@ -178,7 +182,9 @@ def test_logout_ends_the_session_and_its_tokens_but_not_other_sessions(tenant):
     assert status_and_code(bearer.request("GET", "/auth/session-token")) == (403, "forbidden")
 
     assert "Max-Age=0" in user.request("POST", "/auth/logout").headers["Set-Cookie"]
-    assert (me(user), me(bearer), me(other)) == (401, 401, 200)
+    assert me(user) == 401
+    assert me(bearer) == 401
+    assert me(other) == 200
     assert bearer.request("GET", "/api/v1/resources/queues").status_code == 401
     assert user.request("POST", "/auth/logout").json() == {"ok": True}
 
@@ -192,11 +198,11 @@ def test_a_password_change_needs_the_old_password_and_ends_older_sessions(tenant
     assert status_and_code(change("wrong password", "a new password")) == (403, "forbidden")
     assert status_and_code(change(PASSWORD, "short")) == (400, "invalid")
     renewed = with_headers(tenant, Cookie=cookie_of(change(PASSWORD, "a new password")))
-    assert (me(user), me(other), me(renewed)) == (401, 401, 200)
-    assert (post_login(tenant, email).status_code, post_login(tenant, email, "a new password").status_code) == (
-        401,
-        200,
-    )
+    assert me(user) == 401
+    assert me(other) == 401
+    assert me(renewed) == 200
+    assert post_login(tenant, email).status_code == 401
+    assert post_login(tenant, email, "a new password").status_code == 200
 
 
 def test_the_session_of_a_deleted_user_ends(proxy, tenant):
@@ -217,7 +223,8 @@ def test_a_request_without_a_session_is_rejected_before_its_body(proxy, path):
 def test_without_a_signing_key_login_names_the_setting(make_broker):
     tenant = start_proxy(make_broker()).provision("acme", password=PASSWORD)
     response = post_login(tenant, "admin@acme.example")
-    assert status_and_code(response) == (503, "login_disabled") and "QUEEN_PROXY_JWT_SECRET" in response.text
+    assert status_and_code(response) == (503, "login_disabled")
+    assert "QUEEN_PROXY_JWT_SECRET" in response.text
     assert tenant.request("GET", "/.well-known/jwks.json").json() == {"keys": []}
 
 

@@ -146,7 +146,8 @@ def test_the_paths_of_the_node_are_blocked(sandbox):
 
 def succeed(client, method: str, path: str, body=None):
     response = client.request(method, path, body)
-    assert response.ok and '"success":false' not in response.text, response.text
+    assert response.ok, response.text
+    assert '"success":false' not in response.text, response.text
     return response.json()
 
 
@@ -298,7 +299,8 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
         if path.endswith("/search"):
             query = {"id": "leased"}
         response = client.request(method, path.format(**ids), body, params=query)
-        assert response.status_code not in (401, 403, 421, 429) and response.status_code < 500, (path, response.text)
+        assert response.status_code not in (401, 403, 421, 429), (path, response.text)
+        assert response.status_code < 500, (path, response.text)
         assert response.status_code != 400 or not ids["partitionId"].isdigit(), (path, response.text)
         texts[method, path] = response.text
     return texts

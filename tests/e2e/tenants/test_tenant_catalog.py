@@ -29,17 +29,16 @@ def test_a_tenant_reads_only_its_own_tables(make_broker, bucket):
 
     for tenant, engine, tables in [(acme, PyIceberg, ["own", "q"]), (neighbour, DuckDb, ["q"])]:
         reader = engine(proxy.url(""), bucket.settings(""), tenant.with_new_key(["read"]).key)
-        assert reader.tables() == tables and reader.rows("q", ["transaction_id"]) == [(tenant.slug,)]
+        assert reader.tables() == tables
+        assert reader.rows("q", ["transaction_id"]) == [(tenant.slug,)]
 
     for tenant in (neighbour, stranger):
         tenant.session.headers["x-queen-tenant"] = acme.ids["broker_tenant_uuid"]
         assert [tenant.request(method, f"{TABLES}/own").status_code for method in ("GET", "HEAD")] == [404, 404]
         assert acme.ids["broker_tenant_uuid"] not in tenant.get("/api/v1/lake").text
     assert neighbour.get("/api/v1/lake/queues/own/windows").json()["windows"] == []
-    assert (
-        stranger.get("/iceberg/v1/config").json()["defaults"] == {}
-        and stranger.get("/iceberg/v1/namespaces").json()["namespaces"] == []
-    )
+    assert stranger.get("/iceberg/v1/config").json()["defaults"] == {}
+    assert stranger.get("/iceberg/v1/namespaces").json()["namespaces"] == []
     assert stranger.get("/api/v1/lake").json() == {"configured": False, "queues": []}
     assert acme.with_new_key(["produce"]).request("HEAD", f"{TABLES}/q").status_code == 403
 
@@ -84,7 +83,8 @@ def test_manifests_that_a_tenant_has_overwritten_are_not_parsed_beyond_the_memor
         lambda: tenant.through(proxy).get("/api/v1/lake/queues/q/windows"), lambda response: response.ok
     ).json()
     assert page["unreadable"] == [3, 2, 1]
-    assert (page["windows"][0]["lostRecords"], len(page["windows"][0]["lost"])) == (100, 1)
+    assert page["windows"][0]["lostRecords"] == 100
+    assert len(page["windows"][0]["lost"]) == 1
 
 
 def test_a_table_is_never_missing_while_a_node_starts(make_broker, bucket):

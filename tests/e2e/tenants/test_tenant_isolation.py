@@ -52,7 +52,8 @@ def test_keys_cannot_fill_the_node(proxy):
     responses = [change_keys(hostile, batch, op="put", value="x" * 65_000, forever=True) for batch in range(45)]
     assert other.post("/api/v1/push", MESSAGE).status_code == 201
     assert [response.status_code for response in responses] == [200] * 8 + [403] * 37
-    assert status_and_code(responses[-1]) == OVER_MEMORY and str(LIMIT_BYTES) in responses[-1].text
+    assert status_and_code(responses[-1]) == OVER_MEMORY
+    assert str(LIMIT_BYTES) in responses[-1].text
     put = {"op": "put", "ns": "n", "value": "x" * 9000, "forever": True}
     wait_until(
         lambda: (
@@ -80,13 +81,13 @@ def test_keys_cannot_fill_the_node(proxy):
     proxy.broker.start()
     proxy.wait_ready()
     hostile = hostile.through(proxy)
-    assert memory_of(hostile) == used and status_and_code(hostile.post("/api/v1/push", wide)) == OVER_MEMORY
+    assert memory_of(hostile) == used
+    assert status_and_code(hostile.post("/api/v1/push", wide)) == OVER_MEMORY
 
-    assert (
-        hostile.ack_all(hostile.pop("q", batch=1))[0]["success"]
-        and hostile.ack_all(hostile.pop("q"), status="dlq")[0]["dlq"]
-    )
-    assert change_keys(hostile, 0, op="delete").ok and hostile.post("/api/v1/push", wide).status_code == 201
+    assert hostile.ack_all(hostile.pop("q", batch=1))[0]["success"]
+    assert hostile.ack_all(hostile.pop("q"), status="dlq")[0]["dlq"]
+    assert change_keys(hostile, 0, op="delete").ok
+    assert hostile.post("/api/v1/push", wide).status_code == 201
 
 
 @pytest.mark.sample(1)
@@ -117,7 +118,8 @@ def test_compressed_timers_cannot_fill_the_node(proxy, path):
     )
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
         responses = list(pool.map(schedule, [timers[:18]] * 50))
-    assert {response.status_code for response in responses} <= {200, 429} and any(response.ok for response in responses)
+    assert {response.status_code for response in responses} <= {200, 429}
+    assert any(response.ok for response in responses)
     assert peak_resident_mib(proxy.broker) < 200
 
 
@@ -137,10 +139,8 @@ def test_dead_letters_take_no_memory_for_their_payloads(proxy):
             assert all(result["dlq"] for result in hostile.ack_all(popped, status="dlq", group=group))
     assert other.post("/api/v1/push", MESSAGE).status_code == 201
     page = hostile.get("/api/v1/dlq", limit=2).json()
-    assert page["total"] == 48 * 20 and [letter["data"] for letter in page["messages"]] == [
-        [19, "x" * 250_000],
-        [18, "x" * 250_000],
-    ]
+    assert page["total"] == 48 * 20
+    assert [letter["data"] for letter in page["messages"]] == [[19, "x" * 250_000], [18, "x" * 250_000]]
     assert memory_of(hostile) < 1 << 20
 
 
@@ -162,7 +162,8 @@ def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
             assert other.post("/api/v1/push", MESSAGE).status_code == 201
             return {future.result().status_code for future in sent}
 
-    assert send_ten(100_000) == {413} and send_ten(10_000) == {200}
+    assert send_ten(100_000) == {413}
+    assert send_ten(10_000) == {200}
     assert peak_resident_mib(proxy.broker) - mapped_files_mib < 0.75 * 256
     too_many = {
         "/api/v1/ack/batch": {"acknowledgments": acks[:10_001]},
@@ -171,7 +172,8 @@ def test_huge_batches_of_acks_are_rejected_before_they_take_memory(proxy):
     for client in (hostile, proxy.broker):
         for path, body in too_many.items():
             response = client.post(path, body)
-            assert status_and_code(response) == (413, "body_too_large") and "more than 10000 elements" in response.text
+            assert status_and_code(response) == (413, "body_too_large")
+            assert "more than 10000 elements" in response.text
     assert status_and_code(hostile.post("/api/v1/transaction", {"positions": [{}] * 10_001})) == (413, "body_too_large")
 
 
@@ -209,7 +211,8 @@ def test_a_push_to_many_groups_is_planned_in_steps(proxy):
         hostile.push([items[8 * queue]])
         assert add_groups(hostile, f"q{queue}", 0, 1000).json()["success"]
     response = hostile.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]})
-    assert status_and_code(response) == (400, "too_large") and "consumer groups in total" in response.text
+    assert status_and_code(response) == (400, "too_large")
+    assert "consumer groups in total" in response.text
 
     def applied() -> int:
         return proxy.broker.get("/health").json()["raft"]["applied"]

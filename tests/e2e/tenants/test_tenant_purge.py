@@ -8,6 +8,7 @@ import subprocess
 import pytest
 import requests
 
+from api_errors import status_and_code
 from cluster import Cluster
 from harness import QUEENCTL, TENANT, Broker, new_session
 from waiting import wait_until
@@ -127,7 +128,7 @@ def test_only_a_named_tenant_that_is_not_the_default_or_reserved_is_purged(node)
     ):
         assert request_purge(node, **params).status_code == 400, params
     reserved = request_purge(node, tenant="00000000-0000-0000-0000-00000000fffe")
-    assert (reserved.status_code, reserved.json()["code"]) == (403, "reserved_tenant")
+    assert status_and_code(reserved) == (403, "reserved_tenant")
     assert request_purge(node, {"tenant": PURGED.upper()}).json()["tenant"] == PURGED
     assert call(node, PURGED, "DELETE", "/api/v1/resources/tenant")["tenant"] == PURGED
     assert node.pop("q")
@@ -150,7 +151,8 @@ def test_a_purge_removes_data_log_files_and_metrics_and_survives_a_kill(node):
     wait_until(
         lambda: node.files_with("metrics", PURGED) + node.files_with("qlog", f"of-{PURGED}"), lambda files: not files
     )
-    assert node.files_with("metrics", NEIGHBOUR) and node.files_with("qlog", f"of-{NEIGHBOUR}")
+    assert node.files_with("metrics", NEIGHBOUR)
+    assert node.files_with("qlog", f"of-{NEIGHBOUR}")
     node.kill9()
     assert_healthy(node)
     node.start()

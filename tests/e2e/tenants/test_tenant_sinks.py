@@ -72,7 +72,8 @@ def test_a_sink_is_stored_redacted_replaced_and_removed(proxy, tenant):
     )
 
     replaced = put_sink(tenant, {**CONFIG, "enabled": False})
-    assert replaced["config"] == CONFIG and replaced["updatedAt"] > first["updatedAt"]
+    assert replaced["config"] == CONFIG
+    assert replaced["updatedAt"] > first["updatedAt"]
     assert put_sink(tenant, {"enabled": False, "secretKey": None, **dict(reversed(CONFIG.items()))}) == replaced
     assert put_sink(tenant, BODY)["updatedAt"] > replaced["updatedAt"]
 
@@ -87,7 +88,8 @@ def test_a_sink_is_stored_redacted_replaced_and_removed(proxy, tenant):
     )
     assert SECRET not in proxy.broker.log()
     files = [path.read_bytes() for path in (proxy.broker.directory / "qlog").rglob("*.qlog")]
-    assert any(b"secret_key_sealed" in data for data in files) and not any(SECRET.encode() in data for data in files)
+    assert any(b"secret_key_sealed" in data for data in files)
+    assert not any(SECRET.encode() in data for data in files)
 
 
 def test_malformed_bodies_are_refused_before_the_cluster_is_looked_up(proxy):
@@ -125,7 +127,8 @@ def test_settings_are_checked_by_the_rules_of_the_sink(tenant):
         ({"endpoint": f"https://AK:{SECRET}@s3.example"}, "password"),
     ]:
         response = s3(tenant, "PUT", {**BODY, **change})
-        assert refusal(response) == (400, "invalid") and text in response.json()["error"], response.text
+        assert refusal(response) == (400, "invalid"), response.text
+        assert text in response.json()["error"], response.text
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
 
 
@@ -133,7 +136,8 @@ def test_the_stored_secret_is_not_used_with_another_endpoint_or_access_key(tenan
     stored = put_sink(tenant, BODY)
     for change in ({"endpoint": "http://127.0.0.1:10"}, {"endpoint": "https://127.0.0.1:9"}, {"accessKey": "other"}):
         response = s3(tenant, "PUT", {**CONFIG, **change})
-        assert refusal(response) == (400, "invalid") and "secretKey is required" in response.text
+        assert refusal(response) == (400, "invalid")
+        assert "secretKey is required" in response.text
     assert stored_sink(tenant) == stored
     assert put_sink(tenant, {**BODY, "endpoint": "http://127.0.0.1:10"})["config"]["endpoint"] == "http://127.0.0.1:10"
 

@@ -47,7 +47,8 @@ from waiting import wait_until
 
 def call(broker: Broker, path: str, body) -> dict:
     response = broker.post(path, body)
-    assert response.ok and '"success":false' not in response.text, response.text
+    assert response.ok, response.text
+    assert '"success":false' not in response.text, response.text
     return response.json()
 
 
@@ -209,7 +210,8 @@ def main() -> None:
         files.update({f"lake/{key}": body for key, body in bucket.objects().items()})
         with tarfile.open(list(ARCHIVES.values())[-1], "w:gz") as archive:
             for name, content in sorted(files.items()):
-                assert folder.encode() not in content and socket.gethostname().encode() not in content, name
+                assert folder.encode() not in content, name
+                assert socket.gethostname().encode() not in content, name
                 member = tarfile.TarInfo(name)
                 member.size, member.mtime = len(content), START_S
                 archive.addfile(member, io.BytesIO(content))

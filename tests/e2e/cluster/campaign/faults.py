@@ -364,7 +364,8 @@ def damage(nemesis: Nemesis) -> Iterator:
     if not node.running:
         status = node.wait_exit()
         nemesis.note(f"{node} exited with {status}")
-        assert status in (1, -signal.SIGABRT) and "INVARIANT" not in node.log_tail().upper(), node.log_tail()
+        assert status in (1, -signal.SIGABRT), node.log_tail()
+        assert "INVARIANT" not in node.log_tail().upper(), node.log_tail()
     node.wipe()  # nothing may have read the damage yet, and the final checks would
     nemesis.hosts[node].keep_unsynced_writes()
     node.start()
