@@ -57,6 +57,11 @@ void set_certificate_rules(Options& options, const Policy& policy) {
 
   const bool uses_directory = policy.verification == Verification::bundle_and_system_directory;
   options.set(CURLOPT_CAPATH, uses_directory ? kSystemCaDirectory : nullptr);
+
+  // An https:// proxy belongs to this machine and not to the URL, so the system's authorities verify it.
+  static const std::string kSystemBundle = find_system_bundle();
+  options.set(CURLOPT_PROXY_CAINFO, kSystemBundle.empty() ? nullptr : kSystemBundle.c_str());
+  options.set(CURLOPT_PROXY_CAPATH, kSystemCaDirectory);
 }
 
 }  // namespace
