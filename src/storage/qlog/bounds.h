@@ -9,33 +9,38 @@
 namespace queen::qlog {
 
 struct Bounds {
-  // Index records that a read copies under the log's lock. It then takes the lock again.
+  // How many index records a read copies while it holds the log's mutex. It takes the mutex again for more.
   Bound<std::size_t> read_records{32, AtLeast{1}};
-  // The same for a lookup.
+  // How many index records QueueLogs::locate() copies while it holds the log's mutex.
   Bound<std::size_t> lookup_records{256, AtLeast{1}};
-  // Bytes in a page of records for a repair, plus the rest of the last one. The other node asks for the next.
+  // How many bytes of records one response to a repair request holds, plus the rest of the last entry. The
+  // replica that is being repaired then asks for the next page.
   Bound<std::size_t> repair_page_bytes{4 << 20, AtLeast{1}};
 
-  // Seals and removals of logs in a pass. The next pass resumes there.
+  // How many files an idle pass seals and logs it removes, in total. The next pass resumes where it stopped.
   Bound<std::uint32_t> idle_steps{64, AtLeast{1}};
 
-  // A pass of reclaiming runs once a second, so the minimums of the next three keep up with a slow writer.
-  // Logs that it visits; most have no sealed file. The next pass resumes there.
+  // A reclaim pass runs once a second. The minimums of the next three bounds let it keep up with a slow
+  // writer.
+  //
+  // How many logs a reclaim pass visits; most have no sealed file. The next pass resumes where it stopped.
   Bound<std::size_t> reclaim_logs{4'096, AtLeast{4}};
-  // Files that it examines, and files that it unlinks. Likewise.
+  // How many files a reclaim pass examines, and how many it unlinks.
   Bound<std::uint32_t> reclaim_files{256, AtLeast{16}};
-  // Partitions that it looks up. The next pass resumes the scan of the file.
+  // How many partitions a reclaim pass looks up in the store. The next pass resumes the scan of the file.
   Bound<std::uint64_t> reclaim_lookups{262'144, AtLeast{16}};
-  // Those in one call of the host, which holds a lock that blocks apply. Another call follows.
+  // How many partitions one call of ReclamationHost::look_up() gets. The call holds a lock that blocks apply.
   Bound<std::uint64_t> reclaim_lookups_at_once{256, AtLeast{1}};
 
-  // Logs that a pass of building directories visits. The next pass resumes there.
+  // How many logs a pass of the DirectoryBuilder visits. The next pass resumes where it stopped.
   Bound<std::size_t> directory_logs{4'096, AtLeast{1}};
-  // Consecutive sealed files that a lookup searches one by one. With this many, they get a directory.
+  // How many consecutive sealed files get a directory file. A lookup searches fewer files one by one.
   Bound<std::size_t> uncovered_files{16, AtLeast{2}};
-  // Further files that the same build takes, besides merged directories. The next build takes the others.
+  // How many uncovered files a new directory file may take beyond `uncovered_files`. The rest wait for the
+  // next build.
   Bound<std::size_t> directory_extra_files{48, AtLeast{0}};
-  // Rows of older directories that a build merges. The others stay apart.
+  // How many rows of older directory files a build merges into the new one. Those that do not fit stay
+  // separate.
   Bound<std::uint64_t> directory_merged_rows{8'000'000, AtLeast{0}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

@@ -1,4 +1,9 @@
 // A single log: its sealed files, its active file and the active file's index.
+//
+// The writer appends to the active file. A roll seals that file, which is then never appended to again, and
+// starts the next. The `seq` of a record is the index of the entry that it belongs to, and never decreases
+// within a log. The methods of Log are defined in write/, read/ and reclamation/, according to who calls
+// them.
 #pragma once
 
 #include <algorithm>
@@ -70,7 +75,7 @@ struct SharedState {
   LruCache<disk::File> files;
   Logger log;
   IndexCache indexes;
-  LruCache<const SeqPoints> points;  // of sealed files; cost: bytes
+  LruCache<const SeqPoints> points;  // the SeqPoints of sealed files, limited by their bytes
   DamageReports damage;
   std::atomic<std::uint64_t> scrubbed_bytes{0}, scrub_rounds{0};
 
@@ -121,10 +126,10 @@ struct LogState {
   std::vector<std::uint32_t> unlisted;  // sealed files that the last checkpoint does not list
   struct Active {
     std::uint32_t id = 0;           // 0: no file yet
-    std::uint64_t length = 0;       // logical, header included
+    std::uint64_t length = 0;       // header and records, without preallocated zeros
     std::uint64_t first_seq = 0;    // the entry index that the file was opened for
     std::uint64_t highest_seq = 0;  // upper bound on the seqs in the log
-    std::int64_t opened_us = 0;     // time of the entry it was opened for; 0 if recovered empty
+    std::int64_t opened_us = 0;     // time of the entry that opened the file; 0 if recovered empty
     std::int64_t oldest_us = 0;     // timestamp of its oldest message; 0 = none
     ActiveIndex index = {};
     SeqPoints points = {};
@@ -149,9 +154,9 @@ struct RecordRun {
 
 // Describes a completed write to publish().
 struct Written {
-  std::span<const IndexRecord> index;  // its message records, with positions relative to the write
-  std::uint64_t last_seq = 0;
-  std::int64_t now_us = 0;  // time of its first entry
+  std::span<const IndexRecord> index;  // the message records, with positions relative to the write
+  std::uint64_t last_seq = 0;          // index of the last entry in the write
+  std::int64_t now_us = 0;             // time of the group's first entry
 };
 
 // A snapshot of the active file, for reclamation.
@@ -164,9 +169,9 @@ struct ActiveFile {
   bool unsynced = false;
 };
 
-// Reclamation only try-locks log_lock() and never holds it during a copy. Syncer methods must not run
-// concurrently with each other; reader methods are thread-safe. mutex_ is taken after log_lock() and is never
-// held across I/O.
+// Threading: the writer holds log_lock() while it writes. Reclamation only try-locks it, and never holds it
+// while it copies a file. Syncer methods must not run concurrently with each other; reader methods are
+// thread-safe. mutex_ is taken after log_lock() and is never held across I/O.
 class Log {
  public:
   Log(SharedState& shared, LogId id, LogState state);
@@ -186,7 +191,8 @@ class Log {
   Status roll(std::uint64_t first_seq, std::int64_t now_us) REQUIRES(log_lock_);
   // Creates the next file once the active one is half full. If that fails, roll() creates it.
   void precreate() REQUIRES(log_lock_);
-  // Whether the manifest or the checkpoint is known to list the active file, as one must before write().
+  // Whether the manifest or the checkpoint is known to list the active file. write() requires it, so that
+  // recovery notices if the file is lost.
   bool is_tracked() const REQUIRES(log_lock_) { return tracked_id_ == active().id; }
   void set_tracked(bool tracked) REQUIRES(log_lock_) { tracked_id_ = tracked ? active().id : 0; }
   // Opens the active file for write(). Errors: busy, unavailable.
@@ -216,8 +222,8 @@ class Log {
   Result<RecordRun> find(const IndexQuery& query, std::size_t records_max);
   // Like find(), but continues after `last`, the previous result for the same partition.
   Result<RecordRun> find_next(const RecordRun& last, const IndexQuery& query, std::size_t records_max);
-  // Returns the first file that may hold a seq of `seq` or above after byte `position` of file `file_id`. It
-  // can be the active file, with its current length.
+  // Returns the first file that may hold a record with a seq of `seq` or above, ignoring everything before
+  // byte `position` of file `file_id`. The result can be the active file, with its current length.
   std::optional<SealedFile> file_from(std::uint64_t seq, std::uint32_t file_id, std::uint64_t position) const;
   // Returns the position of the first record in `file` with a seq of `seq` or above, or the file's length.
   // Scans the whole file once if its SeqPoints are not in memory. Errors: corrupt, busy, unavailable.
@@ -239,7 +245,8 @@ class Log {
 
   // --- Reclamation ---
   ActiveFile active_file() const;
-  // Makes the writer seal this file before its next group, if it is still active. Thread-safe.
+  // Makes the writer seal file `file_id` before the next group that touches this log, unless the file has
+  // been sealed by then. Thread-safe.
   void request_roll(std::uint32_t file_id) { roll_requested_ = file_id; }
   std::shared_ptr<const SealedFiles> sealed_files() const;
   FileKey key_of(const SealedFile& file) const { return {id_, file.id, file.generation}; }
@@ -271,7 +278,7 @@ class Log {
   Status write_seal() REQUIRES(log_lock_);
   void preallocate() REQUIRES(log_lock_);
   std::uint64_t zeros_due() const REQUIRES(log_lock_);
-  // Changing active_ takes both locks, so either is enough to read it.
+  // active_ is changed only while both log_lock_ and mutex_ are held, so either lock is enough to read it.
   const LogState::Active& active() const REQUIRES(log_lock_) THREAD_SAFETY(no_thread_safety_analysis) {
     return active_;
   }
@@ -295,7 +302,7 @@ class Log {
   std::shared_ptr<disk::File> writing_ GUARDED_BY(log_lock_);
   std::uint64_t written_bytes_ GUARDED_BY(log_lock_) = 0;       // size of the unpublished write
   std::optional<std::uint32_t> next_id_ GUARDED_BY(log_lock_);  // the precreated next file
-  std::uint32_t tracked_id_ GUARDED_BY(log_lock_) = 0;
+  std::uint32_t tracked_id_ GUARDED_BY(log_lock_) = 0;          // see is_tracked()
   bool removed_ GUARDED_BY(log_lock_) = false;
 
   std::atomic<bool> removal_planned_{false};
@@ -313,7 +320,7 @@ class Log {
     std::shared_ptr<disk::File> file;  // null if there is nothing to sync
     std::uint64_t bytes = 0;           // written since the last sync
     std::uint64_t average_bytes = 0;   // moving average per sync
-    std::uint64_t count = 0;
+    std::uint64_t count = 0;           // syncs so far
   } sync_ GUARDED_BY(mutex_);
 };
 

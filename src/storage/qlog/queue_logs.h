@@ -1,5 +1,11 @@
-// The queue logs of a node, which serve as both the write-ahead log and the message store. The on-disk format
-// is described in docs/formats/qlog.md.
+// The queue logs of a node, which serve as both the write-ahead log and the message store.
+//
+// An entry is spread over the logs that it touches. Each of them gets the entry's message records for its
+// partitions, followed by one *part*: the entry itself in the log with the lowest id, and a stub with the
+// entry's checksum in the others. A *group* is the consecutive entries that are written and synced together.
+//
+// write/group_commit.cc explains how entries become durable, recovery/recovery.cc why none of them is lost in
+// a crash, and reclamation/file_reclaimer.h how space is freed. The format is in docs/formats/qlog.md.
 #pragma once
 
 #include <cstdint>
@@ -42,7 +48,7 @@ struct Layout {
 
 // The end of the logs that recovery is about to remove.
 struct TailCut {
-  EntryIndex first;
+  EntryIndex first;   // the first entry to remove
   EntryIndex synced;  // the logs prove that the entries up to here had been synced; may be below `first`
 };
 
@@ -50,9 +56,10 @@ struct Options {
   std::string directory;                      // .../qlog
   std::uint64_t segment_bytes = 64ULL << 20;  // roll a file at this size; at least 33
   Layout layout_if_new;                       // ignored if the directory already has a layout
-  bool entry_copies = false;                  // whole entry record in every touched log instead of stubs
-  bool precreate = true;
-  std::uint64_t prealloc_bytes = 1ULL << 20;  // 0 = off
+  // Writes the whole entry record, instead of a stub, to every log that the entry touches.
+  bool entry_copies = false;
+  bool precreate = true;                      // create the next file when the active one is half full
+  std::uint64_t prealloc_bytes = 1ULL << 20;  // zeros written ahead of the records, at most; 0 = off
   std::uint32_t prealloc_min_syncs = 64;      // syncs before a log starts to preallocate
   std::uint32_t fd_cache = 256;               // files kept open; 0 = open per use
   bool directories = true;                    // build directory files over sealed files
@@ -62,18 +69,22 @@ struct Options {
   Clock* clock = nullptr;               // optional; enables recovery progress logging and read-ahead
   CrashPoints* crash_points = nullptr;  // outlives the logs; null = none
 
-  std::string cut_directory = {};  // receives the bytes that recovery removes; empty = they are not kept
-  // Runs before recovery removes anything but zeros, or gives up a lost file. It may
-  // run twice. An error ends the recovery.
+  // A *cut* is the bytes that one recovery removes from the ends of the logs. They are copied to this
+  // directory, unless it is empty.
+  std::string cut_directory = {};
+  // Called before recovery removes anything but preallocated zeros, or gives up a lost file. It may be called
+  // twice. An error ends the recovery.
   std::function<Status(const TailCut&)> before_cut = nullptr;
-  // Lets recovery remove entries above the checkpoint that had been synced, instead of reporting the damage.
-  // Set it only if other nodes have them.
+  // Lets recovery remove damaged entries above the checkpoint even if they had been synced, instead of
+  // failing. Set it only if other replicas have those entries.
   bool may_cut_synced = false;
-  // The term of the checkpoint's entry. Set it if the cuts are read by a repair (see qlog/repair/tail.h).
-  // Each then has a base, and recovery fails instead of removing records that it cannot keep.
+  // The Raft term of the last entry in the checkpoint. Set it if a tail repair (qlog/repair/tail.h) will read
+  // the cuts. Each cut then records the index and term of the last entry kept, and recovery fails instead of
+  // removing records that it cannot copy to `cut_directory`.
   std::optional<std::uint64_t> checkpoint_term = std::nullopt;
-  bool keeps_all_cuts = false;  // otherwise a new cut removes the oldest ones
-  // If not 0, what follows unreadable bytes counts as a record only with this Stamp::marker.
+  bool keeps_all_cuts = false;  // if false, only the newest kCutsKept cuts are kept
+  // The cluster's Stamp::marker, or 0. If it is set, a search behind unreadable bytes accepts only records
+  // that carry it, because a message's payload could imitate a record.
   std::uint64_t marker = 0;
 
   Bounds bounds = {};
@@ -81,12 +92,12 @@ struct Options {
 
 // The state of the logs as recorded by the last store checkpoint.
 struct DurableState {
-  std::uint64_t durable_index = 0;  // 0 = no checkpoint yet
-  std::uint64_t qlog_durable_index = 0;
-  std::map<LogId, std::uint64_t> tails;  // qlog_tail rows
+  std::uint64_t durable_index = 0;       // the last entry in the checkpoint; 0 = no checkpoint yet
+  std::uint64_t qlog_durable_index = 0;  // at least one log must reach this entry
+  std::map<LogId, std::uint64_t> tails;  // for each log, the last checkpointed entry that has a part in it
   bool store_missing = false;  // there was no checkpoint file: the logs must be complete from entry 1
-  std::map<LogId, std::vector<std::uint32_t>> files;  // qlog_files rows, ascending
-  // The qlog_layout row, which LANES and SHARDS must match. A new directory has none yet.
+  std::map<LogId, std::vector<std::uint32_t>> files;  // for each log, the files that must exist, ascending
+  // The layout that the files LANES and SHARDS must match. A new data directory has none yet.
   std::optional<Layout> layout = std::nullopt;
 };
 
@@ -101,7 +112,7 @@ struct RecoveredEntry {
   EntryIndex index;
   std::uint64_t term = 0;
   std::int64_t now_us = 0;
-  Bytes entry;  // payload-free bytes
+  Bytes entry;  // the encoded entry, without the payloads of its messages
 };
 
 // A copy in Options::cut_directory of all that one recovery has removed.
@@ -117,7 +128,7 @@ struct RecoveryReport {
   std::uint64_t logs = 0, files = 0, bytes_scanned = 0;
   // For each log, the index of the last entry to replay that has a part in it.
   std::map<LogId, std::uint64_t> replayed_tails;
-  std::optional<KeptCut> cut = std::nullopt;  // not if a file was lost
+  std::optional<KeptCut> cut = std::nullopt;  // nullopt if no copy was made, or a whole file was lost
 };
 
 // One message record of an entry being written. Views stay valid until write_group() returns.
@@ -137,10 +148,10 @@ struct EntryToWrite {
   EntryIndex index;
   std::uint64_t term = 0;
   std::int64_t now_us = 0;
-  BytesView entry;                           // payload-free bytes
+  BytesView entry;                           // the encoded entry, without payloads
   std::span<const MessageToWrite> messages;  // in effect order
   std::span<const LogId> touched;            // ascending, distinct, not empty; holds every messages[].log
-  Stamp stamp = {};                          // of all its records; every node must give the same
+  Stamp stamp = {};                          // ends each of its records; the same on every replica
 };
 
 // A whole entry with its message records, as it is sent to another node.
@@ -148,7 +159,7 @@ struct StoredEntry {
   EntryIndex index;
   std::uint64_t term = 0;
   std::int64_t now_us = 0;
-  Bytes entry;                                      // payload-free bytes
+  Bytes entry;                                      // the encoded entry, without payloads
   std::vector<MessageToWrite> messages;             // in effect order
   std::vector<LogId> touched;                       // ascending
   std::vector<std::shared_ptr<const Bytes>> owned;  // buffers that `messages` point into
@@ -169,7 +180,8 @@ struct ReadMessage {
   std::uint64_t offset = 0;
   std::int64_t created_at = 0;
   MessageFrame frame;  // borrows from ReadBatch::buffers
-  // If not 0, this is a stored batch of that many messages, and the frame has only it, as its payload.
+  // If not 0, this stands for a whole stored batch of that many messages: `frame.payload` is the undecoded
+  // Kafka batch, and the other fields of `frame` are unset.
   std::uint32_t batch_records = 0;
 };
 struct ReadBatch {
@@ -179,12 +191,12 @@ struct ReadBatch {
 struct ReadLimits {
   std::uint64_t end_offset = 0;  // exclusive: nothing at or above is returned
   std::uint32_t messages_max = 0;
-  std::uint64_t payload_bytes_max =
-      0;  // an empty payload counts as 1; only the first message may exceed the limit
+  // An empty payload counts as 1 byte. Only the first message may exceed the limit.
+  std::uint64_t payload_bytes_max = 0;
   // Applies the byte limit only between appends, since an append is always decoded in full.
   bool whole_appends = false;
-  // A stored batch that begins at or after this offset is not decoded, and counts as one message. It may
-  // begin before the offset that is asked for.
+  // A stored batch that begins at or after this offset is returned undecoded, and counts as one message. Such
+  // a batch is returned whole, even if the read starts in the middle of it.
   std::uint64_t batches_from = UINT64_MAX;
 };
 
@@ -194,7 +206,9 @@ struct AppendInfo {
   std::uint64_t end = 0;  // exclusive
   std::int64_t created_at = 0;
   std::uint32_t count = 0;
-  std::uint32_t stored_bytes = 0;  // payload section as stored, and any stamp; less for a stored batch
+  // The size of the payload section on disk, plus any stamp. It is too low for a stored batch, because the
+  // index does not show that a record has no hashes.
+  std::uint32_t stored_bytes = 0;
 };
 // The transaction id hashes of an append, read from its record.
 struct AppendHashes {
@@ -212,8 +226,9 @@ struct LogStats {
   std::uint64_t damaged_reads = 0;  // reads that hit a damaged record
   std::uint64_t gaps = 0;           // missing offset ranges skipped by reads
   std::uint64_t scrubbed_bytes = 0, scrub_rounds = 0;
-  std::uint64_t files = 0, bytes = 0;    // record files and their total size on disk
-  std::uint64_t syncs = 0, sync_us = 0;  // groups synced; the time that took, which needs Options::clock
+  std::uint64_t files = 0, bytes = 0;  // record files and their total size on disk
+  // The groups synced, and the time spent on their syncs, which stays 0 without Options::clock.
+  std::uint64_t syncs = 0, sync_us = 0;
 };
 
 // A log whose file list changed since the last checkpoint.
@@ -265,8 +280,9 @@ class QueueLogs {
   virtual Status truncate(EntryIndex first) = 0;
 
   // Reads consecutive entries from `first` up to `last`, as they were written, and stops once their size
-  // reaches `bytes_max`. They must be synced and above the recovery floor. Thread-safe. Errors: corrupt (an
-  // entry is missing or damaged), not_found (the logs end before `first`), busy (descriptors), unavailable.
+  // reaches `bytes_max`. They must be synced and above ReclamationHost::recovery_floor(). Thread-safe.
+  // Errors: corrupt (an entry is missing or damaged), not_found (the logs end before `first`), busy (out of
+  // descriptors), unavailable.
   virtual Result<std::vector<StoredEntry>> read_entries(EntryIndex first, EntryIndex last,
                                                         std::uint64_t bytes_max) = 0;
 
@@ -286,9 +302,10 @@ class QueueLogs {
   // Returns the hashes of the append that contains `offset`, or nullopt if there is none. Reads and verifies
   // the whole record. Errors: corrupt, unavailable.
   virtual Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) = 0;
-  // Returns the size of an append's frames or batch before compression, or its `stored_bytes` if the record
-  // is missing or damaged. Reads at most 67 bytes of the record, and verifies all of it only if they state
-  // more than 16 times what is stored. Damage cannot raise the result above that. Errors: unavailable.
+  // Returns the size of an append's frames or batch before compression, or `append.stored_bytes` if the
+  // record is missing or damaged. Normally reads at most 67 bytes of the record, without its checksum. If
+  // those bytes claim more than 16 times the stored size, the whole record is verified, so damage cannot
+  // inflate the result further. Errors: unavailable.
   virtual Result<std::uint32_t> raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) = 0;
 
   // Returns the ascending file ids of every log, without obsolete files.

@@ -74,13 +74,17 @@ class QueueLogsImpl final : public QueueLogs {
   std::shared_ptr<Log> find(LogId log) const;
   // Makes the next checkpoint rewrite the file list of `log`.
   void mark_changed(LogId log);
-  // A lower bound on the next entry's index, and the last index that is synced in all of its logs.
+  // Returns a lower bound on the index of the next entry to be written.
   std::uint64_t next_index() const { return last_index_.load(std::memory_order_acquire) + 1; }
+  // Returns the index up to which every entry is synced in all of its logs.
   std::uint64_t synced_index() const { return synced_index_.load(std::memory_order_acquire); }
+  // The logs are poisoned by an error that leaves the contents of a file unknown, and by close(). They then
+  // refuse all writes.
   bool poisoned() const { return poisoned_; }
   Error poison(Error cause);
-  void remove(Log& log) REQUIRES(log.log_lock());  // from the map
-  // No file is truncated while a SharedLock holds this.
+  // Forgets a log whose directory has been removed.
+  void remove(Log& log) REQUIRES(log.log_lock());
+  // A truncation holds this mutex exclusively, so holding it shared keeps all files from being truncated.
   SharedMutex& truncation_mutex() THREAD_SAFETY(lock_returned(truncation_mutex_)) {
     return truncation_mutex_;
   }
@@ -95,7 +99,8 @@ class QueueLogsImpl final : public QueueLogs {
     std::uint64_t last_seq = 0;
     Status written;
 
-    // The compiler cannot follow a number of locks that varies, so this one is checked when the program runs.
+    // Returns the log, whose lock must be held. Clang's thread-safety analysis cannot track a varying number
+    // of locks, so this is checked at run time.
     Log& locked() const THREAD_SAFETY(assert_capability(locked().log_lock())) {
       INVARIANT(log_lock.owns_lock(), "log {} is written without its lock", log->id().value);
       return *log;
@@ -127,7 +132,7 @@ class QueueLogsImpl final : public QueueLogs {
   Manifest manifest_{*shared_};
   const RecoveryReport report_;
   const Layout layout_;
-  const std::uint64_t durable_index_;  // when the logs were opened
+  const std::uint64_t durable_index_;  // of the checkpoint with which the logs were opened
   const AppendsOf appends_of_;
 
   mutable SharedMutex logs_mutex_;

@@ -17,6 +17,7 @@ LogStats QueueLogsImpl::stats() const {
                  .scrub_rounds = shared_->scrub_rounds.load(),
                  .syncs = syncs_.load(),
                  .sync_us = sync_us_.load()};
+
   for (const auto& log : all_logs()) {
     const auto built = log->directories();
     stats.directories += built->size();

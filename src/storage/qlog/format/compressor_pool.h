@@ -12,7 +12,7 @@ namespace queen::qlog {
 // Grows to the peak number of concurrent calls. Thread-safe.
 class CompressorPool {
  public:
-  // These call the methods of an idle PayloadCompressor.
+  // Each call borrows an idle PayloadCompressor and runs its method of the same name.
   std::optional<Bytes> compress(BytesView raw, int level) {
     if (!PayloadCompressor::attempts(raw, level)) return std::nullopt;
     auto compressor = take();

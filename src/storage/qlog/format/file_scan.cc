@@ -8,7 +8,8 @@ namespace queen::qlog::detail {
 namespace {
 
 constexpr std::size_t kSeqAt = 12;  // position in a record
-// An index has 48 bytes for each record of at least 49 bytes.
+// An index has 48 bytes for each record of at least 49 bytes, so the size of the record file, plus this
+// margin, bounds the size of a valid index.
 constexpr std::uint64_t kIndexBytesSpare = 4096;
 
 // Checks only the fixed-size header, which is cheap enough to do at every byte position.
@@ -28,6 +29,7 @@ Result<std::optional<ValidRecord>> verify_at(disk::File& file, std::uint64_t pos
       return read.error();
     if (load_le<std::uint64_t>(last) != marker) return std::optional<ValidRecord>{};
   }
+
   Bytes bytes(std::size_t{length} + sizeof length, '\0');
   const auto got = file.pread(position, bytes);
   if (!got) return got.error();
@@ -63,6 +65,7 @@ Result<ScanResult> FileScanner::next() {
     if (plausible) bytes = bytes_at(position_, std::uint64_t{length} + sizeof length);
     if (!bytes) return std::move(bytes).error();
   }
+
   ScanResult found = scan_record(*bytes);
   if (found.outcome == Scan::record) position_ += found.bytes;
   return found;
@@ -108,6 +111,7 @@ Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint
     const auto got = file.pread(from, chunk);
     if (!got) return got.error();
     if (*got < kRecordFixedBytes) break;
+
     const std::uint64_t starts = *got - kRecordFixedBytes + 1;
     for (std::uint64_t i = 0; i < starts; ++i) {
       if (!may_be_record(chunk.data() + i, size - from - i, seq_max)) continue;
@@ -126,6 +130,9 @@ Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t 
   const auto data_after = first_non_zero(file, size, position + declared_record_bytes(bytes));
   if (!data_after) return data_after.error();
   if (*data_after) return false;
+
+  // If the record becomes valid with a length that ends where another record begins, then only its length
+  // word was damaged, and real records follow it.
   const auto inside = find_valid_record(file, size, position + kRecordFixedBytes, kAnySeq);
   if (!inside) return inside.error();
   if (!*inside) return true;
@@ -148,6 +155,7 @@ Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
       if (!record(position, *found)) break;
       continue;
     }
+
     const auto good = find_valid_record(file, size, position + 1, kAnySeq, marker);
     if (!good) return good.error();
     scanner.seek(*good ? (*good)->position : size);

@@ -58,25 +58,29 @@ struct ValidRecord {
   std::uint64_t position = 0;
   std::uint64_t seq = 0;
 };
-// Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max]. It may be
-// part of a payload, unless `marker` is given, which its stamp must then have.
+// Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max]. The result may
+// really be bytes inside a message's payload that look like a record. A non-zero `marker` rules that out:
+// only a record whose stamp has that marker is accepted.
 Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
                                                      std::uint64_t seq_max, std::uint64_t marker = 0);
 
-// Returns whether the invalid record at `position` is the last one: only zeros follow its length, and that
-// length is not what is wrong with it. Anything inside it that looks like a record is then part of a payload.
+// Returns whether the invalid record at `position` is the last one in the file: only zeros follow the end
+// that its length word declares, and the length word is not the damaged field. Anything inside it that looks
+// like a record is then part of a payload.
 Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t position);
 
 // Visits the valid records from `from` on until `record` returns false, and passes the start and the end of
-// each range without a valid record to `unreadable`. Zeros at the end are such a range too. It ends at
-// the record that find_valid_record() finds with `marker`. Errors: unavailable.
+// each range without a valid record to `unreadable`. Such a range ends at the next record that
+// find_valid_record() accepts with `marker`. Zeros at the end of the file are reported as a range too.
+// Errors: unavailable.
 Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
                        const std::function<bool(std::uint64_t position, const ScanResult&)>& record,
                        const std::function<void(std::uint64_t begin, std::uint64_t end)>& unreadable,
                        std::uint64_t marker = 0);
 
-// Returns the marker of the file's last valid record, or 0. A search behind damage takes its marker from the
-// record before it, and from here if there is none. Reads the whole file. Errors: unavailable.
+// Returns the Stamp::marker of the file's last valid record, or 0. A search behind damage normally uses the
+// marker of the record before the damage, and uses this one if the file begins with the damage. Reads the
+// whole file. Errors: unavailable.
 Result<std::uint64_t> last_marker(disk::File& file, std::uint64_t size);
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes);

@@ -68,6 +68,7 @@ Result<std::optional<std::uint32_t>> read_layout_file(disk::Disk& disk, const st
   const auto text = disk::read_file(disk, path, kLayoutFileBytesMax);
   if (!text && text.error().code == Errc::not_found) return std::optional<std::uint32_t>{};
   if (!text && text.error().code != Errc::invalid) return text.error();
+
   const auto number = text ? parse_layout_number(*text, file) : std::nullopt;
   if (!number) {
     return Error{
@@ -105,6 +106,7 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
   if (!lanes) return lanes.error();
   const auto shards = read_layout_file(disk, directory, kShardsFile);
   if (!shards) return shards.error();
+
   if (has_logs == HasLogs::yes && !*lanes) return missing(directory, kLanesFile);
   if (has_logs == HasLogs::yes && !*shards) return missing(directory, kShardsFile);
   if (known && !*lanes && !*shards)
@@ -112,12 +114,14 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
                  fmt::format("{}/LANES and SHARDS are missing, although the checkpoint was made "
                              "after them, so the logs have been lost",
                              directory)};
+
   if (known) {
     if (auto same = check_matches(directory, kLanesFile, *lanes, known->lanes); !same)
       return std::move(same).error();
     if (auto same = check_matches(directory, kShardsFile, *shards, known->shards); !same)
       return std::move(same).error();
   }
+
   return LayoutOnDisk{.lanes = *lanes, .shards = *shards};
 }
 

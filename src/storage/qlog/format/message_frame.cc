@@ -60,6 +60,7 @@ std::size_t write_frame(std::span<char> to, const MessageFrame& frame) {
   INVARIANT(!frame.null_payload || frame.payload.empty(), "null payload with {} bytes", frame.payload.size());
   const std::size_t size = encoded_bytes(frame);
   INVARIANT(size <= to.size(), "a frame of {} bytes, with room for {}", size, to.size());
+
   char* at = to.data();
   const auto number = [&at](auto value) { store_le(std::exchange(at, at + sizeof value), value); };
   const auto bytes = [&at](BytesView value) { at += value.copy(at, value.size()); };
@@ -67,6 +68,7 @@ std::size_t write_frame(std::span<char> to, const MessageFrame& frame) {
     number(static_cast<std::uint16_t>(value.size()));
     bytes(value);
   };
+
   number(static_cast<std::uint32_t>(size - sizeof(std::uint32_t)));
   number(flags_of(frame));
   bytes(frame.message_id.view());
@@ -108,16 +110,18 @@ Result<DecodedMessages> decode_messages(const Record& record, const MessageRange
     out.buffer = std::make_shared<const Bytes>(*std::move(raw));
     payload = *out.buffer;
   }
+
   if (record.batch) {
     for (ByteReader in(payload); in.ok() && !in.done();) read_frame(in, out.frames.emplace_back());
     return out;
   }
+
   auto frames = decode_frames(payload, record.count);
   if (!frames) return frames.error();
   out.frames = *std::move(frames);
   out.frames.resize(std::min<std::uint64_t>(wanted.end, record.count));
-  out.frames.erase(out.frames.begin(), out.frames.begin() + static_cast<std::ptrdiff_t>(
-                                                                std::min(wanted.first, out.frames.size())));
+  const auto skipped = static_cast<std::ptrdiff_t>(std::min(wanted.first, out.frames.size()));
+  out.frames.erase(out.frames.begin(), out.frames.begin() + skipped);
   return out;
 }
 

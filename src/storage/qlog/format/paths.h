@@ -34,7 +34,9 @@ std::optional<std::pair<LogId, std::uint32_t>> parse_manifest_name(std::string_v
 // Parses `dirx-<first>-<last>.qdx` into its two file ids.
 std::optional<std::pair<std::uint32_t, std::uint32_t>> parse_directory_name(std::string_view name);
 
-// The files of <cuts>/000001 are the base, and q<id>-r00000001-<position>.bin for each file that was cut.
+// A cut holds the bytes that one recovery has removed. Its directory, such as <cuts>/000001, has a file
+// q<id>-r00000001-<position>.bin for each record file that was cut, and may have base.bin, a stub of the last
+// entry that was kept.
 std::string cut_directory(const std::string& cuts, std::uint64_t number);
 inline constexpr std::string_view kCutBaseName = "base.bin";
 struct CutName {

@@ -53,12 +53,19 @@ std::uint64_t seal_of(std::uint64_t file_id, std::uint64_t bytes) {
   return bytes == 0 ? 0 : bytes | header_check(file_id, bytes) << kSealedLengthBits;
 }
 
+FileHeader decode_header_v1(ByteReader& reader) {
+  const auto file_id = reader.le<std::uint64_t>();
+  const auto first_seq = reader.le<std::uint64_t>();
+  return {.file_id = file_id, .first_seq = first_seq, .sealed_bytes = 0, .version = FileVersion::v1};
+}
+
 FileHeader decode_header_v2(ByteReader& reader) {
   FileHeader header{.file_id = reader.le<std::uint32_t>()};
   const auto check = reader.le<std::uint32_t>();
   const auto first_seq = reader.le<std::uint64_t>();
   const bool intact = check == static_cast<std::uint32_t>(header_check(header.file_id, first_seq));
   header.first_seq = intact ? first_seq : kUnusedFirstSeq;
+
   const auto seal = reader.le<std::uint64_t>();
   const std::uint64_t bytes = seal & ((1ULL << kSealedLengthBits) - 1);
   if (seal == seal_of(header.file_id, bytes)) header.sealed_bytes = bytes;
@@ -81,9 +88,7 @@ Result<FileHeader> decode_file_header(BytesView bytes) {
   ByteReader reader(bytes.substr(0, kFileHeaderBytes));
   const BytesView magic = reader.take(kMagicV1.size());
   if (magic != kMagicV1 && magic != kMagicV2) return Error{Errc::corrupt, "magic"};
-  const FileHeader header = magic == kMagicV2 ? decode_header_v2(reader)
-                                              : FileHeader{reader.le<std::uint64_t>(),
-                                                           reader.le<std::uint64_t>(), 0, FileVersion::v1};
+  const FileHeader header = magic == kMagicV2 ? decode_header_v2(reader) : decode_header_v1(reader);
   if (header.file_id == 0) return Error{Errc::corrupt, "file id"};
   if (magic == kMagicV1 && reader.le<std::uint64_t>() != 0) return Error{Errc::corrupt, "reserved"};
   return header;
@@ -92,6 +97,7 @@ Result<FileHeader> decode_file_header(BytesView bytes) {
 void append_record(Bytes& to, const Record& record, BytesView body_front, BytesView body_back) {
   const std::size_t at = to.size();
   const std::size_t length = kRecordLengthMin + body_front.size() + body_back.size() + record.stamp.bytes();
+
   char fixed[kRecordFixedBytes] = {};
   store_le(fixed, static_cast<std::uint32_t>(length));
   store_le(fixed + 12, record.seq);
@@ -102,6 +108,7 @@ void append_record(Bytes& to, const Record& record, BytesView body_front, BytesV
   fixed[48] =
       static_cast<char>(static_cast<std::uint8_t>(record.kind) | (record.compressed ? kCompressedBit : 0) |
                         (record.batch ? kBatchBit : 0) | (record.stamp.marker != 0 ? kStampedBit : 0));
+
   to.append(fixed, sizeof fixed);
   to.append(body_front);
   to.append(body_back);
@@ -109,6 +116,7 @@ void append_record(Bytes& to, const Record& record, BytesView body_front, BytesV
     append_le(to, record.stamp.previous_term);
     append_le(to, record.stamp.marker);
   }
+
   store_le(to.data() + at + kCheckAt, xxh3_64(BytesView(to).substr(at + kCheckedFrom)));
 }
 
@@ -131,6 +139,7 @@ ScanResult scan_record(BytesView bytes) {
   constexpr ScanResult kTorn{.outcome = Scan::torn, .record = {}, .bytes = 0};
   if (bytes.size() < sizeof(std::uint32_t))
     return all_zero(bytes) ? ScanResult{.outcome = Scan::end, .record = {}, .bytes = 0} : kTorn;
+
   const auto length = load_le<std::uint32_t>(bytes.data());
   if (length == 0) return {.outcome = Scan::end, .record = {}, .bytes = 0};
   if (length < kRecordLengthMin || length > kRecordBytesMax) return kTorn;
@@ -148,6 +157,7 @@ ScanResult scan_record(BytesView bytes) {
     record.stamp = {stamp.le<std::uint64_t>(), stamp.le<std::uint64_t>()};
     if (record.stamp.marker == 0) return kTorn;
   }
+
   const auto kind_byte = static_cast<std::uint8_t>(bytes[kRecordFixedBytes - 1] & ~kStampedBit);
   return valid_for_kind(kind_byte, record) ? ScanResult{Scan::record, record, total} : kTorn;
 }
@@ -164,6 +174,7 @@ Record peek_record(BytesView bytes) {
   record.base_offset = reader.le<std::uint64_t>();
   record.count = reader.le<std::uint32_t>();
   record.created_at = reader.le<std::int64_t>();
+
   const auto kind_byte = static_cast<std::uint8_t>(reader.le<std::uint8_t>() & ~kStampedBit);
   record.compressed = (kind_byte & kCompressedBit) != 0;
   record.batch = (kind_byte & kBatchBit) != 0;

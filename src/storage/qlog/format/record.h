@@ -32,22 +32,32 @@ enum class RecordKind : std::uint8_t { message = 0, entry = 2, entry_stub = 3, p
 // check and the seal. Such a file keeps its version, because a crash could tear a conversion.
 enum class FileVersion : std::uint8_t { v1 = 1, v2 = 2 };
 
+// The first 32 bytes of a record file. All integers in the file are little-endian.
+//
+//   0             8         12      16          24                              32
+//   | "QNQLOG2\0" | file_id | check | first_seq | seal: 40-bit length, 24-bit check |
+//
+// The first check covers `file_id` and `first_seq`. The seal is 0 until the file is sealed.
 struct FileHeader {
   std::uint64_t file_id = 0;
-  std::uint64_t first_seq = 0;
+  std::uint64_t first_seq = 0;     // no record in the file has a lower seq
   std::uint64_t sealed_bytes = 0;  // the file had this length when it was sealed; 0 = unknown
   FileVersion version = FileVersion::v2;
 };
 Bytes encode_file_header(const FileHeader& header);
-// A header is overwritten in place, so two fields of version 2 may be torn: a `first_seq` that fails its
-// check is returned as kUnusedFirstSeq, and such a `sealed_bytes` as 0. Errors: corrupt, naming the field
-// (`magic`, `file id`, `reserved`).
+// A header is overwritten in place, so a crash can tear two fields of version 2. A `first_seq` that fails its
+// check is returned as kUnusedFirstSeq, and a `sealed_bytes` that fails its check as 0. Errors: corrupt,
+// naming the field (`magic`, `file id`, `reserved`).
 Result<FileHeader> decode_file_header(BytesView bytes);
 
-// Ends the records of a cluster, so that each one shows by itself which entry it belongs to.
+// In a cluster, every record ends with a stamp. It lets a repair use a record that it finds behind damaged
+// bytes, without the records around it.
 struct Stamp {
-  std::uint64_t previous_term = 0;  // of the entry before; for a message record, also that of its own entry
-  std::uint64_t marker = 0;  // unknown to clients, so no payload can imitate a record; 0 = there is no stamp
+  // The Raft term of the entry before the record's. For a message record this is also the term of its own
+  // entry, because the first entry of a term has no messages.
+  std::uint64_t previous_term = 0;
+  // A secret of the cluster, so that no client can make a payload look like a record. 0 = there is no stamp.
+  std::uint64_t marker = 0;
   std::size_t bytes() const { return marker == 0 ? 0 : 2 * sizeof marker; }
 };
 // Returns a marker whose last byte is not zero, because copies of files are kept without trailing zeros.
@@ -56,14 +66,20 @@ inline std::uint64_t marker_from(std::uint64_t secret) {
 }
 
 // A decoded record; `body` borrows from the input. An entry has one "part" in every log it touches: either
-// the full entry record or a stub that holds its checksum.
+// the full entry record or a stub that holds its checksum. On disk:
+//
+//   0        4       12    20    28            36      40           48     49
+//   | length | check | seq | pid | base_offset | count | created_at | kind | body ... | stamp, optional |
+//
+// `length` counts the bytes after itself, and `check` is the xxh3 of everything after `check`. The high bits
+// of `kind` say whether the record is compressed, is a stored batch, and has a stamp.
 struct Record {
   RecordKind kind = RecordKind::message;
   bool compressed = false;        // message records: payload section is one zstd frame
   std::uint64_t seq = 0;          // index of the entry it belongs to
-  std::uint64_t pid = 0;          // message: partition; entry parts: copies
+  std::uint64_t pid = 0;          // message: partition; entry parts: how many parts the entry has
   std::uint64_t base_offset = 0;  // message: first offset; entry parts: term
-  std::uint32_t count = 0;        // message: messages; entry parts: see synced_seq()
+  std::uint32_t count = 0;        // message: number of messages; entry parts: see synced_seq()
   std::int64_t created_at = 0;    // message: timestamp in µs; entry parts: now_us
   BytesView body;                 // message: hashes then payload section; entry: its bytes; stub: 12 bytes
   bool batch = false;             // message records: the payload section is a stored batch
@@ -108,10 +124,12 @@ ScanResult scan_record(BytesView bytes);
 // Decodes the fields of the record that `bytes` begins with, and takes the rest as its body. Verifies
 // nothing. `bytes` has at least kRecordFixedBytes.
 Record peek_record(BytesView bytes);
-// Returns how many of the last bytes of that record are its stamp.
+// Returns the size of the stamp, or 0, of the record that `bytes` begins with.
 std::size_t stamp_bytes(BytesView bytes);
 
-// One message of a record's payload section (docs/formats/qlog.md "Message frame").
+// One message of a record's payload section. The fields in brackets are present if a flag says so.
+//
+//   | u32 length | u8 flags | message id | u16 + transaction id | [trace id] | [u16 + subject] | payload |
 struct MessageFrame {
   bool encrypted = false;
   bool payload_zstd = false;  // payload individually compressed
@@ -134,12 +152,12 @@ Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t
 // Some messages of a record, by their index in it.
 struct MessageRange {
   std::uint64_t first = 0, end = UINT64_MAX;  // `end` is exclusive
-  // The range may end with the message whose payload takes their sum above this.
+  // Decoding may stop after the message with which the total size of the payloads exceeds this.
   std::uint64_t payload_bytes_max = UINT64_MAX;
 };
 struct DecodedMessages {
   std::vector<MessageFrame> frames;
-  std::shared_ptr<const Bytes> buffer;  // what they borrow from; null if that is the record
+  std::shared_ptr<const Bytes> buffer;  // what the frames borrow from; null if they borrow from the record
 };
 // Decodes a message record, whatever the form of its payload section. Errors: corrupt, also for damage
 // outside `wanted`.
@@ -155,7 +173,7 @@ class PayloadCompressor {
   // Compresses `raw` into one zstd frame that records its content size. Returns nullopt if `raw` is smaller
   // than kCompressFromBytes, `level` is 0, or less than 10% would be saved.
   std::optional<Bytes> compress(BytesView raw, int level);
-  // The same into `out`, which must have room for `raw`. Returns the size of the frame.
+  // Like compress(), but writes to `out`, which must have room for `raw`. Returns the size of the frame.
   std::optional<std::size_t> compress_into(std::span<char> out, BytesView raw, int level);
   static bool attempts(BytesView raw, int level) { return level != 0 && raw.size() >= kCompressFromBytes; }
 
@@ -168,7 +186,8 @@ Result<std::uint64_t> raw_payload_bytes(const Record& record);
 
 // Reverses PayloadCompressor. Errors: corrupt (invalid frame; content size missing or too large).
 Result<Bytes> decompress_payload(BytesView stored);
-// The same in two steps, for a caller that has a buffer. `raw` must have exactly decompressed_size() bytes.
+// Decompression in two steps, for a caller that has its own buffer. `raw` must have exactly
+// decompressed_size() bytes.
 Result<std::uint64_t> decompressed_size(BytesView stored);
 Status decompress_payload(BytesView stored, std::span<char> raw);
 

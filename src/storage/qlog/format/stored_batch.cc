@@ -38,6 +38,7 @@ Result<Bytes> frames_of_batch(const Record& record, const MessageRange& wanted) 
   if (!stored) return stored.error();
   const auto batch = record_batch::read_batch(stored->batch);
   if (!batch) return damaged_batch(batch.error().message);
+
   const std::size_t records_bytes = stored->raw_bytes - record_batch::kHeaderBytes;
   BytesView records = batch->records;
   Result<Bytes> expanded;
@@ -55,9 +56,11 @@ Result<Bytes> frames_of_batch(const Record& record, const MessageRange& wanted) 
   MessageFrame frame;
   if (!stored->producer_sub.empty()) frame.producer_sub = stored->producer_sub;
   std::uint64_t next = 0, payload_bytes = 0;
+
   const auto valid = each_record(*batch, records, [&](const record_batch::RecordView& one) {
     const std::uint64_t index = next++;
     if (index < wanted.first || index >= wanted.end || payload_bytes > wanted.payload_bytes_max) return;
+
     payload.clear();
     one.content(headers).append_to(payload);
     frame.message_id = ids.id_at(index);

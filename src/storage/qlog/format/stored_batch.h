@@ -6,17 +6,19 @@
 
 namespace queen::qlog {
 
-// Borrows its bytes.
+// A decoded payload section, which borrows its bytes. On disk:
+//
+//   | u32 raw_bytes | u16 length | producer_sub | the Kafka batch |
 struct StoredBatch {
-  std::uint32_t raw_bytes = 0;  // of the batch with its records decompressed
-  BytesView producer_sub;       // of all its messages, unless it is empty
-  BytesView batch;              // not validated, but at least a header
+  std::uint32_t raw_bytes = 0;  // size of the batch with its records decompressed
+  BytesView producer_sub;       // the producer subject of all its messages; empty = none
+  BytesView batch;              // not validated, but at least as long as a batch header
 };
 
 // Returns the size of the payload section for a valid batch. `producer_sub` has at most 65,535 bytes.
 std::size_t stored_batch_bytes(const record_batch::RecordBatch& batch, BytesView producer_sub);
-// Writes that section to `out`, which has exactly its size. The records have `records_bytes` after
-// decompression, and `time_ms_max` is their highest timestamp.
+// Writes the payload section to `out`, which must have exactly stored_batch_bytes(). `records_bytes` is the
+// size of the batch's records after decompression, and `time_ms_max` is their highest timestamp.
 void write_stored_batch(std::span<char> out, const record_batch::RecordBatch& batch, BytesView producer_sub,
                         std::size_t records_bytes, std::int64_t time_ms_max);
 // Splits a payload section. Errors: corrupt.

@@ -104,6 +104,7 @@ void ActiveIndex::add(const IndexRecord& record) {
 
 void ActiveIndex::link(std::uint32_t number) const {
   if ((std::size_t{pids_} + 1) * 5 > table_.size() * 4) grow_table();
+
   Node& node = at(number);
   const std::size_t slot = slot_of(node.pid);
   if (table_[slot] == 0) {
@@ -132,14 +133,18 @@ const ActiveIndex::Node& ActiveIndex::at_depth(const Node& from, std::uint32_t d
 
 IndexResult ActiveIndex::find(const IndexQuery& query, std::size_t records_max) const {
   while (linked_ < size_) link(linked_++);
+
   IndexResult result;
   if (table_.empty()) return result;
   const std::uint32_t newest = table_[slot_of(query.pid)];
   if (newest == 0) return result;
+
   const auto satisfies = [&](const Node& node) { return query.satisfied_by(node.end(), node.created_at); };
   const Node& last = at(newest - 1);
   result.conclusive = true;
   if (!satisfies(last)) return result;
+
+  // Walk back to the oldest record that satisfies the query, by the long jump where it does not overshoot.
   const Node* first = &last;
   while (first->depth > 0) {
     if (const Node& far = at(first->jump); satisfies(far)) {
@@ -151,6 +156,7 @@ IndexResult ActiveIndex::find(const IndexQuery& query, std::size_t records_max) 
     }
   }
   result.conclusive = first->depth > 0 || first->base_offset <= query.offset;
+
   const std::size_t count = std::min<std::size_t>(records_max, last.depth - first->depth + 1);
   if (count == 0) return result;
   result.records.resize(count);
@@ -166,8 +172,9 @@ ActiveIndex ActiveIndex::before(std::uint64_t end) const {
 }
 
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {
-  // The keys are copied, because comparing through pointers misses the cache, and all writes wait for this.
-  // The records of a partition were added in order, so a stable radix sort by pid is enough.
+  // All writes wait for this sort, so the pids are copied out of the nodes: comparing through pointers would
+  // miss the CPU cache. The records of a partition were added in order, so a stable radix sort by pid is
+  // enough.
   using Key = std::pair<std::uint64_t, const Node*>;
   std::vector<Key> order, sorted(size_);
   order.reserve(size_);
@@ -176,6 +183,7 @@ Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const
     order.emplace_back(at(i).pid, &at(i));
     differing |= order.back().first ^ order.front().first;
   }
+
   for (unsigned shift = 0; differing != 0; shift += 8, differing >>= 8) {
     std::array<std::size_t, 256> starts{};
     for (const Key& key : order) ++starts[key.first >> shift & 0xFF];
@@ -183,6 +191,7 @@ Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const
     for (const Key& key : order) sorted[starts[key.first >> shift & 0xFF]++] = key;
     order.swap(sorted);
   }
+
   IndexEncoder encoder(size_);
   for (std::size_t i = 0; i < size_; ++i) {
     if (i + kPrefetch < size_) prefetch_bytes(order[i + kPrefetch].second, sizeof(Node));

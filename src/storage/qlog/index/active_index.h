@@ -11,8 +11,9 @@ namespace queen::qlog::detail {
 
 // Records are stored in arrival order in chunks that never move. A hash table points to the newest record of
 // each partition, and each record links to its predecessor. A second, skew-binary jump pointer reaches any
-// record of the partition in O(log n) steps. The links are made by the next find(), which consumers that keep
-// up never call. Not thread-safe, even if const.
+// record of the partition in O(log n) steps. add() does not make these links; the next find() does. Consumers
+// that keep up are served from memory and never call find(), so the writer usually saves that work. Not
+// thread-safe, even if const, because find() changes the links.
 class ActiveIndex {
  public:
   // Node numbers are 32 bits wide. A file rolls when it reaches this many records.
@@ -51,8 +52,9 @@ class ActiveIndex {
 
   std::vector<std::unique_ptr<Node[]>> chunks_;
   std::size_t size_ = 0;
-  mutable std::vector<std::uint32_t>
-      table_;  // open addressing: node number + 1, 0 = free; size is a power of two
+  // Open addressing by pid. A slot holds a node number plus 1, or 0 if it is free. The size is a power of
+  // two.
+  mutable std::vector<std::uint32_t> table_;
   mutable std::uint32_t pids_ = 0;
   mutable std::uint32_t linked_ = 0;  // the records before this are in the table
 };

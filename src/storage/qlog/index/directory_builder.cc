@@ -20,6 +20,7 @@ RowSource rows_of_index(const std::shared_ptr<const SealedIndex>& index, std::ui
       index->release_pages();
       return std::nullopt;
     }
+
     const IndexRecord first = index->at(at);
     IndexRecord last = first;
     while (++at < index->count()) {
@@ -39,7 +40,7 @@ bool contains_file(const SealedFiles& files, std::uint32_t id) {
   return std::ranges::binary_search(files, id, {}, &SealedFile::id);
 }
 
-// The arguments must outlive the result.
+// Returns the rows of `directory` whose files still exist. The arguments must outlive the result.
 RowSource rows_of_directory(const SealedDirectory& directory, const SealedFiles& existing) {
   return [&directory, &existing, at = std::uint64_t{0}]() mutable -> std::optional<DirectoryRow> {
     while (at < directory.rows()) {
@@ -93,6 +94,7 @@ Result<std::uint64_t> write_rows(disk::File& file, std::uint64_t at, MergedRows&
     buffer.clear();
     return {};
   };
+
   while (const auto row = rows.next()) {
     append_row(buffer, *row);
     ++count;
@@ -140,12 +142,14 @@ void DirectoryBuilder::pass() {
 // Returns true if a build was attempted.
 bool DirectoryBuilder::maybe_build(Log& log) {
   drop_stale(log);
+
   const std::uint64_t swaps = log.swaps();
   const auto sealed = log.sealed_files();
   const Bounds& bounds = logs_.shared().options.bounds;
   Plan next = plan(*sealed, *log.directories(), bounds);
   if (next.files.size() < bounds.uncovered_files) return false;
   next.swaps = swaps;
+
   auto done = build(log, next);
   // A build that failed because a file was concurrently changed or removed is retried later.
   if (done || !should_continue_() || log.swaps() != swaps) return true;
@@ -169,6 +173,7 @@ DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed, const S
     if (plan.files.size() == bounds.uncovered_files + bounds.directory_extra_files) break;
   }
   if (plan.files.size() < bounds.uncovered_files) return plan;
+
   std::size_t files = plan.files.size();
   std::uint64_t rows = 0;
   auto before = std::ranges::lower_bound(directories, plan.files.front().id, {},
@@ -206,6 +211,7 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
   const auto sealed = log.sealed_files();
   DirectoryHeader header{.log = log.id(), .files = {}, .rows = 0};
   MergedRows rows;
+
   for (const auto& older : plan.merged) {
     for (const auto id : older->files())
       if (contains_file(*sealed, id)) header.files.push_back(id);
@@ -217,6 +223,7 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
     header.files.push_back(file.id);
     rows.add(rows_of_index(*index, file.id));
   }
+
   const std::string temporary =
       directory_path(shared.options.directory, log.id(), header.files.front(), header.files.back()) + ".tmp";
   auto done = write_directory_file(shared, temporary, header, rows, should_continue_);
@@ -225,14 +232,17 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
   return done;
 }
 
-// Rows from before a truncation must never get the final name, because their offsets are reused.
+// Gives the new directory file its final name, unless the log has changed since the plan was made. Offsets
+// are reused after a truncation, so rows from before it would send reads to the wrong file.
 Status DirectoryBuilder::publish(Log& log, const Plan& plan, const DirectoryHeader& header) {
   SharedState& shared = logs_.shared();
   const SharedLock no_truncation(logs_.truncation_mutex());
   if (log.swaps() != plan.swaps) return Error{Errc::conflict, "the log was truncated during the build"};
+
   const std::uint32_t first = header.files.front(), last = header.files.back();
   const std::string path = directory_path(shared.options.directory, log.id(), first, last);
   if (auto done = shared.disk.rename(path + ".tmp", path); !done) return done;
+
   auto mapping = shared.disk.map(path);
   if (!mapping) return std::move(mapping).error();
   auto built = SealedDirectory::from_mapping(std::move(*mapping), log.id(), first, last);

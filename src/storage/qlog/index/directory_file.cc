@@ -65,6 +65,7 @@ Result<DirectoryHeader> verify_directory_file(BytesView bytes) {
   if (bytes.size() < kDirectoryHeaderBytes) return damaged_directory("too short");
   ByteReader reader(bytes);
   if (reader.take(kDirectoryMagic.size()) != kDirectoryMagic) return damaged_directory("magic");
+
   DirectoryHeader header;
   header.log.value = reader.le<std::uint64_t>();
   header.rows = reader.le<std::uint64_t>();
@@ -74,17 +75,20 @@ Result<DirectoryHeader> verify_directory_file(BytesView bytes) {
   const auto content_check = reader.le<std::uint64_t>();
   if (reader.le<std::uint64_t>() != xxh3_64(bytes.substr(0, kDirectoryChecksumAt)))
     return damaged_directory("header checksum");
+
   const std::uint64_t left = reader.left();
   const std::uint64_t files_bytes = std::uint64_t{files} * sizeof(std::uint32_t);
   if (files == 0 || files_bytes > left || header.rows > (left - files_bytes) / kDirectoryRowBytes ||
       header.rows * kDirectoryRowBytes != left - files_bytes)
     return damaged_directory("length");
   if (content_check != xxh3_64(reader.rest())) return damaged_directory("content checksum");
+
   header.files.reserve(files);
   for (std::uint32_t i = 0; i < files; ++i) header.files.push_back(reader.le<std::uint32_t>());
   if (header.files.front() == 0 ||
       std::ranges::adjacent_find(header.files, std::greater_equal{}) != header.files.end())
     return damaged_directory("order of the files");
+
   if (auto done = verify_rows(reader.rest(), header.files); !done) return std::move(done).error();
   return header;
 }
@@ -130,6 +134,7 @@ SealedDirectory::Found SealedDirectory::find(const IndexQuery& query) const {
         row.pid < query.pid || (row.pid == query.pid && !query.satisfied_by(row.end, row.last_created_at));
     (below ? from : to) = below ? middle + 1 : middle;
   }
+
   Found found{.row_index = from, .conclusive = from > 0 && row_at(bytes, from - 1).pid == query.pid};
   if (from == header_.rows) return found;
   const DirectoryRow row = row_at(bytes, from);

@@ -1,5 +1,9 @@
 // A directory file is a second-level index over a range of sealed files: one search finds the file that holds
-// an offset of a partition. See "Directory file" in docs/formats/qlog.md.
+// an offset of a partition. It has nothing to do with directories of the file system.
+//
+//   | header, 56 bytes | u32 id of each covered file | DirectoryRow, 36 bytes each, by (pid, first_offset) |
+//
+// See "Directory file" in docs/formats/qlog.md.
 #pragma once
 
 #include <memory>

@@ -139,12 +139,14 @@ IndexCache::Loaded IndexCache::rebuild(const FileKey& key, const std::string& pa
                                        const OpenRecords& records) {
   const MutexLock guard(rebuild_mutex_);
   if (auto made = find(key)) return made;
+
   auto opened = records();
   if (!opened) return std::move(opened).error();
   const auto index = index_by_scan(**opened, key.file_id, file_bytes);
   if (!index) return index.error();
   ++rebuilt_;
   log_.info("index_rebuilt", {{"path", path}, {"records", index->records.size()}});
+
   Bytes bytes = encode_index_file(*index);
   if (write(path, bytes))
     if (auto loaded = load(key, path, file_bytes)) return loaded;

@@ -134,15 +134,15 @@ class IndexCache {
   Loaded map(const FileKey& key, const std::string& path, std::uint64_t file_bytes);
   Loaded rebuild(const FileKey& key, const std::string& path, std::uint64_t file_bytes,
                  const OpenRecords& records);
-  Loaded insert(const FileKey& key, Loaded index);  // passes an error on
+  Loaded insert(const FileKey& key, Loaded index);  // returns `index` unchanged if it is an error
   Status write(const std::string& path, BytesView bytes);
   void warn_if_near_limit();
 
   disk::Disk& disk_;
   Logger& log_;
   const std::uint64_t maps_limit_;
-  LruCache<const SealedIndex> mapped_;     // cost: 1 each
-  LruCache<const SealedIndex> in_memory_;  // cost: bytes
+  LruCache<const SealedIndex> mapped_;     // limited by the number of indexes
+  LruCache<const SealedIndex> in_memory_;  // limited by their bytes
   std::atomic<std::int64_t> other_maps_{0};
   std::atomic<bool> warned_{false};
   std::atomic<std::uint64_t> rebuilt_{0};

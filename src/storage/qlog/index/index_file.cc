@@ -64,6 +64,7 @@ Result<IndexHeader> verify_index_file(BytesView bytes) {
   if (bytes.size() < kIndexHeaderBytes) return damaged_index("too short");
   ByteReader reader(bytes);
   if (reader.take(kIndexMagic.size()) != kIndexMagic) return damaged_index("magic");
+
   IndexHeader header;
   header.file_id = reader.le<std::uint64_t>();
   header.count = reader.le<std::uint32_t>();
@@ -72,8 +73,10 @@ Result<IndexHeader> verify_index_file(BytesView bytes) {
   const auto records_check = reader.le<std::uint64_t>();
   if (reader.le<std::uint64_t>() != xxh3_64(bytes.substr(0, kIndexChecksumAt)))
     return damaged_index("header checksum");
+
   if (reader.left() != header.count * kIndexRecordBytes) return damaged_index("length");
   if (records_check != xxh3_64(reader.rest())) return damaged_index("record checksum");
+
   IndexRecord last;
   for (std::size_t i = 0; i < header.count; ++i) {
     const IndexRecord record = index_record_at(bytes, i);

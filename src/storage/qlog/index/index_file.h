@@ -1,4 +1,9 @@
-// An index file locates the message records of one record file. See "Index file" in docs/formats/qlog.md.
+// An index file locates the message records of one sealed record file. It can always be rebuilt from that
+// file.
+//
+//   | header, 48 bytes | IndexRecord, 48 bytes each, by (pid, base_offset) |
+//
+// See "Index file" in docs/formats/qlog.md.
 #pragma once
 
 #include <cstdint>

@@ -59,6 +59,7 @@ class EntryAssembler {
     if (messages_.size() != appends.size())
       return failed(
           fmt::format("it has {} appends, but {} message records", appends.size(), messages_.size()));
+
     const auto key_of = [](const auto& append) { return std::pair(append.pid.value, append.base_offset); };
     std::ranges::sort(messages_, {}, key_of);
     entry_.messages.reserve(appends.size());
@@ -81,10 +82,11 @@ class EntryAssembler {
   std::vector<MessageToWrite> messages_;  // in the order found
 };
 
-// A k-way merge for one call. A log is opened only when the merge reaches its next seq.
+// Merges the records of all logs by seq, for one call of read_entries(). A log is opened only when the merge
+// reaches its next seq.
 class EntryMerge {
  public:
-  // Every entry up to `last` must be published.
+  // Every entry up to `last` must be visible to readers (Log::publish()).
   EntryMerge(QueueLogsImpl& logs, EntryBookmarks::Positions positions, std::uint64_t last)
       : logs_(logs), positions_(std::move(positions)), last_(last) {
     for (std::size_t i = 0; i < positions_.size(); ++i) schedule(i);
@@ -133,12 +135,14 @@ class EntryMerge {
       positions_[i].next_seq = last_ + 1;
       return bytes;
     }
+
     for (;;) {
       const auto seq = cursor->peek();
       if (!seq) return seq.error();
       positions_[i] = cursor->position();
       positions_[i].next_seq = seq->value_or(last_ + 1);
       if (positions_[i].next_seq > index) return bytes;
+
       const auto found = cursor->take();
       if (!found) return found.error();
       if (found->record.seq != index) return damaged(positions_[i].file, positions_[i].position, kOutOfOrder);
@@ -176,12 +180,14 @@ Result<std::vector<StoredEntry>> QueueLogsImpl::read_entries(EntryIndex first, E
                                                              std::uint64_t bytes_max) {
   std::vector<StoredEntry> entries;
   if (last < first) return entries;
+
   const SharedLock no_truncation(truncation_mutex_);
   const std::uint64_t end = next_index();
   if (first.value == 0 || first.value >= end)
     return Error{Errc::not_found,
                  fmt::format("there is no entry {}: the logs end at entry {}", first.value, end - 1)};
   last.value = std::min(last.value, end - 1);
+
   EntryMerge merged(*this, positions_for(log_ids(), bookmarks_.take(first.value), first.value), last.value);
   std::uint64_t index = first.value, bytes = 0;
   do {
@@ -193,6 +199,7 @@ Result<std::vector<StoredEntry>> QueueLogsImpl::read_entries(EntryIndex first, E
     entries.push_back(std::move(*entry));
     bytes += *read;
   } while (++index <= last.value && bytes < bytes_max);
+
   bookmarks_.put(index, std::move(merged).positions());
   return entries;
 }

@@ -31,7 +31,8 @@ Result<bool> LogCursor::resume() {
   return true;
 }
 
-// The current file may have grown since it was entered.
+// Moves on after the end of the current file: to the next file, or within the same one if it has grown since
+// enter().
 bool LogCursor::advance() {
   const auto file = log_->file_from(at_.next_seq, at_.file.file_id, at_.position);
   if (!file) return false;
@@ -43,6 +44,7 @@ Result<BytesView> LogCursor::next_bytes(std::uint64_t size) {
   INVARIANT(at_.position < file_bytes_, "a read at byte {} of {}", at_.position, file_bytes_);
   const std::uint64_t left = file_bytes_ - at_.position;
   if (size > left) return report_damaged_record(shared_, at_.file, at_.position);
+
   if (buffer_.empty() || at_.position + size > buffer_at_ + buffer_.size()) {
     const auto file = shared_.open_file(at_.file);
     if (!file) return file.error();
@@ -54,6 +56,7 @@ Result<BytesView> LogCursor::next_bytes(std::uint64_t size) {
     if (!got) return got.error();
     if (*got < size) return report_damaged_record(shared_, at_.file, at_.position);
   }
+
   INVARIANT(at_.position >= buffer_at_, "a read at byte {}, before the buffer at {}", at_.position,
             buffer_at_);
   return BytesView(buffer_).substr(at_.position - buffer_at_, size);
@@ -68,6 +71,7 @@ Result<std::optional<std::uint64_t>> LogCursor::peek() {
   }
   while (at_.position >= file_bytes_)
     if (!advance()) return end;
+
   const auto fixed = next_bytes(kRecordFixedBytes);
   if (!fixed) return fixed.error();
   return std::optional(peek_record(*fixed).seq);
@@ -80,6 +84,7 @@ Result<ScanResult> LogCursor::take() {
   bytes = next_bytes(
       std::min<std::uint64_t>(declared_record_bytes(*bytes), kRecordBytesMax + sizeof(std::uint32_t)));
   if (!bytes) return std::move(bytes).error();
+
   const ScanResult found = scan_record(*bytes);
   if (found.outcome != Scan::record) return report_damaged_record(shared_, at_.file, at_.position);
   at_.position += found.bytes;

@@ -15,11 +15,11 @@ namespace queen::qlog::detail {
 struct LogPosition {
   FileKey file;  // file id 0: not known yet
   std::uint64_t position = 0;
-  std::uint64_t next_seq = 0;  // lower bound on the seq of the next record; earlier records are below it
+  std::uint64_t next_seq = 0;  // the next record has at least this seq, and all earlier ones less
 };
 
-// Holds no descriptor, and buffers at most as much as it has returned, so that thousands of logs can be read
-// side by side. Not thread-safe.
+// A cursor holds no file descriptor, and reads ahead at most as many bytes as it has already returned, so
+// that thousands of logs can be read side by side. Not thread-safe.
 class LogCursor {
  public:
   LogCursor(SharedState& shared, std::shared_ptr<Log> log, const LogPosition& from)
@@ -78,7 +78,7 @@ class EntryBookmarks {
   }
 
  private:
-  // Four followers and apply, with room for readers that have moved elsewhere.
+  // Enough for four followers and apply to read at different positions, plus a few abandoned bookmarks.
   static constexpr std::size_t kBookmarksMax = 8;
   struct Bookmark {
     std::uint64_t next = 0;

@@ -32,6 +32,7 @@ class Log::Search {
         conclusive_ = probe->conclusive;
         continue;
       }
+
       if (auto done = search(*next); !done) return std::move(done).error();
       --directory;
       while (file > 0 && (*sealed_)[file - 1].id >= next->first()) --file;
@@ -100,7 +101,9 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
   if (!index && index.error().code == Errc::corrupt && has(key))
     shared_.damage.record(key, kFileHeaderBytes, index.error().what);
   if (index || !out_of_descriptors(index.error())) return index;
-  // open() waits for a free descriptor. Close it again and retry.
+
+  // The process is out of descriptors. SharedState::open() waits for a free one, so open the index only to
+  // wait, and then try again.
   if (const auto waited = shared_.open(path, disk::Open::read); !waited && out_of_descriptors(waited.error()))
     return index;
   return shared_.indexes.get(key, path, file.bytes, records);
@@ -138,7 +141,8 @@ std::uint64_t Log::bytes_on_disk() const {
 
 namespace {
 
-// Stops at damage, which is reported by the seek that reaches it.
+// Builds the SeqPoints of a file. Stops silently at a damaged record; a seek() that reaches the record
+// reports it.
 Result<SeqPoints> points_by_scan(disk::File& file, std::uint64_t bytes) {
   SeqPoints points;
   FileScanner scanner(file, bytes);
@@ -192,6 +196,7 @@ Result<std::uint64_t> Log::seek(const SealedFile& file, std::uint64_t seq) {
   if (!opened) return opened.error();
   const auto start = position_before(file, **opened, seq);
   if (!start) return start.error();
+
   FileScanner scanner(**opened, file.bytes, *start, SeqPoints::kStrideBytes);
   while (scanner.position() < file.bytes) {
     const std::uint64_t position = scanner.position();

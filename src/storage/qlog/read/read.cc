@@ -28,12 +28,14 @@ class BatchBuilder {
   // Adds nothing on failure. Errors: corrupt, unavailable.
   Status add(const FileKey& file, const IndexRecord& at) {
     const bool keeps_batch = at.base_offset >= limits_.batches_from && at.end <= limits_.end_offset;
-    // A record that may be a batch, which is never split, is not read unless it fits.
+    // A stored batch is returned whole, and the index does not show whether a record is one. So a record that
+    // could be returned as a batch is not read unless all of it fits.
     if (at.base_offset >= limits_.end_offset ||
         (keeps_batch && !empty() && bytes_ + at.length > limits_.payload_bytes_max)) {
       full_ = true;
       return {};
     }
+
     auto read = read_record(shared_, file, at);
     if (!read) return std::move(read).error();
     const Status added = keeps_batch && read->record.batch ? add_batch(*read) : add_messages(*read);
@@ -53,7 +55,10 @@ class BatchBuilder {
     const Record& record = read.record;
     const auto stored = read_stored_batch(record.payload());
     if (!stored) return stored.error();
-    messages_.messages.push_back({record.base_offset, record.created_at, {}, record.count});
+    messages_.messages.push_back({.offset = record.base_offset,
+                                  .created_at = record.created_at,
+                                  .frame = {},
+                                  .batch_records = record.count});
     messages_.messages.back().frame.payload = stored->batch;
     messages_.buffers.push_back(std::move(read.buffer));
     bytes_ += stored->batch.size();
@@ -65,9 +70,10 @@ class BatchBuilder {
     const std::uint64_t first = from_ - std::min(from_, record.base_offset);
     const std::uint64_t end = std::min(first + limits_.messages_max - messages_.messages.size(),
                                        limits_.end_offset - record.base_offset);
-    auto decoded = decode_messages(record, {first, end, bytes_left()});
+    auto decoded = decode_messages(record, {.first = first, .end = end, .payload_bytes_max = bytes_left()});
     if (!decoded) return decoded.error();
     messages_.buffers.push_back(std::move(decoded->buffer ? decoded->buffer : read.buffer));
+
     std::uint64_t offset = record.base_offset + first;
     for (const MessageFrame& frame : decoded->frames) {
       const std::uint64_t cost = std::max<std::uint64_t>(frame.payload.size(), 1);
@@ -100,7 +106,8 @@ class PartitionReader {
 
   Result<ReadBatch> run() {
     while (!batch_.full() && next_ < limits_.end_offset) {
-      // The index that run_ continues in may belong to a file that has been replaced or truncated.
+      // If a file was replaced or truncated since the last lookup, the index position in run_ may be stale,
+      // so search from scratch.
       const std::uint64_t swaps = log_.swaps();
       if (std::exchange(swaps_, swaps) != swaps) run_ = {};
       auto run =
@@ -109,6 +116,7 @@ class PartitionReader {
       if (!run && log_.swaps() != swaps_) continue;
       if (!run && batch_.empty()) return std::move(run).error();
       if (!run || run->records.empty()) break;
+
       run_ = std::move(*run);
       if (slow_) read_ahead(0);
       auto done = read_run();
@@ -118,6 +126,7 @@ class PartitionReader {
         continue;
       }
       if (done) continue;
+
       Error error = report_if_corrupt(shared_, run_.file, run_.records[failed_], std::move(done).error());
       if (batch_.empty()) return error;
       break;
@@ -131,10 +140,12 @@ class PartitionReader {
       const IndexRecord& at = run_.records[i];
       if (at.base_offset > next_ && at.base_offset < limits_.end_offset)
         shared_.damage.gap(log_.id(), pid_, next_, at.base_offset);
+
       const std::int64_t before = now_us();
       failed_ = i;
       if (auto added = batch_.add(run_.file, at); !added) return added;
       next_ = at.end;
+
       if (slow_ || now_us() - before < kSlowReadUs) continue;
       slow_ = true;
       read_ahead(i + 1);
@@ -203,7 +214,7 @@ Status QueueLogsImpl::replay(const std::function<Status(const RecoveredEntry&)>&
   return {};
 }
 
-// Lookups by offset and by time, and reads of an append's hashes.
+// The rest of this file has the lookups by offset and by time, and the reads of an append's hashes and size.
 
 namespace {
 
@@ -225,6 +236,7 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
   if (!run) return std::move(run).error();
   location = std::move(*run);
   if (location.records.empty() || location.records.front().base_offset > offset) return none;
+
   const IndexRecord& at = location.records.front();
   const auto read = read_record(shared, location.file, at);
   if (!read) return read.error();
@@ -236,16 +248,19 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
-// A stored batch begins with its size, and a zstd frame has it in its header (RFC 8878, 3.1.1.1). Only the
-// record's checksum protects that size, so a high one is verified. That reads a small part of the bytes that
-// it counts.
+// Returns the uncompressed size of an append from the first bytes of its payload section: a stored batch
+// begins with that size, and a zstd frame has it in its header (RFC 8878, 3.1.1.1). Those bytes are read
+// without the record's checksum, so an implausibly high size is confirmed by reading the whole record. Such a
+// record is small compared with the size that it claims.
 Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const AppendInfo& append) {
   constexpr std::uint32_t kZstdHeaderBytesMax = 18;
   constexpr std::uint64_t kUnverifiedRatioMax = 16;
+
   const auto run = log.find({.pid = pid.value, .offset = append.base_offset}, 1);
   if (!run) return run.error();
   if (run->records.empty() || run->records.front().base_offset != append.base_offset)
     return append.stored_bytes;
+
   const IndexRecord& at = run->records.front();
   const auto head = read_bytes(shared, run->file, at.position, kRecordFixedBytes);
   if (!head) return head.error();
@@ -254,14 +269,17 @@ Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const
     return damaged(run->file, at.position, "the record differs from its index");
   if (kRecordFixedBytes + record.hash_bytes() + (record.batch ? 4 : 0) + stamp_bytes(**head) > at.length)
     return damaged(run->file, at.position, "the record is too short");
+
   const auto stored = static_cast<std::uint32_t>(at.length - kRecordFixedBytes - record.hash_bytes());
   if (!record.compressed && !record.batch) return stored - static_cast<std::uint32_t>(stamp_bytes(**head));
+
   const auto frame =
       read_bytes(shared, run->file, at.position + at.length - stored, std::min(stored, kZstdHeaderBytesMax));
   if (!frame) return frame.error();
   const auto size = record.batch ? Result<std::uint64_t>(load_le<std::uint32_t>((*frame)->data()))
                                  : decompressed_size(**frame);
   if (!size) return size.error();
+
   if (*size > kUnverifiedRatioMax * stored)
     if (const auto verified = read_record(shared, run->file, at); !verified) return verified.error();
   return static_cast<std::uint32_t>(*size);
@@ -274,6 +292,7 @@ Result<std::vector<AppendInfo>> QueueLogsImpl::locate(LogId log, Pid pid, std::u
   std::vector<AppendInfo> appends;
   const auto found = find(log);
   if (found == nullptr) return appends;
+
   RecordRun last;
   for (std::uint64_t next = from_offset; appends.size() < appends_max;) {
     const std::size_t limit =
@@ -282,6 +301,7 @@ Result<std::vector<AppendInfo>> QueueLogsImpl::locate(LogId log, Pid pid, std::u
         *found, [&] { return found->find_next(last, {.pid = pid.value, .offset = next}, limit); });
     if (!run) return std::move(run).error();
     if (run->records.empty()) break;
+
     for (const auto& at : run->records) appends.push_back(append_info_of(at));
     next = run->records.back().end;
     last = std::move(*run);
@@ -314,7 +334,8 @@ Result<std::uint32_t> QueueLogsImpl::raw_bytes_of(LogId log, Pid pid, const Appe
   const auto found = find(log);
   if (found == nullptr) return append.stored_bytes;
   auto bytes = retry_on_file_swap(*found, [&] { return raw_bytes_in(*shared_, *found, pid, append); });
-  // The scrub reports the damage. It must not stop retention, which is what removes the record.
+  // Damage is not an error here, because it would stop retention, which is what removes the damaged record.
+  // The scrub reports it.
   if (!bytes && bytes.error().code == Errc::corrupt) return append.stored_bytes;
   return bytes;
 }

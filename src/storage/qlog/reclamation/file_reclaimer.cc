@@ -57,10 +57,10 @@ Status copy_records(SharedState& shared, const FileKey& from, const std::vector<
 constexpr std::int64_t kPassUs = 200'000;
 // Delay before a file is examined again.
 constexpr std::int64_t kRecheckUs = 5'000'000;
-// Each live partition costs a lookup of about a microsecond, so this keeps the scans of a file to 1% of a
-// core.
+// A file is not scanned again before this delay for each of its live partitions. A lookup takes about a
+// microsecond, so the scans of a file use at most 1% of a core.
 constexpr std::int64_t kRecheckUsPerPartition = 100;
-// In case the host failed to report a release.
+// A file without releases is still scanned this often, in case the host failed to report one.
 constexpr std::int64_t kRecheckUnchangedUs = 6 * 3'600'000'000LL;
 constexpr std::int64_t kRecheckAfterFailureUs = 60'000'000;
 // Limits the average rewrite rate. Otherwise retention that expires a large file one message at a time would
@@ -87,8 +87,10 @@ bool LivenessScan::expired(const IndexRecord& record,
 double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budget) const {
   const std::size_t left = index_->count() - dead_prefix_;
   const std::size_t count = std::min(kSampleRecords, left);
-  // A smaller sample could miss the dead records in every pass. The complete scan can be suspended.
+  // If the budget does not allow a full sample, report the file as dead, which starts a complete scan. A
+  // smaller sample could miss the dead records in every pass, whereas a scan can be resumed in the next one.
   if (count == 0 || count > budget.lookups_left) return 100;
+
   std::vector<IndexRecord> sample;
   std::vector<Pid> pids;
   for (std::size_t i = 0; i < count; ++i) {
@@ -99,6 +101,7 @@ double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budge
   const auto partitions = host.look_up(pids);
   budget.lookups_left -= count;
   INVARIANT(partitions.size() == count, "{} results for {} partitions", partitions.size(), count);
+
   std::size_t dead_of_sample = 0;
   // Pins are not looked up. An estimate that is too high only causes a complete scan.
   for (std::size_t i = 0; i < count; ++i)
@@ -122,6 +125,7 @@ std::vector<LivenessScan::Run> LivenessScan::next_runs(std::size_t limit) const 
 bool LivenessScan::advance(ReclamationHost& host, ReclaimBudget& budget) {
   while (at_ < index_->count()) {
     if (budget.spent()) return false;
+
     const auto runs = next_runs(std::min(budget.lookups_at_once, budget.lookups_left));
     std::vector<Pid> pids;
     pids.reserve(runs.size());
@@ -131,6 +135,7 @@ bool LivenessScan::advance(ReclamationHost& host, ReclaimBudget& budget) {
     INVARIANT(partitions.size() == runs.size(), "{} results for {} partitions", partitions.size(),
               runs.size());
     budget.lookups_left -= pids.size();
+
     for (std::size_t i = 0; i < runs.size(); ++i) classify(host, runs[i], partitions[i]);
     at_ = runs.back().to;
   }
@@ -158,10 +163,12 @@ void LivenessScan::classify(ReclamationHost& host, Run run,
   const bool may_be_pinned =
       run.dead_to > run.from && partition && partition->log == log_ && partition->has_pins;
   const std::vector<Run> pins = may_be_pinned ? pinned(host, run) : std::vector<Run>();
+
   any_dead_ = any_dead_ || run.dead_to - run.from > pins.size();
   if (dead_prefix_ == run.from) dead_prefix_ = pins.empty() ? run.dead_to : pins.front().from;
   alive_.insert(alive_.end(), pins.begin(), pins.end());
   any_pinned_ = any_pinned_ || !pins.empty();
+
   if (run.dead_to == run.to) return;
   alive_.push_back(run);
   oldest_live_us_ = std::min(oldest_live_us_, index_->at(run.dead_to).created_at);
@@ -195,11 +202,13 @@ Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file
   const std::string path = rewrite_path(shared.options.directory, log, file.id);
   auto opened = shared.disk.open(path, disk::Open::create);
   if (!opened) return std::move(opened).error();
+
   IndexFile index{.file_id = file.id, .file_bytes = 0, .records = {}};
   index.records.reserve(live.size());
   Copier copier(**opened, index);
-  FileHeader header{file.id, file.first_seq, kFileHeaderBytes};
+  FileHeader header{.file_id = file.id, .first_seq = file.first_seq, .sealed_bytes = kFileHeaderBytes};
   for (const IndexRecord& record : live) header.sealed_bytes += record.length;
+
   auto done = (*opened)->truncate(0);
   if (done) done = copier.put(encode_file_header(header));
   if (done) done = copy_records(shared, {log, file.id, file.generation}, live, should_continue, copier);
@@ -211,6 +220,7 @@ Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file
             file.id, index.file_bytes, header.sealed_bytes);
   INVARIANT(index.records.size() == live.size(), "the copy of file {} has {} of {} records", file.id,
             index.records.size(), live.size());
+
   sort_records(index.records);
   SealedFile fresh = file;
   fresh.bytes = index.file_bytes;
@@ -235,11 +245,14 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
          "the index is rebuilt on demand");
   auto done = shared.disk.rename(rewrite_path(root, rewrite.log, id), record_file(root, rewrite.log, id));
   if (!done) return done;
+
   shared.files.insert({rewrite.log, id, rewrite.fresh.generation}, rewrite.file, 1);
   shared.pin({}, nullptr);
   // Drop the in-memory index; from now on it is loaded from disk.
   shared.indexes.erase({rewrite.log, id, rewrite.fresh.generation});
-  // If this fails, a crash may restore the old file, which holds a superset of the records.
+
+  // If the directory cannot be synced, a crash may restore the old file. That is harmless, because it has
+  // every record of the copy.
   return shared.disk.sync_dir(log_directory(root, rewrite.log));
 }
 
@@ -261,15 +274,18 @@ ReclaimReport FileReclaimer::pass() {
              .deadline_us = now() + kPassUs,
              .clock = settings_.clock};
   if (!settings_.reclaim || stopped()) return report_;
+
   for (const auto& key : std::exchange(dropped_, {})) logs_.shared().drop(key);
   hide_obsolete();
   unlink_obsolete();
   finish_copy();
+
   if (finish_scan()) {
     apply_releases();
     examine_unlisted();
     walk();
   }
+
   report_.lookups = bounds_.reclaim_lookups - budget_.lookups_left;
   return report_;
 }
@@ -286,8 +302,10 @@ void FileReclaimer::hide_obsolete() {
     keys.push_back({obsolete.log, obsolete.file.id});
   }
   if (keys.empty()) return;
+
   if (auto done = logs_.manifest().remove(keys); !done)
     return logs_.shared().log.warn("unlink_failed", {{"error", done.error().what}});
+
   for (const auto& [id, files] : due) {
     if (const auto log = logs_.find(id)) {
       if (!log->log_lock().try_lock()) continue;
@@ -308,6 +326,7 @@ void FileReclaimer::unlink_obsolete() {
 bool FileReclaimer::unlink(const ObsoleteFile& obsolete) {
   INVARIANT(obsolete.hidden, "file {} of log {} is unlinked while readers see it", obsolete.file.id,
             obsolete.log.value);
+
   SharedState& shared = logs_.shared();
   const std::string& root = shared.options.directory;
   reach_point(shared.options.crash_points, CrashPoint::gc_before_unlink);
@@ -318,6 +337,7 @@ bool FileReclaimer::unlink(const ObsoleteFile& obsolete) {
                     {{"log", obsolete.log.value}, {"file", obsolete.file.id}, {"error", done.error().what}});
     return false;
   }
+
   ignore(shared.disk.remove_file(index_path(root, obsolete.log, obsolete.file.id)),
          "an index without its file is removed at the next open");
   drop({obsolete.log, obsolete.file.id, obsolete.file.generation});
@@ -342,6 +362,7 @@ void FileReclaimer::finish_copy() {
   const auto log = logs_.find(rewrite.log);
   INVARIANT(log != nullptr, "log {} was removed during the rewrite of file {}", rewrite.log.value,
             rewrite.old.id);
+
   if (!copy_->published && !publish_copy(shared, *log, rewrite)) return;
   copy_->published = true;
   if (auto done = rename_copy(shared, rewrite); !done) {
@@ -350,6 +371,7 @@ void FileReclaimer::finish_copy() {
     return;
   }
   reach_point(shared.options.crash_points, CrashPoint::compaction_loc_committed);
+
   shared.log.debug("rewritten", {{"log", rewrite.log.value},
                                  {"file", rewrite.old.id},
                                  {"bytes", rewrite.fresh.bytes},
@@ -359,7 +381,8 @@ void FileReclaimer::finish_copy() {
   copy_.reset();
 }
 
-// A scan in progress could have passed a record that was released since.
+// Makes the files that may hold a released record candidates again. No scan may be in progress: it could have
+// passed such a record, and would then mark its file as having nothing to free.
 void FileReclaimer::apply_releases() {
   INVARIANT(!scan_, "releases are taken during the scan of file {}", scan_->file().id);
   const auto releases = host_.take_releases();
@@ -368,12 +391,15 @@ void FileReclaimer::apply_releases() {
     return;
   }
   if (releases->empty()) return;
-  std::unordered_map<LogId, std::int64_t> newest_us;  // of the logs that have a file to wake up
+
+  // For each log that has a skipped file, the timestamp of the newest released record.
+  std::unordered_map<LogId, std::int64_t> newest_us;
   for (const auto& [key, state] : file_states_)
     if (state.live_from_us) newest_us.emplace(key.log, INT64_MIN);
   for (const auto& release : *releases)
     if (const auto log = newest_us.find(release.log); log != newest_us.end())
       log->second = std::max(log->second, newest_released_us(release));
+
   for (auto& [key, state] : file_states_)
     if (state.live_from_us && *state.live_from_us <= newest_us[key.log]) state.live_from_us.reset();
 }
@@ -381,7 +407,8 @@ void FileReclaimer::apply_releases() {
 // Returns an upper bound of the timestamps of the released records.
 std::int64_t FileReclaimer::newest_released_us(const ReclamationHost::Release& release) {
   if (release.end == ReclamationHost::Release::kWholeLog) return INT64_MAX;
-  if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;  // the rest of the pass is for scans
+  // Skip the lookup once half of the pass's time is used, and leave the rest for scans.
+  if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;
   const auto last = logs_.locate(release.log, release.pid, release.end - 1, 1);
   return last && !last->empty() ? last->front().created_at : INT64_MAX;
 }
@@ -392,7 +419,8 @@ void FileReclaimer::examine_unlisted() {
   for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < bounds_.reclaim_files; --left) {
     const auto [id, file_id] = unlisted_.front();
     unlisted_.pop_front();
-    const std::uint64_t floor = host_.recovery_floor().value;  // read first, as in walk_log()
+    // The floor is read before the file, because a file above the floor may be truncated meanwhile.
+    const std::uint64_t floor = host_.recovery_floor().value;
     const auto log = logs_.find(id);
     const auto found = log ? log->file(file_id) : std::nullopt;
     if (!found) continue;
@@ -402,6 +430,7 @@ void FileReclaimer::examine_unlisted() {
       unlisted_.emplace_back(id, file_id);
       continue;
     }
+
     log->unmark_obsolete(file_id);
     const bool within_budget = examine(*log, file);
     if (!lists_file(log->obsolete_files(), file_id)) logs_.mark_changed(id);
@@ -453,6 +482,7 @@ bool FileReclaimer::examine(Log& log, const SealedFile& file) {
   FileState& state = file_states_[log.key_of(file)];
   state.recheck_at_us = now() + kRecheckUs;
   state.live_from_us.reset();
+
   auto index = log.load_index(file);
   if (!index) {
     state.recheck_at_us = now() + kRecheckAfterFailureUs;
@@ -460,6 +490,7 @@ bool FileReclaimer::examine(Log& log, const SealedFile& file) {
                              {{"log", log.id().value}, {"file", file.id}, {"error", index.error().what}});
     return true;
   }
+
   LivenessScan scan(log.id(), file, std::move(*index), state.dead_prefix);
   // Skip the full scan if the sample is below half of the threshold.
   if (min_dead_pct() > 0 && !must_purge(log.id(), file) &&
@@ -467,6 +498,7 @@ bool FileReclaimer::examine(Log& log, const SealedFile& file) {
     scan.release_pages();
     return true;
   }
+
   INVARIANT(!scan_, "file {} is scanned during the scan of file {}", file.id, scan_->file().id);
   scan_.emplace(std::move(scan));
   return finish_scan();
@@ -478,6 +510,7 @@ bool FileReclaimer::finish_scan() {
   FileState& state = file_states_[{scan_->log(), scan_->file().id, scan_->file().generation}];
   state.dead_prefix = scan_->dead_prefix();
   if (!finished) return false;
+
   const auto partitions = static_cast<std::int64_t>(scan_->live_partitions());
   state.recheck_at_us = std::max(state.recheck_at_us, now() + partitions * kRecheckUsPerPartition);
   const LivenessScan scan = std::move(*scan_);
@@ -491,19 +524,24 @@ void FileReclaimer::decide(const LivenessScan& scan) {
   const auto log = logs_.find(scan.log());
   if (!log) return;
   if (scan.all_dead()) return mark_obsolete(*log, scan.file());
-  const bool stays = must_purge(scan.log(), scan.file())
-                         ? !scan.any_dead() && !scan.has_unindexed_records()
-                         : !scan.any_dead() || (min_dead_pct() > 0 && scan.dead_pct() < min_dead_pct());
-  if (stays) {
+
+  // A purge rewrites the file to remove anything at all. Otherwise enough of the file must be dead.
+  const bool worth_rewriting =
+      must_purge(scan.log(), scan.file())
+          ? scan.any_dead() || scan.has_unindexed_records()
+          : scan.any_dead() && !(min_dead_pct() > 0 && scan.dead_pct() < min_dead_pct());
+  if (!worth_rewriting) {
     file_states_[log->key_of(scan.file())].purged = true;
     if (!scan.any_pinned()) file_states_[log->key_of(scan.file())].live_from_us = scan.oldest_live_us();
     return;
   }
+
   if (may_rewrite()) return rewrite(*log, scan);
   file_states_[log->key_of(scan.file())].recheck_at_us = 0;
 }
 
-// A purge may have thousands of small files, so it copies several in a pass, at the same average rate.
+// Normally a pass rewrites at most one file. A purge may have thousands of small files to rewrite, so it may
+// do several in a pass, at the same average rate of bytes.
 bool FileReclaimer::may_rewrite() const {
   if (copy_) return false;
   if (!purge_.last_files.empty()) return now() + kPassUs >= rewrite_not_before_us_;
@@ -525,7 +563,8 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
   SharedState& shared = logs_.shared();
   const std::vector<IndexRecord> live = scan.live();
 
-  // A copy that ran out of space would first fail the acks and deletions that can free some.
+  // Do not start a copy that does not fit. It would fill the volume, and so fail the acks and deletions that
+  // could free space.
   std::uint64_t live_bytes = 0;
   for (const IndexRecord& record : live) live_bytes += record.length;
   if (!host_.make_room(live_bytes)) {
@@ -541,17 +580,25 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
     return;
   }
   reach_point(shared.options.crash_points, CrashPoint::compaction_copied);
+
   ++report_.rewritten;
   rewrite_not_before_us_ = std::max(now(), rewrite_not_before_us_) +
                            static_cast<std::int64_t>(copy->fresh.bytes) * 1'000'000 / kCopyBytesPerSecond;
-  // Under steady retention, this file would take the turns of those that a purge needs.
+  // During a purge, leave the new file alone for a while. Under steady retention it would otherwise be
+  // rewritten again and again, ahead of the files that the purge still needs.
   if (!purge_.last_files.empty())
-    file_states_[log.key_of(copy->fresh)] = {0, now() + kRecheckAfterFailureUs, std::nullopt, true};
-  // Triggers a checkpoint even on an idle node.
+    file_states_[log.key_of(copy->fresh)] = {.dead_prefix = 0,
+                                             .recheck_at_us = now() + kRecheckAfterFailureUs,
+                                             .live_from_us = std::nullopt,
+                                             .purged = true};
+
+  // The copy waits for a checkpoint. Marking the log as changed causes one even on an idle node.
   logs_.mark_changed(log.id());
   copy_.emplace(
       Copy{.rewrite = std::move(*copy), .checkpoints_begun = host_.checkpoints_begun(), .published = false});
-  // A copy that has every message suits every checkpoint.
+
+  // A copy that drops only entry parts and padding has every message that any checkpoint needs, so it need
+  // not wait for a new checkpoint.
   if (scan.any_dead()) return;
   copy_->checkpoints_begun = 0;
   finish_copy();

@@ -1,4 +1,28 @@
-// Unlinks or rewrites sealed files that hold dead records. These are found using only the file's index.
+// Frees the space of dead records: unlinks a sealed file that has no live record, and rewrites one that has
+// some.
+//
+// A message record is dead once its partition is gone or retention has passed it, unless a dead letter or a
+// lease pins it. The file's index and the applied store are enough to tell. But the applied store is ahead of
+// the disk. A crash returns to the last durable checkpoint, in which the record may still be live, and which
+// lists the file as one that must exist. Unlinking the file at once would make that boot fail.
+//
+// So there are two rules:
+//
+// 1. A file is examined only when all of its entries are at or below the recovery floor. Nothing replays
+//    them, sends them to another replica or truncates them any more, so a rewrite can drop the entry parts.
+// 2. A record leaves the disk only when a checkpoint is durable that began after the record was found dead.
+//    Dead records never come back to life, so that checkpoint and all later ones do without it.
+//
+//                checkpoint n may be running      checkpoint n+1 is durable
+//   all dead     scan, mark the file obsolete     leave the manifest, hide from readers, unlink
+//   partly dead  scan, copy the live records      switch readers to the copy, rename it over the file
+//
+// A crash before the last step leaves the old file, with more records than are needed. The next boot deletes
+// an unfinished copy, and the file is examined again. A reader that loses its file during a read sees
+// Log::swaps() change, and looks the record up again.
+//
+// The work is done in short passes. A scan can be suspended between passes, and a file with nothing to free
+// is skipped until the host reports that one of its records may have died.
 #pragma once
 
 #include <cstdint>
@@ -25,8 +49,9 @@ struct ReclaimBudget {
   bool spent() const { return lookups_left == 0 || clock->mono_us() >= deadline_us; }
 };
 
-// The scan can be suspended between lookups. This is safe because a dead record never becomes live again; a
-// record that dies after it was examined is found by a later scan.
+// Finds the live records of one sealed file by looking up the partitions in its index. The scan can be
+// suspended between lookups. This is safe because a dead record never becomes live again; a record that dies
+// after it was examined is found by a later scan.
 class LivenessScan {
  public:
   // `dead_prefix` is the number of leading index records already known to be dead.
@@ -56,14 +81,16 @@ class LivenessScan {
   void release_pages() const { index_->release_pages(); }
 
  private:
+  // The consecutive index records of one partition.
   struct Run {
     Pid pid;
     std::size_t from = 0, to = 0;  // range of index records
-    std::size_t dead_to = 0;
+    std::size_t dead_to = 0;       // the records before this position are dead
   };
 
   std::vector<Run> next_runs(std::size_t limit) const;
-  // Whether the record is dead unless it is pinned.
+  // Returns whether the record's partition is gone or has moved past it. Such a record is dead unless it is
+  // pinned.
   bool expired(const IndexRecord& record, const std::optional<ReclamationHost::Partition>& partition) const;
   // Returns the pinned records among the expired ones of `run`, each as a run of its own.
   std::vector<Run> pinned(ReclamationHost& host, const Run& run) const;
@@ -80,8 +107,7 @@ class LivenessScan {
   std::vector<Run> alive_;  // runs with live records, which are [dead_to, to)
 };
 
-// Rewrites a sealed file, keeping only its live records.
-// A rewritten copy that has not yet replaced the original file.
+// A copy of the live records of a sealed file, which has not yet replaced that file.
 struct Rewrite {
   LogId log;
   SealedFile old, fresh;
@@ -103,10 +129,7 @@ bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite);
 // unavailable; readers keep using the copy and the caller should retry.
 Status rename_copy(SharedState& shared, const Rewrite& rewrite);
 
-// Invariant: every record that is live according to the durable checkpoint is on disk. A dead file is
-// therefore first removed from the checkpoint's file list, and unlinked only when a later checkpoint is
-// durable. Likewise, a copy replaces its file only when a checkpoint begun after the liveness scan is
-// durable.
+// Invariant: every record that is live according to the durable checkpoint is on disk.
 class FileReclaimer {
  public:
   // The arguments must outlive this object.
@@ -117,10 +140,10 @@ class FileReclaimer {
 
   // Implements LogReclamation::begin_purge.
   void begin_purge(EntryIndex index);
-  // Returns the logs whose active file is part of the purge. It also asks the writer to seal them, because a
-  // busy log always has an unsynced write.
+  // Returns the logs whose active file the purge needs sealed. Also asks the writer to seal those files,
+  // because a busy log always has an unsynced write and cannot be sealed from this thread.
   std::vector<std::shared_ptr<Log>> request_seals();
-  // Ends the purge and returns true, unless it still needs a sealed file.
+  // Ends the purge and returns true if no sealed file is left to purge.
   bool finish_purge();
 
  private:
@@ -138,9 +161,10 @@ class FileReclaimer {
   struct FileState {
     std::size_t dead_prefix = 0;
     std::int64_t recheck_at_us = 0;  // monotonic
-    // Set while a scan would find nothing new: until a record of the log from this time on is released.
+    // The timestamp of the file's oldest live record, if the last scan found nothing to free. The file is
+    // skipped until the log releases a record that is at least this new.
     std::optional<std::int64_t> live_from_us;
-    bool purged = false;  // since begin_purge()
+    bool purged = false;  // the file has been found clean, or rewritten, since begin_purge()
   };
 
   bool stopped() { return logs_.poisoned() || !host_.should_continue(); }
@@ -173,7 +197,8 @@ class FileReclaimer {
   const ReclamationSettings& settings_;
   const Bounds& bounds_;
 
-  std::deque<std::pair<LogId, std::uint32_t>> unlisted_;  // examined before all other files
+  // The files that the checkpoint at boot no longer listed. They are examined before all other files.
+  std::deque<std::pair<LogId, std::uint32_t>> unlisted_;
   std::vector<ObsoleteFile> obsolete_;
   std::optional<Copy> copy_;
   std::optional<LivenessScan> scan_;  // suspended when the budget ran out
@@ -182,8 +207,9 @@ class FileReclaimer {
   std::int64_t rewrite_not_before_us_ = 0;
 
   struct Purge {
-    EntryIndex index;
-    std::map<LogId, std::uint32_t> last_files;  // that had records when it began; empty if there is no purge
+    EntryIndex index;  // the entries up to here are to be removed
+    // For each log, the newest file that had records when the purge began. Empty if there is no purge.
+    std::map<LogId, std::uint32_t> last_files;
   } purge_;
   // Where the next pass resumes.
   struct Walk {

@@ -1,4 +1,20 @@
-// The methods of FileReclaimer that track which files a purge still needs.
+// A purge removes erased data from the log files, so that no byte of it stays on the disk.
+//
+// Ordinary reclamation frees space only when that is worth the copying. It leaves a few dead records in a
+// mostly live file, does not touch the active file, and never rewrites a file just for its entry parts, which
+// hold values such as those of KV writes. After an erasure, all of these must go.
+//
+// begin_purge(index) notes the newest file with records in each log. The erased data was written before that
+// moment, so it can only be in those files or older ones. Each such file that may hold an entry up to `index`
+// is sealed if it is active, scanned afresh, and then unlinked or rewritten unless it consists of live
+// message records only. Later files are not involved, so a purge ends even while clients keep writing.
+//
+//   begin_purge(120)    r1 [1 .. 60]   r2 [61 .. 110]   r3 [111 .. 125, active]   r4 (created later)
+//                       rewritten      unlinked         sealed, then rewritten    ignored
+//
+// The steps are those of file_reclaimer.h and obey its rules, so a purge waits for the recovery floor and for
+// checkpoints. It keeps no state on disk: after a restart the host must begin it again. See
+// docs/internals/erasure.md.
 #include <algorithm>
 
 #include "qlog/reclamation/file_reclaimer.h"
@@ -6,9 +22,14 @@
 namespace queen::qlog::detail {
 
 void FileReclaimer::begin_purge(EntryIndex index) {
-  scan_.reset();  // it may have passed records that have died since
-  for (auto& [key, state] : file_states_) state = {state.dead_prefix, 0, std::nullopt};
-  purge_ = {index, {}};
+  // Forget what earlier scans found to be live, including a suspended scan: those records may have died
+  // since.
+  scan_.reset();
+  for (auto& [key, state] : file_states_)
+    state = {
+        .dead_prefix = state.dead_prefix, .recheck_at_us = 0, .live_from_us = std::nullopt, .purged = false};
+
+  purge_ = {.index = index, .last_files = {}};
   for (const LogId id : logs_.log_ids())
     if (const auto log = logs_.find(id))
       for (const SealedFile& file : log->files())
@@ -38,7 +59,8 @@ std::vector<std::shared_ptr<Log>> FileReclaimer::request_seals() {
 }
 
 bool FileReclaimer::finish_purge() {
-  // These may have left their logs' lists, but not the disk.
+  // A file that awaits its rename or unlink may be gone from its log's list of files, but is still on the
+  // disk.
   if (copy_ && must_purge(copy_->rewrite.log, copy_->rewrite.old)) return false;
   for (const ObsoleteFile& obsolete : obsolete_)
     if (obsolete.file.first_seq <= purge_.index.value && obsolete.hidden) return false;
@@ -50,6 +72,7 @@ bool FileReclaimer::finish_purge() {
     if (std::ranges::any_of(*files, [&](const SealedFile& file) { return must_purge(log->id(), file); }))
       return false;
   }
+
   purge_ = {};
   return true;
 }

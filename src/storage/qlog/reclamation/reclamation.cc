@@ -39,9 +39,12 @@ class ReclamationImpl final : public LogReclamation {
   bool removable(const Log& log);
   bool plan_removal(Log& log);
   Status finish_removals(IdleReport& report);
-  // These return false if they must be retried. An error means that the logs are poisoned.
+  Result<bool> seal_if_due(Log& log, std::int64_t now_us, const SealLimits& limits);
+
+  // The next two return false if they must be retried. An error means that the logs are poisoned.
   Result<bool> seal(Log& log, std::int64_t now_us);
   Result<bool> finish_removal(const Removal& removal, IdleReport& report);
+
   Status rename_to_dead(Log& log) REQUIRES(log.log_lock());
   Status write_removal_marker();
   void sweep(LogId log);
@@ -81,12 +84,14 @@ bool ReclamationImpl::old_enough(const ActiveFile& file, std::int64_t now_us) co
   return settings_.seal_age_us > 0 && now_us - file.since_us >= settings_.seal_age_us;
 }
 
-// Recovery must never truncate a sealed file, so its entries must first be synced in every log they touch.
+// Recovery treats the entries of a sealed file as synced, so they must first be synced in every log they
+// touch.
 bool ReclamationImpl::sealable(const ActiveFile& file) const {
   return !file.empty && !file.unsynced && file.highest_seq <= logs_.synced_index();
 }
 
-// A pending unlink would hit the file that has the same id in a recreated log.
+// A log is not removed while one of its files awaits its unlink. File ids start again at 1 in a recreated
+// log, so the unlink could hit a new file.
 bool ReclamationImpl::removable(const Log& log) {
   const ActiveFile file = log.active_file();
   return file.empty && !file.unsynced && log.sealed_files()->empty() && log.obsolete_files().empty() &&
@@ -96,6 +101,7 @@ bool ReclamationImpl::removable(const Log& log) {
 Result<IdleReport> ReclamationImpl::idle_pass(std::int64_t now_us, const SealLimits& limits) {
   IdleReport report;
   if (auto done = finish_removals(report); !done) return done.error();
+
   const auto ids = logs_.log_ids();
   const auto start = std::ranges::lower_bound(ids, next_) - ids.begin();
   std::uint32_t planned = 0;
@@ -106,20 +112,32 @@ Result<IdleReport> ReclamationImpl::idle_pass(std::int64_t now_us, const SealLim
     if (logs_.poisoned() || !host_.should_continue()) return report;
     const auto log = logs_.find(id);
     if (!log) continue;
-    const ActiveFile file = log->active_file();
-    const bool at_limit = limits.contains(id) && has_reached(limits.at(id), file, now_us);
-    if (at_limit) log->request_roll(file.id);  // a busy log may never be sealable here
-    // The writer is not asked to roll for this: its write would fail if the seal finds no space.
-    const bool early = file.bytes >= kEarlySealBytesMin && host_.disk_is_full();
-    if ((at_limit || early || old_enough(file, now_us)) && sealable(file)) {
-      const auto sealed = seal(*log, now_us);
-      if (!sealed) return sealed.error();
-      if (*sealed) ++report.sealed;
-    }
-    if (is_per_queue(id) && !log->removal_planned() && removable(*log) && plan_removal(*log)) ++planned;
+
+    const auto sealed = seal_if_due(*log, now_us, limits);
+    if (!sealed) return sealed.error();
+    if (*sealed) ++report.sealed;
+
+    const bool unused = is_per_queue(id) && !log->removal_planned() && removable(*log);
+    if (unused && plan_removal(*log)) ++planned;
   }
+
   if (!ids.empty()) next_ = {next_.value + 1};
   return report;
+}
+
+// Seals the active file if it has reached its limit or the seal age, or if the disk is full. Returns whether
+// it did.
+Result<bool> ReclamationImpl::seal_if_due(Log& log, std::int64_t now_us, const SealLimits& limits) {
+  const ActiveFile file = log.active_file();
+  const bool at_limit = limits.contains(log.id()) && has_reached(limits.at(log.id()), file, now_us);
+  // A busy log always has an unsynced write and cannot be sealed from this thread, so ask the writer too.
+  if (at_limit) log.request_roll(file.id);
+
+  // On a full disk the writer is not asked: its write would fail if the seal found no space.
+  const bool early = file.bytes >= kEarlySealBytesMin && host_.disk_is_full();
+  const bool due = at_limit || early || old_enough(file, now_us);
+  if (!due || !sealable(file)) return false;
+  return seal(log, now_us);
 }
 
 Result<bool> ReclamationImpl::seal(Log& log, std::int64_t now_us) {
@@ -128,25 +146,32 @@ Result<bool> ReclamationImpl::seal(Log& log, std::int64_t now_us) {
   if (log.removed()) return false;
   const ActiveFile file = log.active_file();  // re-read under the lock
   if (!sealable(file)) return false;
+
   auto done = log.roll(std::max(logs_.next_index(), file.highest_seq + 1), now_us);
   // Both errors are transient and leave the active file usable.
   if (!done && (done.error().code == Errc::full || done.error().code == Errc::busy)) return false;
   if (!done) return logs_.poison(std::move(done).error());
   logs_.mark_changed(log.id());
-  // Done now, so that a later write needs no free inode. After a failure the writer tries again.
+
+  // Add the new file to the manifest now, so that a later write needs no free inode. If this fails, the
+  // writer adds the file.
   const FileKey next = log.active_key();
   log.set_tracked(logs_.manifest().add({&next, 1}).has_value());
   return true;
 }
 
+// Makes the next checkpoint omit the log. finish_removal() removes the log once that checkpoint is durable.
 bool ReclamationImpl::plan_removal(Log& log) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   if (log.removed() || !removable(log)) return false;
+
   log.plan_removal();
   log.set_tracked(false);
   logs_.mark_changed(log.id());
-  // Discard any earlier, cancelled removal: the checkpoint it waited for may list the log.
+
+  // Discard any earlier removal of this log that a write has cancelled: the checkpoint that it waited for may
+  // list the log.
   std::erase_if(removals_, [&](const Removal& removal) { return removal.log == log.id(); });
   removals_.push_back({log.id(), host_.checkpoints_begun()});
   return true;
@@ -169,14 +194,17 @@ Status ReclamationImpl::finish_removals(IdleReport& report) {
 Result<bool> ReclamationImpl::finish_removal(const Removal& removal, IdleReport& report) {
   const auto log = logs_.find(removal.log);
   if (!log) return true;
+
   {
     if (!log->log_lock().try_lock()) return false;
     const MutexLock log_lock(log->log_lock(), std::adopt_lock);
     // A write has cancelled the removal.
     if (!log->removal_planned()) return true;
+
     if (auto done = rename_to_dead(*log); !done) {
-      // The rename succeeded but may not be durable. Do not list the log in a checkpoint again, because the
-      // next boot would fail if the directory is missing.
+      // If the logs are poisoned, the rename succeeded but may not be durable. The removal is then not
+      // cancelled: a checkpoint would list the log again, and the next boot would fail if its directory is
+      // gone.
       if (logs_.poisoned()) return done.error();
       logs_.shared().log.warn("log_removal_failed",
                               {{"log", removal.log.value}, {"error", done.error().what}});
@@ -187,6 +215,7 @@ Result<bool> ReclamationImpl::finish_removal(const Removal& removal, IdleReport&
     log->mark_removed();
     logs_.remove(*log);
   }
+
   ++report.removed;
   sweep(removal.log);
   return true;
@@ -200,6 +229,7 @@ Status ReclamationImpl::rename_to_dead(Log& log) {
             log.active_file().bytes);
   INVARIANT(log.sealed_files()->empty(), "log {} is removed with {} sealed files", log.id().value,
             log.sealed_files()->size());
+
   SharedState& shared = logs_.shared();
   const std::string& root = shared.options.directory;
   const std::string dead = dead_directory(root, log.id());
@@ -208,10 +238,12 @@ Status ReclamationImpl::rename_to_dead(Log& log) {
   if (*left) {
     if (auto done = sweep_dead(shared.disk, dead); !done) return done;
   }
+
   if (auto done = write_removal_marker(); !done) return done;
   const FileKey file = log.active_key();
   if (auto done = logs_.manifest().remove({&file, 1}); !done) return done;
   shared.drop(file);
+
   if (auto done = shared.disk.rename(log_directory(root, log.id()), dead); !done) return done;
   if (auto done = shared.disk.sync_dir(root); !done) return logs_.poison(std::move(done).error());
   return {};

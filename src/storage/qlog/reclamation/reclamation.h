@@ -1,4 +1,5 @@
-// Reclaims disk space: seals files by age, unlinks or rewrites files with dead records, removes empty logs.
+// Reclamation frees the disk space of the logs. It seals files by age, unlinks or rewrites the sealed files
+// that hold dead records (file_reclaimer.h explains why that is safe), and removes empty logs.
 #pragma once
 
 #include <cstdint>
@@ -18,8 +19,9 @@ class ReclamationHost {
  public:
   virtual ~ReclamationHost() = default;
 
-  // The applied state of a partition. Records that end at or below `txns_start` are dead, unless they
-  // contain a pinned offset.
+  // The applied state of a partition. Below `txns_start`, retention has removed the messages and
+  // deduplication no longer needs their transaction ids. Records that end at or below it are dead, unless
+  // they contain a *pinned* offset: one that a dead letter or a lease still refers to.
   struct Partition {
     LogId log;  // the log that receives its appends
     std::uint64_t txns_start = 0;
@@ -27,14 +29,14 @@ class ReclamationHost {
   };
   // Returns a consistent snapshot in the order of `pids`, with nullopt for partitions that do not exist.
   virtual std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) = 0;
-  // Returns the pinned offsets in [from, end) of a partition that has pins, in ascending order. A pin that
-  // begins when its offset is below `txns_start` may come too late.
+  // Returns the pinned offsets in [from, end) of a partition that has pins, in ascending order. An offset
+  // must be pinned before `txns_start` passes it; a later pin may find its record already removed.
   virtual std::vector<std::uint64_t> pinned_offsets(Pid /*pid*/, std::uint64_t /*from*/,
                                                     std::uint64_t /*end*/) {
     return {};
   }
 
-  // The records of a partition that end at or below `end` have died, unless they are pinned.
+  // Says that the records of a partition that end at or below `end` have become dead, unless they are pinned.
   struct Release {
     static constexpr std::uint64_t kWholeLog = UINT64_MAX;  // as `end`: any record of the log may have died
     LogId log;
@@ -42,10 +44,11 @@ class ReclamationHost {
     std::uint64_t end = 0;  // at least 1
     bool operator==(const Release&) const = default;
   };
-  // Returns what was released since the last call, or nullopt if that is unknown. look_up() must already show
-  // it. Removed pins need not be reported.
+  // Returns the releases since the last call, or nullopt if they are unknown, in which case every file is
+  // scanned again. look_up() must already reflect them. The removal of a pin need not be reported.
   virtual std::optional<std::vector<Release>> take_releases() { return std::nullopt; }
-  // Returns the highest index that recovery no longer needs to replay. Never decreases.
+  // Returns the *recovery floor*: the highest entry that neither recovery nor another replica needs any more.
+  // Only files at or below it are reclaimed. Never decreases.
   virtual EntryIndex recovery_floor() = 0;
   // Checkpoints are numbered from 1 in the order they begin. If this returns n, every checkpoint numbered
   // above n includes all changes made before the call.
@@ -56,8 +59,8 @@ class ReclamationHost {
   virtual bool should_continue() = 0;
   // While this is true, idle_pass() seals all but small files without waiting for the seal age.
   virtual bool disk_is_full() { return false; }
-  // Called before a rewrite copies `bytes`. If it returns false, they do not fit, and the file is left for
-  // later. Unlike the other methods, it may wait for the disk.
+  // Called before a rewrite copies `bytes`. Returns false if the disk has no room for the copy, which
+  // postpones the rewrite. Unlike the other methods, it may wait for the disk.
   virtual bool make_room(std::uint64_t /*bytes*/) { return true; }
 };
 
@@ -101,8 +104,9 @@ class LogReclamation {
   // the pages of idle indexes.
   virtual ReclaimReport reclaim_pass() = 0;
 
-  // Starts to remove from all files the entries up to `index`, which the host has applied, and the records
-  // that are dead now, however few they are. reclaim_pass() does the work, as the recovery floor allows.
+  // Starts a purge (see purge.cc), which removes from all files the entries up to `index` and every record
+  // that is dead now, even from files that are mostly live. The host must have applied `index`.
+  // reclaim_pass() does the work, as the recovery floor allows.
   virtual void begin_purge(EntryIndex index) = 0;
   // Seals the active files that the purge needs, and returns whether it is complete. Errors: as idle_pass().
   virtual Result<bool> purge_pass(std::int64_t now_us) = 0;

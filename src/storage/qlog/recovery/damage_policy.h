@@ -15,7 +15,8 @@
 
 namespace queen::qlog::detail {
 
-// An error that stops a boot names the damage. The caller knows the kind of node, and adds the remedy.
+// Returns an error that stops a boot. Its text names only the damage; the caller of open() adds the remedy,
+// which differs between a single node and a cluster.
 template <class... Values>
 Error boot_error(fmt::format_string<Values...> format, Values&&... values) {
   return {Errc::corrupt, fmt::format(format, std::forward<Values>(values)...)};

@@ -35,6 +35,9 @@ class Inspection {
   }
 
  private:
+  // A blank file was never used, or has lost all its contents. merge() reports the second kind as lost.
+  enum class FileUse : std::uint8_t { in_use, blank };
+
   std::string path_of(std::uint32_t file_id) const {
     return record_file(context_.options.directory, image_.id, file_id);
   }
@@ -49,6 +52,7 @@ class Inspection {
   Status list_files() {
     const auto names = context_.disk.list(log_directory(context_.options.directory, image_.id));
     if (!names) return names.error();
+
     for (const auto& [name, directory] : *names) {
       if (directory) continue;
       if (const auto id = parse_file_name(name, ".qlog")) image_.files.push_back({.id = *id});
@@ -57,7 +61,8 @@ class Inspection {
       if (name.ends_with(".tmp") || name.ends_with(".compact")) image_.leftovers.push_back(name);
     }
     std::ranges::sort(image_.files, {}, &FoundFile::id);
-    // An index has no record file if reclaim was interrupted between the two unlinks.
+
+    // An index has no record file if reclamation was interrupted between the two unlinks.
     for (const auto id : indexes_)
       if (!std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) mark_index_leftover(id);
     return {};
@@ -71,23 +76,27 @@ class Inspection {
     std::vector<std::uint32_t> blank;
     for (auto& file : image_.files) {
       const bool newest = &file == &image_.files.back();
-      auto used = read_header(file, newest);
-      if (!used && used.error().code == Errc::corrupt) {
-        auto done = context_.policy.damage(at(FindingKind::file_header, file, 0), std::move(used).error());
+      auto use = read_header(file, newest);
+      if (!use && use.error().code == Errc::corrupt) {
+        auto done = context_.policy.damage(at(FindingKind::file_header, file, 0), std::move(use).error());
         if (!done) return done;
         file.header_damaged = true;
         file.first_seq = before;
         continue;
       }
-      if (!used) return std::move(used).error();
+      if (!use) return std::move(use).error();
       if (file.first_seq != kUnusedFirstSeq) before = std::max(before, file.first_seq);
-      if (*used) continue;
+      if (*use == FileUse::in_use) continue;
+
       image_.leftovers.push_back(fmt::format("r{:08}.qlog", file.id));
       if (lists_file(indexes_, file.id)) mark_index_leftover(file.id);
       blank.push_back(file.id);
     }
+
     std::erase_if(image_.files, [&](const FoundFile& file) { return lists_file(blank, file.id); });
-    // The header of an empty file may be torn. Any seq up to the first of the next file is true of it.
+
+    // The first seq in the header of an empty file may be torn. Such a file takes the first seq of the next
+    // file, which is a correct bound because the file has no records.
     std::uint64_t next = kUnusedFirstSeq - 1;
     for (auto& file : std::views::reverse(image_.files))
       next = file.first_seq = file.first_seq == kUnusedFirstSeq ? next : file.first_seq;
@@ -104,58 +113,76 @@ class Inspection {
                       field);
   }
 
-  // Asked only about files without a usable header, so that a boot does not pay for it.
+  // Called only for files without a usable header, so that a normal boot does not pay for the lookup.
   Result<bool> in_manifest(std::uint32_t id) const {
     return is_in_manifest(context_.disk, context_.options.directory, {image_.id, id});
   }
 
-  // Returns false or an error. A crash during its creation leaves the newest file without a header, and so
-  // does damage to a file with records.
-  Result<bool> accept_blank(const FoundFile& file, bool newest, std::string_view damage) {
+  // Decides about a file whose header does not decode. `damage` names the invalid field.
+  Result<FileUse> accept_blank(const FoundFile& file, disk::File& opened, bool newest,
+                               std::string_view damage) {
+    // Records are written only after the header is synced, so a zeroed header followed by data is damage.
+    const auto data_at = first_non_zero(opened, file.bytes, 0);
+    if (!data_at) return data_at.error();
+    if (*data_at && file.bytes >= kFileHeaderBytes) return header_damaged(file.id, damage);
+
+    // A crash during its creation leaves the newest file without a header. An older file is accepted only if
+    // the manifest lists it, because merge() then reports it as lost.
     Result<bool> accepted = newest && !listed(file.id);
     if (!newest && is_after_checkpoint(context_.durable, image_.id, file.id)) accepted = in_manifest(file.id);
-    if (!accepted) return accepted;
+    if (!accepted) return accepted.error();
     if (!*accepted) return header_damaged(file.id, damage);
-    return false;
+    return FileUse::blank;
   }
 
-  // Returns false for the newest file if it was never used, and for a file that merge() will report as lost.
-  Result<bool> read_header(FoundFile& file, bool newest) {
+  // Checks the fields of a header that has decoded, and copies them to `file` if the file is in use.
+  Result<FileUse> accept_header(FoundFile& file, const FileHeader& header, bool newest) {
+    if (header.file_id != file.id)
+      return header_damaged(file.id, fmt::format("file id {}, expected {}", header.file_id, file.id));
+
+    const bool v2 = header.version == FileVersion::v2;
+    const bool empty = file.bytes == kFileHeaderBytes;
+    const bool lacks_first_seq = header.first_seq == kUnusedFirstSeq;
+    // A torn header reads like that of a precreated file, but a precreated file is not in the manifest.
+    if (lacks_first_seq && (empty || !v2) && newest && !listed(file.id)) {
+      const auto used = in_manifest(file.id);
+      if (!used) return used.error();
+      if (!*used) return FileUse::blank;
+    }
+
+    // The first seq is overwritten only while a file is empty, so only then can a crash have torn it.
+    const bool may_be_torn = v2 && empty;
+    if ((lacks_first_seq && !may_be_torn) || header.first_seq == 0)
+      return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header.first_seq));
+
+    file.first_seq = header.first_seq;
+    file.version = header.version;
+    file.sealed_bytes = header.sealed_bytes;
+    return FileUse::in_use;
+  }
+
+  // Fills in `file` from its size and its header. Errors: corrupt (the header is damaged), unavailable.
+  Result<FileUse> read_header(FoundFile& file, bool newest) {
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     const auto size = (*opened)->size();
     if (!size) return size.error();
     file.bytes = *size;
+
     const auto header = read_file_header(**opened);
-    if (!header && header.error().code != Errc::corrupt) return header.error();
-    if (!header) {
-      // Records are written only after the header is synced, so a zeroed header followed by data is damage.
-      const auto data_at = first_non_zero(**opened, *size, 0);
-      if (!data_at) return data_at.error();
-      if (!*data_at || *size < kFileHeaderBytes) return accept_blank(file, newest, header.error().what);
-      return header_damaged(file.id, header.error().what);
-    }
-    if (header->file_id != file.id)
-      return header_damaged(file.id, fmt::format("file id {}, expected {}", header->file_id, file.id));
-    const bool v2 = header->version == FileVersion::v2, empty = *size == kFileHeaderBytes;
-    // A torn header reads like a precreated one, but a precreated file is not in the manifest.
-    if (header->first_seq == kUnusedFirstSeq && (empty || !v2) && newest && !listed(file.id)) {
-      auto used = in_manifest(file.id);
-      if (!used || !*used) return used;
-    }
-    if ((header->first_seq == kUnusedFirstSeq && !(v2 && empty)) || header->first_seq == 0)
-      return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header->first_seq));
-    file.first_seq = header->first_seq;
-    file.version = header->version;
-    file.sealed_bytes = header->sealed_bytes;
-    return true;
+    if (header) return accept_header(file, *header, newest);
+    if (header.error().code != Errc::corrupt) return header.error();
+    return accept_blank(file, **opened, newest, header.error().what);
   }
 
+  // Checks that every file that the checkpoint lists exists, and notes the older files that it does not list.
   Status check_listed() {
     const auto row = context_.durable.files.find(image_.id);
     if (row == context_.durable.files.end() || row->second.empty()) return {};
+
     for (const auto& file : image_.files)
       if (file.id < row->second.back() && !listed(file.id)) image_.unlisted.push_back(file.id);
+
     for (const auto id : row->second) {
       if (std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) continue;
       auto done = context_.policy.damage(
@@ -187,6 +214,7 @@ class Inspection {
       if (!done) return done;
     }
     context_.policy.record(image_.id, file, position, found);
+
     if (record.seq != file.highest_seq) starts_.push_back({record.seq, position});
     if (record.seq >= context_.drop_from && !file.cut_at) file.cut_at = position;
     last_seq_ = file.highest_seq = record.seq;
@@ -194,6 +222,7 @@ class Inspection {
     last_is_part_ = record.is_part();
     image_.complete_seq = record.seq - (record.kind == RecordKind::message ? 1 : 0);
     note_evidence(record);
+
     if (record.seq <= context_.durable.durable_index) {
       starts_.clear();
       return {};
@@ -212,7 +241,8 @@ class Inspection {
     evidence.synced_seq = std::max(evidence.synced_seq, record.synced_seq());
   }
 
-  // Reads the records that follow unreadable bytes. They cannot be kept, but may show what was lost.
+  // Reads the records that follow unreadable bytes. They cannot be kept, but may prove that the unreadable
+  // entries had been synced.
   Status salvage_evidence(const FoundFile& file, disk::File& opened, std::uint64_t position) {
     const auto note = [this](std::uint64_t, const ScanResult& found) {
       note_evidence(found.record);
@@ -222,6 +252,7 @@ class Inspection {
         opened, file.bytes, position, note, [](std::uint64_t, std::uint64_t) {}, context_.options.marker);
   }
 
+  // Reports the bytes scanned since `counted` as progress, once there are enough of them.
   void count(std::uint64_t position, std::uint64_t& counted) const {
     if (position - counted < kProgressEveryBytes) return;
     context_.progress.scanned(position - counted);
@@ -236,10 +267,12 @@ class Inspection {
       auto done = report_seq_order(next, kFileHeaderBytes, next.first_seq, kFileHeaderBytes, file.first_seq);
       if (!done) return done;
     }
+
     const auto index = read_index_file(
         context_.disk, index_path(context_.options.directory, image_.id, file.id), file.id, file.bytes);
     if (!index && index.error().code == Errc::unavailable) return index.error();
     file.index_missing = !index;
+
     boot_scans_ =
         !index || file.bytes < file.sealed_bytes || next.first_seq - 1 > context_.durable.durable_index;
     if (!boot_scans_ && !context_.policy.scans_all_files()) return {};
@@ -249,6 +282,7 @@ class Inspection {
   Status scan_sealed(FoundFile& file, const FoundFile& next) {
     const auto opened = open(file.id);
     if (!opened) return opened.error();
+
     FileScanner scanner(**opened, file.bytes);
     std::uint64_t counted = 0;
     bool damaged = file.header_damaged;
@@ -261,6 +295,7 @@ class Inspection {
         count(position, counted);
         continue;
       }
+
       damaged = true;
       const auto cut = accept_unreadable_end(file, next, **opened, position);
       if (!cut) return cut.error();
@@ -270,6 +305,7 @@ class Inspection {
       if (!*good) break;
       scanner.seek((*good)->position);
     }
+
     starts_.clear();
     context_.progress.scanned(file.bytes - counted);
     context_.policy.sealed_file(image_.id, file, damaged);
@@ -277,8 +313,10 @@ class Inspection {
     return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
   }
 
-  // Returns whether unreadable bytes from `position` on cannot hold a record with a seq of `seq` or below,
-  // which must not be below the checkpoint. merge() finds out about the entries above the checkpoint.
+  // Returns whether the unreadable bytes from `position` on can hold only records above `seq`, which is at
+  // least the checkpoint's index. That requires that the log has already reached the tail that the checkpoint
+  // recorded, and that no valid record up to `seq` follows. merge() notices missing entries above the
+  // checkpoint.
   Result<bool> only_later_records(const FoundFile& file, disk::File& opened, std::uint64_t position,
                                   std::uint64_t seq) const {
     const auto tail = context_.durable.tails.find(image_.id);
@@ -290,8 +328,9 @@ class Inspection {
     return !earlier->has_value();
   }
 
-  // The end of a sealed file may be unreadable if it is to be removed: after a crash during a truncation, or
-  // if synced entries may be cut. In the first case highest_seq makes merge() require the entries before it.
+  // Returns whether the end of a sealed file may be unreadable, because it is about to be removed. That is so
+  // after a crash during a truncation, and if synced entries may be cut. After a truncation, `highest_seq` is
+  // raised so that merge() still requires every entry before the truncation to be complete.
   Result<bool> accept_unreadable_end(FoundFile& file, const FoundFile& next, disk::File& opened,
                                      std::uint64_t position) {
     if (next.first_seq > context_.drop_from) {
@@ -302,6 +341,7 @@ class Inspection {
       }
       if (!dropped || *dropped) return dropped;
     }
+
     const std::uint64_t durable = context_.durable.durable_index;
     if (!context_.may_cut_synced || next.first_seq - 1 <= durable) return false;
     auto later = only_later_records(file, opened, position, durable);
@@ -334,6 +374,7 @@ class Inspection {
     if (lists_file(indexes_, file.id)) mark_index_leftover(file.id);
     const auto opened = open(file.id);
     if (!opened) return opened.error();
+
     FileScanner scanner(**opened, file.bytes);
     std::uint64_t counted = 0;
     for (;;) {
@@ -349,12 +390,14 @@ class Inspection {
         scanner.seek((*good)->position);
         continue;
       }
+
       if (auto done = process_record(file, *found, position); !done) return done;
       image_.active_points.add(scanner.position(), found->record.seq);
       if (position == kFileHeaderBytes) image_.active_since_us = found->record.created_at;
       if (found->record.kind == RecordKind::message)
         image_.active_records.push_back(index_record_of(found->record, position, found->bytes));
     }
+
     context_.progress.scanned(scanner.position() - counted);
     image_.active_starts = std::move(starts_);
     image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
@@ -363,19 +406,22 @@ class Inspection {
     return {};
   }
 
-  // A torn tail may be truncated only if it contains no valid record at or below the durable index. If it
-  // does, reports damage and, if the policy continues, returns that record.
+  // Examines the bytes after `end`, where the valid records of the active file stop. They may be cut as a
+  // torn tail only if they contain no valid record at or below the durable index. If they contain one, this
+  // reports damage and, if the policy continues, returns that record.
   Result<std::optional<ValidRecord>> check_tail(const FoundFile& file, disk::File& opened,
                                                 std::uint64_t end) {
     const std::uint64_t durable = context_.durable.durable_index;
     const auto garbage = first_non_zero(opened, file.bytes, end);
     if (!garbage) return garbage.error();
     if (!*garbage) return std::optional<ValidRecord>{};
+
     const auto last = is_last_record(opened, file.bytes, end);
     if (!last) return last.error();
     const auto good =
         find_valid_record(opened, file.bytes, *last ? file.bytes : end + 1, durable, context_.options.marker);
     if (!good) return good.error();
+
     if (!*good) {
       context_.policy.report(
           Severity::note, at(FindingKind::torn_tail, file, end),
@@ -386,6 +432,7 @@ class Inspection {
         return std::move(done).error();
       return *good;
     }
+
     auto done = context_.policy.damage(
         at(FindingKind::broken_sequence, file, end),
         boot_error("log q{} file {}: the record at byte {} is unreadable (seq unknown), but a valid record "
@@ -427,6 +474,7 @@ EntryPart part_of(const ScanResult& found, LogId log, std::uint32_t file_id, std
                  .copies = record.copies(),
                  .term = record.term(),
                  .now_us = record.created_at};
+
   if (part.whole) {
     part.xxh3 = xxh3_64(record.body);
     part.entry_bytes = static_cast<std::uint32_t>(record.body.size());

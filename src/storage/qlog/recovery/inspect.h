@@ -1,4 +1,24 @@
-// The first phase of recovery: scans one log without modifying it. See merge.h and truncate.h for the rest.
+// The first phase of recovery (see recovery.cc): reads one log, without modifying it, into a LogImage.
+//
+// One log cannot tell whether an entry is complete, so the inspection only collects the records above the
+// checkpoint for merge.h. What it decides is whether unreadable bytes can be a torn write:
+//
+//   sealed files           active file
+//   [1 .. 40] [41 .. 90]   [91 .. 100 | 101 102 ?????? 105 000000]
+//                        checkpoint -^          ^- LogImage::active_end
+//
+// - In a sealed file they cannot, because the file was synced before it was sealed. They are damage, unless
+//   they are about to be removed anyway (InspectContext::drop_from and may_cut_synced).
+// - In the active file, the valid records end at the first bytes that do not form a record. Zeros after them
+//   are preallocated space. Anything else is searched, byte by byte, for further valid records. One at or
+//   below the checkpoint proves damage, because it had been synced and so had all bytes before it.
+// - A later record, such as 105 above, proves nothing by its presence: the disk may write unsynced pages in
+//   any order. It is not kept, but it may name an entry that had been synced, which goes into
+//   LogImage::Evidence.
+//
+// A boot does not read a sealed file that has a valid index and lies wholly at or below the checkpoint, so
+// its time does not grow with the retained data. Damage there is found by reads, which verify every checksum,
+// and by the scrub. `queenctl data verify` runs this same code with a DamagePolicy that reads everything.
 #pragma once
 
 #include <atomic>
@@ -23,8 +43,8 @@ struct EntryPart {
   std::uint32_t file_id = 0;
   std::uint32_t bytes = 0;  // total size of the record
   std::uint64_t position = 0;
-  bool whole = false;
-  std::uint64_t copies = 0, term = 0;
+  bool whole = false;                  // the entry record itself, and not a stub
+  std::uint64_t copies = 0, term = 0;  // `copies` is the number of parts that the entry has
   std::int64_t now_us = 0;
   std::uint64_t xxh3 = 0;         // checksum of the encoded entry
   std::uint32_t entry_bytes = 0;  // size of the encoded entry
@@ -42,7 +62,7 @@ struct FoundFile {
   std::uint64_t highest_seq = 0;                       // 0 if the file was not scanned
   bool index_missing = false;                          // a sealed file whose index must be rebuilt
   bool header_damaged = false;                         // first_seq is a guess; only set during verification
-  std::optional<std::uint64_t> cut_at = std::nullopt;  // where the pending truncation cuts it
+  std::optional<std::uint64_t> cut_at = std::nullopt;  // the byte at which a requested truncation cuts it
   FileVersion version = FileVersion::v2;
   std::uint64_t sealed_bytes = 0;  // see FileHeader
 };
@@ -51,6 +71,7 @@ struct SeqStart {
   std::uint64_t seq = 0, position = 0;
 };
 
+// What the inspection has found in one log.
 struct LogImage {
   LogId id;
   std::vector<FoundFile> files;         // ascending; the last one is active
@@ -65,13 +86,15 @@ struct LogImage {
   std::vector<EntryPart> parts;         // above the durable index, ascending
   std::vector<MessageKey> messages;     // above the durable index
   std::uint64_t highest_seq = 0;
-  std::uint64_t complete_seq = 0;  // no record up to this seq is missing from the end of the log
-  // What the log tells about lost records. Valid records that follow unreadable bytes count too.
+  // The log does not end before any of its records with a seq up to this one.
+  std::uint64_t complete_seq = 0;
+  // What the log shows about how far it had been written and synced. This includes the valid records that
+  // follow unreadable bytes, although they are not kept.
   struct Evidence {
-    std::uint64_t last_part_seq = 0;
-    std::uint64_t synced_seq = 0;  // the entries up to here had been synced
-    bool lost_synced = false;      // bytes that had been synced are unreadable or missing
-    std::string unreadable;        // says where the active file is; empty if only zeros follow its records
+    std::uint64_t last_part_seq = 0;  // the highest entry that has a part in the log
+    std::uint64_t synced_seq = 0;     // the entries up to here had been synced
+    bool lost_synced = false;         // bytes that had been synced are unreadable or missing
+    std::string unreadable;           // where the active file is unreadable, for error messages; or empty
   } evidence;
 };
 

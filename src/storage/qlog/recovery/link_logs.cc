@@ -39,7 +39,8 @@ Status link_logs(disk::Disk& disk, const std::string& from, const std::string& t
   if (auto made = disk.make_dirs(to); !made) return made;
   for (const char* name : {"/LANES", "/SHARDS"})
     if (auto linked = link_required(disk, from + name, to + name); !linked) return linked;
-  // Logs that await their removal are left out, so the marker is needed even if `from` has none yet.
+  // The links leave out the logs that await their removal, so `to` needs the REMOVED marker even if `from`
+  // has none yet.
   if (const auto marker = disk.open(detail::removal_marker_path(to), disk::Open::create); !marker)
     return marker.error();
   for (const auto& [log, listed] : durable.files) {

@@ -10,9 +10,9 @@ namespace queen::qlog {
 
 // Creates `to` with the layout files of `from` and the record files that recovery needs for the checkpoint
 // `durable`. No later checkpoint may be written during the call; reclamation then removes nothing that
-// `durable` needs. The result has no indexes and is not synced. Its files share their contents with those in
-// use and may end with later entries, so only a copy of it may be opened, after request_truncation().
-// Errors: full, unavailable.
+// `durable` needs. `to` has no indexes and is not synced. Its files are hard links to files in use and may
+// end with later entries, so never open `to` itself: copy it, call request_truncation() on the copy, and open
+// that. Errors: full, unavailable.
 Status link_logs(disk::Disk& disk, const std::string& from, const std::string& to,
                  const DurableState& durable);
 

@@ -19,9 +19,10 @@ class Manifest {
  public:
   explicit Manifest(SharedState& shared) : shared_(shared) {}
 
-  // The files must be durable. Durable on return. Errors: full, busy, unavailable.
+  // Lists `files`, whose headers must already be durable. Durable on return. Errors: full, busy, unavailable.
   Status add(std::span<const FileKey> files);
-  // Durable on return, also for files that an interrupted call had removed. Errors: unavailable.
+  // Unlists `files`. Durable on return, even if an earlier, interrupted call had already removed their names.
+  // Errors: unavailable.
   Status remove(std::span<const FileKey> files) const;
 
  private:

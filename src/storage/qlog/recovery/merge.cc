@@ -63,6 +63,7 @@ struct Collected {
     std::ranges::sort(parts, {}, [](const EntryPart& part) { return std::tie(part.seq, part.log); });
     std::ranges::sort(messages);
   }
+  // Returns the parts of the entry whose first part is at position `from`.
   Parts at(std::size_t from) const {
     std::size_t to = from;
     while (to < parts.size() && parts[to].seq == parts[from].seq) ++to;
@@ -75,16 +76,19 @@ struct Collected {
   }
 };
 
+// Returns whether the entry that `parts` belong to has all of its parts and message records.
 Result<bool> complete(const Collected& all, Parts parts, const AppendsOf& appends_of,
                       const ReadEntry& read_entry, DamagePolicy& policy) {
   if (auto done = check_parts(parts, policy); !done) return std::move(done).error();
   const EntryPart* whole = whole_of(parts);
   if (parts.size() < parts.front().copies) return false;
   if (whole == nullptr) return true;  // already reported by check_parts()
+
   const auto entry = read_entry(replay_of(*whole));
   if (!entry) return entry.error();
   const auto appends = appends_of(entry->entry);
   if (appends) return all.has_messages(whole->seq, *appends);
+
   auto done = policy.damage({FindingKind::invalid_entry, {}, whole->position},
                             boot_error("entry {} in log q{} cannot be read: {}", whole->seq, whole->log.value,
                                        appends.error().what));
@@ -106,21 +110,26 @@ Status find_lost_files(const InspectContext& context, const std::vector<LogImage
   return {};
 }
 
+// Sets `merged.synced` and `merged.entries_truncated` from what all logs show.
 void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
-  // Nothing tells which entries a lost file held, so it counts as having had the next one.
+  // Nothing tells which entries a lost file held, so assume that it held the first missing entry, and that
+  // the entry had been synced.
   if (!merged.lost_files.empty()) merged.synced = merged.truncate_from;
+
   std::uint64_t last = 0;
   for (const LogImage& image : images) {
     last = std::max(last, image.evidence.last_part_seq);
     merged.synced = std::max(merged.synced, image.evidence.synced_seq);
     if (image.evidence.lost_synced) merged.synced = std::max(merged.synced, merged.truncate_from);
+    // All files but the last are sealed, and a file is sealed only when its entries are synced in all logs.
     for (std::size_t i = 0; i + 1 < image.files.size(); ++i)
       merged.synced = std::max(merged.synced, image.files[i].highest_seq);
   }
   merged.entries_truncated = last < merged.truncate_from ? 0 : last - merged.truncate_from + 1;
 }
 
-// Reports an incomplete entry that had been synced. A file is sealed only after its entries are durable.
+// Reports that the first incomplete entry had been synced, and names the evidence: a lost file, a sealed file
+// that holds this or a later entry, or what the remaining records and seals show.
 Status report_synced_loss(const InspectContext& context, const std::vector<LogImage>& images,
                           const Merged& merged) {
   const std::uint64_t first = merged.truncate_from;
@@ -128,6 +137,7 @@ Status report_synced_loss(const InspectContext& context, const std::vector<LogIm
       "refusing to truncate acknowledged data (`queenctl data truncate --from {}` gives up that entry and "
       "all later ones)",
       first);
+
   for (const FileKey& file : merged.lost_files) {
     const std::string path = record_file(context.options.directory, file.log, file.file_id);
     auto done = context.policy.damage({FindingKind::missing_file, path, {}},
@@ -137,6 +147,7 @@ Status report_synced_loss(const InspectContext& context, const std::vector<LogIm
     if (!done) return done;
   }
   if (!merged.lost_files.empty()) return {};
+
   std::string proof = fmt::format("the logs show that the entries up to {} had been synced", merged.synced);
   std::optional<std::uint64_t> position;
   std::string places;
@@ -150,6 +161,7 @@ Status report_synced_loss(const InspectContext& context, const std::vector<LogIm
     proof = fmt::format("the sealed file {} of log q{} holds seq {} (from byte {})", file->id, image.id.value,
                         file->highest_seq, *position);
   }
+
   return context.policy.damage(
       {FindingKind::broken_sequence, {}, position},
       boot_error("entry {} is missing or incomplete{}, but {}, so this is not a torn write; {}", first,
@@ -168,6 +180,7 @@ std::optional<std::uint32_t> missing_file(const LogImage& image) {
 Status check_first_files(const std::vector<LogImage>& images, const DurableState& durable,
                          const Merged& merged, DamagePolicy& policy) {
   if (durable.durable_index > 0) return {};
+
   if (durable.store_missing && merged.truncate_from == 1 && merged.entries_truncated > 0) {
     return policy.damage(
         {FindingKind::no_checkpoint, {}, {}},
@@ -176,10 +189,12 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
             "a complete entry 1; nothing was changed",
             merged.entries_truncated));
   }
+
   for (const auto& image : images) {
     const auto missing = missing_file(image);
     if (!missing || image.highest_seq < merged.truncate_from) continue;
-    // A file that is still in the manifest was not reclaimed.
+    // A missing file that the manifest still lists was lost and not reclaimed. report_synced_loss() reports
+    // it.
     if (std::ranges::count(merged.lost_files, FileKey{image.id, *missing}) > 0) continue;
     auto done = policy.damage(
         {FindingKind::short_log, {}, {}},
@@ -202,6 +217,7 @@ Status check_parts(Parts parts, DamagePolicy& policy) {
   if (auto same = check_field(parts, "length of the entry", &EntryPart::entry_bytes, policy); !same)
     return same;
   if (auto same = check_field(parts, "xxh3 of the entry", &EntryPart::xxh3, policy); !same) return same;
+
   const EntryPart& first = parts.front();
   if (parts.size() > first.copies)
     return policy.damage({FindingKind::conflicting_parts, {}, {}},
@@ -223,6 +239,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
     const auto found = std::ranges::find(images, log, &LogImage::id);
     return found == images.end() || found->files.empty() ? nullptr : &*found;
   };
+
   for (const auto& [log, files] : durable.files) {
     if (files.empty() || image_of(log) != nullptr) continue;
     auto done = policy.damage(
@@ -232,6 +249,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
             log.value, log_directory(directory, log), fmt::join(files, ", ")));
     if (!done) return done;
   }
+
   for (const auto& [log, tail] : durable.tails) {
     const LogImage* image = image_of(log);
     const std::uint64_t end = image == nullptr ? 0 : image->complete_seq;
@@ -242,6 +260,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
                    log.value, end, tail));
     if (!done) return done;
   }
+
   std::uint64_t highest = 0;
   LogId longest;
   for (const auto& image : images) {
@@ -263,6 +282,7 @@ Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>&
   const DurableState& durable = context.durable;
   DamagePolicy& policy = context.policy;
   const Collected all(images);
+
   Merged merged;
   merged.truncate_from = durable.durable_index + 1;
   for (std::size_t at = 0; at < all.parts.size() && merged.truncate_from < context.drop_from;
@@ -272,18 +292,21 @@ Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>&
     const auto whole = complete(all, parts, appends_of, read_entry, policy);
     if (!whole) return whole.error();
     if (!*whole) break;
+
     if (const EntryPart* found = whole_of(parts)) merged.replay.push_back(replay_of(*found));
     for (const auto& part : parts) merged.tails[part.log] = part.seq;
     context.progress.entries(merged.replay.size());
     at += parts.size();
   }
+
   if (auto done = find_lost_files(context, images, merged); !done) return std::move(done).error();
   weigh_evidence(images, merged);
   if (auto done = check_first_files(images, durable, merged, policy); !done) return std::move(done).error();
-  // A requested truncation may cut any file.
-  if (merged.synced < merged.truncate_from || merged.truncate_from == context.drop_from ||
-      context.may_cut_synced)
-    return merged;
+
+  // Synced entries may be removed only by a requested truncation, or if other replicas have them.
+  const bool cuts_synced = merged.synced >= merged.truncate_from;
+  const bool requested = merged.truncate_from == context.drop_from;
+  if (!cuts_synced || requested || context.may_cut_synced) return merged;
   if (auto done = report_synced_loss(context, images, merged); !done) return std::move(done).error();
   return merged;
 }

@@ -1,5 +1,15 @@
-// The second phase of recovery: merges the entry parts of all logs by index to find the first incomplete
-// entry. Does not modify the disk.
+// The second phase of recovery (see recovery.cc): merges the entry parts of all logs by index, to find the
+// first incomplete entry. Does not modify the disk.
+//
+// Starting after the checkpoint, an entry is complete if it has as many parts as each of them announces, and
+// a message record for each of its appends. The first index that fails this test, or has no part at all, is
+// Merged::truncate_from. Parts of one entry that contradict each other are always damage.
+//
+// The evidence of all logs then gives Merged::synced, the highest entry that is known to have been synced:
+//
+//   synced <  truncate_from    The entry can be a torn write, and the logs are cut there.
+//   synced >= truncate_from    The entry was damaged after its sync. merge() fails, unless the cut was
+//                              requested or other replicas have the entry.
 #pragma once
 
 #include <functional>
@@ -27,8 +37,9 @@ struct Merged {
   std::uint64_t synced = 0;  // the logs prove that the entries up to here had been synced
   std::vector<ReplayEntry> replay;
   std::map<LogId, std::uint64_t> tails;  // last entry to replay that has a part in the log
-  // The files that are in the manifest, but are missing or have no header. A stale one has an id that the
-  // checkpoint accounts for.
+  // The files that the manifest lists, but that are missing or have no header. A lost file is newer than
+  // those that the checkpoint lists for its log, so its entries are gone. For a stale file the checkpoint's
+  // list is authoritative, and only the name in the manifest is left over.
   std::vector<FileKey> lost_files, stale_files;
 };
 

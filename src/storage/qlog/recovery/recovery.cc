@@ -1,5 +1,49 @@
-// Implements QueueLogs::open: inspect every log, merge the results, then truncate. The disk is modified only
-// after all checks have passed.
+// Recovery: QueueLogs::open() decides which entries have survived a crash, and removes the rest.
+//
+// An entry has a part in every log that it touches, and each log is synced separately. A crash can therefore
+// leave the newest entries in some logs and not in others, or half written. A failing disk can leave the same
+// traces in entries that were acknowledged long ago. The first kind must be removed; removing the second kind
+// would silently lose data.
+//
+// The store's checkpoint holds the effects of the entries up to its *durable index*, all of which had been
+// synced. The rule for the later entries is: keep them in order up to the first one that is incomplete, and
+// remove that entry and all later ones from every log. The caller replays the kept entries on the checkpoint.
+// An entry is complete if all of its parts and message records are present, with valid checksums.
+//
+//   entry     10  |  11    12    13    14        The checkpoint includes 10. Entry 13 has two parts, but
+//   log A     10  |  11          13    14        only one is intact. 11 and 12 are replayed; 13 and 14
+//   log B         |  11    12    torn            are cut from both logs, although 14 is complete.
+//
+// No crash loses an acknowledged entry. An entry is acknowledged only when it and all earlier entries are
+// synced in all of their logs (write/group_commit.cc), and a crash harms only unsynced bytes. So the first
+// incomplete entry was never acknowledged, and neither was any later one.
+//
+// Damage breaks that argument, so recovery first looks for proof that what is missing had been synced:
+//
+// - Up to the durable index, everything had been. The checkpoint lists the files of each log and the last
+//   entry in each log. Those files must exist and reach that entry, and the cut may remove no record up to
+//   the index.
+// - Each part names the last entry that was synced when the part was written. If 14 above names 13, then 13
+//   was damaged after its sync.
+// - A file is sealed only when its entries are synced in all logs, and its header then records its length.
+// - The manifest lists the files that are newer than the checkpoint, so a file that has vanished is noticed.
+//
+// With any such proof, open() fails, names the damage and has changed nothing. It never skips a bad record to
+// keep later entries, because those were planned on top of the lost one. Only a replica in a cluster may cut
+// synced entries above the checkpoint (Options::may_cut_synced): it gets them back from the other replicas,
+// and until then its vote is qualified (replica/raft/consensus/doubt.h).
+//
+// Old sealed files are not read at boot. Damage in them is found by the checksums when they are read or
+// scrubbed, and is reported then; it never causes a cut.
+//
+// One case cannot be decided. Nothing on disk proves that the last groups were synced, so damage to them
+// looks like a torn write and is cut like one. For that reason every cut is logged and copied to
+// Options::cut_directory, and a replica qualifies its vote after any cut.
+//
+// The phases are inspect.h (each log by itself), merge.h (all logs together) and truncate.h. Only the last
+// one writes. It removes nothing before the first incomplete entry, so a recovery that is interrupted keeps
+// the same entries next time. All logs are cut and synced before open() returns, because new entries reuse
+// the removed indexes: a leftover part of the old 13 must never be counted as a part of the new 13.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -17,16 +61,17 @@ namespace detail {
 namespace {
 
 struct Directory {
-  std::vector<LogId> logs;        // ascending
-  std::vector<std::string> dead;  // paths
-  std::vector<std::string> leftovers;
+  std::vector<LogId> logs;             // ascending
+  std::vector<std::string> dead;       // paths of the directories of removed logs
+  std::vector<std::string> leftovers;  // paths of temporary files
 };
 
 struct Analysis {
-  std::uint64_t drop_from = kNoTruncation;
+  std::uint64_t drop_from = kNoTruncation;  // the first entry that a requested truncation removes
   std::vector<LogImage> images;
   Merged merged;
 
+  // Whether entries are to be removed that had been synced, although no truncation was requested for them.
   bool cuts_synced() const {
     return merged.synced >= merged.truncate_from && merged.truncate_from != drop_from;
   }
@@ -49,10 +94,12 @@ class Recovery {
     if (auto done = check_removals(disk(), root(), durable_); !done) return std::move(done).error();
     const auto drop_from = read_truncation(disk(), root(), durable_);
     if (!drop_from) return drop_from.error();
-    auto found =
-        analyse(directory->logs, *drop_from, shared_->options.may_cut_synced && !durable_.store_missing);
+
+    const bool may_cut_synced = shared_->options.may_cut_synced && !durable_.store_missing;
+    auto found = analyse(directory->logs, *drop_from, may_cut_synced);
     if (!found) return std::move(found).error();
 
+    // All checks have passed. The disk is modified only from here on.
     if (auto done = found->cuts_synced() ? request_cut(directory->logs, *found) : record_cut(*found); !done)
       return std::move(done).error();
     if (auto done = prepare_root(*directory); !done) return std::move(done).error();
@@ -62,6 +109,7 @@ class Recovery {
     if (auto done = prune_manifest(found->merged); !done) return std::move(done).error();
     if (found->drop_from != kNoTruncation)
       if (auto done = clear_truncation(disk(), root()); !done) return std::move(done).error();
+
     recovered_.replay = std::move(found->merged.replay);
     recovered_.durable_index = durable_.durable_index;
     recovered_.appends_of = appends_of_;
@@ -74,10 +122,16 @@ class Recovery {
   disk::Disk& disk() { return shared_->disk; }
 
   Result<Analysis> analyse(const std::vector<LogId>& logs, std::uint64_t drop_from, bool may_cut_synced) {
-    const InspectContext context{disk(),  shared_->options, durable_,      progress_,
-                                 policy_, drop_from,        may_cut_synced};
+    const InspectContext context{.disk = disk(),
+                                 .options = shared_->options,
+                                 .durable = durable_,
+                                 .progress = progress_,
+                                 .policy = policy_,
+                                 .drop_from = drop_from,
+                                 .may_cut_synced = may_cut_synced};
     auto images = inspect_all(context, logs);
     if (!images) return std::move(images).error();
+
     if (auto done = check_durable_tails(*images, durable_, root(), policy_); !done)
       return std::move(done).error();
     auto merged = merge(context, *images, appends_of_,
@@ -88,10 +142,12 @@ class Recovery {
 
   Status announce_cut(const Merged& merged) {
     const auto& before_cut = shared_->options.before_cut;
-    return before_cut ? before_cut({{merged.truncate_from}, {merged.synced}}) : Status();
+    return before_cut ? before_cut({.first = {merged.truncate_from}, .synced = {merged.synced}}) : Status();
   }
 
-  // Synced entries can be in sealed files, which only a requested truncation cuts.
+  // Prepares the removal of damaged entries that had been synced. They can be in sealed files, which may be
+  // cut only under a truncation marker. So the logs are analysed again as if the marker existed, and then it
+  // is written.
   Status request_cut(const std::vector<LogId>& logs, Analysis& found) {
     if (auto done = announce_cut(found.merged); !done) return done;
     auto requested = analyse(logs, found.merged.truncate_from, false);
@@ -101,7 +157,8 @@ class Recovery {
     return request_truncation(disk(), root(), EntryIndex{found.drop_from});
   }
 
-  // Returns a stub of the last entry that is kept, which tells a repair what log the cut continues.
+  // Returns the *base* of the cut: a stub with the index and term of the last entry that is kept. It tells a
+  // tail repair which entry the removed records follow. Returns no bytes if no repair will read the cut.
   Bytes base_of_cut(const Analysis& found) const {
     Record stub{.kind = RecordKind::entry_stub, .seq = found.merged.truncate_from - 1, .body = {}};
     Bytes bytes;
@@ -115,12 +172,15 @@ class Recovery {
     return bytes;
   }
 
-  // Unless a repair may need the copy, a failure is only logged, so that a node with a full volume can start.
+  // Copies the bytes that are about to be removed. If that fails, recovery fails only if a tail repair may
+  // need the copy. Otherwise the failure is logged, so that a node with a full volume can start.
   Status keep_cut(const Analysis& found, const std::vector<CutBytes>& cuts) {
     const Options& options = shared_->options;
-    // A base alone tells a repair that the earlier cuts are not what was lost last.
+    // A cut without bytes is still kept if it has a base. Otherwise a repair would take an older cut for the
+    // most recent loss.
     const Bytes base = base_of_cut(found);
     if ((cuts.empty() && base.empty()) || options.cut_directory.empty()) return {};
+
     const auto kept = keep_cut_bytes(disk(), options, cuts, base);
     if (!kept && options.checkpoint_term && !cuts.empty())
       return Error{
@@ -128,25 +188,31 @@ class Recovery {
           fmt::format("entry {} is incomplete, and the records after it, which other members may need, "
                       "cannot be copied to {}: {}; free space on the volume",
                       found.merged.truncate_from, options.cut_directory, kept.error().what)};
+
     log_cut_bytes(options, cuts, found.merged, kept, shared_->log);
-    if (kept && found.merged.lost_files.empty())
-      recovered_.report.cut =
-          KeptCut{*kept, {std::ranges::max_element(found.images, {}, &LogImage::highest_seq)->highest_seq}};
+    if (kept && found.merged.lost_files.empty()) {
+      const auto longest = std::ranges::max_element(found.images, {}, &LogImage::highest_seq);
+      recovered_.report.cut = KeptCut{.number = *kept, .last = {longest->highest_seq}};
+    }
     return {};
   }
 
+  // If anything but zeros is about to be removed, tells the caller, keeps a copy and logs the loss.
   Status record_cut(const Analysis& found) {
     INVARIANT(found.merged.truncate_from <= found.drop_from,
               "entry {} is kept despite the truncation from {}", found.merged.truncate_from - 1,
               found.drop_from);
     const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
     if (!cuts) return cuts.error();
-    // A header shows that entries were written, even if no byte of them is left.
+
+    // A log can be ahead without having bytes to cut: the first seq in a file's header shows that the entries
+    // before it were written.
     const auto is_ahead = [&](const LogImage& image) {
       return image.highest_seq >= found.merged.truncate_from;
     };
     if (cuts->empty() && found.merged.lost_files.empty() && std::ranges::none_of(found.images, is_ahead))
       return {};
+
     if (auto done = announce_cut(found.merged); !done) return done;
     if (auto done = keep_cut(found, *cuts); !done) return done;
     for (const FileKey& file : found.merged.lost_files)
@@ -155,7 +221,8 @@ class Recovery {
     return {};
   }
 
-  // The lost files are given up only after the cut, so that a crash before it finds the same damage.
+  // Removes the missing files from the manifest. This must follow the cut: after a crash in between, the
+  // manifest must still prove that a file was lost.
   Status prune_manifest(const Merged& merged) {
     std::vector<FileKey> files = merged.lost_files;
     files.insert(files.end(), merged.stale_files.begin(), merged.stale_files.end());
@@ -182,11 +249,13 @@ class Recovery {
     const bool has_logs = std::ranges::any_of(directory.logs, [](LogId log) { return log != kSystemLog; });
     const auto found = read_layout(disk(), root(), has_logs ? HasLogs::yes : HasLogs::no, durable_.layout);
     if (!found) return found.error();
+
     const Layout& wanted = shared_->options.layout_if_new;
     const Layout otherwise = durable_.layout.value_or(wanted);
     recovered_.layout = {.shards = found->shards.value_or(otherwise.shards),
                          .lanes = found->lanes.value_or(otherwise.lanes)};
     layout_is_new_ = !found->lanes || !found->shards;
+
     warn_if_overridden("QUEEN_QLOG_LANES", wanted.lanes, recovered_.layout.lanes);
     warn_if_overridden("QUEEN_QLOG_SHARDS", wanted.shards, recovered_.layout.shards);
     return {};
@@ -229,6 +298,7 @@ class Recovery {
     report.logs = images.size();
     for (const auto& image : images) report.files += image.files.size();
     report.bytes_scanned = progress_.bytes();
+
     shared_->log.debug("qlog_recovered", {{"last_index", report.last_index},
                                           {"to_replay", report.entries_to_replay},
                                           {"truncated", report.entries_truncated},
@@ -240,11 +310,14 @@ class Recovery {
   Status prepare_root(const Directory& directory) {
     if (auto done = disk().make_dirs(root()); !done) return done;
     if (auto done = disk().sync_dir(disk::parent_directory(root())); !done) return done;
-    // If this boot has written a truncation marker, that has replaced the leftover of an earlier attempt.
+
+    // A leftover may be gone already: writing a truncation marker reuses the temporary file of an earlier
+    // attempt.
     for (const auto& path : directory.leftovers)
       if (auto done = remove_if_exists(disk(), path); !done) return done;
     for (const auto& path : directory.dead)
       if (auto done = sweep_dead(disk(), path); !done) return done;
+
     if (layout_is_new_)
       if (auto done = write_layout(disk(), root(), recovered_.layout); !done) return done;
     return disk().sync_dir(root());
@@ -258,6 +331,7 @@ class Recovery {
     in_parallel(images.size(), [&](std::size_t i) {
       results[i] = repair_log(disk(), root(), std::move(images[i]), truncate_from);
     });
+
     for (std::size_t i = 0; i < results.size(); ++i) {
       if (!results[i]) return std::move(results[i]).error();
       if (results[i]->active.id == 0) continue;

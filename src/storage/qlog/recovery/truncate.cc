@@ -19,17 +19,20 @@ Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& 
   return cut_file(**file, found, role, end, truncate_from);
 }
 
-// Goes from the oldest file to the newest, so a file is durably cut once the next header has been lowered.
+// Cuts the files from the oldest to the newest. The first seq in a file's header bounds the seqs of the file
+// before it, so it may be lowered only once that earlier file is durably cut.
 Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& image,
                         std::uint64_t truncate_from) {
   for (std::size_t i = 0; i + 1 < image.files.size(); ++i) {
     FoundFile& file = image.files[i];
     if (image.files[i + 1].first_seq <= truncate_from) continue;
+
     if (file.cut_at)
       if (auto done = remove_directory_files(disk, root, image.id, file.id); !done) return done;
     const std::uint64_t end = file.cut_at.value_or(file.bytes);
     const std::string path = record_file(root, image.id, file.id);
     if (auto done = open_and_cut(disk, path, file, FileRole::sealed, end, truncate_from); !done) return done;
+
     file.index_missing = file.index_missing || end != file.bytes;
     file.bytes = end;
     file.first_seq = std::min(file.first_seq, truncate_from);
@@ -54,6 +57,7 @@ SealedDirectories load_directories(disk::Disk& disk, const std::string& root, co
   std::ranges::sort(ranges, [](const auto& a, const auto& b) {
     return a.first != b.first ? a.first < b.first : a.second > b.second;
   });
+
   SealedDirectories good;
   for (const auto& [first, last] : ranges) {
     const std::string path = directory_path(root, image.id, first, last);
@@ -69,7 +73,7 @@ SealedDirectories load_directories(disk::Disk& disk, const std::string& root, co
   return good;
 }
 
-// Removes the oldest directories, and returns the number of a new one.
+// Creates the directory for a new cut and returns its number. Removes the directories of the oldest cuts.
 Result<std::uint64_t> make_cut_directory(disk::Disk& disk, const Options& options) {
   const std::string& parent = options.cut_directory;
   if (auto made = disk.make_dirs(parent); !made) return std::move(made).error();
@@ -77,6 +81,7 @@ Result<std::uint64_t> make_cut_directory(disk::Disk& disk, const Options& option
   if (!numbers) return numbers.error();
   for (std::size_t i = 0; !options.keeps_all_cuts && i + kCutsKept <= numbers->size(); ++i)
     ignore(sweep_dead(disk, cut_directory(parent, (*numbers)[i])), "the next cut tries again");
+
   const std::uint64_t number = numbers->empty() ? 1 : numbers->back() + 1;
   Status done = disk.make_dirs(cut_directory(parent, number));
   if (done) done = disk.sync_dir(parent);
@@ -90,12 +95,14 @@ Status copy_cut(disk::Disk& disk, const std::string& from, const CutBytes& cut, 
   if (!source) return source.error();
   const auto target = disk.open(to, disk::Open::create_new);
   if (!target) return target.error();
+
   Bytes chunk;
   for (std::uint64_t at = cut.begin; at < cut.end; at += chunk.size()) {
     chunk.resize(std::min(kChunkBytes, cut.end - at));
     if (const auto got = (*source)->pread(at, chunk); !got) return got.error();
     if (auto done = (*target)->pwrite(at - cut.begin, chunk); !done) return done;
   }
+
   if (auto done = (*target)->sync(); !done) return done;
   return disk.sync_dir(disk::parent_directory(to));
 }
@@ -118,6 +125,7 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
     if (auto done = disk.sync_dir(root); !done) return std::move(done).error();
     return LogState{};
   }
+
   if (auto done = cut_sealed_files(disk, root, image, truncate_from); !done) return std::move(done).error();
 
   LogState state;
@@ -130,9 +138,12 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   auto cut = open_and_cut(disk, record_file(root, image.id, active.id), active, FileRole::active,
                           state.active.length, truncate_from);
   if (!cut) return std::move(cut).error();
+
   if (!state.active.empty()) state.active.opened_us = image.active_since_us;
   state.active.points = std::move(image.active_points);
   state.active.points.truncate(state.active.length);
+
+  // The sealed files are visited newest first, because each one's seqs end before the first seq of the next.
   image.files.pop_back();
   std::uint64_t next_first_seq = state.active.first_seq;
   for (auto file = image.files.rbegin(); file != image.files.rend(); ++file) {
@@ -146,10 +157,12 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
     if (auto done = write_missing_index(disk, root, image.id, *file); !done) return std::move(done).error();
   }
   std::ranges::reverse(state.sealed);
+
   state.directories = load_directories(disk, root, image);
   state.unlisted = std::move(image.unlisted);
   for (const auto& record : image.active_records)
     if (record.position < state.active.length) state.active.add(record);
+
   if (auto done = disk.sync_dir(directory); !done) return std::move(done).error();
   return state;
 }
@@ -158,18 +171,21 @@ Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::ui
                 std::uint64_t truncate_from) {
   INVARIANT(end >= kFileHeaderBytes, "file {} is cut at {}, inside its header", found.id, end);
   INVARIANT(end <= found.bytes, "file {} of {} bytes is cut at {}", found.id, found.bytes, end);
+
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }
-  // Sync even if nothing changed: what recovery found may exist only in the page cache. The header follows,
-  // because recovery accepts a torn first seq only in an empty file.
+  // Sync even if nothing was cut: the records that recovery found may exist only in the page cache. The
+  // header is changed only after this sync, because recovery accepts a torn first seq only in an empty file.
   if (auto done = file.sync(); !done) return done;
+
   const auto before = read_file_header(file);
   if (!before && before.error().code != Errc::corrupt) return before.error();
   FileHeader header = before.value_or(FileHeader{.file_id = found.id});
   const std::uint64_t seal = role == FileRole::active ? 0 : std::min(header.sealed_bytes, end);
   if (header.first_seq == found.first_seq && header.first_seq <= truncate_from && header.sealed_bytes == seal)
     return {};
+
   // Truncated indexes are reused, so the header's first seq must not exceed the next index.
   header.first_seq = std::min(found.first_seq, truncate_from);
   header.sealed_bytes = seal;
@@ -214,6 +230,7 @@ Result<std::vector<CutBytes>> find_cut_bytes(disk::Disk& disk, const std::string
       const std::uint64_t begin =
           active ? active_end_below(image, truncate_from) : file.cut_at.value_or(file.bytes);
       if (begin >= file.bytes) continue;
+
       const auto opened = disk.open(record_file(root, image.id, file.id), disk::Open::read);
       if (!opened) return opened.error();
       const auto end = end_of_non_zero(**opened, file.bytes, begin);
@@ -228,6 +245,7 @@ Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
                                      const std::vector<CutBytes>& cuts, const Bytes& base) {
   auto number = make_cut_directory(disk, options);
   if (!number) return number;
+
   const std::string directory = cut_directory(options.cut_directory, *number);
   Status done =
       base.empty() ? Status() : disk::replace_file(disk, fmt::format("{}/{}", directory, kCutBaseName), base);
@@ -236,7 +254,9 @@ Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
       done = copy_cut(disk, record_file(options.directory, cut.log, cut.file_id), cut,
                       directory + "/" + cut_name({cut.log, cut.file_id, cut.begin}));
   if (done) return number;
-  // Otherwise repeated failures would displace the earlier cuts.
+
+  // Remove the incomplete copy. Only the newest cuts are kept, so repeated failures would push out the good
+  // ones.
   ignore(sweep_dead(disk, directory), "the failure above is the one to report");
   return std::move(done).error();
 }

@@ -1,4 +1,8 @@
-// The last phase of recovery, and the only one that modifies the disk: truncates torn tails and cleans up.
+// The last phase of recovery (see recovery.cc), and the only one that modifies the disk. It copies the bytes
+// that are about to be removed, cuts every log before the first incomplete entry, and removes leftover files.
+//
+// What is kept is synced too. After a crash of only the process, a complete entry may exist only in the page
+// cache, and it must not be lost once it has been replayed and clients have seen its effects.
 #pragma once
 
 #include <string>
@@ -20,11 +24,13 @@ std::uint64_t active_end_below(const LogImage& image, std::uint64_t truncate_fro
 
 enum class FileRole : std::uint8_t { sealed, active };
 
-// Cuts `file` to `end` bytes, lowers the first seq in its header to `truncate_from`, and syncs it. `found` is
-// its state before. An active file loses its seal. Errors: unavailable, full.
+// Cuts `file` to `end` bytes, lowers the first seq in its header to at most `truncate_from`, and syncs it.
+// `found` describes the file before the cut. The header of an active file loses any sealed length. Errors:
+// unavailable, full.
 Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::uint64_t end,
                 std::uint64_t truncate_from);
-// Removes the directory files that reach `from_file_id`. Makes all removals in the log durable.
+// Removes the directory files that cover file `from_file_id` or a later one. Then syncs the log's directory,
+// which also makes earlier removals durable.
 Status remove_directory_files(disk::Disk& disk, const std::string& root, LogId log,
                               std::uint32_t from_file_id);
 Status remove_if_exists(disk::Disk& disk, const std::string& path);
@@ -32,26 +38,25 @@ Status remove_if_exists(disk::Disk& disk, const std::string& path);
 // Deletes a directory `q<id>.dead`.
 Status sweep_dead(disk::Disk& disk, const std::string& directory);
 
-// Finds the bytes that recovery is about to remove, logs them, and keeps a copy for the operator.
-// The end of one file, without trailing zeros. Never empty.
+// The bytes that recovery is about to remove from the end of one file, without trailing zeros. Never empty.
 struct CutBytes {
   LogId log;
   std::uint32_t file_id = 0;
   std::uint64_t begin = 0, end = 0;
 };
 
-// Errors: unavailable.
+// Finds the bytes that repair_log() will remove from each log. Errors: unavailable.
 Result<std::vector<CutBytes>> find_cut_bytes(disk::Disk& disk, const std::string& root,
                                              const std::vector<LogImage>& images,
                                              std::uint64_t truncate_from);
 
-// Durably copies `cuts`, and `base` unless it is empty, to a new directory in Options::cut_directory, which
-// keeps at least the newest kCutsKept. Returns its number. Errors, after which it is removed: full, busy,
-// unavailable.
 inline constexpr std::size_t kCutsKept = 16;
+// Durably copies `cuts`, and `base` unless it is empty, to a new numbered directory in
+// Options::cut_directory, and returns that number. At least the newest kCutsKept directories are kept.
+// Errors, after which the new directory is removed: full, busy, unavailable.
 Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
                                      const std::vector<CutBytes>& cuts, const Bytes& base);
-// `kept` is the result of keep_cut_bytes().
+// Logs a warning for each of `cuts`. `kept` is the result of keep_cut_bytes().
 void log_cut_bytes(const Options& options, const std::vector<CutBytes>& cuts, const Merged& merged,
                    const Result<std::uint64_t>& kept, Logger& log);
 

@@ -1,5 +1,8 @@
-// The TRUNCATE file in the queue-log directory, which records a truncation that has not finished yet. The
-// format is described in docs/formats/qlog.md.
+// The TRUNCATE file in the queue-log directory, which records a truncation that has not finished yet (see
+// write/log_truncate.cc).
+//
+//   0             8                          16                       24
+//   | "QTRUNC1\0" | first index to remove    | xxh3 of bytes 0..15    |
 #pragma once
 
 #include <optional>

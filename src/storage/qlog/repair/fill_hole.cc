@@ -1,4 +1,4 @@
-// Lays out another node's records in a hole. No intact record of the file moves or is written.
+// Lays out another replica's records in a hole. No intact record of the file moves or is written.
 #include <algorithm>
 
 #include "qlog/repair/hole.h"
@@ -12,8 +12,8 @@ struct Candidate {
   BytesView bytes;
 };
 
-// Returns the records that are known to be committed. An entry part with this node's term vouches for all
-// records before it, by the Log Matching property of Raft.
+// Returns the leading records of `bytes` that are known to be committed. An entry part with the term that
+// this replica has at the same index vouches for all records before it, by the Log Matching property of Raft.
 std::vector<Candidate> committed_records(const Hole& hole, BytesView bytes, EntryIndex committed,
                                          const std::function<std::uint64_t(EntryIndex)>& term_at) {
   std::vector<Candidate> records;
@@ -42,32 +42,41 @@ void keep_missing(const Hole& hole, std::vector<Candidate>& records) {
 
 class Filling {
  public:
-  // Unless `complete`, the records may lack live ones, so they must fill the hole exactly.
+  // `complete` says that the sender has every live record of the hole. Without that, padding could hide a
+  // lost message, so the records must fill the hole exactly.
   Filling(const Hole& hole, bool complete)
       : hole_(hole), may_pad_(complete && hole.may_pad), seq_(hole.seq_before) {}
 
+  // Returns false if the record cannot be put where the file's index expects it.
   bool add(const Candidate& candidate) {
     const Record& record = candidate.record;
     if (hole_.indexed) {
+      // A message record goes to its own slot in the index. An entry part must fit before the next slot.
       const auto next = std::ranges::lower_bound(*hole_.indexed, position(), {}, &IndexRecord::position);
       const auto slot = std::find_if(next, hole_.indexed->end(), [&](const IndexRecord& at) {
         return record.is_part() || (at.pid == record.pid && at.base_offset == record.base_offset);
       });
-      const std::uint64_t limit =
-          slot == hole_.indexed->end() ? hole_.end.value_or(UINT64_MAX) : slot->position;
-      // This node has reclaimed what has no place in its file.
-      if (record.is_part() ? position() + candidate.bytes.size() > limit : slot == hole_.indexed->end())
-        return true;
-      if (!record.is_part() && (slot->length != candidate.bytes.size() || !pad_to(slot->position, seq_)))
-        return false;
+      const bool has_slot = slot != hole_.indexed->end();
+      const std::uint64_t limit = has_slot ? slot->position : hole_.end.value_or(UINT64_MAX);
+
+      // A record that has no place in the file was reclaimed by this replica, and is skipped.
+      const bool has_place = record.is_part() ? position() + candidate.bytes.size() <= limit : has_slot;
+      if (!has_place) return true;
+      if (!record.is_part()) {
+        if (slot->length != candidate.bytes.size()) return false;
+        if (!pad_to(slot->position, seq_)) return false;
+      }
     }
+
     bytes_ += candidate.bytes;
     seq_ = record.seq;
     ends_with_part_ = record.is_part();
     return true;
   }
 
-  // A hole without an end must close its last seq, by that entry's part or by padding.
+  // Pads the rest of the hole, and returns whether the filling is valid. If the hole has no known end, the
+  // filling must end with the part of entry `last_seq` or with padding of that seq, so that recovery sees the
+  // log reach that entry.
   bool finish(bool intact) {
     if (hole_.end) return pad_to(*hole_.end, seq_);
     if (ends_with_part_ && seq_ == hole_.last_seq) return intact;
@@ -101,9 +110,11 @@ Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex co
                        const std::function<std::uint64_t(EntryIndex)>& term_at) {
   auto records = detail::committed_records(hole, range.records, committed, term_at);
   detail::keep_missing(hole, records);
+
   detail::Filling filling(hole, range.intact && hole.last_seq <= committed.value);
   const auto add = [&](const detail::Candidate& candidate) { return filling.add(candidate); };
   if (!std::ranges::all_of(records, add) || !filling.finish(range.intact)) return false;
+
   Status done = hole.file->pwrite(hole.begin, filling.bytes());
   if (done) done = hole.file->sync();
   if (!done) return std::move(done).error();

@@ -20,7 +20,8 @@ class HoleSearch {
       : disk_(disk), root_(root), extent_(extent) {
     hole_.log = extent.log;
     hole_.path = record_file(root, extent.log, extent.file_id);
-    // The index of an active file that is open cannot follow records that move.
+    // Padding can change the positions of the restored records. The in-memory index of an open active file
+    // would not follow, so such a file gets no padding.
     hole_.may_pad = extent.sealed || extent.bytes == 0;
   }
 
@@ -30,12 +31,14 @@ class HoleSearch {
     if (!done) return std::move(done).error();
     const bool length_known = extent_.sealed || extent_.bytes > 0;
     if (length_known && hole_.begin >= end_) return std::optional<Hole>();
+
     const auto bounded = find_end();
     if (!bounded) return bounded.error();
     if (!*bounded && extent_.bytes == 0) return std::optional<Hole>();  // left to recovery
     if (!*bounded)
       return Error{Errc::busy, fmt::format("{} byte {}: the damaged records may not be committed yet",
                                            hole_.path, hole_.begin)};
+
     if (extent_.sealed) read_index();
     return std::optional(std::move(hole_));
   }
@@ -47,11 +50,13 @@ class HoleSearch {
     hole_.file = std::move(*file);
     const auto size = hole_.file->size();
     if (!size) return size.error();
+
     const auto header = read_file_header(*hole_.file);
     if (!header && header.error().code != Errc::corrupt) return header.error();
     const bool torn = header && header->first_seq == kUnusedFirstSeq;
     if (!header || header->file_id != extent_.file_id || (torn && *size > kFileHeaderBytes))
       return Error{Errc::corrupt, hole_.path + ": the file header is damaged"};
+
     end_ = extent_.sealed ? std::max({*size, header->sealed_bytes, extent_.bytes})
                           : (extent_.bytes == 0 ? *size : extent_.bytes);
     readable_ = std::min(end_, *size);
@@ -71,6 +76,7 @@ class HoleSearch {
       if (const auto good = record.kind == RecordKind::message ? check_content(record) : Status(); !good)
         return Error{Errc::corrupt,
                      fmt::format("{} byte {}: {}", hole_.path, hole_.begin, good.error().what)};
+
       if (record.seq != hole_.seq_before) hole_.before.clear();
       if (record.kind != RecordKind::padding) {
         hole_.before.push_back(key_of(record));
@@ -82,13 +88,15 @@ class HoleSearch {
     }
   }
 
-  // Returns false if nothing shows that committed records are missing.
+  // Finds where the hole ends and the last seq that it may have held. Returns false if nothing shows that
+  // committed records are missing.
   Result<bool> find_end() {
     if (!marker_) {
       const auto last = last_marker(*hole_.file, readable_);
       if (!last) return last.error();
       marker_ = *last;
     }
+
     const auto next =
         find_valid_record(*hole_.file, readable_, hole_.begin + 1, extent_.committed.value, *marker_);
     if (!next) return next.error();
@@ -133,10 +141,12 @@ class HoleSearch {
   Hole hole_;
   std::uint64_t end_ = 0, readable_ = 0;  // where the records should end, and how much of that exists
   std::uint64_t complete_seq_ = 0;        // as in LogImage, for the records before the hole
-  std::optional<std::uint64_t> marker_;   // which tells a record behind the hole from a part of a payload
+  // The Stamp::marker that tells a real record behind the hole from bytes in a payload.
+  std::optional<std::uint64_t> marker_;
 };
 
-// Lets the inspection go on after damaged records.
+// A policy that collects the paths of files with damaged records, and lets the inspection continue. Damage
+// that filling a hole cannot repair still stops it.
 class CollectSuspects final : public DamagePolicy {
  public:
   Status damage(const DamageLocation& location, Error error) override {
@@ -158,10 +168,17 @@ Result<std::optional<Hole>> QueueLogsImpl::find_hole(LogId id, std::uint32_t fil
   if (!found) return std::optional<Hole>();
   const auto& [file, sealed] = *found;
   const FileKey key = log->key_of(file);
-  const FileExtent extent{id, file_id, sealed, file.bytes, file.highest_seq, committed};
+  const FileExtent extent{.log = id,
+                          .file_id = file_id,
+                          .sealed = sealed,
+                          .bytes = file.bytes,
+                          .last_seq = file.highest_seq,
+                          .committed = committed};
+
   const std::uint64_t swaps = log->swaps();
   auto hole = qlog::find_hole(shared_->disk, shared_->options.directory, extent);
   if (log->swaps() != swaps || !log->has(key)) return Error{Errc::busy, "the file changed while it was read"};
+
   const bool reported = std::ranges::count(shared_->damage.files(), key, &DamageReports::Damaged::file) > 0;
   if (!hole) {
     const bool lost = hole.error().code == Errc::corrupt || hole.error().code == Errc::not_found;
@@ -170,6 +187,8 @@ Result<std::optional<Hole>> QueueLogsImpl::find_hole(LogId id, std::uint32_t fil
   }
   if (*hole && !reported) shared_->damage.scrubbed(key, (*hole)->begin, "damaged record");
   if (*hole || !reported) return hole;
+
+  // The file was reported as damaged and is now whole, so discard the report and everything cached about it.
   if (sealed) remove_index(shared_->disk, shared_->options.directory, extent);
   shared_->drop(key);
   return hole;
@@ -187,16 +206,25 @@ Result<std::vector<FileExtent>> suspect_files(disk::Disk& disk, const Options& o
   if (!logs) return logs.error();
   const auto drop_from = detail::read_truncation(disk, options.directory, durable);
   if (!drop_from) return drop_from.error();
+
   detail::Progress progress(nullptr, Logger(null_log(), ""));
   detail::CollectSuspects suspects;
   std::vector<detail::LogImage> images;
   for (const LogId log : *logs) {
-    auto image = detail::inspect_log({disk, options, durable, progress, suspects, *drop_from, true}, log);
+    const detail::InspectContext context{.disk = disk,
+                                         .options = options,
+                                         .durable = durable,
+                                         .progress = progress,
+                                         .policy = suspects,
+                                         .drop_from = *drop_from,
+                                         .may_cut_synced = true};
+    auto image = detail::inspect_log(context, log);
     if (!image) return std::move(image).error();
     images.push_back(std::move(*image));
   }
   if (auto done = detail::check_durable_tails(images, durable, options.directory, suspects); !done)
     return std::move(done).error();
+
   std::vector<FileExtent> extents;
   for (const detail::LogImage& image : images) {
     const auto tail = durable.tails.find(image.id);
@@ -204,8 +232,13 @@ Result<std::vector<FileExtent>> suspect_files(disk::Disk& disk, const Options& o
       const std::uint32_t id = image.files[i].id;
       const bool sealed = i + 1 < image.files.size();
       if (sealed && !suspects.paths.contains(detail::record_file(options.directory, image.id, id))) continue;
-      extents.push_back({image.id, id, sealed, 0, sealed ? image.files[i + 1].first_seq - 1 : UINT64_MAX,
-                         EntryIndex{durable.durable_index}, tail == durable.tails.end() ? 0 : tail->second});
+      extents.push_back({.log = image.id,
+                         .file_id = id,
+                         .sealed = sealed,
+                         .bytes = 0,
+                         .last_seq = sealed ? image.files[i + 1].first_seq - 1 : UINT64_MAX,
+                         .committed = EntryIndex{durable.durable_index},
+                         .tail = tail == durable.tails.end() ? 0 : tail->second});
     }
   }
   return extents;

@@ -1,6 +1,26 @@
-// Repairs damaged records in place, from the same log of another node. The files of two nodes differ, because
-// each rolls and reclaims its own, but the committed records of a log are the same and in the same order. See
-// "Repair" in docs/formats/qlog.md.
+// Repairs damaged records in place, from the same log of another replica.
+//
+// Files cannot simply be copied, because each replica rolls and reclaims its own. But the committed records
+// of a log are the same on all replicas, and in the same order. A *hole* is a range of a file in which such
+// records are unreadable, and the intact records around it bound their seqs:
+//
+//   this replica    | 40 | 41 | ????????????????? | 46 |     find_hole() asks for the seqs 42 to 46
+//   another one     | 41 | 42 |    | 45 | 46 |               read_record_range(); it has reclaimed 43
+//   repaired        | 40 | 41 | 42 | padding | 45 | 46 |     fill_hole()
+//
+// Three rules keep a repair from making things worse:
+//
+// 1. Only the bytes of the hole are written. No intact record moves, and a crash leaves a smaller hole.
+// 2. A record is used only if it is known to be the one that was lost: the sender knew its entry to be
+//    committed, or an entry part at or after it has the term that this replica has at that index. Otherwise a
+//    deposed leader could supply a different entry with the same seq.
+// 3. A record that the sender lacks becomes padding only if the sender must have reclaimed it, which shows
+//    that the record is dead. That needs a sender that knows the whole range to be committed and has no
+//    damage or missing file in it. Otherwise a hole on the sender would turn a live message into padding
+//    here. The records of any other sender must fill the hole exactly.
+//
+// Entries above the checkpoint that recovery has cut are restored differently; see tail.h. The details are
+// under "Repair" in docs/formats/qlog.md.
 #pragma once
 
 #include <functional>
@@ -29,9 +49,9 @@ struct FileExtent {
   LogId log;
   std::uint32_t file_id = 0;
   bool sealed = false;
-  std::uint64_t bytes = 0;     // its records end here or later; 0 = unknown
-  std::uint64_t last_seq = 0;  // it has no record above this
-  EntryIndex committed;        // the entries up to here were durable on this node, and are committed
+  std::uint64_t bytes = 0;     // the file's records end here or later; 0 = unknown
+  std::uint64_t last_seq = 0;  // the file has no record with a higher seq
+  EntryIndex committed;        // the entries up to here were durable on this replica, and are committed
   std::uint64_t tail = 0;      // the last committed entry that has records in this log; 0 = unknown
 };
 
@@ -39,15 +59,20 @@ struct FileExtent {
 struct Hole {
   LogId log;
   std::string path;
-  std::shared_ptr<disk::File> file;  // stays the same file if reclamation replaces `path`
+  // Held open, so that the repair writes to the examined file even if reclamation replaces `path`.
+  std::shared_ptr<disk::File> file;
   std::uint64_t begin = 0;
-  // Nullopt if the hole may also have swallowed entries after `last_seq`. Those cannot be restored.
+  // The byte after the hole. Nullopt if the hole reaches the end of the file and may also have held entries
+  // after `last_seq`, which filling it does not restore.
   std::optional<std::uint64_t> end;
   std::uint64_t first_seq = 0, last_seq = 0;  // bounds of the records to restore
-  std::uint64_t seq_before = 0;               // of the record before it, or the first seq of the file
-  std::vector<RecordKey> before, after;       // the intact records of `first_seq` and `last_seq`
-  std::optional<std::vector<detail::IndexRecord>> indexed;  // its message records by position, if known
-  bool may_pad = true;
+  std::uint64_t seq_before = 0;               // seq of the record before the hole, or the file's first seq
+  // The intact records next to the hole that share a seq with its ends. They must not be written a second
+  // time.
+  std::vector<RecordKey> before, after;
+  // The message records that the file's index places in the hole, by position. Nullopt without a valid index.
+  std::optional<std::vector<detail::IndexRecord>> indexed;
+  bool may_pad = true;  // whether padding may stand in for dead records
 };
 
 // Reads the file and returns its first hole, or nullopt if it has none. Blocks. Errors: busy (the damaged
@@ -62,10 +87,10 @@ Result<std::vector<FileExtent>> suspect_files(disk::Disk& disk, const Options& o
 // Removes the index of a sealed file after its holes were filled, because padding may have replaced records.
 void remove_index(disk::Disk& disk, const std::string& root, const FileExtent& extent);
 
-// What one node has of a range of seqs in one log.
+// What one replica has of a range of seqs in one log.
 struct RecordRange {
-  Bytes records;               // valid ones, in order, and whole seqs
-  bool intact = true;          // the node lacks only records that it has reclaimed or has not received
+  Bytes records;               // valid records in log order; a page never ends within a seq
+  bool intact = true;          // the replica lacks only records that it has reclaimed or not received
   std::uint64_t next_seq = 0;  // continue here; 0 = the range is finished
 };
 // The files that a log must have, with their lengths (0 = unknown). The directory alone cannot tell a file
@@ -78,11 +103,11 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
                                       const ExpectedFiles& expected, std::uint64_t first_seq,
                                       std::uint64_t last_seq, const Bounds& bounds = {});
 
-// Fills `hole` from `range`, which covers its seqs. `committed` is what the range's node knew to be committed
-// before it read them. Later records are used only if `term_at`, which is this node's, shows that they are
-// the same. Records that the other node has reclaimed are dead, and become padding. Returns false, and writes
-// nothing, if the range does not suffice. Durable on return; a crash leaves a smaller hole. Errors: full,
-// unavailable.
+// Fills `hole` from `range`, which covers its seqs. `committed` is what the sender knew to be committed
+// before it read the range. Later records are used only if `term_at`, which gives the terms of this replica's
+// entries, shows that they are the same. Records that the sender has reclaimed are dead, and become padding.
+// Returns false, and writes nothing, if the range does not suffice. Durable on return; a crash leaves a
+// smaller hole. Errors: full, unavailable.
 Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex committed,
                        const std::function<std::uint64_t(EntryIndex)>& term_at);
 

@@ -1,4 +1,4 @@
-// Reads the records that another node needs for a repair.
+// Reads the records that another replica needs for a repair.
 #include <algorithm>
 
 #include "qlog/format/file_scan.h"
@@ -10,23 +10,27 @@ namespace queen::qlog {
 namespace detail {
 namespace {
 
-// The other node replaces what an intact range lacks by padding, so every doubt must clear `intact`.
+// Collects the records of a range of seqs. If the range is marked `intact`, the receiver replaces every
+// record that it lacks by padding. Any sign that a record of the range may be lost must therefore clear
+// `intact`.
 class RangeReader {
  public:
   RangeReader(std::uint64_t first_seq, std::uint64_t last_seq, std::size_t page_bytes)
       : first_seq_(first_seq), last_seq_(last_seq), page_bytes_(page_bytes) {}
 
-  // `next_first_seq` is that of the following file, or nullopt for the active file.
+  // `next_first_seq` is the first seq of the following file, or nullopt if `file` is the active file.
   Status read(disk::File& file, const FileHeader& header, std::optional<std::uint64_t> next_first_seq,
               bool known_empty) {
     const auto size = file.size();
     if (!size) return size.error();
     seq_ = header.first_seq;
+
     Result<std::uint64_t> marker = 0;
     bool has_marker = false;
     const auto record = [&](std::uint64_t, const ScanResult& found) {
       if (!marker) return false;
-      // Behind damage, what lacks the marker may be a part of a payload.
+      // Behind damage, skip a record without the marker: it may be bytes of a payload that look like a
+      // record.
       if (lost_ && *marker != 0 && found.record.stamp.marker != *marker) return true;
       if (found.record.kind != RecordKind::padding) {
         marker = found.record.stamp.marker;
@@ -38,10 +42,12 @@ class RangeReader {
       lost_ = true;
       if (!std::exchange(has_marker, true)) marker = last_marker(file, *size);
     };
+
     auto done = salvage_records(file, *size, kFileHeaderBytes, record, unreadable);
     if (!marker) return marker.error();
     if (!done || finished_) return done;
-    // An active file has no recorded length, so its end proves nothing.
+
+    // An active file has no recorded length, so records may be missing from its end without any trace.
     lost_ = lost_ || *size < header.sealed_bytes || (!next_first_seq && !known_empty);
     end_loss(next_first_seq ? *next_first_seq - 1 : UINT64_MAX);
     return {};
@@ -51,6 +57,7 @@ class RangeReader {
   RecordRange take() { return std::move(range_); }
 
  private:
+  // Ends a stretch of unreadable bytes, which may have held the seqs from seq_ to `seq_after`.
   void end_loss(std::uint64_t seq_after) {
     if (std::exchange(lost_, false) && seq_ <= last_seq_ && seq_after >= first_seq_) range_.intact = false;
   }
@@ -58,10 +65,12 @@ class RangeReader {
   bool add(const ScanResult& found) {
     const Record& record = found.record;
     end_loss(record.seq);
+
     const bool page_full = range_.records.size() >= page_bytes_ && record.seq != added_seq_;
     if (page_full && record.seq <= last_seq_) range_.next_seq = added_seq_ + 1;
     finished_ = page_full || record.seq > last_seq_;
     if (finished_) return false;
+
     seq_ = record.seq + (record.is_part() ? 1 : 0);
     if (record.seq < first_seq_ || record.kind == RecordKind::padding) return true;
     append_record(range_.records, record, record.body);
@@ -72,7 +81,7 @@ class RangeReader {
   const std::uint64_t first_seq_, last_seq_;
   const std::size_t page_bytes_;
   RecordRange range_;
-  std::uint64_t seq_ = 0;  // the lowest that the next record can have
+  std::uint64_t seq_ = 0;  // the lowest seq that the next record can have
   std::uint64_t added_seq_ = 0;
   bool lost_ = false;  // unreadable bytes follow the last record
   bool finished_ = false;
@@ -83,10 +92,12 @@ struct RangeFile {
   std::uint64_t first_seq = 0;
 };
 
-// Leaves out the files without records that have no first seq, and those that reclamation has just removed.
+// Lists the files of a log with their first seqs. Skips precreated files, empty files with a torn header, and
+// files that reclamation has just removed.
 Result<std::vector<RangeFile>> list_range_files(disk::Disk& disk, const std::string& root, LogId log) {
   const auto ids = list_record_files(disk, root, log);
   if (!ids && ids.error().code != Errc::not_found) return ids.error();
+
   std::vector<RangeFile> files;
   for (const std::uint32_t id : ids.value_or(std::vector<std::uint32_t>())) {
     const auto file = disk.open(record_file(root, log, id), disk::Open::read);
@@ -94,6 +105,7 @@ Result<std::vector<RangeFile>> list_range_files(disk::Disk& disk, const std::str
     if (!file) return file.error();
     const auto size = (*file)->size();
     if (!size) return size.error();
+
     const auto header = read_file_header(**file);
     if (header && header->first_seq != kUnusedFirstSeq) {
       files.push_back({id, header->first_seq});
@@ -131,23 +143,27 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
                                       std::uint64_t last_seq, const Bounds& bounds) {
   const auto files = detail::list_range_files(disk, root, log);
   if (!files) return files.error();
+
   detail::RangeReader reader(first_seq, last_seq, bounds.repair_page_bytes);
   for (std::size_t i = 0; i < files->size() && (*files)[i].first_seq <= last_seq && !reader.finished(); ++i) {
     const auto next_first_seq =
         i + 1 < files->size() ? std::optional((*files)[i + 1].first_seq) : std::nullopt;
     if (next_first_seq && *next_first_seq <= first_seq) continue;
+
     const auto file = disk.open(detail::record_file(root, log, (*files)[i].id), disk::Open::read);
     if (!file && file.error().code == Errc::not_found) continue;
     if (!file) return file.error();
     const auto header = detail::read_file_header(**file);
     if (!header) return Error{Errc::unavailable, header.error().what};
+
     const auto length = expected.find((*files)[i].id);
     const bool known_empty = length != expected.end() && length->second == kFileHeaderBytes;
     if (auto done = reader.read(**file, *header, next_first_seq, known_empty); !done)
       return std::move(done).error();
   }
+
   RecordRange range = reader.take();
-  // Checked last, so that a file that disappears during the read counts too.
+  // The expected files are checked last, so that one that disappears during the read also clears `intact`.
   range.intact = range.intact && detail::has_all(disk, root, log, expected);
   return range;
 }

@@ -21,14 +21,15 @@ bool lacks_resources(const Error& error) {
   return error.sys_errno == EMFILE || error.sys_errno == ENFILE || error.sys_errno == ENOMEM;
 }
 
-// Only an error that repeats counts as damage.
+// Repeats a call once after an I/O error, so that a transient error is not taken for damage.
 auto try_twice(const auto& call) {
   auto result = call();
   if (!result && result.error().code == Errc::unavailable) return call();
   return result;
 }
 
-// Reclamation and erasure remove files at any time.
+// Treats a directory that cannot be listed as empty, unless the process lacks resources. Reclamation and
+// erasure remove directories at any time.
 auto list_or_empty(const auto& list) {
   auto listed = try_twice(list);
   using Listed = decltype(listed);
@@ -36,7 +37,8 @@ auto list_or_empty(const auto& list) {
   return listed;
 }
 
-// Reads the blocks that the disk cannot as garbage. Zeros would look like the intact end of a log.
+// A file whose unreadable blocks read as 0xFF bytes, so that the records around them can be salvaged. Zeros
+// would look like the intact end of a log.
 class SalvagedFile final : public disk::File {
  public:
   SalvagedFile(std::unique_ptr<disk::File> file, std::uint64_t bytes)
@@ -54,6 +56,7 @@ class SalvagedFile final : public disk::File {
   Result<std::size_t> pread(std::uint64_t offset, std::span<char> into) override {
     if (bad_blocks_.empty())
       if (auto got = file_->pread(offset, into)) return got;
+
     std::size_t done = 0;
     while (done < into.size() && offset + done < bytes_) {
       const std::uint64_t at = offset + done, block = at / kTailBlockBytes;
@@ -79,7 +82,7 @@ class SalvagedFile final : public disk::File {
  private:
   std::unique_ptr<disk::File> file_;
   std::uint64_t bytes_;
-  std::set<std::uint64_t> bad_blocks_;  // a failing read can take seconds
+  std::set<std::uint64_t> bad_blocks_;  // not read again, because a failing read can take seconds
 };
 
 Status list_log_tail(const TailDirectories& at, LogId log, const TailQuery& query, TailPaths& paths) {
@@ -91,7 +94,7 @@ Status list_log_tail(const TailDirectories& at, LogId log, const TailQuery& quer
     const auto header = file ? read_file_header(*file) : Result<FileHeader>(file.error());
     if (!header && lacks_resources(header.error())) return header.error();
     if (!header || header->first_seq > query.last_seq) continue;
-    paths[{0, log, id}] = std::move(path);
+    paths[{.cut = 0, .log = log, .id = id}] = std::move(path);
     if (header->first_seq <= query.first_seq) break;
   }
   return {};
@@ -105,6 +108,7 @@ Result<TailPaths> list_tail(const TailDirectories& at, const TailQuery& query) {
     if (query.from.file.cut != 0 || log < query.from.file.log) continue;
     if (auto done = list_log_tail(at, log, query, paths); !done) return std::move(done).error();
   }
+
   const auto cuts = list_or_empty([&] { return list_cuts(at.disk, at.cuts); });
   if (!cuts) return cuts.error();
   for (const std::uint64_t cut : *cuts) {
@@ -123,7 +127,7 @@ Result<TailPaths> list_tail(const TailDirectories& at, const TailQuery& query) {
 Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& query, TailPage& page,
                 std::size_t& bytes_left) {
   const TailFile& id = from.file;
-  TailRun& run = page.runs.emplace_back(TailRun{id, false, {}});
+  TailRun& run = page.runs.emplace_back(TailRun{.file = id, .ends_unreadable = false, .records = {}});
   FileScanner scanner(file, file.bytes(), from.position);
   while (bytes_left > 0) {
     const auto found = scanner.next();
@@ -136,6 +140,7 @@ Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& que
       bytes_left -= std::min<std::size_t>(bytes_left, found->bytes);
       continue;
     }
+
     const auto garbage = first_non_zero(file, file.bytes(), scanner.position());
     if (!garbage) return garbage.error();
     if (!*garbage) return {};
@@ -146,6 +151,7 @@ Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& que
     if (!*next) return {};
     scanner.seek((*next)->position);
   }
+
   page.more = true;
   page.next = {id, scanner.position()};
   return {};
@@ -158,22 +164,30 @@ Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& 
                            std::size_t page_bytes) {
   const auto paths = detail::list_tail(directories, query);
   if (!paths) return paths.error();
+
   TailPage page;
   std::size_t bytes_left = page_bytes;
   for (auto each = paths->lower_bound(query.from.file); each != paths->end() && !page.more; ++each) {
     const auto& [id, path] = *each;
     auto file = detail::SalvagedFile::open(directories.disk, path);
     if (!file && detail::lacks_resources(file.error())) return std::move(file).error();
-    if (!file && file.error().code != Errc::not_found) page.runs.push_back({id, true, {}});
+    if (!file && file.error().code != Errc::not_found)
+      page.runs.push_back({.file = id, .ends_unreadable = true, .records = {}});
     if (!file) continue;
-    const std::uint64_t from = std::max<std::uint64_t>(id == query.from.file ? query.from.position : 0,
-                                                       id.cut == 0 ? kFileHeaderBytes : 0);
+
+    // The files of a cut have no header.
+    const std::uint64_t first_record = id.cut == 0 ? kFileHeaderBytes : 0;
+    const std::uint64_t resume_at = id == query.from.file ? query.from.position : 0;
+    const std::uint64_t from = std::max(resume_at, first_record);
     if (auto done = detail::read_run(*file, {id, from}, query, page, bytes_left); !done)
       return std::move(done).error();
   }
-  // A disk that has failed as a whole may come back with all its records.
+
+  // If the whole disk has failed, return an error instead of reporting its records as lost: it may come back
+  // with all of them.
   const auto alive = detail::try_twice([&] { return directories.disk.list(directories.logs); });
   if (!alive && alive.error().code != Errc::not_found) return alive.error();
+
   std::erase_if(page.runs, [](const TailRun& run) { return !run.ends_unreadable && run.records.empty(); });
   return page;
 }

@@ -16,7 +16,7 @@ namespace queen::qlog {
 
 // A file of the logs, or the part of one that a cut has removed.
 struct TailFile {
-  std::uint64_t cut = 0;  // the number of the cut; 0 = the logs
+  std::uint64_t cut = 0;  // the number of the cut; 0 = a file of the logs themselves
   LogId log;
   std::uint32_t id = 0;  // 0 = the base of the cut: a stub with the index and term of the last entry kept
   auto operator<=>(const TailFile&) const = default;
@@ -25,7 +25,7 @@ BOOST_DESCRIBE_STRUCT(TailFile, (), (cut, log, id))
 
 struct TailCursor {
   TailFile file;
-  std::uint64_t position = 0;  // 0 = its first record
+  std::uint64_t position = 0;  // 0 = the file's first record
 };
 BOOST_DESCRIBE_STRUCT(TailCursor, (), (file, position))
 
@@ -40,19 +40,19 @@ BOOST_DESCRIBE_STRUCT(TailRun, (), (file, ends_unreadable, records))
 struct TailPage {
   std::vector<TailRun> runs;
   bool more = false;
-  TailCursor next = {};  // if there is more
+  TailCursor next = {};  // where the next page begins, if `more` is set
 };
 BOOST_DESCRIBE_STRUCT(TailPage, (), (runs, more, next))
 
 struct TailQuery {
   std::uint64_t first_seq = 0;
-  std::uint64_t last_seq = 0;  // applies only to the logs
+  std::uint64_t last_seq = 0;  // limits the records from the logs, but not those from cuts
   TailCursor from = {};
   std::uint64_t marker = 0;  // the Stamp::marker of the records that are wanted; a base needs none
 };
 BOOST_DESCRIBE_STRUCT(TailQuery, (), (first_seq, last_seq, from, marker))
 
-// Where the files are; see Options.
+// The directories that Options::directory and Options::cut_directory name.
 struct TailDirectories {
   disk::Disk& disk;
   std::string logs, cuts;

@@ -196,7 +196,7 @@ TEST(Reclaim, MessageIsDeadIfPartitionDeletedMovedOrTrimmed) {
   }
 }
 
-// An append that straddles the watermark is live.
+// An append that straddles the partition start is live.
 TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
   ReclamationNode node;
   node.must_start();

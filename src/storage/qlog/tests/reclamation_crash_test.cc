@@ -75,7 +75,7 @@ struct Script {
     }
   }
 
-  // Checks the messages above the checkpoint's watermark. Unacknowledged messages may be absent.
+  // Checks the messages above the checkpoint's partition start. Unacknowledged messages may be absent.
   void check() {
     for (const auto& [pid, next] : next_offset) {
       const auto known = node.on_disk.partitions.find(pid);

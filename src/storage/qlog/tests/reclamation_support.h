@@ -1,4 +1,4 @@
-// A fixture for reclamation tests, in which the test controls checkpoints and partition watermarks.
+// A fixture for reclamation tests, in which the test controls checkpoints and partition starts.
 #pragma once
 
 #include "qlog/reclamation/reclamation.h"

@@ -32,7 +32,7 @@ class LogScrubber final : public LogScrub {
     std::unique_ptr<FileScanner> scanner;
     std::uint64_t dropped = 0;        // bytes already evicted from the page cache
     std::uint64_t index_records = 0;  // expected number of index records
-    std::uint64_t index_sum = 0;      // sum of their hashes, which does not depend on order
+    std::uint64_t index_sum = 0;      // sum of the hashes of those records, independent of their order
   };
 
   void begin_round();
@@ -94,6 +94,7 @@ bool LogScrubber::open_next() {
                       {{"log", target.log.value}, {"file", target.file.id}, {"error", file.error().what}});
       continue;
     }
+
     // Skip a rewritten file that awaits its rename: the path still refers to the longer, old version.
     const bool rewritten = target.file.generation > 0;
     if (rewritten && (*file)->size().value_or(0) > target.file.bytes) continue;
@@ -107,12 +108,14 @@ bool LogScrubber::open_next() {
 ScrubStep LogScrubber::step(std::uint64_t bytes_max) {
   ScrubStep step;
   if (!in_round_) begin_round();
+
   do {
     if (!reading_ && !open_next()) {
       in_round_ = false;
       step.round_done = true;
       break;
     }
+
     const std::uint64_t before = reading_->scanner->position();
     const bool more = read_some(bytes_max - step.bytes);
     step.bytes += reading_->scanner->position() - before;
@@ -120,6 +123,7 @@ ScrubStep LogScrubber::step(std::uint64_t bytes_max) {
     ++step.files;
     reading_.reset();
   } while (step.bytes < bytes_max);
+
   logs_.shared().scrubbed_bytes += step.bytes;
   if (step.round_done) ++logs_.shared().scrub_rounds;
   return step;
@@ -129,6 +133,7 @@ bool LogScrubber::read_some(std::uint64_t bytes_max) {
   FileScanner& scanner = *reading_->scanner;
   const std::uint64_t end = reading_->target.file.bytes;
   const std::uint64_t from = scanner.position();
+
   bool good = true;
   do {
     if (scanner.position() >= end) break;
@@ -138,8 +143,10 @@ bool LogScrubber::read_some(std::uint64_t bytes_max) {
       good = false;
     }
   } while (good && scanner.position() - from < bytes_max);
+
   reading_->file->drop_cache(reading_->dropped, scanner.position() - reading_->dropped);
   reading_->dropped = scanner.position();
+
   if (good && scanner.position() < end) return true;
   if (good) finish();
   return false;

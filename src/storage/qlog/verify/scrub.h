@@ -19,8 +19,8 @@ struct DamagedFile {
 };
 
 struct ScrubStep {
-  std::uint64_t bytes = 0;  // read
-  std::uint32_t files = 0;  // finished, good or damaged
+  std::uint64_t bytes = 0;  // bytes read in this step
+  std::uint32_t files = 0;  // files finished in this step, whether intact or damaged
   bool round_done = false;  // every file that was sealed when the round began has been read
 };
 

@@ -45,7 +45,6 @@ Status walk_file(disk::File& file, std::uint64_t size, RecordLocation location, 
 namespace detail {
 
 // Verifies a log's directory files against the sealed files that they cover, offline.
-
 // For each log, call open(), then file() for each sealed file, then finish(). Problems go to the policy.
 class DirectoryCheck {
  public:
@@ -59,7 +58,7 @@ class DirectoryCheck {
   struct Contents {
     std::uint32_t file_id = 0;
     std::span<const IndexRecord> records;  // by (pid, base_offset)
-    bool all = true;                       // false if the file is damaged or was rewritten
+    bool all = true;                       // false if records may be missing: damage or a rewrite
   };
   void file(const Contents& contents);
   void finish(const LogImage& image);
@@ -101,6 +100,7 @@ bool is_torn_file(BytesView bytes) {
   if (bytes.size() < kDirectoryHeaderBytes || all_zeros(bytes.substr(0, kDirectoryHeaderBytes))) return true;
   for (std::size_t at = 0; at < bytes.size(); at += kSectorBytes)
     if (all_zeros(bytes.substr(at, kSectorBytes))) return true;
+
   ByteReader reader(bytes.substr(kRowsAt));
   const auto rows = reader.le<std::uint64_t>();
   const auto files = reader.le<std::uint32_t>();
@@ -108,6 +108,7 @@ bool is_torn_file(BytesView bytes) {
   if (xxh3_64(bytes.substr(0, kDirectoryChecksumAt)) !=
       load_le<std::uint64_t>(bytes.data() + kDirectoryChecksumAt))
     return false;
+
   const std::uint64_t content = bytes.size() - kDirectoryHeaderBytes;
   const std::uint64_t files_bytes = std::uint64_t{files} * sizeof(std::uint32_t);
   return content < files_bytes || (content - files_bytes) / kDirectoryRowBytes < rows;
@@ -135,15 +136,17 @@ Status DirectoryCheck::open(LogId log) {
   log_ = log;
   used_.clear();
   omitted_.clear();
+
   const auto names = disk_.list(log_directory(root_, log));
   if (!names) return names.error();
   std::vector<std::pair<std::uint32_t, std::uint32_t>> ranges;
   for (const auto& [name, is_directory] : *names)
     if (const auto range = parse_directory_name(name); range && !is_directory) ranges.push_back(*range);
-  // Use the same order as recovery.
+  // Sort as recovery does, so that the same file is chosen among directory files that overlap.
   std::ranges::sort(ranges, [](const auto& a, const auto& b) {
     return a.first != b.first ? a.first < b.first : a.second > b.second;
   });
+
   for (const auto& [first, last] : ranges)
     if (auto done = load(log, first, last); !done) return done;
   return {};
@@ -161,11 +164,13 @@ Status DirectoryCheck::load(LogId log, std::uint32_t first, std::uint32_t last) 
     report_unusable(path, (*again)->bytes(), directory.error());
     return {};
   }
+
   if (!used_.empty() && used_.back().directory->last() >= first) {
     policy_.report(Severity::note, {FindingKind::unusable_directory_file, path, {}},
                    "superseded by another directory file: the next boot removes it");
     return {};
   }
+
   Used used{.directory = std::move(*directory), .rows_of = {}};
   for (std::uint64_t row = 0; row < used.directory->rows(); ++row)
     ++used.rows_of[used.directory->at(row).file_id];
@@ -206,11 +211,13 @@ void DirectoryCheck::compare(const Used& used, const Contents& contents) {
     while (at != contents.records.end() && at->pid == first->pid) ++at;
     const IndexRecord& last = *std::prev(at);
     ++partitions;
+
     const std::uint64_t row_index = lower_bound_row(directory, first->pid, contents.file_id);
     const auto row = directory.at(row_index, first->pid);
     if (!row || row->file_id != contents.file_id)
       return report_mismatch(used, row_index,
                              fmt::format("no row for partition {} in file {}", first->pid, contents.file_id));
+
     const DirectoryRow actual{.pid = first->pid,
                               .first_offset = first->base_offset,
                               .end = last.end,
@@ -224,6 +231,7 @@ void DirectoryCheck::compare(const Used& used, const Contents& contents) {
           fmt::format("the row of partition {} in file {} has offsets {} to {}, but the file has {} to {}",
                       row->pid, row->file_id, row->first_offset, row->end, actual.first_offset, actual.end));
   }
+
   const auto rows = used.rows_of.find(contents.file_id);
   if (contents.all && (rows == used.rows_of.end() ? 0 : rows->second) != partitions)
     report_mismatch(
@@ -243,6 +251,7 @@ void DirectoryCheck::finish(const LogImage& image) {
   // No directory covers the active file.
   const std::size_t sealed = image.files.empty() ? 0 : image.files.size() - 1;
   const std::span files(image.files.data(), sealed);
+
   for (const auto& used : used_) {
     const auto& listed = used.directory->files();
     const auto actual = static_cast<std::size_t>(std::ranges::count_if(
@@ -251,12 +260,15 @@ void DirectoryCheck::finish(const LogImage& image) {
       policy_.report(Severity::note, {FindingKind::unusable_directory_file, path_of(*used.directory), {}},
                      fmt::format("{} of the {} files that it covers no longer exist: the node will remove it",
                                  listed.size() - actual, listed.size()));
+
     for (const std::uint32_t id : omitted_) {
-      // Reclaim had unlinked the file when the directory was built, and a crash undid the unlink.
+      // A file that the checkpoint no longer lists may be omitted: reclamation had unlinked it when the
+      // directory file was built, and a crash undid the unlink.
       if (used.directory->covers(id) && !lists_file(image.unlisted, id))
         report_mismatch(used, 0, fmt::format("it omits file {}, which hides that file from reads", id));
     }
   }
+
   report_uncovered(image);
 }
 
@@ -362,13 +374,16 @@ class CollectFindings final : public DamagePolicy {
       reader_.message(location, found.record);
       return;
     }
+
     if (!found.record.is_part()) {
       has_padding_ = true;
       return;
     }
+
     has_part_ = true;
     if (found.record.seq <= input_.durable.durable_index) parts_.add(part_of(found, log, file.id, position));
     if (found.record.kind != RecordKind::entry) return;
+
     ++summary_.entries;
     const Boot boot = found.record.seq > input_.durable.durable_index ? Boot::refused : Boot::starts;
     if (const auto good = reader_.entry(location, found.record); !good)
@@ -379,7 +394,8 @@ class CollectFindings final : public DamagePolicy {
   void sealed_file(LogId log, const FoundFile& file, bool damaged) override {
     sort_records(index_);
     check_index(log, file, damaged);
-    // Only a rewritten file has no entry parts. Padding replaces records too.
+    // A directory file may describe records that are gone if this file is damaged, was rewritten (it then has
+    // no entry parts), or has padding from a repair.
     directories_.file({.file_id = file.id, .records = index_, .all = !damaged && has_part_ && !has_padding_});
     reset_file_state();
   }
@@ -424,6 +440,7 @@ class CollectFindings final : public DamagePolicy {
                     index.error().code == Errc::not_found
                         ? std::string("missing: the next boot rebuilds it")
                         : fmt::format("unusable ({}): the next boot rebuilds it", index.error().what));
+
     if (damaged ? std::ranges::includes(index->records, index_, before) : index->records == index_) return;
     const auto [at, unused] = std::ranges::mismatch(index->records, index_);
     const auto number = static_cast<std::uint64_t>(at - index->records.begin());
@@ -474,12 +491,14 @@ class Verification {
     if (auto done = check_layout(*logs); !done) return std::move(done).error();
     if (auto done = verify_removals(); !done) return std::move(done).error();
     if (auto done = verify_truncation(); !done) return std::move(done).error();
+
     std::vector<LogImage> images;
     for (const LogId log : *logs) {
       auto image = verify_log(log);
       if (!image) return std::move(image).error();
       images.push_back(std::move(*image));
     }
+
     ignore(check_durable_tails(images, input_.durable, input_.directory, policy_),
            "the policy records the damage");
     SharedState shared(input_.disk, options_, input_.log, disk::Open::read);
@@ -487,6 +506,7 @@ class Verification {
                         [&](const ReplayEntry& at) { return read_entry_record(shared, at); });
     if (!merged) return std::move(merged).error();
     report_truncation(*merged);
+
     if (auto done = policy_.finish_parts(images); !done) return std::move(done).error();
     return summary_;
   }
@@ -501,6 +521,7 @@ class Verification {
     const auto names = input_.disk.list(input_.directory);
     if (!names && names.error().code == Errc::not_found) return logs;
     if (!names) return names.error();
+
     for (const auto& [name, directory] : *names) {
       const std::string path = input_.directory + "/" + name;
       const auto log = directory ? parse_log_directory(name) : std::nullopt;
@@ -514,6 +535,7 @@ class Verification {
                path != manifest_directory(input_.directory))
         note(FindingKind::unknown_file, path, "unknown file: ignored");
     }
+
     std::ranges::sort(logs);
     return logs;
   }
@@ -559,9 +581,11 @@ class Verification {
     auto image = inspect_log(context(), log);
     if (!image) return std::move(image).error();
     policy_.end_log(*image);
+
     ++summary_.logs;
     summary_.files += image->files.size();
     for (const auto& file : image->files) summary_.bytes += file.bytes;
+
     const std::string directory = log_directory(input_.directory, log);
     for (const auto& name : image->leftovers) {
       const auto id = parse_file_name(name, ".qlog");
@@ -575,6 +599,7 @@ class Verification {
       note(FindingKind::leftover_file, record_file(input_.directory, log, id),
            "not in the last checkpoint's list: reclaim was stopped before it could remove it");
     if (auto done = note_unknown_files(directory); !done) return std::move(done).error();
+
     return image;
   }
 
@@ -621,9 +646,10 @@ Result<VerifySummary> verify_logs(const VerifyInput& input, RecordReader& reader
 }
 
 Status check_content(const Record& record) {
-  // The ids and payloads of a batch are derived, so none needs to be made.
+  // A stored batch has no hashes to compare, so it is validated without producing any frames.
   const auto decoded = decode_messages(record, {.end = record.batch ? 0 : record.count});
   if (!decoded) return decoded.error();
+
   for (std::size_t i = 0; i < decoded->frames.size(); ++i) {
     const MessageFrame& frame = decoded->frames[i];
     if (xxh3_128(frame.transaction_id).view() != record.hashes().substr(i * 16, 16))
@@ -643,6 +669,7 @@ Status walk_logs(disk::Disk& disk, const std::string& directory, const std::vect
                  RecordWalker& walker) {
   const auto wanted = logs.empty() ? detail::list_logs(disk, directory) : Result<std::vector<LogId>>(logs);
   if (!wanted) return wanted.error();
+
   for (const LogId log : *wanted) {
     const auto files = detail::list_record_files(disk, directory, log);
     if (!files) return files.error();
@@ -652,6 +679,7 @@ Status walk_logs(disk::Disk& disk, const std::string& directory, const std::vect
       if (!file) return file.error();
       const auto size = (*file)->size();
       if (!size) return size.error();
+
       const auto header = detail::read_file_header(**file);
       if (!header && header.error().code != Errc::corrupt) return header.error();
       walker.file(path, header ? *header : FileHeader{},

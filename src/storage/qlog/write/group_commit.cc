@@ -1,4 +1,28 @@
-// Group commit: writes a batch of entries to their logs and syncs each log once.
+// Group commit: makes many entries durable with one write and one fdatasync for each log that they touch.
+//
+// A sync takes far longer than a write, so the work has two stages that overlap. The writer calls
+// write_group(), which encodes a group into one buffer per log and writes the buffers. The syncer calls
+// sync() for each group in order, and only then may the group's entries be acknowledged.
+//
+//   writer   | write 1-3 | write 4-9 |            | write 10-12 |
+//   syncer               | sync 1-3               | sync 4-9              | sync 10-12 |
+//   synced_index()                                3                       9            12
+//
+// The logs are written independently, so a crash can leave any subset of the unsynced bytes: entry 7 may be
+// complete while entry 5 lacks a part. Recovery (recovery/recovery.cc) keeps the entries before the first
+// incomplete one, and relies on these rules:
+//
+// 1. Groups are synced in order. Every entry before an acknowledged one is therefore complete too.
+// 2. Each part says how many parts its entry has, so that a missing part is noticed, and what synced_index()
+//    was when it was written, so that damage to synced entries is not mistaken for a torn write.
+// 3. A file is sealed only when its entries are synced in all logs. Otherwise entry 5 could be in a sealed
+//    file of one log and torn in another, and recovery would have to refuse an ordinary crash as damage.
+// 4. A file is listed in the manifest or the checkpoint before it gets a record, so that its loss is noticed.
+// 5. A group that fails for lack of space or descriptors is durably removed from all of its logs. Its indexes
+//    are used again, and a crash must not mix the old parts with the new ones.
+//
+// Any other error poisons the logs, and the node stops. A failed sync is never retried: the kernel may have
+// dropped the dirty pages and reports that only once, so a second sync could succeed without the data.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -15,15 +39,15 @@ namespace {
 
 // Write buffers up to this size are reused for the next group; larger ones are freed.
 constexpr std::size_t kBufferKeptBytes = 4ULL << 20;
-// Limits the logs written at a time. This bounds the open descriptors while one group is being written, a
-// second awaits its sync and a third is being synced.
+// A *slice* is the logs of a group that are written at the same time. Its size bounds the open descriptors
+// while one group is being written, a second awaits its sync and a third is being synced.
 constexpr std::size_t kSliceMin = 16, kSliceUncached = 128;
 
 std::size_t slice_of(std::uint32_t fd_cache) {
   return fd_cache == 0 ? kSliceUncached : std::max<std::size_t>(fd_cache / 2, kSliceMin);
 }
 
-constexpr std::size_t kLogsInline = 4;  // most groups touch one
+constexpr std::size_t kLogsInline = 4;  // most groups touch only one log
 
 // Calls `run` for all items in parallel, and waits.
 void run_each(ParallelRunner& runner, auto& items, const auto& run) {
@@ -44,7 +68,8 @@ std::size_t record_bytes(const EntryToWrite& entry, const MessageToWrite& messag
   return kRecordFixedBytes + message.hashes.size() + message.payload.size() + entry.stamp.bytes();
 }
 
-// Returns the room that the entry needs in each log, or nothing if the entry is small.
+// Returns the bytes that a large entry adds to the buffer of each log. Returns an empty map for a small
+// entry.
 std::map<LogId, std::size_t> large_writes(const EntryToWrite& entry) {
   std::size_t total = 0;
   for (const auto& message : entry.messages) total += record_bytes(entry, message);
@@ -107,6 +132,7 @@ Status QueueLogsImpl::lock_log(LogBatch& batch, LogId id, const EntryToWrite& fi
             batch.bytes.size());
   INVARIANT(batch.index.empty(), "the batch for log {} has {} records of an earlier group", id.value,
             batch.index.size());
+
   batch.log = find(id);
   if (batch.log) {
     batch.log_lock = std::unique_lock(batch.log->log_lock());
@@ -117,6 +143,7 @@ Status QueueLogsImpl::lock_log(LogBatch& batch, LogId id, const EntryToWrite& fi
     // The log was removed while this thread waited for the lock, so recreate it.
     batch.log_lock.unlock();
   }
+
   batch.log = std::make_shared<Log>(*shared_, id, LogState{});
   batch.log_lock = std::unique_lock(batch.log->log_lock());
   if (auto done = batch.locked().create(first.index.value, first.now_us); !done) return done;
@@ -135,6 +162,7 @@ Status QueueLogsImpl::check_group(std::span<const EntryToWrite> group) const {
     INVARIANT(!entry.touched.empty(), "entry {} touches no log", index);
     INVARIANT(std::ranges::adjacent_find(entry.touched, std::greater_equal{}) == entry.touched.end(),
               "entry {}: touched logs do not ascend", index);
+
     if (kRecordLengthMin + entry.entry.size() + entry.stamp.bytes() > kRecordBytesMax)
       return too_long(entry.index, "entry", entry.entry.size());
     for (const auto& message : entry.messages) {
@@ -163,15 +191,18 @@ Status QueueLogsImpl::prepare_logs(std::span<const EntryToWrite> group) {
     group_logs_.insert(group_logs_.end(), entry.touched.begin(), entry.touched.end());
   std::ranges::sort(group_logs_);
   group_logs_.erase(std::ranges::unique(group_logs_).begin(), group_logs_.end());
+
   for (const LogId id : group_logs_) {
     if (batches_used_ == batches_.size()) batches_.emplace_back();
     if (auto done = lock_log(batches_[batches_used_++], id, group.front()); !done) return done;
   }
+
   if (auto done = roll_full_logs(group.front()); !done) return done;
   return add_to_manifest();
 }
 
-// All new files of a group share one sync.
+// Adds the active files that neither the manifest nor the checkpoint lists yet, with one sync for all of
+// them.
 Status QueueLogsImpl::add_to_manifest() {
   const auto batches = std::span(batches_).first(batches_used_);
   std::vector<FileKey> files;
@@ -187,8 +218,8 @@ Status QueueLogsImpl::roll_full_logs(const EntryToWrite& first) {
   bool synced = false;
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     if (!batch.locked().must_roll()) continue;
-    // Recovery must never truncate a sealed file, so first sync all earlier groups in all logs. The writer
-    // does not wait for the syncer, which may run on this same thread.
+    // Recovery treats the entries of a sealed file as synced, so first sync all earlier groups in all logs.
+    // The writer does that itself instead of waiting for the syncer, which may need this same thread.
     if (!synced) {
       if (auto done = sync_logs(all_logs()); !done) return done;
     }
@@ -215,7 +246,8 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
 
-// The distance to the last synced entry proves to recovery that a write was not torn, and costs no sync.
+// A part records how far its entry is ahead of the last synced entry. If recovery finds an entry incomplete
+// that a later part names as synced, it knows that the cause is damage and not a torn write.
 void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
   LogBatch& batch = batch_for(log);
   const std::uint64_t distance = record.seq - synced_index();
@@ -225,12 +257,15 @@ void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
 }
 
 void QueueLogsImpl::encode(const EntryToWrite& entry) {
-  // A buffer that grew step by step would briefly take twice its size.
+  // Reserve the space for a large entry at once. A buffer that grew by reallocation would briefly need twice
+  // its size.
   for (const auto& [log, bytes] : large_writes(entry)) {
     Bytes& buffer = batch_for(log).bytes;
     buffer.reserve(buffer.size() + bytes);
   }
+
   for (const auto& message : entry.messages) encode_message(entry, message);
+
   Record record{.kind = RecordKind::entry,
                 .compressed = false,
                 .seq = entry.index.value,
@@ -242,6 +277,7 @@ void QueueLogsImpl::encode(const EntryToWrite& entry) {
                 .stamp = entry.stamp};
   encode_part(entry.touched.front(), record, entry.entry);
   if (entry.touched.size() == 1) return;
+
   const bool copies = shared_->options.entry_copies;
   if (!copies) record.kind = RecordKind::entry_stub;
   const Bytes stub = copies ? Bytes() : encode_stub_body(entry.entry);
@@ -257,10 +293,10 @@ Status QueueLogsImpl::write_batches() {
   const auto batches = std::span(batches_).first(batches_used_);
   const std::size_t slice = slice_of(shared_->options.fd_cache);
   for (std::size_t at = 0; at < batches.size(); at += slice) {
-    const auto now = batches.subspan(at, std::min(slice, batches.size() - at));
-    if (auto done = write_slice(now); !done) return done;
-    if (at + slice >= batches.size()) break;
-    if (auto done = sync_early(now); !done) return done;
+    const auto current = batches.subspan(at, std::min(slice, batches.size() - at));
+    if (auto done = write_slice(current); !done) return done;
+    if (at + slice >= batches.size()) break;  // the last slice is left to the syncer
+    if (auto done = sync_early(current); !done) return done;
   }
   return {};
 }
@@ -277,7 +313,9 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
   // Open all files first, so that running out of descriptors does not leave the slice half written.
   for (LogBatch& batch : batches)
     if (auto done = batch.locked().open_to_write(); !done) return done;
+
   run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.locked().write(batch.bytes); });
+
   // A fatal error takes precedence over a full volume.
   Status worst;
   for (LogBatch& batch : batches)
@@ -288,7 +326,8 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
 // Rolls back every log of the group after running out of space or descriptors.
 Error QueueLogsImpl::undo(Error cause) {
   INVARIANT(is_recoverable(cause), "a write is undone after {}", cause.what);
-  // Rolling back syncs the file, which must not consume an error meant for a concurrent sync.
+  // Rolling back syncs the file. The kernel reports a write error to only one sync, so a concurrent sync()
+  // could otherwise miss the error and acknowledge an earlier group.
   const MutexLock guard(sync_mutex_);
   for (LogBatch& batch : std::span(batches_).first(batches_used_))
     if (auto done = batch.locked().roll_back(); !done) return poison(std::move(done).error());
@@ -302,7 +341,9 @@ Result<WrittenGroup> QueueLogsImpl::write_group(std::span<const EntryToWrite> gr
                  fmt::format("the truncation from entry {} has not finished", unfinished_truncation_->value)};
   INVARIANT(!group.empty(), "an empty group");
   if (auto done = check_group(group); !done) return std::move(done).error();
+
   auto written = lock_and_write(group);
+
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     if (batch.log_lock.owns_lock()) batch.log_lock.unlock();
     batch.log.reset();
@@ -318,12 +359,14 @@ Result<WrittenGroup> QueueLogsImpl::lock_and_write(std::span<const EntryToWrite>
     if (is_recoverable(done.error())) return std::move(done).error();
     return poison(std::move(done).error());
   }
+
   for (const auto& entry : group) encode(entry);
   if (auto done = write_batches(); !done) {
     if (!is_recoverable(done.error())) return poison(std::move(done).error());
     return undo(std::move(done).error());
   }
   reach_point(shared_->options.crash_points, CrashPoint::log_appended);
+
   WrittenGroup written{.logs = group_logs_};
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     batch.locked().publish(
@@ -332,6 +375,7 @@ Result<WrittenGroup> QueueLogsImpl::lock_and_write(std::span<const EntryToWrite>
   }
   last_index_ = group.back().index.value;
   written.last_index = group.back().index.value;
+
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) batch.locked().precreate();
   return written;
 }
@@ -339,6 +383,7 @@ Result<WrittenGroup> QueueLogsImpl::lock_and_write(std::span<const EntryToWrite>
 Status QueueLogsImpl::sync_logs(std::span<const std::shared_ptr<Log>> logs) {
   const MutexLock guard(sync_mutex_);
   if (auto done = check_not_poisoned(); !done) return done;
+
   struct Sync {
     Log* log;
     Status result;
@@ -346,6 +391,7 @@ Status QueueLogsImpl::sync_logs(std::span<const std::shared_ptr<Log>> logs) {
   SmallVector<Sync, kLogsInline> syncs;
   for (const auto& log : logs)
     if (log->has_unsynced()) syncs.push_back({log.get(), {}});
+
   run_each(runner_, syncs, [](Sync& one) { one.result = one.log->sync(); });
   for (Sync& one : syncs)
     if (!one.result) return poison(std::move(one.result).error());
@@ -400,6 +446,7 @@ std::vector<LogFiles> QueueLogsImpl::take_changed_files() {
     const MutexLock guard(changed_mutex_);
     changed.swap(changed_files_);
   }
+
   std::vector<LogFiles> files;
   files.reserve(changed.size());
   for (const LogId id : changed) {

@@ -13,6 +13,8 @@
 namespace queen::qlog::detail {
 namespace {
 
+// A sync is cheaper if the write has not changed the file's length. A log with many small syncs therefore
+// keeps a run of zeros ahead of its records, and overwrites them.
 constexpr std::uint64_t kPreallocBelowBytesPerSync = 32ULL << 10;
 constexpr std::uint64_t kPreallocRunMin = 64ULL << 10;
 constexpr std::size_t kZeroChunkBytes = 64ULL << 10;
@@ -92,6 +94,7 @@ auto SharedState::retry_on_fd_exhaustion(const std::string& path, const Call& ca
     files.clear();
     done = call();
     if (done || !out_of_descriptors(done.error())) break;
+
     if (!options.pause || waited_us >= kPausesUsMax || !waits_.load(std::memory_order_relaxed))
       return Error{Errc::busy, done.error().what, done.error().sys_errno};
     if (waited_us == 0) log.warn("descriptors_exhausted", {{"path", path}, {"error", done.error().what}});
@@ -131,11 +134,13 @@ Result<std::shared_ptr<disk::File>> Log::make_file(const FileHeader& header) {
       record_file(shared_.options.directory, id_, static_cast<std::uint32_t>(header.file_id));
   auto file = shared_.open(path, disk::Open::create);
   if (!file) return std::move(file).error();
+
   auto done = (*file)->truncate(0);
   if (done) done = (*file)->pwrite(0, encode_file_header(header));
   if (done) done = (*file)->sync();
   if (done) done = shared_.sync_dir(disk::parent_directory(path));
   if (done) return std::shared_ptr<disk::File>(std::move(*file));
+
   if (done.error().code == Errc::full || done.error().code == Errc::busy)
     ignore(shared_.disk.remove_file(path), "a file without records is removed at the next open as well");
   return std::move(done).error();
@@ -144,11 +149,13 @@ Result<std::shared_ptr<disk::File>> Log::make_file(const FileHeader& header) {
 Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
   INVARIANT(active().id == 0, "log {} is created, but has file {}", id_.value, active().id);
   INVARIANT(first_seq > 0, "log {} is created for entry 0", id_.value);
+
   const std::string& root = shared_.options.directory;
   if (auto done = shared_.disk.make_dirs(log_directory(root, id_)); !done) return done;
-  auto file = make_file({1, first_seq});
+  auto file = make_file({.file_id = 1, .first_seq = first_seq});
   if (!file) return std::move(file).error();
   if (auto done = shared_.sync_dir(root); !done) return done;
+
   shared_.files.insert(first_key(1), std::move(*file), 1);
   const MutexLock guard(mutex_);
   active_ = empty_active(1, first_seq, now_us);
@@ -188,6 +195,7 @@ Status Log::take_next_file(const FileHeader& header) {
     writing_ = std::move(*made);
     return {};
   }
+
   INVARIANT(*next_id_ == header.file_id, "log {} rolls to file {}, but has precreated {}", id_.value,
             header.file_id, *next_id_);
   auto file = shared_.open_file(first_key(*next_id_));
@@ -198,13 +206,16 @@ Status Log::take_next_file(const FileHeader& header) {
   return {};
 }
 
-// The records are already synced, so the length is true as soon as it reaches the disk.
+// Writes the file's final length, the *seal*, into its header. The records are already synced, so a crash
+// cannot leave a seal that claims more bytes than the file has.
 Status Log::write_seal() {
   INVARIANT(disk_bytes_ == active().length, "log {} seals a file of {} bytes at {}", id_.value,
             disk_bytes_.load(), active().length);
   if (auto done = open_to_write(); !done) return done;
-  const Bytes header =
-      encode_file_header({active().id, active().first_seq, active().length, active().version});
+  const Bytes header = encode_file_header({.file_id = active().id,
+                                           .first_seq = active().first_seq,
+                                           .sealed_bytes = active().length,
+                                           .version = active().version});
   if (auto done = writing_->pwrite(0, header); !done) return done;
   return writing_->sync();
 }
@@ -214,14 +225,17 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   INVARIANT(first_seq > active().highest_seq, "log {} rolls for entry {}, but has entry {}", id_.value,
             first_seq, active().highest_seq);
   INVARIANT(!has_unsynced(), "log {} rolls with unsynced records", id_.value);
+
   if (auto done = trim(); !done) return done;
   if (auto done = write_seal(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::seg_rolled);
+
   shared_.indexes.put(first_key(active().id), index_path(shared_.options.directory, id_, active().id),
                       active().length, active().index.encode(active().id, active().length));
   reach_point(shared_.options.crash_points, CrashPoint::seg_qidx_written);
+
   const std::uint32_t next = active().id + 1;
-  if (auto done = take_next_file({next, first_seq}); !done) return done;
+  if (auto done = take_next_file({.file_id = next, .first_seq = first_seq}); !done) return done;
 
   shared_.files.insert(first_key(next), std::move(writing_), 1);
   writing_.reset();
@@ -230,6 +244,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   if (active().length >= SeqPoints::kStrideBytes)
     shared_.keep_points(first_key(active().id), active().points);
   next_id_.reset();
+
   LogState::Active outgoing = empty_active(next, first_seq, now_us);
   const MutexLock guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
@@ -240,7 +255,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
 
 void Log::precreate() {
   if (!shared_.options.precreate || next_id_ || active().length < shared_.options.segment_bytes / 2) return;
-  auto made = make_file({active().id + 1, kUnusedFirstSeq});
+  auto made = make_file({.file_id = active().id + 1, .first_seq = kUnusedFirstSeq});
   if (!made) return;
   next_id_ = active().id + 1;
   shared_.files.insert(first_key(*next_id_), std::move(*made), 1);
@@ -255,6 +270,7 @@ Status Log::write(BytesView bytes) {
             id_.value);
   INVARIANT(!removed_, "log {} is written after its removal", id_.value);
   INVARIANT(!removal_planned(), "log {} is written while its removal is planned", id_.value);
+
   written_bytes_ = bytes.size();
   if (auto done = writing_->pwrite(active().length, bytes); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::qlog_record_written);
@@ -263,9 +279,11 @@ Status Log::write(BytesView bytes) {
   return {};
 }
 
+// Returns how many zeros to preallocate after the current write.
 std::uint64_t Log::zeros_due() const {
   const Options& options = shared_.options;
   if (options.prealloc_bytes == 0) return 0;
+
   std::uint64_t syncs = 0, average = 0;
   {
     const MutexLock guard(mutex_);
@@ -273,6 +291,7 @@ std::uint64_t Log::zeros_due() const {
     average = sync_.average_bytes;
   }
   if (syncs == 0 || syncs < options.prealloc_min_syncs || average >= kPreallocBelowBytesPerSync) return 0;
+
   const std::uint64_t least = std::min(kPreallocRunMin, options.prealloc_bytes);
   const std::uint64_t run =
       options.prealloc_min_syncs == 0
@@ -281,8 +300,9 @@ std::uint64_t Log::zeros_due() const {
   const std::uint64_t end = active().length + written_bytes_;
   INVARIANT(disk_bytes_ >= end, "log {} is written up to {} in a file of {} bytes", id_.value, end,
             disk_bytes_.load());
-  // Refill below a quarter of the run. A threshold based on the chunk size would make every group extend a
-  // short run, and preallocation exists to avoid those changes of file length.
+
+  // Add zeros only when less than a quarter of the run is left. With a fixed threshold, every group would
+  // extend a short run, and preallocation exists to avoid those changes of the file's length.
   if (disk_bytes_ - end >= run / 4) return 0;
   const std::uint64_t to = std::min(end + run, options.segment_bytes);
   return to > disk_bytes_ ? to - disk_bytes_ : 0;
@@ -306,6 +326,7 @@ void Log::publish(const Written& written) {
   INVARIANT(written_bytes_ > 0, "log {} publishes entry {} without a write", id_.value, written.last_seq);
   INVARIANT(written.last_seq > active().highest_seq, "log {} publishes entry {} after {}", id_.value,
             written.last_seq, active().highest_seq);
+
   const MutexLock guard(mutex_);
   for (IndexRecord record : written.index) {
     INVARIANT(record.position + record.length <= written_bytes_, "a record ends at {} in a write of {} bytes",
@@ -313,10 +334,12 @@ void Log::publish(const Written& written) {
     record.position += active_.length;
     active_.add(record);
   }
+
   if (active_.opened_us == 0) active_.opened_us = written.now_us;
   active_.points.add(active_.length, active_.highest_seq);
   active_.highest_seq = std::max(active_.highest_seq, written.last_seq);
   active_.length += written_bytes_;
+
   sync_.bytes += written_bytes_;
   written_bytes_ = 0;
   if (!writing_) return;  // already synced by sync_written()
@@ -361,8 +384,10 @@ Status Log::sync() {
     unsynced_.store(false, std::memory_order_release);
   }
   if (!file) return {};
+
   if (auto done = file->sync(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::qlog_record_fsynced);
+
   const MutexLock guard(mutex_);
   sync_.average_bytes = sync_.count == 0 ? bytes : (3 * sync_.average_bytes + bytes) / 4;
   ++sync_.count;
