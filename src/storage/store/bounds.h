@@ -9,13 +9,16 @@
 namespace queen::store {
 
 struct Bounds {
-  // Rows that a reader's scan visits under the lock. It then lets apply in, and resumes.
+  // How many rows a reader's scan visits while it holds the store's lock. It then releases the lock, so that
+  // apply can run, and resumes.
   Bound<std::size_t> scan_rows{1'024, AtLeast{1}};
-  // Partitions that it visits under the lock. Likewise.
+  // How many partitions a reader's scan visits before it releases the lock in the same way.
   Bound<std::size_t> scan_partitions{256, AtLeast{1}};
-  // Rows that are copied into a delta under the lock, for about 100 µs. The lock is then taken again.
+  // How many rows are copied into a delta each time the store's lock is taken, which holds it for about 100
+  // µs.
   Bound<std::size_t> delta_rows{256, AtLeast{1}};
-  // Visits with which a write builds indexes; see View::index_step(). Steps between entries do the rest.
+  // How many pairs of a partition and a group one write visits to build ready sets or backlog counters (see
+  // View::index_step()). The rest is done in steps between entries.
   Bound<std::size_t> index_step{8'192, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (), (scan_rows, scan_partitions, delta_rows, index_step))

@@ -38,6 +38,7 @@ DeltaRow DeltaRow::take(ByteReader& in) {
   const auto value_bytes_plus_one = in.le<std::uint32_t>();
   if (table >= kKeyspaceCount || kKeyspaceNames[table].empty() || key_bytes == 0 || key_bytes > kKeyBytesMax)
     in.fail();
+
   DeltaRow row{static_cast<Keyspace>(table), in.take(key_bytes), std::nullopt, 0};
   if (value_bytes_plus_one == 0) return row;
   row.value = in.take(value_bytes_plus_one - 1);
@@ -80,22 +81,25 @@ bool Delta::Table::each(Visit visit) const {
       INVARIANT(in.ok(), "a delta is corrupt in memory");
     }
   }
+
   const auto row_at = [this](const DeltaPlace& place) {
     ByteReader in(BytesView(chunks[place.chunk]).substr(place.offset));
     return DeltaRow::take(in);
   };
-  // The last row of a key comes first.
+  // Sort by key. Among rows with the same key the newest comes first, and is the only one that is visited.
   const auto before = [&](const DeltaPlace& a, const DeltaPlace& b) {
     if (a.head != b.head) return a.head < b.head;
     return std::tuple(row_at(a).key, b.chunk, b.offset) < std::tuple(row_at(b).key, a.chunk, a.offset);
   };
   if (!std::ranges::is_sorted(places, before)) std::ranges::sort(places, before);
+
   BytesView previous;
   for (std::size_t i = 0; i < places.size(); ++i) {
     constexpr std::size_t kAhead = 16;
     const DeltaPlace& later = places[std::min(i + kAhead, places.size() - 1)];
     const BytesView start = BytesView(chunks[later.chunk]).substr(later.offset, 2 * kCacheLineBytes);
     prefetch_bytes(start.data(), start.size());
+
     const DeltaRow row = row_at(places[i]);
     if (row.key != previous && !visit(row)) return false;
     previous = row.key;
@@ -107,7 +111,7 @@ bool Delta::each(Visit visit) const {
   return std::ranges::all_of(tables_, [&](const Table& table) { return table.each(visit); });
 }
 
-void Delta::compact() {
+void Delta::drop_replaced() {
   Delta kept;
   each([&](const DeltaRow& row) {
     kept.add(row);

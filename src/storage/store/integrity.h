@@ -25,8 +25,8 @@ Error row_corruption(Keyspace keyspace, BytesView key, std::string_view what);
 struct ScanPosition {
   Keyspace keyspace{};
   Bytes after;
-  std::uint64_t journal_block =
-      0;  // if not 0, the scan is in the journal of a file, and continues below this
+  // If not 0, the scan has reached the journal of a checkpoint file, and continues below this block.
+  std::uint64_t journal_block = 0;
 };
 // Returns the start of the table that follows `keyspace`, or nullopt after the last one.
 std::optional<ScanPosition> next_table(Keyspace keyspace);

@@ -7,7 +7,7 @@
 namespace queen::store::detail {
 namespace {
 
-// By the number of the table.
+// Where the rows of each table name their owner, indexed by Keyspace.
 constexpr auto kOwnerFields = [] {
   std::array<OwnerField, kKeyspaceCount> fields{};
   for (const AnyTable& table : kTables)

@@ -12,12 +12,12 @@
 
 namespace queen::store::detail {
 
-// The default tenant also has the rows that belong to the node. Not thread-safe.
+// Rows that belong to the node and to no tenant are charged to the default tenant. Not thread-safe.
 class MemoryAccounts {
  public:
   // Whether charge() needs the value of a row of this table.
   static bool needs_value(Keyspace keyspace);
-  // Call it before a new partition is charged.
+  // Records the tenant of a new partition. Call it before any row of the partition is charged.
   void add_partition(Pid pid, std::string_view tenant);
   // Adds `bytes`, which may be negative, to the account of the row's tenant.
   void charge(Keyspace keyspace, BytesView key, BytesView value, std::int64_t bytes);
@@ -30,7 +30,7 @@ class MemoryAccounts {
  private:
   struct Account {
     std::int64_t bytes = 0;
-    std::size_t partitions = 0;  // that point to it
+    std::size_t partitions = 0;  // entries of partitions_ that point to this account
   };
   using Accounts = std::unordered_map<std::string, Account, TableHash, std::equal_to<>>;
   struct Partition {
@@ -42,8 +42,9 @@ class MemoryAccounts {
   void add(Accounts::value_type& owner, std::int64_t bytes);
 
   std::int64_t default_bytes_ = 0;
-  Accounts accounts_;  // of the other tenants
-  // The partitions of the other tenants, by pid. One stays until its last row has been collected as garbage.
+  Accounts accounts_;  // of all tenants but the default one
+  // The partitions of all tenants but the default one, by pid. A deleted partition stays here until garbage
+  // collection has removed its last row.
   IdArray<Partition> partitions_;
 };
 

@@ -46,7 +46,7 @@ class Overlay::WriteSet {
 };
 
 // The latest write of each changed row of one keyspace. Most keyspaces are only read by key, so the rows are
-// hashed, and are sorted only from the first scan until none is left.
+// hashed. A sorted copy is built by the first scan, and maintained until the index is empty again.
 class Overlay::Index {
  public:
   // An element's write is replaced only by one with the same key.
@@ -68,7 +68,7 @@ class Overlay::Index {
     const auto found = slots_.find(key);
     return found == slots_.end() ? nullptr : found->write;
   }
-  // Returns the write that it replaces, if any.
+  // Makes `write` the latest for its row. Returns the write that it replaces, if any.
   const Write* set(const Write& write) {
     const auto [slot, fresh] = slots_.insert(Slot{{&write}, {}});
     if (sorted_ && fresh) slot->in_order = sorted_->insert(*slot).first;
@@ -129,7 +129,8 @@ void Overlay::put(Keyspace keyspace, BytesView key, BytesView value) {
 }
 
 bool Overlay::erase(Keyspace keyspace, BytesView key) {
-  // An absent row needs no tombstone, because no in-flight entry can still create it.
+  // A row that this view does not have needs no tombstone: every in-flight entry is already in the overlay,
+  // so none of them can still create the row in the base.
   if (!find(keyspace, key)) return false;
   add({keyspace, key, std::nullopt});
   return true;
@@ -193,6 +194,7 @@ void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Vi
   };
   const Index* index = changes_in(keyspace);
   if (index == nullptr) return base_.scan(keyspace, prefix, from, visit);
+
   const Index::Sorted& changes = index->sorted();
   auto next = changes.lower_bound(std::max(prefix, from));
   bool keep_going = true;
@@ -210,6 +212,7 @@ void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Vi
     if (const auto& changed = (next++)->write->value) keep_going = visit(key, *changed);
     return keep_going;
   };
+
   base_.scan(keyspace, prefix, from, visit_base);
   visit_changes_below(nullptr);
 }
@@ -218,6 +221,7 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
   const Index* index = changes_in(keyspace);
   if (index == nullptr) return base_.last_at_or_below(keyspace, prefix, to);
   if (to < prefix) return std::nullopt;
+
   const Index::Sorted& changes = index->sorted();
   // If `to` is past the prefix range, clamp it to the end of the range.
   const std::optional<Bytes> end = to.starts_with(prefix) ? std::nullopt : detail::prefix_successor(prefix);
@@ -228,6 +232,7 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
     if (!change.key.starts_with(prefix)) break;
     if (change.value) planned = Row{Bytes(change.key), Bytes(*change.value)};
   }
+
   // Step back to the last base row that is not shadowed.
   std::optional<Row> base = base_.last_at_or_below(keyspace, prefix, to);
   while (base && index->find(base->key) != nullptr) {
@@ -250,6 +255,7 @@ void Overlay::set_epoch(std::uint64_t epoch) {
 void Overlay::prune(std::uint64_t applied) {
   drop_savepoint();
   prune_typed(applied);
+
   const auto kept = std::ranges::upper_bound(epochs_, applied, {}, &Epoch::number);
   for (auto epoch = epochs_.begin(); epoch != kept; ++epoch) {
     for (const Write& write : epoch->writes->all()) {
@@ -258,6 +264,7 @@ void Overlay::prune(std::uint64_t applied) {
       if (index->is_oversized()) index.reset();
     }
   }
+
   epochs_.erase(epochs_.begin(), kept);
   if (current_.number <= applied) current_.writes.reset();
 }

@@ -1,5 +1,11 @@
-// Layers planned but unapplied changes over a base view. The planner reads through it, so each in-flight
-// entry sees the effects of earlier ones. Apply later makes the same changes to the base.
+// Layers planned but unapplied changes over a base view.
+//
+// The planner runs ahead of apply, so it must see the effects of the entries that are still in flight. It
+// writes them here, each tagged with the index of its entry, the *epoch*. Apply later makes the same changes
+// to the base, and prune() then drops them. A command that is refused half way is undone with rollback().
+//
+//   overlay   a=2 (entry 8)   b erased (entry 9)       reads see a=2, no b, c=1
+//   base      a=1   b=1   c=1 (applied through 7)
 #pragma once
 
 #include <algorithm>
@@ -15,7 +21,7 @@
 
 namespace queen::store {
 
-// Not thread-safe. Reads see the current state of the base, which must not change during one.
+// Not thread-safe. Reads see the current state of the base, which must not change while a read is running.
 class Overlay final : public TypedOverlay {
  public:
   // `base` must outlive the overlay.
@@ -40,7 +46,8 @@ class Overlay final : public TypedOverlay {
   void savepoint();
   // Undoes every change made since the savepoint.
   void rollback();
-  // Returns the growth since the savepoint. Reads the base once for each changed row of an ordered table.
+  // Returns how much memory the changes since the savepoint will add to the store. Reads the base once for
+  // each changed row of an ordered table.
   Growth growth() const;
   // Returns an upper bound of growth().bytes, in constant time.
   std::int64_t growth_bytes_max() const { return put_bytes_ + typed_growth_.bytes; }
@@ -64,11 +71,12 @@ class Overlay final : public TypedOverlay {
   void drop_savepoint();
 
   std::array<std::unique_ptr<Index>, kKeyspaceCount> indexes_;  // created by the first write
-  std::vector<Epoch> epochs_;                                   // those with writes, oldest first
+  std::vector<Epoch> epochs_;                                   // the epochs that have writes, oldest first
   Epoch current_;
   bool has_savepoint_ = false;
-  std::vector<const Write*> replaced_;  // by each write since the savepoint; null if it was the row's first
-  std::int64_t put_bytes_ = 0;          // since the savepoint
+  // For each write since the savepoint, the earlier write to the same row that it replaced, or null.
+  std::vector<const Write*> replaced_;
+  std::int64_t put_bytes_ = 0;  // charged for the rows put since the savepoint
 };
 
 }  // namespace queen::store

@@ -14,7 +14,7 @@
 namespace queen::store {
 namespace {
 
-// Counters are fields of other rows in memory.
+// In memory, the counters are fields of partitions and queues, so that table has no size of its own.
 bool has_typed_size(Keyspace keyspace) {
   return kind_of(keyspace) == TableKind::typed && keyspace != Keyspace::counters;
 }
@@ -59,8 +59,8 @@ class RwLock {
 struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
   std::array<detail::KeyList, kKeyspaceCount> changed;  // keys of the pending delta
-  Delta delta;                                          // the pending one, as far as it is collected
-  bool delta_repeats = false;                           // it begins with a failed one
+  Delta delta;                                          // the rows of the pending delta collected so far
+  bool delta_repeats = false;                           // `delta` begins with the rows of a failed one
   std::optional<Delta> failed;
   std::uint64_t write_sum = 0;
   std::atomic<bool> delta_pending{false};
@@ -115,11 +115,13 @@ std::optional<BytesView> Store::find(Keyspace keyspace, BytesView key) const {
 void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
+
   detail::Table& table = state_->table(keyspace);
   const std::size_t rows = table.rows(), value_bytes = table.value_bytes();
   const std::uint64_t checksum = row_checksum(keyspace, key, value);
   state_->write_sum += checksum;
   table.put(key, value, checksum);
+
   const bool inserted = table.rows() > rows;
   const std::int64_t bytes = inserted ? charged_bytes(key.size() + value.size())
                                       : static_cast<std::int64_t>(table.value_bytes() - value_bytes);
@@ -131,6 +133,7 @@ bool Store::erase(Keyspace keyspace, BytesView key) {
   const bool needs_value = detail::MemoryAccounts::needs_value(keyspace);
   if (const auto value = needs_value ? find(keyspace, key) : std::nullopt)
     accounts().charge(keyspace, key, *value, -charged_bytes(key.size() + value->size()));
+
   const std::size_t value_bytes = table.value_bytes();
   if (!table.erase(key)) return false;
   state_->write_sum -= row_checksum(keyspace, key, {}) | 1;
@@ -257,6 +260,7 @@ Delta Store::collect(Locked locked) {
     slice();
     if (locked == Locked::no) state_->mutex.unlock();
   };
+
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     const std::vector<BytesView> keys = changed.sorted();
@@ -266,9 +270,11 @@ Delta Store::collect(Locked locked) {
     }
   }
   for (bool more = true; more;) with_lock([&] { more = collect_typed(slice_rows); });
+
   Delta out = std::exchange(state_->delta, {});
-  // Otherwise it would grow with every attempt while the volume is full.
-  if (state_->delta_repeats) out.compact();
+  // A retried delta may have old and new versions of a row. Without dropping the old ones, it would grow with
+  // every failed attempt while the volume is full.
+  if (state_->delta_repeats) out.drop_replaced();
   state_->delta_pending = false;
   return out;
 }
@@ -289,6 +295,7 @@ void Store::requeue_delta(Delta delta) {
 
 Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_max) const {
   if (kind_of(from.keyspace) == TableKind::typed) return verify_typed(from, rows_max);
+
   VerifyProgress out;
   std::optional<Error> damage;
   Bytes last = from.after;
@@ -298,6 +305,7 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
       out.next = ScanPosition{from.keyspace, last};
       return false;
     }
+
     if (row_checksum(from.keyspace, key, row.value) != row.checksum)
       damage = row_corruption(from.keyspace, key, "checksum does not match in memory");
     else if (key <= last)
@@ -306,6 +314,7 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
     last = key;
     return !damage;
   });
+
   if (damage) return std::move(*damage);
   if (!out.next) out.next = next_table(from.keyspace);
   return out;

@@ -25,8 +25,9 @@ using MemoryByTenant = std::map<std::string, std::int64_t>;
 
 class ReadView;
 
-// The store as every thread but the writer's has it. The rows can only be reached through read(), so a
-// function that takes a SharedStore may lock it, and one that takes a View is called with the lock held.
+// The interface of the store for every thread but the writer. The rows can only be reached through read(). So
+// a function that takes a SharedStore may lock it, and a function that takes a View is called with the lock
+// held.
 class SharedStore {
  public:
   // Blocks while an entry is being applied. Not recursive.
@@ -45,9 +46,10 @@ class SharedStore {
   const Bounds bounds_;
 };
 
-// The store as its one writer has it. The writer reads without a lock. Once other threads have the
-// SharedStore, it holds write_lock() for every change, and for a whole entry, so that they never see a part
-// of one. Writers have priority, so readers cannot starve apply. No lock may be held across I/O.
+// The interface of the store for its one writer, which reads without a lock. Once other threads have the
+// SharedStore, the writer must hold write_lock() for every change, and keep it for a whole entry so that
+// readers never see part of an entry. Writers have priority, so readers cannot starve apply. No lock may be
+// held across I/O.
 class Store final : public TypedTables, public SharedStore {
  public:
   explicit Store(VerifyReads verify_reads = VerifyReads::no, const Bounds& bounds = {});
@@ -64,24 +66,25 @@ class Store final : public TypedTables, public SharedStore {
 
   // Visits all rows of an ordered or typed keyspace as a checkpoint stores them, in key order.
   void scan_stored(Keyspace keyspace, const Visit& visit) const;
-  // Returns the sum of the checksums of the rows written since the last call.
+  // Returns the sum of the checksums of the rows written since the last call. Replicas compare these sums to
+  // detect that they have applied an entry differently.
   std::uint64_t take_write_sum();
 
   // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Tables must come in
   // the order of Keyspace, and keys must be 1 to kKeyBytesMax bytes and ascend. `checksum` is not verified.
-  //  Errors: corrupt (a typed row does not decode).
+  // Errors: corrupt (a typed row does not decode).
   Status load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
   // Builds the indexes and charges the rows. Call it once, after the last load().
   void end_load();
 
-  // Takes constant time, except for `counters`.
+  // Returns the number of rows in a table. Takes constant time, except for `counters`.
   std::size_t rows(Keyspace keyspace) const;
   // Returns the memory allocated for an ordered table's blocks, excluding out-of-line values and allocator
   // overhead, or what a typed table is charged with.
   std::size_t bytes(Keyspace keyspace) const;
 
-  // Every row is charged to its tenant as it is written, with charged_bytes(). The default tenant also has
-  // the rows of the node. memory_of() takes constant time.
+  // Every row is charged to its tenant as it is written, with charged_bytes(). Rows that belong to the node
+  // are charged to the default tenant. memory_of() takes constant time.
   std::int64_t memory_of(std::string_view tenant) const;
   MemoryByTenant memory_by_tenant() const;
   // Like memory_by_tenant(), but visits every row, and charges what deleted partitions have left for garbage
@@ -98,7 +101,7 @@ class Store final : public TypedTables, public SharedStore {
   Delta collect_delta();
   // Combines begin_delta() and collect_delta().
   Delta take_delta();
-  // Makes the last delta, which failed to write, the beginning of the next one.
+  // Takes back the last delta after it failed to be written, so that the next delta includes its rows.
   void requeue_delta(Delta delta);
 
   // Verifies up to `rows_max` rows after `from`. On Errc::corrupt, which names the

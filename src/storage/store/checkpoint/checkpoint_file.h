@@ -31,17 +31,18 @@ class CheckpointFile {
   // the file keeps its state. Errors: corrupt (memory corruption; abort the process), full (map or volume),
   // busy (no descriptors to reopen the file), unavailable.
   virtual Status write(const Delta& delta) = 0;
-  // write() puts scattered rows into a journal. This moves some megabytes of it into the tables, in one
-  // synced transaction that does not change what scan() returns. Returns false if there was nothing to do.
-  // Call it until then after a write(); other calls may come in between. Errors: as for write().
+  // write() may put its rows into a journal instead of the tables. This moves a few megabytes of the journal
+  // into the tables, in one synced transaction that does not change what scan() returns. Returns false if
+  // there was nothing to do. After a write(), call it until it returns false; other calls may come in
+  // between. Errors: as for write().
   enum class Fold : bool { if_due, now };
   virtual Result<bool> fold(Fold) { return false; }
 
   // Writes the rows to the empty file `to`, which verifies every checksum and leaves out the journal and the
   // free pages. `check`, if set, sees each row first. Errors: as for scan() and write().
   Status copy_to(CheckpointFile& to, const RowVisitor& check = {});
-  // Replaces the file by such a copy, so that it has no bytes of deleted rows. Durable on return. After an
-  // error, which is one of copy_to(), the file has the same rows and stays usable.
+  // Replaces the file by a copy made with copy_to(), so that no bytes of deleted rows remain in it. Durable
+  // on return. Errors: as for copy_to(); the file then has the same rows as before and stays usable.
   virtual Status rewrite() { return {}; }
 
   // Verifies up to `rows_max` stored rows or journal blocks after `from` in one read transaction. The default

@@ -81,7 +81,7 @@ std::vector<RunPosition> run_starts(const JournalRuns& runs) {
   return out;
 }
 
-// Of equal keys, the one of the newer run comes first.
+// Orders the heap by table and key. If two runs have the same key, the row of the newer run comes first.
 struct JournalMerge::Later {
   bool operator()(const Reader* a, const Reader* b) const {
     return std::tie(a->row.keyspace, a->head, a->row.key, b) >
@@ -109,6 +109,7 @@ void JournalMerge::read(Reader& reader) {
     }
     reader.rows = *rows;
   }
+
   ByteReader in(reader.rows);
   in.take(reader.at.offset);
   const DeltaRow found = DeltaRow::take(in);
@@ -116,6 +117,7 @@ void JournalMerge::read(Reader& reader) {
     status_ = block_corruption(block, "a row is malformed");
   else if (std::tie(found.keyspace, found.key) <= std::tie(reader.row.keyspace, reader.row.key))
     status_ = block_corruption(block, "rows are out of order");
+
   reader.row = found;
   reader.head = KeyHead::of(found.key);
   heap_.push_back(&reader);

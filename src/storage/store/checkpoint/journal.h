@@ -1,5 +1,7 @@
-// The journal of a checkpoint file has the deltas that are not yet folded into its tables. Each delta is one
-// run: its rows in order, in numbered blocks. Bytes: docs/formats/store.md.
+// The journal of a checkpoint file has the deltas that are not yet folded into its tables (see
+// lmdb_checkpoint.cc). Each delta is one *run*: its rows in key order, cut into numbered blocks.
+//
+//   block n   | DeltaRow | DeltaRow | ... | u64 xxh3 of the rows, seeded with n |
 #pragma once
 
 #include <functional>
@@ -13,23 +15,24 @@ namespace queen::store::detail {
 
 inline constexpr std::string_view kJournalTable = "journal";
 
-// The meta row that says which blocks must exist. Numbers are never reused.
+// The row of `meta` that says which journal blocks must exist. Block numbers are never reused.
 struct JournalRuns {
   std::vector<std::uint64_t> bounds{1};  // run i, from the oldest, has the blocks [bounds[i], bounds[i + 1])
 
   std::size_t count() const { return bounds.size() - 1; }
   std::uint64_t first_block() const { return bounds.front(); }
   std::uint64_t end_block() const { return bounds.back(); }
-  // `block` is in [first_block(), end_block()].
+  // Forgets the blocks below `block`, which is in [first_block(), end_block()].
   void drop_before(std::uint64_t block);
-  // These fail with Errc::corrupt.
+  // check_count() and decode() fail with Errc::corrupt.
   Status check_count(std::uint64_t blocks_found) const;
   static Result<JournalRuns> decode(BytesView bytes);
   Bytes encode() const;
 };
 
 Bytes journal_key(std::uint64_t block);
-// Returns the encoded rows of a stored block. Errors: corrupt (it is missing, damaged or another one).
+// Returns the encoded rows of a stored block. Errors: corrupt (it is missing, damaged, or was written under
+// another number).
 Result<BytesView> open_journal_block(std::uint64_t block, std::optional<BytesView> stored);
 
 // Cuts a run into blocks of `block_bytes` at most. A larger row gets a block of its own.
@@ -74,13 +77,14 @@ class JournalMerge {
   // Requires a row().
   void next();
   const Status& status() const { return status_; }
-  // A merge that is made from these begins with row().
+  // Returns how far each run has been read. A new merge created from the result continues with the current
+  // row().
   std::vector<RunPosition> positions() const;
 
  private:
   struct Reader {
-    RunPosition at;  // of `row`
-    BytesView rows;  // of that block; empty until it is read
+    RunPosition at;  // where `row` is
+    BytesView rows;  // the rows of block `at.block`; empty until it is read
     DeltaRow row;
     KeyHead head;
   };
@@ -90,7 +94,7 @@ class JournalMerge {
 
   const GetBlock get_;
   std::vector<Reader> readers_;
-  std::vector<Reader*> heap_;  // those that have a row
+  std::vector<Reader*> heap_;  // the readers that have a current row
   Status status_;
 };
 

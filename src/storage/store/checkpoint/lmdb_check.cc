@@ -67,7 +67,7 @@ enum class TreeKind : std::uint8_t { rows, trees, free_pages };
 struct NamedTree {
   Bytes name;
   Tree tree;
-  std::uint64_t page = 0;  // that has its header
+  std::uint64_t page = 0;  // the page that holds the tree's header
 
   std::ptrdiff_t rank() const {
     const auto keyspace = keyspace_named(name);
@@ -153,6 +153,7 @@ Status FileChecker::read_at(std::uint64_t offset, std::size_t bytes, Bytes& into
 Result<Meta> FileChecker::read_meta(std::uint64_t page) {
   Bytes bytes;
   if (auto read = read_at(page * page_bytes_, kMetaBytes, bytes); !read) return read.error();
+
   ByteReader reader(BytesView(bytes).substr(8));
   reader.take(2);
   const auto flags = reader.le<std::uint16_t>();
@@ -162,6 +163,7 @@ Result<Meta> FileChecker::read_meta(std::uint64_t page) {
   if ((flags & kMeta) == 0 || magic != kMagic) return corruption("it is not an LMDB file");
   if (version != kDataVersion)
     return corruption(fmt::format("LMDB data version {} is not {}", version, kDataVersion));
+
   reader.take(16);  // address and size of the map
   const auto out = wire::BinaryReader<>(reader.rest()).next<Meta>();
   if (out.free_pages.flags != kIntegerKey || out.main.flags != 0)
@@ -176,9 +178,11 @@ Result<Meta> FileChecker::newest_meta() {
   page_bytes_ = first->free_pages.pad;
   if (page_bytes_ < 512 || page_bytes_ > 65536 || (page_bytes_ & (page_bytes_ - 1)) != 0)
     return corruption(fmt::format("page size {} is invalid", page_bytes_));
+
   const auto second = read_meta(1);
   if (!second) return second.error();
   if (second->free_pages.pad != page_bytes_) return corruption("its two meta pages differ in page size");
+
   // Transaction n writes meta page n % 2, and both ids are 0 in a new file. Any other combination is
   // corruption that could make LMDB select the older page.
   const std::uint64_t even = first->transaction;
@@ -186,6 +190,7 @@ Result<Meta> FileChecker::newest_meta() {
   const bool is_new = even == 0 && odd == 0;
   if (!is_new && (even % 2 != 0 || odd % 2 != 1 || (even + 1 != odd && odd + 1 != even)))
     return corruption(fmt::format("its meta pages are damaged: transactions {} and {}", even, odd));
+
   const Meta newest = second->transaction > first->transaction ? *second : *first;
   if (newest.last_page < 1 || newest.last_page > (std::uint64_t{1} << 47) / page_bytes_)
     return corruption(fmt::format("last page {} is invalid", newest.last_page));
@@ -222,6 +227,7 @@ Result<Node> FileChecker::read_node(BytesView page, std::size_t index, bool leaf
   const auto lower = load_le<std::uint16_t>(page.data() + 12);
   const auto at = load_le<std::uint16_t>(page.data() + kPageHeaderBytes + index * 2);
   if (at < lower || at + kNodeHeaderBytes > page.size() || at % 2 != 0) return broken();
+
   ByteReader reader(page.substr(at));
   const std::uint64_t low = reader.le<std::uint16_t>();
   const std::uint64_t high = reader.le<std::uint16_t>();
@@ -229,10 +235,12 @@ Result<Node> FileChecker::read_node(BytesView page, std::size_t index, bool leaf
   out.flags = reader.le<std::uint16_t>();
   out.key = reader.take(reader.le<std::uint16_t>());
   if (!reader.ok()) return broken();
+
   if (!leaf) {
     out.child = low | high << 16 | std::uint64_t{out.flags} << 32;
     return out;
   }
+
   out.data_bytes = low | high << 16;
   out.data = reader.take((out.flags & kNodeBig) != 0 ? sizeof(std::uint64_t) : out.data_bytes);
   if (!reader.ok() || (out.flags & ~(kNodeBig | kNodeTree)) != 0) return broken();
@@ -242,17 +250,21 @@ Result<Node> FileChecker::read_node(BytesView page, std::size_t index, bool leaf
 // Reads the value, following overflow pages.
 Result<Bytes> FileChecker::value_of(const Node& node, TreeKind kind) {
   if ((node.flags & kNodeBig) == 0) return Bytes(node.data);
+
   const auto first = load_le<std::uint64_t>(node.data.data());
   const std::uint64_t pages = (kPageHeaderBytes + node.data_bytes + page_bytes_ - 1) / page_bytes_;
   if (auto claimed = claim(first, pages); !claimed) return claimed.error();
+
   Bytes head;
   if (auto read = read_at(first * page_bytes_, kPageHeaderBytes, head); !read) return read.error();
-  // LMDB reserves space for a list of free pages first, and keeps it all if the list turns out shorter.
+  // LMDB reserves the pages for a list of free pages before it writes the list, and keeps them all if the
+  // list turns out shorter. Such a value may therefore hold more pages than its size needs.
   const std::uint64_t held = load_le<std::uint32_t>(head.data() + 12);
   const bool spare = kind == TreeKind::free_pages && held > pages && claim(first + pages, held - pages);
   if (load_le<std::uint64_t>(head.data()) != first || load_le<std::uint16_t>(head.data() + 10) != kOverflow ||
       (held != pages && !spare))
     return corruption(fmt::format("overflow page {} is damaged", first));
+
   Bytes value;
   if (auto read = read_at(first * page_bytes_ + kPageHeaderBytes, node.data_bytes, value); !read)
     return read.error();
@@ -266,12 +278,14 @@ Status FileChecker::walk_leaf(const Node& node, TreeKind kind, std::uint64_t pag
     if (visitor_ != nullptr) visitor_->row(table_, node.key, node.data);
     return {};
   }
+
   auto value = value_of(node, kind);
   if (!value) return value.error();
   if (kind == TreeKind::rows) {
     if (visitor_ != nullptr) visitor_->row(table_, node.key, *value);
     return {};
   }
+
   if (kind == TreeKind::trees) {
     Tree tree;
     if (!wire::read_binary(*value, tree)) return corruption("a table's root is damaged");
@@ -279,6 +293,7 @@ Status FileChecker::walk_leaf(const Node& node, TreeKind kind, std::uint64_t pag
     tables_.push_back({Bytes(node.key), tree, page});
     return {};
   }
+
   ByteReader reader(*value);
   const auto count = reader.le<std::uint64_t>();
   if (!reader.ok() || reader.left() / 8 < count) return corruption("its list of free pages is damaged");
@@ -307,6 +322,7 @@ Result<std::vector<Node>> FileChecker::read_nodes(BytesView page, bool leaf, std
     return corruption(fmt::format("the header of page {} is damaged", number));
   const std::size_t count = (lower - kPageHeaderBytes) / 2;
   if (count < (leaf ? 1 : 2)) return corruption(fmt::format("page {} has {} nodes", number, count));
+
   std::vector<Node> out;
   out.reserve(count);
   std::size_t bytes = 0;
@@ -319,6 +335,7 @@ Result<std::vector<Node>> FileChecker::read_nodes(BytesView page, bool leaf, std
     first = std::min(first, static_cast<std::size_t>(node->key.data() - page.data()) - kNodeHeaderBytes);
     out.push_back(*node);
   }
+
   if (first != upper || bytes != page.size() - upper)
     return corruption(fmt::format("the nodes of page {} are not contiguous from byte {}", number, upper));
   return out;
@@ -332,11 +349,13 @@ Status FileChecker::walk_page(std::uint64_t number, std::uint16_t levels, TreeKi
   const auto nodes = read_nodes(*page, leaf, number);
   if (!nodes) return nodes.error();
   if (!leaf) return walk_branch(*nodes, number, levels, kind, entries);
+
   if (kind != TreeKind::free_pages) {
     if (nodes->front().key < lower_key_)
       return corruption(fmt::format("the first key of page {} is less than its separator", number));
     last_key_.assign(nodes->back().key);
   }
+
   for (const Node& node : *nodes)
     if (Status walked = report(walk_leaf(node, kind, number), number); !walked) return walked;
   entries += nodes->size();
@@ -365,6 +384,7 @@ Status FileChecker::walk(const Tree& tree, TreeKind kind) {
   }
   if (tree.depth < 1 || tree.depth > kDepthMax)
     return corruption(fmt::format("a table is {} levels deep", tree.depth));
+
   std::uint64_t entries = 0;
   const std::uint64_t errors_before = errors_reported_;
   if (auto walked = report(walk_page(tree.root, tree.depth, kind, entries), tree.root); !walked)
@@ -408,6 +428,7 @@ Result<LmdbFileInfo> FileChecker::run() {
   if (!meta) return meta.error();
   last_page_ = meta->last_page;
   seen_.resize(file_bytes_ / page_bytes_);
+
   const std::uint64_t meta_page = meta->transaction % 2;
   if (auto walked = report(walk(meta->free_pages, TreeKind::free_pages), meta_page); !walked)
     return walked.error();

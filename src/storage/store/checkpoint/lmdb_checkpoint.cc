@@ -1,4 +1,27 @@
-// Reads and writes the checkpoint file. Its state is that of the tables with the journal applied on top.
+// Reads and writes the checkpoint file: one LMDB table for each table of the store, plus a journal.
+//
+// Each delta (store/delta.h) is written in one synced LMDB transaction, so a crash leaves either the previous
+// checkpoint or the new one. But LMDB copies every page that it changes. A delta of 10,000 small rows
+// scattered over a large table would write 10,000 pages, every second. Such a delta is appended to the
+// journal instead, as one sorted *run*, which costs only its own size.
+//
+// The state of the file is the tables with the runs applied on top, oldest first:
+//
+//   tables   a=1   b=1        c=1
+//   run 1    a=2   b erased
+//   run 2    a=3                    d=1        state: a=3, c=1, d=1
+//
+// A delta goes directly into the tables only while the journal is empty, because an older row in the journal
+// would hide it. The rows of `meta` always go to their table, in the same transaction as the run.
+//
+// When the journal has grown, a *fold* merges many runs into the tables, so that a page is copied once for
+// all of them. It takes many small transactions, with checkpoints in between, and keeps no progress on disk.
+// That is safe because no step changes the state. First the newest row of each key is written to the tables,
+// where the runs still hide it. Only when all rows are there are the runs deleted, oldest first. The other
+// order would be wrong: deleting run 2 before run 1 would bring back a=2.
+//
+// LMDB has no checksums, so every row and journal block carries one, and `meta` records how many rows each
+// table must have. See "The LMDB file" and "The journal" in docs/formats/store.md.
 #include "store/checkpoint/lmdb_checkpoint.h"
 
 #include <fmt/format.h>
@@ -37,7 +60,7 @@ std::optional<BytesView> file_meta(LmdbTxn& txn, BytesView key) {
   return txn.require(row) ? std::optional(row->value) : std::nullopt;
 }
 
-// Returns 0 if there is no such row.
+// Reads a number from the file's own rows of `meta`. Returns 0 if there is no such row.
 std::uint64_t file_number(LmdbTxn& txn, BytesView key) {
   const auto value = file_meta(txn, key);
   if (!value) return 0;
@@ -46,7 +69,7 @@ std::uint64_t file_number(LmdbTxn& txn, BytesView key) {
   return number.value_or(0);
 }
 
-// Of all tables, without the journal.
+// Returns the total size of all tables, without the journal.
 TableSize size_of_tables(LmdbTxn& txn) {
   TableSize out;
   for (const Keyspace keyspace : kKeyspaces) {
@@ -57,7 +80,8 @@ TableSize size_of_tables(LmdbTxn& txn) {
   return out;
 }
 
-// Also checks the format, and the number of blocks.
+// Reads the list of journal runs. Fails the transaction if the file has another format, or if the journal
+// does not have as many blocks as the list says.
 JournalRuns read_runs(LmdbTxn& txn) {
   const std::uint64_t format = file_number(txn, kMetaStoreFormat);
   if (format != 0 || size_of_tables(txn).rows != 0) txn.require(check_store_format(format, txn.path()));
@@ -70,7 +94,7 @@ JournalRuns read_runs(LmdbTxn& txn) {
   return runs;
 }
 
-// Does nothing unless the file is new.
+// Writes the format version and an empty list of runs, if the file is new.
 void write_format(LmdbTxn& txn) {
   if (file_number(txn, kMetaStoreFormat) != 0) return;
   put_file_meta(txn, kMetaStoreFormat, encode_meta_u64(kStoreFormat));
@@ -126,11 +150,13 @@ class TableWriter {
   std::uint64_t rows_before_ = 0;
 };
 
-// Returns false, and abandons the transaction, if the delta belongs in the journal.
+// Tries to write the delta directly to the tables. Returns false, and abandons the transaction, if the delta
+// belongs in the journal: because the journal is not empty, or because the rows touch too many pages.
 bool write_to_tables(LmdbTxn& txn, const Delta& delta, std::uint64_t slack_bytes) {
-  // Older rows in the journal would hide these.
+  // The journal overrides the tables, so its older rows would hide rows that were written directly.
   bool direct = read_runs(txn).count() == 0;
   write_format(txn);
+
   TableWriter tables(txn);
   std::uint64_t allowed_bytes = txn.touched_bytes() + slack_bytes;
   direct = direct && delta.each([&](const DeltaRow& row) {
@@ -140,15 +166,18 @@ bool write_to_tables(LmdbTxn& txn, const Delta& delta, std::uint64_t slack_bytes
     return txn.ok() && txn.touched_bytes() <= allowed_bytes;
   });
   tables.finish();
+
   if (!direct) txn.abandon();
   return direct;
 }
 
 void write_to_journal(LmdbTxn& txn, const Delta& delta) {
-  // A block fills one page, so any free page fits it. Larger ones would fragment the file.
+  // A journal block is sized to one LMDB page, so it fits any free page. Larger blocks would need consecutive
+  // pages and fragment the file.
   constexpr std::uint64_t kHeaderBytes = 16;
   JournalRuns runs = read_runs(txn);
   write_format(txn);
+
   TableWriter tables(txn);
   LmdbTable journal(txn, kJournalTable, LmdbTable::Create::yes);
   JournalWriter run(runs.end_block(), txn.page_bytes() - kHeaderBytes,
@@ -162,6 +191,7 @@ void write_to_journal(LmdbTxn& txn, const Delta& delta) {
     return txn.ok();
   });
   tables.finish();
+
   if (const std::uint64_t end = run.flush(); end != runs.end_block()) runs.bounds.push_back(end);
   put_file_meta(txn, kMetaJournal, runs.encode());
 }
@@ -171,7 +201,8 @@ void write_to_journal(LmdbTxn& txn, const Delta& delta) {
 struct FoldProgress {
   std::vector<RunPosition> unapplied;
   std::uint64_t end_block = 0;
-  std::uint64_t headroom_bytes = 0;  // of deltas that may still arrive before they have to wait for it
+  // How many more bytes of deltas may be written before each write has to do a share of the fold.
+  std::uint64_t headroom_bytes = 0;
   bool done = false;
 
   void apply_some(LmdbTxn& txn, std::uint64_t step_bytes) {
@@ -210,6 +241,7 @@ class TableScan {
     LmdbTable table(txn, name_of(keyspace_)), journal(txn, kJournalTable);
     JournalMerge merge(runs_, blocks_of(journal));
     auto stored = table.first_after(order_.previous());
+
     const std::uint64_t limit = txn.touched_bytes() + step_bytes;
     while (!done_ && txn.require(merge.status()) && txn.touched_bytes() < limit) {
       const DeltaRow* newer =
@@ -227,6 +259,7 @@ class TableScan {
         done_ = true;
       }
     }
+
     runs_ = merge.positions();
   }
 
@@ -252,6 +285,7 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
   LmdbTable table(txn, name_of(from.keyspace));
   // LMDB's count of `meta` includes the file's own rows.
   if (from.keyspace != Keyspace::meta) require_row_count(txn, from.keyspace, table.size().rows);
+
   KeyOrderChecker order(from.after);
   std::size_t rows = 0;
   for (auto item = table.first_after(from.after); item; item = table.next()) {
@@ -259,10 +293,14 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
     txn.require(decode_stored(from.keyspace, item->key, item->value));
     if (++rows == rows_max) return {rows, ScanPosition{from.keyspace, Bytes(item->key)}};
   }
-  return {rows, next_table(from.keyspace).value_or(ScanPosition{{}, {}, read_runs(txn).end_block()})};
+
+  // The journal is verified after the last table.
+  const ScanPosition journal{.keyspace = {}, .after = {}, .journal_block = read_runs(txn).end_block()};
+  return {rows, next_table(from.keyspace).value_or(journal)};
 }
 
-// Goes from the newest block to the oldest, so that it ends however fast the journal grows.
+// Verifies the journal from the newest block to the oldest, so that the scan ends however fast the journal
+// grows.
 VerifyProgress verify_journal_blocks(LmdbTxn& txn, std::uint64_t below, std::size_t blocks_max) {
   const JournalRuns runs = read_runs(txn);
   const std::uint64_t first = runs.first_block();
@@ -274,7 +312,7 @@ VerifyProgress verify_journal_blocks(LmdbTxn& txn, std::uint64_t below, std::siz
     while (block.row() != nullptr) block.next();
     txn.require(block.status());
   }
-  if (below > first) out.next = ScanPosition{{}, {}, below};
+  if (below > first) out.next = ScanPosition{.keyspace = {}, .after = {}, .journal_block = below};
   return out;
 }
 
@@ -329,7 +367,8 @@ Status LmdbCheckpoint::keep_fold_ahead(std::uint64_t delta_bytes) {
   if (fold_->headroom_bytes > 0) return {};
   for (std::uint64_t bytes = 0; fold_ && bytes < 8 * delta_bytes; bytes += limits_.step_bytes) {
     const auto stepped = fold(Fold::if_due);
-    // The delta may still fit, and freeing space takes a checkpoint.
+    // A full volume stops only the fold. The delta may still fit, and log files can be freed only after a
+    // checkpoint.
     if (!stepped) return stepped.error().code == Errc::full ? Status() : Status(stepped.error());
   }
   return {};
@@ -342,7 +381,8 @@ void LmdbCheckpoint::begin_fold(LmdbTxn& txn, Fold when) {
   const bool due =
       runs.count() >= limits_.fold_runs || LmdbTable(txn, kJournalTable).size().bytes >= due_bytes;
   if (txn.ok() && (due || when == Fold::now))
-    fold_ = FoldProgress{run_starts(runs), runs.end_block(), due_bytes};
+    fold_ = FoldProgress{
+        .unapplied = run_starts(runs), .end_block = runs.end_block(), .headroom_bytes = due_bytes};
 }
 
 Result<bool> LmdbCheckpoint::fold(Fold when) {
@@ -350,6 +390,7 @@ Result<bool> LmdbCheckpoint::fold(Fold when) {
     if (auto read = file_.read([&](LmdbTxn& txn) { begin_fold(txn, when); }); !read) return read.error();
     if (!fold_) return false;
   }
+
   FoldProgress after;
   const Status written = file_.write(limits_.step_bytes, [&](LmdbTxn& txn) {
     after = *fold_;
@@ -357,6 +398,7 @@ Result<bool> LmdbCheckpoint::fold(Fold when) {
     if (after.unapplied.empty()) after.drop_some(txn, limits_.step_bytes);
   });
   if (!written) return written.error();
+
   fold_ = std::move(after);
   if (fold_->done) fold_.reset();
   return true;

@@ -17,18 +17,21 @@ inline constexpr std::uint64_t kStoreFormat = 2;
 inline constexpr std::string_view kIncompatibleVersionAdvice = "start the version of Queen that wrote it";
 
 struct MapSizePolicy {
-  // Each Raft group has a map, and some arm64 kernels give a process only 512 GiB of addresses.
+  // The initial size of LMDB's memory map. It is modest because each Raft group has its own map, and some
+  // arm64 kernels give a process only 512 GiB of addresses.
   std::uint64_t bytes = std::uint64_t{2} << 30;
   bool grows = true;  // grow to four times the used size when more than half full
 };
 
 struct JournalLimits {
-  // A delta goes to the journal once the pages that it changes exceed twice its bytes by this much.
+  // A delta goes to the journal if writing it to the tables would change more bytes of pages than twice its
+  // own size plus this slack.
   std::uint64_t slack_bytes = 1 << 20;
-  // A fold is due when the journal is as large as both the tables and this, or has this many runs.
+  // A fold is due when the journal is at least as large as the tables and as `fold_bytes_min`, or when it has
+  // `fold_runs` runs.
   std::uint64_t fold_bytes_min = 32 << 20;
   std::size_t fold_runs = 128;
-  // What one transaction of a fold or a scan reads and changes. Must be positive.
+  // How many bytes one transaction of a fold or a scan reads and changes. Must be positive.
   std::uint64_t step_bytes = 8 << 20;
 };
 

@@ -20,7 +20,7 @@ constexpr std::uint64_t kMapRoundBytes = 64 << 10;
 constexpr unsigned kTablesMax = 64;
 constexpr unsigned kReadersMax = 1024;
 constexpr int kGrowTriesMax = 8;
-constexpr std::uint64_t kItemOverheadBytes = 10;  // in a page
+constexpr std::uint64_t kItemOverheadBytes = 10;  // what LMDB adds to each row in a page
 constexpr std::uint64_t kRetainedBytesMax = 32 << 20, kMappedBytesMax = 2 << 20;
 
 MDB_val to_val(BytesView bytes) {
@@ -129,8 +129,9 @@ TableSize LmdbTable::size() {
   return {stats.ms_entries, (stats.ms_leaf_pages + stats.ms_overflow_pages) * stats.ms_psize};
 }
 
-// LMDB copies each page that it changes, and does not say how many. So this counts the rows between two
-// changes, up to a page of them.
+// Estimates the cost of moving on to change `key`. LMDB copies each page that it changes, but does not report
+// how many. So the unchanged rows between the previous change and `key` are counted as copied, up to one
+// page.
 void LmdbTable::count_gap(BytesView key) {
   if (!std::exchange(changed_, true)) return;
   std::uint64_t gap = 0;
@@ -168,13 +169,16 @@ Status LmdbFile::open() {
   if (::mkdir(directory_.c_str(), 0750) != 0 && errno != EEXIST)
     return Error{Errc::unavailable,
                  fmt::format("creating {}: {}", directory_, std::generic_category().message(errno)), errno};
+
   const auto exists = checkpoint_exists(directory_);
   if (!exists) return exists.error();
   const auto info = *exists ? check_lmdb_file(path_) : Result<LmdbFileInfo>();
   if (!info) return info.error();
+
   const std::uint64_t used = (info->last_page + 1) * info->page_bytes;
   map_bytes_ = rounded_map(policy_.grows && used > policy_.bytes / 2 ? used * 4 : policy_.bytes);
   if (auto opened = open_env(); !opened) return opened;
+
   // LMDB syncs the file but not its directory entry.
   if (auto synced = sync_directory(directory_); !*exists && !synced) return synced;
   update_usage();
@@ -202,6 +206,7 @@ Status LmdbFile::reopen() {
   const auto exists = checkpoint_exists(directory_);
   if (!exists) return exists.error();
   if (!*exists) return Error{Errc::unavailable, fmt::format("{} is missing or empty", path_)};
+
   Status opened = renamed_ ? sync_directory(directory_) : Status();
   if (opened) opened = open_env();
   if (!opened) {
@@ -209,6 +214,7 @@ Status LmdbFile::reopen() {
     const bool transient = cause == EMFILE || cause == ENFILE;
     return Error{transient ? Errc::busy : Errc::unavailable, opened.error().what, cause};
   }
+
   MDB_envinfo info{};
   mdb_env_info(env_.get(), &info);
   if (std::exchange(renamed_, false)) update_usage();
@@ -221,11 +227,12 @@ Status LmdbFile::reopen() {
 Status LmdbFile::replace(FunctionRef<Status(const std::string&, MapSizePolicy, const Logger&)> make) {
   const std::string staging = directory_ + "/rewrite";
   std::error_code error;
-  std::filesystem::remove_all(staging, error);  // of a crash
+  std::filesystem::remove_all(staging, error);  // left by a crash during an earlier call
   const auto failed = [&] {
     return Error{code_of(error.value()), fmt::format("replacing {}: {}", path_, error.message()),
                  error.value()};
   };
+
   Status done = error ? Status(failed()) : make(staging, policy_, log_);
   if (done) {
     env_.reset();
@@ -233,6 +240,7 @@ Status LmdbFile::replace(FunctionRef<Status(const std::string&, MapSizePolicy, c
     if (!error) renamed_ = true;
     done = error ? Status(failed()) : reopen();
   }
+
   std::filesystem::remove_all(staging, error);
   return done;
 }
@@ -244,7 +252,8 @@ Status LmdbFile::read(Body body) {
 }
 
 Status LmdbFile::write(std::uint64_t added_bytes, Body body) {
-  // Every page may be copied once, and new ones may be half full.
+  // Grow the map for the worst case: every existing page is copied once, and the new pages are only half
+  // full.
   grow_map(2 * used_bytes_.load() + 3 * added_bytes);
   for (int tries = 0;; ++tries) {
     LmdbTxn txn(path_, page_bytes_);
@@ -272,8 +281,8 @@ void LmdbFile::commit(LmdbTxn& txn) {
   if (txn.check(code, "committing to")) update_usage();
 }
 
-// LMDB keeps the buffers of changed pages until the file is closed, and pages that were read stay resident
-// until it is mapped again.
+// Closes or remaps the file after large transactions, to give memory back. LMDB keeps the buffers of changed
+// pages until the file is closed, and pages that were read stay resident until it is mapped again.
 void LmdbFile::release_memory(const LmdbTxn& txn) {
   touched_bytes_ += txn.touched_bytes();
   if (txn.dirty_bytes_ > kRetainedBytesMax) env_.reset();
@@ -291,7 +300,7 @@ int LmdbFile::remap(std::uint64_t bytes) {
   return code;
 }
 
-// Returns whether the map has grown. If not, the write may still fit.
+// Returns whether the map has grown. A failure is only logged, because the write may still fit.
 bool LmdbFile::grow_map(std::uint64_t need) {
   if (!policy_.grows || need <= map_bytes_.load()) return false;
   const std::uint64_t bytes = rounded_map(need * 2);
@@ -313,6 +322,7 @@ void LmdbFile::update_usage() {
   page_bytes_ = stats.ms_psize;
   used_bytes_ = used;
   map_bytes_ = info.me_mapsize;
+
   const bool nearly_full = usage().nearly_full();
   if (nearly_full && !nearly_full_)
     log_.warn("store_map_nearly_full",

@@ -27,9 +27,10 @@ class LmdbTxn {
     if (!result) fail(result.error());
     return ok();
   }
-  // Ends it without its changes, and without an error.
+  // Makes the transaction end without committing its changes, and without an error.
   void abandon() { abandoned_ = true; }
-  // Estimates the bytes of the pages that it has read or changed. They take memory until it ends.
+  // Estimates the bytes of the pages that the transaction has read or changed. They take memory until it
+  // ends.
   std::uint64_t touched_bytes() const { return read_bytes_ + dirty_bytes_; }
   std::uint64_t page_bytes() const { return page_bytes_; }
   const std::string& path() const { return path_; }
@@ -50,8 +51,8 @@ class LmdbTxn {
   std::uint64_t read_bytes_ = 0, dirty_bytes_ = 0;
 };
 
-// A cursor in a named table, which is empty if it does not exist. It must not outlive the transaction, and
-// neither must the bytes that it returns, which also end with a change of the table.
+// A cursor in a named table. A table that does not exist reads as empty. The cursor must not outlive the
+// transaction. The bytes that it returns are valid until the transaction ends or the table changes.
 class LmdbTable {
  public:
   enum class Create : bool { no, yes };
@@ -64,14 +65,14 @@ class LmdbTable {
     BytesView key, value;
   };
   std::optional<BytesView> get(BytesView key);
-  // `key` may be empty.
+  // Returns the first row with a key above `key`, or the first row of the table if `key` is empty.
   std::optional<Item> first_after(BytesView key);
   std::optional<Item> next() { return read(MDB_NEXT, {}); }
-  // Its rows, and the bytes of their pages.
+  // Returns the number of rows in the table, and the bytes of the pages that hold them.
   TableSize size();
 
-  // LmdbTxn::touched_bytes() assumes that the keys of these ascend. put() requires Create::yes, and stores
-  // `value` followed by `suffix`. The key of erase() need not exist.
+  // Call put() and erase() in ascending key order, or LmdbTxn::touched_bytes() misjudges their cost. put()
+  // requires Create::yes, and stores `value` followed by `suffix`. The key of erase() need not exist.
   void put(BytesView key, BytesView value, BytesView suffix = {});
   void erase(BytesView key);
 
@@ -101,7 +102,8 @@ class LmdbFile {
   // Durable on return. `added_bytes` is an estimate; if the map is too small, `body` runs again.
   Status write(std::uint64_t added_bytes, Body body);
 
-  // Has `make` create and close a file in a new directory, and renames that over this one. Durable on return.
+  // Calls `make` to create and close a file in a new directory, and then renames that file over this one.
+  // Durable on return.
   Status replace(FunctionRef<Status(const std::string& directory, MapSizePolicy, const Logger&)> make);
 
   bool fresh() const { return transaction_ == 0; }
@@ -122,7 +124,7 @@ class LmdbFile {
   Logger log_;
   std::unique_ptr<MDB_env, void (*)(MDB_env*)> env_{nullptr, mdb_env_close};  // null while it is closed
   bool nearly_full_ = false;                                                  // the warning was logged
-  bool renamed_ = false;           // and the directory is not synced yet
+  bool renamed_ = false;           // replace() has renamed the file, but not synced the directory
   std::uint64_t transaction_ = 0;  // id of the last committed transaction
   std::uint64_t page_bytes_ = 0;
   std::uint64_t touched_bytes_ = 0;  // since the file was mapped

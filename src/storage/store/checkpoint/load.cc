@@ -14,7 +14,7 @@ class BatchLoader {
  public:
   BatchLoader(Store& store, Pool* pool) : store_(store), pool_(pool) {}
 
-  // Copies a typed row. May return the error of an earlier one.
+  // Copies a typed row into the open batch. May return the error of a row that was added earlier.
   Status add(Keyspace keyspace, BytesView key, BytesView value) {
     const std::size_t bytes = key.size() + value.size();
     if (!open_.takes(keyspace, bytes)) {
@@ -46,7 +46,7 @@ class BatchLoader {
     }
   };
 
-  // Submits the open batch, and waits until at most `pending_max` are left.
+  // Submits the open batch, and waits until at most `pending_max` submitted batches have yet to be added.
   Status submit(std::size_t pending_max) {
     if (!open_.rows.empty()) {
       auto task = [this, batch = std::exchange(open_, {}), number = submitted_++] { load(batch, number); };
@@ -60,7 +60,8 @@ class BatchLoader {
     return status_;
   }
 
-  // A pool starts its tasks in order, so those that this one waits for are running.
+  // Decodes a batch, waits until all earlier batches have been added, and adds it. The wait cannot deadlock:
+  // the pool starts tasks in order, so the earlier ones are already running.
   void load(const Batch& batch, std::size_t number) {
     auto add_rows = store_.decode_typed(batch.rows);
     MutexLock lock(mutex_);

@@ -17,7 +17,7 @@
 namespace queen::store {
 namespace {
 
-// The journal as a walk finds it. A damaged block hides only its own rows.
+// The journal blocks that walk_lmdb_file() has found. A damaged block hides only its own rows.
 class FoundJournal {
  public:
   void set_runs(BytesView value) { runs_ = detail::JournalRuns::decode(value); }
@@ -31,6 +31,7 @@ class FoundJournal {
       return Error{Errc::corrupt, fmt::format("journal block {} belongs to no run", block)};
     if (!blocks_.empty() && block <= blocks_.rbegin()->first)
       return Error{Errc::corrupt, fmt::format("journal block {} is out of order", block)};
+
     blocks_.emplace(block, stored);
     if (pieces_.empty() || pieces_.back().end_block != block ||
         std::ranges::binary_search(runs_->bounds, block))
@@ -55,7 +56,7 @@ class FoundJournal {
   Result<detail::JournalRuns> runs_ = detail::JournalRuns::decode({});
   std::uint64_t count_ = 0;
   std::map<std::uint64_t, Bytes> blocks_;
-  std::vector<detail::RunPosition> pieces_;  // of runs, between damaged blocks
+  std::vector<detail::RunPosition> pieces_;  // the runs, split where a damaged block is left out
   std::unique_ptr<detail::JournalMerge> merge_;
 };
 
@@ -69,14 +70,17 @@ class RowChecker final : public detail::LmdbVisitor {
       table_ = table;
       return add_journal(journal_.add(key, stored));
     }
+
     const auto keyspace = keyspace_of(table);
     if (!keyspace) return;
     auto& rows = stored_rows_[static_cast<std::size_t>(*keyspace)];
     if (!detail::is_file_metadata(*keyspace, key)) ++rows;
+
     if (const auto ordered = order_.next(*keyspace, key); !ordered)
       return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, ordered.error().what);
     const auto good = detail::decode_stored(*keyspace, key, stored);
     if (!good) return add_row(FindingKind::damaged_row, Boot::refused, *keyspace, key, good.error().what);
+
     if (*keyspace == Keyspace::meta) keep_meta(key, good->value);
     if (*keyspace == Keyspace::meta || !pass_journal_through(*keyspace, key))
       pass({*keyspace, key, good->value, good->checksum, detail::is_file_metadata(*keyspace, key)});
@@ -113,7 +117,8 @@ class RowChecker final : public detail::LmdbVisitor {
     if (!found.of_file) ++info.rows[static_cast<std::size_t>(found.keyspace)];
     const auto fits = check_row(found.keyspace, found.key, found.value);
     if (fits) return good_row_(found);
-    // A boot decodes every typed row.
+    // A boot decodes every typed row, so an invalid one stops it. Rows of ordered tables are decoded only on
+    // use.
     add_row(FindingKind::invalid_row,
             kind_of(found.keyspace) == TableKind::typed ? Boot::refused : Boot::starts, found.keyspace,
             found.key, row_corruption(found.keyspace, found.key, fits.error().what).what);
@@ -125,7 +130,8 @@ class RowChecker final : public detail::LmdbVisitor {
     journal_.merge().next();
   }
 
-  // Returns whether the journal replaces or erases the row with that key.
+  // Reports the journal's rows up to and including `key`. Returns whether the journal replaces or erases the
+  // table's row with that key.
   bool pass_journal_through(Keyspace keyspace, BytesView key) {
     while (const DeltaRow* newer = journal_.merge().row()) {
       const auto order = std::tie(newer->keyspace, newer->key) <=> std::tie(keyspace, key);
@@ -198,7 +204,7 @@ class RowChecker final : public detail::LmdbVisitor {
   std::optional<Keyspace> at_;  // empty if this build does not know the table
   detail::KeyOrderChecker order_;
   bool pages_damaged_ = false;
-  std::map<Bytes, std::uint64_t> numbers_;  // of the file metadata
+  std::map<Bytes, std::uint64_t> numbers_;  // the file's own rows of `meta`: format and row counts
   std::array<std::uint64_t, kKeyspaceCount> stored_rows_{};
   FoundJournal journal_;
 };
@@ -211,15 +217,18 @@ Result<StoreFileInfo> verify_store_file(const std::string& directory, Findings& 
   const auto exists = checkpoint_exists(directory);
   if (!exists) return exists.error();
   if (!*exists) return StoreFileInfo{};
+
   RowChecker check(path, findings, good_row);
   check.info.exists = check.info.complete = true;
   std::error_code ignored;
   check.info.bytes = std::filesystem::file_size(path, ignored);
+
   const auto walked = detail::walk_lmdb_file(path, check);
   if (!walked) {
     ignore(check.on_corruption(walked.error(), 0), "already recorded as a finding");
     return check.info;
   }
+
   check.info.readable = true;
   check.info.transaction = walked->transaction;
   check.info.written = walked->transaction > 0;

@@ -8,12 +8,13 @@
 
 namespace queen::store {
 
-// `kept` is completed too, but the lake has the records until its maintenance is turned on.
+// An erasure is `kept` if it is complete in the broker, but the lake keeps the records until lake maintenance
+// is turned on.
 BOOST_DEFINE_FIXED_ENUM_CLASS(ErasureStage, std::uint8_t, running, kept, completed)
 inline constexpr std::array kErasureStages{ErasureStage::running, ErasureStage::kept,
                                            ErasureStage::completed};
 
-// The stage comes first, so that the work to do is found without reading the receipts.
+// The stage comes first, so that the running erasures are found without reading the completed ones.
 struct ErasureKey {
   ErasureStage stage = ErasureStage::running;
   std::string tenant, queue;
@@ -41,7 +42,7 @@ BOOST_DESCRIBE_ENUM(LakeErasureState, none, pending, rewriting, kept, deleting, 
 
 struct LakeErasure {
   LakeErasureState state = LakeErasureState::none;
-  std::uint64_t rows = 0, files = 0;  // removed from the table; rewritten or removed
+  std::uint64_t rows = 0, files = 0;  // rows removed from the table; files rewritten or removed
 
   bool running() const {
     using enum LakeErasureState;
@@ -56,11 +57,11 @@ struct ErasureRow {
 
   std::string partition;
   std::int64_t before = 0;  // all older messages of this name are erased
-  // Of the partition that had the name then: its creation time and first offset that is not erased. They are
-  // `before` and 0 if there was none.
+  // The creation time of the partition that had the name at the time, and its first offset that is not
+  // erased. They are `before` and 0 if there was no such partition.
   std::int64_t partition_created_at = 0;
   std::uint64_t end_offset = 0;
-  std::uint64_t index = 0;  // of the entry that removed the last of it from the state
+  std::uint64_t index = 0;  // the entry that removed the last erased data from the store
   ErasedCounts removed = {};
   bool files_purged = false;  // every member has purged its files through `index`
   LakeErasure lake = {};
@@ -70,7 +71,8 @@ struct ErasureRow {
   std::int64_t repeats = 0;   // the `before` of the erasure that it repeats after a restore, or 0
   bool derived_kept = false;  // the repetition may have left something that was made from erased data
 
-  // When it was requested. A repetition may extend `before`, but only over messages made from erased data.
+  // Returns when the erasure was first requested. A repetition after a restore may have a later `before`, but
+  // only to cover messages that were made from erased data.
   std::int64_t requested_at() const { return repeats != 0 ? repeats : before; }
   ErasureStage stage() const {
     if (!files_purged || lake.running()) return ErasureStage::running;

@@ -8,7 +8,8 @@ namespace queen::store {
 namespace detail {
 
 void append_key_part(Bytes& key, std::string_view name) {
-  // One allocation is enough for most keys that do not fit into the string itself.
+  // When the key outgrows the string's capacity, reserve extra space, so that most keys need only one
+  // allocation.
   if (key.size() + name.size() + 2 > key.capacity()) key.reserve(key.size() + name.size() + 74);
   std::size_t zero = name.find('\0');
   while (zero != std::string_view::npos) {

@@ -122,7 +122,8 @@ BOOST_DEFINE_FIXED_ENUM_CLASS(Counter, std::uint16_t, pushed, pending, completed
                               retained_bytes, last_push_us, last_pop_us, consumed, dropped, last_drop_us,
                               removed_dead_letters)
 
-// `id` is the counter_id() of a pid, or of a tenant and as many of queue and group as the scope has.
+// `id` names the counter's owner, as made by counter_id(): a pid, or a tenant followed by a queue and a group
+// as far as the scope has them.
 struct CounterKey {
   CounterScope scope = CounterScope::partition;
   Bytes id;

@@ -59,7 +59,7 @@ constexpr auto keyspace_values(List<Enumerator...>) {
   return std::array{Enumerator::value...};
 }
 inline constexpr auto kKeyspaces = keyspace_values(boost::describe::describe_enumerators<Keyspace>());
-// Includes the reserved numbers, so it is the size of an array by number.
+// The size of an array that is indexed by Keyspace. It includes the reserved numbers.
 inline constexpr std::size_t kKeyspaceCount = static_cast<std::size_t>(kKeyspaces.back()) + 1;
 
 template <template <class...> class List, class... Enumerator>
@@ -68,7 +68,7 @@ constexpr auto keyspace_names(List<Enumerator...>) {
   ((names[static_cast<std::size_t>(Enumerator::value)] = Enumerator::name), ...);
   return names;
 }
-// By number. A reserved number has an empty name.
+// The name of each table, indexed by Keyspace. A reserved number has an empty name.
 inline constexpr auto kKeyspaceNames = keyspace_names(boost::describe::describe_enumerators<Keyspace>());
 
 constexpr std::string_view name_of(Keyspace keyspace) {

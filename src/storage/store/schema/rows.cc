@@ -40,7 +40,8 @@ Error undecodable_row(std::string_view row) {
   return {Errc::corrupt, "cannot decode store row as " + std::string(row)};
 }
 
-// The value of an optional whose presence follows from a version or a flag.
+// Gives access to an optional whose presence follows from a version or a flag, and is not encoded itself. The
+// overload for reading creates the value.
 template <class T>
 const T& present(const std::optional<T>& written) {
   return *written;
@@ -57,15 +58,16 @@ void first_fields(auto& io, Row& row, std::size_t count) {
   });
 }
 
-// A layout serves both a RowWriter and a RowReader. One with several versions requires the lowest that can
-// represent the row, so that a row has one encoding.
+// Each row_layout() describes a row's fields for both a RowWriter and a RowReader. A layout with several
+// versions accepts only the lowest version that can represent the row, so that a row has exactly one
+// encoding.
 void row_layout(auto& io, auto& row) {
   io.constant(std::uint8_t{1});
   io(row);
 }
 
-// For a row whose versions only add fields. `counts` has the number of fields in each version from 1, except
-// the newest, which has all.
+// The layout of a row whose versions only add fields. `counts` has the number of fields in each version,
+// starting with version 1. The newest version is not listed, and has all fields.
 void versioned_fields(auto& io, auto& row, std::initializer_list<std::size_t> counts) {
   std::uint8_t version = row.version();
   io(version);
@@ -132,7 +134,7 @@ void row_layout(Io& io, Row& row) {
   if (row.has_copy) io(row.message_id, row.payload, row.failed_at);
 }
 
-// Partition, append, timer and number rows dominate memory use, so they are compact.
+// Partition, append, timer and number rows are the most numerous, so their version uses varints and flags.
 constexpr std::uint8_t kCompactVersion = 2;
 
 // `value - from` as a zigzag varint: 0, -1, 1, -2 and so on. The subtraction wraps, so any pair round-trips.
@@ -159,8 +161,8 @@ void as_text(auto& io, auto& text) {
   io.raw(text, size);
 }
 
-// A UUID in canonical form is stored as 16 bytes. This is the one that this thread converted last,
-// because consecutive partitions of a checkpoint mostly have the same tenant.
+// A UUID in canonical text form is stored as 16 bytes. Each thread caches its last conversion, because
+// consecutive partitions of a checkpoint mostly have the same tenant.
 struct ConvertedUuid {
   Uuid uuid;
   std::string text = uuid.str();
@@ -182,7 +184,7 @@ void as_uuid(RowReader& in, std::string& text) {
   text = last_uuid.text;
 }
 
-// Sets a field that the flags stand for.
+// A field whose value follows from the flags. Nothing is written for it, and the reader assigns `value`.
 void implied(RowWriter&, const auto&, const auto&) {}
 void implied(RowReader&, auto& field, const auto& value) {
   field = value;
@@ -207,10 +209,12 @@ void flagged_layout(auto& io, Is<PartitionRow> auto& row, int flags) {
     implied(io, row.tenant, kDefaultTenant);
   as_text(io, row.queue);
   as_text(io, row.partition);
+
   as_delta(io, row.last_offset, -1);
   as_delta(io, row.log_start, 0);
   as_delta(io, row.txns_start, row.log_start);
   as_delta(io, row.rows_start, row.txns_start);
+
   io(row.created_at);
   as_delta(io, row.last_write_at, row.created_at);
   as_delta(io, row.last_created_at, row.last_write_at);
@@ -232,12 +236,14 @@ int flags_of(const TimerRow& row) {
 void flagged_layout(auto& io, Is<TimerRow> auto& row, int flags) {
   implied(io, row.raw, (flags & kTimerRaw) != 0);
   implied(io, row.encrypted, (flags & kTimerEncrypted) != 0);
+
   io(row.deliver_at);
   as_delta(io, row.created, row.deliver_at);
   as_delta(io, row.updated, row.created);
   io(row.message_id);
   (flags & kTimerUuid) ? as_uuid(io, row.transaction_id) : as_text(io, row.transaction_id);
   (flags & kTimerNamed) ? as_text(io, row.partition) : implied(io, row.partition, kDefaultPartitionName);
+
   if (flags & kTimerVisible) as_delta(io, present(row.visible_at), row.deliver_at);
   if (flags & kTimerFailed) {
     as_varint(io, row.attempts);
@@ -246,6 +252,7 @@ void flagged_layout(auto& io, Is<TimerRow> auto& row, int flags) {
     if (size_plus_one != 0) io.raw(present(row.last_error), size_plus_one - 1);
   }
   if (flags & kTimerSubject) as_text(io, present(row.producer_sub));
+
   as_text(io, row.payload);
 }
 
@@ -266,11 +273,13 @@ void row_layout(auto& io, Is<AppendRowView> auto& row) {
   std::uint8_t version = AppendIds{row.hashes}.is_batch() ? kBatchVersion : kCompactVersion;
   io(version);
   io.require(version == kCompactVersion || version == kBatchVersion);
+
   as_varint(io, row.end);
   io(row.created_at);
   auto count = static_cast<std::uint32_t>(row.count());
   if (version != kBatchVersion) as_varint(io, count);
   io.raw(row.hashes, version == kBatchVersion ? AppendIds::kBatchBytes : count * sizeof(Hash128));
+
   std::uint64_t bytes_plus_one = row.retained_bytes ? std::uint64_t{*row.retained_bytes} + 1 : 0;
   as_varint(io, bytes_plus_one);
   io.require(bytes_plus_one <= std::uint64_t{UINT32_MAX} + 1);
@@ -414,16 +423,30 @@ bool QueueRow::valid() const {
          });
 }
 
+namespace {
+
+// Each of these returns whether the row uses any of the fields that one version has added.
+bool uses_version_7(const QueueRow& row) {
+  const bool paces = row.max_concurrency != 0 || row.rate_limit != RateLimit{} ||
+                     row.partition_rate_limit != RateLimit{} || !row.group_limits.empty();
+  const bool bounds_dead_letters = row.dead_letter_retention_seconds != 0 || row.max_dead_letters != 0;
+  return row.priority != 0 || row.max_size != 0 || paces || row.on_exhausted != OnExhausted::advance ||
+         bounds_dead_letters;
+}
+
+bool uses_version_4(const QueueRow& row) {
+  const bool backs_off = row.retry_multiplier_permille != QueueRow::kPermille || row.retry_delay_max != 0 ||
+                         row.retry_jitter_permille != 0;
+  return backs_off || row.pauses != Pauses{};
+}
+
+}  // namespace
+
 std::uint8_t QueueRow::version() const {
-  if (priority != 0 || max_size != 0 || max_concurrency != 0 || rate_limit != RateLimit{} ||
-      partition_rate_limit != RateLimit{} || !group_limits.empty() || on_exhausted != OnExhausted::advance ||
-      dead_letter_retention_seconds != 0 || max_dead_letters != 0)
-    return 7;
+  if (uses_version_7(*this)) return 7;
   if (retention_messages != 0 || retention_bytes != 0) return 6;
   if (read_beyond_retention || purged_before != 0 || removed_before != 0) return 5;
-  if (retry_multiplier_permille != kPermille || retry_delay_max != 0 || retry_jitter_permille != 0 ||
-      pauses != Pauses{})
-    return 4;
+  if (uses_version_4(*this)) return 4;
   if (max_deliveries != 0) return 3;
   return window_buffer_max_seconds == 0 ? 1 : 2;
 }
@@ -446,7 +469,8 @@ std::uint8_t CursorRow::version() const {
   if (released) return 3;
   return metadata.empty() ? 1 : 2;
 }
-// Flattened, like the other typed rows, so that writing a field is a store and not two calls.
+// Every checkpoint encodes many cursors. Flattening inlines the layout, so that writing a field is one store
+// instead of two calls.
 [[gnu::flatten]] void CursorRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }

@@ -57,7 +57,7 @@ struct Pauses {
   std::vector<GroupPause> groups;          // sorted by name
   std::vector<PartitionPause> partitions;  // sorted by pid; they are paused for all groups
 
-  // These return the time of that pause alone.
+  // These return when the group or the partition itself was paused, ignoring a pause of the whole queue.
   std::optional<std::int64_t> of_group(std::string_view group) const;
   std::optional<std::int64_t> of_partition(Pid pid) const;
   // Returns whether the group gets nothing from any partition.
@@ -68,7 +68,7 @@ struct Pauses {
 BOOST_DESCRIBE_STRUCT(Pauses, (), (queue, groups, partitions))
 
 // At most `messages` deliveries per period on average, and `burst` at once. Either all members are 0, which
-// is no limit, or each is from 1 to its maximum. Then `burst * period_us()` is below 2^60.
+// means no limit, or each is from 1 to its maximum. The maximums keep `burst * period_us()` below 2^60.
 struct RateLimit {
   static constexpr std::int32_t kMessagesMax = 1'000'000, kBurstMax = 1'000'000;
   static constexpr std::int32_t kPeriodMsMax = 604'800'000;  // a week
@@ -108,7 +108,7 @@ BOOST_DESCRIBE_ENUM(OnExhausted, advance, hold)
 // The defaults apply to a queue created implicitly by a push or timer.
 struct QueueRow {
   static constexpr std::string_view kRowName = "queue config";
-  static constexpr std::size_t kOriginalFields = 25;  // as part of an outcome
+  static constexpr std::size_t kOriginalFields = 25;  // the fields that an outcome encodes
   static constexpr std::int32_t kPermille = 1000;
 
   Uuid uuid;
@@ -138,7 +138,8 @@ struct QueueRow {
   std::int32_t window_buffer_max_seconds = 0;
   // Version 3. A message whose lease has expired this often is dead-lettered; 0 = never.
   std::int32_t max_deliveries = 0;
-  // Version 4. Each further failure multiplies the retry delay, and jitter shortens it by up to that part.
+  // Version 4. Each further failure multiplies the retry delay by the multiplier, up to the maximum. Jitter
+  // then shortens the delay by up to the given fraction.
   std::int32_t retry_multiplier_permille = kPermille;
   std::int32_t retry_delay_max = 0;  // ms; 0 = none
   std::int32_t retry_jitter_permille = 0;
@@ -146,7 +147,7 @@ struct QueueRow {
   // Version 5. Reads continue below log_start, in the lake of the sink `retention_sink_hold`.
   bool read_beyond_retention = false;
   std::int64_t purged_before = 0;   // older messages are not read from the lake
-  std::int64_t removed_before = 0;  // what left the log under earlier options is older
+  std::int64_t removed_before = 0;  // messages that left the log under earlier options are older than this
   // Version 6. What each partition keeps; 0 = no limit.
   std::int64_t retention_messages = 0, retention_bytes = 0;
   // Version 7. Each limit is off at 0.
@@ -232,7 +233,7 @@ struct PartitionRow {
   std::string partition;
   std::int64_t last_offset = -1;  // -1 = empty
   std::int64_t log_start = 0;     // first offset that is retained
-  std::int64_t txns_start = 0;    // at most log_start
+  std::int64_t txns_start = 0;    // deduplication has forgotten the ids below this; at most log_start
   std::int64_t rows_start = 0;    // append rows that end below this are evicted
   std::int64_t last_write_at = 0;
   std::optional<std::int64_t> oldest_live_at;
@@ -265,7 +266,8 @@ struct ReleasedLease {
 };
 BOOST_DESCRIBE_STRUCT(ReleasedLease, (), (worker, first, last))
 
-// Unsettled messages whose lease has expired: the one at `first` `count` times, the others at least once.
+// The unsettled messages whose lease has expired. The lease of the message at `first` has expired `count`
+// times, and those of the others at least once.
 struct LeaseExpiries {
   std::int64_t first = 0, last = 0;  // offsets, both inclusive
   std::uint32_t count = 0;
@@ -284,13 +286,14 @@ struct DeliveryFailure {
 };
 BOOST_DESCRIBE_STRUCT(DeliveryFailure, (), (offset, at, lease_expired, error))
 
-// The part of a cursor that concerns its rows of `redriven`. Under a lease on them, the cursor's own batch is
-// empty: its `batch_end` equals `committed`.
+// The part of a cursor that tracks the group's redriven messages in the partition, which are rows of
+// `redriven`. While those are leased, the cursor's own batch is empty: its `batch_end` equals `committed`.
 struct RedriveCursor {
   std::uint64_t waiting = 0;    // number of rows, including leased ones; at least 1
   std::int64_t head = -1;       // offset of the row that the lease and retry state refer to; -1 = none
   std::int64_t batch_end = -1;  // last leased offset, if there is a head and a lease
-  // While there is a head: attempt_count and batch_retry_count of the first unread message.
+  // While `head` is set, the cursor's attempt_count and batch_retry_count refer to the redriven message.
+  // Their values for the first unread message are saved here.
   std::uint32_t unread_attempts = 0, unread_retries = 0;
   bool operator==(const RedriveCursor&) const = default;
 };
@@ -300,15 +303,17 @@ struct CursorRow {
   static constexpr std::string_view kRowName = "cursor";
   std::int64_t committed = -1;            // last settled offset
   std::optional<std::int64_t> batch_end;  // last leased offset
-  std::optional<LeaseId> worker;
+  std::optional<LeaseId> worker;          // the lease, which may have expired
   std::optional<std::int64_t> lease_expires;
   std::optional<std::int64_t> lease_acquired;
-  std::uint32_t batch_retry_count = 0;
+  std::uint32_t batch_retry_count = 0;  // failures that consumers have reported
   std::optional<std::int64_t> attempt_offset;
-  std::uint32_t attempt_count = 0;
+  std::uint32_t attempt_count = 0;  // deliveries of the message at `attempt_offset`
   std::uint64_t total_consumed = 0;
   bool lease_conflated = false;
-  std::vector<Hash128> delivered;  // of the ids of a lease that is conflated, redriven or from the lake
+  // The hashes of the transaction ids of the leased messages, if the lease is conflated, redriven or from the
+  // lake.
+  std::vector<Hash128> delivered;
   std::int64_t created_at = 0;
   std::string metadata;                   // version 2; empty = none
   std::optional<ReleasedLease> released;  // version 3
@@ -321,7 +326,8 @@ struct CursorRow {
   // Version 6.
   std::optional<DeliveryFailure> failure = {};  // read it with machine::last_failure()
   std::optional<RedriveCursor> redrive = {};
-  // Version 7. RateBucket::empty_at under partitionRateLimit. Only a claim changes it.
+  // Version 7. When the token bucket of the partition's rate limit was empty (RateBucket::empty_at). Only a
+  // claim changes it.
   std::int64_t rate_empty_at = 0;
 
   // Returns whether the lease and retry state refer to redriven messages instead of unread ones.
@@ -406,8 +412,8 @@ struct DeadLetterHead {
 struct RedrivenRow {
   static constexpr std::string_view kRowName = "redriven message";
   std::string transaction_id;
-  // Version 2. Its dead letter had a copy, which may be the only one. Otherwise the log keeps the message for
-  // this row.
+  // Version 2. True if the dead letter held a copy of the message, which may be the only one and is now in
+  // this row. If false, the log keeps the message for this row.
   bool has_copy = false;
   std::optional<Uuid> message_id = {};
   Bytes payload = {};  // as in DeadLetterRow
@@ -430,8 +436,8 @@ struct RedrivenHead {
 // Selects the dead letters that match every part that is set.
 struct RedriveFilter {
   std::optional<std::string> group, partition;
-  std::optional<std::string> error;            // occurs in the error
-  std::optional<std::string> signature;        // is the error without its numbers and ids
+  std::optional<std::string> error;            // a substring of the error text
+  std::optional<std::string> signature;        // equals the error text without its numbers and ids
   std::optional<std::int64_t> from_us, to_us;  // time of failure, inclusive
   std::vector<Uuid> ids;                       // sorted; empty = any
 
@@ -447,7 +453,7 @@ struct RedriveRow {
   std::uint64_t redriven = 0, remaining = 0;
   std::uint64_t skipped = 0;  // further matches, which cannot be redriven
   std::int64_t created_at = 0, updated_at = 0;
-  std::int64_t next_step_at = 0;  // keeps the rate, also across a change of leader
+  std::int64_t next_step_at = 0;  // enforces `rate`, even across a change of leader
 
   bool operator==(const RedriveRow&) const = default;
 };
@@ -481,7 +487,9 @@ struct TimerRow {
   std::optional<std::string> last_error;
   std::optional<std::string> producer_sub;
   std::int64_t created = 0;
-  std::int64_t updated = 0;  // when it was last scheduled: a repeated erasure dates the payload by this
+  // When the timer was last scheduled. An erasure that is repeated after a restore takes this as the age of
+  // the payload.
+  std::int64_t updated = 0;
 
   std::int64_t due() const { return visible_at && *visible_at > deliver_at ? *visible_at : deliver_at; }
   bool operator==(const TimerRow&) const = default;

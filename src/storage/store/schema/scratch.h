@@ -5,7 +5,8 @@
 
 namespace queen::store {
 
-// The result is valid until the thread's next call for that type of key.
+// Encodes a key into a thread-local buffer. The result is valid until the thread's next call for the same
+// type of key.
 template <class Key>
 Encoded scratch_key(const Key& fields) {
   static thread_local Bytes key;
@@ -17,7 +18,7 @@ Encoded scratch_key(const Key& fields) {
   return {key};
 }
 
-// The same for a row, which must be small.
+// Like scratch_key(), for a row. The row must be small, because the buffer is never freed.
 template <class Row>
 BytesView scratch_row(const Row& row) {
   static thread_local Bytes value;

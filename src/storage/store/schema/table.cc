@@ -21,7 +21,8 @@ std::vector<Bytes> keys_with_owner(const AnyTable& table, const View& view, Byte
         found.emplace_back(key);
         return found.size() < limit;
       }
-      // Seek to the owner's rows under this head, or to the next head if the scan is past them.
+      // `head` is the fields before the owner. Seek to the owner's rows with this head or, if the scan is
+      // already past them, to the next head.
       next = rest < owner ? Bytes(head).append(owner) : detail::prefix_successor(head).value_or(Bytes());
       return false;
     });

@@ -15,7 +15,8 @@
 
 namespace queen::store {
 
-// What a row belongs to, and is deleted with. Except for `node`, it is charged to the tenant of that.
+// What a row belongs to, and is deleted with. Its memory is charged to the owner's tenant, or for `node` to
+// the default tenant.
 enum class Owner : std::uint8_t {
   node,
   tenant,     // the key has the field `tenant`
@@ -32,7 +33,8 @@ enum class OnErase : std::uint8_t {
   follows,     // it is an index, and its rows go or stay with those that they refer to
 };
 
-// Where the bytes of a row name its tenant or partition. Only fields of fixed size precede that.
+// Where the encoded key or value of a row names its tenant or partition. Only fields of fixed size may
+// precede that place.
 struct OwnerField {
   enum class Kind : std::uint8_t {
     none,
@@ -66,7 +68,7 @@ struct AnyTable {
                                     std::size_t limit = kAll) const;
   std::vector<Bytes> keys_of_queue(const View& view, std::string_view tenant, std::string_view queue) const;
   std::vector<Bytes> keys_of_partition(const View& view, Pid pid, std::size_t limit = kAll) const;
-  // Returns the number of keys.
+  // Erases the rows with these keys, and returns the number of keys.
   std::size_t erase_all(View& view, const std::vector<Bytes>& encoded_keys) const;
 
  protected:
@@ -93,7 +95,8 @@ template <class Visit, class... Arguments>
 concept Takes = std::is_invocable_v<const Visit&, Arguments...> ||
                 std::is_invocable_v<const Visit&, const View&, Arguments...>;
 
-// Calls such a visitor. Returns whether the scan goes on, which it does if the visitor returns nothing.
+// Calls a visitor that satisfies Takes, and returns whether the scan continues. A visitor that returns void
+// always continues it.
 template <class Visit, class... Arguments>
   requires Takes<Visit, Arguments...>
 bool call_visitor(const View& view, const Visit& visit, Arguments&&... arguments) {
@@ -156,8 +159,8 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
   bool erase(View& view, const KeyOf<Key>& at) const { return view.erase(keyspace, at.bytes()); }
 
   // Visits the rows whose key starts with `start` and is at least `from`, in key order, until `visit` returns
-  // false; see call_visitor(). Only what it takes is decoded: (Key, Row), (Key), (Row), () or (Stored). It
-  // must not change the view.
+  // false; see call_visitor(). `visit` may take (Key, Row), (Key), (Row), () or (Stored), and only what it
+  // takes is decoded. It must not change the view.
   Status try_each(const View& view, BytesView start, BytesView from, const auto& visit) const {
     Status status;
     view.scan(keyspace, start, from, [&](BytesView encoded_key, BytesView value) {
@@ -169,7 +172,7 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     intact(try_each(view, start, from, visit));
   }
   void each(const View& view, BytesView start, const auto& visit) const { each(view, start, {}, visit); }
-  // Does for one row what each() does for all.
+  // Decodes one row as `visit` requires and calls `visit`, as each() does for every row.
   bool visit_one(const View& view, const auto& visit, BytesView encoded_key, BytesView value) const {
     Status status;
     const bool more = try_visit(view, visit, encoded_key, value, status);
@@ -223,7 +226,8 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     return false;
   }
 
-  // A raw field named `key` is a key of another table, which begins with the tenant.
+  // Finds the field of the key that names the row's tenant or partition. A raw field named `key` holds a key
+  // of another table, which begins with the tenant.
   static constexpr OwnerField find_owner() {
     using Kind = OwnerField::Kind;
     constexpr auto& kAllFields = Table::kFields;

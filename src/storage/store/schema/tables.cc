@@ -44,7 +44,7 @@ constexpr std::array kMetaNumbers = {kMetaAppliedIndex,  kMetaAppliedTerm,      
                                      kMetaKvVersionNext, kMetaLastNowUs,        kMetaMaxCreatedAtUs,
                                      kMetaDurableIndex,  kMetaQlogDurableIndex, kMetaStoreFormat};
 
-// The list holds pairs of a first index and a term.
+// `term_starts` is a list of pairs: the index of a term's first entry, and the term.
 Status check_term_starts(BytesView value) {
   const auto numbers = decode_meta_u64_list(value);
   if (!numbers) return numbers.error();

@@ -23,10 +23,10 @@ struct TopicConfig {
 };
 BOOST_DESCRIBE_STRUCT(TopicConfig, (), (name, value))
 
-// What a queue has in addition as a topic. It has the key of the queue.
+// The properties that a queue has as a Kafka topic. The row has the same key as the queue's.
 struct TopicRow {
   static constexpr std::string_view kRowName = "topic";
-  bool keyed = false;                     // a record's key is its partition, instead of a number
+  bool keyed = false;                     // a record's key, and not a number, names its partition
   std::int32_t partitions = 1;            // as Kafka clients see them
   std::vector<TopicConfig> configs = {};  // those that were set, sorted by name
 
@@ -40,8 +40,8 @@ BOOST_DESCRIBE_STRUCT(TopicRow, (), (keyed, partitions, configs))
 
 // The timestamps of the records of an append, in ms since the epoch.
 struct RecordTimes {
-  std::int64_t max_ms = -1;  // -1 if no record has one
-  bool untimed = false;      // a record has none
+  std::int64_t max_ms = -1;  // the highest; -1 if no record has a timestamp
+  bool untimed = false;      // at least one record has no timestamp
 
   void add(std::optional<std::int64_t> timestamp_ms) {
     max_ms = std::max(max_ms, timestamp_ms.value_or(-1));
@@ -59,7 +59,7 @@ struct TimeRange {
   std::int64_t max_ms = kUnknown;   // no record is later
   std::uint64_t bytes = 0;          // about the size of the records
 
-  // `earlier` ends at `first`.
+  // Extends the range backwards by `earlier`, which must end at `first`.
   void prepend(const TimeRange& earlier) {
     *this = {earlier.first, end, std::max(max_ms, earlier.max_ms), bytes + earlier.bytes};
   }
@@ -97,7 +97,7 @@ inline constexpr KeyEncoding kKeyEncoding<&SequenceKey::sender> = KeyEncoding::r
 
 struct SequencedBatch {
   std::int32_t first = 0, last = 0;  // sequence numbers, both inclusive; they wrap from 2^31 - 1 to 0
-  std::int64_t base_offset = -1;     // as the producer was told
+  std::int64_t base_offset = -1;     // the offset that the producer was given in the response
 };
 BOOST_DESCRIBE_STRUCT(SequencedBatch, (), (first, last, base_offset))
 
@@ -110,9 +110,10 @@ struct SequenceRow {
   Uuid topic_id = {};
   std::int16_t epoch = 0;
   SmallVector<SequencedBatch, kBatchesMax> batches = {};  // oldest first; at least one
-  std::int64_t written_at = 0;  // version 2: when the last one was stored or staged; 0 = unknown
-  std::int64_t staged = 0;      // records that the transaction of the last one has staged for the partition
-  std::vector<std::int64_t> append_times_ms = {};  // of the last batches that were given one; oldest first
+  std::int64_t written_at = 0;  // version 2: when the last batch was stored or staged; 0 = unknown
+  std::int64_t staged = 0;      // records that the last batch's transaction has staged for the partition
+  // The LogAppendTime of the last batches that were given one, oldest first.
+  std::vector<std::int64_t> append_times_ms = {};
 
   void append_to(Bytes& out) const;
   bool valid() const { return !batches.empty(); }
@@ -126,13 +127,14 @@ struct TransactorKey {
 };
 BOOST_DESCRIBE_STRUCT(TransactorKey, (), (tenant, transactional_id))
 
-// `idle`: the epoch has had no transaction. `timed_out`: the broker aborted the last one of `previous`.
+// `idle`: the producer has had no transaction in its current epoch. `timed_out`: the broker aborted the last
+// transaction of TransactorRow::previous because of its timeout.
 BOOST_DEFINE_FIXED_ENUM_CLASS(TransactorState, std::uint8_t, idle, open, committed, aborted, timed_out)
 
 // What an open transaction has staged.
 struct StagedTotals {
   std::uint64_t rows = 0;
-  std::uint64_t bytes = 0, writes = 0;  // that its commit adds to an entry
+  std::uint64_t bytes = 0, writes = 0;  // what committing the transaction adds to an entry
   std::vector<Uuid> topics = {};
   std::vector<std::string> groups = {};
 };
@@ -148,13 +150,14 @@ struct TransactorRow {
   TransactorState state = TransactorState::idle;
   StagedTotals staged = {};
 
-  // Of the open transaction.
+  // Returns when the open transaction began.
   std::int64_t began_at() const { return expires_at - timeout_ms * 1000LL; }
   bool valid() const { return producer.id >= 0; }
 };
 BOOST_DESCRIBE_STRUCT(TransactorRow, (), (expires_at, producer, previous, timeout_ms, state, staged))
 
-// The group comes first, so that its pending offsets can be found. It is empty for records.
+// The group precedes the producer, so that the offsets staged for a group can be found. It is empty in the
+// key of a record batch.
 struct StagedKey {
   std::string tenant, group;
   std::int64_t producer_id = 0;
@@ -186,7 +189,7 @@ struct StagedRow {
   Uuid topic_id;
   std::vector<StagedAppend> appends = {};
   std::vector<StagedOffset> offsets = {};
-  std::optional<RecordTimes> times = {};  // of the append to a numbered topic
+  std::optional<RecordTimes> times = {};  // of the staged records, if the topic has numbered partitions
 
   std::uint8_t version() const;  // 3 if it has times, or else 2 if it has a stored batch
   bool valid() const { return !topic.empty(); }

@@ -10,10 +10,12 @@
 #include "base/invariant.h"
 #include "store/table/key_order.h"
 
-// Block: shared prefix | rows in any order | free space | u16 row offsets (slots)
-// Row: flags u8 | lengths | checksum u64 | key suffix | value, or a pointer to a u32 length and the value
-// Flags: mark (2 bits), external, wide, low 4 bits of the suffix length
-// Lengths: value length u8 or, if wide, a u16 of value length (10 bits) and high suffix length (6 bits)
+// The layout of a block in memory:
+//
+//   block     | shared prefix | rows, in any order | free space | slots: u16 row offsets, by key |
+//   row       | u8 flags | lengths | u64 checksum | key suffix | value, or pointer to (u32 length, value) |
+//   flags     the Mark (2 bits), external value, wide lengths, the low 4 bits of the suffix length
+//   lengths   u8 value length; if wide, a u16 of value length (10 bits) and high suffix length (6 bits)
 namespace queen::store::detail {
 namespace {
 
@@ -89,11 +91,13 @@ Block::Header Block::parse(const char* row) {
   out.mark = static_cast<Mark>(flags & kMarkMask);
   out.external = (flags & kExternalBit) != 0;
   out.suffix_bytes = flags >> kSuffixLowBits;
+
   if ((flags & kWideBit) == 0) {
     out.stored_bytes = load_le<std::uint8_t>(row + 1);
     out.checksum = load_le<std::uint64_t>(row + kNarrowBytes - sizeof out.checksum);
     return out;
   }
+
   const auto sizes = load_le<std::uint16_t>(row + 1);
   out.stored_bytes = sizes & ((1U << kStoredBits) - 1);
   out.suffix_bytes = static_cast<std::uint16_t>(out.suffix_bytes | sizes >> kStoredBits << kSuffixLowBits);
@@ -175,6 +179,7 @@ bool Block::ends_below(BytesView key) const {
 Block::Position Block::find(BytesView key) const {
   const int side = compare(key.substr(0, prefix_bytes_), prefix());
   if (side != 0) return {side < 0 ? 0 : count(), false};
+
   const BytesView suffix = key.substr(prefix_bytes_);
   std::size_t low = 0;
   std::size_t high = count_;
@@ -286,11 +291,13 @@ void Block::rebuild(std::size_t capacity) {
     fresh.append_moved(*this, 0, count_);
   }
   fresh.inserted_ = inserted_;
+
   disown_rows();
   *this = std::move(fresh);
 }
 
-// Packs the rows in place. Every lease resizes a cursor, and a new allocation would be as cold as this one.
+// Packs the rows in place. Rows that change size often leave holes all the time, and moving to a new
+// allocation each time would cost more cache misses.
 void Block::close_holes() {
   std::array<char, kBlockBytes> rows;
   std::size_t size = 0;
@@ -334,6 +341,7 @@ void Block::insert(std::size_t index, BytesView key, BytesView value, std::uint6
   } else if (!key.starts_with(prefix())) {
     set_prefix(key.substr(0, shared_with(key)));
   }
+
   const BytesView suffix = key.substr(prefix_bytes_);
   const Header header = header_for(suffix.size(), value, checksum, mark);
   reserve(header.row_bytes() + slot_bytes(1));
@@ -345,6 +353,7 @@ void Block::insert(std::size_t index, BytesView key, BytesView value, std::uint6
   } else {
     copy(value, stored);
   }
+
   open_slot(index);
   store_le(slot(index), offset);
   inserted_ = static_cast<std::uint16_t>(index);
@@ -360,6 +369,7 @@ void Block::replace(std::size_t index, BytesView value, std::uint64_t checksum) 
                               ? BytesView(reinterpret_cast<const char*>(&external_data), sizeof external_data)
                               : value;
   if (old.external) std::free(load_pointer(stored));
+
   if (header.row_bytes() <= old.row_bytes()) {
     // The header may shrink, so move the suffix before writing the value.
     std::memmove(at + header.bytes(), at + old.bytes(), old.suffix_bytes);
@@ -368,11 +378,13 @@ void Block::replace(std::size_t index, BytesView value, std::uint64_t checksum) 
     holes_ = static_cast<std::uint16_t>(holes_ + old.row_bytes() - header.row_bytes());
     return;
   }
+
   // Empty the old row first, so that a rebuild does not see a freed external pointer.
   write(at, header_for(old.suffix_bytes, {}, 0, old.mark));
   holes_ = static_cast<std::uint16_t>(holes_ + old.row_bytes() - parse(at).row_bytes());
   std::memmove(at + parse(at).bytes(), at + old.bytes(), old.suffix_bytes);
   const std::size_t left = parse(at).row_bytes();
+
   reserve(header.row_bytes());
   const auto offset = used_;
   copy(bytes, append(header, {}, suffix_at(index)));
@@ -418,6 +430,7 @@ void Block::merge(Block&& next) {
     *this = std::move(next);
     return;
   }
+
   const Bytes prefix(this->prefix().substr(0, shared_with(next)));
   Block out;
   out.begin(prefix,

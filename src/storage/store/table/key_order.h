@@ -8,8 +8,8 @@
 
 namespace queen::store::detail {
 
-// Like a.compare(b). Most keys are compared after their shared prefix, where a call of memcmp costs more than
-// the comparison.
+// Like a.compare(b), but inline. Keys are mostly compared after their shared prefix has been removed, so they
+// differ within a few bytes and a call of memcmp would cost more than the comparison.
 inline int compare(BytesView a, BytesView b) {
   const std::size_t common = std::min(a.size(), b.size());
   std::size_t at = 0;
@@ -19,7 +19,8 @@ inline int compare(BytesView a, BytesView b) {
     if (a[at] != b[at]) return static_cast<unsigned char>(a[at]) - static_cast<unsigned char>(b[at]);
   return a.size() < b.size() ? -1 : a.size() > b.size();
 }
-// The first 16 bytes of a key as numbers. If the heads of two keys differ, they have the order of the keys.
+// The first 16 bytes of a key as two integers, for fast sorting. If the heads of two keys differ, they
+// compare as the keys do.
 struct KeyHead {
   std::uint64_t high = 0, low = 0;
 

@@ -29,10 +29,12 @@ std::size_t BlockIndex::Heads::find(BytesView key, std::size_t count, const KeyA
   if (count == 1) return 0;
   const int side = compare(key.substr(0, prefix.size()), prefix);
   if (side != 0) return side < 0 ? 0 : count - 1;
+
   const std::uint64_t head = head_of(key);
   const auto begin = heads.begin() + 1;
   auto from = std::lower_bound(begin, heads.end(), head);
   const auto to = from != heads.end() && *from == head ? std::upper_bound(from, heads.end(), head) : from;
+
   auto low = static_cast<std::size_t>(from - heads.begin());
   auto high = static_cast<std::size_t>(to - heads.begin());
   while (low < high) {
@@ -137,6 +139,7 @@ void BlockIndex::erase(Location location) {
   run.blocks.erase(run.blocks.begin() + at);
   run.bounds.erase(run.bounds.begin() + at);
   --size_;
+
   if (run.blocks.empty()) {
     runs_.erase(runs_.begin() + static_cast<std::ptrdiff_t>(location.run));
     return rebuild_top();
@@ -145,6 +148,7 @@ void BlockIndex::erase(Location location) {
     run.order.heads.erase(run.order.heads.begin() + at);
     return;
   }
+
   // The first bound of the run changed, which invalidates the heads at both levels.
   rebuild(run);
   rebuild_top();
@@ -188,6 +192,7 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum) {
   Block* block = &blocks_.block(at);
   auto position = block->find(key);
   value_bytes_ += value.size();
+
   if (position.exact) {
     const std::size_t old_bytes = block->value_at(position.index).size();
     value_bytes_ -= old_bytes;
@@ -198,6 +203,7 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum) {
     if (block->overfull()) split(at, block->count() / 2);
     return;
   }
+
   if (block->bytes_with(key, value) > kBlockBytes) {
     at = find_space(at, key, value);
     block = &blocks_.block(at);
@@ -290,6 +296,7 @@ void Table::shrink(Location at) {
     blocks_.erase(at);
     return;
   }
+
   if (block.bytes() >= kSparseBytes) return;
   Location successor = at;
   if (!blocks_.next(successor)) return;
@@ -320,6 +327,7 @@ std::optional<View::Row> Table::last_at_or_below(BytesView prefix, BytesView to)
   // If `to` is past the prefix range, clamp it to the end of the range.
   const std::optional<Bytes> end = to.starts_with(prefix) ? std::nullopt : prefix_successor(prefix);
   const BytesView bound = end ? BytesView(*end) : to;
+
   Location at = blocks_.find(bound);
   const auto position = blocks_.block(at).find(bound);
   std::size_t above = position.index + (position.exact && !end ? 1 : 0);
@@ -327,6 +335,7 @@ std::optional<View::Row> Table::last_at_or_below(BytesView prefix, BytesView to)
     if (!blocks_.previous(at)) return std::nullopt;
     above = blocks_.block(at).count();
   }
+
   const Block& block = blocks_.block(at);
   View::Row row;
   block.key_at(above - 1, row.key);
@@ -348,6 +357,7 @@ std::optional<Table::RowRef> Table::take_changed(BytesView key) {
     saved_.erase(old);
     return RowRef{taken_.value, taken_.checksum};
   }
+
   Block& block = blocks_.block(blocks_.find(key));
   const auto position = block.find(key);
   // A row without the previous generation's mark was inserted after that generation ended.

@@ -89,8 +89,9 @@ class KeyList {
   std::vector<std::size_t> ends_;
 };
 
-// Changes are grouped into generations. Starting a delta ends the current generation, whose rows are then
-// collected while writes continue. A row modified before it is collected has its old value saved first.
+// Changes are grouped into generations (see store/delta.h). Starting a delta ends the current generation,
+// whose rows are then collected while writes continue. If a write reaches such a row before it is collected,
+// the old value is saved first.
 class Table {
  public:
   struct RowRef {
@@ -98,7 +99,7 @@ class Table {
     std::uint64_t checksum = 0;
   };
   std::optional<RowRef> find(BytesView key) const;
-  // These include the key in the next delta.
+  // put() and erase() mark the key as changed, so that the next delta includes it.
   void put(BytesView key, BytesView value, std::uint64_t checksum);
   bool erase(BytesView key);
   // Like View::scan(), but also passes the checksum.

@@ -27,7 +27,7 @@ struct AppendChain::Block {
   std::span<const Head> heads() const { return {reinterpret_cast<const Head*>(data()), count}; }
   std::int64_t base_of(std::size_t index) const { return index == 0 ? base : heads()[index - 1].end + 1; }
   std::int64_t end() const { return base_of(count) - 1; }
-  // Of the first `appends` appends.
+  // Returns the total size of the hashes of the first `appends` appends.
   std::size_t hash_bytes(std::size_t appends) const {
     return batches ? appends * AppendIds::kBatchBytes
                    : static_cast<std::size_t>(base_of(appends) - base) * sizeof(Hash128);
@@ -35,8 +35,9 @@ struct AppendChain::Block {
   std::size_t bytes_from(std::size_t index) const {
     return (count - index) * sizeof(Head) + hash_bytes(count) - hash_bytes(index);
   }
-  // Every append has a message, so the offset bounds the index from both sides. That spares consumers, who
-  // read near the end, the cache misses of a whole search.
+  // Returns the index of the first append that ends at or after `offset`. Every append has at least one
+  // message, so the distance of `offset` from either end of the block narrows the search. That saves cache
+  // misses for consumers, which read near the end.
   std::size_t index_of(std::int64_t offset) const {
     if (offset <= base) return 0;
     if (offset > end()) return count;
@@ -84,7 +85,8 @@ std::optional<StoredAppend> AppendChain::next(std::int64_t offset) const {
   if (!last_ || offset > last_->end()) return std::nullopt;
   const Block* block = last_.get();
   if (earlier_ && offset < block->base) {
-    // Each step of the search misses the cache, and most readers are near the end.
+    // Try the newest of the earlier blocks first: most readers are near the end, and each step of a binary
+    // search is a cache miss.
     const auto from = offset >= earlier_->back()->base ? earlier_->end() - 1 : earlier_->begin();
     const auto found = std::ranges::lower_bound(from, earlier_->end(), offset, {}, &Block::end);
     if (found != earlier_->end()) block = found->get();
@@ -92,7 +94,8 @@ std::optional<StoredAppend> AppendChain::next(std::int64_t offset) const {
   return block->at(block->index_of(offset));
 }
 
-// The place of the hashes is exact if each append has one message, which is when it matters.
+// The prefetched position of the hashes assumes one message per append. Larger appends gain little from
+// prefetching anyway.
 void AppendChain::prefetch_last_appends() const {
   if (!last_) return;
   const std::size_t count = last_->count, recent = std::min<std::size_t>(count, 3);
@@ -111,7 +114,8 @@ void AppendChain::add(const StoredAppend& append) {
     if (!earlier_) earlier_ = std::make_unique<std::vector<BlockPtr>>();
     earlier_->push_back(used < std::size_t{last_->capacity} / 8 * 7 ? copy_block(*last_, 0, 0)
                                                                     : std::move(last_));
-    // Room for a whole number of appends like this one.
+    // Size the new block for a whole number of appends of this size, so that none of it is wasted if they
+    // repeat.
     last_ = make_block(append.view.base, std::max<std::size_t>(Block::kFullBytes / bytes, 1) * bytes);
   } else if (used + bytes > last_->capacity) {
     last_ = copy_block(*last_, 0, std::clamp(used / 2 / bytes * bytes, bytes, Block::kFullBytes - used));

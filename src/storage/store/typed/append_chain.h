@@ -20,12 +20,13 @@ class AppendChain {
   bool empty() const { return !last_; }
   // Returns the first append that ends at or after `offset`. It is valid until the chain changes.
   std::optional<StoredAppend> next(std::int64_t offset) const;
-  // The offsets must be above all others.
+  // Adds an append, whose offsets must be above all those in the chain.
   void add(const StoredAppend& append);
   // Drops the appends that end below `offset`.
   void drop(std::int64_t offset);
 
-  // These start loading memory into the cache. The second reads what the first loads.
+  // These prefetch into the CPU cache. prefetch_last_appends() reads the memory that prefetch_last_block()
+  // loads, so call it some time later.
   void prefetch_last_block() const { __builtin_prefetch(last_.get()); }
   void prefetch_last_appends() const;
 
@@ -41,7 +42,7 @@ class AppendChain {
   static BlockPtr copy_block(const Block& block, std::size_t first, std::size_t free_bytes);
 
   BlockPtr last_;
-  std::unique_ptr<std::vector<BlockPtr>> earlier_;  // null if there are none
+  std::unique_ptr<std::vector<BlockPtr>> earlier_;  // the blocks before last_; null if there are none
 };
 
 }  // namespace queen::store::detail

@@ -51,6 +51,7 @@ void continue_count(const View& view, QueueId queue, BacklogCounters& counters, 
     }
     pid = view.next_partition(queue, Pid{pid->value + 1});
   }
+
   const Pid end = pid.value_or(kPidEnd);
   counters.unregistered.end = std::max(counters.unregistered.end, end);
   for (auto& [id, count] : counters.groups) count.end = std::max(count.end, end);
@@ -59,6 +60,7 @@ void continue_count(const View& view, QueueId queue, BacklogCounters& counters, 
 std::optional<BoundedBacklog> bounded_backlog(const View& view, QueueId queue) {
   const BacklogCounters* counters = view.backlog_counters(queue);
   if (counters == nullptr) return std::nullopt;
+
   BoundedBacklog out{view.queue(queue)->row->max_size, counters->unregistered.messages};
   for (const auto& [id, count] : counters->groups) {
     const std::int64_t messages = count.messages;
@@ -68,6 +70,7 @@ std::optional<BoundedBacklog> bounded_backlog(const View& view, QueueId queue) {
       out.slowest = group;
     out.messages = messages;
   }
+
   for (const auto& [producer_id, records] : counters->staged) out.staged += records;
   out.messages += out.staged;
   out.counting = counters->counted_end() != kPidEnd;
@@ -80,9 +83,11 @@ std::optional<BoundedBacklog> bounded_backlog(const View& view, std::string_view
   return found != nullptr ? bounded_backlog(view, found->id) : std::nullopt;
 }
 
-// A boot and `queenctl data verify` call this, so it passes over rows that do not decode.
+// Rows that do not decode are skipped instead of ending the process, because a boot and `queenctl data
+// verify` call this on rows that may be damaged.
 std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queue, std::size_t visits) {
   if (!queue.row || queue.row->max_size <= 0) return std::nullopt;
+
   BacklogCounters out{.unregistered = kUncounted};
   for (const Bytes& key : kGroups.keys_of_queue(view, queue.tenant, queue.name))
     if (const Group* group = view.find_group(queue.id, kGroups.parse_last(key).value_or(""));
@@ -90,6 +95,7 @@ std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queu
       out.groups.emplace_back(group->id, kUncounted);
   std::sort(out.groups.begin(), out.groups.end());
   continue_count(view, queue.id, out, visits);
+
   view.scan(Keyspace::staged, kStaged.prefix(queue.tenant, ""), {}, [&](BytesView key, BytesView value) {
     if (staged_topic(value) != queue.name) return true;
     const auto name = kStaged.parse(key);
@@ -103,6 +109,7 @@ std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queu
 void recount_group(View& view, const Group& group) {
   const BacklogCounters* current = view.backlog_counters(group.queue);
   if (current == nullptr) return;
+
   BacklogCounters counters = *current;
   auto& groups = counters.groups;
   groups.erase(
@@ -111,6 +118,7 @@ void recount_group(View& view, const Group& group) {
   if (groups.empty() || view.cursor_count(group.id) > 0) counters.unregistered = kUncounted;
   if (group.row)
     groups.emplace_back(group.id, may_have_ready(view, group) ? kUncounted : BacklogCounters::Count{});
+
   continue_count(view, group.queue, counters, view.index_step());
   std::sort(groups.begin(), groups.end());
   view.put_backlog_counters(group.queue, std::move(counters));
@@ -118,7 +126,7 @@ void recount_group(View& view, const Group& group) {
 
 void count_staged(BacklogCounters& counters, const Queue& queue, std::int64_t producer_id,
                   const StagedRow& row, int sign) {
-  if (row.topic_id != queue.row->uuid) return;  // its commit will drop it
+  if (row.topic_id != queue.row->uuid) return;  // staged for a deleted topic, so never committed
   std::int64_t& records = counters.staged[producer_id];
   for (const StagedAppend& append : row.appends)
     records += sign * static_cast<std::int64_t>(AppendIds{append.hashes}.count());
@@ -148,8 +156,8 @@ void BacklogUpdate::add(BacklogCounters& counters, int sign) const {
     counters.unregistered.messages += sign * unregistered_backlog(view_, pid_, *partition, counters);
 }
 
-// An overlay must keep its own copy of incomplete counters even if they are unchanged. The store may count
-// this partition before it has the change.
+// Incomplete counters are written even if they are unchanged, so that an overlay has its own copy. The store
+// continues its count in the background, and might count this partition as it was before the planned change.
 void BacklogUpdate::finish() {
   add(*counters_, 1);
   if (*counters_ != *view_.backlog_counters(queue_) || counters_->counted_end() != kPidEnd)

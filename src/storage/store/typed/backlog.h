@@ -9,14 +9,14 @@
 
 namespace queen::store {
 
-// What is compared with maxSize. Counts are of messages.
+// The backlog that is compared with a queue's maxSize. All counts are of messages.
 struct BoundedBacklog {
   std::int64_t max_size = 0;
-  std::int64_t messages = 0;  // those of the slowest group, and the staged ones
-  std::int64_t staged = 0;    // by open Kafka transactions
-  // Null if no registered group is as slow as BacklogCounters::unregistered.
+  std::int64_t messages = 0;  // unsettled by the slowest group, plus `staged`
+  std::int64_t staged = 0;    // staged by open Kafka transactions
+  // The registered group with the largest backlog. Null if the unregistered groups have a larger one.
   const Group* slowest = nullptr;
-  bool counting = false;  // `messages` may be too low until the count ends, so there is no room
+  bool counting = false;  // `messages` is still being counted and may be too low, so room() is 0
 
   std::int64_t room() const { return counting ? 0 : std::max<std::int64_t>(max_size - messages, 0); }
   bool full() const { return room() == 0; }
@@ -26,26 +26,28 @@ std::optional<BoundedBacklog> bounded_backlog(const View& view, QueueId queue);
 std::optional<BoundedBacklog> bounded_backlog(const View& view, std::string_view tenant,
                                               std::string_view queue);
 
-// Counts from the rows, as far as continue_count() gets. Returns nullopt without a maxSize.
+// Builds the counters of a queue from its rows. After `visits` they may be incomplete; see continue_count().
+// Returns nullopt if the queue has no maxSize.
 std::optional<BacklogCounters> count_backlog(const View& view, const Queue& queue,
                                              std::size_t visits = SIZE_MAX);
-// Counts at least one more partition, if any is left, and ends after `visits` pairs of a partition and a
-// count.
+// Adds further partitions to incomplete counters: at least one, if any is left, and then more until about
+// `visits` pairs of a partition and a group have been counted.
 void continue_count(const View& view, QueueId queue, BacklogCounters& counters,
                     std::size_t visits = SIZE_MAX);
-// Call it after the group has been registered or deleted, or its subscription has changed. Takes up to one
-// View::index_step().
+// Counts the group's backlog anew, for up to one View::index_step(). Call it after the group has been
+// registered or deleted, or its subscription has changed.
 void recount_group(View& view, const Group& group);
 // Adds the records of a row of `staged` (sign 1), or takes them away (sign -1).
 void count_staged(BacklogCounters& counters, const Queue& queue, std::int64_t producer_id,
                   const StagedRow& row, int sign);
 
-// Returns the time from which the partition's appends must not be evicted, or kNever. They show where a group
-// that has no cursor there begins.
+// Returns the time from which the partition's append rows must not be evicted, or kNever. The backlog of a
+// group that subscribed at a time and has no cursor in the partition is computed from those rows.
 std::int64_t counted_from_us(const View& view, Pid pid, const Partition& partition);
 
-// Updates the counters for the changes to one partition during its lifetime: those of the partition's row and
-// appends or, if a group is given, those of that group's cursor.
+// A scope guard that keeps the counters right while one partition changes: the constructor subtracts what the
+// partition contributes, and the destructor adds it again. It covers changes of the partition's row and
+// appends or, if a group is given, of that group's cursor.
 class BacklogUpdate {
  public:
   BacklogUpdate(View& view, QueueId queue, Pid pid, GroupId group = {})

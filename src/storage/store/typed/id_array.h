@@ -56,7 +56,8 @@ class IdArray {
     if (Row* row = find(id)) return *row;
     Chunk& chunk = chunk_of(id);
     if (chunk.present == 0) ++used_chunks_;
-    // A chunk that follows a full one mostly fills up too, and would move its rows six times as it grows.
+    // A chunk that follows a full one usually fills up too, so reserve it whole instead of growing it six
+    // times.
     if (chunk.present == 0 && &chunk != chunks_.data() && std::prev(&chunk)->rows.size() == 64)
       chunk.rows.reserve(64);
     chunk.present |= bit_of(id);
@@ -96,15 +97,16 @@ class IdArray {
     std::uint64_t present = 0;
     std::vector<Row> rows;
 
-    // Most chunks have no gaps, and std::popcount is a function call on baseline x86-64.
+    // Returns the position of `id` in `rows`. Most chunks have no gaps, and that case avoids std::popcount,
+    // which is a function call on baseline x86-64.
     int rank(std::uint64_t id) const {
       const std::uint64_t gaps = ~present & (bit_of(id) - 1);
       return static_cast<int>(id % 64) - (gaps <= 1 ? static_cast<int>(gaps) : std::popcount(gaps));
     }
   };
 
-  // Returns the first chunk with at least this number. Its distance from either end bounds its position, and
-  // gives it exactly unless chunks are missing.
+  // Returns the first chunk with at least this number. Numbers are distinct and sorted, so the distance of
+  // `number` from the first and the last chunk narrows the search, to one position if no chunk is missing.
   std::vector<Chunk>::const_iterator chunk_from(std::uint64_t number) const {
     if (chunks_.empty() || number > chunks_.back().number) return chunks_.end();
     if (number <= chunks_.front().number) return chunks_.begin();

@@ -9,11 +9,13 @@
 namespace queen::store {
 namespace {
 
-// Returns nullopt if an append is missing.
+// Returns the first offset from `oldest` on that was created at or after `since`, or last_offset + 1. Returns
+// nullopt if the search needs an append row that is not in the store.
 std::optional<std::int64_t> bisect_appends(const TypedView& view, Pid pid, const Partition& partition,
                                            std::int64_t oldest, std::int64_t since) {
   if (partition.last_offset < oldest || partition.last_created_at < since) return partition.last_offset + 1;
   if (partition.created_at >= since) return oldest;
+
   // Invariant: offsets below `low` are older than `since`; offsets from `high` on are not.
   std::int64_t low = oldest;
   std::int64_t high = partition.last_offset + 1;
@@ -37,7 +39,9 @@ struct Hold {
 Hold hold_of(const Queue* queue) {
   if (queue == nullptr || !queue->row) return {};
   const QueueRow& row = *queue->row;
-  Hold hold{std::max(row.delayed_processing, 0) * kSecondUs, std::max(row.window_buffer, 0) * kSecondUs, 0};
+  Hold hold{.delay_us = std::max(row.delayed_processing, 0) * kSecondUs,
+            .window_us = std::max(row.window_buffer, 0) * kSecondUs,
+            .window_max_us = 0};
   if (hold.window_us > 0)
     hold.window_max_us =
         row.window_buffer_max_seconds > 0 ? row.window_buffer_max_seconds * kSecondUs : hold.window_us;
@@ -45,7 +49,7 @@ Hold hold_of(const Queue* queue) {
 }
 
 bool changes_partition_rates(const Queue* before, const Queue& after) {
-  if (before == &after) return false;  // every pop asks, through the overlay
+  if (before == &after) return false;  // the usual case when the overlay plans a pop
   static const QueueRow kNoLimits;
   const QueueRow& old = before != nullptr && before->row ? *before->row : kNoLimits;
   const QueueRow& row = after.row ? *after.row : kNoLimits;
@@ -64,8 +68,9 @@ std::int64_t first_unread(const TypedView& view, Pid pid, const Partition& parti
   return found > oldest ? *found : first_readable(view, partition);
 }
 
-// Appends stay in memory for as long as a hold needs them, unless the hold was set after their eviction. A
-// window buffer then does not apply.
+// Returns when the hold on the message in `head` ends. `head` is missing only if the hold was configured
+// after that append's row was evicted. The delay then counts from the oldest retained message, and a window
+// buffer does not apply.
 std::int64_t held_until(const Hold& hold, const Partition& partition, const std::optional<AppendView>& head) {
   if (!head) return hold.delay_us > 0 ? partition.oldest_live_at.value_or(0) + hold.delay_us : 0;
   const std::int64_t window_ends =
@@ -73,10 +78,12 @@ std::int64_t held_until(const Hold& hold, const Partition& partition, const std:
   return std::max(head->created_at + hold.delay_us, window_ends);
 }
 
+// Returns whether the group is registered, and the partition belongs to its queue and has had a message.
 bool reads(const Group& group, const std::optional<Partition>& partition) {
   return group.row && partition && partition->queue == group.queue && partition->last_offset >= 0;
 }
 
+// Returns whether the partition has messages that the group has not settled.
 bool is_behind(const TypedView& view, const GroupRow& group, const Partition& partition,
                const std::optional<CursorRow>& cursor) {
   if (cursor) return cursor->committed < partition.last_offset || cursor->redrive;
@@ -127,11 +134,12 @@ std::int64_t first_offset_since(const TypedView& view, Pid pid, const Partition&
 TimestampSearch search_timestamp(const TypedView& view, Pid pid, const Partition& partition,
                                  std::int64_t oldest, std::int64_t since) {
   if (partition.last_offset < oldest || partition.last_created_at < since)
-    return {partition.last_offset + 1, false};
-  if (partition.created_at >= since) return {oldest, false};
+    return {.offset = partition.last_offset + 1, .cold = false};
+  if (partition.created_at >= since) return {.offset = oldest, .cold = false};
+
   const std::int64_t rows = std::max(oldest, partition.rows_start);
   const std::int64_t found = first_offset_since(view, pid, partition, rows, since);
-  return {found, found == rows && oldest < rows};
+  return {.offset = found, .cold = found == rows && oldest < rows};
 }
 
 std::int64_t subscription_start_us(const GroupRow& group) {
@@ -171,11 +179,15 @@ std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
   if (!is_behind(view, *group.row, *partition, cursor)) return kNever;
   const Queue* queue = view.queue(group.queue);
   if (queue->row && queue->row->pauses.stops(pid)) return kNever;
+
+  // The cursor is free when its lease and retry delay have ended and its rate limit has a token.
   std::int64_t free_at =
       cursor ? std::max(cursor->lease_expires.value_or(0), cursor->retry_at.value_or(0)) : 0;
   if (cursor && cursor->rate_empty_at != 0)
     free_at = std::max(free_at, partition_bucket(*queue, group.name, *cursor).next_at());
   if (cursor && cursor->redrive) return free_at;
+
+  // The queue's delay and window buffer hold back the first unread message.
   const Hold hold = hold_of(queue);
   // If retention has deleted the unread messages, a pop only moves the cursor.
   if (hold == Hold{} || partition->log_start > partition->last_offset) return free_at;

@@ -1,11 +1,35 @@
-// Searches over the typed rows, for the planner and for readers of the store alike.
+// Searches over the typed rows, for the planner and for readers of the store alike. The central one is
+// ready_at().
+//
+// A pop must find a partition that its group may claim, among perhaps millions that are consumed, leased or
+// delayed. ready_at() gives, for one partition and group, the earliest time of a claim. It depends only on
+// the rows and not on the clock. For each registered group the store keeps a *ready set* (pid_schedule.h)
+// with that time for every partition that has something unread, and a pop looks for a time that has passed.
+//
+//   pid 1   everything consumed            kNever: not in the set
+//   pid 2   unread messages                0: ready now
+//   pid 3   leased until 12:00:30          12:00:30
+//   pid 4   a failed ack, retry at 12:05   12:05:00
+//
+// So nothing has to happen when a lease or a delay ends. In return, every write that can change the result
+// must update the set. put_partition() and put_cursor() do so for their partition, and a change of a queue or
+// group for which changes_readiness() is true rebuilds the sets. An option that ready_at() starts to read
+// must be added to changes_readiness() too, or its partitions keep their old times.
+//
+// The two possible errors differ. A time that is too early costs a wasted look, because the planner checks
+// the rows before it claims. A time that is too late, or a missing partition, leaves messages undelivered. So
+// where the exact time is unknown, ready_at() returns an earlier one.
+//
+// The sets are derived and never stored: a boot builds them, and check_indexes() compares them with the rows.
+// The planner's overlay has no sets of its own. It calls ready_at() for the partitions that it has changed,
+// and asks the store about the others. See docs/internals/state.md.
 #pragma once
 
 #include "store/typed/typed_view.h"
 
 namespace queen::store {
 
-// For one lookup by name. A loop resolves the queue and the group first.
+// These look up one row by its names. In a loop, resolve the queue and the group once and use their ids.
 std::optional<Pid> pid_of(const TypedView& view, std::string_view tenant, std::string_view queue,
                           std::string_view partition);
 const Group* group_of(const TypedView& view, std::string_view tenant, std::string_view queue,
@@ -23,7 +47,7 @@ void each_pid(const TypedView& view, QueueId queue, Pid from, const auto& visit)
 }
 
 // Returns the lowest offset that a read may ask for: log_start, or 0 if the queue is read beyond retention.
-// Only the lake knows how many of those have expired.
+// In that case the lake may have expired some of the early offsets, which the store does not know.
 inline std::int64_t first_readable(const Queue& queue, const Partition& partition) {
   const bool beyond =
       queue.row && queue.row->read_beyond_retention && partition.last_created_at >= queue.row->purged_before;
@@ -58,8 +82,8 @@ TimestampSearch search_timestamp(const TypedView& view, Pid pid, const Partition
 // Returns the time from which a group reads a partition in which it has no cursor.
 std::int64_t subscription_start_us(const GroupRow& group);
 
-// Returns where a group without a cursor starts if it reads from `since` on. If that is among the evicted
-// appends, the result may be too high, but is at most last_offset.
+// Returns where a group without a cursor starts if it reads from time `since` on. If that offset lies among
+// the appends whose rows are evicted, the result may be too high, but is at most last_offset.
 std::int64_t estimated_start(const TypedView& view, Pid pid, const Partition& partition, std::int64_t since);
 
 // Returns when the queue's delay and window buffer end for the message at `offset`, or 0 if it has neither.
@@ -68,15 +92,15 @@ std::int64_t delayed_until(const TypedView& view, Pid pid, const Partition& part
 // Returns whether the group is registered and has something to read in the partition, now or later.
 bool has_unread(const TypedView& view, Pid pid, const Group& group);
 
-// Returns when a pop by the group may next claim the partition: at the end of its lease, retry delay, delay
-// and window buffer and once its rate limit has a token, or 0 if it has none of them. Returns kNever if
-// has_unread() is false or the partition is paused. It may be too early only if the next message's append is
-// evicted. The ready sets index this function. It leaves to the caller what stops a whole queue or group, a
-// pause or a limit, so that these take constant time.
+// Returns when a pop by the group may next claim the partition: once its lease, retry delay, delay and window
+// buffer have ended and its rate limit has a token, or 0 if none of them applies. Returns kNever if
+// has_unread() is false or the partition is paused. The result can be too early only if the append row of the
+// next message is evicted. Pauses and limits of a whole queue or group are left to the caller, so that
+// changing them does not touch every partition.
 std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group);
 
-// Return whether a change of the queue or group can change ready_at(). `before` may be null. A change
-// of Pauses::partitions does not count: it must be followed by put_partition().
+// These return whether a change of the queue or group can change ready_at(). `before` may be null. They
+// ignore Pauses::partitions: whoever pauses or resumes a partition must call put_partition() for it.
 bool changes_readiness(const Queue* before, const Queue& after);
 bool changes_readiness(const Group* before, const Group& after);
 // Returns false if ready_at() is kNever for all partitions. Takes constant time.

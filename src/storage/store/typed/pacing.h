@@ -6,9 +6,10 @@
 
 namespace queen::store {
 
-// The generic cell rate algorithm (GCRA, ITU-T I.371) as a token bucket. Its one timestamp is the time at
-// which the bucket was empty, instead of the usual one at which it will be full. That is never in the future,
-// so a changed limit applies at once. Rounding is to whole µs, and never exceeds the limit.
+// The generic cell rate algorithm (GCRA, ITU-T I.371) as a token bucket. Its only state is the time at which
+// the bucket was empty. GCRA usually keeps the time at which it will be full, but that lies in the future and
+// depends on the limit; with this form, a changed limit applies at once. Rounding is to whole µs, and never
+// exceeds the limit.
 struct RateBucket {
   static constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
@@ -17,7 +18,8 @@ struct RateBucket {
 
   // Returns how many messages may be delivered, or kUnlimited if the limit is off.
   std::uint64_t tokens(std::int64_t now_us) const;
-  // These return from when it has one token, and all of them; 0 if it always had.
+  // These return the time from which the bucket has one token, and from which it is full; 0 if nothing was
+  // taken.
   std::int64_t next_at() const { return has_at(1); }
   std::int64_t full_at() const { return has_at(limit.burst); }
   // Returns `empty_at` after a delivery of `count` messages, at most tokens(). Returns 0 if the limit is off.
@@ -41,11 +43,12 @@ struct Throttle {
 struct Allowance {
   DeliveryLimits limits = {};
   std::uint64_t partitions = RateBucket::kUnlimited, messages = RateBucket::kUnlimited;
-  RateBucket rate = {};    // the group's
-  Throttle throttle = {};  // set if one of the two numbers is 0, whether or not a message waits
+  RateBucket rate = {};    // the bucket of the group's rate limit
+  Throttle throttle = {};  // set if `partitions` or `messages` is 0, even if no message waits
 };
 
-// The group need not exist. Reads nothing but the queue's row unless it has a limit.
+// Returns what the group may claim at `now_us`. The group need not exist. If it has no limit, only the
+// queue's row is read.
 Allowance allowance_of(const View& view, const Queue& queue, std::string_view group, std::int64_t now_us);
 // Returns the bucket of the partition to which the group's cursor belongs.
 RateBucket partition_bucket(const Queue& queue, std::string_view group, const CursorRow& cursor);

@@ -27,7 +27,8 @@ auto section_from(auto& sections, Pid pid) {
 
 namespace detail {
 
-// Most entries of a busy leaf have the same time, so the search usually ends at once.
+// Recomputes `earliest_us`, which is known to be at least `at_least_us`, so an entry with that time ends the
+// search. In a busy leaf most entries have the same time, so that usually happens at once.
 void ScheduleSection::Leaf::find_earliest(std::int64_t at_least_us) {
   earliest_us = kNever;
   for (auto entry = entries.rbegin(); entry != entries.rend() && earliest_us > at_least_us; ++entry)
@@ -35,10 +36,8 @@ void ScheduleSection::Leaf::find_earliest(std::int64_t at_least_us) {
 }
 
 std::size_t ScheduleSection::leaf_of(Pid pid) const {
-  return static_cast<std::size_t>(
-             first_not(leaves_, [pid](const Leaf& leaf) { return leaf.from.value <= pid.value; }) -
-             leaves_.begin()) -
-         1;
+  const auto after = first_not(leaves_, [pid](const Leaf& leaf) { return leaf.from.value <= pid.value; });
+  return static_cast<std::size_t>(after - leaves_.begin()) - 1;
 }
 
 std::int64_t ScheduleSection::due_us(Pid pid) const {
@@ -55,6 +54,7 @@ std::int64_t ScheduleSection::set(Pid pid, std::int64_t due_us) {
   const auto at = entry_from(leaf.entries, pid);
   const std::int64_t former_us = at != leaf.entries.end() && at->pid == pid ? at->due_us : kNever;
   if (due_us == former_us) return former_us;
+
   if (former_us == kNever) {
     leaf.entries.insert(at, {pid, due_us});
     ++size_;
@@ -64,10 +64,12 @@ std::int64_t ScheduleSection::set(Pid pid, std::int64_t due_us) {
   } else {
     at->due_us = due_us;
   }
+
   const std::int64_t earliest_before = leaf.earliest_us;
   leaf.earliest_us = std::min(leaf.earliest_us, due_us);
   if (former_us == leaf.earliest_us) leaf.find_earliest(former_us);
   if (leaf.earliest_us != earliest_before && !tree_.empty()) update_tree(index, index);
+
   if (leaf.entries.size() == kLeafMax) split(index, pid);
   if (due_us == kNever) {
     merge(index + 1);
@@ -76,11 +78,13 @@ std::int64_t ScheduleSection::set(Pid pid, std::int64_t due_us) {
   return former_us;
 }
 
-// New partitions arrive in ascending order, and leave full leaves behind.
+// Splits a full leaf in the middle, unless `added` is the highest pid. New partitions arrive in ascending
+// order, so moving only that entry keeps the earlier leaves full.
 void ScheduleSection::split(std::size_t index, Pid added) {
   Leaf& left = leaves_[index];
   const bool ascending = index + 1 == leaves_.size() && added == left.entries.back().pid;
   const auto middle = left.entries.end() - static_cast<std::ptrdiff_t>(ascending ? 1 : kLeafMax / 2);
+
   Leaf right{middle->pid, kNever, {}};
   right.entries.reserve(kLeafMax);
   right.entries.assign(middle, left.entries.end());
@@ -88,6 +92,7 @@ void ScheduleSection::split(std::size_t index, Pid added) {
   right.find_earliest(left.earliest_us);
   left.find_earliest(left.earliest_us);
   leaves_.insert(leaves_.begin() + static_cast<std::ptrdiff_t>(index) + 1, std::move(right));
+
   const bool grows = 2 * leaves_.size() > tree_.size();
   if (grows) tree_.assign(2 * std::bit_ceil(leaves_.size()), kNever);
   update_tree(grows ? 0 : index, leaves_.size() - 1);
@@ -121,6 +126,7 @@ std::size_t ScheduleSection::next_due_leaf(std::size_t index, std::int64_t now_u
   };
   if (index >= leaves_.size()) return index;
   if (tree_.empty()) return waits(leaves_[index].earliest_us) ? index + 1 : index;
+
   const std::size_t width = tree_.size() / 2;
   std::size_t node = width + index;
   // Goes up and to the right until a subtree has a due leaf, and then down to the first such leaf.
@@ -153,7 +159,8 @@ std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
   const auto at = section_from(sections_, pid);
   if (at != sections_.end() && at->first == number) return at->second.set(pid, due_us);
   if (due_us == kNever) return kNever;
-  // Empty sections stay until new pids begin another, because consumers that keep up empty them all the time.
+  // Empty sections are removed only when a new last section begins. Consumers that keep up empty a section
+  // all the time, and it would otherwise be freed and allocated again for each message.
   if (at == sections_.end()) std::erase_if(sections_, [](const auto& one) { return one.second.size() == 0; });
   return sections_.insert(section_from(sections_, pid), {number, {}})->second.set(pid, due_us);
 }

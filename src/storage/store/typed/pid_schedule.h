@@ -35,28 +35,30 @@ class ScheduleSection {
   std::size_t leaf_of(Pid pid) const;
   void split(std::size_t index, Pid added);
   void merge(std::size_t index);
-  // Updates the tree for the leaves from `first` to `last`, inclusive. The last ones may be gone.
+  // Updates the tree for the leaves from `first` to `last`, inclusive. Positions beyond the last leaf get
+  // kNever.
   void update_tree(std::size_t first, std::size_t last);
   // Returns the first leaf from `index` on that has a due entry, or at least leaves_.size(). Lowers
   // `later_us` to the earliest time of those that it passes over.
   std::size_t next_due_leaf(std::size_t index, std::int64_t now_us, std::int64_t& later_us) const;
 
   std::vector<Leaf> leaves_;
-  // Node n has the earlier time of nodes 2n and 2n + 1, and the second half has those of the leaves. Empty
-  // until the first split.
+  // A binary tree in an array: element n is the earlier of elements 2n and 2n + 1, and the second half has
+  // the earliest time of each leaf. Empty until the first leaf splits.
   std::vector<std::int64_t> tree_;
   std::size_t size_ = 0;
 };
 
 }  // namespace detail
 
-// Keeps pid order, for round-robin. A search skips the waiting partitions of a section in logarithmic time,
-// and nothing changes as time passes. An entry takes about 24 bytes. Not thread-safe.
+// The partitions are kept in pid order, so that pops can serve them round-robin. A search skips the
+// partitions of a section that are not yet due in logarithmic time, and nothing has to be updated as time
+// passes. An entry takes about 24 bytes. Not thread-safe.
 class PidSchedule {
  public:
   static constexpr std::uint64_t kSectionPids = 1 << 18;  // bounds what one change moves or frees
 
-  // kNever removes the partition. Returns its former time, or kNever.
+  // Sets when the partition is due; kNever removes it. Returns its former time, or kNever.
   std::int64_t set(Pid pid, std::int64_t due_us);
   std::int64_t due_us(Pid pid) const;
   // Finds the lowest pid in [from, end) that is due at `now_us`.

@@ -57,7 +57,8 @@ bool is_idle(const CursorRow& cursor) {
          !cursor.failure && !cursor.redrive;
 }
 
-// The numbers follow the slots of typed_state.h. They are not sizeof(), so that all builds decide alike.
+// The constants below approximate the sizes of the structs in typed_state.h. They are not sizeof(), because
+// memory quotas depend on them and every build must reach the same decision.
 std::int64_t charged_bytes(const Queue& queue) {
   const std::size_t options = queue.row ? encode_row(*queue.row).size() : 0;
   return 512 + static_cast<std::int64_t>(queue.name.size() + options);

@@ -13,8 +13,8 @@
 
 namespace queen::store {
 
-// Unlike a Pid, these differ between nodes and after a restart, so they never reach a log, a message or a
-// file, and no decision depends on their order. A store does not reuse them. 0 means none.
+// Unlike a Pid, these ids differ between replicas and after a restart. They must never reach a log, a message
+// or a file, and no decision may depend on their order. A store does not reuse them. 0 means none.
 using QueueId = Id<struct QueueIdTag>;
 using GroupId = Id<struct GroupIdTag>;
 
@@ -30,15 +30,15 @@ struct Queue {
   QueueId id;
   std::string tenant, name;
   std::uint64_t hash = 0;  // queue_hash()
-  // Its row of `queues`. It has none only if an operator skipped the entry that created it.
+  // The queue's row of `queues`. It is missing only if an operator skipped the entry that created the queue.
   std::optional<QueueRow> row;
 };
 
 struct QueueCounters {
   std::int64_t pushed = 0, retained_bytes = 0, dead_letters = 0, last_push_us = 0;
-  std::int64_t partitions = 0, groups = 0;     // groups that are registered; both are counted at boot
+  std::int64_t partitions = 0, groups = 0;     // only registered groups; both are counted at boot, not stored
   std::int64_t dropped = 0, last_drop_us = 0;  // messages that failed for good and left no dead letter
-  std::int64_t removed_dead_letters = 0;       // by the queue's bounds on them
+  std::int64_t removed_dead_letters = 0;       // removed by the queue's limits on their age and number
   bool operator==(const QueueCounters&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(QueueCounters, (),
@@ -53,8 +53,9 @@ struct BacklogCounters {
     auto operator<=>(const Count&) const = default;
   };
   SmallVector<std::pair<GroupId, Count>, 4> groups = {};  // of each registered group, sorted by id
-  // Groups that only pop partitions by name are not registered. They count as one, which in each partition is
-  // the slowest of them. If no group is registered, a partition without a cursor adds its retained messages.
+  // Groups that only pop partitions by name are not registered. They share this count, to which each
+  // partition adds the backlog of the slowest of them. If the queue has no registered group, a partition
+  // without a cursor adds all its retained messages.
   Count unregistered = {};
   std::map<std::int64_t, std::int64_t> staged = {};  // records of open Kafka transactions, by producer id
 
@@ -80,8 +81,8 @@ struct Partition {
   QueueId queue;                  // always exists
   std::int64_t last_offset = -1;  // -1 = empty
   std::int64_t log_start = 0;     // first offset that is retained
-  std::int64_t txns_start = 0;    // at most log_start
-  std::int64_t rows_start = 0;    // appends that end below this are evicted
+  std::int64_t txns_start = 0;    // deduplication has forgotten the ids below this; at most log_start
+  std::int64_t rows_start = 0;    // the rows of appends that end below this are evicted from memory
   std::int64_t last_write_at = 0;
   std::optional<std::int64_t> oldest_live_at;
   std::int64_t created_at = 0;
@@ -89,7 +90,8 @@ struct Partition {
   std::int64_t retained_bytes = 0;  // of its messages, uncompressed
   bool operator==(const Partition&) const = default;
 };
-// Without `queue`, because checksums are compared between nodes.
+// `queue` is left out: checksums of these fields are compared between replicas, and a QueueId differs on
+// each.
 BOOST_DESCRIBE_STRUCT(Partition, (),
                       (uuid, last_offset, log_start, txns_start, rows_start, last_write_at, oldest_live_at,
                        created_at, last_created_at, retained_bytes))

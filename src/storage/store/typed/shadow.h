@@ -18,7 +18,8 @@ struct Planned {
   Planned() {}  // NOLINT(modernize-use-equals-default): a map would first zero all the bytes
 };
 
-// What is kept for reuse, so that a steady load allocates nothing and one large command leaves little behind.
+// How many rows' worth of memory each container keeps for reuse: enough that a steady load allocates nothing,
+// but little compared with what one large command may need.
 inline constexpr std::size_t kKeptRowsMax = 4096;
 
 void erase_front(auto& list, auto kept) {
@@ -39,7 +40,8 @@ struct HashedRows {
   void shrink() { shrink_table(map); }
 };
 
-// Its rows do not move. A new one may have the contents of an erased one.
+// Rows in key order, at stable addresses. Map nodes are reused, so a newly inserted row may still have the
+// contents of an erased one.
 template <class Key, class Row>
 struct SortedRows {
   using Map = std::map<Key, Planned<Row>>;
@@ -74,7 +76,8 @@ class Shadow {
     return found == rows_.map.end() ? nullptr : &found->second.row;
   }
 
-  // The caller assigns all of the row.
+  // Returns the row for `key`, to be written by entry `epoch`. Its contents are unspecified, so the caller
+  // must assign all of it.
   Row& write(const Key& key, std::uint64_t epoch) {
     const auto [at, is_new] = rows_.insert(key);
     if (is_new || at->second.epoch != epoch) written_.emplace_back(epoch, key);
@@ -121,9 +124,9 @@ class Shadow {
  private:
   Rows<Key, Row> rows_;
   std::vector<std::pair<std::uint64_t, Key>> written_;  // each key once per epoch, oldest first
-  std::size_t written_before_ = 0;                      // the savepoint
-  std::vector<std::pair<Key, bool>> undo_;  // the writes since then, and whether each added its key
-  std::vector<Planned<Row>> replaced_;      // by the others
+  std::size_t written_before_ = 0;                      // size of written_ at the savepoint
+  std::vector<std::pair<Key, bool>> undo_;  // the writes since the savepoint, and whether each added its key
+  std::vector<Planned<Row>> replaced_;      // the former rows of those writes that added no key
 };
 
 }  // namespace queen::store::detail

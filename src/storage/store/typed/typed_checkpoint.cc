@@ -13,7 +13,7 @@ namespace queen::store {
 namespace detail {
 namespace {
 
-// In key order.
+// The counters of a queue that a checkpoint stores, in key order.
 constexpr std::array<std::pair<Counter, std::int64_t QueueCounters::*>, 7> kStoredCounters = {{
     {Counter::pushed, &QueueCounters::pushed},
     {Counter::dlq_count, &QueueCounters::dead_letters},
@@ -24,7 +24,7 @@ constexpr std::array<std::pair<Counter, std::int64_t QueueCounters::*>, 7> kStor
     {Counter::removed_dead_letters, &QueueCounters::removed_dead_letters},
 }};
 
-// Checksums cover the names of a queue through its hash.
+// Row checksums include only the hash of a queue's names, so the names are verified against that hash.
 bool has_intact_names(const Queue& queue) {
   return queue.hash == queue_hash(queue.tenant, queue.name);
 }
@@ -49,7 +49,8 @@ Error unloadable(std::string_view what) {
   return {Errc::corrupt, std::string(what)};
 }
 
-// These are the rows of a checkpoint after all the work and the checks that need no other row.
+// Each Decoded struct is a row of a checkpoint after the decoding and the checks that need no other row. That
+// part of loading runs on many threads.
 struct DecodedPartition {
   Pid pid;
   PartitionRow row;
@@ -113,13 +114,17 @@ struct RowLoader {
   const TypedTables& tables;
   TypedState& state;
   TypedRows& rows = state.rows;
-  // Consecutive rows mostly name the same ones.
+  // The results of the last lookups, because consecutive rows mostly name the same queue or group.
   const Queue* last_queue = nullptr;
   GroupSlot* last_group = nullptr;
 
   QueueSlot& queue_named(const std::string& tenant, const std::string& name) {
     if (const Queue* found = tables.find_queue(tenant, name)) return *rows.queue(found->id);
-    return rows.put_queue({{rows.next_id}, tenant, name, queue_hash(tenant, name), std::nullopt});
+    return rows.put_queue({.id = {rows.next_id},
+                           .tenant = tenant,
+                           .name = name,
+                           .hash = queue_hash(tenant, name),
+                           .row = std::nullopt});
   }
 
   // The cursors of a deleted partition have no queue.
@@ -158,13 +163,15 @@ struct RowLoader {
   }
 
   Status add(const DecodedCounter& counter) {
-    // Store format 1 keeps the counter of a deleted partition for garbage collection.
+    // A counter that nothing owns is erased by the next checkpoint. Store format 1 left such counters behind
+    // for deleted partitions.
     if (!set_counter(counter.name, counter.number))
       state.changes.erased_keys.emplace(Keyspace::counters, counter.key);
     return {};
   }
 
-  // Visits a partition only for the groups that have a cursor in it or subscribed before its last message.
+  // Builds the ready sets of a queue. A partition is evaluated only for the groups that have a cursor in it
+  // or subscribed before its last message, because it has nothing unread for the others.
   void ready_sets(const QueueSlot& queue) {
     const auto start_of = [](const GroupSlot* slot) { return subscription_start_us(*slot->group.row); };
     std::vector<GroupSlot*> by_start = queue.registered;
@@ -189,6 +196,7 @@ struct RowLoader {
       slot->checksum = checksum_of(pid, *tables.queue(slot->row.queue), *slot);
       return true;
     }
+
     const auto name = kQueues.parse(key.id);
     if (key.scope != CounterScope::queue || !name) return false;
     for (const auto& [stored, field] : kStoredCounters) {
@@ -246,7 +254,8 @@ void RowEncoder::counters(const QueueSlot& slot, VisitEncoded visit) {
   const bool intact = slot.checksum == checksum_of(slot) && has_intact_names(slot.queue);
   const Bytes id = kQueues.key(slot.queue.tenant, slot.queue.name);
   for (const auto& [counter, field] : kStoredCounters) {
-    // A queue whose name leaves no room for this key has none for a partition either, so it counts nothing.
+    // If the queue's name is too long for this key, it is also too long to have a partition, so its counters
+    // are all zero and need not be stored.
     const Bytes key = kCounters.key(CounterScope::queue, id, counter);
     if (key.size() <= kKeyBytesMax) visit_counter(key, slot.counters.*field, intact, visit);
   }
@@ -265,11 +274,13 @@ PartitionSlot& TypedState::change(Pid pid) {
 std::size_t TypedState::collect(Pid pid, PartitionSlot& slot) {
   if (slot.changed_in == Generation::none || slot.changed_in == generation) return 0;
   slot.changed_in = Generation::none;
+
   std::size_t count = 0;
   const auto add = [&](Keyspace keyspace, BytesView key, std::optional<BytesView> value, bool intact) {
     add_to_delta(*delta, keyspace, key, value, intact);
     ++count;
   };
+
   if (std::exchange(slot.dirty, false)) encoder.partition(pid, rows.queue(slot.row.queue)->queue, slot, add);
   for (CursorSlot& cursor : slot.cursors)
     if (std::exchange(cursor.dirty, false)) encoder.cursor(pid, cursor, add);
@@ -292,6 +303,7 @@ void TypedTables::begin_typed_delta(Delta& out) {
   state.delta = &out;
   state.generation = state.generation == Generation::odd ? Generation::even : Generation::odd;
   state.uncollected = std::exchange(state.changes, {});
+
   auto& erased = state.uncollected.erased_keys;
   for (const QueueId id : state.uncollected.queues) {
     detail::QueueSlot* slot = state.rows.queue(id);
@@ -316,6 +328,7 @@ bool TypedTables::collect_typed(std::size_t rows) {
       list.erase(last);
     }
   };
+
   drain(left.partitions, [&](Pid pid) {
     if (left.partitions.size() % kPrefetchedMax == 0)
       prefetch(std::span(left.partitions).last(kPrefetchedMax));
@@ -329,6 +342,7 @@ bool TypedTables::collect_typed(std::size_t rows) {
   drain(left.erased_appends,
         [&](const auto& key) { state.delta->erase(Keyspace::txns, kAppends.key(key.first, key.second)); });
   drain(left.erased_keys, [&](const auto& key) { state.delta->erase(key.first, key.second); });
+
   if (done >= rows) return true;
   left = {};
   state.delta = nullptr;
@@ -353,6 +367,7 @@ void TypedTables::end_typed_load() {
       load.queue_named(name->tenant, name->queue).queue.row = *row;
     return true;
   });
+
   scan(Keyspace::groups, {}, {}, [&](BytesView key, BytesView value) {
     const auto name = kGroups.parse(key);
     const auto row = decode_row<GroupRow>(value);
@@ -363,6 +378,7 @@ void TypedTables::end_typed_load() {
     typed_->rows.put_group(std::move(registered));
     return true;
   });
+
   typed_->rows.queues.each([&](std::uint64_t, const auto& slot) {
     slot->backlog = count_backlog(*this, slot->queue);
     slot->counters.partitions = std::ssize(slot->partition_names);
@@ -378,6 +394,7 @@ void TypedTables::scan_typed(Keyspace keyspace, const Visit& visit) const {
   const auto pass = [&](Keyspace of, BytesView key, std::optional<BytesView> value, bool) {
     if (more && of == keyspace && value) more = visit(key, *value);
   };
+
   typed_->rows.partitions.scan(0, [&](std::uint64_t id, const detail::PartitionSlot& slot) {
     if (keyspace == Keyspace::cursors) {
       for (const detail::CursorSlot& one : slot.cursors) encoder.cursor({id}, one, pass);
@@ -389,6 +406,7 @@ void TypedTables::scan_typed(Keyspace keyspace, const Visit& visit) const {
     }
     return more;
   });
+
   if (keyspace != Keyspace::counters) return;
   std::map<Bytes, const detail::QueueSlot*> by_key;
   typed_->rows.queues.each([&](std::uint64_t, const auto& slot) {

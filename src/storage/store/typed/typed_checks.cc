@@ -10,7 +10,7 @@ namespace queen::store {
 namespace detail {
 namespace {
 
-// Returns whether `copy` is what the ordered table has.
+// Returns whether `copy`, the decoded row that a Queue or Group holds, equals the row in the ordered table.
 bool is_copy_of(const View& view, Keyspace keyspace, BytesView key, const auto& copy) {
   const auto stored = view.find(keyspace, key);
   return copy ? stored == encode_row(*copy) : !stored;
@@ -54,6 +54,7 @@ class IndexCheck {
       expect(claim && claim->pid == pid, "the index of leases lacks partition {} of group {}", pid.value,
              cursor.name());
     }
+
     if (!slot.exists()) return;
     OfQueue& queue = queues_[slot.row.queue];
     queue.pids.insert(pid.value);
@@ -73,9 +74,11 @@ class IndexCheck {
     expect(slot.leases.size() == leases_of_[group.id], "group {} lists {} leases and has {}", name,
            slot.leases.size(), leases_of_[group.id]);
     expect(group.row || slot.cursors > 0, "group {} has neither a registration nor a cursor", name);
+
     if (const Queue* queue = tables_.queue(group.queue))
       expect(is_copy_of(tables_, Keyspace::groups, kGroups.key(queue->tenant, queue->name, name), group.row),
              "group {} differs from its row", name);
+
     const std::size_t pending = group.row ? check_ready(slot) : 0;
     expect(slot.ready.size() == pending, "the ready set of group {} has {} partitions, expected {}", name,
            slot.ready.size(), pending);
@@ -105,11 +108,13 @@ class IndexCheck {
            queue.name);
     expect(is_copy_of(tables_, Keyspace::queues, kQueues.key(queue.tenant, queue.name), queue.row),
            "queue {} differs from its row", queue.name);
+
     expect(slot.pids == found.pids && std::ssize(slot.partition_names) == found.partitions &&
                slot.counters.partitions == found.partitions,
            "queue {} does not list exactly its {} partitions", queue.name, found.partitions);
     expect(std::ssize(slot.registered) == found.groups && slot.counters.groups == found.groups,
            "queue {} does not list exactly its {} groups", queue.name, found.groups);
+
     auto backlog = slot.backlog;
     if (backlog) continue_count(tables_, queue.id, *backlog);
     expect(backlog == count_backlog(tables_, queue), "the backlog of queue {} is miscounted", queue.name);
@@ -123,7 +128,8 @@ class IndexCheck {
   std::vector<std::string> problems_;
 };
 
-// The copies of a queue's and its groups' rows have no checksums of their own.
+// Verifies a queue's counters, and the decoded rows that the queue and its groups hold. Those copies have no
+// checksums of their own, so they are compared with the ordered tables.
 void verify_queue(const View& view, const QueueSlot& slot, VisitEncoded check) {
   RowEncoder::counters(slot, check);
   const auto compare = [&](Keyspace keyspace, BytesView key, const auto& copy) {
@@ -142,7 +148,8 @@ std::vector<std::string> TypedTables::check_indexes() const {
   return detail::IndexCheck(*this, typed_->rows).run();
 }
 
-// A position is the next id and, for appends, offset. A partition's counter is verified with its row.
+// The scan position is encoded like a key of kAppends: the next pid or queue id and, for appends, the next
+// offset. A partition's counter is verified together with its row.
 Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::size_t rows_max) const {
   const AppendKey start = kAppends.parse(from.after).value_or(AppendKey{});
   VerifyProgress out{0, next_table(from.keyspace)};
@@ -151,12 +158,14 @@ Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::
     if (value) ++out.rows;
     if (!intact && status) status = row_corruption(keyspace, key, "checksum does not match in memory");
   };
-  std::size_t visits = 0;  // bounds a step over partitions that have no such rows
+
+  std::size_t visits = 0;  // bounds a step through partitions without rows in this table
   const auto goes_on_at = [&](std::uint64_t id, std::int64_t offset) {
     if (out.rows < rows_max && ++visits / 64 < rows_max) return true;
     out.next = ScanPosition{from.keyspace, kAppends.key(Pid{id}, offset)};
     return false;
   };
+
   detail::RowEncoder encoder;
   const auto verify_slot = [&](std::uint64_t id, const detail::PartitionSlot& slot) {
     const std::int64_t offset = id == start.pid.value ? start.base_offset : 0;
@@ -172,6 +181,7 @@ Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::
     }
     return true;
   };
+
   if (from.keyspace != Keyspace::counters) {
     typed_->rows.partitions.scan(start.pid.value, verify_slot);
   } else {
@@ -181,6 +191,7 @@ Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::
       return true;
     });
   }
+
   if (!status) return status.error();
   return out;
 }

@@ -11,8 +11,9 @@
 namespace queen::store {
 namespace detail {
 
-// Ids, or pairs of them, that a search for a key has to look at. It may have others. Most are applied before
-// any search, so they are sorted only when there is one. Otherwise it works like a Shadow.
+// A secondary index of the planned rows: for a key, the ids (or pairs of ids) that a search has to examine.
+// It may list ids that no longer match. Most entries are pruned before any search needs them, so they are
+// sorted only when a search happens. savepoint(), rollback() and prune() work as in Shadow.
 class Candidates {
  public:
   using Key = std::array<std::uint64_t, 3>;  // the key and the ids
@@ -53,7 +54,7 @@ class Candidates {
   }
 
  private:
-  using Sorted = SortedRows<Key, std::size_t>;  // how often each was written
+  using Sorted = SortedRows<Key, std::size_t>;  // how often each key occurs in written_
   struct Written {
     Key key;
     std::uint64_t epoch;
@@ -66,11 +67,12 @@ class Candidates {
 
   std::vector<Written> written_;  // oldest first
   std::size_t written_before_ = 0;
-  mutable Sorted sorted_;  // has the first `sorted_count_` of them
+  mutable Sorted sorted_;  // has the first `sorted_count_` elements of written_
   mutable std::size_t sorted_count_ = 0;
 };
 
-// Appends never change, so they are a queue in the order of planning. Otherwise it works like a Shadow.
+// The planned appends. An append never changes, so they are kept as a queue in the order of planning.
+// savepoint(), rollback() and prune() work as in Shadow.
 class PlannedAppends {
  public:
   std::size_t size() const { return written_.size(); }
@@ -128,7 +130,9 @@ class PlannedAppends {
 
   std::vector<Written> written_;
   Bytes hashes_;
-  std::size_t pruned_ = 0, pruned_bytes_ = 0;  // positions in these two count what has been pruned
+  // How much has been pruned from the front of written_ and hashes_. Stored positions include these amounts,
+  // so pruning does not change them.
+  std::size_t pruned_ = 0, pruned_bytes_ = 0;
   std::size_t written_before_ = 0;
   boost::unordered_flat_map<std::uint64_t, SmallVector<std::size_t, 4>> numbers_;  // in `written_`, by pid
 };
@@ -149,16 +153,16 @@ struct TypedOverlay::Rows {
   Shadow<std::uint64_t, std::int64_t, HashedRows> cursor_counts;
   Shadow<std::uint64_t, std::optional<Partition>, HashedRows> partitions;
   Shadow<std::uint64_t, std::string, SortedRows> names;  // of new partitions
-  Shadow<std::pair<std::uint64_t, std::uint64_t>, std::optional<CursorRow>, HashedRows>
-      cursors;  // pid, group
+  // By pid and group id.
+  Shadow<std::pair<std::uint64_t, std::uint64_t>, std::optional<CursorRow>, HashedRows> cursors;
   detail::PlannedAppends appends;
   Shadow<std::uint64_t, std::int64_t, HashedRows> dropped_below;
 
   Candidates new_ids;         // queues and groups, by the hash of their names
-  Candidates new_partitions;  // by the hash of their names
-  Candidates new_cursors;     // their groups, by pid
+  Candidates new_partitions;  // pids, by the hash of the partition's name
+  Candidates new_cursors;     // the groups that get a new cursor, by pid
   Candidates new_claims;      // pid and group, by the hash of the lease
-  Candidates touched;         // pids, by queue
+  Candidates touched;         // the pids whose row or cursors have changed, by queue
 
   void each(const auto& visit) {
     [&](auto&... table) { (visit(table), ...); }(queues, counters, backlogs, groups, cursor_counts,
@@ -230,7 +234,7 @@ std::optional<Pid> TypedOverlay::find_partition(QueueId queue, std::string_view 
   return pid != Pid{} ? std::optional(pid) : std::nullopt;
 }
 
-// New partitions come after those of the base.
+// Planned partitions have higher pids than all those of the base, so the base is searched first.
 std::optional<Pid> TypedOverlay::next_pid(Pid from) const {
   if (const auto applied = base_.next_pid(from)) return applied;
   const auto planned = rows_->names.map().lower_bound(from.value);
@@ -263,6 +267,7 @@ void TypedOverlay::each_cursor(Pid pid, VisitCursor visit) const {
     return true;
   });
   std::ranges::sort(added, std::greater(), [](const Group* one) { return one->name.view(); });
+
   bool more = true;
   const auto visit_current = [&](GroupId id) {
     if (const auto row = cursor(pid, id); more && row) more = visit(*group(id), *row);
@@ -294,11 +299,14 @@ std::optional<TypedView::Claim> TypedOverlay::next_claim(const LeaseId& lease, P
 LiveLeases TypedOverlay::live_leases(GroupId id, std::int64_t now_us) const {
   const Group* current = group(id);
   if (current == nullptr) return {};
+
   LiveLeases out = base_.live_leases(id, now_us);
   const auto is_live = [&](const std::optional<CursorRow>& row) {
     return row && row->worker && row->lease_expires > now_us;
   };
-  operations_ += std::min(out.count, base_.live_leases(id, 0).count - out.count);  // the base's steps
+  // Count the steps that the base took as work: the number of live or of expired leases, whichever is lower.
+  operations_ += std::min(out.count, base_.live_leases(id, 0).count - out.count);
+
   rows_->touched.scan(current->queue.value, 0, [&](std::uint64_t pid, std::uint64_t) {
     ++operations_;
     const auto* planned = rows_->cursors.find({pid, id.value});
@@ -323,7 +331,9 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
   if (changes_readiness(base_.group(id), *current) ||
       changes_readiness(base_.queue(current->queue), *queue(current->queue)))
     return scan_ready(*current, from, end, now_us);
-  // The base answers for the ranges between the touched partitions.
+
+  // The base's ready set may be wrong only for the partitions that the overlay has touched. Compute those
+  // here, and ask the base about the ranges of pids between them.
   NextDue out;
   const auto found_in_base = [&](Pid below) {
     const NextDue applied = base_.next_ready(id, from, below, now_us);
@@ -339,8 +349,9 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
   return out;
 }
 
-// Serves until the change of the group or queue is applied, which rebuilds the ready set. The pops of a large
-// queue wait for that.
+// Finds a ready partition by visiting them all. This is used while a planned change of the group or queue
+// makes the base's ready set unusable. In a large queue the scan would take too long, so the result is
+// `partial` and the pop is repeated after the change has been applied.
 NextDue TypedOverlay::scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const {
   NextDue out;
   if (!may_have_ready(*this, group)) return out;
@@ -354,7 +365,8 @@ std::uint64_t TypedOverlay::next_id() const {
   return std::max(next_id_, base_.next_id());
 }
 
-// The work of a write includes what the store will do to its ready sets.
+// In this and the following writes, operations_ also counts the work that the store will do on its ready sets
+// when it applies the change.
 void TypedOverlay::put_queue(Queue row) {
   const QueueId id = row.id;
   const Queue* before = queue(id);
@@ -431,6 +443,7 @@ void TypedOverlay::put_cursor(Pid pid, GroupId group, const CursorRow& row) {
     rows_->cursor_counts.write(group.value, epoch_) = count + 1;
     rows_->new_cursors.write({pid.value, group.value}, epoch_);
   }
+
   if (row.worker)
     rows_->new_claims.write({table_hash(row.worker->uuid.view()), pid.value, group.value}, epoch_);
   rows_->cursors.write({pid.value, group.value}, epoch_) = row;
@@ -442,7 +455,8 @@ void TypedOverlay::erase_cursor(Pid pid, GroupId group) {
   const auto count = static_cast<std::int64_t>(cursor_count(group));
   rows_->cursor_counts.write(group.value, epoch_) = count - 1;
   rows_->cursors.write({pid.value, group.value}, epoch_).reset();
-  // Unlike touch(), also for a deleted partition, because live_leases() counts its cursors.
+  // touch() would skip a deleted partition, but live_leases() still counts its cursors and must see this
+  // change.
   rows_->touched.write({this->group(group)->queue.value, pid.value}, epoch_);
 }
 

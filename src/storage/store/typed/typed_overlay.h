@@ -47,7 +47,7 @@ class TypedOverlay : public View {
   void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
   std::size_t index_step() const final { return base_.index_step(); }
 
-  // What changes add to the store's accounts of memory.
+  // How much memory the planned changes will add to the store once they are applied.
   struct Growth {
     std::int64_t bytes = 0;  // negative if they free memory
     bool adds_cursor = false;
@@ -56,7 +56,7 @@ class TypedOverlay : public View {
  protected:
   explicit TypedOverlay(const View& base);
 
-  // As the methods of Overlay.
+  // These do for the typed rows what the methods of Overlay with similar names do.
   void prune_typed(std::uint64_t applied);
   void clear_typed();
   void typed_savepoint();

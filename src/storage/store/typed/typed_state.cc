@@ -199,7 +199,7 @@ void TypedRows::activate(Pid pid, CursorSlot& slot, const CursorRow& row) {
   slot.active->row = row;
   if (!row.worker) return;
   leases.insert(*slot.active);
-  // A new lease mostly expires last.
+  // Give the end as a hint, because a new lease usually expires after all others.
   slot.owner->leases.insert(slot.owner->leases.end(), *slot.active);
 }
 
@@ -219,14 +219,16 @@ std::pair<CursorSlot&, std::int64_t> TypedRows::put_cursor(Pid pid, PartitionSlo
   auto at = cursor_position(slot, owner);
   const bool is_new = at == slot.cursors.end() || at->owner != &owner;
   const std::int64_t bytes = charged_bytes(row) - (is_new ? 0 : charged_slot_bytes(*at));
+
   if (is_new) {
-    // Doubling would waste a quarter of the memory of all cursors.
+    // Grow the vector by an eighth. The usual doubling would waste a quarter of the memory of all cursors.
     if (const std::size_t count = slot.cursors.size(); count == slot.cursors.capacity())
       slot.cursors.reserve(count + 1 + count / 8);
     at = slot.cursors.emplace(cursor_position(slot, owner));
     at->owner = &owner;
     ++owner.cursors;
   }
+
   deactivate(*at);
   at->committed = row.committed;
   at->total_consumed = row.total_consumed;
@@ -236,6 +238,7 @@ std::pair<CursorSlot&, std::int64_t> TypedRows::put_cursor(Pid pid, PartitionSlo
   at->rate_empty_at = row.rate_empty_at;
   at->checksum = checksum_of(pid, at->name(), row);
   if (!is_idle(row)) activate(pid, *at, row);
+
   return {*at, resize(Keyspace::cursors, is_new ? 1 : 0, bytes)};
 }
 
@@ -243,6 +246,7 @@ std::int64_t TypedRows::erase_cursor(PartitionSlot& slot, GroupSlot& owner) {
   const auto at = cursor_position(slot, owner);
   INVARIANT(at != slot.cursors.end() && at->owner == &owner, "group {} has no cursor to erase",
             owner.group.name.view());
+
   const std::int64_t bytes = charged_slot_bytes(*at);
   deactivate(*at);
   slot.cursors.erase(at);

@@ -31,7 +31,7 @@ class NameIndex {
   std::size_t size() const { return size_; }
 
  private:
-  // It has the hash, so that the table grows without reading a name.
+  // An entry stores the hash, so that the table can be rehashed without reading any name.
   struct Entry {
     std::uint32_t hash, id_low, id_high;
     std::uint64_t id() const { return std::uint64_t{id_high} << 32 | id_low; }
@@ -83,8 +83,10 @@ struct ActiveCursor : boost::intrusive::set_base_hook<boost::intrusive::optimize
 struct GroupSlot {
   Group group;
   std::size_t cursors = 0;
-  PidSchedule ready;        // by ready_at()
-  Pid ready_end = kPidEnd;  // `ready` may lack the partitions from here on; those that it has are right
+  PidSchedule ready;  // by ready_at()
+  // While the ready set is being built, it may lack partitions from this pid on. Those that it has are
+  // correct.
+  Pid ready_end = kPidEnd;
   boost::intrusive::multiset<
       ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Expiry>,
       boost::intrusive::member_hook<ActiveCursor, ActiveCursor::ExpiryHook, &ActiveCursor::by_expiry>>
@@ -103,12 +105,13 @@ struct QueueSlot {
   std::optional<BacklogCounters> backlog;
 };
 
-// Nearly all cursors are idle (see is_idle()), so only their fields are in the slot.
+// Nearly all cursors are idle (see is_idle()), so the slot has only the fields that an idle cursor uses. The
+// others are in `active`.
 struct CursorSlot {
   GroupSlot* owner = nullptr;
   std::int64_t committed = -1, created_at = 0, rate_empty_at = 0;
   std::uint64_t total_consumed = 0;
-  ReleasedLease released;  // as an optional it would take 8 more bytes
+  ReleasedLease released;  // valid if has_released; an optional would take 8 more bytes
   std::unique_ptr<ActiveCursor> active;
   std::uint32_t checksum = 0;
   bool dirty = false, has_released = false;
@@ -132,7 +135,7 @@ struct PartitionSlot {
   Generation changed_in = Generation::none;
   bool dirty = false;  // `row` has changed
 
-  // False if only cursors or appends are left.
+  // False if the partition has been deleted, and only its cursors or appends await garbage collection.
   bool exists() const { return row.queue != QueueId{}; }
 };
 
@@ -223,24 +226,26 @@ struct TypedState {
   std::vector<TypedTables::ReadyChange> ready_changes, taken_ready_changes;
 
   std::size_t index_step = SIZE_MAX;
-  std::set<QueueId> unindexed;         // their ready sets or backlog counters may be incomplete
-  QueueId indexed_last;                // they take turns
-  std::vector<PidSchedule> discarded;  // to be freed in steps
+  std::set<QueueId> unindexed;         // queues whose ready sets or backlog counters may be incomplete
+  QueueId indexed_last;                // continue_indexing() visits the unindexed queues round-robin
+  std::vector<PidSchedule> discarded;  // large ready sets that were replaced, to be freed in steps
 
   Generation generation = Generation::odd;
   TypedChanges changes;      // of this generation
-  TypedChanges uncollected;  // of the previous one
-  Delta* delta = nullptr;    // which receives those
+  TypedChanges uncollected;  // of the previous generation, and not yet in `delta`
+  Delta* delta = nullptr;    // the delta being collected, if any
   RowEncoder encoder;
 
-  // Returns the slot, for a write. It must exist.
+  // Returns the slot of an existing partition, for a write. If the slot has changes that belong to the delta
+  // being collected, they are added to it first.
   PartitionSlot& change(Pid pid);
   // Adds the slot's changes of the previous generation, if any, to `delta`. Returns the number of rows.
   std::size_t collect(Pid pid, PartitionSlot& slot);
   void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
   // Wakes the group's pops if it has fewer than `leases_before` and its concurrency is limited.
   void report_ended_lease(const GroupSlot& slot, std::size_t leases_before);
-  // These begin the ready set anew, and continue it. They take one from `visits` for each partition.
+  // build_ready() starts the group's ready set from scratch, and extend_ready() continues an incomplete one.
+  // Each partition that they visit uses up one of `visits`.
   void build_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits);
   void extend_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits);
 };

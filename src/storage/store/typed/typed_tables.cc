@@ -56,7 +56,7 @@ void detail::TypedState::report_ended_lease(const GroupSlot& slot, std::size_t l
     ready_changes.push_back({slot.group.queue, 0});
 }
 
-// A pop that is woken now learns when the next partition is ready.
+// Also reports a change at time 0, which wakes the waiting pops so that they look at the new set.
 void detail::TypedState::build_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits) {
   if (PidSchedule old = std::exchange(slot.ready, {}); old.size() > visits)
     discarded.push_back(std::move(old));
@@ -164,7 +164,7 @@ std::optional<CursorRow> TypedTables::cursor(Pid pid, GroupId group) const {
   const CursorSlot* found = slot != nullptr ? typed_->rows.cursor(*slot, group) : nullptr;
   if (found == nullptr) return std::nullopt;
   verify_read(*typed_, pid, *found);
-  // Converting this constructs the row in place.
+  // The optional converts a LazyRow directly into its own storage, which saves moving the large CursorRow.
   struct LazyRow {
     const CursorSlot& slot;
     operator CursorRow() const { return slot.row(); }  // NOLINT(google-explicit-constructor)
@@ -187,15 +187,16 @@ std::optional<TypedView::Claim> TypedTables::next_claim(const LeaseId& lease, Pi
   return Claim{found->pid, found->group};
 }
 
-// Counts from both ends at once, until one reaches the first unexpired lease. The planner and apply wait for
-// this, so it gives up if both kinds are numerous. The expired leases that it has not seen then count as
-// unexpired, which exceeds no limit.
+// Counts the expired and the unexpired leases in step, and stops when either kind runs out, so the cost is
+// that of the smaller kind. The planner and apply wait for this, so it gives up after kStepsMax. The expired
+// leases that it has not reached then count as unexpired, which can only make a concurrency limit stricter.
 LiveLeases TypedTables::live_leases(GroupId group, std::int64_t now_us) const {
   constexpr std::size_t kStepsMax = 10'000;
   const GroupSlot* slot = typed_->rows.group(group);
   if (slot == nullptr) return {};
   const auto first = slot->leases.upper_bound(now_us);
   if (first == slot->leases.end()) return {};
+
   std::size_t steps = 0;
   auto expired = slot->leases.begin(), live = first;
   for (; expired != first && live != slot->leases.end() && steps < kStepsMax; ++expired, ++live) ++steps;
@@ -219,18 +220,22 @@ NextDue TypedTables::next_ready(GroupId group, Pid from, Pid end, std::int64_t n
   return out;
 }
 
-// Each pass follows the pointers that the one before has loaded.
+// Prefetches in several passes over the partitions, because each pass follows pointers in the memory that the
+// previous one has requested.
 void TypedTables::prefetch(std::span<const Pid> pids) const {
   if (pids.size() < 2) return;
   SmallVector<const PartitionSlot*, kPrefetchedMax> slots;
   for (const Pid pid : pids.first(std::min(pids.size(), kPrefetchedMax)))
     if (const PartitionSlot* slot = typed_->rows.partitions.find(pid.value)) slots.push_back(slot);
+
   for (const PartitionSlot* slot : slots) prefetch_bytes(slot, sizeof *slot);
+
   for (const PartitionSlot* slot : slots) {
     if (!slot->cursors.empty()) prefetch_bytes(slot->cursors.data(), sizeof(CursorSlot));
     prefetch_bytes(slot->name.data(), 1);
     slot->appends.prefetch_last_block();
   }
+
   for (const PartitionSlot* slot : slots) {
     if (!slot->cursors.empty() && slot->cursors.front().active)
       prefetch_bytes(slot->cursors.front().active.get(), sizeof(detail::ActiveCursor));
@@ -258,14 +263,17 @@ TableSize TypedTables::typed_size(Keyspace keyspace) const {
 void TypedTables::put_queue(Queue row) {
   const Queue* before = queue(row.id);
   const bool rebuilds = changes_readiness(before, row);
-  // Other options change when partitions are ready, but this one also which.
+  // Most options change only when a partition is ready, so the existing set can be given new times. Reading
+  // beyond retention also changes which partitions have something to read, so the set must be rebuilt.
   const auto has_history = [](const Queue* one) {
     return one != nullptr && one->row && one->row->read_beyond_retention;
   };
   const bool changes_members = has_history(before) || has_history(&row);
+
   accounts().charge(row.tenant, charged_bytes(row) - (before != nullptr ? charged_bytes(*before) : 0));
   const QueueSlot& slot = typed_->rows.put_queue(std::move(row));
   if (!rebuilds) return;
+
   std::size_t visits = index_step();
   for (GroupSlot* registered : slot.registered) {
     if (changes_members || registered->ready.size() > visits) {
@@ -325,11 +333,13 @@ void TypedTables::put_partition(Pid pid, const Partition& row) {
   QueueSlot& owner = *typed_->rows.queue(row.queue);
   if (detail::WriteTimes::rank_of(row.last_write_at) != detail::WriteTimes::rank_of(slot.row.last_write_at))
     owner.write_times.note(pid, row.last_write_at);
+
   slot.row = row;
   slot.checksum = checksum_of(pid, owner.queue, slot);
   typed_->write_sum += slot.checksum;
   if (!std::exchange(slot.dirty, true))
     typed_->changes.count(kEncodedPartitionBytes + owner.queue.name.size() + slot.name.size());
+
   for (GroupSlot* registered : owner.registered) typed_->update_ready(*this, pid, *registered);
 }
 
@@ -351,11 +361,13 @@ void TypedTables::put_cursor(Pid pid, GroupId group, const CursorRow& row) {
   const auto [slot, bytes] = typed_->rows.put_cursor(pid, typed_->change(pid), owner, row);
   accounts().charge(pid, bytes);
   typed_->write_sum += slot.checksum;
+
   detail::TypedChanges& changes = typed_->changes;
   if (!std::exchange(slot.dirty, true))
     changes.count(kEncodedCursorBytes + slot.name().size() + row.metadata.size());
   if (owner.cursors > cursors_before && !changes.erased_keys.empty())
     changes.erased_keys.erase({Keyspace::cursors, kCursors.key(pid, slot.name())});
+
   typed_->update_ready(*this, pid, owner);
   typed_->report_ended_lease(owner, leases_before);
 }
@@ -366,10 +378,12 @@ void TypedTables::erase_cursor(Pid pid, GroupId group) {
   const std::size_t leases_before = owner.leases.size();
   accounts().charge(pid, typed_->rows.erase_cursor(slot, owner));
   typed_->report_ended_lease(owner, leases_before);
+
   Bytes key = kCursors.key(pid, owner.group.name);
   typed_->write_sum -= xxh3_64(key);
   typed_->changes.count(key.size());
   typed_->changes.erased_keys.emplace(Keyspace::cursors, std::move(key));
+
   typed_->update_ready(*this, pid, owner);
   erase_if_unused(*typed_, pid, slot);
 }
@@ -422,12 +436,16 @@ bool TypedTables::continue_indexing() {
   TypedState& state = *typed_;
   if (!state.discarded.empty() && !state.discarded.back().drop_section()) state.discarded.pop_back();
   if (state.unindexed.empty()) return false;
+
   const auto next = state.unindexed.upper_bound(state.indexed_last);
   const QueueId id = state.indexed_last = next != state.unindexed.end() ? *next : *state.unindexed.begin();
-  state.unindexed.erase(id);  // what stays incomplete adds it again
+  // The queue is inserted again below if a ready set or its backlog count stays incomplete.
+  state.unindexed.erase(id);
+
   QueueSlot& slot = *state.rows.queue(id);
   std::size_t visits = index_step();
   for (GroupSlot* registered : slot.registered) state.extend_ready(*this, *registered, visits);
+
   if (!slot.backlog) return false;
   continue_count(*this, id, *slot.backlog, index_step());
   if (slot.backlog->counted_end() != kPidEnd) state.unindexed.insert(id);

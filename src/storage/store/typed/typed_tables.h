@@ -64,12 +64,14 @@ class TypedTables : public View {
   void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
   std::size_t index_step() const final;
 
-  // `visits` is at least 1. Until this is called, every write completes the indexes that it affects.
+  // Sets index_step(), to at least 1. Until this is called there is no limit, and every write completes the
+  // indexes that it affects.
   void set_index_step(std::size_t visits);
   // Returns whether continue_indexing() has work to do.
   bool indexing() const;
-  // Takes one index_step(), and changes no row. Returns true if it has completed a queue with a maxSize. An
-  // overlay keeps its incomplete copy of the counters until its changes to that queue are pruned.
+  // Continues to build incomplete ready sets and backlog counters, for one index_step(). Changes no row.
+  // Returns true if it has completed a queue that has a maxSize. An overlay keeps its own incomplete copy of
+  // that queue's counters until its changes to the queue are pruned.
   bool continue_indexing();
 
   // Starts loading the partitions, their first cursors and their last appends into the cache, up to
@@ -78,8 +80,8 @@ class TypedTables : public View {
   // Like find_partition() for each name, but compares only hashes, so a pid may be wrong. The queue exists.
   void guess_pids(QueueId queue, std::span<const std::string_view> names, std::span<Pid> pids) const;
 
-  // Like next_partition(), but passes over most partitions whose `last_write_at` is before `since_us`: it
-  // returns at most 64 for each that was written since about a second before that.
+  // Like next_partition(), but skips most partitions whose `last_write_at` is before `since_us`. Write times
+  // are kept to about a second and for blocks of 64 pids, so a recent write makes its whole block match.
   std::optional<Pid> next_written(QueueId queue, Pid from, std::int64_t since_us) const;
 
   // Returns the rows of `partitions`, `cursors` or `txns` and what they are charged with, in constant time.
@@ -94,9 +96,10 @@ class TypedTables : public View {
   };
   std::vector<ReadyChange>& take_ready_changes();
 
-  // Does Store::load() in two parts, for one or more rows of the same typed table. This part is thread-safe.
-  // The function that it returns borrows `rows` and adds them, in the order that load() requires; it may run
-  // while another thread loads an ordered table. Its errors: corrupt (names the keyspace, key and cause).
+  // Does the work of Store::load() in two parts, for one or more rows of the same typed table. This call
+  // decodes the rows, and is thread-safe. The function that it returns borrows `rows` and adds them to the
+  // store. Such functions must be called in the order that load() requires, but may run while another thread
+  // loads an ordered table. Their errors: corrupt (names the keyspace, key and cause).
   UniqueFunction<Status()> decode_typed(std::span<const DeltaRow> rows);
 
   // Compares every derived index and count with the rows. Returns a line for each that differs.
@@ -107,7 +110,8 @@ class TypedTables : public View {
 
   detail::MemoryAccounts& accounts();
   const detail::MemoryAccounts& accounts() const;
-  // Charges all typed rows, and tells `to` the tenant of each partition, so call it first.
+  // Charges all typed rows to the accounts `to`. Call it before charging the ordered tables, because it also
+  // records the tenant of each partition.
   void charge_typed(detail::MemoryAccounts& to) const;
   // Returns the sum of the checksums of the rows written since the last call.
   std::uint64_t take_typed_write_sum();

@@ -29,9 +29,9 @@ struct LiveLeases {
   std::int64_t first_expiry_us = kNever;  // in the future; none expires before it
 };
 
-// A Queue or Group is valid until it is replaced or erased, and borrowed bytes until any partition changes.
-// Both also end with the store's lock. A visitor returns false to stop, and must not change the view. Reads
-// accept any id or name.
+// A returned Queue or Group is valid until it is replaced or erased, and borrowed bytes until any partition
+// changes. Neither may be used after the store's lock is released. A visitor returns false to stop, and must
+// not change the view. Reads accept ids and names that do not exist.
 class TypedView {
  public:
   virtual ~TypedView() = default;
@@ -47,14 +47,15 @@ class TypedView {
   virtual std::optional<Partition> partition(Pid pid) const = 0;
   virtual std::string_view partition_name(Pid pid) const = 0;
   virtual std::optional<Pid> find_partition(QueueId queue, std::string_view name) const = 0;
-  // Returns the next pid from `from` on. It skips no partition, nor rows that are left of a deleted one.
+  // Returns the lowest pid from `from` on, in any queue. This includes deleted partitions that still have
+  // cursors or appends.
   virtual std::optional<Pid> next_pid(Pid from) const = 0;
   // Returns the queue's lowest pid that is at least `from`.
   virtual std::optional<Pid> next_partition(QueueId queue, Pid from) const = 0;
 
   // The cursors and appends of a deleted partition stay until they are collected as garbage.
   virtual std::optional<CursorRow> cursor(Pid pid, GroupId group) const = 0;
-  // In the order of the groups' names.
+  // each_cursor() visits the cursors of a partition in the order of their groups' names.
   using VisitCursor = FunctionRef<bool(const Group& group, const CursorRow& cursor)>;
   virtual void each_cursor(Pid pid, VisitCursor visit) const = 0;
   // Returns the cursor with the lowest pid from `from` on that holds the lease, which may have expired.
@@ -63,7 +64,8 @@ class TypedView {
     GroupId group;
   };
   virtual std::optional<Claim> next_claim(const LeaseId& lease, Pid from) const = 0;
-  // Takes as many steps as the group has expired leases, or unexpired ones if those are fewer.
+  // Counts the group's unexpired leases. The cost is proportional to the number of its expired leases or of
+  // its unexpired ones, whichever is lower.
   virtual LiveLeases live_leases(GroupId group, std::int64_t now_us) const = 0;
 
   // Returns the partition's first append that ends at or after `offset`.
@@ -89,8 +91,8 @@ class TypedView {
   virtual void erase_partition(Pid pid) = 0;
   virtual void put_cursor(Pid pid, GroupId group, const CursorRow& row) = 0;
   virtual void erase_cursor(Pid pid, GroupId group) = 0;
-  // A partition's row must follow changes of its appends with put_partition(), which updates the ready sets.
-  // add_append() requires offsets above the partition's others; drop_appends() erases those that end below
+  // After changing a partition's appends, call put_partition(), which updates the ready sets. add_append()
+  // requires offsets above all others of the partition; drop_appends() erases the appends that end below
   // `offset`.
   virtual void add_append(Pid pid, const AppendView& append) = 0;
   virtual void drop_appends(Pid pid, std::int64_t offset) = 0;

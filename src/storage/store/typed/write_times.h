@@ -6,11 +6,13 @@
 
 namespace queen::store::detail {
 
-// Keeps the time of the latest write for each block of 64 pids, to about a second. That takes less than a
-// byte for each of consecutive partitions, and most writes change nothing. `pids` are those of the queue.
+// Keeps the time of the latest write for each block of 64 pids, rounded to about a second. For consecutive
+// pids that takes less than a byte per partition, and most writes change nothing. The parameter `pids` is
+// always the set of the queue's partitions.
 class WriteTimes {
  public:
-  // Negated, because a PidSchedule finds the entries up to a time.
+  // Times are stored negated, because a PidSchedule finds the entries up to a time, and this class needs
+  // those since a time.
   static std::int64_t rank_of(std::int64_t us) { return -(us >> 20); }
 
   void note(Pid pid, std::int64_t at_us) {
