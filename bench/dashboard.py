@@ -170,15 +170,14 @@ def main() -> int:
     if not CHROMIUM:
         raise SystemExit(NO_CHROMIUM)
     print(__doc__)
-    with servers.work_directory() as work:
-        with servers.queen(work) as server, chromium() as browser:
-            url = f"http://127.0.0.1:{server.port}/"
-            fill(server.port, options.queues, options.partitions)
-            print(f"{options.queues:,} queues, {options.partitions:,} partitions")
-            goals = [("slowest page (s)", time_pages(browser, url), "<=", 1.0)]
-            if options.blocks >= 2:
-                cost = push_cost_pct(browser, url, server, options.blocks)
-                goals.append(("push rate lost to an open dashboard (%)", cost, "<=", 5.0))
+    with servers.work_directory() as work, servers.queen(work) as server, chromium() as browser:
+        url = f"http://127.0.0.1:{server.port}/"
+        fill(server.port, options.queues, options.partitions)
+        print(f"{options.queues:,} queues, {options.partitions:,} partitions")
+        goals = [("slowest page (s)", time_pages(browser, url), "<=", 1.0)]
+        if options.blocks >= 2:
+            cost = push_cost_pct(browser, url, server, options.blocks)
+            goals.append(("push rate lost to an open dashboard (%)", cost, "<=", 5.0))
     return 1 if servers.check_goals(goals) and options.check else 0
 
 

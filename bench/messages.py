@@ -7,6 +7,7 @@ Queen responds after fdatasync and apply. Redis runs with `appendfsync always` a
 """
 
 import argparse
+import contextlib
 import pathlib
 import sys
 import threading
@@ -45,12 +46,9 @@ def idle_polls(work: pathlib.Path, seconds: float) -> float:
     with servers.queen(work) as server:
 
         def wait() -> None:
-            try:
-                urllib.request.urlopen(
-                    f"http://127.0.0.1:{server.port}/api/v1/pop/queue/idle?wait=true&timeout=60000", timeout=90
-                ).read()
-            except OSError:
-                pass  # the server ends while it waits
+            url = f"http://127.0.0.1:{server.port}/api/v1/pop/queue/idle?wait=true&timeout=60000"
+            with contextlib.suppress(OSError):  # the server ends while it waits
+                urllib.request.urlopen(url, timeout=90).read()
 
         threads = [threading.Thread(target=wait, daemon=True) for _ in range(MANY_POLLS)]
         for thread in threads:

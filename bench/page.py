@@ -97,7 +97,7 @@ def machine_row(name: str, results: dict) -> list[str]:
     return [
         f"`{name}`",
         machine["date"],
-        f"{machine['cores']} × {machine['cpu']}",
+        f"{machine['cores']} × {machine['cpu']}",  # noqa: RUF001 (a multiplication sign)
         report.number(machine["fdatasync_per_s"]),
         f"{machine['steal']:.0%}" if "steal" in machine else "not recorded",
         machine["redis"],

@@ -15,8 +15,8 @@ import sys
 import tempfile
 from collections.abc import Callable
 
-import costs
 import apache_kafka
+import costs
 import report
 import servers
 import state

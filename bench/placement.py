@@ -81,7 +81,7 @@ class Client:
                 assert self.call("/api/v1/ack/batch", {"acknowledgments": acks})[0] == 200
                 left -= len(messages)
 
-    def fill(self, in_step: threading.Barrier) -> int:
+    def fill(self, in_step: threading.Barrier) -> int:  # noqa: RET503 (the loop is endless)
         """Returns the number of its partitions when any client is refused. The barrier keeps the tenants equal."""
         for created in itertools.count(0, BATCH):
             try:

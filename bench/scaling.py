@@ -28,11 +28,9 @@ REFERENCE_PARTITIONS = peers.WORKLOADS["d"]["partitions"]
 def new_server(work: pathlib.Path, system: str):
     """Yields the server that takes the load, which in a cluster is the leader."""
     os.sync()
-    with tempfile.TemporaryDirectory(dir=work) as directory:
-        with {"queen": servers.queen, "cluster": Cluster, "redis": servers.redis}[system](
-            pathlib.Path(directory)
-        ) as started:
-            yield started.nodes[started.roles()[0]] if system == "cluster" else started
+    start = {"queen": servers.queen, "cluster": Cluster, "redis": servers.redis}[system]
+    with tempfile.TemporaryDirectory(dir=work) as directory, start(pathlib.Path(directory)) as started:
+        yield started.nodes[started.roles()[0]] if system == "cluster" else started
 
 
 def sustained(point: dict) -> bool:

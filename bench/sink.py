@@ -99,7 +99,7 @@ def backlog(
             prefix, QUEEN_S3_SINK=file_format, QUEEN_S3_FORMAT=file_format, QUEEN_S3_MAX_WINDOW_MS="2000", **settings
         ),
     )
-    peak = {name: 0 for name in idle_memory}
+    peak = dict.fromkeys(idle_memory, 0)
     try:
         started = time.monotonic()
 

@@ -25,7 +25,7 @@ from sink_support import PUSH, Store, call, committed, cpu_seconds, metric, push
 from storage import MIB, Node
 
 sys.path.append(str(ROOT / "scripts"))
-import lake_query  # noqa: E402
+import lake_query
 
 QUEUE = "readings"
 TABLE = {

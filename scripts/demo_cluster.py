@@ -24,7 +24,7 @@ def call(url: str, body=None):
         return json.loads(response.read() or "null")
 
 
-def push(urls: list[str], item: dict) -> int:
+def push(urls: list[str], item: dict) -> int:  # noqa: RET503 (the loop is endless)
     """Repeats the push through one node after another until it is acknowledged. Returns the number of repeats.
 
     A repeat is safe even if the failed attempt was stored, because the transactionId is the same."""

@@ -76,7 +76,7 @@ def running(command: list, port: int, environment: dict[str, str], ready_path: s
             stdout=log,
             stderr=log,
             process_group=0,
-            preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL),
+            preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL),  # noqa: PLW1509 (Popen has no option for it)
         )
         try:
             deadline = time.monotonic() + START_SECONDS

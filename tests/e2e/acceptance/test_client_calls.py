@@ -170,7 +170,7 @@ async def test_a_pop_result_reports_the_brokers_choices(client, queue):
 async def test_a_subscription_from_a_timestamp_skips_older_messages(client, queue):
     await push(client, queue, {"data": "old"}, partition="p")
     await asyncio.sleep(0.02)
-    instant = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    instant = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
     await asyncio.sleep(0.02)
     await push(client, queue, {"data": "young"}, partition="p")
     assert payloads(await pinned(client, queue, 10).group("g").subscription_from(instant).pop()) == ["young"]
@@ -285,9 +285,9 @@ async def test_calls_that_the_client_itself_rejects(client):
         await client.admin.clear_queue("q")
     with pytest.raises(NotImplementedError):
         await client.admin.move_message_to_dlq("1", "t")
-    with pytest.raises(ValueError):
+    with pytest.raises(ValueError, match="not allowed inside a transaction"):
         client.transaction().kv.get_prefix("n", "k")
-    with pytest.raises(ValueError):
+    with pytest.raises(ValueError, match="always leases"):
         client.queue("q").commit_on_delivery().consume(collector([]))
 
 

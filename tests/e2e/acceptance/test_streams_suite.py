@@ -158,7 +158,7 @@ async def test_a_quiet_session_is_closed_by_the_flush(client, broker, queue, oth
 
 @with_client()
 async def test_sliding_windows_overlap(client, broker, queue, other):
-    with pytest.raises(ValueError):
+    with pytest.raises(ValueError, match="multiple of slide"):
         Stream.from_(client.queue(queue)).windowSliding(size=5, slide=2)
     stream = (
         Stream.from_(client.queue(queue))
@@ -174,9 +174,9 @@ async def test_sliding_windows_overlap(client, broker, queue, other):
 
 @with_client()
 async def test_cron_windows_align_to_utc(client, broker, queue, other):
-    with pytest.raises(ValueError):
+    with pytest.raises(ValueError, match="requires every="):
         Stream.from_(client.queue(queue)).windowCron(every="fortnight")
-    at = datetime.datetime(2026, 1, 7, 13, 45, 30, tzinfo=datetime.timezone.utc)
+    at = datetime.datetime(2026, 1, 7, 13, 45, 30, tzinfo=datetime.UTC)
     for every, start in (
         ("minute", "2026-01-07T13:45:00"),
         ("hour", "2026-01-07T13:00:00"),
@@ -317,8 +317,7 @@ async def test_two_queries_on_one_source_see_everything(client, broker, queue, o
         ),
     }
     for name, stream in folded.items():
-        stream = stream.to(client.queue(f"{other}-{name}"))
-        async with running(broker, stream, f"{queue}-{name}"):
+        async with running(broker, stream.to(client.queue(f"{other}-{name}")), f"{queue}-{name}"):
             await output_count(broker, f"{other}-{name}", 1)
         assert totals([r["payload"] for r in broker.fetch_all(f"{other}-{name}", "p")]) == (12, 78)
 

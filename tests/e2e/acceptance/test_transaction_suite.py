@@ -133,7 +133,7 @@ async def test_an_ack_of_an_id_never_pushed_rolls_all_back(client, queue, other)
         .push([{"data": "out"}])
         .ack({**message, "transactionId": "never"})
     )
-    with pytest.raises(Exception):
+    with pytest.raises(Exception):  # noqa: B017, PT011 (the client raises a plain Exception)
         await bundle.commit()
     again = await client.queue(queue).batch(1).timeout_millis(20000).pop()
     assert [m["id"] for m in again] == [message["id"]]

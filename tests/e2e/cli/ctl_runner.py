@@ -80,7 +80,8 @@ class Ctl:
                 while part := os.read(master, 65536):
                     shown += part
             except OSError as error:
-                assert error.errno == errno.EIO  # the process has closed the terminal
+                if error.errno != errno.EIO:  # EIO means that the process has closed the terminal
+                    raise
         os.close(master)
         assert process.returncode == status, shown
         return shown.decode()

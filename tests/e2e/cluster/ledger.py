@@ -65,7 +65,7 @@ class Ledger:
             try:
                 while not stopping.wait(pause):
                     self.push(node)
-            except Exception as error:  # noqa: BLE001 - reported by the test's thread
+            except Exception as error:  # reported by the test's thread
                 errors.append(error)
 
         self.push(node)

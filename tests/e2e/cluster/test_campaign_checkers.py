@@ -459,7 +459,7 @@ def test_kafka(case):
 def test_kafka_groups(case, group):
     polled, rule = case
     places, names = [("q-number", "0"), ("q-key", "0")], ["c-1", "c-2"]
-    polls = {**dict.fromkeys(["classic", "consumer", "share"], list(enumerate(names))), group: polled}
+    polls = {kind: list(enumerate(names)) for kind in ("classic", "consumer", "share")} | {group: polled}
     ops = [
         op("produce", 0, records=[(place, name) for place in places for name in names]),
         *(op(kind, 1, [("0", *record) for record in records]) for kind, records in polls.items()),

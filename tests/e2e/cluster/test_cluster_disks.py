@@ -156,7 +156,7 @@ def test_a_node_that_is_contradicted_on_a_committed_entry_stops(make_cluster):
     copy.rename(restored.directory)
     for node in (restored, behind):
         node.spawn()
-    wait_until(lambda: cluster.current_leader())
+    wait_until(cluster.current_leader)
     leader.spawn()
     wait_problem(leader, "stopped")
     assert "contradicts an entry that was committed here" in leader.raft()["problemText"]
@@ -237,14 +237,14 @@ def test_an_erasure_leaves_the_cuts_until_the_doubt_has_ended(make_cluster, work
         node.spawn()
 
     start_alone_before_the_last_steps(b"")
-    wait_until(lambda: (node.directory / "store/PURGED").exists(), explain=node.log_tail)
+    wait_until((node.directory / "store/PURGED").exists, explain=node.log_tail)
     start_alone_before_the_last_steps(b"a torn write")
     wait_problem(node, "log_in_doubt")
     time.sleep(3)
     assert files_of(node, "cust-7") != []
     assert not (node.directory / "store/PURGED").exists()
     cluster.start()
-    wait_until(lambda: (node.directory / "store/PURGED").exists(), explain=node.log_tail)
+    wait_until((node.directory / "store/PURGED").exists, explain=node.log_tail)
     assert files_of(node, "cust-7") == []
 
 
@@ -423,11 +423,12 @@ def test_a_single_node_refuses_to_cut_synced_entries_until_the_operator_does(mak
     assert broker.spawn().wait_exit() == 1
     assert "restore a backup" in broker.log()
     first = broker.log().split("queenctl data truncate --from ")[1].split("`")[0]
-    truncate = lambda index: (
-        subprocess.run(
+
+    def truncate(index):
+        return subprocess.run(
             [QUEENCTL, "data", "truncate", broker.directory, "--from", index], capture_output=True
         ).returncode
-    )
+
     assert truncate("1") == 2
     assert truncate(first) == 0
     assert [record["transactionId"] for record in broker.start().fetch_all("q", "p")] == ledger.names[:2]

@@ -59,7 +59,7 @@ def fill(cluster, *messages) -> dict:
         push_through(node, partition, *messages)
     return wait_until(
         lambda: {node: held_by(node) for node in cluster},
-        lambda held: all(held.values()) and sorted(sum(held.values(), [])) == sorted(PARTITIONS),
+        lambda held: all(held.values()) and sorted(itertools.chain(*held.values())) == sorted(PARTITIONS),
     )
 
 
@@ -123,7 +123,9 @@ def test_waiting_consumers_get_each_message_once_and_the_rest_end_at_sigterm(clu
             push_through(cluster[2], partition, number)
         wait_until(lambda: sum(one.done() for one in waiting) == earlier + 60)
         assert cluster[1].terminate(timeout=20) == 0
-        assert sorted(sum((payloads_of(one.result()) for one in waiting), [])) == [0] * earlier + list(range(1, 61))
+        assert sorted(payload for one in waiting for payload in payloads_of(one.result())) == [0] * earlier + list(
+            range(1, 61)
+        )
 
 
 def test_a_message_survives_a_consumer_that_disconnects(cluster):
@@ -167,7 +169,7 @@ def test_restarts_under_load_lose_and_reorder_nothing(cluster):
     fill(cluster, 0)
     stop = threading.Event()
 
-    def produce() -> int:
+    def produce() -> int:  # noqa: RET503 (the loop is endless)
         for number in itertools.count(1):
             for partition in PARTITIONS:
                 push_through(cluster[1], partition, number)

@@ -118,7 +118,7 @@ def test_kafka_clients_and_the_sink_of_a_tenant_follow_its_group_to_three_other_
     assert offsets == list(range(len(seen)))
     wait_served_by(cluster.others(*old), asking=old[0])
     wait_until(lambda: len(records_of(bucket.objects())) == len(offsets), interval=0.5, explain=cluster.log_tails)
-    assert [node.terminate() for node in old[:1] + [outsider]] == [0, 0]
+    assert [node.terminate() for node in [*old[:1], outsider]] == [0, 0]
     rest = tenant.through(Proxy(cluster.others(outsider, *old)[0]))
     check_lake(bucket, {("q", "0"): [each["transactionId"] for each in rest.fetch_all("q", "0")]})
 

@@ -102,8 +102,9 @@ class Corpus:
     def copy(self, directory: pathlib.Path, queue: str) -> pathlib.Path:
         """Writes a local copy with the queue name and the date that the guides use. Both are read from the path only."""
         for key, body in self.objects.items():
-            key = re.sub("/dt=[^/]+", "/dt=2026-11-07", key).replace(f"/queue={self.pushed.queue}/", f"/queue={queue}/")
-            path = directory / "lake" / key.split("/", 1)[1]
+            dated = re.sub("/dt=[^/]+", "/dt=2026-11-07", key)
+            renamed = dated.replace(f"/queue={self.pushed.queue}/", f"/queue={queue}/")
+            path = directory / "lake" / renamed.split("/", 1)[1]
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(body)
         return directory / "lake"
@@ -164,7 +165,7 @@ def corpora(module_bucket, tmp_path_factory) -> dict[tuple[str, str], Corpus]:
     return shipped
 
 
-def history(name: str, query: str, lake: pathlib.Path, reader) -> list[tuple]:
+def history(name: str, query: str, lake: pathlib.Path, reader) -> list[tuple]:  # noqa: F811
     query = re.sub(r"(?<=['\"])lake(?=[/'\"])", str(lake), query)
     # pandas represents NULL as NaN, which is not equal to itself.
     return [
@@ -176,14 +177,14 @@ def history(name: str, query: str, lake: pathlib.Path, reader) -> list[tuple]:
 @pytest.mark.full
 @pytest.mark.parametrize("corpus_name", CORPORA)
 @pytest.mark.parametrize("name,form", [reader_case(*key) for key in QUERIES])
-def test_a_query_returns_every_payload_as_pushed(corpora, reader, work, name, form, corpus_name):
+def test_a_query_returns_every_payload_as_pushed(corpora, reader, work, name, form, corpus_name):  # noqa: F811
     corpus = corpora[corpus_name, form]
     assert_same_rows(history(name, QUERIES[name, form], corpus.copy(work, "rides"), reader), corpus.history(PARTITION))
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("name,form", [reader_case(*key) for key in QUERIES])
-def test_a_query_selects_a_partition_with_an_unusual_name(corpora, reader, work, name, form):
+def test_a_query_selects_a_partition_with_an_unusual_name(corpora, reader, work, name, form):  # noqa: F811
     corpus = corpora["names", form]
     lake = corpus.copy(work, "rides")
     sql_text = {"duckdb": "decode(unhex('%s'))", "spark": "string(unhex('%s'))"}.get(name, "unhex('%s')")

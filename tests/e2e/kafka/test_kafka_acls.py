@@ -70,7 +70,7 @@ def test_without_authentication_security_is_disabled(kafka):
             ) == {SECURITY_DISABLED}
 
 
-def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect):
+def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect):  # noqa: F811
     admin, ada = connect(), connect("ada")
     create_topic(admin)
     assert delete(admin, principal_filter=b"User:ada") == []
@@ -101,7 +101,7 @@ def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect)
     assert produce(ada, b"") == {TOPIC_REFUSED}
 
 
-def test_what_cannot_be_enforced_is_not_stored(secured, connect):
+def test_what_cannot_be_enforced_is_not_stored(secured, connect):  # noqa: F811
     changes = [
         dict(permission_type=2),
         dict(host=b"10.0.0.1"),
@@ -121,7 +121,7 @@ def test_what_cannot_be_enforced_is_not_stored(secured, connect):
     assert secured.get("/api/v1/access/rules").json()["subjects"] == []
 
 
-def test_a_grant_that_amounts_to_several_acls_goes_only_with_all_of_them(secured, connect):
+def test_a_grant_that_amounts_to_several_acls_goes_only_with_all_of_them(secured, connect):  # noqa: F811
     admin, unlisted = connect(), [{"queue": "t", "partition": "p", "ops": ["produce"]}, {"kv": "t", "ops": ["write"]}]
     set_rules(
         secured, "ada", [{"queue": "t", "group": "g", "ops": ["consume"]}, {"queue": "t", "ops": ["fetch"]}, *unlisted]

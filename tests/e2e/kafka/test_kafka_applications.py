@@ -387,7 +387,8 @@ def test_connect_restarts_from_cleaned_topics(queen_kafka, postgres, tmp_path):
             wait_until(lambda: put_connector(url, port, batch=11), seconds=180, interval=1, explain=log)
             insert(2, log)
             insert(3, log)
-        assert all([clean(kafka, f"connect-{part}") > 0 for part in ("config", "offset", "status")])
+        for part in ("config", "offset", "status"):
+            assert clean(kafka, f"connect-{part}") > 0, part
         with connect_worker(kafka, url, tmp_path) as log:
             insert(4, log)
             assert new_session().get(f"{url}/connectors/shop/config", timeout=60).json()["max.batch.size"] == "11"

@@ -1,6 +1,7 @@
 """Consumer groups of both protocols, through librdkafka."""
 
 import contextlib
+import itertools
 import secrets
 
 import pytest
@@ -54,7 +55,7 @@ def test_members_divide_the_partitions_and_take_over_from_one_that_leaves(kafka,
         wait_shares([first], 4)
         with member(kafka, group, protocol) as second:
             second.subscribe([f"^{topic}.*"])
-            assert sorted(sum(wait_shares([first, second], 2), [])) == [0, 1, 2, 3]
+            assert sorted(itertools.chain(*wait_shares([first, second], 2))) == [0, 1, 2, 3]
             described = admin.describe_consumer_groups([group])[group].result()
             assert [len(one.assignment.topic_partitions) for one in described.members] == [2, 2]
             assert described.type.name == protocol.upper()

@@ -226,7 +226,7 @@ def test_revoking_a_key_ends_its_open_connections(proxy):
 def test_a_plan_rejects_what_is_too_large_and_delays_what_is_too_fast(proxy):
     _, server = new_tenant(proxy, "acme", max_queues=1, max_payload_bytes=100, max_msgs_per_sec=100, msgs_burst=10)
     topic = server.topic()
-    with pytest.raises(KafkaException, match="POLICY_VIOLATION.*max_queues"):
+    with pytest.raises(KafkaException, match=r"POLICY_VIOLATION.*max_queues"):
         server.topic()
     assert server.produce(topic, [{"value": b"1" * 200}]) == ["MSG_SIZE_TOO_LARGE"]
     started = time.monotonic()

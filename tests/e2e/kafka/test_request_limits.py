@@ -4,6 +4,7 @@ import base64
 import functools
 import itertools
 import random
+from typing import ClassVar
 
 import pytest
 from kafka.record.default_records import DefaultRecordBatchBuilder
@@ -104,7 +105,7 @@ class State:
     """Gives each field of a request a valid value, by its name, and creates what that refers to when it is first needed."""
 
     numbers = itertools.count()
-    CONSTANTS = dict(
+    CONSTANTS: ClassVar[dict] = dict(
         acks=-1,
         timeout_ms=60_000,
         transaction_timeout_ms=60_000,

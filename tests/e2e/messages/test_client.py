@@ -463,7 +463,7 @@ def test_producing_and_consuming_through_restarts_ends_with_all_received_once(ma
                 try:
                     await push(client, "q", {"transactionId": f"t{n}", "data": n}, partition="p")
                     break
-                except Exception:  # noqa: BLE001 - the broker is away
+                except Exception:  # the broker is away
                     await asyncio.sleep(0.05)
             await asyncio.sleep(0.01)
 

@@ -283,7 +283,7 @@ def test_targets_are_independent(broker):
     }
     rows = broker.post("/api/v1/ack/batch", body).json()
     assert [r["success"] for r in rows] == [m["partition"] == "x" for m in got["messages"]]
-    nack = [m for m in got["messages"] if m["partition"] == "y"][0]
+    nack = next(m for m in got["messages"] if m["partition"] == "y")
     assert ack_by_id(broker, nack, [("y0", "failed")])[0]["success"] is True
 
 

@@ -337,7 +337,10 @@ def test_reset_and_delete(shared, queue):
     assert shared.post(f"{E}/reset", {"queue": queue + "x"}).json() == {"queue": queue + "x", "dropped": 0}
     assert ack_ephemeral(shared, queue, taken) == ["unknown"]
     assert pop_ephemeral(shared, queue) == []
-    delete = lambda: requests.delete(shared.url(f"{E}/queue/{queue}"), timeout=60).json()
+
+    def delete():
+        return requests.delete(shared.url(f"{E}/queue/{queue}"), timeout=60).json()
+
     assert delete() == {"queue": queue, "deleted": True, "declared": False}
     assert delete() == {"queue": queue, "deleted": False, "declared": False}
     configure_ephemeral(shared, queue)
@@ -442,7 +445,10 @@ def test_the_node_the_tenant_and_the_rate_have_limits(make, queue):
 def test_a_tenant_needs_a_grant_when_the_tenant_header_is_enabled(make, queue):
     broker = make(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true")
     tenant = {"x-queen-tenant": "01b7c0de-0001-7aaa-8bbb-00000000000a"}
-    send_pop = lambda: requests.get(broker.url(f"{E}/pop"), params={"queue": queue}, headers=tenant, timeout=60)
+
+    def send_pop():
+        return requests.get(broker.url(f"{E}/pop"), params={"queue": queue}, headers=tenant, timeout=60)
+
     refused = send_pop()
     assert refused.status_code == 403
     assert refused.json()["code"] == "feature_gated"

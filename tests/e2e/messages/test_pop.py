@@ -69,7 +69,8 @@ def test_discovery_serves_every_queue_in_turn(broker):
     for queue in ("ns.a", "ns.b", "ns.c"):
         for partition in ("p", "q"):
             push_id_objects(broker, queue, f"{queue}", partition=partition)
-    assert sorted(sum((ids_of(discover(broker, namespace="ns")) for _ in range(3)), [])) == ["ns.a", "ns.b", "ns.c"]
+    received = [one for _ in range(3) for one in ids_of(discover(broker, namespace="ns"))]
+    assert sorted(received) == ["ns.a", "ns.b", "ns.c"]
 
 
 def test_discovery_serves_higher_priorities_first_unless_they_are_paused(broker):
@@ -81,7 +82,8 @@ def test_discovery_serves_higher_priorities_first_unless_they_are_paused(broker)
             push_id_objects(broker, queue, queue, partition=partition)
     assert ids_of(discover(broker, namespace="ns")) == ["ns.d"]
     assert broker.post("/api/v1/resources/queues/ns.d/pause", {}).ok
-    assert sum((ids_of(discover(broker, namespace="ns")) for _ in range(5)), []) == [
+    received = [one for _ in range(5) for one in ids_of(discover(broker, namespace="ns"))]
+    assert received == [
         "ns.b",
         "ns.c",
         "ns.b",
@@ -189,7 +191,7 @@ def test_a_lease_excludes_its_group_alone(broker):
 def test_twenty_pops_deliver_each_first_batch_once(broker):
     for p in range(8):
         push_id_objects(broker, "q", *(f"{p}-{n}" for n in range(3)), partition=f"p{p}")
-    seen = sum((ids_of(broker.pop("q", batch=2, partitions=3)) for _ in range(20)), [])
+    seen = [one for _ in range(20) for one in ids_of(broker.pop("q", batch=2, partitions=3))]
     # A pop of two takes two of one partition, so every pop serves one.
     assert sorted(seen) == sorted(f"{p}-{n}" for p in range(8) for n in range(2))
 

@@ -1,5 +1,6 @@
 """Statistics and metrics routes, over HTTP and with the published client."""
 
+import contextlib
 import datetime
 import re
 import threading
@@ -16,7 +17,7 @@ OTHER = "11111111-2222-4333-8444-555555555555"
 
 
 def now() -> datetime.datetime:
-    return datetime.datetime.now(datetime.timezone.utc)
+    return datetime.datetime.now(datetime.UTC)
 
 
 @pytest.fixture
@@ -117,7 +118,7 @@ async def test_the_queue_detail_has_config_partitions_and_totals(client):
     assert detail["queue"]["config"]["leaseTime"] == 77
     assert [partition["name"] for partition in detail["partitions"]] == ["p1"]
     assert detail["totals"]["messages"]["total"] == 2
-    with pytest.raises(Exception, match="404|not found"):
+    with pytest.raises(Exception, match=r"404|not found"):
         await client.admin.get_queue_detail("none")
 
 
@@ -326,7 +327,10 @@ def test_the_total_of_a_partition_ends_where_its_log_starts(broker):
 
 def test_pending_uses_the_slowest_named_group_then_queue_mode_then_the_total(broker):
     broker.push(items("orders", 6))
-    pending = lambda: broker.get("/api/v1/status").json()["messages"]["pending"]
+
+    def pending():
+        return broker.get("/api/v1/status").json()["messages"]["pending"]
+
     assert pending() == 6
     broker.ack_all(broker.pop("orders", batch=4))
     assert pending() == 2
@@ -445,9 +449,10 @@ def test_a_filter_counts_its_queues_alone(broker):
     generate_traffic(broker, "acme.orders", 5)
     generate_traffic(broker, "acme.bills", 3)
     generate_traffic(broker, "other.orders", 2)
-    ingested = lambda **filters: sum(
-        p["ingested"] for p in broker.get("/api/v1/status", **filters).json()["throughput"]
-    )
+
+    def ingested(**filters):
+        return sum(p["ingested"] for p in broker.get("/api/v1/status", **filters).json()["throughput"])
+
     assert ingested() == ingested(queue="") == 10
     assert ingested(queue="acme.orders") == 5
     assert ingested(namespace="acme") == 8
@@ -489,14 +494,12 @@ def test_long_polls_that_wait_are_counted(make_broker):
     broker.ack_all(broker.pop("orders", consumerGroup="g", subscriptionMode="all"), "g")
 
     def poll():
-        try:
+        with contextlib.suppress(OSError):
             broker.session.get(
                 broker.url("/api/v1/pop/queue/orders"),
                 params={"wait": "true", "timeout": "20000", "consumerGroup": "g"},
                 timeout=30,
             )
-        except OSError:
-            pass
 
     threading.Thread(target=poll, daemon=True).start()
     requested = requests.Session()
@@ -590,7 +593,10 @@ def test_the_heap_grows_by_the_values_that_are_stored(make_broker):
 
 def test_jobs_of_every_raft_group_are_listed(make_broker):
     broker = make_broker(QUEEN_RAFT_GROUPS="2", RETENTION_INTERVAL="50", QUEEN_QLOG_SCRUB_MB_PER_S="0").start()
-    jobs = lambda: {(job["group"], job["name"]): job for job in broker.get("/api/v1/status").json()["jobs"]}
+
+    def jobs():
+        return {(job["group"], job["name"]): job for job in broker.get("/api/v1/status").json()["jobs"]}
+
     wait_until(
         lambda: all(jobs()[group, name]["lastRunAt"] for group in (0, 1) for name in ("retention", "quota-usage"))
     )

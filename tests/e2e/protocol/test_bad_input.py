@@ -1,5 +1,6 @@
 """Clients that send malformed or partial requests, or never read, are rejected or disconnected without affecting others."""
 
+import contextlib
 import json
 import re
 import resource
@@ -149,10 +150,8 @@ GARBAGE = {
 @pytest.mark.parametrize("name", GARBAGE)
 def test_garbage_after_a_valid_request_is_rejected_and_stores_nothing(broker, name):
     client = connect(broker)
-    try:
+    with contextlib.suppress(ConnectionError):  # the broker may respond before the whole request is sent
         client.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n" + GARBAGE[name])
-    except ConnectionError:
-        pass  # the broker may respond before the whole request is sent
     found = statuses(read_to_end(client))
     assert found[0] == 200, found
     assert len(found) <= 2, found

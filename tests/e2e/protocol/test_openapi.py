@@ -38,9 +38,8 @@ def shorten_long_polls(case):
     """Shortens long polls, which could otherwise wait for a minute."""
     if case.path.startswith(("/api/v1/pop", "/api/v1/ephemeral/pop")) and case.query:
         case.query["timeout"] = "1000" if case.query.get("wait") in (None, False, "false") else "40"
-    if case.path == "/api/v1/fetch" and isinstance(case.body, dict) and "maxWaitMs" in case.body:
-        if isinstance(case.body["maxWaitMs"], int):
-            case.body["maxWaitMs"] = min(case.body["maxWaitMs"], 20)
+    if case.path == "/api/v1/fetch" and isinstance(case.body, dict) and isinstance(case.body.get("maxWaitMs"), int):
+        case.body["maxWaitMs"] = min(case.body["maxWaitMs"], 20)
 
 
 def avoid_pauses_and_quotas(case):

@@ -213,5 +213,5 @@ def test_a_reader_without_a_token_is_refused(lake):
 
 def test_an_engine_cannot_write(lake):
     connection = DuckDb(lake.broker.url(""), lake.broker.settings, token(role="admin")).connection
-    with pytest.raises(Exception, match="read-only|does not support"):
+    with pytest.raises(Exception, match=r"read-only|does not support"):
         connection.execute("DROP TABLE lake.queen.orders")

@@ -57,7 +57,8 @@ def test_the_namespaces_of_the_broker_need_admin_except_for_a_guard(make_broker)
         broker, client, "POST", "/api/v1/locks", json=[{"op": "acquire", "name": "k", "ttlSeconds": 3600}]
     ).json()["results"]
     for ns in ("queen-s3", "queen-kafka", "queen-locks", "queen-restore"):
-        for method, path, body in reads_of(ns, "k") + [
+        for method, path, body in [
+            *reads_of(ns, "k"),
             ("PUT", f"/api/v1/kv/{ns}/k", {"value": 1, "forever": True}),
             ("DELETE", f"/api/v1/kv/{ns}/k", None),
         ]:

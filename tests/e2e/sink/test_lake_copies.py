@@ -19,8 +19,8 @@ pytestmark = pytest.mark.xdist_group("readers")
 
 
 def copy(objects: dict[str, bytes], store, prefix: str) -> None:
-    for key, body in objects.items():
-        key = f"{prefix}/{key.split('/', 1)[1]}"
+    for original, body in objects.items():
+        key = f"{prefix}/{original.split('/', 1)[1]}"
         if isinstance(store, LakeDirectory):
             (store.path / key).parent.mkdir(parents=True, exist_ok=True)
             (store.path / key).write_bytes(body)

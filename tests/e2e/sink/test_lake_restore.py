@@ -1,6 +1,7 @@
 """`queenctl lake restore` from a real bucket into real brokers."""
 
 import hashlib
+import itertools
 import json
 import posixpath
 import shutil
@@ -254,7 +255,7 @@ def test_the_windows_around_a_damaged_manifest_can_be_restored(broker, bucket, k
         assert (f"{option} {iso(START + second * 10**6)}" in error) == possible
         if possible:
             restore(bucket, broker, option, iso(START + second * 10**6))
-    assert stored(broker) == by_partition(sum(windows[: k - 1] + windows[k:], []))
+    assert stored(broker) == by_partition(list(itertools.chain(*windows[: k - 1], *windows[k:])))
 
 
 def test_the_deepest_payload_is_restored_and_a_rejected_record_is_named(broker, bucket):
@@ -352,7 +353,8 @@ class OnTransaction(Fault):
     def apply(self, handler, body_length: int) -> None:
         body = handler.rfile.read(body_length)
         if self.left > 0:
-            return handler.respond(*handler.forward(body))
+            handler.respond(*handler.forward(body))
+            return
         handler.drop()
         self.action(lambda: handler.forward(body))
         self.done.set()

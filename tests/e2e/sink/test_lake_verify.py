@@ -320,7 +320,7 @@ def test_missing_and_unexpected_data_is_detected(shipped, damaged, reason, damag
 
 
 def test_findings_name_window_partition_and_offset(shipped, damaged):
-    _, pushed, bucket, objects = shipped
+    _, _, bucket, objects = shipped
     (finding,) = verify(bucket, *damaged(without_a_record)[:2])["findings"]
     name, offset = Copy(objects).rows[2][1][:2]
     assert finding["k"] == 2

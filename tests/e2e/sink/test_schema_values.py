@@ -1,6 +1,7 @@
 """confluent-kafka's serializers produce, and DuckDB and PyIceberg must return what its deserializers return."""
 
 import base64
+import itertools
 import json
 import math
 import struct
@@ -42,14 +43,18 @@ def rotations(fields: dict[str, tuple]) -> list[dict]:
     return [{name: values[n % len(values)] for name, (_, values) in fields.items()} for n in range(count)]
 
 
-def read_like(judged, found, name: str = ""):
+def read_like(judged, found, name: str = "") -> None:
     """Reads a JSON value as docs/reference/schemas.md describes the type of `judged`, and fails unless they are equal."""
     match judged:
         case dict():
             assert found.keys() == judged.keys(), name
-            return [read_like(judged[key], found[key], key) for key in judged]
+            for key in judged:
+                read_like(judged[key], found[key], key)
+            return
         case list():
-            return [read_like(*pair, name) for pair in zip(judged, found, strict=True)]
+            for pair in zip(judged, found, strict=True):
+                read_like(*pair, name)
+            return
         case float():
             assert isinstance(found, str) != math.isfinite(judged), name
             width = "f" if name.startswith("float") else "d"
@@ -67,7 +72,7 @@ def read_like(judged, found, name: str = ""):
             judged = f"{judged:f}"
         case uuid.UUID():
             judged = str(judged)
-    assert type(found) == type(judged), name
+    assert type(found) is type(judged), name
     assert found == judged, name
 
 
@@ -89,7 +94,7 @@ def check(make_broker, bucket, registry):
         ]
         assert broker.session.put(broker.url("/api/v1/lake/queues/orders/columns"), json={"columns": columns}).ok
         sent = []
-        for batch in (versions[0], sum(versions, [])):  # the second has a stored schema and new ones
+        for batch in (versions[0], list(itertools.chain(*versions))):  # the second has a stored schema and new ones
             kafka.produce("orders", [{"value": value} for value, _ in batch])
             sent += batch
             wait_committed(broker, "orders", len(sent))

@@ -329,7 +329,7 @@ def test_latest_ships_nothing_older_than_the_first_poll(make_broker, bucket):
     broker.wait_sink("late", lambda row: row["completeThrough"] is not None)
     new.push_generated(broker, 6)
     broker.wait_sink("late", lambda row: row["records"] >= 6)
-    first = {partition: offset for partition, offset in sorted(new.records, reverse=True)}
+    first = dict(sorted(new.records, reverse=True))
     assert set(first.values()) == {4}
     assert_lake_valid(bucket.objects(), LakeLocation("late", align="none"), new.records, first)
 
@@ -386,8 +386,7 @@ def test_many_partitions_pushed_in_rounds_arrive_exactly_once(make_broker, bucke
     for _ in range(10):
         for pushed, partitions in queues.values():
             pushed.push_generated(broker, 2 * partitions, partitions)
-    objects = None
-    for name, (pushed, partitions) in queues.items():
+    for name, (_, partitions) in queues.items():
         row = broker.wait_sink(name, lambda row, want=20 * partitions: row["records"] == want)
         assert row["partitions"] == partitions
         pointer = sink_state(broker, f"s3:default:{name}:committed")

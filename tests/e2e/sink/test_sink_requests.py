@@ -1,5 +1,6 @@
 """The sink's S3 requests, its TLS and proxy settings, and the protection of its secret key."""
 
+import contextlib
 import pathlib
 import re
 import resource
@@ -336,10 +337,8 @@ class TunnelHandler(socketserver.BaseRequestHandler):
         except OSError:
             pass
         finally:
-            try:
+            with contextlib.suppress(OSError):
                 to.shutdown(socket.SHUT_WR)
-            except OSError:
-                pass
 
 
 @pytest.fixture

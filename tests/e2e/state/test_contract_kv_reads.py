@@ -110,7 +110,7 @@ def test_errors_name_their_reason(broker):
     """Returns 400 with a code and a reason, and writes nothing."""
     wrong = []
     for body, reason in INVALID_REQUESTS:
-        ops = [put("canary")] + body if isinstance(body, list) and len(body) < 250 else body
+        ops = [put("canary"), *body] if isinstance(body, list) and len(body) < 250 else body
         response = broker.post("/api/v1/kv", ops)
         got = (response.status_code, response.json().get("error"), response.json().get("reason"))
         if got != (400, "kv_bad_request", reason):

@@ -329,7 +329,7 @@ def test_errors_name_their_reason(broker):
     wrong = []
     for body, reason in INVALID_REQUESTS:
         ops = (
-            [{"op": "acquire", "name": "canary", "ttlSeconds": 60}] + body
+            [{"op": "acquire", "name": "canary", "ttlSeconds": 60}, *body]
             if isinstance(body, list) and len(body) < 5
             else body
         )

@@ -148,8 +148,11 @@ def test_the_number_of_tracked_tenants_is_bounded(make):
 
 
 def test_kv_inside_a_transaction_has_no_rate_and_obeys_switch_and_quota(make):
-    broker = make(**{name: "1" for name in RATES})
-    transact = lambda key: broker.post("/api/v1/transaction", {"kv": [put(key)], "operations": []})
+    broker = make(**dict.fromkeys(RATES, "1"))
+
+    def transact(key):
+        return broker.post("/api/v1/transaction", {"kv": [put(key)], "operations": []})
+
     for i in range(10):
         assert transact(f"k{i}").json()["success"] is True
     assert broker.post("/api/v1/system/quota", {"kind": "kv", "maxRows": 11}).status_code == 200

@@ -4,7 +4,7 @@ import base64
 import json
 import threading
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from urllib.parse import quote
 
 import pytest
@@ -91,7 +91,7 @@ def wait_ids(broker, count, queue="due", partition="Default") -> list[str]:
 def micros(text: str) -> int:
     assert len(text) == 27, text
     assert text.endswith("Z"), text
-    at = datetime.strptime(text, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=timezone.utc)
+    at = datetime.strptime(text, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=UTC)
     return int(at.timestamp()) * 1_000_000 + at.microsecond
 
 
@@ -304,7 +304,10 @@ def test_limits_are_enforced(make_broker):
     broker = make_broker(
         QUEEN_TIMERS_MAX_HORIZON_S="60", QUEEN_TIMERS_MAX_PAYLOAD_BYTES="10", QUEEN_TIMERS_MAX_OPS_PER_CALL="2"
     ).start()
-    post = lambda *ops: broker.post("/api/v1/timers", list(ops))
+
+    def post(*ops):
+        return broker.post("/api/v1/timers", list(ops))
+
     assert post(schedule_op("k", 60_000, payload="1234567890")).status_code == 200
     assert_rejected(post(schedule_op("k", 60_000.001)), "timers_horizon", error="timer_horizon_exceeded")
     assert_rejected(

@@ -41,7 +41,7 @@ def test_evicted_ids_are_duplicates_after_a_crash_and_without_their_index(make_b
 
 
 @pytest.mark.parametrize(
-    ("settings", "arenas"),
+    "settings, arenas",
     [
         ({"QUEEN_MEMORY_LIMIT_MB": "256"}, 2),
         ({"QUEEN_MEMORY_LIMIT_MB": "2048"}, 4),

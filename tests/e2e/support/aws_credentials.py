@@ -75,7 +75,7 @@ class CredentialServer(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def current(self) -> dict[str, str]:
-        expiry = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=4)
+        expiry = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=4)
         return {**self.keys, "Expiration": f"{expiry:%Y-%m-%dT%H:%M:%SZ}"} if self.keys else {}
 
     def file(self, name: str, text: str) -> str:

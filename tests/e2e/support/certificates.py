@@ -69,7 +69,7 @@ class Authority:
         return ssl.create_default_context(cafile=self.ca_file)
 
     def sign(self, subject: x509.Name, key, extensions: list) -> x509.Certificate:
-        now, day = datetime.datetime.now(datetime.timezone.utc), datetime.timedelta(days=1)
+        now, day = datetime.datetime.now(datetime.UTC), datetime.timedelta(days=1)
         builder = x509.CertificateBuilder(
             self.NAME, subject, key.public_key(), x509.random_serial_number(), now - day, now + day
         )

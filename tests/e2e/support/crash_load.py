@@ -159,7 +159,7 @@ class Load:
     def guard(self, work, number: int) -> None:
         try:
             work(number)
-        except Exception as problem:  # noqa: BLE001 - any client exception fails the test
+        except Exception as problem:  # any client exception fails the test
             self.ledger.error(f"{work.__name__} {number}: {problem!r}")
 
     # ---- pushers ----

@@ -19,7 +19,7 @@ from harness import TENANT
 EXTENSIONS = {"zstd": "jsonl.zst", "gzip": "jsonl.gz", "none": "jsonl"}
 UNITS_US = {"hour": 3_600_000_000, "day": 86_400_000_000}
 TS = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z")
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 
 
 def encoded(name: str) -> str:
@@ -28,7 +28,7 @@ def encoded(name: str) -> str:
 
 
 def micros(ts: str) -> int:
-    moment = datetime.datetime.strptime(ts, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=datetime.timezone.utc)
+    moment = datetime.datetime.strptime(ts, "%Y-%m-%dT%H:%M:%S.%fZ").replace(tzinfo=datetime.UTC)
     return (moment - EPOCH) // datetime.timedelta(microseconds=1)
 
 

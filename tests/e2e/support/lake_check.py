@@ -1,6 +1,7 @@
 """Checks a lake after the sink has caught up: each record is in one object, and each object is in one manifest."""
 
 import hashlib
+import itertools
 import json
 import urllib.parse
 
@@ -34,7 +35,7 @@ def check_manifests(objects: dict[str, bytes]) -> None:
     for queue, manifests in by_queue.items():
         manifests.sort(key=lambda manifest: manifest["k"])
         assert [manifest["k"] for manifest in manifests] == list(range(1, len(manifests) + 1)), queue
-        for before, after in zip(manifests, manifests[1:]):
+        for before, after in itertools.pairwise(manifests):
             assert before["tEnd"] == after["tStart"], f"{queue}: windows {before['k']} and {after['k']} do not meet"
         for manifest in manifests:
             for item in manifest["objects"]:

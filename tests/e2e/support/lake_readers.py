@@ -20,7 +20,7 @@ EXTENSION = {
     "parquet-snappy": "parquet",
 }
 KINDS = list(EXTENSION)
-EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 SAMPLES = ("rides", "a/b c")
 
 

@@ -2,6 +2,7 @@
 
 Requests are forwarded unchanged, including the Host header, so the server still verifies their signatures."""
 
+import contextlib
 import http.client
 import http.server
 import re
@@ -168,10 +169,8 @@ class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
 
     def break_connections(self) -> None:
         for connection in self.connections:
-            try:
+            with contextlib.suppress(OSError):  # already closed
                 connection.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass  # already closed
 
 
 class Proxy:

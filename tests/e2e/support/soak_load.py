@@ -188,7 +188,7 @@ class RecreatedQueue(Owner):
 class Registers(Owner):
     """KV rows that one client puts and deletes."""
 
-    KEYS = [f"r{n}" for n in range(6)]
+    KEYS = tuple(f"r{n}" for n in range(6))
 
     def __init__(self, port: int, seed: int):
         super().__init__(port, seed)

@@ -435,7 +435,7 @@ def test_a_reused_slug_inherits_nothing_from_a_large_tenant_deleted_by_force(pro
     assert status_and_code(proxy.cp("DELETE", f"/tenants/{slug}", force="yes")) == (400, "invalid")
     assert proxy.cp_ok("DELETE", f"/tenants/{slug}", force="true")["existed"]
     new = proxy.provision(slug)
-    assert not set(new.ids[name] for name in ("tenant_id", "cluster_id", "broker_tenant_uuid")) & set(
+    assert not {new.ids[name] for name in ("tenant_id", "cluster_id", "broker_tenant_uuid")} & set(
         map(str, old.ids.values())
     )
     assert new.get("/api/v1/resources/queues").json()["queues"] == []

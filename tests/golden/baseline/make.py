@@ -17,10 +17,9 @@ import tarfile
 import tempfile
 import time
 
-sys.path[:0] = [
-    str(pathlib.Path(__file__).resolve().parents[3] / folder)
-    for folder in ("scripts", "tests/e2e/support", "tests/e2e/cluster")
-]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/e2e/cluster"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "tests/e2e/support"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "scripts"))
 
 from confluent_kafka import Producer, TopicPartition
 

@@ -77,7 +77,7 @@ class Run:
         """An exception ends only the block, and fails the run after the other checks."""
         try:
             yield
-        except Exception as error:  # noqa: BLE001 - `run` raises it
+        except Exception as error:  # `run` raises it
             self.failures.append(error)
             self.nemesis.note(f"FAILED: {error!r:.2000}")
 
@@ -138,7 +138,7 @@ class Run:
             while not self.stopping.wait(client.random.uniform(0, 2 * pause)):
                 workload.step(client)
             workload.leave(client)
-        except Exception as error:  # noqa: BLE001 - any exception in a client fails the run
+        except Exception as error:  # any exception in a client fails the run
             self.add_problem(f"{client.name}: {error!r}\n{traceback.format_exc()}")
         client.close()
 

@@ -4,7 +4,7 @@ import dataclasses
 import json
 import time
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from campaign.client import Client
 from campaign.history import Maximum, Op, agreed, group_by, require
@@ -47,7 +47,7 @@ class Workload:
     final: dict[int, dict] = dataclasses.field(default_factory=dict, repr=False)  # by node
 
     progress_kinds = ()  # the kinds of operations that must succeed
-    queue_options = {}
+    queue_options: ClassVar[dict] = {}
 
     @property
     def partitions(self) -> list[str]:
@@ -94,8 +94,8 @@ class Workload:
                 for offset, record in enumerate(log)
             )
             rows = wait_until(
-                lambda name=queue: reader.rows(name, ["partition", "offset", "transaction_id", "payload"]),
-                lambda found, count=len(expected): len(found) >= count,
+                lambda: reader.rows(queue, ["partition", "offset", "transaction_id", "payload"]),
+                lambda found: len(found) >= len(expected),
                 interval=1,
             )
             require(

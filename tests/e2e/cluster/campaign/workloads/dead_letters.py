@@ -1,6 +1,7 @@
 """W7: every message is either completed or dead-lettered. Its id says what consumers do with it."""
 
 import dataclasses
+from typing import ClassVar
 
 from campaign.client import Client
 from campaign.history import Op, group_by, of_kind, require
@@ -20,7 +21,7 @@ class DeadLetters(Workload):
     failed_once: set[str] = dataclasses.field(default_factory=set, repr=False)
 
     progress_kinds = ("push", "ack")
-    queue_options = {"retryLimit": RETRY_LIMIT, "retryDelay": 0, "deadLetterQueue": True}
+    queue_options: ClassVar[dict] = {"retryLimit": RETRY_LIMIT, "retryDelay": 0, "deadLetterQueue": True}
 
     def is_progress(self, op: Op) -> bool:
         return op.ok and (op.kind != "ack" or op.result[0]["dlq"])

@@ -125,8 +125,8 @@ class KafkaProducers(Workload):
                 for offset, record in enumerate(log)
             ]
             rows = wait_until(
-                lambda name=queue: reader.rows(name, ["partition", "offset", "_key", "payload"]),
-                lambda found, count=len(expected): len(found) >= count,
+                lambda: reader.rows(queue, ["partition", "offset", "_key", "payload"]),
+                lambda found: len(found) >= len(expected),
                 interval=1,
             )
             require(rows == sorted(expected), "the table differs from the log", queue, set(rows) ^ set(expected))

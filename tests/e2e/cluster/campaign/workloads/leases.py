@@ -1,7 +1,7 @@
 """W2 and W8: consumers that pop under a lease and acknowledge, with and without retention."""
 
 import itertools
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 from campaign.client import Client
 from campaign.history import Maximum, Op, group_by, of_kind, require, successful
@@ -123,7 +123,7 @@ class LeaseQueue(Workload):
 class Retention(LeaseQueue):
     """Consumed messages are removed, so the deliveries take the place of the final logs."""
 
-    queue_options = {
+    queue_options: ClassVar[dict] = {
         "retentionEnabled": True,
         "completedRetentionSeconds": 2,
         "dedupWindowSeconds": 1,

@@ -1,6 +1,7 @@
 """W11 and W11b: locks and semaphores whose holders write under a guard and never look at a clock."""
 
 import dataclasses
+import itertools
 import time
 from collections.abc import Iterator
 
@@ -86,7 +87,7 @@ class Locks(Workload):
         check_writes([as_write(op) for op in self.ops if op.kind == "guarded"], logs)
         for place, records in logs.items():
             for own in group_by(records, lambda record: record.payload["slot"]).values():
-                for before, after in zip(own, own[1:]):
+                for before, after in itertools.pairwise(own):
                     require(
                         before.payload["token"] <= after.payload["token"],
                         "a replaced holder committed",

@@ -1,6 +1,7 @@
 """A queue whose producers are faster than its limits allow its consumers to be."""
 
 import itertools
+from typing import ClassVar
 
 from campaign.history import Op, require, successful
 from campaign.workloads.leases import LEASE_MARGIN_SECONDS, Retention, deliveries_of
@@ -10,7 +11,7 @@ SPAN_POPS = 200  # the rate is checked over up to so many consecutive pops
 
 
 class Paced(Retention):
-    queue_options = {
+    queue_options: ClassVar[dict] = {
         **Retention.queue_options,
         "rateLimit": {"messages": RATE, "seconds": 1, "burst": BURST},
         "maxConcurrency": CONCURRENCY,
