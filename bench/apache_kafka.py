@@ -1,4 +1,5 @@
-"""Runs Kafka: three brokers measured with Kafka's own ProducerPerformance, or one broker measured with kafka/Load.java."""
+"""Runs Kafka: three brokers measured with Kafka's own ProducerPerformance, or one broker measured
+with kafka/Load.java."""
 
 import contextlib
 import json
@@ -117,7 +118,8 @@ def broker_and_client(work: pathlib.Path):
 
 
 def push_rate(work: pathlib.Path, partitions: int, batch: int, payload: int, seconds: float) -> float:
-    """Messages per second after a warm-up, with batches of `batch` messages. The producer is not limited to one batch per partition."""
+    """Messages per second after a warm-up, with batches of `batch` messages. The producer is not limited to one
+    batch per partition."""
     write_payloads(work / "payloads", payload)
     with cluster(work, 3) as (address, _):
         time.sleep(2)  # the brokers listen before they have registered with the controller

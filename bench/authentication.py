@@ -111,8 +111,8 @@ def compare(work: pathlib.Path, seconds: float, payload: int) -> list[tuple[str,
         for name, results in rounds.items():
             rates, cpu = zip(*results)
             print(
-                f"  {name:<22} messages/s {statistics.median(rates):>12,}    CPU {statistics.median(cpu):.2f} µs per message"
-                f"    range {min(rates):,} to {max(rates):,}"
+                f"  {name:<22} messages/s {statistics.median(rates):>12,}    CPU {statistics.median(cpu):.2f} µs per "
+                f"message    range {min(rates):,} to {max(rates):,}"
             )
             if name != "open port":
                 ratio = statistics.median(rate / base for rate, (base, _) in zip(rates, rounds["open port"]))

@@ -1,6 +1,8 @@
-"""`scripts/bench ceiling`: the CPU time per message of the stages that run on one core at a time, for workloads a to d of `peers`.
+"""`scripts/bench ceiling`: the CPU time per message of the stages that run on one core at a time, for
+workloads a to d of `peers`.
 
-The rate at which the slowest of them would fill a core is a projection of what one leader could carry. docs/operations/sizing.md explains it.
+The rate at which the slowest of them would fill a core is a projection of what one leader could carry.
+docs/operations/sizing.md explains it.
 """
 
 import argparse

@@ -1,11 +1,11 @@
 """`scripts/bench cli`: `queenctl push` of an NDJSON file, compared with the load generator in the same run.
 
-The records have 256 bytes, and both programs send the binary encoding in batches of 1,000. queenctl runs with its defaults, so it
-combines up to ten waiting batches in a request. It runs once into 16 partitions that a field selects, on 8 connections, and once into a
-single partition, where order allows only one request in flight.
-The generator (message_load) has one partition per connection. Both goals compare with the faster of its runs on 8 and on 16
-connections. Its run on one connection shows what order costs. Every run has a new broker on the same volume,
-and the file is in the page cache.
+The records have 256 bytes, and both programs send the binary encoding in batches of 1,000. queenctl runs with its
+defaults, so it combines up to ten waiting batches in a request. It runs once into 16 partitions that a field selects,
+on 8 connections, and once into a single partition, where order allows only one request in flight.
+The generator (message_load) has one partition per connection. Both goals compare with the faster of its runs on 8 and
+on 16 connections. Its run on one connection shows what order costs. Every run has a new broker on the same volume, and
+the file is in the page cache.
 """
 
 import argparse
@@ -64,7 +64,8 @@ def push(work: pathlib.Path, path: pathlib.Path, count: int, *options: str) -> d
             if process.returncode != 0 or json.load(process.stdout)["queued"] != count:
                 raise SystemExit("queenctl push did not store every record")
     print(
-        f"  queenctl push {' '.join(options):<24} {count:>10,} records  {count / seconds:>10,.0f}/s  peak RSS {rss:.0f} MiB"
+        f"  queenctl push {' '.join(options):<24} {count:>10,} records  {count / seconds:>10,.0f}/s  peak RSS "
+        f"{rss:.0f} MiB"
     )
     return {"rate": count / seconds, "rss": rss}
 
@@ -75,7 +76,8 @@ def generate(work: pathlib.Path, seconds: float, connections: int) -> float:
             server.port, connections, batch=BATCH, payload=PAYLOAD, seconds=seconds, encoding="binary"
         )
     print(
-        f"  message_load --producers {connections:<13} {result['messages']:>10,} records  {result['messages_per_s']:>10,}/s"
+        f"  message_load --producers {connections:<13} {result['messages']:>10,} records  "
+        f"{result['messages_per_s']:>10,}/s"
     )
     return result["messages_per_s"]
 

@@ -1,7 +1,8 @@
 """`scripts/bench cluster`: three nodes on this machine, compared with one node and with Kafka in the same run.
 
-All processes and the load generator share the cores and the disk. Pushes are batches of 100 messages of 256 bytes on 16 connections.
-Kafka has three brokers, 16 partitions, replication factor 3, acks=all and flush.messages=1. Raft uses its default timers.
+All processes and the load generator share the cores and the disk. Pushes are batches of 100 messages of 256 bytes on
+16 connections. Kafka has three brokers, 16 partitions, replication factor 3, acks=all and flush.messages=1. Raft
+uses its default timers.
 """
 
 import argparse

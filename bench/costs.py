@@ -1,4 +1,5 @@
-"""What a message costs a server in `scripts/bench peers`: CPU time, allocations, system calls and memory, with their goals."""
+"""What a message costs a server in `scripts/bench peers`: CPU time, allocations, system calls and
+memory, with their goals."""
 
 import functools
 import pathlib
@@ -33,7 +34,8 @@ def can_count_system_calls() -> bool:
 
 
 def count(work: pathlib.Path, server: servers.Server, counter: AllocationCounter | None, load: Callable) -> dict:
-    """Returns the counts per message while load(wrapper=command) runs. Counting takes CPU time, so that load is not timed."""
+    """Returns the counts per message while load(wrapper=command) runs. Counting takes CPU time, so
+    that load is not timed."""
     counts, output = {}, work / "perf.csv"
     wrapper = (
         [*PERF_STAT, f"--pid={server.process.pid}", f"--output={output}", "--"] if can_count_system_calls() else []

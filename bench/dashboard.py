@@ -1,11 +1,13 @@
 """`scripts/bench dashboard`: the dashboard in Chromium, on a node with many queues and partitions.
 
 Each partition has one message, and each queue a group that has read 64 partitions. A page is timed in a new tab with an
-empty cache, from the start of its navigation until it shows its data. The first also meets a broker that has counted nothing.
+empty cache, from the start of its navigation until it shows its data. The first also meets a broker
+that has counted nothing.
 
-Pushes then run in rounds of a quarter of a second, with the overview open and the browser on the broker's cores. The dashboard works in
-bursts, so rounds with and without its work are interleaved: in an idle round, the browser and the broker's admin threads, which serve it,
-use under 1% of a core. The rate lost is that of all rounds compared with the idle ones, in blocks of 6 s because the machine's speed drifts.
+Pushes then run in rounds of a quarter of a second, with the overview open and the browser on the broker's cores. The
+dashboard works in bursts, so rounds with and without its work are interleaved: in an idle round, the browser and the
+broker's admin threads, which serve it, use under 1% of a core. The rate lost is that of all rounds compared with the
+idle ones, in blocks of 6 s because the machine's speed drifts.
 """
 
 import argparse
@@ -113,7 +115,8 @@ def thread_seconds(pids: list[int], name: str = "") -> collections.Counter:
 
 
 def push_rounds(server: servers.Server, browser_pids: list[int]):
-    """Yields the rate of each round, its seconds, and the CPU seconds of the broker's admin threads and of the browser."""
+    """Yields the rate of each round, its seconds, and the CPU seconds of the broker's admin threads
+    and of the browser."""
 
     def sample():
         return time.monotonic(), thread_seconds([server.process.pid], "queen-admin"), thread_seconds(browser_pids)
@@ -154,8 +157,8 @@ def push_cost_pct(browser, url: str, server: servers.Server, blocks: int) -> flo
         f"  lost: {statistics.mean(costs):.1f}%, with a standard error of {statistics.stdev(costs) / blocks**0.5:.1f}"
     )
     print(
-        f"  CPU in {seconds:.0f} s: {broker:.2f} s in the broker's admin threads and {in_browser:.2f} s in the browser, "
-        f"together {100 * (broker + in_browser) / seconds / os.cpu_count():.1f}% of {os.cpu_count()} cores"
+        f"  CPU in {seconds:.0f} s: {broker:.2f} s in the broker's admin threads and {in_browser:.2f} s in the "
+        f"browser, together {100 * (broker + in_browser) / seconds / os.cpu_count():.1f}% of {os.cpu_count()} cores"
     )
     return statistics.mean(costs)
 

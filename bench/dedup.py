@@ -1,10 +1,11 @@
 """`scripts/bench dedup`: memory and push rate while the deduplication window fills with unique ids.
 
-16 connections push batches of 100 with 64-byte payloads, each to its own partition. The window is a day, so no id expires.
-Anonymous memory is read ten times a second. At the end the first id is pushed again.
+16 connections push batches of 100 with 64-byte payloads, each to its own partition. The window is a day, so no id
+expires. Anonymous memory is read ten times a second. At the end the first id is pushed again.
 
-The first and the last minute are far apart, and the speed of a shared machine can change by a factor of two in between. The full
-server is therefore also compared with a new one. They take turns until each has received another fifth of the ids.
+The first and the last minute are far apart, and the speed of a shared machine can change by a factor of two in
+between. The full server is therefore also compared with a new one. They take turns until each has received
+another fifth of the ids.
 """
 
 import argparse
@@ -57,7 +58,8 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
     needed, free = (options.ids + 2 * TURNS * ids_per_turn) * DISK_BYTES_PER_ID, shutil.disk_usage(work).free
     if needed > free:
         raise SystemExit(
-            f"{options.ids:,} ids need {needed / 1e9:.1f} GB in {work.parent}, and {free / 1e9:.1f} GB are free; lower --ids"
+            f"{options.ids:,} ids need {needed / 1e9:.1f} GB in {work.parent}, and {free / 1e9:.1f} GB are free; "
+            "lower --ids"
         )
     with empty_server(work) as server:
         load, peak_mb = fill(server, options.ids)

@@ -1,9 +1,11 @@
-"""`scripts/bench kafka`: Kafka's own performance tools against Queen's Kafka port and against Kafka, in the same rounds.
+"""`scripts/bench kafka`: Kafka's own performance tools against Queen's Kafka port and against
+Kafka, in the same rounds.
 
 One idempotent producer with acks=all and otherwise default settings writes JSON records of 256 bytes to 16 partitions,
-uncompressed and with lz4, and a consumer then reads them. On a keyed topic, a producer and share consumers run together, like workload d of `scripts/bench peers`.
-A rate covers the whole run of a tool. The first round warms up the JVMs and does not count. Allocations are counted
-on servers of their own, because that takes CPU time. `--baseline` adds another build to the rounds of one node; the goals assume release 0.2.
+uncompressed and with lz4, and a consumer then reads them. On a keyed topic, a producer and share consumers run
+together, like workload d of `scripts/bench peers`. A rate covers the whole run of a tool. The first round warms up the
+JVMs and does not count. Allocations are counted on servers of their own, because that takes CPU time. `--baseline` adds
+another build to the rounds of one node; the goals assume release 0.2.
 """
 
 import argparse
@@ -47,8 +49,8 @@ class Target:
     def topic(self, partitions: int, config: dict) -> str:
         name = secrets.token_hex(4)
         self.admin.create_topics([NewTopic(name, partitions, len(self.brokers), config=config)])[name].result()
-        # Kafka responds before the partitions have leaders. If one rejects a producer's first batch and accepts the second,
-        # the first stays out of sequence until it expires (KAFKA-15591).
+        # Kafka responds before the partitions have leaders. If one rejects a producer's first batch and accepts the
+        # second, the first stays out of sequence until it expires (KAFKA-15591).
         ends = {TopicPartition(name, number): OffsetSpec.latest() for number in range(partitions)}
         servers.wait_until(
             lambda _: (
@@ -177,7 +179,10 @@ def keyed_rounds(options: argparse.Namespace, tools: subprocess.Popen, work: pat
         queen.admin.incremental_alter_configs([group])[group].result()
         commands = (
             queen.producer(f"--key-distribution random --record-key-range {KEYS}"),
-            f"ShareConsumerPerformance --group workers --timeout 600000 --threads {SHARE_CONSUMERS} --command-property fetch.max.wait.ms=20",
+            (
+                f"ShareConsumerPerformance --group workers --timeout 600000 --threads {SHARE_CONSUMERS} "
+                "--command-property fetch.max.wait.ms=20"
+            ),
         )
         (work / "http").mkdir()
         for number in range(options.rounds + 1):

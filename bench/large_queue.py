@@ -1,8 +1,10 @@
-"""`scripts/bench large_queue`: what one mirrored queue with very many consumed partitions costs the other work of its node.
+"""`scripts/bench large_queue`: what one mirrored queue with very many consumed partitions costs the
+other work of its node.
 
-Each partition gets one message, which one group consumes and the sink commits. The node is then left idle, stopped cleanly and
-started again, with its files in the page cache. Each operation after that visits the whole queue. Its longest steps are the highest
-values of queen_longest_step_cpu_seconds until the node is quiet again. The gauge looks back a minute, so they are a minute apart.
+Each partition gets one message, which one group consumes and the sink commits. The node is then left idle, stopped
+cleanly and started again, with its files in the page cache. Each operation after that visits the whole queue. Its
+longest steps are the highest values of queen_longest_step_cpu_seconds until the node is quiet again. The gauge looks
+back a minute, so they are a minute apart.
 """
 
 import argparse

@@ -1,9 +1,10 @@
 """`scripts/bench messages`: end-to-end throughput over loopback HTTP, compared with Redis Streams in the same run.
 
-One generator (message_load: one thread, keep-alive, unique transactionIds, 256-byte payloads) drives each server on the same volume.
-Producers push batches of 100 in a closed loop and pause while more than 50,000 messages are unacknowledged. The consumers of one
-group pop up to 100 messages and acknowledge each by id in one request. Only acknowledged messages count, except in the push-only run.
-Queen responds after fdatasync and apply. Redis runs with `appendfsync always` and one stream per partition, divided among the consumers.
+One generator (message_load: one thread, keep-alive, unique transactionIds, 256-byte payloads) drives each server on the
+same volume. Producers push batches of 100 in a closed loop and pause while more than 50,000 messages are
+unacknowledged. The consumers of one group pop up to 100 messages and acknowledge each by id in one request. Only
+acknowledged messages count, except in the push-only run. Queen responds after fdatasync and apply. Redis runs with
+`appendfsync always` and one stream per partition, divided among the consumers.
 """
 
 import argparse

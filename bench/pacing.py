@@ -1,10 +1,11 @@
 """`scripts/bench pacing`: what throttled partitions cost a pop in CPU time, and the server in memory.
 
-Each size has two servers. On one, `partitionRateLimit` allows a message a day. Both deliver a message from every partition and
-then get another for each, which the limit holds back. Memory is read in that state.
+Each size has two servers. On one, `partitionRateLimit` allows a message a day. Both deliver a message from every
+partition and then get another for each, which the limit holds back. Memory is read in that state.
 
-An empty pop has to pass over all partitions, and so has one that asks for two partitions when only a new one has a message. The server
-without the limit would deliver the second messages, so its pops are measured before they are pushed.
+An empty pop has to pass over all partitions, and so has one that asks for two partitions when only a new one
+has a message. The server without the limit would deliver the second messages, so its pops are measured
+before they are pushed.
 """
 
 import argparse

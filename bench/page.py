@@ -1,4 +1,5 @@
-"""`scripts/bench page`: regenerates the tables and plots of the performance and sizing pages from the JSON files in bench/results.
+"""`scripts/bench page`: regenerates the tables and plots of the performance and sizing pages from the JSON
+files in bench/results.
 
 A table replaces the text between `<!-- generated NAME -->` and `<!-- end -->`. The rest of the page is written by hand.
 """

@@ -1,4 +1,5 @@
-"""`scripts/bench peers`: Queen against Redis Streams and Kafka on this machine. docs/performance.md describes the method.
+"""`scripts/bench peers`: Queen against Redis Streams and Kafka on this machine.
+docs/performance.md describes the method.
 
 Each round runs every workload on every system. A figure is the median of the rounds, and a ratio is a ratio of medians.
 The goals for CPU time assume that --baseline is release 0.2, which `scripts/build baseline` builds.

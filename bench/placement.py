@@ -1,9 +1,9 @@
 """`scripts/bench placement`: what the fullest node carries when the same work is done by 3, 6 and 9 nodes.
 
-Throughput cannot grow on one machine, so this counts bytes, CPU time and partitions. There are 12 Raft groups and 12 clients, each with a
-tenant in a group of its own. A client pushes 100 messages of 256 bytes to 100 of its 10,000 partitions, pops and acks them, and sends every
-request to a random node. A second cluster with a memory limit gets new partitions until the first 503.
-The controls store every group on every node, or have all clients in one tenant.
+Throughput cannot grow on one machine, so this counts bytes, CPU time and partitions. There are 12 Raft groups and 12
+clients, each with a tenant in a group of its own. A client pushes 100 messages of 256 bytes to 100 of its 10,000
+partitions, pops and acks them, and sends every request to a random node. A second cluster with a memory limit gets new
+partitions until the first 503. The controls store every group on every node, or have all clients in one tenant.
 """
 
 import concurrent.futures

@@ -1,11 +1,13 @@
-"""`scripts/bench push`: durable pushes over loopback HTTP, compared with the raw disk and Redis Streams in the same run.
+"""`scripts/bench push`: durable pushes over loopback HTTP, compared with the raw disk and Redis
+Streams in the same run.
 
-One generator (message_load: one thread, closed loop, keep-alive, unique transactionIds) drives each server on the same volume.
-Queen responds after fdatasync and apply; Redis runs with `appendfsync always`. CPU is the server's user and system time.
-Disk bytes are the size of the queue log files. Messages per fdatasync come from the broker's `log_totals` log line.
+One generator (message_load: one thread, closed loop, keep-alive, unique transactionIds) drives each server on the
+same volume. Queen responds after fdatasync and apply; Redis runs with `appendfsync always`. CPU is the server's user
+and system time. Disk bytes are the size of the queue log files. Messages per fdatasync come from the broker's
+`log_totals` log line.
 
-The same load then runs against the open port, a port that requires RS256 tokens, and the proxy with an API key and enforced
-limits. Their rounds are interleaved, and a goal is the median of the ratios within each round.
+The same load then runs against the open port, a port that requires RS256 tokens, and the proxy with an API key and
+enforced limits. Their rounds are interleaved, and a goal is the median of the ratios within each round.
 """
 
 import argparse
@@ -63,13 +65,14 @@ def run_redis(work: pathlib.Path, connections: int, batch: int, seconds: float) 
 def show(title: str, result: dict) -> None:
     print(f"\n{title}")
     print(
-        f"  messages/s {result['messages_per_s']:>12,}    p50 {result['push_p50_us'] / 1000:.2f} ms    p99 {result['push_p99_us'] / 1000:.2f} ms"
-        f"    CPU {result['cpu_us_per_message']:.2f} µs per message ({result['cpu_us_per_message']:.2f} s per million)"
+        f"  messages/s {result['messages_per_s']:>12,}    p50 {result['push_p50_us'] / 1000:.2f} ms    p99 "
+        f"{result['push_p99_us'] / 1000:.2f} ms    CPU {result['cpu_us_per_message']:.2f} µs per message "
+        f"({result['cpu_us_per_message']:.2f} s per million)"
     )
     if "disk_bytes_per_message" in result:
         print(
-            f"  disk bytes per message {result['disk_bytes_per_message']:.1f}    messages per fdatasync {result['messages_per_sync']:.1f}"
-            f"    RSS {result['rss_mib']:.0f} MiB"
+            f"  disk bytes per message {result['disk_bytes_per_message']:.1f}    messages per fdatasync "
+            f"{result['messages_per_sync']:.1f}    RSS {result['rss_mib']:.0f} MiB"
         )
 
 
@@ -94,7 +97,8 @@ def main() -> int:
         access_goals = authentication.compare(work, options.seconds, PAYLOAD)
         disk_after = servers.run_program("disk_probe", work, 2)
         print(
-            f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; {disk_after['write_mib_per_s']:.0f} MiB/s"
+            f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; "
+            f"{disk_after['write_mib_per_s']:.0f} MiB/s"
         )
     log_mib_per_s = batches["messages_per_s"] * batches["disk_bytes_per_message"] / (1 << 20)
     goals = [
@@ -111,7 +115,8 @@ def main() -> int:
     ]
     print("\nAgainst the limits of this machine in this run")
     print(
-        f"  log written at {log_mib_per_s:.0f} MiB/s, {100 * log_mib_per_s / disk['write_mib_per_s']:.0f}% of the disk's durable 1 MiB appends"
+        f"  log written at {log_mib_per_s:.0f} MiB/s, {100 * log_mib_per_s / disk['write_mib_per_s']:.0f}% of the "
+        "disk's durable 1 MiB appends"
     )
     print(f"  single pushes {singles['messages_per_s'] / disk['fdatasync_per_s']:.1f} times the raw fdatasync rate")
     missed = servers.check_goals(goals)

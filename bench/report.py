@@ -134,7 +134,8 @@ def stolen_seconds() -> float:
 def cpu_limit(results: dict, baseline_cpu_us: list[float], earlier_limit: float | None) -> float:
     """The share of the baseline's CPU time that a build may take: that of the baseline's worst round.
 
-    Results without a baseline's version were measured against a build before release 0.2, and keep the limit that they had."""
+    Results without a baseline's version were measured against a build before release 0.2, and keep the
+    limit that they had."""
     if earlier_limit and "baseline_version" not in results:
         return earlier_limit
     return round(max(baseline_cpu_us) / statistics.median(baseline_cpu_us), 2)
@@ -158,6 +159,7 @@ def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals:
         print(f"\n{text}")
     if steal > STEAL_MAX:
         print(
-            f"\nThe hypervisor withheld {steal:.0%} of the CPU time, so these results are unreliable. Repeat the run when the host is less busy."
+            f"\nThe hypervisor withheld {steal:.0%} of the CPU time, so these results are unreliable. "
+            "Repeat the run when the host is less busy."
         )
     return 1 if options.check and not all(goal.met for goal in goals(results)) else 0

@@ -1,7 +1,8 @@
 """`scripts/bench scaling`: workload e at increasing rates, and workload d over 1 to 1,000,000 partitions.
 
 The systems are one node, three nodes on this machine and Redis Streams. Each point is one measurement on a new server.
-Every partition is created and consumed once before workload d is measured. The goal for the rate has its own interleaved rounds.
+Every partition is created and consumed once before workload d is measured. The goal for the rate has its
+own interleaved rounds.
 """
 
 import argparse

@@ -1,14 +1,16 @@
 """`scripts/bench sink`: the lake encoders compared with plain zstd, and the S3 sink of a running broker.
 
-Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, the median of --rounds.
-  The baselines are ZSTD_compress at level 3 in the same process, just before and after each round, and `zstd -b3`, which measures elapsed time.
-Iceberg: iceberg_bench commits 10,000 windows of 5 minutes in memory, and keeps a day of snapshots. Bytes per commit are averaged over all windows so far.
-Backlog: --records messages are pushed in batches of 500, and the broker restarts with the sink enabled. The rate covers the time
-  until the last record is committed. CPU is reported for the queen-s3 threads and for the whole process.
+Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, the
+  median of --rounds. The baselines are ZSTD_compress at level 3 in the same process, just before and after each round,
+  and `zstd -b3`, which measures elapsed time.
+Iceberg: iceberg_bench commits 10,000 windows of 5 minutes in memory, and keeps a day of snapshots. Bytes per commit are
+  averaged over all windows so far.
+Backlog: --records messages are pushed in batches of 500, and the broker restarts with the sink enabled. The rate covers
+  the time until the last record is committed. CPU is reported for the queen-s3 threads and for the whole process.
 Memory: peak RSS above that of the idle broker without the sink. The goal allows --memory-mb plus the largest object.
 Idle partitions: the increase of queen_s3_fetch_calls_total over --idle-seconds after exporting 10,000 partitions.
-Latency: 8 connections push batches of 10. Runs with the sink (1 s windows) and without alternate, and the median p99 is reported.
-The S3 server verifies signatures and shares this machine's CPU.
+Latency: 8 connections push batches of 10. Runs with the sink (1 s windows) and without alternate, and the median p99 is
+  reported. The S3 server verifies signatures and shares this machine's CPU.
 """
 
 import argparse
@@ -51,13 +53,15 @@ def encoders(work: pathlib.Path, rounds: int) -> dict:
         ":", 1
     )[1]
     print(
-        f"\nEncoders: {results[KINDS[0]]['records']:,} records, {results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL"
+        f"\nEncoders: {results[KINDS[0]]['records']:,} records, "
+        f"{results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL"
     )
     for (file_format, codec, columns), result in results.items():
         label = f"{file_format} {codec}" + (f", {columns} typed columns" if columns else "")
         print(
-            f"  {label:30} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
-            f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s, "
+            f"  {label:30} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, 1 : "
+            f"{result['text_bytes'] / result['object_bytes']:.2f}; "
+            f"ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s, "
             f"ratios of {result['ratio_min']:.2f} to {result['ratio_max']:.2f}"
         )
     print(f"  zstd -b3 says {peer_line.strip()}")
@@ -69,8 +73,8 @@ def table_growth() -> float:
     print("\nIceberg metadata")
     for at in result.values():
         print(
-            f"  at window {at['window']:>6,}: {at['bytes_per_commit']:,} bytes and {at['cpu_ms_per_commit']:.1f} ms of CPU per commit; "
-            f"{at['manifests']} manifests; a new owner reads {at['restore_bytes']:,} bytes"
+            f"  at window {at['window']:>6,}: {at['bytes_per_commit']:,} bytes and {at['cpu_ms_per_commit']:.1f} ms "
+            f"of CPU per commit; {at['manifests']} manifests; a new owner reads {at['restore_bytes']:,} bytes"
         )
     return result["old"]["bytes_per_commit"] / result["young"]["bytes_per_commit"]
 
@@ -173,9 +177,10 @@ def latency(work: pathlib.Path, store: Store, seconds: float) -> float:
             p99_us(work, seconds, exported, **store.settings(f"latency-{repetition}", QUEEN_S3_MAX_WINDOW_MS="1000"))
         )
     print(
-        f"\nPush p99: {statistics.median(on) / 1000:.2f} ms with the sink, {statistics.median(off) / 1000:.2f} ms without (runs: "
-        f"{', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)}); "
-        f"records exported meanwhile: {', '.join(f'{count:,}' for count in exported)}"
+        f"\nPush p99: {statistics.median(on) / 1000:.2f} ms with the sink, "
+        f"{statistics.median(off) / 1000:.2f} ms without (runs: {', '.join(f'{x / 1000:.2f}' for x in on)} and "
+        f"{', '.join(f'{x / 1000:.2f}' for x in off)}); records exported meanwhile: "
+        f"{', '.join(f'{count:,}' for count in exported)}"
     )
     if min(exported) == 0:
         raise SystemExit("the sink exported nothing while latency was measured")
@@ -184,10 +189,12 @@ def latency(work: pathlib.Path, store: Store, seconds: float) -> float:
 
 def show_backlog(file_format: str, records: int, result: dict, payload_bytes: float = 256) -> None:
     print(
-        f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {payload_bytes * records / MIB / result['seconds']:.0f} MiB/s of payload; "
-        f"CPU per record {1e6 * result['sink_cpu'] / records:.2f} µs in the sink's threads, {1e6 * result['cpu'] / records:.2f} µs in the process; "
-        f"{result['objects']} objects, the largest {result['largest'] / MIB:.1f} MiB; RSS grew by {result['VmRSS'] / MIB:.0f} MiB "
-        f"(anonymous {result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})"
+        f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, "
+        f"{payload_bytes * records / MIB / result['seconds']:.0f} MiB/s of payload; "
+        f"CPU per record {1e6 * result['sink_cpu'] / records:.2f} µs in the sink's threads, "
+        f"{1e6 * result['cpu'] / records:.2f} µs in the process; {result['objects']} objects, "
+        f"the largest {result['largest'] / MIB:.1f} MiB; RSS grew by {result['VmRSS'] / MIB:.0f} MiB (anonymous "
+        f"{result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})"
     )
 
 
@@ -198,8 +205,9 @@ def mirroring(work: pathlib.Path, store: Store, options: argparse.Namespace) -> 
     records = options.records // PUSH * PUSH
     idle_memory = push_backlog(directory, lambda node: push_texts(node, work / "records.jsonl", records))
     print(
-        f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
-        f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})"
+        f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, "
+        f"QUEEN_S3_TARGET_MB={options.target_mb}; idle {idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous "
+        f"{idle_memory['RssAnon'] / MIB:.0f})"
     )
     limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb)}
     exported = {}
@@ -289,7 +297,8 @@ def main() -> int:
     store = Store(options.store)
     try:
         print(
-            f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}"
+            f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: "
+            f"{options.store}"
         )
         text = work / "records.jsonl"
         if set(options.only) != {"schemas"}:

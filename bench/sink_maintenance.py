@@ -1,14 +1,16 @@
-"""Small windows: --windows windows of 100 ms are committed, and the broker restarts with maintenance. DuckDB reads every payload before and
-  after, each time with a new connection; the median of three is reported.
-Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is records rewritten per
-  second of the whole process's CPU time; the writer runs just before and after, and the median ratio of three rounds counts. For p99, 8 connections
-  push as fast as they can, to brokers that start in turn with and without maintenance; the worse of two phases counts.
-  The scrub of the log, which follows a start, is off.
-History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10 messages of 20 entities are
-  fetched, each from a cold part of the table; the worst is reported. That is repeated after the table has doubled. There an entity's messages are of
-  one hour, and compaction brings them together. Messages of ten different hours stay in ten files: a table with a target size of 1 MiB stands for that.
-Replay: every partition is fetched, 1,000 per request, from the log and then from the bucket. Only the time of the requests counts.
-  That is repeated with as many messages in 50 partitions, pushed 500 at a time, which the log reads much faster.
+"""Small windows: --windows windows of 100 ms are committed, and the broker restarts with maintenance. DuckDB reads
+  every payload before and after, each time with a new connection; the median of three is reported.
+Compaction: --records messages are exported in windows of 16 MiB, and the broker restarts with maintenance. The rate is
+  records rewritten per second of the whole process's CPU time; the writer runs just before and after, and the median
+  ratio of three rounds counts. For p99, 8 connections push as fast as they can, to brokers that start in turn with and
+  without maintenance; the worse of two phases counts. The scrub of the log, which follows a start, is off.
+History: --entities partitions get one message in each of 10 rounds. After compaction and retention, the first 10
+  messages of 20 entities are fetched, each from a cold part of the table; the worst is reported. That is repeated after
+  the table has doubled. There an entity's messages are of one hour, and compaction brings them together. Messages of
+  ten different hours stay in ten files: a table with a target size of 1 MiB stands for that.
+Replay: every partition is fetched, 1,000 per request, from the log and then from the bucket. Only the time of
+  the requests counts. That is repeated with as many messages in 50 partitions, pushed 500 at a time, which the
+  log reads much faster.
 """
 
 import contextlib
@@ -132,8 +134,9 @@ def compaction_rate(directory: pathlib.Path, settings: dict, records: int) -> fl
         seconds, cpu, done = time.monotonic() - started, cpu_seconds(node)[1] - cpu, status(node)
     rewritten, writer = records * min(1, done["bytesWritten"] / done["bytes"]), (writer_before + writer_rate()) / 2
     print(
-        f"  {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): {rewritten / cpu:,.0f} records/s "
-        f"of CPU, {rewritten / seconds:,.0f} of elapsed time; the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB"
+        f"  {done['filesRemoved']} files into {done['filesWritten']} ({done['bytesWritten'] / MIB:.0f} MiB): "
+        f"{rewritten / cpu:,.0f} records/s of CPU, {rewritten / seconds:,.0f} of elapsed time; "
+        f"the writer {writer:,.0f}; anonymous memory grew by {(max(memory) - memory[0]) / MIB:.0f} MiB"
     )
     return rewritten / cpu / writer
 
@@ -160,7 +163,8 @@ def compaction_latency(directory: pathlib.Path, settings: dict) -> float:
     print(f"  push p99: {statistics.median(without):.2f} ms without compaction (the median of {len(without)} s)")
     for phase, p99 in during.items():
         print(
-            f"    {statistics.median(p99):.2f} ms while it {phase}, on {min(cores[phase]):.2f} to {max(cores[phase]):.2f} cores"
+            f"    {statistics.median(p99):.2f} ms while it {phase}, "
+            f"on {min(cores[phase]):.2f} to {max(cores[phase]):.2f} cores"
         )
     return max(map(statistics.median, during.values())) / statistics.median(without)
 
@@ -280,7 +284,8 @@ def replay_of_batches(directory: pathlib.Path, settings: dict, payloads: list[st
 
 
 def spread_lookup(directory: pathlib.Path, settings: dict, payloads: list[str]) -> tuple[float, float]:
-    """Each round is exported before the next begins, and its files are above the target size, so compaction leaves them apart."""
+    """Each round is exported before the next begins, and its files are above the target size, so
+    compaction leaves them apart."""
     entities = 100_000
     print("  with each message of an entity in another file:")
     with running(directory, **settings | {"QUEEN_S3_MAINTENANCE": "false", "QUEEN_S3_MAX_WINDOW_MS": "3000"}) as node:

@@ -1,5 +1,5 @@
-"""Schemas: the same orders are produced with a key as JSON, Avro and Protobuf, by confluent-kafka's serializers, and each backlog of
-a quarter of --records is mirrored into an Iceberg table. The registry is that of the tests.
+"""Schemas: the same orders are produced with a key as JSON, Avro and Protobuf, by confluent-kafka's serializers, and
+each backlog of a quarter of --records is mirrored into an Iceberg table. The registry is that of the tests.
 """
 
 import datetime
@@ -41,8 +41,9 @@ AVRO = record(
     lines={"type": "array", "items": record("Line", sku="string", quantity="int", price="double")},
 )
 PROTO = """syntax = "proto3"; import "google/protobuf/timestamp.proto";
-message Order { string id = 1; google.protobuf.Timestamp created_at = 2; State state = 3; Customer customer = 4; bool gift = 5;
-                optional string coupon = 6; string total = 7; map<string, string> labels = 8; repeated Line lines = 9; }
+message Order { string id = 1; google.protobuf.Timestamp created_at = 2; State state = 3; Customer customer = 4;
+                bool gift = 5; optional string coupon = 6; string total = 7; map<string, string> labels = 8;
+                repeated Line lines = 9; }
 message Customer { int64 id = 1; string email = 2; string country = 3; }
 message Line { string sku = 1; int32 quantity = 2; double price = 3; }
 enum State { NEW = 0; PAID = 1; SHIPPED = 2; RETURNED = 3; }"""

@@ -131,7 +131,8 @@ def payloads_of(text: pathlib.Path) -> list[str]:
 
 
 def push(node: Node, messages: list[tuple[str, str]], first_id: int | None = None) -> None:
-    """Each message is a partition and the text of a payload. With `first_id`, transaction ids are those of lake_bench instead of random."""
+    """Each message is a partition and the text of a payload. With `first_id`, transaction ids are those of
+    lake_bench instead of random."""
 
     def id_field(i: int) -> str:
         return "" if first_id is None else f'"transactionId":"00005eed{first_id + i:08x}",'

@@ -1,10 +1,12 @@
 """`scripts/bench state`: KV, timers and transactions over loopback HTTP, compared with pushes in the same run.
 
 One thread (state_load, or message_load for pushes) drives a fresh server for each measurement. All writes are durable.
-KV: 16 connections put batches of 100 (20-byte keys, 80-byte values, no expiry). The baseline pushes batches of 100-byte payloads.
+KV: 16 connections put batches of 100 (20-byte keys, 80-byte values, no expiry). The baseline pushes
+  batches of 100-byte payloads.
 Transactions: 64 connections; one ack, one push and one KV put each. The baseline is single pushes from 64 connections.
 Timer memory: RSS growth per timer after scheduling 1,000,000 timers an hour ahead.
-Timer lateness: message timestamp minus due time, with 10,000 timers due per second for ten seconds on an otherwise idle server.
+Timer lateness: message timestamp minus due time, with 10,000 timers due per second for ten seconds on an
+  otherwise idle server.
 """
 
 import argparse
@@ -149,8 +151,8 @@ def main() -> int:
         print(f"  {PENDING:,} pending timers: {each:.0f} B of RAM each", flush=True)
         late = lateness_ms(work)
         print(
-            f"  {len(late):,} timers at {FIRE_PER_S:,}/s: late by p50 {late[len(late) // 2]:.1f} ms, p99 {late[len(late) * 99 // 100]:.1f} ms, "
-            f"at most {late[-1]:.1f} ms; earliest {late[0]:.1f} ms"
+            f"  {len(late):,} timers at {FIRE_PER_S:,}/s: late by p50 {late[len(late) // 2]:.1f} ms, "
+            f"p99 {late[len(late) * 99 // 100]:.1f} ms, at most {late[-1]:.1f} ms; earliest {late[0]:.1f} ms"
         )
     missed = servers.check_goals(
         [

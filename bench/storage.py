@@ -3,8 +3,10 @@
 Append, recovery and reads are measured in process by engine_bench; the idle_memory uses a running broker.
 Append: one 1 KiB record per entry through the replicator. The baseline is 1 MiB appends, each followed by fdatasync.
 Recovery: logs of pushes (ten 1 KiB JSON messages each) are scanned on one core, then replayed. Sizes are bytes on disk.
-Reads: 2,000 reads of 100 messages at random offsets in a --log-gib log with 10 messages per append. The kernel counts the read calls.
-Partitions: RSS growth after one push to each of --partitions partitions, and the time from restart to healthy after kill -9.
+Reads: 2,000 reads of 100 messages at random offsets in a --log-gib log with 10 messages per append. The kernel
+  counts the read calls.
+Partitions: RSS growth after one push to each of --partitions partitions, and the time from restart to
+  healthy after kill -9.
 Latency: 8 connections in a closed loop. Runs with and without checkpoints alternate, and the median p99 is reported.
 """
 
@@ -144,24 +146,28 @@ def main() -> int:
         disk_after = run_program("disk_probe", work, 3)
         limit = (disk["write_mib_per_s"] + disk_after["write_mib_per_s"]) / 2
         print(
-            f"This machine: {os.cpu_count()} cores; 1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s before and "
-            f"{disk_after['write_mib_per_s']:.0f} MiB/s after the append run; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s"
+            f"This machine: {os.cpu_count()} cores; 1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s "
+            f"before and {disk_after['write_mib_per_s']:.0f} MiB/s after the append run; "
+            f"4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s"
         )
         print(f"Append: {append['records_per_s']:,} records/s, {append['mib_per_s']:.0f} MiB/s of log")
         recover = engine(work, "recover", 2048)
         print(
-            f"Recovery of {recover['log_mib']:.0f} MiB, {recover['messages']:,} messages in {recover['entries']:,} entries: scan "
-            f"{recover['scan_mib_per_s']:,} MiB/s, replay {recover['replay_mib_per_s']:,} MiB/s, both {recover['both_mib_per_s']:,} MiB/s"
+            f"Recovery of {recover['log_mib']:.0f} MiB, {recover['messages']:,} messages in {recover['entries']:,} "
+            f"entries: scan {recover['scan_mib_per_s']:,} MiB/s, replay {recover['replay_mib_per_s']:,} MiB/s, "
+            f"both {recover['both_mib_per_s']:,} MiB/s"
         )
         read = engine(work, "read", int(options.log_gib * 1024))
         print(
-            f"Reads of {read['records_per_read']} messages ({read['appends_per_read']} appends) from {read['log_mib'] / 1024:.1f} GiB in "
-            f"{read['files']} files: {read['preads_per_read']} read calls, p50 {read['p50_us']} µs, p99 {read['p99_us']} µs"
+            f"Reads of {read['records_per_read']} messages ({read['appends_per_read']} appends) from "
+            f"{read['log_mib'] / 1024:.1f} GiB in {read['files']} files: {read['preads_per_read']} read calls, "
+            f"p50 {read['p50_us']} µs, p99 {read['p99_us']} µs"
         )
         many = partitions(work, options.partitions)
         print(
-            f"{options.partitions:,} partitions of one message in {many['seconds']:.0f} s: RSS grew by {many['VmRSS']:.0f} B each (anonymous "
-            f"{many['RssAnon']:.0f}, mapped files {many['RssFile']:.0f}); boot after kill -9 {many['boot_s']:.2f} s, "
+            f"{options.partitions:,} partitions of one message in {many['seconds']:.0f} s: "
+            f"RSS grew by {many['VmRSS']:.0f} B each (anonymous {many['RssAnon']:.0f}, "
+            f"mapped files {many['RssFile']:.0f}); boot after kill -9 {many['boot_s']:.2f} s, "
             f"then {many['booted_anon']:.0f} B anonymous each"
         )
         on, off = [], []
@@ -177,8 +183,9 @@ def main() -> int:
             on.append(p99_us(work, options.seconds))
         ratio = statistics.median(on) / statistics.median(off)
         print(
-            f"Push p99: {statistics.median(on) / 1000:.2f} ms with checkpoints each second, {statistics.median(off) / 1000:.2f} ms without "
-            f"(runs: {', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)})"
+            f"Push p99: {statistics.median(on) / 1000:.2f} ms with checkpoints each second, "
+            f"{statistics.median(off) / 1000:.2f} ms without (runs: "
+            f"{', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)})"
         )
     goals = [
         ("append over the disk's own 1 MiB rate", append["mib_per_s"] / limit, ">=", 0.6),

@@ -1,7 +1,8 @@
 """Runs the program that is its argument under the workloads from which `scripts/build profiled` takes its profile.
 
-Their sizes, concurrency and partitioning differ from those of the benchmarks. They are counted in messages, so that their weights do not
-depend on the machine. GCC takes code for hot relative to the highest count, so the batches must not outweigh the single messages.
+Their sizes, concurrency and partitioning differ from those of the benchmarks. They are counted in messages, so that
+their weights do not depend on the machine. GCC takes code for hot relative to the highest count, so the batches must
+not outweigh the single messages.
 """
 
 import argparse

@@ -1,8 +1,8 @@
 """`scripts/bench waiters`: the CPU time of a push while few or many devices wait, each on a partition of its own.
 
-A round pushes one message to a waiting device, which receives it and polls again. The devices use long-polling pops with a group
-each, fetches, or pops of an ephemeral queue. Most of their partitions do not exist yet. The two servers of a kind take turns, and
-the medians leave out the rounds that coincide with background work.
+A round pushes one message to a waiting device, which receives it and polls again. The devices use long-polling pops
+with a group each, fetches, or pops of an ephemeral queue. Most of their partitions do not exist yet. The two servers of
+a kind take turns, and the medians leave out the rounds that coincide with background work.
 """
 
 import argparse
@@ -30,7 +30,9 @@ KINDS = {"pop": "Pinned pop", "fetch": "Fetch", "ephemeral": "Ephemeral pop"}
 
 def http_request(path: str, body: dict | None = None) -> bytes:
     text = "" if body is None else json.dumps(body)
-    return f"{'POST' if text else 'GET'} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode()
+    return (
+        f"{'POST' if text else 'GET'} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {len(text)}\r\n\r\n{text}"
+    ).encode()
 
 
 def poll_request(kind: str, device: str, received: int) -> bytes:
@@ -65,7 +67,8 @@ def response_body(connection: socket.socket) -> bytes:
 
 
 def settled_cpu_us(server: servers.Server) -> float:
-    """The CPU time of the process once all its threads sleep, since pops that are woken in vain run after the response."""
+    """The CPU time of the process once all its threads sleep, since pops that are woken in vain run
+    after the response."""
 
     def sleeps(thread: pathlib.Path) -> bool:
         with contextlib.suppress(OSError):  # it has exited
@@ -100,7 +103,8 @@ class Fleet:
             self.devices[-1].sendall(poll_request(kind, f"d{number}", received=0))
 
     def round_cpu_us(self, number: int) -> float:
-        """Only the first FEW devices get messages, so that both servers do the same work apart from the waiting ones."""
+        """Only the first FEW devices get messages, so that both servers do the same work apart
+        from the waiting ones."""
         earlier_messages, index = divmod(number, FEW)
         device, name = self.devices[index], f"d{index}"
         before = settled_cpu_us(self.server)

@@ -65,7 +65,8 @@ def resolve_pypi(tools, requirements, constraints=()):
 
 
 async def lock():
-    """Resolves all tiers together, so that a higher tier only adds packages; lists each in the first tier that needs it."""
+    """Resolves all tiers together, so that a higher tier only adds packages; lists each in the first
+    tier that needs it."""
     import tomllib
 
     tiers = tomllib.loads((HERE / "tiers.toml").read_text())

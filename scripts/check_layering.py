@@ -1,4 +1,5 @@
-"""Checks that modules include only lower layers (docs/internals/architecture.md) and that every source file is built."""
+"""Checks that modules include only lower layers (docs/internals/architecture.md) and that every
+source file is built."""
 
 import pathlib
 import re
@@ -53,7 +54,8 @@ def violations(source: pathlib.Path) -> list[str]:
                 found.append(f"{path}:{number}: {other} is not a known module; add it to LAYERS")
             elif LAYER[other] > LAYER[module]:
                 found.append(
-                    f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): only lower layers may be included"
+                    f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): "
+                    "only lower layers may be included"
                 )
             elif LAYER[other] == LAYER[module] and (module, other) not in SAME_LAYER_INCLUDES:
                 found.append(f"{path}:{number}: {module} includes {other} of its own layer")

@@ -1,7 +1,7 @@
 """Builds the documentation site: docs_site.py DOCS OUTPUT
 
-The pages are plain Markdown, which reads well in a repository browser and in the release archive. Zensical gets a copy with tabs,
-a navigation, and the repository's files that the pages link to, so the site needs no code host."""
+The pages are plain Markdown, which reads well in a repository browser and in the release archive. Zensical gets a copy
+with tabs, a navigation, and the repository's files that the pages link to, so the site needs no code host."""
 
 import os
 import pathlib
@@ -76,7 +76,8 @@ class Pages:
         return str(copy.relative_to(self.directory))
 
     def navigation(self) -> list:
-        """The headings of README.md are the sections, and its list items the pages. The README of a folder of docs/ brings its folder."""
+        """The headings of README.md are the sections, and its list items the pages. The README of a folder of
+        docs/ brings its folder."""
         index = self.docs / "README.md"
         levels, unlisted = [[{"Home": self.add(index)}]], set(self.docs.rglob("*.md")) - {index}
         for hashes, heading, title, link in re.findall(r"^(##+) (.+)|^- \[(.+?)\]\((.+?)\)", index.read_text(), re.M):

@@ -1,6 +1,8 @@
-"""Writes an image with one layer as a file that `docker load` and `podman load` read. Needs no container engine and no root.
+"""Writes an image with one layer as a file that `docker load` and `podman load` read. Needs no
+container engine and no root.
 
-The format is https://github.com/opencontainers/image-spec/blob/v1.1.0/image-layout.md, with Docker's manifest.json beside it."""
+The format is https://github.com/opencontainers/image-spec/blob/v1.1.0/image-layout.md, with Docker's
+manifest.json beside it."""
 
 import gzip
 import hashlib
@@ -25,7 +27,8 @@ def encode(document) -> bytes:
 
 
 def write(target: pathlib.Path, tag: str, architecture: str, layer: bytes, parameters: dict, created: str) -> None:
-    """`tag` is NAME:VERSION, `layer` a gzipped tar of the root, and `parameters` the `config` of the image's configuration."""
+    """`tag` is NAME:VERSION, `layer` a gzipped tar of the root, and `parameters` the `config` of the
+    image's configuration."""
     platform = {"architecture": architecture, "os": "linux"}
     files = {"oci-layout": encode({"imageLayoutVersion": "1.0.0"})}
 

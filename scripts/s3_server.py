@@ -3,8 +3,8 @@
     s3_server.py BUCKET [PORT] [--kind minio|moto]
 
 `minio` (the default) is MinIO on a temporary directory; `moto` is moto's server with IAM authentication switched on.
-Creates an access key and the bucket, prints one JSON line {"endpoint", "accessKey", "secretKey", "bucket"} and serves on
-127.0.0.1 until its standard input closes or it is killed. A request signed with another secret gets 403.
+Creates an access key and the bucket, prints one JSON line {"endpoint", "accessKey", "secretKey", "bucket"} and serves
+on 127.0.0.1 until its standard input closes or it is killed. A request signed with another secret gets 403.
 """
 
 import argparse
@@ -60,7 +60,8 @@ def free_port() -> int:
 
 @contextlib.contextmanager
 def running(command: list, port: int, environment: dict[str, str], ready_path: str):
-    """Yields the server's endpoint once `ready_path` returns 200. The kernel kills the server if the calling thread ends first."""
+    """Yields the server's endpoint once `ready_path` returns 200. The kernel kills the server if the
+    calling thread ends first."""
     try:
         socket.create_server(("127.0.0.1", port)).close()
     except OSError as error:
@@ -95,7 +96,8 @@ def running(command: list, port: int, environment: dict[str, str], ready_path: s
 def minio(
     bucket: str, port: int, directory: os.PathLike | str | None = None, credentials: dict[str, str] | None = None
 ):
-    """`directory` keeps the data between runs (default: temporary). `credentials` is {"accessKey", "secretKey"} (default: random)."""
+    """`directory` keeps the data between runs (default: temporary). `credentials` is {"accessKey",
+    "secretKey"} (default: random)."""
     key = credentials or {"accessKey": "queen" + secrets.token_hex(6), "secretKey": secrets.token_hex(20)}
     with tempfile.TemporaryDirectory(prefix="queen-s3-") as home:
         data = pathlib.Path(directory or f"{home}/data").resolve()

@@ -1,4 +1,5 @@
-"""Three Kafka share consumers track parcels. Each parcel's events stay in order, also through a retry. See ../README.md."""
+"""Three Kafka share consumers track parcels. Each parcel's events stay in order, also through a
+retry. See ../README.md."""
 
 import concurrent.futures
 import contextlib

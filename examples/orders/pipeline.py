@@ -20,7 +20,8 @@ class PaymentError(Exception):
 
 
 class Payments:
-    """Stands in for a payment provider. An order can be delivered twice, so give a real one its id as an idempotency key."""
+    """Stands in for a payment provider. An order can be delivered twice, so give a real one its id as
+    an idempotency key."""
 
     def __init__(self):
         self.times_out_once = {"order-1"}

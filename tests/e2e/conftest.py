@@ -64,7 +64,8 @@ def pytest_collection_modifyitems(config, items):
 
 
 def pytest_collection_finish():
-    """The imported modules and collected tests live until the end, so the garbage collector need not examine them again."""
+    """The imported modules and collected tests live until the end, so the garbage collector need not
+    examine them again."""
     gc.freeze()
 
 
@@ -97,7 +98,8 @@ def clock_library(tmp_path_factory):
 
 @pytest.fixture
 def clock(clock_library, work):
-    """Stops the clock of the test's `broker` and of those from `make_broker`, so that nothing expires until `clock.advance()`."""
+    """Stops the clock of the test's `broker` and of those from `make_broker`, so that nothing expires
+    until `clock.advance()`."""
     return StoppedClock(clock_library, work / "clock")
 
 

@@ -40,7 +40,8 @@ def test_a_retained_message_can_be_acked_after_its_dedup_data_expires(broker, qu
 
 @pytest.mark.parametrize("status, next_offset", [("completed", 3), ("failed", None)])
 def test_an_ack_takes_effect_once_message_and_id_are_gone(broker, queue, status, next_offset):
-    """Retention removed the leased messages and their ids. Only a completion moves the cursor, but either ack ends the lease."""
+    """Retention removed the leased messages and their ids. Only a completion moves the cursor, but either
+    ack ends the lease."""
     queue_ops.configure(broker, queue, dedupWindowSeconds=1, retryLimit=3)
     queue_ops.push(broker, queue, 1, 2, 3)
     messages = broker.pop(queue, batch=10)["messages"]

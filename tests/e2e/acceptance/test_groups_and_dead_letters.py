@@ -159,7 +159,8 @@ def test_a_new_subscription_applies_to_partitions_without_a_cursor(broker, queue
 
 @pytest.mark.parametrize("keep", [True, False])
 def test_a_deleted_group_restarts_from_its_kept_or_new_subscription(broker, queue, keep):
-    """A kept subscription stays in mode `new`; after its removal the next pop sets mode `all`. No message is deleted."""
+    """A kept subscription stays in mode `new`; after its removal the next pop sets mode `all`. No
+    message is deleted."""
     group = f"g-{queue}"
     assert broker.pop(queue, consumerGroup=group, subscriptionMode="new") is None
     queue_ops.push(broker, queue, 1, 2)
@@ -306,7 +307,8 @@ def test_the_text_of_a_payload_is_kept_on_every_route(broker, queue, route):
 
 
 def test_the_first_offset_at_or_after_a_time(broker, queue):
-    """Accepts milliseconds or ISO 8601. Returns null if no message is late enough, and an error for an unknown queue."""
+    """Accepts milliseconds or ISO 8601. Returns null if no message is late enough, and an error
+    for an unknown queue."""
     instants = three_appends(broker, queue)
 
     def offset_at(timestamp, name=queue):

@@ -150,7 +150,8 @@ def test_a_rolled_back_transaction_leaves_no_trace(broker, queue, other):
 
 
 def test_concurrent_transactions_and_acks_succeed_or_are_retryable(broker, queue):
-    """Transactions and acks race for cursors. Each succeeds or gets a retryable error; no message is lost or duplicated."""
+    """Transactions and acks race for cursors. Each succeeds or gets a retryable error; no message is
+    lost or duplicated."""
     for n in range(30):
         queue_ops.push(broker, queue, n, partition=f"p{n}")
     messages = broker.pop(queue, partitions=64, batch=100)["messages"]

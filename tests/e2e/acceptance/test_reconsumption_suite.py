@@ -9,7 +9,8 @@ from published_client import collector, payloads, pinned, with_client
 
 
 async def consume_ten(client, queue):
-    """Completes one message in each of ten partitions with a group in mode `all`. Returns a time just before the pushes."""
+    """Completes one message in each of ten partitions with a group in mode `all`. Returns a time
+    just before the pushes."""
     before = datetime.datetime.now(datetime.UTC) - datetime.timedelta(seconds=1)
     for n in range(10):
         await client.queue(queue).partition(f"p{n}").push({"data": n})

@@ -324,7 +324,8 @@ async def test_two_queries_on_one_source_see_everything(client, broker, queue, o
 
 @with_client()
 async def test_a_denying_gate_operator_loses_and_duplicates_nothing(client, broker, queue, other):
-    """The values are produced after the gate operator: before it, this client would count values instead of messages."""
+    """The values are produced after the gate operator: before it, this client would count values
+    instead of messages."""
     denied: list = []
 
     def allow(value, ctx):

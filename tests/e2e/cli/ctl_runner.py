@@ -93,7 +93,8 @@ def ndjson(values) -> str:
 
 @contextlib.contextmanager
 def scripted_server(respond):
-    """For responses that a broker cannot be made to give. `respond(request, body)` returns (status, headers, body), or None to hang up."""
+    """For responses that a broker cannot be made to give. `respond(request, body)` returns (status, headers, body),
+    or None to hang up."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"

@@ -214,7 +214,8 @@ def test_rate_limits_are_configured_and_applied_for_a_queue_and_a_group(ctl, que
     ctl("queue", "configure", queue, "--rate-limit", "100/1m:10", "--priority=-2", "--on-exhausted", "hold")
     ctl("cg", "limit", "g", queue, "--max-concurrency", 3, "--partition-rate-limit", "1/500ms")
     manifests = (
-        f"{{kind: Queue, name: {queue}, options: {{rateLimit: {{burst: 10, seconds: 60, messages: 100}}, priority: -2, onExhausted: hold}}}}\n---\n"
+        f"{{kind: Queue, name: {queue}, options: {{rateLimit: {{burst: 10, seconds: 60, messages: 100}}, "
+        "priority: -2, onExhausted: hold}}\n---\n"
         f"{{kind: ConsumerGroup, name: g, queue: {queue}, limits: {{maxConcurrency: null, rateLimit: {{messages: 0}}, "
         "partitionRateLimit: {messages: 1, seconds: 0.5}}}"
     )
@@ -231,8 +232,8 @@ def test_rate_limits_are_configured_and_applied_for_a_queue_and_a_group(ctl, que
 def test_apply_changes_only_what_differs(ctl, node, queue):
     def manifests(lease: int) -> str:
         return (
-            f"kind: ConsumerGroup\nname: all\nqueue: {queue}\nfrom: beginning\n---\n"
-            f"kind: Queue\nname: {queue}\noptions:\n  leaseTime: {lease}\n  namespace: '007'\n  deadLetterQueue: false\n---\n"
+            f"kind: ConsumerGroup\nname: all\nqueue: {queue}\nfrom: beginning\n---\nkind: Queue\nname: {queue}\n"
+            f"options:\n  leaseTime: {lease}\n  namespace: '007'\n  deadLetterQueue: false\n---\n"
         )
 
     def actions(text: str, *options, **expected) -> list[str]:

@@ -100,7 +100,10 @@ def test_the_reference_is_current():
 )
 def test_bash_completion(line, expected):
     words = " ".join(f"'{word}'" for word in [str(QUEENCTL), *line.split(" ")])
-    script = f'{ctl("completion", "bash").stdout}\nCOMP_WORDS=({words}); COMP_CWORD={line.count(" ") + 1}; _queenctl; echo "${{COMPREPLY[@]}}"'
+    script = (
+        f"{ctl('completion', 'bash').stdout}\nCOMP_WORDS=({words}); COMP_CWORD={line.count(' ') + 1}; _queenctl; "
+        f'echo "${{COMPREPLY[@]}}"'
+    )
     assert subprocess.check_output(["bash", "-c", script], text=True, env=ctl.env).split() == expected
 
 

@@ -8,7 +8,8 @@ from placed import PlacedCluster
 
 @pytest.fixture
 def make_cluster(work, tmp_path):
-    """Makes clusters that are not started yet. A node that exits by itself fails the test, unless the test waited for that.
+    """Makes clusters that are not started yet. A node that exits by itself fails the test, unless
+    the test waited for that.
 
     The logs of the nodes are copied to `tmp_path`, which pytest keeps if the test fails."""
     made: list[Cluster] = []

@@ -66,7 +66,8 @@ def applied_index_of(rows: dict[tuple[str, str], object]) -> object:
 
 
 def stop_at_one_index(cluster: Cluster, group: int) -> dict[Node, dict]:
-    """Kills the running nodes when their checkpoints are at the same entry, and returns their rows. The cluster must be idle."""
+    """Kills the running nodes when their checkpoints are at the same entry, and returns their rows. The
+    cluster must be idle."""
     nodes = cluster.running(group)
 
     def indexes() -> set[int]:
@@ -98,7 +99,8 @@ def differences(rows: dict[Node, dict]) -> list[tuple]:
 
 
 def check_replicas_equal(cluster: Cluster, upgraded: bool = False, group: int = 0) -> None:
-    """Stops the nodes of the group. At one index all must have the same rows, and each directory must pass `queenctl data verify`."""
+    """Stops the nodes of the group. At one index all must have the same rows, and each directory must pass
+    `queenctl data verify`."""
     rows = stop_at_one_index(cluster, group)
     if upgraded:  # each version computes the chain in its own way, and each node changed version at another entry
         for each in rows.values():

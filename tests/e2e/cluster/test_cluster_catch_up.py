@@ -17,7 +17,8 @@ from waiting import wait_until
 
 @pytest.mark.full
 def test_a_follower_catches_up_from_the_log_after_all_others_restarted(make_cluster):
-    """The entries are in no cache any more, so the leader rebuilds them from its queue logs. Only the hold keeps them."""
+    """The entries are in no cache any more, so the leader rebuilds them from its queue logs. Only
+    the hold keeps them."""
     cluster = make_cluster(QUEEN_RAFT_LOG_KEEP="16", QUEEN_RAFT_SEGMENT_BYTES="16384").start()
     leader, other, away = cluster.roles()
     first, second = Ledger("first"), Ledger("second")

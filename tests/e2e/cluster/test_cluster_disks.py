@@ -163,7 +163,8 @@ def test_a_node_that_is_contradicted_on_a_committed_entry_stops(make_cluster):
 
 
 def cluster_with_damaged_tails(make_cluster, damaged: list[str]) -> tuple[Cluster, Ledger]:
-    """Nine acknowledged pushes after the last checkpoint. All nodes are killed, and each loses its message of `damaged`."""
+    """Nine acknowledged pushes after the last checkpoint. All nodes are killed, and each loses its
+    message of `damaged`."""
     cluster = make_cluster(**NO_CHECKPOINTS, **SHORT_DEADLINES).start()
     ledger = Ledger()
     ledger.push(cluster.leader(), 9)

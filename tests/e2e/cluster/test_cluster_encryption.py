@@ -88,7 +88,8 @@ def test_the_sink_of_a_node_with_the_wrong_key_leaves_the_queue_to_the_others(ma
 
 @pytest.mark.full
 def test_only_one_of_two_keys_is_recorded_in_a_race(make_cluster):
-    """The leader has no key. Both pushes wait behind a slow sync, so that the two followers learn at once that they need a key."""
+    """The leader has no key. Both pushes wait behind a slow sync, so that the two followers learn at once
+    that they need a key."""
     cluster = make_cluster(QUEEN_TEST_FSYNC_DELAY_MS="200").start()
     leader, *racers = cluster.roles()
     for node, key in zip(racers, (KEY, OTHER)):

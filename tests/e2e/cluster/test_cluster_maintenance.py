@@ -60,7 +60,8 @@ def test_a_polling_reader_never_fails_or_sees_a_row_twice(make_cluster, bucket):
         reads.append(duckdb.rows("orders", COLUMNS))
 
     def wait_maintained() -> None:
-        """Waits for an owner to compact, expire and delete. On a slow machine, files would expire before there are enough to merge."""
+        """Waits for an owner to compact, expire and delete. On a slow machine, files would expire before there
+        are enough to merge."""
         keep(0)
         assert front.post(f"{ROUTES}/compact", {}).ok
         wait_progress("filesWritten")

@@ -48,7 +48,8 @@ def test_removing_the_leader_moves_leadership_first(cluster, role):
 
 @pytest.mark.full
 def test_a_second_change_is_refused_while_one_is_in_flight(make_cluster):
-    """The first cannot commit while the links are cut. The long election timeout keeps the leader in place meanwhile."""
+    """The first cannot commit while the links are cut. The long election timeout keeps the leader
+    in place meanwhile."""
     cluster = make_cluster(proxied=True, QUEEN_RAFT_ELECTION_MS="5000").start()
     leader, *followers = cluster.roles()
     cluster.wait_applied()

@@ -101,8 +101,8 @@ def test_the_limits_hold_and_are_used_when_the_leader_is_killed(cluster, receive
         receiver.rate(elected + JITTER_SECONDS, SECONDS_AFTER),
     )
     print(
-        f"{allowed}/s allowed; {rates[0]:.1f}/s before and {rates[1]:.1f}/s after an election of {elected - killed:.1f} s;"
-        f" at most {receiver.open_max} at a time"
+        f"{allowed}/s allowed; {rates[0]:.1f}/s before and {rates[1]:.1f}/s after an election of "
+        f"{elected - killed:.1f} s; at most {receiver.open_max} at a time"
     )
     assert excess(receiver.times, OVERALL) <= 0
     assert receiver.open_max <= CONCURRENCY

@@ -1,5 +1,5 @@
-"""A cluster of the baseline version is upgraded node by node, under HTTP and Kafka load and with the sink on. What the old version
-wrote must then work with features that are turned on later."""
+"""A cluster of the baseline version is upgraded node by node, under HTTP and Kafka load and with the sink on. What the
+old version wrote must then work with features that are turned on later."""
 
 import collections
 import concurrent.futures
@@ -40,10 +40,12 @@ MAINTENANCE = {
 
 
 class Load:
-    """For each queue, a producer and a consumer that send each request to the next node. The consumer acks in a transaction that also
-    counts its messages in KV and copies them to `<queue>-out`. Every tenth message becomes a dead letter instead.
+    """For each queue, a producer and a consumer that send each request to the next node. The consumer acks in a
+    transaction that also counts its messages in KV and copies them to `<queue>-out`. Every tenth message becomes
+    a dead letter instead.
 
-    Beside them runs the campaign's workload of idempotent and transactional Kafka producers and three kinds of group."""
+    Beside them runs the campaign's workload of idempotent and transactional Kafka producers and
+    three kinds of group."""
 
     def __init__(self, cluster):
         self.cluster, self.nodes = cluster, itertools.cycle(cluster.nodes)
@@ -138,7 +140,8 @@ class Load:
                 future.result()
 
     def wait_progress(self) -> None:
-        """Waits until every queue has been consumed further and has new windows, and each Kafka client has got further."""
+        """Waits until every queue has been consumed further and has new windows, and each Kafka
+        client has got further."""
 
         def progress() -> list[int]:
             self.check_threads()

@@ -26,7 +26,10 @@ def host(library, work):
 
 def run_and_kill(host: Host, work, statements: str) -> bytes:
     """Runs statements on the file descriptor `f`, and returns what the file holds after a power loss."""
-    program = f"import os, threading, time\nf = os.open('{work}/data/file', os.O_RDWR | os.O_CREAT)\n{statements}\nos.kill(os.getpid(), 9)"
+    program = (
+        f"import os, threading, time\nf = os.open('{work}/data/file', os.O_RDWR | os.O_CREAT)\n{statements}\n"
+        "os.kill(os.getpid(), 9)"
+    )
     assert (
         subprocess.run([sys.executable, "-c", program], env={**os.environ, **host.environment}).returncode
         == -signal.SIGKILL

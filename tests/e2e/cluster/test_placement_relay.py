@@ -1,4 +1,5 @@
-"""Requests through a node that has no replica of their group. One cluster, with tokens and proxies, serves most tests."""
+"""Requests through a node that has no replica of their group. One cluster, with tokens and
+proxies, serves most tests."""
 
 import concurrent.futures
 import contextlib

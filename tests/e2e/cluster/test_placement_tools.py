@@ -45,7 +45,8 @@ def assert_has(node, pushed: dict[str, list[str]]) -> None:
 
 
 def interrupting(node, action):
-    """A server that passes requests to `node`, and once calls `action` with the node id that is about to send a second chunk of group 1."""
+    """A server that passes requests to `node`, and once calls `action` with the node id that is about to send a
+    second chunk of group 1."""
     pending = [action]
 
     def respond(request, body):

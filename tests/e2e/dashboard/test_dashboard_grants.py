@@ -1,4 +1,5 @@
-"""The Access page, and the other pages as a caller with grants sees them. `visit` fails a test in which any request is refused."""
+"""The Access page, and the other pages as a caller with grants sees them. `visit` fails a test in which any
+request is refused."""
 
 import contextlib
 

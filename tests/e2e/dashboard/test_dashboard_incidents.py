@@ -1,4 +1,5 @@
-"""Incidents that an operator finds and solves in Chromium, on three nodes. The browser and the consumers use different followers."""
+"""Incidents that an operator finds and solves in Chromium, on three nodes. The browser and the consumers use
+different followers."""
 
 import base64
 import contextlib

@@ -1,4 +1,5 @@
-"""The dashboard in Chromium, against three nodes that copy queues into MinIO. Each test changes only queues of its own."""
+"""The dashboard in Chromium, against three nodes that copy queues into MinIO. Each test changes
+only queues of its own."""
 
 import contextlib
 import re
@@ -184,7 +185,8 @@ def test_a_queue_is_not_polled_while_its_deletion_is_unanswered(visit, node):
         window.fetch = async (url, options) => {
             if (window.answer) window.sent.push(url);
             const response = await send(url, options);
-            if (options.method === 'DELETE') await new Promise(resolve => { window.sent = []; window.answer = resolve; });
+            if (options.method === 'DELETE')
+                await new Promise(resolve => { window.sent = []; window.answer = resolve; });
             return response;
         };
     }""")

@@ -1,4 +1,5 @@
-"""The recipes of docs/guides/s3.md and docs/reference/readers.md, run as printed over unusual records that a broker shipped to MinIO.
+"""The recipes of docs/guides/s3.md and docs/reference/readers.md, run as printed over unusual records that a
+broker shipped to MinIO.
 
 Every recipe must return every record, and a payload must be the text that was pushed."""
 
@@ -80,7 +81,8 @@ def between_ordinary(payloads: list[str]) -> list[tuple]:
     return [(PARTITION, None, payload) for payload in (ORDINARY, *payloads, ORDINARY)]
 
 
-# For each corpus, a function that returns its (partition, transaction id, payload) items. Each is pushed to a queue of its name.
+# For each corpus, a function that returns its (partition, transaction id, payload) items. Each is pushed to
+# a queue of its name.
 CORPORA = {
     # Polars infers a schema from 100 rows, DuckDB from 20,480 and ClickHouse from 25,000.
     "late_fields": lambda: between_ordinary([ORDINARY] * 100 + ['{"late":1}'] + [ORDINARY] * 25_000 + ['{"later":1}']),
@@ -100,7 +102,8 @@ class Corpus:
     objects: dict[str, bytes]
 
     def copy(self, directory: pathlib.Path, queue: str) -> pathlib.Path:
-        """Writes a local copy with the queue name and the date that the guides use. Both are read from the path only."""
+        """Writes a local copy with the queue name and the date that the guides use. Both are read
+        from the path only."""
         for key, body in self.objects.items():
             dated = re.sub("/dt=[^/]+", "/dt=2026-11-07", key)
             renamed = dated.replace(f"/queue={self.pushed.queue}/", f"/queue={queue}/")
@@ -137,7 +140,8 @@ def assert_same_rows(found: list, expected: list) -> None:
 
 @pytest.fixture(scope="module")
 def corpora(module_bucket, tmp_path_factory) -> dict[tuple[str, str], Corpus]:
-    """All corpora by name and format. The last window of each holds one ordinary record, so its files differ in shape."""
+    """All corpora by name and format. The last window of each holds one ordinary record, so its
+    files differ in shape."""
     bucket = module_bucket
     shipped = {}
     for form in ("jsonl", "parquet"):

@@ -1,4 +1,5 @@
-"""Runs the settings, policy and command of docs/guides/s3-sink.md verbatim, and checks the figures of docs/reference/sink.md."""
+"""Runs the settings, policy and command of docs/guides/s3-sink.md verbatim, and checks the figures of
+docs/reference/sink.md."""
 
 import json
 import pathlib
@@ -114,8 +115,8 @@ def test_object_and_request_counts_match_the_formula(make_broker, bucket):
     broker.wait_sink("count", lambda row: row["completeThrough"] is not None)
     [erasures] = wait_until(lambda: [request for request in proxy.requests if "/erasures/" in request.path])
     proxy.requests.remove(erasures)
-    # The other requests are the probe, the checkpoint list, the newest checkpoint, the next manifest, the list of later objects,
-    # and the last manifest, which must exist and whose path is compared with the alignment.
+    # The other requests are the probe, the checkpoint list, the newest checkpoint, the next manifest, the list of later
+    # objects, and the last manifest, which must exist and whose path is compared with the alignment.
     assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET", "HEAD", "GET"]
     assert [
         ("list-type" in request.path, "/checkpoint/" in request.path, "/windows/" in request.path)

@@ -11,7 +11,8 @@ from schemas import Encoded, Layout, call, error_codes
 from test_kafka_frames import Connection, batch, frame, record, sized
 
 # ---- requests that ask for much memory or work ----
-# Each returns the response, which `Layout.response` of the constant beside it reads, or None if the node has closed the connection.
+# Each returns the response, which `Layout.response` of the constant beside it reads, or None if the node has
+# closed the connection.
 
 OFFSET_FETCH, DESCRIBE_CONFIGS, PRODUCE = Layout("OffsetFetch", 5), Layout("DescribeConfigs", 1), Layout("Produce", 8)
 TOPIC, TOPIC_ALREADY_EXISTS = b"t", 36
@@ -99,14 +100,16 @@ def silent_connections(port: int, count: int = 600):
 
 @contextlib.contextmanager
 def kafka_connections(tenant: TenantClient, count: int = 319):
-    """Tries `count` logins, and yields the connections of those that succeed. A rate limit of the tenant delays each."""
+    """Tries `count` logins, and yields the connections of those that succeed. A rate limit of the
+    tenant delays each."""
     with contextlib.ExitStack() as stack:
         connections = (stack.enter_context(Connection(f"127.0.0.1:{kafka_port(tenant)}")) for _ in range(count))
         yield [connection for connection in connections if try_kafka_login(connection, tenant)]
 
 
 def delete_groups_with_long_names(tenant: TenantClient, hidden: str | None = None) -> bytes | None:
-    """Sends a DeleteGroups of 15 MB, whose names the audit log escapes, with `hidden` in the middle. Returns the response."""
+    """Sends a DeleteGroups of 15 MB, whose names the audit log escapes, with `hidden` in the middle.
+    Returns the response."""
     names = [b"%03d" % number + b"=" * 30_000 for number in range(500)]
     names[250:250] = [hidden.encode()] if hidden else []
     with Connection(f"127.0.0.1:{kafka_port(tenant)}") as connection:
@@ -118,7 +121,8 @@ def delete_groups_with_long_names(tenant: TenantClient, hidden: str | None = Non
 
 
 def join_group(connection: Connection, group: str, metadata_bytes: int) -> tuple[int | None, bytes]:
-    """Adds a member whose session lasts 30 minutes. Returns the error code, or None if the node closes the connection, and the member's id."""
+    """Adds a member whose session lasts 30 minutes. Returns the error code, or None if the node closes the connection,
+    and the member's id."""
     response = call(
         connection,
         "JoinGroup",
@@ -138,7 +142,8 @@ def join_groups_with_large_metadata(tenant: TenantClient) -> list[int | None]:
 
 
 def fill_with_members(tenant: TenantClient) -> int:
-    """Joins groups with less and less metadata, until the tenant has no room left. Returns the bytes that were accepted."""
+    """Joins groups with less and less metadata, until the tenant has no room left. Returns the bytes
+    that were accepted."""
     accepted = 0
     with kafka_connections(tenant, 1) as [connection]:
         for size in (1 << 20, 1 << 17, 1 << 14):

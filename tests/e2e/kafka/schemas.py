@@ -1,6 +1,7 @@
 """Writes requests and reads responses of any Kafka API that Queen offers, as dictionaries.
 
-The schemas are read from the header that src/server/kafka/protocol/generate.py makes of Kafka's definitions, so no jar is needed.
+The schemas are read from the header that src/server/kafka/protocol/generate.py makes of Kafka's
+definitions, so no jar is needed.
 """
 
 import dataclasses

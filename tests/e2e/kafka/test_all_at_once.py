@@ -41,7 +41,8 @@ def audits_delete_groups(tenant) -> bool:
     return audited() > before
 
 
-# Each returns whether the node has read and judged the input. It may instead have been too busy, or have closed the connection.
+# Each returns whether the node has read and judged the input. It may instead have been too busy, or have
+# closed the connection.
 ATTACKS = {
     "lake": lambda tenant: fetch_history(tenant).json().get("code") == "lake_unavailable",
     "OffsetFetch": rejected(hostile.fetch_one_offset_repeatedly, hostile.OFFSET_FETCH, INVALID_REQUEST),
@@ -67,7 +68,8 @@ def test_all_hostile_inputs_together_fit_in_the_node_and_fail_no_push(work, buck
         judged, sent, ended = collections.Counter(), collections.Counter(), threading.Event()
 
         def repeat(name: str, tenant) -> None:
-            """Goes on until the slowest has had its rounds. Those that always found the node busy then have it to themselves."""
+            """Goes on until the slowest has had its rounds. Those that always found the node busy then
+            have it to themselves."""
             while not ended.wait(0.05) and (min(sent[other] for other in ATTACKS) < ROUNDS or not judged[name]):
                 judged[name] += ATTACKS[name](tenant)
                 sent[name] += 1
@@ -101,7 +103,8 @@ def test_all_hostile_inputs_together_fit_in_the_node_and_fail_no_push(work, buck
             assert large_pushes.result() > 0
 
         print(
-            f"peak: {load.peak_mib:.0f} MiB, from {load.start_mib:.0f}; pushes: {load.rounds['push']}, large: {large_pushes.result()}; {judged=} {sent=}"
+            f"peak: {load.peak_mib:.0f} MiB, from {load.start_mib:.0f}; pushes: {load.rounds['push']}, large: "
+            f"{large_pushes.result()}; {judged=} {sent=}"
         )
         assert not load.failures
         assert load.peak_mib < LIMIT_MIB

@@ -140,7 +140,8 @@ OPERATIONS = {
     ON_ID: [WRITE, DESCRIBE],
     ON_CLUSTER: [CREATE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT_WRITE],
 }
-# Each has one operation, or none, on one kind of resource. Unless that is the cluster, it has all on the other two kinds.
+# Each has one operation, or none, on one kind of resource. Unless that is the cluster, it has all on
+# the other two kinds.
 PROBES = {
     f"probe-{kind}-{operation}": (kind, operation)
     for kind, operations in OPERATIONS.items()
@@ -165,7 +166,9 @@ def apache(tmp_path_factory):
             "inter.broker.listener.name": "PLAINTEXT",
             "sasl.enabled.mechanisms": "PLAIN",
             "sasl.mechanism.inter.broker.protocol": "PLAIN",
-            "listener.name.plaintext.plain.sasl.jaas.config": f'{login} username="root" password="{PASSWORDS["root"]}" {users};',
+            "listener.name.plaintext.plain.sasl.jaas.config": (
+                f'{login} username="root" password="{PASSWORDS["root"]}" {users};'
+            ),
         },
     ) as address:
         yield address
@@ -189,7 +192,8 @@ def as_user(server: str, user: str) -> Kafka:
 
 
 class Unprepared(State):
-    """Names a member, a producer and a delivery that do not exist. Both servers authorize before they look for those."""
+    """Names a member, a producer and a delivery that do not exist. Both servers authorize before
+    they look for those."""
 
     CONSTANTS = State.CONSTANTS | dict(
         records=batch(record(), attributes=16, producer=(1, 0, 0)),

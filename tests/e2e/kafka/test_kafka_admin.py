@@ -1,4 +1,5 @@
-"""The APIs that inspect producers, transactions, sizes and the quorum, without a client. test_kafka_tools.py has the clients."""
+"""The APIs that inspect producers, transactions, sizes and the quorum, without a client.
+test_kafka_tools.py has the clients."""
 
 import contextlib
 import struct

@@ -1,4 +1,5 @@
-"""Flink, Kafka Streams, and Debezium on Kafka Connect. The last two run while the leader is killed, unless that is Apache Kafka."""
+"""Flink, Kafka Streams, and Debezium on Kafka Connect. The last two run while the leader is killed, unless
+that is Apache Kafka."""
 
 import collections
 import contextlib
@@ -279,7 +280,8 @@ def change_of(event) -> tuple:
 def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postgres, tmp_path):
     (kafka, kill_leader), (port, sql), url = servers, postgres, f"http://127.0.0.1:{free_port()}"
     sql(
-        "CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders SELECT n, 0 FROM generate_series(0, 99) n"
+        "CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders SELECT n, "
+        "0 FROM generate_series(0, 99) n"
     )
     expected, seen = [("r", n, 0) for n in range(100)], []
     kafka.topic(name=CHANGES)
@@ -358,12 +360,17 @@ def test_the_latest_state_of_debeziums_changes_equals_the_table(
             explain=log,
         )
         wait_equal()
-        sql("""INSERT INTO orders SELECT n, NULL, 1 FROM generate_series(100, 199) n; UPDATE orders SET total = total + 0.01 WHERE id % 2 = 0;
-               UPDATE orders SET total = -total WHERE id % 4 = 0; DELETE FROM orders WHERE id % 3 = 0; INSERT INTO orders VALUES (3, 'again', 3);
+        sql("""INSERT INTO orders SELECT n, NULL, 1 FROM generate_series(100, 199) n;
+               UPDATE orders SET total = total + 0.01 WHERE id % 2 = 0;
+               UPDATE orders SET total = -total WHERE id % 4 = 0;
+               DELETE FROM orders WHERE id % 3 = 0;
+               INSERT INTO orders VALUES (3, 'again', 3);
                UPDATE orders SET id = 9007199254740993 WHERE id = 1""")
         wait_equal()
         add_column("note", "string")
-        sql("""ALTER TABLE orders ADD note text; UPDATE orders SET note = 'gift ' || id WHERE id % 5 = 0; DELETE FROM orders WHERE id % 7 = 0;
+        sql("""ALTER TABLE orders ADD note text;
+               UPDATE orders SET note = 'gift ' || id WHERE id % 5 = 0;
+               DELETE FROM orders WHERE id % 7 = 0;
                INSERT INTO orders VALUES (0, 'last', 0, 'new')""")
         wait_equal()
 

@@ -289,7 +289,8 @@ def test_a_topic_stops_keeping_batches_once_it_is_encrypted_or_names_a_compressi
 
 
 def test_an_idempotent_produce_allocates_once_for_five_records(make_broker, work):
-    """In the whole broker, for requests with eight batches of the Java producer's default size. Background work can only add to a round."""
+    """In the whole broker, for requests with eight batches of the Java producer's default size. Background work can
+    only add to a round."""
     counter = AllocationCounter(work)
     broker = make_broker(**kafka_env(**counter.settings)).start()
     topic, count, rounds = Kafka(bootstrap_of(broker)).topic(8), 60, []

@@ -1,4 +1,5 @@
-"""No Kafka request of a tenant on the free plan exhausts a node of 256 MiB, or holds a thread that all tenants share."""
+"""No Kafka request of a tenant on the free plan exhausts a node of 256 MiB, or holds a thread
+that all tenants share."""
 
 import base64
 import functools
@@ -102,7 +103,8 @@ def test_a_delete_groups_with_long_names_is_rejected_with_a_short_line(node):
 
 
 class State:
-    """Gives each field of a request a valid value, by its name, and creates what that refers to when it is first needed."""
+    """Gives each field of a request a valid value, by its name, and creates what that refers to when
+    it is first needed."""
 
     numbers = itertools.count()
     CONSTANTS: ClassVar[dict] = dict(
@@ -321,7 +323,8 @@ def count_elements(value) -> int:
 
 
 def repeat(layout: Layout, request: dict, path: Path, share: float, distinct: bool) -> None:
-    """Repeats the element of an array until it takes `share` of a frame's bytes or elements. Distinct ones differ in their first name or number."""
+    """Repeats the element of an array until it takes `share` of a frame's bytes or elements. Distinct ones differ in
+    their first name or number."""
     field, parent = path[-1], holder(request, path)
     element = (parent.get(field.name) or [{} if field.members else None])[0]
     key = next(
@@ -348,7 +351,8 @@ def repeat(layout: Layout, request: dict, path: Path, share: float, distinct: bo
 
 
 def changes(layout: Layout):
-    """Yields names with lists of changes to a request. Other limits reject much of the full size early, so a tenth is tried too."""
+    """Yields names with lists of changes to a request. Other limits reject much of the full size early, so a
+    tenth is tried too."""
     everything = paths(layout, layout.api.request)
     strings = [path for path in everything if path[-1].kind == "string"]
     for path in everything:

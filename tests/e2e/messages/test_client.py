@@ -1,4 +1,5 @@
-"""The published Python client against a real broker: push, pop, consume, ack, groups, buffering, reads by offset, KV."""
+"""The published Python client against a real broker: push, pop, consume, ack, groups, buffering,
+reads by offset, KV."""
 
 import asyncio
 import time

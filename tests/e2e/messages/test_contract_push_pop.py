@@ -509,7 +509,10 @@ def test_unread_pop_responses_use_bounded_memory(broker):
     lines = [socket.create_connection(("127.0.0.1", broker.port)) for _ in range(6)]
     for group, line in enumerate(lines):
         line.sendall(
-            b"GET /api/v1/pop/queue/q?consumerGroup=g%d&subscriptionMode=all&batch=1000000 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+            (
+                b"GET /api/v1/pop/queue/q?consumerGroup=g%d&subscriptionMode=all&batch=1000000 HTTP/1.1\r\nHost: "
+                b"localhost\r\n\r\n"
+            )
             % group
         )
     most, end = 0, time.monotonic() + 3

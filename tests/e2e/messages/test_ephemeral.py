@@ -482,7 +482,10 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
         reader, writer = await asyncio.open_connection("127.0.0.1", broker.port)
         target = f"queue=inbox-{n}" if n % 2 == 0 else f"queue=shared&group=g{n % 10}"
         writer.write(
-            f"GET {E}/pop?{target}&wait=true&timeout=120000&commitOnDelivery=true HTTP/1.1\r\nHost: localhost\r\n\r\n".encode()
+            (
+                f"GET {E}/pop?{target}&wait=true&timeout=120000&commitOnDelivery=true HTTP/1.1\r\nHost: localhost\r\n"
+                "\r\n"
+            ).encode()
         )
         await writer.drain()
         return reader, writer

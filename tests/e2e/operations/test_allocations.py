@@ -1,7 +1,8 @@
 """Heap allocations of the whole broker per message, on workloads a and d of docs/performance.md.
 
-A slow machine can only add allocations to a round: more background work falls into it, and its requests share fewer log entries.
-So the limit applies to the best round, in which an allocation per message or per request shows as much as in any other.
+A slow machine can only add allocations to a round: more background work falls into it, and its requests share
+fewer log entries. So the limit applies to the best round, in which an allocation per message or per request shows
+as much as in any other.
 """
 
 import contextlib
@@ -28,7 +29,8 @@ def counter(work):
 
 @pytest.fixture
 def send_together(make_broker, counter):
-    """A function that sends up to 64 requests while the broker is suspended, so that it finds them all waiting, as under load."""
+    """A function that sends up to 64 requests while the broker is suspended, so that it finds them all
+    waiting, as under load."""
     broker = make_broker(**counter.settings).start()
     assert counter.total() > 0, "the counter does not see the broker's allocator"
     with contextlib.ExitStack() as stack:

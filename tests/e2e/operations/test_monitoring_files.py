@@ -1,4 +1,5 @@
-"""The files of deploy/monitoring: checked by promtool, compared with the documentation, and run in a real Prometheus."""
+"""The files of deploy/monitoring: checked by promtool, compared with the documentation, and run
+in a real Prometheus."""
 
 import contextlib
 import json

@@ -40,8 +40,9 @@ def debian_root(privileged, work):
 
 @pytest.fixture
 def private_network(privileged):
-    """Moves the test and what it starts into an empty network namespace, where the documented ports are free and firewall rules affect
-    nothing else. Other threads do not move, so the test must not use a library that keeps a pool of them, such as PyArrow."""
+    """Moves the test and what it starts into an empty network namespace, where the documented ports are free and
+    firewall rules affect nothing else. Other threads do not move, so the test must not use a library that keeps a pool
+    of them, such as PyArrow."""
     with open("/proc/thread-self/ns/net") as original:
         os.unshare(os.CLONE_NEWNET)
         try:

@@ -22,7 +22,8 @@ EMULATE = ROOT / "scripts/emulate"
 
 @pytest.fixture(scope="module")
 def package(tmp_path_factory):
-    """The files of scripts/package, the unpacked `bin/` and `lib/`, and `queen` and `queenctl`, which emulate those in `bin/`."""
+    """The files of scripts/package, the unpacked `bin/` and `lib/`, and `queen` and `queenctl`, which
+    emulate those in `bin/`."""
     require((BUILD / "queen").exists(), "the programs for arm64 (scripts/build arm64)")
     directory = tmp_path_factory.mktemp("arm64")
     subprocess.run(

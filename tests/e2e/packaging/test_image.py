@@ -1,4 +1,5 @@
-"""Runs the image with Podman: alone and under Docker Compose by the commands of docs/operations/install.md, and as the chart's pods."""
+"""Runs the image with Podman: alone and under Docker Compose by the commands of docs/operations/install.md, and
+as the chart's pods."""
 
 import base64
 import json
@@ -31,7 +32,8 @@ from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.xdist_group("release")]
 
-# These also work on a host that has no systemd, has both versions of cgroups (which crun rejects), or may not raise its limits.
+# These also work on a host that has no systemd, has both versions of cgroups (which crun rejects), or may
+# not raise its limits.
 CONTAINERS_CONF = """
 [containers]
 default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]
@@ -140,7 +142,8 @@ def import_minio(podman: Podman) -> None:
     """Makes the image that the Compose file names from the toolchain's MinIO, so that the test needs no registry."""
     name = yaml.safe_load((DEPLOY / "docker/compose.yaml").read_text())["services"]["minio"]["image"]
     assert name.split(":")[1] in podman.shell("minio --version")
-    podman.shell(f"""tar --create --dereference /bin/sh /bin/mkdir $(ldd /bin/sh /bin/mkdir | grep -o '/[^ ]*lib[^ ]*' | sort -u) \
+    podman.shell(f"""tar --create --dereference /bin/sh /bin/mkdir \
+                     $(ldd /bin/sh /bin/mkdir | grep -o '/[^ ]*lib[^ ]*' | sort -u) \
                      -C "$(dirname "$(which minio)")/.." bin/minio | podman import --change ENV=PATH=/bin - {name}""")
 
 
@@ -178,7 +181,8 @@ def test_compose_runs_a_cluster_with_kafka_and_a_lake_and_restores_it(podman, wo
 
 
 def play_pod(podman: Podman, ordinal: int) -> None:
-    """Does what the StatefulSet's controller and the headless Service would, and publishes the HTTP port as 6632 + ordinal."""
+    """Does what the StatefulSet's controller and the headless Service would, and publishes the HTTP
+    port as 6632 + ordinal."""
     stateful_set = only(rendered(ALL_FEATURES), "StatefulSet")["spec"]
     name, spec = f"queen-{ordinal}", stateful_set["template"]["spec"]
     for volume in spec["volumes"]:
@@ -208,7 +212,8 @@ def test_the_pods_of_the_chart_form_a_cluster_that_a_replaced_pod_rejoins(podman
         json.dumps(dict.fromkeys(("QUEEN_RAFT_TOKEN", "JWT_SECRET"), base64.b64encode(TOKEN.encode()).decode()))
     )
     podman.shell(
-        "chmod -R a+rX ca; podman load --input *.image.tar; podman network create pods; podman secret create queen secret.json"
+        "chmod -R a+rX ca; podman load --input *.image.tar; podman network create pods; "
+        "podman secret create queen secret.json"
     )
     for ordinal in range(3):
         play_pod(podman, ordinal)

@@ -1,4 +1,5 @@
-"""Clients that send malformed or partial requests, or never read, are rejected or disconnected without affecting others."""
+"""Clients that send malformed or partial requests, or never read, are rejected or disconnected
+without affecting others."""
 
 import contextlib
 import json

@@ -44,7 +44,8 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
                 assert response.status_code == 400, (method, path)
                 assert "typo" in response.json()["error"], (method, path)
                 continue
-            # configure has `warnings` or rejects. The catalog discards a scan report and rejects a write, whatever fields Iceberg gives them.
+            # configure has `warnings` or rejects. The catalog discards a scan report and rejects a write, whatever
+            # fields Iceberg gives them.
             body_is_exempt = path.endswith("/configure") or (method == "post" and path.startswith("/iceberg/"))
             expected = {"query.typo"} if body_is_exempt else {"query.typo", "body.typo"}
             assert set((ignored(response) or "").split(", ")) == expected, (method, path)

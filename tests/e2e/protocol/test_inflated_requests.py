@@ -1,7 +1,8 @@
-"""Repeats each array element and inflates each string of every operation in /openapi.json, as a tenant of a node of 256 MiB.
+"""Repeats each array element and inflates each string of every operation in /openapi.json, as a
+tenant of a node of 256 MiB.
 
-The requests are made from the schemas, so a new route is covered once it is declared. Names that refer to stored data come
-from `prepare`."""
+The requests are made from the schemas, so a new route is covered once it is declared. Names that refer to stored data
+come from `prepare`."""
 
 import base64
 import concurrent.futures
@@ -134,7 +135,8 @@ def prepare(tenant) -> dict:
 
 @dataclasses.dataclass
 class Place:
-    """A string, number, array or map in a request. `build(text)` returns the JSON of the request with `text` in that place.
+    """A string, number, array or map in a request. `build(text)` returns the JSON of the request
+    with `text` in that place.
 
     `build(text, count)` also repeats the element of the innermost array around it."""
 
@@ -273,8 +275,9 @@ def inflate(
                 or status == 500
             ):
                 findings.append(
-                    f"{method} {path}, {name}, {len(target) + len(body)} bytes: {status} with {len(response)} bytes, {growth_mib:.0f} MiB, "
-                    f"{cpu_ms} ms, steps of {load.longest_step_ms} ms, failures {load.failures[:1]}"
+                    f"{method} {path}, {name}, {len(target) + len(body)} bytes: {status} with {len(response)} bytes, "
+                    f"{growth_mib:.0f} MiB, {cpu_ms} ms, steps of {load.longest_step_ms} ms, "
+                    f"failures {load.failures[:1]}"
                 )
             if b"route_blocked" in response[:200]:
                 return findings, True
@@ -285,7 +288,8 @@ def inflate(
 
 
 def sweep(work, select: Callable[[list], list], only: str | None = None) -> None:
-    """`only` names the one place to inflate. After an operation that may change data, the next gets a new node with all of it."""
+    """`only` names the one place to inflate. After an operation that may change data, the next gets a new
+    node with all of it."""
     findings, never_accepted, operations = [], [], None
     while operations != []:
         with small_node(work / uuid.uuid4().hex, tenants=0) as node:

@@ -1,4 +1,5 @@
-"""Responses that are many times as large as what they are read from, as when JSON takes six bytes for each control character."""
+"""Responses that are many times as large as what they are read from, as when JSON takes six bytes for
+each control character."""
 
 import itertools
 import json

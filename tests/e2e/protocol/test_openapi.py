@@ -12,7 +12,8 @@ import requests
 
 from harness import Broker
 
-# The tests share a broker and run in order. Schemathesis is imported inside functions, so that only their worker loads it.
+# The tests share a broker and run in order. Schemathesis is imported inside functions, so that only
+# their worker loads it.
 pytestmark = pytest.mark.xdist_group("openapi")
 
 EXAMPLES = int(os.environ.get("QUEEN_SCHEMATHESIS_EXAMPLES", "25"))

@@ -54,7 +54,8 @@ def row(broker, queue="q"):
 
 
 def test_defaults_by_configure_and_by_push(broker):
-    """The default lease is 300 s for a configured queue and 60 s for one created by a push. Other defaults are equal."""
+    """The default lease is 300 s for a configured queue and 60 s for one created by a push. Other
+    defaults are equal."""
     assert post_configuration(broker)["options"] == {**INTEGERS, **BOOLEANS, **OTHERS}
     broker.push([item("ns.task.more")])
     made = row(broker, "ns.task.more")
@@ -96,7 +97,8 @@ def test_every_boolean_is_kept_restored_and_checked(broker, name):
 
 
 def test_string_options(broker):
-    """Non-empty top-level labels apply unless `options` overrides them. Null restores the default. Sink names are validated."""
+    """Non-empty top-level labels apply unless `options` overrides them. Null restores the default. Sink
+    names are validated."""
     first = post_configuration(
         broker, namespace="top", task="t", options={"namespace": "inside", "retentionSinkHold": "A-z_0.9"}
     )

@@ -61,7 +61,8 @@ def test_a_stream_gets_each_input_once_after_retention_has_passed_its_cursor(mak
 
 
 def lease_and_remove(make_broker, **options):
-    """Returns the broker and its lease of "a" and "b", once compaction has taken the later message "unleased" from the disk."""
+    """Returns the broker and its lease of "a" and "b", once compaction has taken the later message
+    "unleased" from the disk."""
     broker = make_broker(**RECLAIMING, QUEEN_QLOG_COMPACT_MIN_DEAD_PCT="1", QUEEN_ENCRYPTION_KEY="7" * 64).start()
     configure(broker, "q", retentionMessages=3, dedupWindowSeconds=0, leaseTime=3600, **options)
     push_id_objects(broker, "q", "a", "b")

@@ -19,7 +19,8 @@ def recording(work):
 
 @pytest.fixture
 def make_api(recording, work):
-    """Starts a single node with an empty data directory, so that offsets and partition ids are the same in every run."""
+    """Starts a single node with an empty data directory, so that offsets and partition ids are
+    the same in every run."""
     brokers: list[Broker] = []
 
     def make(**settings: str) -> RecordedClient:

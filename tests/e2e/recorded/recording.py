@@ -9,7 +9,8 @@ A scenario is a test that makes calls through the `api` fixture, or through `mak
         api.get("/api/v1/consumer-groups", mask="maxTimeLag")    # members whose values differ between runs
 
 Its calls are compared with responses/<file>.<test>.txt. QUEEN_RECORD=1 writes that file instead, from the program in
-QUEEN_BINARY. Generated UUIDs, times within a year of now, ports, the data directory and the host name are always masked."""
+QUEEN_BINARY. Generated UUIDs, times within a year of now, ports, the data directory and the host
+name are always masked."""
 
 import datetime
 import hashlib

@@ -37,7 +37,9 @@ def test_validation(api):
     api.post_each(f"{ROOT}/configure", *variants(QUEUE, options=[7, None, {"\ud800": 1}, *options]))
     for query in ("", "queue=", "queue=%ff", "queue=%0a"):
         api.get(f"{ROOT}/pop?{query}")
-    for query in "partition= group= group=%0a batch=x batch= batch=0 wait=x timeout=x autoAck=x commitOnDelivery=x other=1".split():
+    for query in (
+        "partition= group= group=%0a batch=x batch= batch=0 wait=x timeout=x autoAck=x commitOnDelivery=x other=1"
+    ).split():
         api.get(f"{ROOT}/pop?queue=none&{query}")
     for path in ("%0a/depth", "%ff/depth", "q/depth?group=%0a", "unknown/depth"):
         api.get(f"{ROOT}/queues/{path}")

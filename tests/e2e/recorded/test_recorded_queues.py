@@ -5,9 +5,9 @@ from waiting import wait_until
 CONFIGURE = "/api/v1/configure"
 RESOURCES = "/api/v1/resources"
 INTEGERS = (
-    "priority leaseTime retryLimit retryDelay maxDeliveries maxQueueSize ttl delayedProcessing windowBuffer windowBufferMaxSeconds "
-    "retentionSeconds completedRetentionSeconds maxWaitTimeSeconds minPopWaitTime dedupWindowSeconds "
-    "retentionSinkHoldMaxSeconds"
+    "priority leaseTime retryLimit retryDelay maxDeliveries maxQueueSize ttl delayedProcessing windowBuffer "
+    "windowBufferMaxSeconds retentionSeconds completedRetentionSeconds maxWaitTimeSeconds minPopWaitTime "
+    "dedupWindowSeconds retentionSinkHoldMaxSeconds"
 ).split()
 
 

@@ -1,8 +1,9 @@
 """A caller with grants who tries every operation of both ports, for test_non_interference.py.
 
-The operations come from /openapi.json and ApiVersions, and their requests from the schemas. A request has a placeholder for
-each name or id. The intruder first fills all with its own values. It then replaces one after the other by the residents', and
-keeps each replacement that is not refused. So it arrives at the most foreign request that its grants let through."""
+The operations come from /openapi.json and ApiVersions, and their requests from the schemas. A request has a
+placeholder for each name or id. The intruder first fills all with its own values. It then replaces one after the other
+by the residents', and keeps each replacement that is not refused. So it arrives at the most foreign request that its
+grants let through."""
 
 import dataclasses
 import json
@@ -153,7 +154,8 @@ def as_kafka_values(tree):
 
 
 class Intruder:
-    """`own` has its names. `foreign` has all of the residents' names and ids, which includes any that a listing could show it."""
+    """`own` has its names. `foreign` has all of the residents' names and ids, which includes any that a
+    listing could show it."""
 
     def __init__(self, broker, grants: list[dict], own: dict, foreign: dict, seed: int, thorough: bool):
         self.broker, self.credential = broker, token(role="admin", sub="eve", grants=grants)
@@ -259,7 +261,8 @@ class Intruder:
         )
 
     def settle_in(self) -> None:
-        """Gets data and ids of its own, as far as its grants allow. Its requests may have paused or deleted the last ones."""
+        """Gets data and ids of its own, as far as its grants allow. Its requests may have paused or
+        deleted the last ones."""
         own = self.own
         for path in (
             "resources/queues/{queue}",

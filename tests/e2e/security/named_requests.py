@@ -91,7 +91,8 @@ def all_foreign(tree, shared: set[str]):
 
 
 def single_changes(tree, shared: set[str]) -> Iterator:
-    """Yields the tree with each single name foreign, with a foreign element after the own one of each list, and with each of them empty."""
+    """Yields the tree with each single name foreign, with a foreign element after the own one of each list, and with
+    each of them empty."""
     if isinstance(tree, (Name, list)):
         yield [] if isinstance(tree, list) else ""
     if isinstance(tree, Name) and tree.kind not in shared:
@@ -106,7 +107,8 @@ def single_changes(tree, shared: set[str]) -> Iterator:
 
 
 def hostile_to(requests: list[dict], shared: set[str], thorough: bool) -> list[dict]:
-    """Unless `thorough`, it keeps the first of those that have the same fields and differ only in the kinds of own names."""
+    """Unless `thorough`, it keeps the first of those that have the same fields and differ only in the
+    kinds of own names."""
     found = {}
     for own in requests:
         for changed in (all_foreign(own, shared), *single_changes(own, shared)):

@@ -1,7 +1,8 @@
 """The ordinary users of a broker, for test_non_interference.py.
 
-Each activity takes steps that a seed decides. A step finishes what the last one began and begins something new, so between
-steps there is always a lease, a transaction or a lock to disturb. All that the users get is appended to `Residents.seen`."""
+Each activity takes steps that a seed decides. A step finishes what the last one began and begins something new,
+so between steps there is always a lease, a transaction or a lock to disturb. All that the users get is appended
+to `Residents.seen`."""
 
 import dataclasses
 import itertools

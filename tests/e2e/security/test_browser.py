@@ -8,7 +8,9 @@ from api_errors import status_and_code
 from harness import Broker
 
 CHROME = {
-    "User-Agent": "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/130.0.0.0 Safari/537.36"
+    "User-Agent": (
+        "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/130.0.0.0 Safari/537.36"
+    )
 }
 NODE = {"User-Agent": "node", "Sec-Fetch-Mode": "cors", "Accept-Language": "*"}
 APP = "https://app.example"

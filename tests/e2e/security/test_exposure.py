@@ -1,4 +1,5 @@
-"""Where a node listens, and what it shows to strangers. src/programs/app/tests/exposure_test.cc has the full table of settings."""
+"""Where a node listens, and what it shows to strangers. src/programs/app/tests/exposure_test.cc has the
+full table of settings."""
 
 import subprocess
 

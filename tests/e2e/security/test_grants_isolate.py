@@ -1,8 +1,8 @@
 """Calls every operation of /openapi.json with the credential of one party, and the names and ids of another.
 
-Each request goes to two brokers, of which only one has the other party's data. If their responses are equal, the caller has
-read nothing of that data and cannot tell that it exists. The caller has the role admin, so that only grants stop it.
-The requests are made from the schemas, so a new route is covered once it is declared."""
+Each request goes to two brokers, of which only one has the other party's data. If their responses are equal, the caller
+has read nothing of that data and cannot tell that it exists. The caller has the role admin, so that only grants stop
+it. The requests are made from the schemas, so a new route is covered once it is declared."""
 
 import contextlib
 import dataclasses
@@ -27,7 +27,8 @@ MARKERS = {OWN: "mine", OTHER: "s3cr3t"}
 ON_QUEUES, ON_KEYS = ["produce", "consume", "read", "manage"], ["read", "write"]
 CLUSTER_WIDE = NODE_WIDE + "|/api/v1/access/(rules.*|check)"
 # These are patterns of places: the id of an operation, then the path of a name in its request.
-# These fail without grants too: the schema allows more than the route, a table outlives its queue, and only a key can mint.
+# These fail without grants too: the schema allows more than the route, a table outlives its queue, and
+# only a key can mint.
 INVALID = r"icebergReject|transaction.*getPrefix|checkOwnAccess|dropLakeTable|mintClientToken"
 # A foreign name here is ignored, or fails only its own item.
 TOLERATED = r"putLakeColumns.body|claimStreamsPartitions.body.partition_ids|icebergReportMetrics"
@@ -36,7 +37,10 @@ SHOWS_EXISTENCE = r"registerStreamsQuery.body.name"
 # These go on after their response, so the two brokers differ for a while.
 IN_BACKGROUND = r"startRedrive|erasePartition"
 # These neither show nor change any of the data that a party has here.
-REACH_NOTHING = r"check(OwnAccess|ErasureSignature)|mintClientToken|retentionHistory|iceberg(.*Namespace|ReportMetrics)|(continue|acknowledge|compact|repair)Lake"
+REACH_NOTHING = (
+    r"check(OwnAccess|ErasureSignature)|mintClientToken|retentionHistory|iceberg(.*Namespace|ReportMetrics)|(continue|"
+    r"acknowledge|compact|repair)Lake"
+)
 
 
 @dataclasses.dataclass
@@ -67,7 +71,9 @@ DEVICES = Layout(
     ],
     shared={"catalog", "trace", "queue", "group", "ns", "query", "queryId"},
     guarded={"partition", "partitionId", "partitionUuid"},
-    usable="push|transaction|ack(Batch)?|extendLease|fetch.*|.*Partition|kv.*|locks|.*[tT]imers?|ephemeral(Push|Pop|Ack)|.*Messages?",
+    usable=(
+        "push|transaction|ack(Batch)?|extendLease|fetch.*|.*Partition|kv.*|locks|.*[tT]imers?|ephemeral(Push|Pop|Ack)|.*Messages?"
+    ),
 )
 
 
@@ -309,7 +315,8 @@ class Twins:
             party.admin.ok(f"lake/queues/{party.names['queue']}/columns", {"columns": NEEDED["columns"][:1]}, "PUT")
 
     def operations(self, thorough: bool) -> list[Operation]:
-        """Reads come first, and then the lake's writes, because a table does not follow its queue while the clock stands."""
+        """Reads come first, and then the lake's writes, because a table does not follow its queue
+        while the clock stands."""
         requests = NamedRequests(self.real.document, thorough)
         found = [
             Operation(method, path, one["operationId"], one["x-queen-access"] != "read-only", requests.of(path, one))
@@ -341,7 +348,8 @@ class Twins:
 
 
 def never_succeeding(operation: Operation, requests: list[dict], send, restore) -> set[str]:
-    """Sends all requests, and returns the places that were in no successful one. A request may use up what the next needs."""
+    """Sends all requests, and returns the places that were in no successful one. A request may use up
+    what the next needs."""
     missing = set().union(*map(operation.valid_places, requests))
     for request in requests:
         reply = send(request)
@@ -413,7 +421,8 @@ def test_nothing_of_another_party_is_read_changed_or_shown_to_exist(
         compares = operation is operations[-1] or "pause" in operation.id or (thorough and operation.writes)
         if compares and (after := twins.real.other.snapshot()) != before:
             findings.append(
-                f"changed after {operation.id}: {[(before[part], after[part]) for part in before if before[part] != after[part]]}"
+                f"changed after {operation.id}: "
+                f"{[(before[part], after[part]) for part in before if before[part] != after[part]]}"
             )
             before = after
     assert not findings, "\n".join(findings)

@@ -127,7 +127,8 @@ def test_an_accepted_token_is_not_reported_as_an_ignored_header(node):
 def test_a_bad_token_is_rejected_before_the_body_is_sent(node):
     with socket.create_connection(("127.0.0.1", node.port), timeout=60) as client:
         client.sendall(
-            b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer abc\r\nContent-Length: 50000000\r\n\r\n"
+            b"POST /api/v1/push HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer abc\r\nContent-Length: "
+            b"50000000\r\n\r\n"
         )
         assert client.makefile("rb").readline().startswith(b"HTTP/1.1 401 ")
 

@@ -1,12 +1,13 @@
 """A caller cannot affect what its grants do not cover.
 
-test_grants_isolate.py checks the names in a request. This checks the effects. Two brokers run the same generated history of
-ordinary users (residents.py), in lockstep and on one stopped clock. On one of them, an intruder tries every operation of both
-ports in between (intruder.py). The residents must see the same on both, apart from generated ids, times, and the messages in
-a partition to which the intruder may write. No quota is near its limit.
+test_grants_isolate.py checks the names in a request. This checks the effects. Two brokers run the same generated
+history of ordinary users (residents.py), in lockstep and on one stopped clock. On one of them, an intruder tries every
+operation of both ports in between (intruder.py). The residents must see the same on both, apart from generated ids,
+times, and the messages in a partition to which the intruder may write. No quota is near its limit.
 
-A resident takes a step after each operation that has written anything. All take one when the broker accepts a write with
-something of theirs, before the intruder can undo its effect. At the end, an auditor calls every operation that reads, with their names."""
+A resident takes a step after each operation that has written anything. All take one when the broker accepts a write
+with something of theirs, before the intruder can undo its effect. At the end, an auditor calls every operation that
+reads, with their names."""
 
 import contextlib
 import dataclasses
@@ -92,8 +93,10 @@ NEIGHBOURHOODS = {
         ],
         own={"queue": "orders", "partition": "0", "ns": "eve"},
         audited={"group": "ada*"},
-        shared_views=r"(get|list)(Queues?|Messages?)|queue(Depth|Sizes)|list(Partitions|Namespaces|Tasks|GroupLimits|Pauses)|describePartition"
-        r"|searchMessages|partitionsChanged|trace.*|ephemeral.*",
+        shared_views=(
+            r"(get|list)(Queues?|Messages?)|queue(Depth|Sizes)|list(Partitions|Namespaces|Tasks|GroupLimits|Pauses)|"
+            r"describePartition|searchMessages|partitionsChanged|trace.*|ephemeral.*"
+        ),
     ),
     # It has a queue and a label of its own.
     "queues": Neighbourhood(

@@ -1,4 +1,5 @@
-"""Calls every route of /openapi.json with every role. The expected levels are written here, not read from the broker."""
+"""Calls every route of /openapi.json with every role. The expected levels are written here, not
+read from the broker."""
 
 import re
 
@@ -12,14 +13,20 @@ LEVELS = [
     ("public", r"(GET|HEAD) /(health|metrics)|GET /auth/login|POST /auth/logout"),
     (
         "admin",
-        r"\w+ /api/v1/(system/.*|access/(rules.*|check)|stats/refresh|ephemeral/_.*|resources/(quota|tenant|queues/x/purge))",
+        (
+            r"\w+ /api/v1/(system/.*|access/(rules.*|check)|stats/refresh|ephemeral/_.*|resources/(quota|tenant|"
+            r"queues/x/purge))"
+        ),
     ),
     ("admin", r"DELETE /api/v1/(consumer-groups/.*|resources/queues/.*|dlq|ephemeral/queue/.*|lake/.*)"),
     ("admin", r"POST .*/erasure|(POST|PUT|DELETE) /api/v1/lake/queues/x/(compact|repair|continue|retention|table)"),
     ("read-only", r"(GET|HEAD) /(status|metrics/prometheus|openapi.json)|\w+ /api/v1/access/self"),
     (
         "read-only",
-        r"GET /api/v1/(status|advice|erasures|analytics|resources|messages|consumer-groups|dlq|redrives|traces|kv|timers|ephemeral/queues|raft)(/.*)?",
+        (
+            r"GET /api/v1/(status|advice|erasures|analytics|resources|messages|consumer-groups|dlq|redrives|traces|kv|"
+            r"timers|ephemeral/queues|raft)(/.*)?"
+        ),
     ),
     ("read-only", r"POST /api/v1/(fetch|fetch/offsets|partitions/changed|resources/kv/list|consumer-groups/positions)"),
     ("read-only", r"POST /streams/v1/state/(get|partitions)"),
@@ -36,8 +43,8 @@ PASSES = {
 }
 # What a token that is bound to a tenant may not call, whatever its role.
 NODE_WIDE = (
-    r"/status|/metrics/prometheus|/api/v1/(system/.*|raft/.*|status|status/buffers|stats/refresh|analytics/(system|worker)-metrics|ephemeral/_.*"
-    r"|analytics/queue-parked-replicas|resources/(quota|tenant))"
+    r"/status|/metrics/prometheus|/api/v1/(system/.*|raft/.*|status|status/buffers|stats/refresh|analytics/(system|"
+    r"worker)-metrics|ephemeral/_.*|analytics/queue-parked-replicas|resources/(quota|tenant))"
 )
 NOT_IN_THE_DOCUMENT = [
     (method, path) for method in ("GET", "HEAD") for path in ("/health", "/status", "/metrics", "/metrics/prometheus")

@@ -179,7 +179,10 @@ def test_a_missing_or_damaged_metadata_file_is_an_error_and_not_a_missing_table(
 
 def test_metadata_that_decompresses_beyond_the_limit_is_refused(node, store):
     body = gzip.compress(b"{%s}" % (b" " * (8 << 20)))
-    key = f"{LakeLocation('large').side}iceberg/metadata/0000000003-{hashlib.sha256(body).hexdigest()[:32]}.gz.metadata.json"
+    key = (
+        f"{LakeLocation('large').side}iceberg/metadata/0000000003-"
+        f"{hashlib.sha256(body).hexdigest()[:32]}.gz.metadata.json"
+    )
     store.client.put_object(Bucket=store.name, Key=key, Body=body)
     with pointer_with(node, "large", table=f"s3://{store.name}/{key}"):
         assert "size limit" in node.get(f"{TABLES}/large").text[:1000]

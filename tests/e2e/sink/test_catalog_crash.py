@@ -22,7 +22,8 @@ def test_a_reader_sees_only_whole_windows_and_each_record_once(make_broker, buck
         for point in POINTS:
             broker.start(QUEEN_S3_CRASH_AT=point)
             push_until_the_abort(broker, lambda: pusher.push(broker))
-            # A sink that mirrors another queue does not redo the window, so the reader gets the table as the crash left it.
+            # A sink that mirrors another queue does not redo the window, so the reader gets the table
+            # as the crash left it.
             broker.start(QUEEN_S3_QUEUES="other")
             reader.wait_polled()
             broker.kill9()

@@ -82,7 +82,10 @@ def test_a_replaced_secret_erases_only_mirrored_queues_and_the_old_one_none(make
         record["signature"] = hmac.new(
             secret.encode(), json.dumps(record, separators=(",", ":")).encode(), hashlib.sha256
         ).hexdigest()
-        key = f"{folder}{record['before']:016}-{xxhash.xxh3_128_hexdigest(partition.encode())}-{xxhash.xxh3_128_hexdigest(queue.encode())}.json"
+        key = (
+            f"{folder}{record['before']:016}-{xxhash.xxh3_128_hexdigest(partition.encode())}-"
+            f"{xxhash.xxh3_128_hexdigest(queue.encode())}.json"
+        )
         bucket.client.put_object(Bucket=bucket.name, Key=key, Body=json.dumps(record))
         return key
 

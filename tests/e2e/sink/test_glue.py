@@ -1,4 +1,5 @@
-"""Tables in AWS Glue (docs/guides/glue.md). moto is the catalog, behind a front that checks signatures and injects faults."""
+"""Tables in AWS Glue (docs/guides/glue.md). moto is the catalog, behind a front that checks signatures
+and injects faults."""
 
 import contextlib
 import http.server

@@ -1,4 +1,5 @@
-"""A record is in the table, or is shown as lost or skipped, whatever the queue's name and data directory were before."""
+"""A record is in the table, or is shown as lost or skipped, whatever the queue's name and data
+directory were before."""
 
 import json
 import re

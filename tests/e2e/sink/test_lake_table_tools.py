@@ -187,7 +187,8 @@ def test_gc_counts_from_when_a_file_was_superseded_and_deletes_only_metadata(mak
     replace_object(bucket, current_list, before[current_list])
     assert bucket.objects() == before
 
-    # If only snapshot 4 is younger than the grace period, a reader may still use snapshot 3 or 2, however old their files are.
+    # If only snapshot 4 is younger than the grace period, a reader may still use snapshot 3 or 2, however
+    # old their files are.
     proxy = Proxy(bucket.server_info["endpoint"]).start()
     try:
         proxy.inject(OldUpToSnapshot3("GET", "prefix=", 100))

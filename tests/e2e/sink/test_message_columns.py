@@ -1,4 +1,5 @@
-"""All 256 byte values in a value, a key and a header, from the push to pop, to readers of the lake and to `lake restore`."""
+"""All 256 byte values in a value, a key and a header, from the push to pop, to readers of the lake
+and to `lake restore`."""
 
 import json
 import re

@@ -1,7 +1,7 @@
 """Reads sample lakes of every format and codec with the readers in docs/guides/s3.md.
 
-Checks counts, NULLs, types, order and timestamps. tests/readers/lake_sample.cc writes the lakes, and `expected` repeats its
-formulas."""
+Checks counts, NULLs, types, order and timestamps. tests/readers/lake_sample.cc writes the lakes, and `expected`
+repeats its formulas."""
 
 import collections
 import decimal
@@ -116,8 +116,8 @@ def test_an_independent_reader_parses_the_footer(lakes, reader):
     lake = Lake(lakes, "parquet-zstd")
     file = lake.files("rides")[0]
     columns = duckdb.execute(
-        "SELECT path_in_schema, encodings, stats_min_value, stats_max_value, stats_null_count, dictionary_page_offset IS NOT NULL "
-        f"FROM parquet_metadata('{file}') WHERE row_group_id = 0"
+        "SELECT path_in_schema, encodings, stats_min_value, stats_max_value, stats_null_count, "
+        f"dictionary_page_offset IS NOT NULL FROM parquet_metadata('{file}') WHERE row_group_id = 0"
     ).fetchall()
     assert [column[0] for column in columns] == ["partition", "offset", "transaction_id", "ts", "payload"]
     assert [column[5] for column in columns] == [True, False, False, False, False]

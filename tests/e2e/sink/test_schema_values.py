@@ -44,7 +44,8 @@ def rotations(fields: dict[str, tuple]) -> list[dict]:
 
 
 def read_like(judged, found, name: str = "") -> None:
-    """Reads a JSON value as docs/reference/schemas.md describes the type of `judged`, and fails unless they are equal."""
+    """Reads a JSON value as docs/reference/schemas.md describes the type of `judged`, and fails
+    unless they are equal."""
     match judged:
         case dict():
             assert found.keys() == judged.keys(), name
@@ -78,7 +79,8 @@ def read_like(judged, found, name: str = "") -> None:
 
 @pytest.fixture
 def check(make_broker, bucket, registry):
-    """Takes versions, each a list of a value and what was deserialized from it, and typed columns as pointer -> (type, conversion)."""
+    """Takes versions, each a list of a value and what was deserialized from it, and typed columns as pointer ->
+    (type, conversion)."""
     broker = make_broker(**kafka_env(), **bucket.settings("orders", **ICEBERG), **registry.settings).start()
     kafka = Kafka(bootstrap_of(broker))
 
@@ -203,9 +205,15 @@ def finite_or_named(numbers: list[float]) -> list:
 
 
 PROTO_REFERENCES = {
-    "geo/address.proto": 'syntax = "proto2"; package geo; message Address { required string city = 1; optional int32 floor = 2 [default = 3]; '
-    "repeated int32 unpacked = 3; optional group Door = 4 { optional string code = 1; } }",
-    "crm/customer.proto": 'syntax = "proto3"; package crm; import "geo/address.proto"; message Customer { string name = 1; geo.Address address = 2; }',
+    "geo/address.proto": (
+        'syntax = "proto2"; package geo; message Address { required string city = 1; '
+        "optional int32 floor = 2 [default = 3]; repeated int32 unpacked = 3; "
+        "optional group Door = 4 { optional string code = 1; } }"
+    ),
+    "crm/customer.proto": (
+        'syntax = "proto3"; package crm; import "geo/address.proto"; message Customer { string name = 1; '
+        "geo.Address address = 2; }"
+    ),
 }
 PROTO_IMPORTS = [
     "crm/customer",

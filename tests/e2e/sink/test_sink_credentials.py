@@ -1,4 +1,5 @@
-"""Session tokens and the AWS credential chain. MinIO issues and checks the keys; every other service is a fake on loopback."""
+"""Session tokens and the AWS credential chain. MinIO issues and checks the keys; every other service is
+a fake on loopback."""
 
 import os
 import socket

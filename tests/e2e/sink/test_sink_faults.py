@@ -1,4 +1,5 @@
-"""With an unreachable, slow, faulty or foreign bucket, the sink lags and reports why, but loses and duplicates nothing."""
+"""With an unreachable, slow, faulty or foreign bucket, the sink lags and reports why, but loses and
+duplicates nothing."""
 
 import json
 import re

@@ -240,7 +240,8 @@ def test_new_ships_all_of_a_queue_created_after_the_first_start(make_sink):
 
 
 def test_the_sink_is_registered_before_the_first_request_is_served(make_sink):
-    """A new log file is synced before its first entry is written, so the slow fsync delays the sink's rows by a second."""
+    """A new log file is synced before its first entry is written, so the slow fsync delays the
+    sink's rows by a second."""
     broker = make_sink("*", QUEEN_S3_START="new").start(QUEEN_TEST_FSYNC_DELAY_MS="1000")
     broker.kill9()
     broker.start(QUEEN_S3_EMBEDDED="false")

@@ -27,7 +27,8 @@ DATA = r"/dt="
 
 
 def assert_allowed_requests(requests) -> None:
-    """Allows LIST only for the probe, checkpoints, erasures, bucket-ahead check and a redo, and DELETE only to abort a multipart upload."""
+    """Allows LIST only for the probe, checkpoints, erasures, bucket-ahead check and a redo, and DELETE only to abort
+    a multipart upload."""
     for request in requests:
         path, _, query = request.path.partition("?")
         if request.method == "GET" and "list-type=2" in query:

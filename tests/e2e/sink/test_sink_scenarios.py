@@ -1,4 +1,5 @@
-"""Single-node sink scenarios: many partitions, repeated stops, server-side encryption, queue deletion and retention holds."""
+"""Single-node sink scenarios: many partitions, repeated stops, server-side encryption, queue deletion
+and retention holds."""
 
 import json
 import os
@@ -92,7 +93,8 @@ def test_three_queues_of_many_partitions_with_difficult_names_arrive_exactly_onc
 
 @pytest.mark.full
 def test_six_consecutive_stops_release_every_lease(make_broker, bucket):
-    """Leases last an hour and each run has a new instance name, so progress requires the previous run to release its lease."""
+    """Leases last an hour and each run has a new instance name, so progress requires the previous run
+    to release its lease."""
     settings = {**bucket.settings("stops"), **FAST, "QUEEN_S3_LEASE_TTL_MS": "3600000"}
     broker = make_broker(**settings)
     pushed = PushRecorder("stops")

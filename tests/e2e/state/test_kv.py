@@ -233,7 +233,8 @@ def test_a_call_that_writes_is_one_entry_at_one_instant(broker):
 
 
 def test_the_order_of_evaluation(broker):
-    """A get sees only the writes that precede it in the call, and a page sees all of them. Results are in input order."""
+    """A get sees only the writes that precede it in the call, and a page sees all of them. Results
+    are in input order."""
     one(broker, put("a", "old"))
     rows = kv(
         broker,

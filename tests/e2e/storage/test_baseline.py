@@ -1,4 +1,5 @@
-"""This build opens, verifies and continues the directory, the backup and the lake that tests/golden/baseline/make.py wrote with each release."""
+"""This build opens, verifies and continues the directory, the backup and the lake that tests/golden/baseline/make.py
+wrote with each release."""
 
 import contextlib
 import json

@@ -1,4 +1,5 @@
-"""Kills the broker at each named crash point and compares the recovered state with the responses that clients received."""
+"""Kills the broker at each named crash point and compares the recovered state with the responses
+that clients received."""
 
 import json
 import re

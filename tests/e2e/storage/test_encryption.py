@@ -151,7 +151,8 @@ def test_without_a_key_nothing_is_stored_in_an_encrypted_queue(make_broker):
 
 
 def test_dead_letters_and_their_copies_stay_encrypted(make_broker):
-    """Covers explicit dead letters, exhausted retries and maxDeliveries, and replays into a queue without encryption."""
+    """Covers explicit dead letters, exhausted retries and maxDeliveries, and replays into a queue
+    without encryption."""
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault", retryLimit=0, maxDeliveries=1)
     items = [

@@ -191,8 +191,9 @@ def kill_for(broker, soak: Soak, rng: random.Random, seconds: float) -> None:
     deleted = sum(getattr(owner, "deleted", 0) for owner in soak.owners)
     aged = sum(soak.aging.starts.values())
     print(
-        f"{kills} kills in {seconds:.0f} s, {checks} restarts checked, {copies} copies verified ({files} files), {deleted} queues deleted, "
-        f"{aged} messages aged away, {[owner.steps for owner in soak.owners]} steps of owners"
+        f"{kills} kills in {seconds:.0f} s, {checks} restarts checked, {copies} copies verified ({files} files), "
+        f"{deleted} queues deleted, {aged} messages aged away, {[owner.steps for owner in soak.owners]} steps of "
+        "owners"
     )
 
 
@@ -200,7 +201,8 @@ def kill_for(broker, soak: Soak, rng: random.Random, seconds: float) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(SOAK_SECONDS + 600)
 def test_acknowledged_writes_survive_the_soak_run(make_broker):
-    """Runs for QUEEN_KILL9_SECONDS with tiny segments, 20 checkpoints a second, retention, queue deletion, reclaim and scrubs.
+    """Runs for QUEEN_KILL9_SECONDS with tiny segments, 20 checkpoints a second, retention, queue
+    deletion, reclaim and scrubs.
 
     Expired and deleted messages must disappear on time and never reappear."""
     broker = make_broker(**SOAK_SETTINGS).start()

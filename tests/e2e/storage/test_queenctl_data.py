@@ -79,8 +79,8 @@ def prepare(root: pathlib.Path, name: str, clean: bool, **settings: str) -> path
 
 @pytest.fixture(scope="module")
 def prepared_dirs():
-    """Prepared directories: `clean` is fully checkpointed, `killed` partly and `raw` not at all. `shards` and `lanes` use other
-    layouts."""
+    """Prepared directories: `clean` is fully checkpointed, `killed` partly and `raw` not at all. `shards` and
+    `lanes` use other layouts."""
     root = pathlib.Path(tempfile.mkdtemp(prefix="queenctl-"))
     yield {
         "clean": prepare(root, "clean", True),

@@ -1,4 +1,5 @@
-"""Startup with one damaged file: corruption gives one fatal message naming its location, and crash debris is recovered."""
+"""Startup with one damaged file: corruption gives one fatal message naming its location, and crash
+debris is recovered."""
 
 import hashlib
 import os

@@ -7,7 +7,8 @@ import subprocess
 
 
 class AllocationCounter:
-    """Counts for all threads of the processes that have `settings` in their environment. Its files are in `directory`."""
+    """Counts for all threads of the processes that have `settings` in their environment. Its files
+    are in `directory`."""
 
     def __init__(self, directory: pathlib.Path):
         library, path = directory / "allocation_counter.so", directory / "allocations"

@@ -83,9 +83,13 @@ class CredentialServer(http.server.ThreadingHTTPServer):
         return str(self.directory / name)
 
     def environment(self, provider: str) -> dict[str, str]:
-        """Returns variables that select `provider` and keep every provider away from the machine's files and network."""
+        """Returns variables that select `provider` and keep every provider away from the
+        machine's files and network."""
         keys = {name: self.keys.get(name, "") for name in ("AccessKeyId", "SecretAccessKey", "SessionToken")}
-        profile = "[lake]\naws_access_key_id={AccessKeyId}\naws_secret_access_key={SecretAccessKey}\naws_session_token={SessionToken}\n"
+        profile = (
+            "[lake]\naws_access_key_id={AccessKeyId}\naws_secret_access_key={SecretAccessKey}\n"
+            "aws_session_token={SessionToken}\n"
+        )
         providers = {
             "environment": {
                 "AWS_ACCESS_KEY_ID": keys["AccessKeyId"],

@@ -87,7 +87,8 @@ class Acknowledged:
 
 
 class Load:
-    """Pushes, consumes, counts, and creates and deletes queues until the `with` block ends. Any error fails the test."""
+    """Pushes, consumes, counts, and creates and deletes queues until the `with` block ends. Any
+    error fails the test."""
 
     def __init__(self, node: Broker):
         self.node, self.acknowledged, self.stopping = node, Acknowledged(), threading.Event()

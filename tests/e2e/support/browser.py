@@ -19,7 +19,8 @@ expect.set_options(timeout=DEADLINE_SECONDS * 1000)
 
 @contextlib.contextmanager
 def chromium():
-    """Every name below .test resolves to this machine. Such a page is not a secure context, like one on plain HTTP elsewhere."""
+    """Every name below .test resolves to this machine. Such a page is not a secure context, like one on
+    plain HTTP elsewhere."""
     with sync_playwright() as playwright:
         arguments = ["--disable-gpu", "--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.0.1"]
         with contextlib.closing(playwright.chromium.launch(executable_path=CHROMIUM, args=arguments)) as browser:
@@ -111,7 +112,8 @@ class Dashboard:
         size = self.page.viewport_size
         self.page.set_viewport_size(PHONE["viewport"])
         found = self.page.evaluate("""() => [...document.querySelectorAll('body :not(thead *, .plot *)')]
-            .filter(element => element.getBoundingClientRect().right > innerWidth).map(element => element.outerHTML.slice(0, 100))""")
+            .filter(element => element.getBoundingClientRect().right > innerWidth)
+            .map(element => element.outerHTML.slice(0, 100))""")
         self.page.set_viewport_size(size)
         return found
 

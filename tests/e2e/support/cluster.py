@@ -23,7 +23,8 @@ MEMBERSHIP = "/api/v1/system/raft/membership"
 
 
 class Node(Broker):
-    """A broker that is a member of a cluster. `raft_port` is the listed port; behind a proxy `listen_port` differs from it."""
+    """A broker that is a member of a cluster. `raft_port` is the listed port; behind a proxy
+    `listen_port` differs from it."""
 
     def __init__(self, node_id: int, directory: pathlib.Path, proxied: bool, **settings: str):
         self.id = node_id
@@ -142,7 +143,8 @@ class Node(Broker):
             return None
 
     def raft(self, group: int = 0) -> dict:
-        """The `raft` object of /health, or its part for a further group; empty if the node does not respond or lacks the group."""
+        """The `raft` object of /health, or its part for a further group; empty if the node does not respond
+        or lacks the group."""
         state = (self.try_get("/health") or {}).get("raft", {})
         return next((each for each in state.get("groups", []) if each["group"] == group), {}) if group else state
 
@@ -321,7 +323,8 @@ class Cluster:
         ]
 
     def add_learner(self, node: Node) -> Node:
-        """Starts a node on an empty directory if it does not run, adds it, and waits until it has loaded its snapshot."""
+        """Starts a node on an empty directory if it does not run, adds it, and waits until it has
+        loaded its snapshot."""
         if not node.running:
             node.spawn(QUEEN_RAFT_JOIN="true")
         self.change_members("POST", "/learners", {"id": node.id, "raft": node.raft_address, "http": node.http_address})

@@ -18,7 +18,8 @@ VOTER_TIMEOUTS = {"QUEEN_RAFT_ELECTION_MS": "500", "QUEEN_RAFT_HEARTBEAT_MS": "5
 
 
 class Follower(Broker):
-    """The last node of a cluster, which never leads because of its long election timeout. The other nodes start and stop with it."""
+    """The last node of a cluster, which never leads because of its long election timeout. The other nodes
+    start and stop with it."""
 
     def __init__(self, directory: pathlib.Path, **settings: str):
         super().__init__(directory, **settings)
@@ -78,7 +79,8 @@ class Follower(Broker):
         return self
 
     def is_needed_to_vote(self) -> bool:
-        """After a kill has torn a log, an election needs every voter. This node would not vote for its whole election timeout."""
+        """After a kill has torn a log, an election needs every voter. This node would not vote for its
+        whole election timeout."""
         return not LAYOUT and any(node.raft().get("problem") == "log_in_doubt" for node in self.others)
 
     def restart_alone(self, **extra: str) -> None:

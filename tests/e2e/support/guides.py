@@ -1,7 +1,8 @@
-"""Follows a page of docs/ as a reader would, in Bash or in Python, and compares what it prints with what the page shows.
+"""Follows a page of docs/ as a reader would, in Bash or in Python, and compares what it prints
+with what the page shows.
 
-A `python` block directly after a `bash` block is the same step in the other language. A `json` or `text` block directly after a
-step is its output, in which "…" stands for any value."""
+A `python` block directly after a `bash` block is the same step in the other language. A `json` or `text` block directly
+after a step is its output, in which "…" stands for any value."""
 
 import ast
 import contextlib
@@ -83,7 +84,8 @@ class Terminal:
 
 
 class Reader(contextlib.ExitStack):
-    """Has a shell and, for the language "python", also a Python prompt. `port` takes the place of 6632, and `directory` of /tmp."""
+    """Has a shell and, for the language "python", also a Python prompt. `port` takes the place of 6632, and
+    `directory` of /tmp."""
 
     def __init__(self, port: int, directory: pathlib.Path, language: str = "bash"):
         super().__init__()
@@ -123,7 +125,8 @@ class Reader(contextlib.ExitStack):
             }
         )
         self.shell.run(
-            f"export S3_ENDPOINT={server['endpoint']} S3_ACCESS_KEY={server['accessKey']} S3_SECRET_KEY={server['secretKey']}"
+            f"export S3_ENDPOINT={server['endpoint']} S3_ACCESS_KEY={server['accessKey']} "
+            f"S3_SECRET_KEY={server['secretKey']}"
         )
 
     def perform(self, step: Step) -> bool:

@@ -39,8 +39,9 @@ TENANT = "00000000-0000-0000-0000-000000000001"
 class ClosingSession(requests.Session):
     """Its close() closes the idle connections at once.
 
-    urllib3 leaves that to the finalizer of a pool. After a failed call, such as a probe of a broker that is starting, the
-    pool is in a reference cycle, so its connection would count against the broker's limit until a garbage collection."""
+    urllib3 leaves that to the finalizer of a pool. After a failed call, such as a probe of a broker that is
+    starting, the pool is in a reference cycle, so its connection would count against the broker's limit until a
+    garbage collection."""
 
     def close(self) -> None:
         for adapter in self.adapters.values():

@@ -145,7 +145,8 @@ class Spark:
 
 
 class PollingReader:
-    """Loads a table from each node in turn, and from the bucket alone, on a thread, and reads each version that it gets."""
+    """Loads a table from each node in turn, and from the bucket alone, on a thread, and reads each
+    version that it gets."""
 
     def __init__(self, nodes, bucket, queue: str):
         self.nodes, self.bucket, self.place = list(nodes), bucket, LakeLocation(queue)
@@ -215,7 +216,8 @@ class PollingReader:
         assert self.failure is None
 
     def check(self, pushed: dict) -> None:
-        """Each read must have had exactly the records of the windows up to its snapshot, and the last one those in `pushed`."""
+        """Each read must have had exactly the records of the windows up to its snapshot, and the last
+        one those in `pushed`."""
         assert self.failure is None
         assert self.snapshots == sorted(self.snapshots), "a catalog returned an older table after a newer one"
         through: dict[int, list[tuple]] = {0: []}

@@ -69,8 +69,8 @@ def lines_of_parquet(data: bytes) -> str:
         rows = (
             duckdb.connect()
             .execute(
-                """SELECT partition, "offset", transaction_id, epoch_us(ts), payload FROM read_parquet(?, file_row_number = true)
-               ORDER BY file_row_number""",
+                """SELECT partition, "offset", transaction_id, epoch_us(ts), payload
+                   FROM read_parquet(?, file_row_number = true) ORDER BY file_row_number""",
                 [file.name],
             )
             .fetchall()
@@ -148,7 +148,8 @@ class PushRecorder:
 
 
 class LakeChecker:
-    """`expected`: (partition, offset) -> (transactionId, payload text) of every record that must be there, and no other may.
+    """`expected`: (partition, offset) -> (transactionId, payload text) of every record that must be
+    there, and no other may.
     `first`: offset that a partition begins at when it is not 0 (a copy that started later)."""
 
     def __init__(

@@ -1,8 +1,8 @@
 """Adapters that read a sample lake with each reader in docs/guides/s3.md.
 
-An adapter returns the rows of the queues `rides` and `a/b c` (only `rides` if it reads one queue at a time). The reader itself
-sorts them by queue, partition and offset. A row is (queue, hour, partition, offset, transaction id, timestamp in µs, payload). The
-payload is JSON text if the reader preserves it, and the parsed value otherwise."""
+An adapter returns the rows of the queues `rides` and `a/b c` (only `rides` if it reads one queue at a time). The reader
+itself sorts them by queue, partition and offset. A row is (queue, hour, partition, offset, transaction id, timestamp in
+µs, payload). The payload is JSON text if the reader preserves it, and the parsed value otherwise."""
 
 import datetime
 import glob
@@ -71,7 +71,8 @@ class DuckDb:
     def rows(self, lake: Lake) -> list[tuple]:
         transaction_id = "transaction_id" if lake.parquet else "transactionId"
         return self.connection.execute(
-            f'SELECT queue, hour::INT, partition, "offset", {transaction_id}, epoch_us(ts), payload FROM {self.source(lake)} '
+            f'SELECT queue, hour::INT, partition, "offset", {transaction_id}, epoch_us(ts), payload '
+            f"FROM {self.source(lake)} "
             "WHERE dt = '2026-11-07' AND queue <> 'steady' ORDER BY queue, partition, \"offset\""
         ).fetchall()
 
@@ -91,7 +92,10 @@ class ClickHouse:
         self.version = str(chdb.query("SELECT version()", "TSVRaw")).strip()
 
     def query(self, lake: Lake, what: str, tail: str) -> list[tuple]:
-        structure = "partition String, offset Int64, transactionId String, ts DateTime64(6, \\'UTC\\'), payload Nullable(String)"
+        structure = (
+            "partition String, offset Int64, transactionId String, ts DateTime64(6, \\'UTC\\'), "
+            "payload Nullable(String)"
+        )
         form = "Parquet" if lake.parquet else f"JSONEachRow, '{structure}'"
         response = self.chdb.query(
             f"SELECT {what} FROM file('{lake.glob()}', {form}) {tail} SETTINGS use_hive_partitioning = 1, "
@@ -256,7 +260,8 @@ class PyArrow:
 
 
 class Pandas:
-    """Parquet over the prefix root; JSONL file by file of one queue. Path keys are categories, NULL payloads are NaN."""
+    """Parquet over the prefix root; JSONL file by file of one queue. Path keys are categories,
+    NULL payloads are NaN."""
 
     def __init__(self):
         import pandas

@@ -1,7 +1,7 @@
 """TCP proxies between the nodes of a cluster, whose links a test can cut without root.
 
-All nodes have the same peer list, so one proxy stands at each listed address. It finds the sender of a connection by the
-process that owns the socket, which also works under TLS."""
+All nodes have the same peer list, so one proxy stands at each listed address. It finds the sender of a connection by
+the process that owns the socket, which also works under TLS."""
 
 import contextlib
 import dataclasses
@@ -17,7 +17,8 @@ Link = tuple[int, int]  # (sender, receiver)
 
 
 def socket_inode(client_port: int, server_port: int) -> int | None:
-    """Prefers sock_diag(7), which some kernels lack: after many connections, reading /proc/net/tcp can outlast a node's handshake."""
+    """Prefers sock_diag(7), which some kernels lack: after many connections, reading /proc/net/tcp can outlast
+    a node's handshake."""
     sock_diag, by_family, is_request, loopback = 4, 20, 1, socket.inet_aton("127.0.0.1")
     query = struct.pack(
         "!BBxxiHH16s16s4xq", socket.AF_INET, socket.IPPROTO_TCP, -1, client_port, server_port, loopback, loopback, -1

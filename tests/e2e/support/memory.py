@@ -34,7 +34,8 @@ def cpu_seconds(pid: int) -> float:
 
 
 def allocator_arenas(broker) -> int:
-    """Of a small heap. Each arena of glibc but the first reserves an aligned region of 64 MiB, whose unused end is inaccessible."""
+    """Of a small heap. Each arena of glibc but the first reserves an aligned region of 64 MiB, whose unused
+    end is inaccessible."""
     regions = re.findall(
         r"^(\w+)-(\w+) rw-p 0+ 00:00 0 *\n\2-\w+ ---p",
         pathlib.Path(f"/proc/{broker.process.pid}/maps").read_text(),
@@ -61,7 +62,8 @@ def stalled_clients(broker, request_lines: list[str], body: str = ""):
 
 
 def large_kv_reads(broker) -> list[dict]:
-    """Stores 60 values and returns the operations that read them, 9 MB in all, which is more than a socket buffer holds."""
+    """Stores 60 values and returns the operations that read them, 9 MB in all, which is more than a
+    socket buffer holds."""
     keys = [{"ns": "n", "key": f"k{n}"} for n in range(60)]
     puts = [{"op": "put", **key, "value": "x" * 150_000, "forever": True} for key in keys]
     assert broker.post("/api/v1/kv", {"operations": puts}).status_code == 200

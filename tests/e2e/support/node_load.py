@@ -99,7 +99,8 @@ class KafkaProbe:
 
 @dataclasses.dataclass
 class Load:
-    """`longest_step_ms` is by probe: the most processor time that one of its threads used while the probe had no response."""
+    """`longest_step_ms` is by probe: the most processor time that one of its threads used while the
+    probe had no response."""
 
     start_mib: float
     peak_mib: float = 0
@@ -145,7 +146,8 @@ class SmallNode:
     def watch(self, *names: str):
         """Yields a Load, which is complete after the block. Runs the named probes, by default all.
 
-        A push passes through several threads and may wait while any of them works, so its step is only an upper bound."""
+        A push passes through several threads and may wait while any of them works, so its step is
+        only an upper bound."""
         load, done, names = Load(memory_mib(self.broker)["RssAnon"]), threading.Event(), names or list(self.probes)
         reset_peak(self.broker)
         with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
@@ -166,7 +168,8 @@ class SmallNode:
                 connection.socket.sendall(connection.request)
             first = cpu_ms(self.broker, threads)
             for connection in connections:
-                # A reading counts only if the response is still missing after it, so a pause of this process adds nothing.
+                # A reading counts only if the response is still missing after it, so a pause of this
+                # process adds nothing.
                 used = first
                 while not select.select([connection.socket], [], [], 0.005)[0]:
                     longest = max([longest, *(now - before for now, before in zip(used, first))])

@@ -28,7 +28,8 @@ class Schemas:
         return [{**schema, "type": one} for one in ([types] if isinstance(types, str) else types) if one != "null"]
 
     def plain(self, schema: dict, name: str = ""):
-        """A small valid value. An object has its required fields, and those that name stored data, or else its first array."""
+        """A small valid value. An object has its required fields, and those that name stored data, or
+        else its first array."""
         schema = self.alternatives(schema)[0]
         if "const" in schema or "enum" in schema:
             return schema.get("const") or schema["enum"][0]

@@ -15,7 +15,8 @@ reservations: collections.deque[socket.socket] = collections.deque()
 
 
 def reserve(port: int) -> bool:
-    """The reservation is an abstract Unix socket named after the port: it holds against all users and ends with the process."""
+    """The reservation is an abstract Unix socket named after the port: it holds against all users and
+    ends with the process."""
     reservation = socket.socket(socket.AF_UNIX)
     try:
         reservation.bind(f"\0queen-test-port-{port}")

@@ -108,7 +108,8 @@ class Proxy:
         return response.json()
 
     def provision(self, slug: str, **fields) -> "TenantClient":
-        """Creates a tenant, a cluster of the same slug on plan `pro`, admin@<slug>.example and a key. `fields` amend the body."""
+        """Creates a tenant, a cluster of the same slug on plan `pro`, admin@<slug>.example and a key.
+        `fields` amend the body."""
         key = new_key()
         body = provision_body(slug, key, **fields)
         return TenantClient(self, body["cluster_slug"], key, self.cp_ok("POST", "/provision", body))

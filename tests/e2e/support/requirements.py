@@ -1,4 +1,5 @@
-"""The only way to skip a test: for something that the machine lacks. conftest.py turns any other skip into a failure."""
+"""The only way to skip a test: for something that the machine lacks. conftest.py turns any other
+skip into a failure."""
 
 import pytest
 

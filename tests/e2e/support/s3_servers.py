@@ -16,7 +16,8 @@ def on_directory_and(*kinds: str):
 
 
 def alternate_servers(names: str, cases: list, also_directory: bool = False):
-    """Like `pytest.mark.parametrize(names, cases)`, but the cases alternate between the servers. Used for slow tests."""
+    """Like `pytest.mark.parametrize(names, cases)`, but the cases alternate between the servers.
+    Used for slow tests."""
     rows = [(*(case if isinstance(case, tuple) else (case,)), KINDS[at % len(KINDS)]) for at, case in enumerate(cases)]
     if also_directory:
         rows += [pytest.param(*row[:-1], "directory", marks=pytest.mark.full) for row in rows]

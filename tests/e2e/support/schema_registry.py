@@ -1,6 +1,7 @@
 """A schema registry: franz-go's srfake (tests/schema-registry), behind a proxy that adds a password, TLS and faults.
 
-Only the broker goes through the proxy. confluent-kafka's modules are imported late, to spare the workers that do not need them."""
+Only the broker goes through the proxy. confluent-kafka's modules are imported late, to spare the workers
+that do not need them."""
 
 import base64
 import contextlib
@@ -51,7 +52,8 @@ class SchemaRegistry(contextlib.ExitStack):
         self.requests: list[str] = []
         self.fault: tuple[int, bytes] | None = None  # replaces every response
         self.answering = threading.Event()  # requests hang while it is clear
-        # Confluent's registry returns the source of a Protobuf descriptor that was registered in base64. srfake does not, so the proxy does.
+        # Confluent's registry returns the source of a Protobuf descriptor that was registered in base64. srfake does
+        # not, so the proxy does.
         self.sources: dict[str, str] = {}
         process = self.enter_context(
             subprocess.Popen(["schema-registry"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)

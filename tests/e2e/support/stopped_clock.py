@@ -16,7 +16,8 @@ def build_clock_library(directory: pathlib.Path) -> pathlib.Path:
 
 
 class StoppedClock:
-    """Controls the log time of brokers that start with `settings`, and so their leases, delays, lifetimes, timers and retention.
+    """Controls the log time of brokers that start with `settings`, and so their leases, delays,
+    lifetimes, timers and retention.
 
     The monotonic clock keeps running, and with it timeouts, background work and ephemeral queues."""
 

@@ -68,7 +68,8 @@ def verdict(broker, credential: str | None) -> str:
 
 
 class KeyServer:
-    """Serves a JWK Set, over HTTPS if given a `certificates.Pair`. Set `status`, `body` and `location` to change the response."""
+    """Serves a JWK Set, over HTTPS if given a `certificates.Pair`. Set `status`, `body` and `location` to
+    change the response."""
 
     def __init__(self, *keys: dict, pair=None):
         self.status, self.location, self.fetches = 200, None, 0

@@ -18,7 +18,8 @@ def deadline_after(seconds: float) -> float:
 
 
 def pauses():
-    """They grow, because a probe can cost more CPU time than what it waits for. Serial tests measure times, so theirs stay short."""
+    """They grow, because a probe can cost more CPU time than what it waits for. Serial tests measure times,
+    so theirs stay short."""
     pause = 0.02
     while True:
         yield pause
@@ -29,7 +30,8 @@ def pauses():
 def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interval: float | None = None, explain=None):
     """Calls `probe` until `accept` is true of its result, and returns that result.
 
-    Pass a shorter `seconds` only where the time limit is what the test checks. `explain()` adds to the failure message."""
+    Pass a shorter `seconds` only where the time limit is what the test checks. `explain()` adds to
+    the failure message."""
     __tracebackhide__ = True
     deadline, pause = deadline_after(seconds), pauses()
     while not accept(value := probe()):

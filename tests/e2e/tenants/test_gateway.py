@@ -84,7 +84,8 @@ def binary_push(items: list[dict]) -> bytes:
 
 
 def ways_to_push(tenant) -> dict:
-    """Functions that store a list of items, by every route that can. Creates queue `q` with partition `p` and one message."""
+    """Functions that store a list of items, by every route that can. Creates queue `q` with partition
+    `p` and one message."""
     tenant.push([item()])
     source = tenant.post("/api/v1/partitions/changed", {"entries": [{"queue": "q"}]}).json()["entries"][0][
         "partitions"
@@ -390,7 +391,10 @@ def test_administrative_calls_are_audited_with_the_forwarded_address(proxy):
         client.request(
             "POST", "/api/v1/configure", {"queue": "q"}, headers={"X-Forwarded-For": "192.0.2.1, 192.0.2.2, 127.0.0.9"}
         )
-        line = rf"audit: call cluster={tenant.slug} actor=key:{client.ids['key_id']} address=192.0.2.2 .*/api/v1/configure .*status={status}"
+        line = (
+            rf"audit: call cluster={tenant.slug} actor=key:{client.ids['key_id']} address=192.0.2.2 "
+            rf".*/api/v1/configure .*status={status}"
+        )
         wait_until(lambda: re.search(line, proxy.broker.log()), explain=proxy.broker.log_tail)
     assert tenant.key not in proxy.broker.log()
 

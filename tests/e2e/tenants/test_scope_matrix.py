@@ -23,8 +23,14 @@ CLASSES = {
     "consume": r"GET /pop/.*|POST /(ack.*|lease/.*|fetch.*|partitions/changed|consumer-groups/positions)",
     "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)|POST /tokens|\w+ /access/self",
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
-    "read": r"GET /(advice|erasures|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
-    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) /lake/.*|\w+ /access/.*",
+    "read": (
+        r"GET /(advice|erasures|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST "
+        r"/resources/kv/list|\w+ /iceberg/.*"
+    ),
+    "admin": (
+        r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) "
+        r"/lake/.*|\w+ /access/.*"
+    ),
 }
 SCOPE_MAY = {
     "read": {"read", "state read"},

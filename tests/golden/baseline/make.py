@@ -1,8 +1,10 @@
-"""Writes the archive of the baseline: `data/`, the directory of a single node that was killed, `backup.tar`, and `lake/`, the objects of its bucket.
+"""Writes the archive of the baseline: `data/`, the directory of a single node that was killed, `backup.tar`, and
+`lake/`, the objects of its bucket.
 
     scripts/build baseline && scripts/setup test && source scripts/env.sh && python tests/golden/baseline/make.py
 
-The node's clock is set to the start of 2026, so the archive is in the past wherever it is tested. moto accepts requests with that date.
+The node's clock is set to the start of 2026, so the archive is in the past wherever it is tested. moto accepts
+requests with that date.
 """
 
 import base64

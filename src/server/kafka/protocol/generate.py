@@ -2,7 +2,8 @@
 
     python3 src/server/kafka/protocol/generate.py .toolchain/kafka/kafka-clients-4.4.0.jar src/server/kafka/protocol
 
-Only names, types, defaults and versions are used. Tagged fields, and those of versions that Queen does not offer, are left out.
+Only names, types, defaults and versions are used. Tagged fields, and those of versions that Queen does
+not offer, are left out.
 """
 
 import dataclasses
@@ -82,8 +83,8 @@ IDENTIFIERS = [
 ]
 # Clients look for a new leader only if these responses have the error in their topics or partitions alone.
 WITHOUT_TOP_LEVEL_ERROR = {"Fetch", "Metadata"}
-# Arrays of these are copies of what a group or the cluster holds, and are charged with the structure that has them. Any other array of
-# structures in a response is a ResponseArray.
+# Arrays of these are copies of what a group or the cluster holds, and are charged with the structure that has them. Any
+# other array of structures in a response is a ResponseArray.
 COPIED = {
     "JoinGroupResponseMember",
     "DescribedGroupMember",
@@ -211,7 +212,8 @@ def has_error(fields):
 
 
 def reject(asked, response, depth=0):
-    """Yields the statements that fill out<depth> for in<depth>. `asked` is the fields of the latter, or None if it is a name or a number."""
+    """Yields the statements that fill out<depth> for in<depth>. `asked` is the fields of the latter, or None if it is
+    a name or a number."""
     source, target, indent = f"in{depth}", f"out{depth}", "  " * (depth + 1)
     for field in response:
         synonyms = next((names for names in IDENTIFIERS if field.name in names), ())
@@ -246,7 +248,10 @@ def generate(jar):
     source = [NOTICE + '#include "kafka/protocol/messages.h"\n\nnamespace queen::kafka {\n']
     for name, highest in APIS.items():
         request, response = Message(jar, f"{name}Request", highest), Message(jar, f"{name}Response", highest)
-        info = f'"{name}", {request.spec["apiKey"]}, {request.versions[0]}, {highest}, {versions(request.spec["flexibleVersions"]).start}'
+        info = (
+            f'"{name}", {request.spec["apiKey"]}, {request.versions[0]}, {highest}, '
+            f"{versions(request.spec['flexibleVersions']).start}"
+        )
         header += response.header() + request.header(
             f"  static constexpr ApiInfo kApi{{{info}}};", f"  using Response = {response.name};"
         )
@@ -255,7 +260,10 @@ def generate(jar):
             "",
         ]
         source += request.source() + response.source()
-        parameters = f"[[maybe_unused]] const {request.name}& in0, const Failure& failure, [[maybe_unused]] RequestMemory& memory"
+        parameters = (
+            f"[[maybe_unused]] const {request.name}& in0, const Failure& failure, "
+            "[[maybe_unused]] RequestMemory& memory"
+        )
         source += [f"{response.name} rejection({parameters}) {{", f"  {response.name} out0;"]
         filled = [field for field in response.fields if field.array or name not in WITHOUT_TOP_LEVEL_ERROR]
         source += [*reject(request.fields, filled), "  return out0;", "}", ""]

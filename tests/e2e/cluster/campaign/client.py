@@ -28,7 +28,8 @@ def outcome_of(status: int, body) -> Outcome | None:
 
 
 class Client:
-    """Belongs to one thread. `target()` chooses the node for each request; `on_unexpected(node, status, text)` gets other responses."""
+    """Belongs to one thread. `target()` chooses the node for each request; `on_unexpected(node, status, text)`
+    gets other responses."""
 
     def __init__(
         self,
@@ -102,7 +103,8 @@ class Client:
         return outcome or Outcome.UNKNOWN, result
 
     def call(self, kind: str, path: str, body=None, parse: Callable = lambda result: result, **args) -> Op:
-        """A GET, or a POST of `body`. `parse` turns a successful response into the result, or into None if nothing was done."""
+        """A GET, or a POST of `body`. `parse` turns a successful response into the result, or into None
+        if nothing was done."""
         node, start = self.target(), time.monotonic()
         outcome, result = self.exchange(node, path, body)
         op = Op(kind, args, outcome, start, time.monotonic(), result, f"{self.name}/node{node.id}/{self.connections}")

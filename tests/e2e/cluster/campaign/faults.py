@@ -145,7 +145,8 @@ def isolate_leader(nemesis: Nemesis):
 
 @fault
 def ring(nemesis: Nemesis) -> Iterator:
-    """With five nodes, each reaches only its two neighbours, so each sees another majority. With three, one link is cut."""
+    """With five nodes, each reaches only its two neighbours, so each sees another majority. With
+    three, one link is cut."""
     nodes = nemesis.targets("all")
     nemesis.note(f"ring of {nodes}")
     for index in range(len(nodes) if len(nodes) > 3 else 1):
@@ -229,7 +230,8 @@ def slow_power_loss(nemesis: Nemesis) -> Iterator:
 
 @fault
 def full_disk(nemesis: Nemesis) -> Iterator:
-    """The volume is reported full, and half of the time writes fail too. A node that has stopped writing is restarted afterwards."""
+    """The volume is reported full, and half of the time writes fail too. A node that has stopped writing is
+    restarted afterwards."""
     nodes, writes_fail = nemesis.targets("follower", "leader", "all"), nemesis.draw(0, 1)
     with changed_hosts(nemesis, nodes, reports_full=1, is_full=writes_fail):
         yield
@@ -242,7 +244,8 @@ def full_disk(nemesis: Nemesis) -> Iterator:
 def stale_majority(
     nemesis: Nemesis, separate: Callable[[Nemesis, list[Node]], contextlib.AbstractContextManager]
 ) -> Iterator:
-    """Two of five nodes miss writes. They must then form a majority with a node that has lost power, which alone has the writes."""
+    """Two of five nodes miss writes. They must then form a majority with a node that has lost power, which
+    alone has the writes."""
     nodes = nemesis.targets("all")
     stale, crashed, rest = nodes[:2], nodes[2], nodes[3:]
     with separate(nemesis, stale):

@@ -271,8 +271,8 @@ class Run:
             outcomes = collections.Counter(op.outcome.value for op in workload.ops)
             print(f"{workload.name}: {dict(outcomes)}")
         print(
-            f"{injected} faults, {elections} terms, {sum(node.snapshots_loaded for node in self.cluster)} snapshots loaded, "
-            f"at most {self.resident_mib} MiB resident"
+            f"{injected} faults, {elections} terms, {sum(node.snapshots_loaded for node in self.cluster)} snapshots "
+            f"loaded, at most {self.resident_mib} MiB resident"
         )
 
 

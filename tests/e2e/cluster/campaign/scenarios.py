@@ -66,7 +66,8 @@ class Scenario:
 
 SMOKE = Scenario(ALL, (f.kill_leader, f.isolate_leader, f.total_power_loss), rate=400)
 
-# Whatever is kept for a time or up to a size reaches its limit within minutes. `claim` and `dead` are left out, because they keep their rows.
+# Whatever is kept for a time or up to a size reaches its limit within minutes. `claim` and `dead` are left out, because
+# they keep their rows.
 SOAK = Scenario(
     "log leases register counter pipeline dedup retention streams timers locks groups compaction paced",
     (

@@ -35,7 +35,8 @@ Samples = dict[str, list[tuple[float, float]]]  # by resource: the share of the 
 
 
 class Routes:
-    """Finds the times in which one replica served all requests of a node. Even a node that has a replica relays while that is not ready."""
+    """Finds the times in which one replica served all requests of a node. Even a node that has a replica relays
+    while that is not ready."""
 
     def __init__(self, cluster: PlacedCluster, group: int):
         self.cluster, self.group = cluster, group
@@ -43,7 +44,8 @@ class Routes:
         self.since, self.term, self.relayed = 0.0, None, {}  # at the last observation
 
     def observe(self, after_fault: bool = False) -> None:
-        """A route was steady since the last call if the node relayed nothing, or if there was neither a fault nor a new leader."""
+        """A route was steady since the last call if the node relayed nothing, or if there was neither a
+        fault nor a new leader."""
         until, leader = time.monotonic(), self.cluster.leader(group=self.group)
         term = leader.raft(self.group).get("term")
         views = [self.cluster.placement(node)["groups"][0] for node in self.cluster]
@@ -190,7 +192,8 @@ class Soak(Run):
         return rounds
 
     def sample(self, at: float) -> None:
-        """Sums over the nodes do not depend on where the replicas are. The memory of a spared node counts while it has its usual role."""
+        """Sums over the nodes do not depend on where the replicas are. The memory of a spared node counts while it
+        has its usual role."""
         usage, leader = collections.Counter(), self.cluster.leader(group=self.group)
         usual_roles = dict(zip(self.nemesis.spared, ("leader", "follower")))
         for node in self.cluster:

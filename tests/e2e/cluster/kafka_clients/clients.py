@@ -1,7 +1,9 @@
-"""Runs librdkafka clients for test_cluster_kafka_clients.py, each on a thread. Clients.java does the same with the Java client.
+"""Runs librdkafka clients for test_cluster_kafka_clients.py, each on a thread. Clients.java does the
+same with the Java client.
 
-The arguments are the bootstrap servers and the clients' names, `LIBRARY-ROLE-PROTOCOL.MEMBER`. The part before the dot is the group.
-A client prints its name and the value of each record that it has finished. An error that it cannot retry ends the process.
+The arguments are the bootstrap servers and the clients' names, `LIBRARY-ROLE-PROTOCOL.MEMBER`. The part before the
+dot is the group. A client prints its name and the value of each record that it has finished. An error that it cannot
+retry ends the process.
 """
 
 import contextlib

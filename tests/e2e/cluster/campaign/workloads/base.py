@@ -36,12 +36,14 @@ Logs = dict[Place, list[Record]]
 
 @dataclasses.dataclass
 class Workload:
-    """`step` runs on many threads while faults are injected. After they end, `drain` and `read_final` run on each node."""
+    """`step` runs on many threads while faults are injected. After they end, `drain` and
+    `read_final` run on each node."""
 
     name: str  # also the name of its queue or key namespace
     partition_count: int = 6
     steady_clocks: bool = True  # false if wall clocks jump, so that nothing can be said about when a lease ends
-    # With placement, by node: the (start, end) of the times in which one replica served all its requests and had its earlier writes.
+    # With placement, by node: the (start, end) of the times in which one replica served all its requests and
+    # had its earlier writes.
     steady_routes: dict[int, list[tuple[float, float]]] | None = dataclasses.field(default=None, repr=False)
     ops: list[Op] = dataclasses.field(default_factory=list, repr=False)
     final: dict[int, dict] = dataclasses.field(default_factory=dict, repr=False)  # by node

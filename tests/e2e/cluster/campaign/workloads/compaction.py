@@ -1,4 +1,5 @@
-"""Updates of a compacted topic with one partition. Each key has one writer, so the history says which update is its last."""
+"""Updates of a compacted topic with one partition. Each key has one writer, so the history says which
+update is its last."""
 
 import json
 import time

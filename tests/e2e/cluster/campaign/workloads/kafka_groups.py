@@ -20,7 +20,8 @@ REJOIN_CHANCE = 0.005  # per step
 
 
 class KafkaGroups(KafkaProducers):
-    """A poll is recorded before it is committed, so the order of the history shows whether a group has skipped a record."""
+    """A poll is recorded before it is committed, so the order of the history shows whether a group
+    has skipped a record."""
 
     progress_kinds = (*KafkaProducers.progress_kinds, *GROUPS)
 
@@ -55,7 +56,8 @@ class KafkaGroups(KafkaProducers):
     def consume(self, client: Client, group: str) -> None:
         member, start = self.member(client, group), time.monotonic()
         records = list(member.poll(0.05)) if group == "share" else member.consume(1000, 0)
-        # librdkafka also reports that the coordinator has moved, and then looks for the new one. The checks of progress show that it finds it.
+        # librdkafka also reports that the coordinator has moved, and then looks for the new one. The checks of progress
+        # show that it finds it.
         records = [
             record for record in records if not record.error() or record.error().code() != KafkaError.NOT_COORDINATOR
         ]

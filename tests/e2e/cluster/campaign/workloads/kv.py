@@ -25,8 +25,8 @@ def increment(namespace: str, key: str) -> dict:
 
 
 class KvWorkload(Workload):
-    """Every written value is unique. An operation has the arguments `group` (of keys that are checked together), `writes`, and
-    `expects` if the writes are conditional. Its result has `reads` and `applied`."""
+    """Every written value is unique. An operation has the arguments `group` (of keys that are checked together),
+    `writes`, and `expects` if the writes are conditional. Its result has `reads` and `applied`."""
 
     @property
     def queues(self) -> list[str]:
@@ -77,7 +77,8 @@ class KvWorkload(Workload):
 
 
 def kv_step(op: Op, seen: set[tuple[str, str]]) -> dict | None:
-    """A write with an unknown outcome happened if one of its values was read. Otherwise the history is valid without it."""
+    """A write with an unknown outcome happened if one of its values was read. Otherwise the history
+    is valid without it."""
     writes, expects = op.args["writes"], op.args["expects"]
     if not op.ok:
         return step(op, reads=expects, writes=writes) if op.possible and not seen.isdisjoint(writes.items()) else None
@@ -116,7 +117,8 @@ class Claim(KvWorkload):
 
 
 class Batches(KvWorkload):
-    """A batch stays within a group of five keys. It is strictly serializable if it is linearizable on the whole group."""
+    """A batch stays within a group of five keys. It is strictly serializable if it is linearizable
+    on the whole group."""
 
     progress_kinds = ("batch", "snapshot")
 
@@ -142,7 +144,8 @@ def read_counters(client: Client, namespace: str, keys: list[str]) -> dict[str, 
 
 
 def check_counter(increments: list[Op], reads: list[Op]) -> None:
-    """A read lies between the increments that had completed and those that may have begun, and no later read is lower."""
+    """A read lies between the increments that had completed and those that may have begun, and no
+    later read is lower."""
     completed = sorted(op.end for op in increments if op.ok)
     begun = sorted(op.start for op in increments if op.possible)
     seen = Maximum(((op.end, op.result) for op in reads), 0)

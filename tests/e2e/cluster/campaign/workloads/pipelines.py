@@ -102,7 +102,8 @@ class Pipeline(Processor):
 
 @dataclasses.dataclass
 class Streams(Processor):
-    """The state of a partition is the number of its inputs so far. Each output repeats it, which exposes a stale read of the state."""
+    """The state of a partition is the number of its inputs so far. Each output repeats it, which exposes a
+    stale read of the state."""
 
     query_id: str = ""
     partition_ids: dict[str, str] = dataclasses.field(default_factory=dict, repr=False)

@@ -13,7 +13,8 @@ REMOVED_PENDING = ("rescheduled", "cancelled")  # the statuses which say that a 
 
 
 class Timers(Workload):
-    """A key belongs to one client, which leaves it after an unknown outcome. Each version of a timer has its own message id."""
+    """A key belongs to one client, which leaves it after an unknown outcome. Each version of a timer has
+    its own message id."""
 
     progress_kinds = ("schedule", "cancel", "pop")
 
