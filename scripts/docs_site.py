@@ -80,17 +80,20 @@ class Pages:
         docs/ brings its folder."""
         index = self.docs / "README.md"
         levels, unlisted = [[{"Home": self.add(index)}]], set(self.docs.rglob("*.md")) - {index}
+
         for hashes, heading, title, link in re.findall(r"^(##+) (.+)|^- \[(.+?)\]\((.+?)\)", index.read_text(), re.M):
             if heading:
                 levels[len(hashes) - 1 :] = [[]]
                 levels[-2].append({heading: levels[-1]})
                 continue
+
             page = linked_file(index, link)
             folder = (
                 sorted(page.parent.glob("*.md")) if page.name == "README.md" and page.is_relative_to(self.docs) else []
             )
             levels[-1].append({title: [*map(self.add, folder)] or self.add(page)})
             unlisted -= {page, *folder}
+
         if unlisted:
             sys.exit(f"docs: {index} does not list {', '.join(map(str, sorted(unlisted)))}")
         return levels[0]

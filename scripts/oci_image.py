@@ -54,6 +54,7 @@ def write(target: pathlib.Path, tag: str, architecture: str, layer: bytes, param
         "manifest.v1+json",
         encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "manifest.v1+json", "config": config, "layers": [root]}),
     )
+
     # Docker and Kubernetes expand a bare name in this way.
     names = dict.fromkeys(("io.containerd.image.name", "org.opencontainers.image.ref.name"), f"docker.io/library/{tag}")
     files["index.json"] = encode(
@@ -64,6 +65,7 @@ def write(target: pathlib.Path, tag: str, architecture: str, layer: bytes, param
         }
     )
     files["manifest.json"] = encode([{"Config": path_of(config), "RepoTags": [tag], "Layers": [path_of(root)]}])
+
     with tarfile.open(target, "w") as archive:
         for name, content in files.items():
             member = tarfile.TarInfo(name)

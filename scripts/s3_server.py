@@ -66,6 +66,7 @@ def running(command: list, port: int, environment: dict[str, str], ready_path: s
         socket.create_server(("127.0.0.1", port)).close()
     except OSError as error:
         raise SystemExit(f"the S3 server cannot listen on port {port}: {os.strerror(error.errno)}") from None
+
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(("MINIO_", "MOTO_"))}
     prctl = ctypes.CDLL(None).prctl
     with tempfile.TemporaryFile("a+", errors="replace") as log:
@@ -79,6 +80,7 @@ def running(command: list, port: int, environment: dict[str, str], ready_path: s
             process_group=0,
             preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL),  # noqa: PLW1509 (Popen has no option for it)
         )
+
         try:
             deadline = time.monotonic() + START_SECONDS
             while not is_ready(port, ready_path):
@@ -102,6 +104,7 @@ def minio(
     with tempfile.TemporaryDirectory(prefix="queen-s3-") as home:
         data = pathlib.Path(directory or f"{home}/data").resolve()
         data.mkdir(parents=True, exist_ok=True)
+
         command = [
             TOOLS / "minio",
             "server",
@@ -122,6 +125,7 @@ def minio(
             "MINIO_CALLHOME_ENABLE": "off",
             "MINIO_CI_CD": "on",
         }  # the last one: allocate fewer buffers at start
+
         with running(command, port, environment, "/minio/health/cluster") as endpoint:
             s3 = client("s3", endpoint, key["accessKey"], key["secretKey"])
             with contextlib.suppress(s3.exceptions.BucketAlreadyOwnedByYou):

@@ -100,9 +100,11 @@ def main(directory: str | None = None) -> None:
             QUEEN_PROXY_OPERATOR_ENABLED="true",
             QUEEN_PROXY_OPERATORS="admin@acme.example",
         )
+
         tenant, _ = (proxy.provision(slug, password=PASSWORD) for slug in ("acme", "globex"))
         node = cluster.leader()
         shop.populate(node)
+
         browser = stack.enter_context(chromium())
         tab = Dashboard(browser, node.url("/")).open()
         tab.button("Live").click()
@@ -111,6 +113,7 @@ def main(directory: str | None = None) -> None:
         tab.page.screenshot(path=README_IMAGE)
         if directory:
             photograph_all(tab, Dashboard(browser, proxy.url("/")), pathlib.Path(directory))
+
     if README_IMAGE.stat().st_size > README_IMAGE_BYTES_MAX:
         sys.exit(f"{README_IMAGE} has more than {README_IMAGE_BYTES_MAX} bytes")
 

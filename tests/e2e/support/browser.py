@@ -38,6 +38,7 @@ class Dashboard:
         self.context = browser.new_context(**{"viewport": {"width": 1360, "height": 900}, **options})
         self.context.set_default_timeout(DEADLINE_SECONDS * 1000)
         self.page = self.context.new_page()
+
         self.page.on(
             "console",
             lambda message: message.type == "error" and self.faults.append(f"{message.text} {message.location['url']}"),
@@ -49,6 +50,7 @@ class Dashboard:
         self.page.on(
             "request", lambda request: request.url.startswith(url) or self.faults.append(f"request to {request.url}")
         )
+
         self.main = self.page.get_by_role("main")
 
     def close(self) -> None:
@@ -121,6 +123,7 @@ class Dashboard:
         """The serious and critical findings of axe-core in both themes. Only contrast depends on the theme."""
         if not self.page.evaluate("'axe' in window"):
             self.page.evaluate(AXE.read_text())
+
         findings = []
         for scheme, options in (("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})):
             self.page.emulate_media(color_scheme=scheme)

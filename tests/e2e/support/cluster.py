@@ -33,6 +33,7 @@ class Node(Broker):
         first_port = free_port if self.peer_ports == 1 else lambda: free_port_block(max(self.peer_ports, 10))
         self.raft_port = first_port()
         self.listen_port = first_port() if proxied else self.raft_port
+
         super().__init__(
             directory,
             **{
@@ -43,6 +44,7 @@ class Node(Broker):
             },
         )
         self.raft_address, self.http_address = f"127.0.0.1:{self.raft_port}", f"127.0.0.1:{self.port}"
+
         self.lock = threading.RLock()  # orders the supervisor's restarts with the test's calls
         self.supervised = False
         self.paused = False

@@ -131,6 +131,7 @@ class Load:
         self.busy = queues
         self.partitions = [f"p{n}" for n in range(partitions)]
         self.pause = pause
+
         self.ledger = Ledger()
         self.stopping = threading.Event()
         self.threads = [
@@ -183,6 +184,7 @@ class Load:
             '{"queue":"%s","partition":"%s","transactionId":"%s","payload":%s}' % (*item, self.ledger.texts[item[2]])
             for item in items
         )
+
         began = time.monotonic()
         for attempt in itertools.count():
             if time.monotonic() - began > RETRY_TIMEOUT_SECONDS:
@@ -215,6 +217,7 @@ class Load:
         ledger = self.ledger
         with ledger.lock:
             acked_before = len(ledger.acked)
+
         response = caller.call(
             "GET", f"/api/v1/pop/queue/{queue}?consumerGroup={GROUP}&subscriptionMode=all&batch=40&partitions=3"
         )
@@ -222,6 +225,7 @@ class Load:
             if response is not None and response[0] not in (204, 503):
                 ledger.error(f"pop returned {response}")
             return 0
+
         messages = json.loads(response[1])["messages"]
         last: dict[str, int] = {}
         for message in messages:
@@ -233,6 +237,7 @@ class Load:
             if message["data"] != json.loads(ledger.texts[message["transactionId"]]):
                 ledger.error(f"wrong payload: {message}")
             last[message["partition"]] = message["offset"]
+
         with ledger.lock:
             ledger.delivered |= {(queue, message["transactionId"]) for message in messages}
         self.ack(caller, queue, messages[:1] if only_first else messages)
@@ -252,6 +257,7 @@ class Load:
                 for m in messages
             ],
         }
+
         response = caller.call("POST", "/api/v1/ack/batch", json.dumps(body))
         with ledger.lock:
             if response is None or response[0] != 200:
@@ -312,6 +318,7 @@ class Load:
         """Checks that every acknowledged message is in the log exactly once, at its offset and unchanged."""
         with self.ledger.lock:
             acknowledged = {place: dict(offsets) for place, offsets in self.ledger.acknowledged.items()}
+
         caller = HttpClient(self.port)
         log: dict[tuple[str, str], list[str]] = {}
         seen: set[tuple[str, str, str]] = set()
@@ -325,6 +332,7 @@ class Load:
                     assert records[offset][0] == transaction, (
                         f"{queue}/{partition} {offset}: {records[offset]} not {transaction}"
                     )
+
                 for transaction, text in records:
                     assert text == self.ledger.texts[transaction], f"payload changed: {text}"
                     assert (queue, partition, transaction) not in seen, f"twice: {queue}/{partition} {transaction}"

@@ -32,10 +32,12 @@ def populate(broker, partition: str) -> None:
             for n in range(3)
         ]
     )
+
     for status in ("dlq", "failed"):
         [message] = broker.pop("orders", partition, batch=1)["messages"]
         ids = {name: message[name] for name in ("transactionId", "partitionId")}
         call("/api/v1/ack", {**ids, "leaseId": message["leaseId"], "status": status, "error": f"cannot parse {marker}"})
+
     call("/api/v1/traces", {**ids, "traceNames": [marker], "data": {"text": marker}})
     call(
         "/api/v1/timers",
@@ -53,6 +55,7 @@ def populate(broker, partition: str) -> None:
             ]
         },
     )
+
     query = call("/streams/v1/queries", {"name": "s", "source_queue": "orders", "config_hash": "h"})["query_id"]
     call(
         "/streams/v1/cycle",

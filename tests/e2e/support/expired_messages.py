@@ -24,7 +24,8 @@ def dead_letter_rows(node) -> list[tuple]:
 
 def dead_letter_and_expire(node, **options) -> list[tuple]:
     """Returns the dead letters, once compaction has removed the other messages."""
-    assert node.post("/api/v1/configure", {"queue": "q", "options": {"dedupWindowSeconds": 1, **options}}).ok
+    configure(node, "q", **{"dedupWindowSeconds": 1, **options})
+
     failed = []
     for number in range(40):
         node.push(
@@ -37,6 +38,7 @@ def dead_letter_and_expire(node, **options) -> list[tuple]:
             for message in popped["messages"]
             if number in FAILED
         ]
+
     configure(node, "q", retentionEnabled=True, retentionSeconds=1)
     wait_until(
         lambda: [number for number in range(36) if node.files_with("qlog", f"id-{number}.")],

@@ -54,12 +54,14 @@ class Follower(Broker):
             interval=0.05,
             explain=self.log_tail,
         )
+
         if not ready:
             self.restart_alone(**{**extra, **VOTER_TIMEOUTS})
             wait_until(
                 lambda: not any("doubtTerm" in (node.directory / "raft/state.json").read_text() for node in self.others)
             )
             self.restart_alone(**extra)
+
         wait_until(lambda: self.get("/health").json()["raft"]["role"] == "follower", explain=self.log_tail)
         if LAYOUT:
             placement = wait_until(
@@ -73,6 +75,7 @@ class Follower(Broker):
                 ),
             )
             assert placement["nodes"][-1]["replicas"] == 0
+
         # A new leader may commit entries after this node is ready, and a fetch reads only what the node has applied.
         # This read waits for them.
         self.get("/api/v1/resources/tasks")

@@ -91,6 +91,7 @@ class Reader(contextlib.ExitStack):
         super().__init__()
         self.pause = lambda: None  # is called before each step
         self.substitutions = {"/tmp/": f"{directory}/", "localhost:6632": f"127.0.0.1:{port}"}  # by regular expression
+
         environment = {name: value for name, value in os.environ.items() if not name.startswith("QUEEN_")}
         environment.update(
             PATH=f"{BINARY.parent}:{QUEENCTL.parent}:{ROOT}/tests/e2e/support/bin:{os.environ['PATH']}",
@@ -99,6 +100,7 @@ class Reader(contextlib.ExitStack):
             QUEEN_SERVER=f"http://127.0.0.1:{port}",
             QUEEN_RAFT_DISK_HIGH_PCT="100",
         )
+
         self.shell, self.python = Terminal(["bash"], f"echo {END}", cwd=directory, env=environment), None
         self.callback(self.shell.close)
         if language == "python":
@@ -134,12 +136,14 @@ class Reader(contextlib.ExitStack):
         terminal, code = (self.python, step.python) if self.python and step.python else (self.shell, step.bash)
         if not code:
             return False
+
         for pattern, replacement in self.substitutions.items():
             code = re.sub(pattern, replacement, code)
         self.pause()
         printed = terminal.run(code)
         print(code, printed, sep="\n")  # pytest shows this transcript after a failure
         assert "timed out" not in printed
+
         if terminal is self.python:
             assert same(values(step.json or ""), [ast.literal_eval(line) for line in printed.splitlines()]), (
                 f"the page shows {step.json}"

@@ -220,6 +220,7 @@ class PollingReader:
         one those in `pushed`."""
         assert self.failure is None
         assert self.snapshots == sorted(self.snapshots), "a catalog returned an older table after a newer one"
+
         through: dict[int, list[tuple]] = {0: []}
         for k in range(1, max(snapshot for snapshot, _ in self.reads.values()) + 1):
             objects = json.loads(self.bucket.get(self.place.manifest_key(k)))["objects"]
@@ -231,6 +232,7 @@ class PollingReader:
             through[k] = sorted(
                 through[k - 1] + [(line["partition"], line["offset"], line["transactionId"]) for line in lines]
             )
+
         for snapshot, rows in self.reads.values():
             assert rows == through[snapshot], f"snapshot {snapshot}"
         assert through[max(through)] == sorted((*place, record[0]) for place, record in pushed.items())

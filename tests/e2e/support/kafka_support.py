@@ -8,7 +8,6 @@ import os
 import pathlib
 import secrets
 import shutil
-import socket
 import subprocess
 import time
 from collections.abc import Sequence
@@ -17,7 +16,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
 
 from harness import ROOT, Broker
-from ports import free_port
+from ports import free_port, is_listening
 from requirements import require
 from waiting import wait_until
 
@@ -157,19 +156,16 @@ def apache_kafka(directory: pathlib.Path, more: dict | None = None):
     }
     for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic"):
         settings |= {f"{topic}.{name}": 1 for name in ("replication.factor", "min.isr", "num.partitions")}
+
     path.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
     subprocess.run(
         java("kafka.tools.StorageTool", "format", "--cluster-id", "cXVlZW4tYmVuY2htYXJrcw", "--config", path),
         check=True,
     )
 
-    def listens() -> bool:
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", port)) == 0
-
     with subprocess.Popen(java("kafka.Kafka", path)) as process:
         try:
-            wait_until(listens, seconds=180, interval=0.2)
+            wait_until(lambda: is_listening(port), seconds=180, interval=0.2)
             yield f"127.0.0.1:{port}"
         finally:
             process.kill()

@@ -207,6 +207,7 @@ class LakeChecker:
 
     def check_objects(self, manifest: dict) -> None:
         self.check_keys(manifest)
+
         timestamps: list[int] = []
         places: list[tuple[bytes, int]] = []
         for item in manifest["objects"]:
@@ -221,6 +222,7 @@ class LakeChecker:
                 self.check_lines(manifest, item, text_of(body, manifest), timestamps, places)
             except (ValueError, AssertionError, zstandard.ZstdError, duckdb.Error) as error:
                 self.report("object", f"{item['key']} cannot be read: {error}")
+
         for field in ("records", "bytes"):
             if manifest[field] != sum(item[field] for item in manifest["objects"]):
                 self.report("sums", f"{field} of window {manifest['k']}")
@@ -235,6 +237,7 @@ class LakeChecker:
         lines, first = text.split("\n"), len(places)
         if lines.pop() != "":
             self.report("line", f"{item['key']} does not end with a line feed")
+
         for line in lines:
             place, ts = self.check_line(line)
             if places and place < places[-1]:
@@ -243,6 +246,7 @@ class LakeChecker:
                 self.report("ts", f"outside window {manifest['k']}: {line[:300]}")
             places.append(place)
             timestamps.append(ts)
+
         if item["records"] != len(lines):
             self.report("count", f"{item['key']}: {item['records']} and {len(lines)} lines")
         if "partition" in item:

@@ -32,11 +32,13 @@ def check_manifests(objects: dict[str, bytes]) -> None:
     by_queue: dict[str, list[dict]] = {}
     for key in window_keys(objects):
         by_queue.setdefault(queue_of(key), []).append(json.loads(objects[key]))
+
     for queue, manifests in by_queue.items():
         manifests.sort(key=lambda manifest: manifest["k"])
         assert [manifest["k"] for manifest in manifests] == list(range(1, len(manifests) + 1)), queue
         for before, after in itertools.pairwise(manifests):
             assert before["tEnd"] == after["tStart"], f"{queue}: windows {before['k']} and {after['k']} do not meet"
+
         for manifest in manifests:
             for item in manifest["objects"]:
                 body = objects[item["key"]]
@@ -45,6 +47,7 @@ def check_manifests(objects: dict[str, bytes]) -> None:
                 assert len(lines_of(body)) == item["records"], item["key"]
                 named.append(item["key"])
             assert manifest.get("lost", []) == []
+
     assert sorted(named) == data_keys(objects)
 
 

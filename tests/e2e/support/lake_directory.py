@@ -59,21 +59,12 @@ def assert_each_record_is_read_once_after_a_kill(broker, queues: list[str]) -> N
 
     for step in (broker.start, push, wait, push, broker.kill9, broker.start, push, wait):
         step()
+
     [attach] = shlex.split(re.search(r" duckdb -cmd (.*)", broker.log())[1])
     duckdb = lake_query.with_extensions().execute(attach)
     for pushed in recorders:
         wanted = sorted((*place, *record) for place, record in pushed.records.items())
-        assert (
-            sorted(
-                duckdb.sql(
-                    f'SELECT partition, "offset", transaction_id, payload FROM lake.queen."{pushed.queue}"'
-                ).fetchall()
-            )
-            == wanted
-        )
-        assert (
-            PyIceberg(broker.url(""), broker.settings).rows(
-                pushed.queue, ["partition", "offset", "transaction_id", "payload"]
-            )
-            == wanted
-        )
+        query = f'SELECT partition, "offset", transaction_id, payload FROM lake.queen."{pushed.queue}"'
+        assert sorted(duckdb.sql(query).fetchall()) == wanted
+        pyiceberg = PyIceberg(broker.url(""), broker.settings)
+        assert pyiceberg.rows(pushed.queue, ["partition", "offset", "transaction_id", "payload"]) == wanted

@@ -223,6 +223,7 @@ class PyArrow:
             field = self.arrow.dataset.field("queue")
             data = self.arrow.dataset.dataset(lake.root, format="parquet", partitioning="hive")
             return data.to_table(filter=field == "steady" if queue == "steady" else field != "steady")
+
         if lake.kind == "jsonl-zstd":
             tables = []
             for file in lake.files(queue):

@@ -28,6 +28,7 @@ def socket_inode(client_port: int, server_port: int) -> int | None:
         kind, inode = struct.unpack_from("=4xH78xI", kernel.recv(4096))
         if kind == by_family:
             return inode
+
     established = "01"
     row = re.search(
         rf":{client_port:04X} \w+:{server_port:04X} {established}(?: +\S+){{5}} +(\d+)",

@@ -117,6 +117,7 @@ class SmallNode:
         self.tenants = [proxy.provision(f"tenant{number}", plan="free") for number in range(tenants)]
         self.bystander = other = lift_rate_limits(proxy.provision("bystander", plan="free"))
         other.push([{"queue": "probe", "payload": 1}])
+
         api_versions, heartbeat = 18, 12
         self.probes = {}
         for name, pattern, connect in [
@@ -167,6 +168,7 @@ class SmallNode:
             for connection in connections:
                 connection.socket.sendall(connection.request)
             first = cpu_ms(self.broker, threads)
+
             for connection in connections:
                 # A reading counts only if the response is still missing after it, so a pause of this
                 # process adds nothing.
@@ -176,6 +178,7 @@ class SmallNode:
                     used = cpu_ms(self.broker, threads)
                 if failure := connection.receive():
                     load.failures.append(f"{name}: {failure}")
+
             load.rounds[name] += 1
             if done.wait(0.01):
                 return longest

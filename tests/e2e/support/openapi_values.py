@@ -35,6 +35,7 @@ class Schemas:
             return schema.get("const") or schema["enum"][0]
         if name in self.known:
             return self.known[name]
+
         if schema["type"] == "object":
             fields = schema.get("properties", {})
             chosen = [
@@ -46,5 +47,6 @@ class Schemas:
             return {field: self.plain(fields[field], field) for field in chosen}
         if schema["type"] == "array":
             return [self.plain(schema.get("items", {}))]
+
         text = {"uuid": str(uuid.UUID(int=1)), "date-time": "2020-01-01T00:00:00Z"}.get(schema.get("format"), "k")
         return {"integer": max(schema.get("minimum", 1), 1), "number": 1, "boolean": True}.get(schema["type"], text)

@@ -67,9 +67,11 @@ class ExpiringLoad(RetainedLoad):
             raw = call_with_retry(caller, "POST", "/api/v1/fetch", body)
             if b'"UNKNOWN_TOPIC_OR_PARTITION"' in raw:
                 return start, records
+
             now_start = int(LOG_START.search(raw)[1])
             assert now_start >= start, f"{queue}/{partition}: starts at {now_start}, once at {start}"
             start = now_start
+
             found = RECORD.findall(raw)
             if not found and at >= start:
                 return start, records
@@ -159,6 +161,7 @@ class RecreatedQueue(Owner):
     def push(self) -> None:
         partition = self.rng.choice(list(self.records))
         records = self.records[partition]
+
         items = []
         for _ in range(self.rng.randint(1, 8)):
             self.made += 1
@@ -172,6 +175,7 @@ class RecreatedQueue(Owner):
                     "payload": json.loads(self.texts[transaction]),
                 }
             )
+
         results = json.loads(call_with_retry(self.caller, "POST", "/api/v1/push", {"items": items}))
         for item, result in zip(items, results, strict=True):
             assert result["offset"] == len(records), f"{item['transactionId']}: {result}, {len(records)} expected"
