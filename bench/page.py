@@ -30,6 +30,7 @@ PAGES = (ROOT / "docs/performance.md", ROOT / "docs/operations/sizing.md")
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
 GREY = "#7d8590"
 STYLES = {"queen": ("#2f81f7", "o"), "cluster": ("#1a9c8b", "s"), "redis": ("#e5633a", "^")}
+# The salt makes the output reproducible.
 THEME = {
     "text.color": GREY,
     "axes.labelcolor": GREY,
@@ -46,7 +47,7 @@ THEME = {
     "axes.titlesize": 11,
     "svg.fonttype": "none",
     "svg.hashsalt": "queen",
-}  # the salt makes the output reproducible
+}
 TICKS = FuncFormatter(lambda value, _: f"{value:,.10g}")
 
 

@@ -99,10 +99,8 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
     results = {"latency": latency_curves(options, work), "partitions": {system: [] for system in options.systems}}
     for partitions in (count for count in PARTITIONS if count <= options.max_partitions):
         for system, curve in results["partitions"].items():
-            if (system, partitions) == (
-                "queen",
-                options.max_partitions,
-            ):  # creating the partitions is slow, so it is done once
+            # Creating the partitions is slow, so it is done once.
+            if (system, partitions) == ("queen", options.max_partitions):
                 results["largest"] = largest_on_one_node(options, work)
                 curve.append(
                     {

@@ -115,6 +115,7 @@ def minio(
             f"{home}/certs",
             data,
         ]
+        # With MINIO_CI_CD, the server allocates fewer buffers at its start.
         environment = {
             "HOME": home,
             "MINIO_ROOT_USER": key["accessKey"],
@@ -124,7 +125,7 @@ def minio(
             "MINIO_BROWSER": "off",
             "MINIO_CALLHOME_ENABLE": "off",
             "MINIO_CI_CD": "on",
-        }  # the last one: allocate fewer buffers at start
+        }
 
         with running(command, port, environment, "/minio/health/cluster") as endpoint:
             s3 = client("s3", endpoint, key["accessKey"], key["secretKey"])

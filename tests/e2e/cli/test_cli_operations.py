@@ -190,9 +190,8 @@ def test_doctor_on_a_single_node(ctl, node):
     ctl("lake", "status", status=4)
     report = findings(ctl)
     assert results(report, "node", "version", "authentication", "tls", "bucket") == ["ok"] * 4 + ["skipped"]
-    shown = ctl.on_terminal(
-        "doctor", "--server", f"http://0.0.0.0:{node.port}"
-    )  # reaches loopback, but is not named so
+    # The address 0.0.0.0 reaches loopback, but is not named so.
+    shown = ctl.on_terminal("doctor", "--server", f"http://0.0.0.0:{node.port}")
     assert "\x1b[33mwarning" in shown
     assert "-> Set JWT_ENABLED=true" in shown
     assert "-> Set QUEEN_TLS_CERT" in shown

@@ -118,9 +118,8 @@ def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_clu
 @pytest.mark.full
 @pytest.mark.parametrize("lose", LOSSES)
 def test_a_follower_that_lost_its_newest_file_waits_for_the_leader(make_cluster, lose):
-    cluster = make_cluster(
-        QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS, **SHORT_DEADLINES
-    ).start()  # a file for each write
+    # Segments of this size give each write a file of its own.
+    cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="33", **NO_CHECKPOINTS, **SHORT_DEADLINES).start()
     leader, damaged, behind = cluster.roles()
     ledger = Ledger()
     ledger.push(leader, 2)

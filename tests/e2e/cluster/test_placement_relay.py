@@ -81,9 +81,8 @@ def send(client, path: str, method: str = "GET", **headers: str) -> http.client.
     """Sends the head of a request from 127.0.0.9, and reads nothing."""
     connection = http.client.HTTPConnection("127.0.0.1", client.port, timeout=60, source_address=("127.0.0.9", 0))
     connection.connect()
-    connection.sock.setsockopt(
-        socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10
-    )  # or the kernel may grow it to hold a whole response
+    # Without a fixed size, the kernel may grow the buffer to hold a whole response.
+    connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
     connection.request(method, path, headers={**client.session.headers, **headers})
     return connection
 

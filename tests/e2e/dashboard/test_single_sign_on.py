@@ -131,9 +131,8 @@ def server(request, site):
 @pytest.fixture
 def tab(visit, site, server):
     opened = visit(server.url("/"))
-    opened.context.route(
-        re.compile("^https:"), lambda route: route.fulfill(content_type="text/css")
-    )  # the provider's web font
+    # Stands in for the provider's web font.
+    opened.context.route(re.compile("^https:"), lambda route: route.fulfill(content_type="text/css"))
     yield opened
     opened.faults[:] = [
         fault

@@ -136,9 +136,8 @@ class Layout:
             else self.read_element(stream, field)
             for field in self.present(fields)
         }
-        for _ in range(
-            self.read_length(stream, 0) + 1 if self.flexible else 0
-        ):  # tagged fields, which Apache Kafka sends
+        # Skips the tagged fields, which Apache Kafka sends.
+        for _ in range(self.read_length(stream, 0) + 1 if self.flexible else 0):
             self.read_length(stream, 0)
             stream.read(self.read_length(stream, 0) + 1)
         return values

@@ -102,6 +102,7 @@ def test_acls_are_rules_and_removing_the_last_leaves_no_access(secured, connect)
 
 
 def test_what_cannot_be_enforced_is_not_stored(secured, connect):  # noqa: F811
+    # The last change would lock its sender out.
     changes = [
         dict(permission_type=2),
         dict(host=b"10.0.0.1"),
@@ -116,7 +117,7 @@ def test_what_cannot_be_enforced_is_not_stored(secured, connect):  # noqa: F811
         dict(resource_name=b"t" * 256),
         dict(resource_name=b"", resource_pattern_type=PREFIXED),
         dict(principal=b"User:root"),
-    ]  # the last would lock its sender out
+    ]
     assert add(connect(), *(acl("ada", READ) | change for change in changes)) == [INVALID_REQUEST] * len(changes)
     assert secured.get("/api/v1/access/rules").json()["subjects"] == []
 

@@ -104,9 +104,8 @@ def test_a_record_written_each_way_reads_the_same_everywhere(make_broker, bucket
         producer = Producer({**kafka.options, "compression.type": codec, "linger.ms": 60_000, "batch.num.messages": 2})
         for _ in range(2):
             producer.produce("orders", **record)
-        wait_until(
-            lambda: producer.poll(0.05) and len(producer) == 0
-        )  # flush() ignores linger.ms, and may send each record alone
+        # flush() would ignore linger.ms, and might send each record alone.
+        wait_until(lambda: producer.poll(0.05) and len(producer) == 0)
     producer = begin(kafka, "orders", options={"compression.type": "lz4"})
     producer.produce("orders", **record)
     producer.commit_transaction(60)

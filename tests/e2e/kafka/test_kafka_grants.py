@@ -96,9 +96,8 @@ def without_selections(layout: Layout, fields: list, request: dict) -> dict:
 def owners_requests(owner: Connection):
     """Yields requests that would succeed for the owner of the topic, with its group, member, producer and lease."""
     for layout in LAYOUTS:
-        state = State(
-            owner, types.SimpleNamespace(key=""), layout.api.name.replace("CreateTopics", "Metadata")
-        )  # the topic must exist
+        # The topic must exist.
+        state = State(owner, types.SimpleNamespace(key=""), layout.api.name.replace("CreateTopics", "Metadata"))
         request = state.request(layout, layout.api.request)
         yield layout, state, request
         if (listing := without_selections(layout, layout.api.request, request)) != request:
@@ -169,9 +168,8 @@ def test_a_shared_group_or_transactional_id_does_not_lead_to_a_topic(connect, gr
     }
     for layout, state, request in owners_requests(connect()):
         # A new connection, because the node closes one whose AddOffsetsToTxn no TxnOffsetCommit follows.
-        intruder = connect(
-            grants=grants + EVERY_GROUP_AND_ID
-        )  # with the owner's subject, so that it reaches the share session
+        # The intruder has the owner's subject, so that it reaches the share session.
+        intruder = connect(grants=grants + EVERY_GROUP_AND_ID)
         case, before = (layout.api.name, layout.version), topic_state(state)
         response = call(intruder, *case, **request)
         assert response is not None, case

@@ -34,9 +34,8 @@ def test_an_idempotent_producer_waits_for_committed_offsets_and_keeps_its_order(
         consumer.assign([TopicPartition(topic, 0, 0)])
         for committed in range(0, 40, 10):
             received += poll(consumer, 10)
-            assert (
-                consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1] <= committed + 11
-            )  # the last batch may exceed it
+            # The last batch may exceed the limit.
+            assert consumer.get_watermark_offsets(TopicPartition(topic, 0), 60)[1] <= committed + 11
             assert queen_kafka.produce(topic, [{"value": "x"}], {"retries": 0, "request.timeout.ms": 50}) == [
                 "NOT_ENOUGH_REPLICAS"
             ]

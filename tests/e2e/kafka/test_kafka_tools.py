@@ -65,9 +65,8 @@ def test_the_tools_for_topics_sizes_and_the_quorum(kafka):
     )
 
 
-@pytest.mark.parametrize(
-    "version", ["2.1.0", "2.8.0", "4.0.0"]
-)  # the oldest that Kafka 4 serves, Sarama's default, and a recent one
+# The oldest version that Kafka 4 serves, Sarama's default, and a recent one.
+@pytest.mark.parametrize("version", ["2.1.0", "2.8.0", "4.0.0"])
 def test_the_cluster_admin_of_sarama(kafka, version):
     topic = kafka.topic(config={"retention.ms": "86400000"})
     kafka.produce(topic, [{"value": "x" * 1000}])

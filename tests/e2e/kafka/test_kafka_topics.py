@@ -176,11 +176,12 @@ def test_configs_are_synced_as_mirrormaker_does_by_deleting_the_defaults(kafka):
         AdminClient(kafka.options),
         kafka.topic(config={"retention.ms": "604800000", "compression.gzip.level": "9"}),
     )
+    # The last two names are from Kafka 3.
     deleted = [
         *KAFKA_DEFAULTS.keys() - {"retention.ms"},
         "message.format.version",
         "message.downconversion.enable",
-    ]  # the last two of Kafka 3
+    ]
     entries = [ConfigEntry(name, None, incremental_operation=AlterConfigOpType.DELETE) for name in deleted]
     entries.append(ConfigEntry("retention.ms", "2592000000", incremental_operation=AlterConfigOpType.SET))
     assert (

@@ -351,9 +351,8 @@ def test_pending_includes_processing_except_in_lists(broker):
     assert row["messages"]["pending"] == 2
     assert row["messages"]["processing"] == 4
     broker.pop("orders", batch=4, consumerGroup="h", subscriptionMode="all")
-    assert (
-        broker.get("/api/v1/status").json()["messages"]["processing"] == 4
-    )  # a message that two groups hold counts once
+    # A message that two groups hold counts once.
+    assert broker.get("/api/v1/status").json()["messages"]["processing"] == 4
 
 
 def test_completed_excludes_pending_messages_and_dead_letters(broker):

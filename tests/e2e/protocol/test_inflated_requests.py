@@ -293,9 +293,8 @@ def sweep(work, select: Callable[[list], list], only: str | None = None) -> None
     findings, never_accepted, operations = [], [], None
     while operations != []:
         with small_node(work / uuid.uuid4().hex, tenants=0) as node:
-            tenant = lift_rate_limits(
-                node.proxy.provision("sweep", plan="pro")
-            )  # which has every feature, and higher limits
+            # The plan `pro` has every feature, and higher limits.
+            tenant = lift_rate_limits(node.proxy.provision("sweep", plan="pro"))
             document = node.broker.get("/openapi.json").json()
             generator = Generator(document, prepare(tenant))
             operations = operations or select(operations_of(document))

@@ -69,9 +69,8 @@ def test_a_dead_letter_outlives_its_message_and_is_redriven(make_broker):
     broker.ack_all(broker.pop("q"), status="dlq")
     push_id_objects(broker, "q", "b", "c")
     wait_start(broker, 2)
-    wait_until(
-        lambda: push_id_objects(broker, "q", "b")[0]["status"] == "queued", interval=0.2
-    )  # the ids are forgotten
+    # Waits until the transaction ids are forgotten.
+    wait_until(lambda: push_id_objects(broker, "q", "b")[0]["status"] == "queued", interval=0.2)
     wait_start(broker, 3)
     broker.ack_all(broker.pop("q", batch=10))
     assert broker.post("/api/v1/redrives", {"queue": "q"}).ok

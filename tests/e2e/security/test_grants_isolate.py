@@ -164,9 +164,8 @@ class Party:
     def store_messages(self) -> None:
         """One is a dead letter, one is leased and one is pending."""
         ok, names, marker = self.admin.ok, self.names, self.marker
-        groups = sorted(
-            {names["group"], names["group"].replace(OTHER, OWN)}
-        )  # the caller's group also reads the other's queue
+        # The caller's group also reads the other's queue.
+        groups = sorted({names["group"], names["group"].replace(OTHER, OWN)})
         ok(
             "configure",
             {"queue": names["queue"], "namespace": names["ns"], "task": names["ns"], "options": {"leaseTime": 7200}},

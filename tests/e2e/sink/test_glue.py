@@ -154,11 +154,12 @@ def test_commits_go_on_while_glue_hangs_or_refuses_and_the_entry_catches_up(make
     commit(broker, range(1))
     wait_until(lambda: fake.requests)
     commit(broker, range(1, 2))
+    # The request has not timed out yet.
     assert broker.sink_row("orders")["glue"] == {
         "table": f"{fake.database}.orders",
         "snapshot": 0,
         "error": None,
-    }  # no timeout yet
+    }
 
     fake.allowed = ["GetTable"]
     fake.responsive.set()

@@ -225,7 +225,6 @@ def test_gc_during_commits_keeps_every_snapshot_readable(make_broker, bucket, wi
     for snapshot in table.snapshots():
         scan = table.scan(snapshot_id=snapshot.snapshot_id, selected_fields=("offset",))
         assert len(scan.plan_files()) == snapshot.snapshot_id
-        if (
-            snapshot.snapshot_id <= 10 or snapshot.snapshot_id == windows
-        ):  # planning has read all the metadata of the others
+        # Planning has read all the metadata of the other snapshots.
+        if snapshot.snapshot_id <= 10 or snapshot.snapshot_id == windows:
             assert sorted(scan.to_arrow()["offset"].to_pylist()) == list(range(snapshot.snapshot_id))

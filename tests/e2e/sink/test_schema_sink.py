@@ -154,9 +154,8 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
         proto_order(registry, "bob"),
         registry.json_schema("json", {"title": "Order"}).encode({"name": "eve"}),
     ]
-    nulls = (
-        registry.avro("nulls", {"type": "array", "items": "null"}).encode([])[:5] + b"\x80\x80\x80\x80\x80\x40\0"
-    )  # 2^40 of them
+    # An array of 2^40 nulls.
+    nulls = registry.avro("nulls", {"type": "array", "items": "null"}).encode([])[:5] + b"\x80\x80\x80\x80\x80\x40\0"
     deep = (
         registry.avro("deep", avro_record("Link", next=["null", "Link"])).encode({"next": None})[:5]
         + b"\2" * 100_000

@@ -82,6 +82,7 @@ def test_temporary_keys_work_with_their_session_token(make_broker, bucket, servi
 
 
 @pytest.mark.sample(1)
+# The SDK reads an instance role again every five minutes.
 @pytest.mark.parametrize(
     "provider, refreshes",
     [
@@ -92,7 +93,7 @@ def test_temporary_keys_work_with_their_session_token(make_broker, bucket, servi
         ("instance", False),
         pytest.param("instance", True, marks=pytest.mark.full),
     ],
-)  # the SDK reads an instance role again every five minutes
+)
 def test_the_chain_uses_and_refreshes_each_provider(make_broker, bucket, proxy, services, provider, refreshes):
     services.keys = assume_role(bucket)
     settings = {

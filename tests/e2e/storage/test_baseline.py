@@ -85,9 +85,8 @@ def test_the_checkpoint_has_a_journal(node):
 
 
 def test_the_data_directory_is_served_and_continued(node, origin):
-    counter, orders = (
-        (42, MIRRORED) if origin == "killed" else (41, MIRRORED - 10)
-    )  # the rest was written after the backup
+    # The backup lacks what was written after it.
+    counter, orders = (42, MIRRORED) if origin == "killed" else (41, MIRRORED - 10)
     assert len(list(node.directory.rglob("*.qlog"))) > len(list(node.directory.glob("qlog/q*"))), (
         "some files are sealed"
     )

@@ -223,14 +223,12 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
         assert f"the request needs {needed} bytes of memory" in response.json()["error"]
     seek = broker.post("/api/v1/consumer-groups/new/queues/q/seek", {"toEnd": True})
     assert status_and_code(seek) == (503, "memory_pressure")
-    assert (
-        f"the request needs {12_000 * 96} bytes of memory" in seek.json()["error"]
-    )  # for the cursors of all its steps
+    # The request needs memory for the cursors of all its steps.
+    assert f"the request needs {12_000 * 96} bytes of memory" in seek.json()["error"]
     assert broker.pop("q", consumerGroup="old")
     assert broker.pop("q", "1", consumerGroup="new", subscriptionMode="all")
-    assert broker.pop("q", "1", consumerGroup="new", conflation="true")[
-        "success"
-    ]  # has a cursor, so it registers nothing
+    # The group has a cursor, so this pop registers nothing.
+    assert broker.pop("q", "1", consumerGroup="new", conflation="true")["success"]
 
 
 @pytest.mark.full

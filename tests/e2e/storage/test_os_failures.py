@@ -118,9 +118,8 @@ def test_writes_wait_for_free_descriptors_and_then_succeed(make_broker):
     broker.push([numbered_item("q", 1)])
     before = resource.prlimit(broker.process.pid, resource.RLIMIT_NOFILE)[0]
     limit(broker, open_descriptors(broker))
-    waiting = Call(
-        broker, [numbered_item("new", 1), numbered_item("q", 2)]
-    )  # creates and syncs a log directory and file
+    # The push to a new queue creates and syncs a log directory and a file.
+    waiting = Call(broker, [numbered_item("new", 1), numbered_item("q", 2)])
     wait_until(lambda: "descriptors_exhausted" in broker.log() or "log_write_retrying" in broker.log())
     assert waiting.is_alive(), waiting.response.text
     assert broker.process.poll() is None

@@ -127,9 +127,8 @@ class Dashboard:
         findings = []
         for scheme, options in (("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})):
             self.page.emulate_media(color_scheme=scheme)
-            self.page.evaluate(
-                "() => new Promise(requestAnimationFrame)"
-            )  # scripts hear of the change in the next frame
+            # Scripts hear of the change in the next frame.
+            self.page.evaluate("() => new Promise(requestAnimationFrame)")
             violations = self.page.evaluate(
                 "async options => (await axe.run({...options, resultTypes: ['violations']})).violations", options
             )

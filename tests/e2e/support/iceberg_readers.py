@@ -70,9 +70,8 @@ def scanned(scan, columns: list[str]) -> list[tuple]:
 class DuckDb:
     def __init__(self, url: str, settings: dict[str, str], token: str | None = None):
         self.connection = lake_query.attach(url, settings, token)
-        self.connection.execute(
-            "SET enable_external_file_cache = false"
-        )  # so that every query shows which files it reads
+        # Without the cache, every query shows which files it reads.
+        self.connection.execute("SET enable_external_file_cache = false")
 
     def tables(self) -> list[str]:
         return sorted(name for (name,) in self.connection.execute("SHOW TABLES FROM lake.queen").fetchall())

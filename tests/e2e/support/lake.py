@@ -118,9 +118,8 @@ class PushRecorder:
 
     def __init__(self, queue: str):
         self.queue = queue
-        self.records: dict[
-            tuple[str, int], tuple[str, str]
-        ] = {}  # (partition, offset) -> (transactionId, payload text)
+        # (partition, offset) -> (transactionId, payload text)
+        self.records: dict[tuple[str, int], tuple[str, str]] = {}
 
     def push(self, broker, items: list[tuple[str, str | None, str]]) -> None:
         texts = []

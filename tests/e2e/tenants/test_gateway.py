@@ -484,10 +484,8 @@ def test_nodes_share_keys_and_usage_and_spool_what_they_cannot_store(work):
         # Without a leader, a restarted node cannot know whether the key has been revoked.
         third.broker.spawn()
         wait_until(lambda: is_serving(third))
-        assert status_and_code(tenant.through(third).get("/openapi.json")) == (
-            503,
-            "unavailable",
-        )  # this route needs no leader
+        # This route needs no leader.
+        assert status_and_code(tenant.through(third).get("/openapi.json")) == (503, "unavailable")
         cluster.start()
         wait_until(lambda: not list((third.broker.directory / "proxy-spool").iterdir()))
         first = Proxy(first.broker).wait_ready()

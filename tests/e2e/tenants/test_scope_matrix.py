@@ -66,12 +66,13 @@ def proxy(tmp_path_factory):
 @pytest.fixture(scope="module")
 def routes(proxy) -> list[tuple[str, str]]:
     paths = proxy.broker.get("/openapi.json").json()["paths"]
+    # HEAD is left out, because its response has no code.
     found = [
         (method.upper(), path)
         for path, methods in paths.items()
         for method in methods
         if path.startswith(("/api/", "/streams/", "/iceberg/")) and method != "head"
-    ]  # a HEAD response has no code
+    ]
     assert {class_of(*route) for route in found} == set(CLASSES)
     return found
 
@@ -296,9 +297,8 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
     for method, path in sorted(
         routes, key=lambda route: (route[0] != "GET" or "/pop" in route[1], route[0] == "DELETE")
     ):
-        if (
-            class_of(method, path) in ("blocked", "operator") or path == "/api/v1/tokens"
-        ):  # it takes no id, and needs a key with grants
+        # /api/v1/tokens takes no id, and needs a key with grants.
+        if class_of(method, path) in ("blocked", "operator") or path == "/api/v1/tokens":
             continue
         body = bodies(ids)[path.removeprefix("/api/v1")] if method in ("POST", "PUT") else None
         query = {"queue": "q", "consumerGroup": "g"} if re.search("/pop|/dlq(-signatures)?$", path) else None

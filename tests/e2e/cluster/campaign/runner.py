@@ -179,9 +179,8 @@ class Run:
             self.wait_for_progress(began, PROGRESS_MIN)
         finally:
             self.stopping.set()
-            deadline = time.monotonic() + (
-                COMMAND_SECONDS if sys.exception() else LEAVE_SECONDS
-            )  # librdkafka can block for ever
+            # librdkafka can block for ever.
+            deadline = time.monotonic() + (COMMAND_SECONDS if sys.exception() else LEAVE_SECONDS)
             for thread in threads:
                 thread.join(deadline - time.monotonic())
         stuck = [thread.name for thread in threads if thread.is_alive()]

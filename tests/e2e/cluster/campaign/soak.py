@@ -67,9 +67,8 @@ class Soak(Run):
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.samples: Samples = collections.defaultdict(list)
-        self.node_samples: Samples = collections.defaultdict(
-            list
-        )  # only reported, because restarts and moves change them
+        # These are only reported, because restarts and moves change them.
+        self.node_samples: Samples = collections.defaultdict(list)
         self.halfway_keys: set[str] = set()  # of the bucket
         self.routes = Routes(self.cluster, self.group)
         for workload in self.workloads:

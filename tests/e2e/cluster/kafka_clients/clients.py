@@ -48,9 +48,8 @@ def retry(call, *arguments) -> None:
 
 
 def rewind(consumer: Consumer, record) -> None:
-    with contextlib.suppress(
-        KafkaException
-    ):  # the partition is lost, and its next owner starts at the committed offset
+    # If this fails, the partition is lost, and its next owner starts at the committed offset.
+    with contextlib.suppress(KafkaException):
         consumer.seek(TopicPartition(record.topic(), record.partition(), record.offset()))
     time.sleep(0.2)
 

@@ -189,9 +189,8 @@ def ack(client: Client, messages: list[Message], status: str = "completed") -> O
 
 def drain_queue(client: Client, queue: str, consume: Callable[[Client], bool]) -> None:
     """Calls `consume`, which returns whether it got a message, until the node reports none pending or leased."""
-    deadline = (
-        time.monotonic() + DRAIN_SECONDS + len(client.ops) / 100
-    )  # the backlog of a pipeline grows with the length of the run
+    # The backlog of a pipeline grows with the length of the run.
+    deadline = time.monotonic() + DRAIN_SECONDS + len(client.ops) / 100
     while True:
         if not consume(client):
             depth = client.query(f"/api/v1/resources/queues/{queue}/depth?group={GROUP}")

@@ -11,11 +11,12 @@ from campaign.workloads.base import DRAIN_SECONDS, Workload
 from campaign.workloads.kafka import KafkaProducers, connect
 from kafka_support import Kafka, bootstrap_of
 
+# Maps the protocol of each group, which is also its name, to its kind of topic.
 GROUPS = {
     "classic": "number",
     "consumer": "number",
     "share": "key",
-}  # the protocol, which is also the name, and the kind of topic
+}
 REJOIN_CHANCE = 0.005  # per step
 
 
