@@ -67,18 +67,18 @@ Reply<void> Call::require(const Resource& resource) const {
   return require(declared_action(api.touches, resource.kind), resource);
 }
 
-Reply<broker::Topic> Call::topic(const Resource& part) const {
+Reply<machine::Topic> Call::topic(const Resource& part) const {
   if (auto allowed = require(part); !allowed) return std::move(allowed).error();
   if (auto found = topics().find(part.name.text)) return *std::move(found);
   return Failure{Code::unknown_topic_or_partition, "the topic does not exist"};
 }
 
-Reply<broker::Topic> Call::topic(std::string_view name, std::optional<std::string_view> group) const {
+Reply<machine::Topic> Call::topic(std::string_view name, std::optional<std::string_view> group) const {
   return topic(whole_topic(api.touches.topic, name, group));
 }
 
-Reply<broker::Topic> Call::topic(const Uuid& id, std::optional<std::string_view> group,
-                                 Names partition) const {
+Reply<machine::Topic> Call::topic(const Uuid& id, std::optional<std::string_view> group,
+                                  Names partition) const {
   decisions.any = true;
   auto found = topics().find(id);
   if (!found) return Failure{Code::unknown_topic_id, "the topic does not exist"};

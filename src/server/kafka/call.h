@@ -140,10 +140,10 @@ struct Call {
   // Find a topic that the request names, and require the declared action on all its partitions, or on the
   // given part. `group` is the one whose offsets or leases it concerns. Errors: topic_authorization_failed
   // (for a name, whether or not it exists), unknown_topic_or_partition, unknown_topic_id.
-  Reply<broker::Topic> topic(std::string_view name, std::optional<std::string_view> group = {}) const;
-  Reply<broker::Topic> topic(const Uuid& id, std::optional<std::string_view> group = {},
-                             Names partition = Names::every()) const;
-  Reply<broker::Topic> topic(const Resource& part) const;
+  Reply<machine::Topic> topic(std::string_view name, std::optional<std::string_view> group = {}) const;
+  Reply<machine::Topic> topic(const Uuid& id, std::optional<std::string_view> group = {},
+                              Names partition = Names::every()) const;
+  Reply<machine::Topic> topic(const Resource& part) const;
   // Returns the value of such a field (KIP-430), which is "unknown" unless the sender has grants.
   std::int32_t authorized_operations(bool asked, const Resource& resource) const;
   // Returns an error if the sender has grants and nothing has been decided by them.
@@ -201,7 +201,7 @@ struct Call {
 };
 
 // Returns the error for one partition of a result of Call::topic(), or none.
-inline Code check_partition(const Reply<broker::Topic>& topic, std::int32_t partition) {
+inline Code check_partition(const Reply<machine::Topic>& topic, std::int32_t partition) {
   if (!topic) return topic.error().code;
   return topic->has_partition(partition) ? Code::none : Code::unknown_topic_or_partition;
 }

@@ -15,7 +15,7 @@ namespace {
 
 // Returns the uncompressed bytes that each Kafka partition retains. Partition 0 includes the Queen partitions
 // that have no number, such as all those of a keyed topic.
-std::vector<std::int64_t> partition_bytes(const Call& call, const broker::Topic& topic) {
+std::vector<std::int64_t> partition_bytes(const Call& call, const machine::Topic& topic) {
   std::vector<std::int64_t> bytes(static_cast<std::size_t>(topic.partitions));
   const auto view = call.state().rows().read();
   const store::Queue* queue = view->find_queue(call.tenant, topic.name);
@@ -34,7 +34,7 @@ std::vector<std::int64_t> partition_bytes(const Call& call, const broker::Topic&
 Task<Reply<DescribeLogDirsResponse>> describe_log_dirs(Call& call, const DescribeLogDirsRequest& request) {
   DescribeLogDirsResponse response;
   auto& results = response.results.add(call.memory, {Code::none, "/queen"}).topics;
-  const auto add_topic = [&](const broker::Topic& topic, const std::set<std::int32_t>* only) {
+  const auto add_topic = [&](const machine::Topic& topic, const std::set<std::int32_t>* only) {
     const std::vector<std::int64_t> bytes = partition_bytes(call, topic);
     auto& partitions = results.add(call.memory, {topic.name}).partitions;
     for (std::int32_t number = 0; number < topic.partitions; ++number)
@@ -43,8 +43,8 @@ Task<Reply<DescribeLogDirsResponse>> describe_log_dirs(Call& call, const Describ
   };
   Turns turns(call);
   if (!request.topics) {
-    const std::vector<broker::Topic> topics = co_await all_topics(call);
-    for (const broker::Topic& topic : topics) {
+    const std::vector<machine::Topic> topics = co_await all_topics(call);
+    for (const machine::Topic& topic : topics) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
       add_topic(topic, nullptr);
     }

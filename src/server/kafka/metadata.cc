@@ -9,7 +9,7 @@ namespace {
 
 using TopicMetadata = metadata_response::MetadataResponseTopic;
 
-TopicMetadata metadata_of(Call& call, const MetadataRequest& request, const broker::Topic& topic,
+TopicMetadata metadata_of(Call& call, const MetadataRequest& request, const machine::Topic& topic,
                           const ClusterView& cluster) {
   constexpr std::uint64_t kPartitionBytes = 256;
   TopicMetadata out{Code::none, topic.name, topic.id, topic.is_internal()};
@@ -36,7 +36,7 @@ class TopicFinder {
     if (!request.allow_auto_topic_creation || !call.context.settings.auto_create_topics) may_create_ = false;
   }
 
-  Task<Reply<broker::Topic>> find(const metadata_request::MetadataRequestTopic& asked) {
+  Task<Reply<machine::Topic>> find(const metadata_request::MetadataRequestTopic& asked) {
     const bool by_id = asked.topic_id != Uuid() && asked.name.value_or("").empty();
     const std::string name = asked.name.value_or("");
     auto found = by_id ? call_.topic(asked.topic_id, {}, Names::some()) : call_.topic(any_part_of(name));
@@ -76,8 +76,8 @@ Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& reques
     const Reply<void> may_list = co_await call.host.authorize(kReadAnyScope);
     if (!may_list && may_list.error().code != Code::topic_authorization_failed) co_return may_list.error();
     if (!may_list) co_return response;
-    const std::vector<broker::Topic> topics = co_await all_topics(call);
-    for (const broker::Topic& topic : topics) {
+    const std::vector<machine::Topic> topics = co_await all_topics(call);
+    for (const machine::Topic& topic : topics) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
       if (call.allows(any_part_of(topic.name)))
         response.topics.add(call.memory, metadata_of(call, request, topic, cluster));
@@ -90,7 +90,7 @@ Task<Reply<MetadataResponse>> metadata(Call& call, const MetadataRequest& reques
   for (const auto& asked : *request.topics) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     if (!named.emplace(asked.name ? std::string_view(*asked.name) : "", asked.topic_id).second) continue;
-    const Reply<broker::Topic> topic = co_await finder.find(asked);
+    const Reply<machine::Topic> topic = co_await finder.find(asked);
     if (!topic) {
       response.topics.add(call.memory, {call.report.error = topic.error().code, asked.name, asked.topic_id});
     } else if (listed.insert(topic->id).second) {

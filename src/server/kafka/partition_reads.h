@@ -14,7 +14,7 @@ class PartitionCheck {
   explicit PartitionCheck(const Call& call) : call_(call) {}
 
   // The leader epoch is the Raft term (KIP-320). Clients that do not know it send -1.
-  Code operator()(const Reply<broker::Topic>& topic, std::int32_t partition, std::int32_t leader_epoch) {
+  Code operator()(const Reply<machine::Topic>& topic, std::int32_t partition, std::int32_t leader_epoch) {
     if (const Code code = check_partition(topic, partition); code != Code::none) return code;
     if (!named_.emplace(topic->id, partition).second) return Code::invalid_request;
     if (leader_epoch >= 0 && std::cmp_not_equal(leader_epoch, call_.term))

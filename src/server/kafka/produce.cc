@@ -26,7 +26,7 @@ namespace {
 using ProduceResult = produce_response::PartitionProduceResponse;
 
 // KIP-937. Records without a timestamp pass.
-Reply<void> check_times(const broker::Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
+Reply<void> check_times(const machine::Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
   const auto check = [&](std::string_view config, std::int64_t time_ms,
                          std::int64_t distance_ms) -> Reply<void> {
     const std::int64_t limit_ms = machine::configured_limit(topic, config);
@@ -108,7 +108,7 @@ class ProduceJob {
   };
 
   // Gives an invalid batch its error. Returns false, with no effect, if it is too much for this thread.
-  bool decode(const Reply<broker::Topic>& topic, BytesView bytes, ProduceResult& result) {
+  bool decode(const Reply<machine::Topic>& topic, BytesView bytes, ProduceResult& result) {
     if (const Code code = check_partition(topic, result.index); code != Code::none) {
       set_result(result, topic ? Failure{code} : topic.error(), -1);
       return true;
@@ -124,7 +124,7 @@ class ProduceJob {
     return true;
   }
 
-  Reply<Decoded> decode_batch(const broker::Topic& topic, BytesView bytes, ProduceResult& result) {
+  Reply<Decoded> decode_batch(const machine::Topic& topic, BytesView bytes, ProduceResult& result) {
     if (topic.is_internal())
       return Failure{Code::invalid_topic_exception, "clients cannot write to this topic"};
     if (call_.context.cipher == nullptr && topic.encrypted)
@@ -193,7 +193,7 @@ class ProduceJob {
     return Decoded::yes;
   }
 
-  Reply<void> require_partitions(const broker::Topic& topic, const DecodedBatch& batch) const {
+  Reply<void> require_partitions(const machine::Topic& topic, const DecodedBatch& batch) const {
     const machine::ProduceBatch& head = batch.head;
     if (call_.allows(Resource::messages(head.topic))) return {};
     // The first batch turns a queue into a numbered topic, for all its partitions.

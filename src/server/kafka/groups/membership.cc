@@ -130,15 +130,15 @@ Task<Reply<LeaveGroupResponse>> leave_group(Call& call, const LeaveGroupRequest&
 
 // Leaves keyed topics out, so that creating one does not stop the consumers of a pattern.
 // It takes turns on the parsers, because all tenants share the coordinator's.
-Task<Reply<std::vector<broker::Topic>>> matching_topics(Call& call, const std::string& regex) {
+Task<Reply<std::vector<machine::Topic>>> matching_topics(Call& call, const std::string& regex) {
   // Topic names are ASCII.
   const auto pattern =
       co_await compile_pattern(call, "SubscribedTopicRegex", regex, RE2::Options::EncodingLatin1);
   if (!pattern) co_return pattern.error();
-  std::vector<broker::Topic> all = co_await all_topics(call);
-  std::vector<broker::Topic> out;
+  std::vector<machine::Topic> all = co_await all_topics(call);
+  std::vector<machine::Topic> out;
   Turns turns(call);
-  for (broker::Topic& topic : all) {
+  for (machine::Topic& topic : all) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     if (!topic.keyed && RE2::FullMatch(topic.name, **pattern)) out.push_back(std::move(topic));
   }
@@ -149,12 +149,12 @@ Task<Reply<std::vector<broker::Topic>>> matching_topics(Call& call, const std::s
 // describe.
 Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
                                     const TopicSubscription& subscription, Sharing sharing,
-                                    std::vector<broker::Topic> topics) {
+                                    std::vector<machine::Topic> topics) {
   const bool shared = sharing == Sharing::shared;
   for (const std::string& name : std::set(subscription.names.begin(), subscription.names.end()))
     if (auto topic = call.topics().find(name)) topics.push_back(*std::move(topic));
   SubscribedTopics out;
-  for (const broker::Topic& topic : topics) {
+  for (const machine::Topic& topic : topics) {
     if (!call.allows(any_part_of(topic.name))) continue;
     if (topic.keyed && !shared)
       return Failure{
@@ -182,7 +182,7 @@ Reply<void> check_subscription(const ConsumerGroupHeartbeatRequest& request, Sha
 Reply<ConsumerGroupHeartbeatResponse> assigned_heartbeat(const Call& call,
                                                          const ConsumerGroupHeartbeatRequest& request,
                                                          Sharing sharing,
-                                                         const std::vector<broker::Topic>& matches = {}) {
+                                                         const std::vector<machine::Topic>& matches = {}) {
   const std::string& id = request.group_id;
   if (const auto valid = check_group_id(id); !valid)
     return Failure{Code::invalid_request, valid.error().message};

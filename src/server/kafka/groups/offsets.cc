@@ -25,7 +25,7 @@ struct NamedTopic {
     return check_partition(found, partition);
   }
 
-  Reply<broker::Topic> found;
+  Reply<machine::Topic> found;
 };
 
 Code check_member(const Coordinator::Group* group, const MemberClaim& claim,
@@ -185,7 +185,7 @@ Task<Reply<OffsetFetchResponse>> fetch(Call& call, const OffsetFetchRequest& req
   co_return out;
 }
 
-bool subscribes(const Coordinator::Group* group, const broker::Topic& topic) {
+bool subscribes(const Coordinator::Group* group, const machine::Topic& topic) {
   if (const auto* classic = std::get_if<ClassicGroup>(group)) return classic->subscribes(topic.name);
   return group != nullptr && std::get<AssignedGroup>(*group).subscribes(topic.id);
 }

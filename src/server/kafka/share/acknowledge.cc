@@ -86,7 +86,7 @@ std::vector<AckedDelivery> take(ShareCall& share,
   std::vector<AckedDelivery> out;
   for (const auto& [topic, partitions] : topics) {
     const auto found =
-        share.call.rights.restricted() ? share.call.topic(topic, share.group) : Reply<broker::Topic>();
+        share.call.rights.restricted() ? share.call.topic(topic, share.group) : Reply<machine::Topic>();
     for (const auto& [number, batches] : partitions) {
       const bool repeated = share.results.contains({topic, number});
       share.result({topic, number});

@@ -20,7 +20,7 @@ struct Progress {
 };
 
 // Returns the Kafka partition that has the offsets of a Queen partition, if there is one.
-std::optional<std::size_t> number_of(const broker::Topic& topic, std::string_view partition) {
+std::optional<std::size_t> number_of(const machine::Topic& topic, std::string_view partition) {
   const auto number = topic.keyed ? std::nullopt : to_number<std::int32_t>(partition);
   if (!number || !topic.has_partition(*number) || std::to_string(*number) != partition) return std::nullopt;
   return static_cast<std::size_t>(*number);
@@ -29,7 +29,7 @@ std::optional<std::size_t> number_of(const broker::Topic& topic, std::string_vie
 // Returns nothing unless the group takes leases in the topic. The records of keys and other names count in
 // the lag of partition 0, where consumers see them; a keyed topic starts at 0, as in ListOffsets.
 Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, const std::string& group,
-                                               const broker::Topic& topic) {
+                                               const machine::Topic& topic) {
   std::vector<Progress> out;
   const auto kind = call.offsets().kind(group, topic.name);
   if (!kind || kind == store::GroupKind::kafka) co_return out;
@@ -127,7 +127,7 @@ Task<Reply<std::vector<std::string>>> topics_to_change(Call& call, const std::st
 
 // A queue that is not declared as a topic may have named partitions, which a reset would leave where they
 // are.
-bool has_only_numbers(const Call& call, const broker::Topic& topic) {
+bool has_only_numbers(const Call& call, const machine::Topic& topic) {
   bool numbers = !topic.keyed;
   if (numbers && !topic.declared)
     query::each_partition(call.state().rows(), call.tenant, topic.name,
@@ -137,7 +137,7 @@ bool has_only_numbers(const Call& call, const broker::Topic& topic) {
   return numbers;
 }
 
-Reply<void> check_alterable(const Call& call, const std::string& group, const Reply<broker::Topic>& topic) {
+Reply<void> check_alterable(const Call& call, const std::string& group, const Reply<machine::Topic>& topic) {
   if (!topic) return topic.error();
   if (topic->is_internal()) return Failure{Code::invalid_topic_exception, "the topic is internal"};
   if (!request::names_fit(call.tenant, topic->name, {}, group))

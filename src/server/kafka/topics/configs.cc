@@ -26,7 +26,7 @@ std::vector<ConfigEntry> describe_broker_configs(const Call& call) {
   return {entry("auto.create.topics.enable", call.context.settings.auto_create_topics),
           entry("default.replication.factor", replication_factor(call)),
           entry("delete.topic.enable", true),
-          entry("message.max.bytes", broker::Topic{}.batch_bytes_max()),
+          entry("message.max.bytes", machine::Topic{}.batch_bytes_max()),
           entry("min.insync.replicas", replication_factor(call) / 2 + 1),
           entry("num.partitions", call.context.settings.default_partitions),
           entry("transaction.max.timeout.ms", machine::ProducerCommand::kTimeoutMsMax)};
@@ -105,7 +105,7 @@ Reply<ConfigValues> values_of(const Call& call,
     const machine::TopicConfigRule* rule = machine::find_topic_config_rule(name);
     if (rule == nullptr || rule->type != machine::ConfigType::list)
       return Failure{Code::invalid_config, fmt::format("config {:.100} is not a list; set it instead", name)};
-    const auto topic = call.topics().find(resource.resource_name).value_or(broker::Topic{});
+    const auto topic = call.topics().find(resource.resource_name).value_or(machine::Topic{});
     std::set<std::string> items = list_items(topic.config(name).value_or(rule->default_value));
     for (const std::string& item : list_items(*value)) {
       items.erase(item);
@@ -175,7 +175,7 @@ Task<Reply<typename Request::Response>> alter_configs(Call& call, const Request&
 
 }  // namespace
 
-std::vector<ConfigEntry> describe_topic_configs(const Call& call, const broker::Topic& topic) {
+std::vector<ConfigEntry> describe_topic_configs(const Call& call, const machine::Topic& topic) {
   const auto queue = call.state().queue_options(call.tenant, topic.name);
   std::vector<ConfigEntry> entries;
   for (const machine::TopicConfigRule& rule : machine::topic_config_rules()) {

@@ -88,7 +88,7 @@ TopicChange creation_of(const Call& call, const create_topics_request::Creatable
 
 void describe_created(const Call& call, const TopicCommand& command,
                       create_topics_response::CreatableTopicResult& result) {
-  const auto topic = call.topics().find(command.topic).value_or(broker::Topic{});
+  const auto topic = call.topics().find(command.topic).value_or(machine::Topic{});
   result.topic_id = topic.id;
   result.num_partitions = command.partitions.value();
   result.replication_factor = replication_factor(call);
@@ -257,13 +257,13 @@ std::int16_t replication_factor(const Call& call) {
                                                       : 1);
 }
 
-Task<std::vector<broker::Topic>> all_topics(Call& call) {
+Task<std::vector<machine::Topic>> all_topics(Call& call) {
   Turns turns(call);
   turns.end_turn();
   std::ignore = co_await turns.next();
-  std::vector<broker::Topic> topics = call.topics().all();
-  call.memory.charge(topics.capacity() * sizeof(broker::Topic));
-  for (const broker::Topic& topic : topics) call.memory.charge(topic.name.size());
+  std::vector<machine::Topic> topics = call.topics().all();
+  call.memory.charge(topics.capacity() * sizeof(machine::Topic));
+  for (const machine::Topic& topic : topics) call.memory.charge(topic.name.size());
   co_return topics;
 }
 

@@ -21,14 +21,14 @@ Task<void> change_topics(Call& call, std::vector<TopicChange>& changes);
 inline constexpr std::size_t kTopicChangeBytes = sizeof(TopicChange) + 256;
 
 // Returns all topics of the tenant, and charges them. Ends on the parsers.
-Task<std::vector<broker::Topic>> all_topics(Call& call);
+Task<std::vector<machine::Topic>> all_topics(Call& call);
 
 // Every voter stores every topic.
 std::int16_t replication_factor(const Call& call);
 
 // Returns all configs that a topic can have, with their values.
 std::vector<describe_configs_response::DescribeConfigsResourceResult> describe_topic_configs(
-    const Call& call, const broker::Topic& topic);
+    const Call& call, const machine::Topic& topic);
 
 // As in Kafka, fails all results for a resource that the request names more than once. `key_of(result)` may
 // borrow from the result.
