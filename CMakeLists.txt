@@ -16,7 +16,8 @@ list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/cmake)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 set(CMAKE_INSTALL_RPATH_USE_LINK_PATH ON CACHE BOOL "Installed programs find libraries where they were linked")
 
-# The folders of src/, from the lowest layer (docs/internals/architecture.md). Each is an include root.
+# The folders of src/, from the lowest layer. Each is an include root. scripts/check_layering.py compares this with the
+# table in docs/internals/architecture.md.
 set(QUEEN_GROUPS common storage net engine lakehouse server programs)
 
 include(GNUInstallDirs)

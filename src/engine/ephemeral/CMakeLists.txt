@@ -7,7 +7,7 @@ queen_add_module(ephemeral
   cluster/router.cc
   detail/state.cc
   detail/waiting.cc)
-target_link_libraries(queen_ephemeral PUBLIC queen_config queen_wire)
+target_link_libraries(queen_ephemeral PUBLIC queen_config queen_wire $<COMPILE_ONLY:queen_peer>)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(ephemeral

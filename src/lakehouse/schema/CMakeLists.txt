@@ -11,7 +11,7 @@ queen_add_module(schema
   detail/protobuf.cc)
 target_link_libraries(queen_schema
   PUBLIC queen_lake queen_s3
-  PRIVATE queen_http_client queen_rust queen_wire Boost::json Boost::url protobuf::libprotobuf)
+  PRIVATE queen_http_client queen_rust queen_wire Boost::json Boost::url protobuf::libprotobuf $<COMPILE_ONLY:queen_iceberg>)
 if(QUEEN_SANITIZE STREQUAL thread)
   # Under ThreadSanitizer, Protobuf's headers add a member to every message, which the installed library does not have.
   set_source_files_properties(detail/proto_files.cc detail/protobuf.cc tests/decoder_test.cc

@@ -82,7 +82,9 @@ queen_add_module(cli_commands
   commands/status.cc
   commands/tail.cc
   commands/tenant.cc)
-target_link_libraries(queen_cli_commands PUBLIC queen_cli PRIVATE queen_auth PkgConfig::libarchive)
+target_link_libraries(queen_cli_commands
+  PUBLIC queen_cli
+  PRIVATE queen_auth PkgConfig::libarchive $<COMPILE_ONLY:queen_advice> $<COMPILE_ONLY:queen_request>)
 
 add_executable(queenctl main.cc)
 target_link_libraries(queenctl PRIVATE queen_cli_commands CLI11::CLI11)
