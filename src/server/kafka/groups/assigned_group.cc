@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
+
 namespace queen::kafka {
 namespace {
 
@@ -69,7 +71,7 @@ std::size_t AssignedGroup::Profile::bytes() const {
   return sum;
 }
 
-// The instance id takes precedence.
+// Finds the member by its instance id if one is given, and otherwise by its member id.
 AssignedGroup::Members::iterator AssignedGroup::find_member(const std::string& member_id,
                                                             const std::optional<std::string>& instance_id) {
   const auto holds = [&](const auto& one) { return one.second.profile.instance_id == instance_id; };
@@ -78,11 +80,13 @@ AssignedGroup::Members::iterator AssignedGroup::find_member(const std::string& m
                                                                     : std::ranges::find_if(members_, holds);
 }
 
+// Finds or adds the sender of a heartbeat that joins the group.
 Reply<AssignedGroup::Members::iterator> AssignedGroup::admit(const ConsumerGroupHeartbeatRequest& request) {
   const auto found = find_member(request.member_id, request.instance_id);
   if (found != members_.end() && found->first == request.member_id) return found;
   if (members_.contains(request.member_id))
     return Failure{Code::invalid_request, "a member cannot change its InstanceId"};
+
   if (found == members_.end()) {
     if (members_.size() >= kGroupMembersMax) return group_too_large();
     outdated_ = true;
@@ -90,6 +94,8 @@ Reply<AssignedGroup::Members::iterator> AssignedGroup::admit(const ConsumerGroup
         .emplace(request.member_id, Member{MemberCharge(memory_), {.instance_id = request.instance_id}})
         .first;
   }
+
+  // A new process of a static member takes over its partitions, provided that the old process has left.
   if (found->second.epoch != kStaticLeaveEpoch)
     return Failure{Code::unreleased_instance_id,
                    "another member has this group.instance.id; close it, or wait for the end of its session"};
@@ -98,6 +104,7 @@ Reply<AssignedGroup::Members::iterator> AssignedGroup::admit(const ConsumerGroup
   return members_.insert(std::move(node)).position;
 }
 
+// Finds the sender of any heartbeat other than a join, and checks its epoch.
 Reply<AssignedGroup::Members::iterator> AssignedGroup::identify(const ConsumerGroupHeartbeatRequest& request,
                                                                 const Owned& owned) {
   const auto found = find_member(request.member_id, request.instance_id);
@@ -105,9 +112,12 @@ Reply<AssignedGroup::Members::iterator> AssignedGroup::identify(const ConsumerGr
     return Failure{Code::unknown_member_id, "the group has no such member; join again"};
   if (found->first != request.member_id)
     return Failure{Code::fenced_instance_id, "another member has taken this group.instance.id"};
+
   const Member& member = found->second;
   if (request.member_epoch < 0 || request.member_epoch == member.epoch) return found;
-  // It may have missed the response that raised its epoch.
+
+  // The member may have missed the response that raised its epoch. Its previous epoch is accepted, unless it
+  // claims a partition that is no longer assigned to it.
   const bool owns_nothing_else =
       sharing_ == Sharing::shared || (owned && std::ranges::includes(member.assigned, *owned));
   if (request.member_epoch == member.previous_epoch && owns_nothing_else) return found;
@@ -115,6 +125,7 @@ Reply<AssignedGroup::Members::iterator> AssignedGroup::identify(const ConsumerGr
                                                         request.member_epoch, member.epoch)};
 }
 
+// Records a heartbeat, and computes new targets if the members or their topics have changed.
 Reply<void> AssignedGroup::update(Member& member, const Heartbeat& in) {
   const ConsumerGroupHeartbeatRequest& request = in.request;
   Profile& profile = member.profile;
@@ -137,6 +148,7 @@ Reply<void> AssignedGroup::update(Member& member, const Heartbeat& in) {
     member.topics = *std::move(topics);
     member.refresh_at_us = now_us + kSecondUs;
   }
+
   std::size_t bytes = MemberMemory::kMemberBytes + profile.bytes();
   for (const auto& [id, topic] : member.topics) bytes += MemberMemory::kEntryBytes + topic.name.size();
   if (auto charged = member.charge.set(bytes); !charged) return charged;
@@ -152,12 +164,29 @@ std::string_view AssignedGroup::assignor() const {
   return votes("range") > votes("uniform") ? "range" : "uniform";
 }
 
+// Returns the target of each of `members`, whose present targets it may take.
+std::vector<PartitionSet> AssignedGroup::compute_targets(std::span<Member* const> members,
+                                                         std::span<const AssignableTopic> topics) const {
+  std::vector<PartitionSet> targets(members.size());
+  if (sharing_ == Sharing::shared) {
+    for (const AssignableTopic& topic : topics)
+      for (const std::size_t member : topic.subscribers) targets[member].insert({topic.id, 0});
+    return targets;
+  }
+  if (assignor() == "range") return assign_ranges(topics, members.size());
+
+  for (std::size_t i = 0; i < members.size(); ++i) targets[i] = std::move(members[i]->target);
+  return assign_uniformly(topics, targets);
+}
+
+// Gives each member a new target, and raises the group's epoch.
 Reply<void> AssignedGroup::assign() {
+  // Order by instance id, so that a static member keeps its range when it gets a new member id.
   std::vector<Member*> members;
   for (auto& [id, member] : members_) members.push_back(&member);
-  // A static member keeps its range when it gets a new id.
   std::ranges::stable_sort(members, {},
                            [](const Member* member) -> auto& { return member->profile.instance_id; });
+
   std::map<Uuid, AssignableTopic> by_id;
   for (std::size_t i = 0; i < members.size(); ++i) {
     for (const auto& [id, topic] : members[i]->topics) {
@@ -166,6 +195,7 @@ Reply<void> AssignedGroup::assign() {
       assignable.subscribers.push_back(i);
     }
   }
+
   std::vector<AssignableTopic> topics;
   std::size_t partitions = 0, subscriptions = 0;
   for (auto& [id, topic] : by_id) {
@@ -173,42 +203,52 @@ Reply<void> AssignedGroup::assign() {
     subscriptions += topic.subscribers.size();
     topics.push_back(std::move(topic));
   }
+
   if (partitions + subscriptions > kAssignmentSizeMax) return group_too_large();
   const std::size_t bytes = std::max(partitions, held_.size()) * MemberMemory::kEntryBytes;
   if (auto charged = partitions_charge_.set(bytes); !charged) return charged;
 
-  std::vector<PartitionSet> targets(members.size());
-  if (sharing_ == Sharing::shared) {
-    for (const AssignableTopic& topic : topics)
-      for (const std::size_t member : topic.subscribers) targets[member].insert({topic.id, 0});
-  } else if (assignor() == "range") {
-    targets = assign_ranges(topics, members.size());
-  } else {
-    for (std::size_t i = 0; i < members.size(); ++i) targets[i] = std::move(members[i]->target);
-    targets = assign_uniformly(topics, targets);
+  std::vector<PartitionSet> targets = compute_targets(members, topics);
+  std::size_t targeted = 0;
+  for (std::size_t i = 0; i < members.size(); ++i) {
+    targeted += targets[i].size();
+    members[i]->target = std::move(targets[i]);
   }
-  for (std::size_t i = 0; i < members.size(); ++i) members[i]->target = std::move(targets[i]);
+  INVARIANT(sharing_ == Sharing::shared || targeted == partitions,
+            "the targets of a consumer group have {} partitions, and its topics {}", targeted, partitions);
+
   epoch_ = epoch_ % kEpochMax + 1;
   outdated_ = false;
   return {};
 }
 
+// Returns whether the member has all of its target. In the group's epoch, `assigned` is a subset of `target`,
+// so comparing their sizes is enough.
 bool AssignedGroup::settled(const Member& member) const {
   return member.epoch == epoch_ && member.assigned.size() == member.target.size();
 }
 
+// Empties a member's `assigned` or `revoking`, so that other members can get these partitions.
 void AssignedGroup::release(PartitionSet& partitions) {
-  for (const TopicPartition& partition : std::exchange(partitions, {})) held_.erase(partition);
+  for (const TopicPartition& partition : std::exchange(partitions, {})) {
+    const bool was_held = held_.erase(partition) == 1;
+    INVARIANT(was_held || sharing_ == Sharing::shared, "partition {} is released twice, so it had two owners",
+              partition.number);
+  }
 }
 
-// Returns whether the member's assignment has changed.
+// Moves the member towards its target, by the two rules in assigned_group.h. Returns whether its assignment
+// has changed.
 bool AssignedGroup::reconcile(Member& member, const Owned& owned) {
+  INVARIANT(!outdated_, "a member is reconciled with the outdated targets of epoch {}", epoch_);
   const auto must_revoke = [&] {
     return sharing_ == Sharing::exclusive && std::ranges::any_of(member.revoking, [&](const auto& one) {
              return !owned || owned->contains(one);
            });
   };
   if (settled(member) || must_revoke()) return false;
+
+  // Any earlier revocation is complete. Begin to revoke the partitions that are not in the target.
   release(member.revoking);
   std::ranges::set_difference(member.assigned, member.target,
                               std::inserter(member.revoking, member.revoking.end()));
@@ -217,37 +257,48 @@ bool AssignedGroup::reconcile(Member& member, const Owned& owned) {
   member.revoke_by_us = clock_.mono_us() + member.profile.rebalance_timeout_ms * kMsUs;
   if (must_revoke()) return true;
 
+  // The member owns nothing outside its target, so it reaches the group's epoch and gets the free partitions.
   release(member.revoking);
   if (member.epoch != epoch_) member.previous_epoch = std::exchange(member.epoch, epoch_);
   for (const TopicPartition& partition : member.target)
     if (sharing_ == Sharing::shared || held_.try_emplace(partition, epoch_).second)
       changed |= member.assigned.insert(partition).second;
+  INVARIANT(member.assigned.size() <= member.target.size(),
+            "a member reaches epoch {} with {} partitions, and its target has {}", epoch_,
+            member.assigned.size(), member.target.size());
   return changed;
 }
 
 Reply<ConsumerGroupHeartbeatResponse> AssignedGroup::heartbeat(const Heartbeat& in) {
   const ConsumerGroupHeartbeatRequest& request = in.request;
   if (const auto valid = check_heartbeat(request); !valid) return valid.error();
+
   const Owned owned = owned_partitions(request);
   const auto found = request.member_epoch == kJoinEpoch ? admit(request) : identify(request, owned);
   if (!found) return found.error();
   Member& member = (*found)->second;
+
   ConsumerGroupHeartbeatResponse out{.member_id = request.member_id, .member_epoch = request.member_epoch};
   if (request.member_epoch == kLeaveEpoch) {
     remove(*found);
     return out;
   }
   if (request.member_epoch == kStaticLeaveEpoch) {
+    // The assigned partitions are kept for the member's next process, until the session ends.
     member.epoch = member.previous_epoch = kStaticLeaveEpoch;
     release(member.revoking);
     return out;
   }
+
   if (const auto updated = update(member, in); !updated) {
     remove(*found);
     return updated.error();
   }
   const bool changed = reconcile(member, owned);
-  // After an error, which may have hidden a response, a client sends all fields again.
+  INVARIANT(member.epoch > kJoinEpoch, "a member that stays in its group has the epoch {}", member.epoch);
+
+  // After an error, a client sends its subscription again. It may have missed a response then, so it gets its
+  // assignment again.
   const bool repeats = request.subscribed_topic_names || request.subscribed_topic_regex;
   if (changed || repeats || request.member_epoch != member.epoch)
     out.assignment = assignment_of<consumer_group_heartbeat_response::Assignment>(member.assigned);
@@ -260,6 +311,9 @@ Reply<ConsumerGroupHeartbeatResponse> AssignedGroup::heartbeat(const Heartbeat& 
 AssignedGroup::Members::iterator AssignedGroup::remove(Members::iterator member) {
   release(member->second.assigned);
   release(member->second.revoking);
+  INVARIANT(members_.size() > 1 || held_.empty(), "{} partitions are still held when the last member leaves",
+            held_.size());
+
   outdated_ = true;
   return members_.erase(member);
 }
@@ -287,6 +341,7 @@ Code AssignedGroup::check(const MemberClaim& claim, std::span<const TopicPartiti
   if (found == members_.end()) return Code::unknown_member_id;
   const Member& member = found->second;
   if (claim.epoch == member.epoch) return Code::none;
+
   const auto has_held = [&](const TopicPartition& partition) {
     const auto since = held_.find(partition);
     return since != held_.end() && since->second <= claim.epoch &&

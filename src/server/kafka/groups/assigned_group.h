@@ -1,8 +1,28 @@
 // A group whose partitions the broker assigns through heartbeats: a consumer group (KIP-848) or a share group
 // (KIP-932).
 //
-// A change of members or topics raises the group's epoch and gives each member a new target. A member reaches
-// that epoch once it has revoked what is not in its target, and gets a partition once nobody else holds it.
+// A partition of a consumer group must have one reader at a time, but a change of members should not stop
+// those whose partitions stay. So there is no step in which all members take part. A change of members or
+// topics raises the group's epoch and gives each member a target set of partitions. Each member then moves
+// towards its target in its own heartbeats, by two rules:
+//
+// 1. A member reaches the group's epoch only after it has reported that it no longer owns the partitions
+//    outside its target. If it takes longer than its rebalance timeout, it is removed.
+// 2. A member gets a partition of its target only when no other member has it assigned or is still revoking
+// it.
+//
+// For example, B joins while A has the partitions 0 and 1 in epoch 1:
+//
+//   heartbeat        response           held afterwards
+//   B joins          epoch 2, {}        0 and 1 by A; the targets are now A {1} and B {0}
+//   A owns {0, 1}    epoch 1, {1}       0 and 1 by A, which is revoking 0
+//   A owns {1}       epoch 2            1 by A
+//   B owns {}        epoch 2, {0}       0 by B, 1 by A
+//
+// If B got partition 0 in the first step, it would start at the committed offset while A was still processing
+// later records. A member that has been removed may still be reading, but check() refuses its commits.
+//
+// A share group uses only the membership. Its members read the same partitions, and leases keep them apart.
 #pragma once
 
 #include <map>
@@ -32,13 +52,13 @@ using SubscribedTopics = std::map<Uuid, SubscribedTopic>;
 // Not thread-safe. It does no I/O, and has no timer but expire().
 class AssignedGroup {
  public:
-  // Of the partitions plus each member's topics. It bounds the time of the assignor.
+  // Limits the number of partitions plus the number of topics of each member, and so the assignor's time.
   static constexpr std::size_t kAssignmentSizeMax = 100'000;
-  // librdkafka 2.16 reads the member id of a response as a C string, which the first byte of the epoch must
-  // end.
+  // librdkafka 2.16 reads the member id of a response as a C string. The epoch follows the id, so its most
+  // significant byte must be 0 to end that string. Epochs wrap around to 1 after this value.
   static constexpr std::int32_t kEpochMax = (1 << 24) - 1;
 
-  // Its epochs follow `last_epoch`.
+  // The group's first epoch is the one after `last_epoch`.
   AssignedGroup(MemberMemory memory, Clock& clock, Sharing sharing, std::int32_t last_epoch)
       : memory_(std::move(memory)), clock_(clock), sharing_(sharing), epoch_(last_epoch) {}
 
@@ -47,7 +67,9 @@ class AssignedGroup {
     FunctionRef<Reply<SubscribedTopics>(const TopicSubscription&)> find_topics;
     std::int32_t session_ms, interval_ms;
     MemberClient client{};
-    bool restricted = false;  // the sender has grants, so it may not see the topics that were found before
+    // The sender has grants, which may hide topics that earlier heartbeats found, so they are looked up
+    // again.
+    bool restricted = false;
   };
   // A member whose subscription is refused is removed.
   Reply<ConsumerGroupHeartbeatResponse> heartbeat(const Heartbeat& in);
@@ -56,7 +78,8 @@ class AssignedGroup {
   // Removes members whose session has ended, or which have not revoked partitions in time.
   void expire();
 
-  // An earlier epoch is accepted if the member has held all of `partitions` since then (KIP-1251).
+  // Checks that a member may commit offsets. An earlier epoch is accepted if the member has held all of
+  // `partitions` since then (KIP-1251).
   Code check(const MemberClaim& claim, std::span<const TopicPartition> partitions) const;
   Sharing sharing() const { return sharing_; }
   bool has_members() const { return !members_.empty(); }
@@ -71,7 +94,7 @@ class AssignedGroup {
   consumer_group_describe_response::DescribedGroup describe() const;
 
  private:
-  // What a member has told, and need not repeat.
+  // The fields that a member has sent in its heartbeats, and omits as long as they do not change.
   struct Profile {
     MemberClient client{};
     std::optional<std::string> instance_id{}, rack_id{}, assignor{};
@@ -85,7 +108,9 @@ class AssignedGroup {
     Profile profile{};
     SubscribedTopics topics{};
     std::int32_t epoch = 0, previous_epoch = 0;
-    PartitionSet target{}, assigned{}, revoking{};
+    PartitionSet target{};    // what the assignor has chosen for the group's epoch
+    PartitionSet assigned{};  // what the member has been told to read
+    PartitionSet revoking{};  // what the member has been told to give up, and may still be reading
     std::int64_t expires_at_us = 0, revoke_by_us = 0, refresh_at_us = 0;
   };
   using Members = std::map<std::string, Member>;
@@ -96,6 +121,8 @@ class AssignedGroup {
   Reply<Members::iterator> identify(const ConsumerGroupHeartbeatRequest& request, const Owned& owned);
   Reply<void> update(Member& member, const Heartbeat& in);
   Reply<void> assign();
+  std::vector<PartitionSet> compute_targets(std::span<Member* const> members,
+                                            std::span<const AssignableTopic> topics) const;
   bool reconcile(Member& member, const Owned& owned);
   bool settled(const Member& member) const;
   void release(PartitionSet& partitions);
@@ -108,7 +135,8 @@ class AssignedGroup {
   std::int32_t epoch_;
   bool outdated_ = false;  // the next heartbeat computes new targets
   Members members_;
-  // What is assigned or being revoked, with the epoch in which its holder got it. Empty in a share group.
+  // Each partition that a member has in `assigned` or `revoking`, with the epoch in which the member got it.
+  // Empty in a share group.
   std::map<TopicPartition, std::int32_t> held_;
   MemberCharge partitions_charge_{memory_};
 };

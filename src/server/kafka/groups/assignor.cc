@@ -49,7 +49,9 @@ class TopicBalancer {
 
   const Uuid topic_;
   std::vector<PartitionSet>& members_;
-  std::set<std::pair<std::size_t, std::size_t>> subscribers_, owners_;  // (partitions of all topics, member)
+  // Pairs of a member's load, which is its number of partitions in all topics, and its index. The owners are
+  // the subscribers that have a partition of this topic.
+  std::set<std::pair<std::size_t, std::size_t>> subscribers_, owners_;
 };
 
 }  // namespace
@@ -66,6 +68,8 @@ std::vector<PartitionSet> assign_uniformly(std::span<const AssignableTopic> topi
                                            std::span<const PartitionSet> previous) {
   constexpr int kPassesMax = 16;  // bounds the time if subscriptions overlap in a long chain
   std::vector<PartitionSet> out(previous.size());
+
+  // Each member keeps the partitions that still exist in the topics to which it still subscribes.
   PartitionSet kept;
   for (const auto& [id, partitions, subscribers] : topics) {
     for (const std::size_t member : subscribers) {
@@ -75,11 +79,14 @@ std::vector<PartitionSet> assign_uniformly(std::span<const AssignableTopic> topi
       kept.insert(begin, end);
     }
   }
+
   for (const AssignableTopic& topic : topics) {
     TopicBalancer balancer(topic, out);
     for (std::int32_t number = 0; number < topic.partitions; ++number)
       if (!kept.contains({topic.id, number})) balancer.give_to_least_loaded({topic.id, number});
   }
+
+  // A move in one topic changes the members' loads, and so can make a move in another topic worthwhile.
   for (int pass = 0; pass < kPassesMax; ++pass) {
     bool moved = false;
     for (const AssignableTopic& topic : topics)

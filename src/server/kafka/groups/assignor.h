@@ -25,7 +25,8 @@ struct AssignableTopic {
 // Gives the subscribers of each topic consecutive ranges, so that topics of equal size are co-partitioned.
 std::vector<PartitionSet> assign_ranges(std::span<const AssignableTopic> topics, std::size_t members);
 
-// Starts from the `previous` result, and moves a partition only to a member that has at least two fewer.
+// Starts from the `previous` result, and moves a partition only to a member that has at least two partitions
+// fewer than the present owner.
 std::vector<PartitionSet> assign_uniformly(std::span<const AssignableTopic> topics,
                                            std::span<const PartitionSet> previous);
 

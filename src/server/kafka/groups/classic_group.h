@@ -1,5 +1,29 @@
-// A group of the classic protocol, whose leader assigns the partitions: JoinGroup, SyncGroup, Heartbeat and
-// LeaveGroup, with static members (KIP-345, KIP-814) and the two-step join (KIP-394).
+// A group of Kafka's classic protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup, with static members
+// (KIP-345, KIP-814) and the two-step join (KIP-394).
+//
+// The members must agree on who reads which partition, although they come and go. The broker does not decide
+// that. In a rebalance it collects the members, makes one of them the group's leader, and passes on the
+// assignment that the leader computes. The members of one completed join form a generation.
+//
+//          a member joins             all have joined,                the leader's
+//                                     or the deadline passes          SyncGroup
+//   empty ---------------> preparing -----------------------> completing --------> stable
+//                              ^                                  |                  |
+//                              +----------------------------------+------------------+
+//                               a member is added or removed, or changes its protocols;
+//                               or the leader of a stable group joins again
+//
+// Any state leads back to `empty` when the last member is removed. A JoinGroup waits during `preparing`, and
+// a SyncGroup during `completing`. Members learn of a rebalance from the error code of their next heartbeat.
+//
+// The generation number rises on each entry to `completing`, and SyncGroup, Heartbeat and OffsetCommit must
+// name the current one. Suppose that A reads partition 0 in generation 4, stalls, and is removed, and that
+// generation 5 gives the partition to B. A may wake up and go on reading, but its commit is refused, so it
+// cannot overwrite the offset of B. During `preparing` the number has not risen yet, so members can still
+// commit the partitions that they are about to give up.
+//
+// A static member has an instance id that outlasts its process. When it restarts with the same topics, it
+// gets a new member id and its old assignment without a rebalance, and the old member id is fenced.
 #pragma once
 
 #include <map>
@@ -57,7 +81,7 @@ class ClassicGroup {
   // Removes members that have timed out, and ends a rebalance that is due.
   void expire();
 
-  // Checks that it names a member of the current generation.
+  // Checks that `claim` names a member of the current generation.
   Code check(const MemberClaim& claim) const;
   bool awaits_assignment() const { return state_ == State::completing; }
   bool has_members() const { return !members_.empty(); }
@@ -75,7 +99,7 @@ class ClassicGroup {
   enum class State : std::uint8_t { empty, preparing, completing, stable };
   struct Member {
     MemberCharge charge, assignment_charge;
-    JoinGroupRequest request{};  // its last one
+    JoinGroupRequest request{};  // the member's latest
     MemberClient client{};
     std::vector<std::string> topics{};
     Bytes assignment{};
@@ -83,7 +107,13 @@ class ClassicGroup {
     Waiter<JoinGroupResponse> joining{};
     Waiter<SyncGroupResponse> syncing{};
   };
-  using Members = std::map<std::string, Member>;
+  using Members = std::map<std::string, Member>;  // by member id
+  // Who has sent a JoinGroup.
+  enum class Joiner : std::uint8_t {
+    new_member,
+    known_member,
+    restarted_member,  // a static member with a new member id
+  };
   // A client that has been given a member id, and has yet to join with it.
   struct Invited {
     MemberCharge charge;
@@ -97,13 +127,20 @@ class ClassicGroup {
   bool all_support(const std::string& protocol, const std::string& except = {}) const;
   std::string elect_protocol() const;
   JoinGroupResponse invite(const Join& in);
+  Reply<Joiner> admit(const Join& in, const std::string& known_id, const std::string& id);
   void replace(const std::string& old_id, const std::string& new_id);
+  void record_join(Member& member, Join& in);
+  std::optional<JoinGroupResponse> rejoin_generation(const std::string& id, Joiner joiner,
+                                                     std::int16_t version,
+                                                     const std::string& old_leader) const;
+  void enter(State next);
   template <class Predicate>
   void remove_if(Predicate predicate);
   void begin_rebalance();
   void try_complete_join();
   std::int64_t rebalance_deadline_us() const;
   JoinGroupResponse joined(const std::string& member_id, const std::string& leader) const;
+  const Bytes& metadata_of(const Member& member) const;
   void send_assignment(Member& member);
 
   MemberMemory memory_;
@@ -114,8 +151,8 @@ class ClassicGroup {
   State state_ = State::empty;
   std::int32_t generation_ = 0;
   std::string protocol_type_, protocol_, leader_;
-  std::int64_t delayed_until_us_ = 0;  // the first rebalance
-  std::int64_t deadline_us_ = 0;       // of the state preparing or completing
+  std::int64_t delayed_until_us_ = 0;  // the first rebalance waits for more members until then
+  std::int64_t deadline_us_ = 0;       // when `preparing` or `completing` stops waiting for members
 };
 
 }  // namespace queen::kafka

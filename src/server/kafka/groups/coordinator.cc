@@ -9,7 +9,8 @@ bool is_unused(const Coordinator::Group& group) {
   return std::visit([](const auto& typed) { return typed.unused(); }, group);
 }
 
-// The leader's JoinGroup response, and the description of a group, hold all of it twice: copied and encoded.
+// Limits a group to what one response can hold. The leader's JoinGroup response and the description of a
+// group each hold the whole group twice: as a copy, and encoded.
 MemberMemory within_one_response(MemberMemory memory, const Call& call) {
   memory.bytes_max = std::min<std::size_t>(memory.bytes_max, call.memory.bytes_max() / 4);
   return memory;
@@ -22,6 +23,7 @@ Coordinator::Tenant& Coordinator::tenant(const Call& call) {
     drop_members();
     term_ = call.term;
   }
+
   if (const auto found = tenants_.find(call.tenant); found != tenants_.end()) return found->second;
   const auto account = context_.broker.admin().held_memory().account(call.tenant);
   return tenants_.emplace(call.tenant, Tenant{account, account->purges, context_.clock.wall_us()})
@@ -51,6 +53,7 @@ Coordinator::Group* Coordinator::find(const Call& call, const std::string& group
 
 ClassicGroup* Coordinator::open_classic(const Call& call, const std::string& group) {
   if (Group* found = find(call, group)) return std::get_if<ClassicGroup>(found);
+
   Tenant& owner = tenant(call);
   const auto empty = owner.groups.find(group);
   if (empty != owner.groups.end() && !std::holds_alternative<ClassicGroup>(empty->second))
@@ -66,8 +69,10 @@ AssignedGroup* Coordinator::open_assigned(const Call& call, const std::string& g
     auto* assigned = std::get_if<AssignedGroup>(found);
     return assigned != nullptr && assigned->sharing() == sharing ? assigned : nullptr;
   }
-  // These members keep their ids when they join again. If epochs started at 1, a commit for the partitions
-  // that a member had under an earlier leader would look current.
+
+  // The first epoch is random, because the members of such a group keep their ids when they join a new Raft
+  // leader. If epochs started at 1, a commit for the partitions that a member had under an earlier leader
+  // would look current.
   const auto last_epoch = static_cast<std::int32_t>(context_.random.next() % (AssignedGroup::kEpochMax / 2));
   Tenant& owner = tenant(call);
   owner.groups.erase(group);
@@ -92,12 +97,14 @@ Task<void> Coordinator::run(Job& job) {
 
 void Coordinator::sweep() {
   if (context_.leading_term() != term_) drop_members();
+
   const std::int64_t now_us = context_.clock.mono_us();
   for (auto& [name, owner] : tenants_) {
     for (auto& [id, group] : owner.groups) std::visit([](auto& typed) { typed.expire(); }, group);
     std::erase_if(owner.groups, [](const auto& one) { return is_unused(one.second); });
     std::erase_if(owner.sessions, [&](const auto& one) { return one.second.expired(now_us); });
   }
+
   std::erase_if(tenants_, [](const auto& one) {
     const Tenant& owner = one.second;
     return owner.account->purges != owner.purges || (owner.groups.empty() && owner.sessions.empty());
@@ -117,11 +124,13 @@ Reply<void> check_group_id(std::string_view group) {
 Task<query::OffsetReads::Groups> stored_groups(const Call& call) {
   co_await resume_on(call.broker().admin());
   auto groups = call.offsets().groups();
-  constexpr std::size_t kGroupBytes = 256;  // also in a list of their names
+
+  constexpr std::size_t kGroupBytes = 256;  // also covers the group's entry in the caller's set of names
   for (const auto& [id, group] : groups) {
     call.memory.charge(kGroupBytes + 2 * id.size());
     for (const std::string& topic : group.topics) call.memory.charge(sizeof(std::string) + topic.size());
   }
+
   co_await resume_on(call.context.executor);
   co_return groups;
 }

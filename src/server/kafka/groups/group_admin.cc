@@ -11,7 +11,8 @@ namespace {
 using Listed = list_groups_response::ListedGroup;
 using Stored = query::OffsetReads::Groups;
 
-// Kafka answers for a group once. Ends on Context::executor.
+// Removes repeated ids, because Kafka responds only once for a group that a request names twice. Ends on
+// Context::executor.
 Task<Reply<std::vector<const std::string*>>> distinct(Call& call, const std::vector<std::string>& ids) {
   std::vector<const std::string*> out;
   Turns turns(call);
@@ -34,13 +35,15 @@ Listed summarize(const Call& call, const Stored& stored, const std::string& id) 
     const std::string type = assigned->sharing() == Sharing::shared ? "share" : "consumer";
     return {id, type, std::string(assigned->state()), type};
   }
+
   const auto found = stored.find(id);
   if (found == stored.end()) return {};
   if (found->second.kind == store::GroupKind::share) return {id, "share", "Empty", "share"};
   return {id, "consumer", "Empty", "classic"};
 }
 
-// An empty filter accepts everything. No state or type has a long name.
+// Returns a predicate that accepts `values` in any case, or everything if there are none. Values are cut to
+// 32 bytes to bound the work; no state or type has so long a name.
 auto filter_of(const std::vector<std::string>& values) {
   std::set<std::string> accepted;
   for (const std::string& value : values) accepted.insert(lower_ascii(value.substr(0, 32)));
@@ -49,12 +52,13 @@ auto filter_of(const std::vector<std::string>& values) {
   };
 }
 
-// Clients ask every node, and join the lists.
+// Clients ask every node and concatenate the results, so only the leader lists anything.
 Task<Reply<ListGroupsResponse>> list(Call& call, const ListGroupsRequest& request) {
   const auto current = co_await call.catch_up();
   if (!current) co_return Failure{Code::coordinator_load_in_progress};
   ListGroupsResponse out;
   if (!call.context.leading_term()) co_return out;
+
   const auto has_state = filter_of(request.states_filter), has_type = filter_of(request.types_filter);
   const Stored stored = co_await stored_groups(call);
   std::set<std::string> ids;
@@ -64,6 +68,7 @@ Task<Reply<ListGroupsResponse>> list(Call& call, const ListGroupsRequest& reques
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     ids.insert(id);
   }
+
   for (const std::string& id : ids) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
     if (!call.allows(Action::describe, Resource::cluster()) && !call.allows(Resource::kafka_group(id)))
@@ -75,7 +80,8 @@ Task<Reply<ListGroupsResponse>> list(Call& call, const ListGroupsRequest& reques
   co_return out;
 }
 
-// As in Kafka, the assignments of a classic group are opaque.
+// Return whether a description names a topic that the sender may not describe. As in Kafka, the assignments
+// of a classic group are opaque bytes, and are not checked.
 bool hides_topic(const Call&, const describe_groups_response::DescribedGroup&) {
   return false;
 }
@@ -89,8 +95,8 @@ bool hides_topic(const Call& call, const consumer_group_describe_response::Descr
   return std::ranges::any_of(topics, [&](std::string_view name) { return !call.require(any_part_of(name)); });
 }
 
-// Describes the groups that are of `type`, whose members a `Group` holds. `convert` makes an element of the
-// response of each description.
+// Describes those of `names` that are groups of `type`. `Group` is the class that holds the members of such a
+// group, and `convert` turns its description into an element of the response.
 template <class Group, class Request, class Convert>
 Task<Reply<typename Request::Response>> describe(Call& call, const Request& request,
                                                  const std::vector<std::string>& names, std::string_view type,
@@ -99,10 +105,12 @@ Task<Reply<typename Request::Response>> describe(Call& call, const Request& requ
   if (!ids) co_return ids.error();
   Stored stored;
   if (type != "consumer") stored = co_await stored_groups(call);
+
   typename Request::Response out;
   Turns turns(call, Turns::On::coordinator);
   for (const std::string* id : *ids) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
+
     decltype(std::declval<Group>().describe()) described{.group_state = "Empty"};
     if (const auto allowed = call.require(Resource::kafka_group(*id)); !allowed)
       call.report_result(described = {}, allowed);
@@ -113,6 +121,7 @@ Task<Reply<typename Request::Response>> describe(Call& call, const Request& requ
     else if (const auto* group = call.context.coordinator->find<Group>(call, *id))
       described = group->describe();
     if (hides_topic(call, described)) described = {.error_code = Code::topic_authorization_failed};
+
     described.group_id = *id;
     described.authorized_operations = call.authorized_operations(
         request.include_authorized_operations && described.error_code == Code::none,
@@ -176,6 +185,7 @@ Task<Code> delete_one(Call& call, const Stored& stored, const std::string& id) {
 Task<Reply<DeleteGroupsResponse>> delete_groups(Call& call, const DeleteGroupsRequest& request) {
   const auto ids = co_await distinct(call, request.groups_names);
   if (!ids) co_return ids.error();
+
   DeleteGroupsResponse out;
   Turns turns(call, Turns::On::coordinator);
   for (const std::string* id : *ids) {
@@ -183,11 +193,14 @@ Task<Reply<DeleteGroupsResponse>> delete_groups(Call& call, const DeleteGroupsRe
     call.report_resource(*id);
     call.report_result(out.results.add(call.memory, {*id}), call.require(Resource::kafka_group(*id)));
   }
-  // A deposed leader does not know the members.
+
+  // Confirm that this node still leads. A deposed leader does not know the members, and could delete a group
+  // that has some.
   const auto current = co_await call.catch_up();
   if (!current || call.context.leading_term() != call.term) co_return Failure{Code::not_coordinator};
   const Stored stored = co_await stored_groups(call);
   if (!call.memory.ok()) co_return call.check_memory().error();
+
   for (auto& result : out.results) {
     if (result.error_code != Code::none) continue;
     const Reply<void> turn = co_await turns.next();

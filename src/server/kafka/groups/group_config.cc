@@ -15,8 +15,9 @@ namespace {
 
 constexpr GroupConfig kShareStart{"share.auto.offset.reset", "latest"};
 constexpr GroupConfig kShareRenew{"share.renew.acknowledge.enable", "true"};
-// Those that no code reads always hold: a group is assigned at once and on the coordinator's thread, and a
-// share group locks one record of a partition.
+// No code reads the configs that are defined inline here, because Queen always meets every value that they
+// accept: a group is assigned at once and on the coordinator's thread, and a share group sees only committed
+// records and locks at most one of each partition.
 constexpr std::array kGroupConfigs{GroupConfig{"consumer.assignment.interval.ms", "0"},
                                    GroupConfig{"consumer.assignor.offload.enable", "false"},
                                    kConsumerHeartbeatMs,
@@ -65,7 +66,8 @@ std::string group_config_key(std::string_view group, const GroupConfig& config) 
   return fmt::format("{}:{}", group, config.name);
 }
 
-// A valid value needs no escapes in JSON. Anything else was written through the KV API, and is ignored.
+// A value is stored as a JSON string. A valid one needs no escapes, so removing the quotes decodes it. An
+// invalid one was written through the KV API, and counts as the default.
 GroupConfigEntry read_group_config(const Call& call, std::string_view group, const GroupConfig& config) {
   const auto json = call.offsets().config(group_config_key(group, config));
   const std::string value = json && json->starts_with('"') ? json->substr(1, json->size() - 2) : "";
@@ -85,6 +87,7 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
     if (const auto expected = value ? expected_instead(*config, *value) : std::nullopt)
       return Failure{Code::invalid_config, fmt::format("{} must be {}, not {}", name, *expected, *value)};
   }
+
   machine::KvCommand out;
   for (const GroupConfig& config : kGroupConfigs) {
     const auto given = change.values.find(std::string(config.name));
@@ -98,8 +101,8 @@ Reply<machine::KvCommand> group_config_writes(std::string_view group, const Grou
   return out;
 }
 
-// A limit belongs to a group and a topic, so its config is named like that of the topic, followed by a dot
-// and the topic's name. Moves these configs out of `change`.
+// Moves the delivery limits out of `change`, into one command for each topic. Such a limit belongs to a group
+// and a topic, so its name is `<name of the topic config>.<topic>`.
 Reply<std::map<std::string, machine::ConfigureCommand>> take_group_limits(const Call& call,
                                                                           const std::string& group,
                                                                           GroupConfigChange& change) {
@@ -116,6 +119,7 @@ Reply<std::map<std::string, machine::ConfigureCommand>> take_group_limits(const 
       if (!topic || topic->is_internal())
         return Failure{Code::invalid_config,
                        fmt::format("{:.300} must end with the name of a topic", at->first)};
+
       if (const auto old = call.state().require_data_version(option.topic_config, option.data_version))
         return Failure{Code::invalid_config, old->error};
       if (at->second) {
@@ -124,6 +128,7 @@ Reply<std::map<std::string, machine::ConfigureCommand>> take_group_limits(const 
         if (!parsed) return Failure{Code::invalid_config, std::move(parsed).error()};
         at->second = std::move(*parsed);
       }
+
       machine::ConfigureCommand& command = commands[name];
       command.queue = name;
       command.group = group;
@@ -158,6 +163,7 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
   std::vector<GroupConfigEntry> out;
   out.reserve(std::size(kGroupConfigs));
   for (const GroupConfig& config : kGroupConfigs) out.push_back(read_group_config(call, group, config));
+
   for (const auto& limits : call.topics().group_limits(group)) {
     if (!call.allows(offsets_in(limits.first, group))) continue;
     store::QueueRow row;
@@ -167,6 +173,7 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
       out.push_back({fmt::format("{}.{}", option.topic_config, limits.first), option.text_in(row), false});
     });
   }
+
   std::ranges::sort(out, {}, &GroupConfigEntry::name);
   return out;
 }
@@ -177,14 +184,17 @@ Task<Reply<void>> alter_group_config(Call& call, std::string group, GroupConfigC
   if (!limits) co_return limits.error();
   auto writes = group_config_writes(group, change);
   if (!writes) co_return writes.error();
+
   if (change.validate_only || (writes->ops.empty() && limits->empty())) co_return {};
   if (const auto allowed = call.check_policy({.needs_storage = writes->grows()}); !allowed) co_return allowed;
+
   for (const auto& one : *limits) {
     const auto set = co_await call.submit(call.command(one.second));
     if (!set && set.error().code == ErrorCode::conflict)
       co_return Failure{Code::invalid_config, set.error().error};
     if (!set) co_return call.failure(set.error());
   }
+
   if (writes->ops.empty()) co_return {};
   const auto written = co_await call.submit(*std::move(writes));
   if (!written) co_return written.error();

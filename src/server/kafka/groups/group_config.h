@@ -9,7 +9,7 @@ namespace queen::kafka {
 
 struct GroupConfig {
   std::string_view name, default_value;
-  std::int32_t min = 0, max = 0;  // 0 if it is not a number
+  std::int32_t min = 0, max = 0;  // both 0 if the value is not a number
 };
 // The ranges keep every heartbeat interval below every session timeout.
 inline constexpr GroupConfig kConsumerHeartbeatMs{"consumer.heartbeat.interval.ms", "3000", 100, 5000};
@@ -35,7 +35,7 @@ std::vector<GroupConfigEntry> describe_group_config(const Call& call, std::strin
 
 struct GroupConfigChange {
   std::map<std::string, std::optional<std::string>> values{};  // nullopt restores the default
-  bool replace = false;  // so does leaving out a config other than a limit
+  bool replace = false;  // resets the configs that `values` omits, except the limits for topics
   bool validate_only = false;
 };
 // On success the change is durable. The group need not exist. Errors: invalid_group_id, invalid_config, and

@@ -9,6 +9,7 @@ Reply<void> MemberCharge::set(std::size_t bytes) {
     if (memory_.warn) memory_.warn(reason);
     return Failure{code, std::move(reason)};
   };
+
   const std::size_t sum = memory_.bytes - held_.bytes() + bytes;
   if (sum > memory_.bytes_max)
     return refuse(
@@ -19,6 +20,7 @@ Reply<void> MemberCharge::set(std::size_t bytes) {
   if (const auto limit = held_.set(bytes))
     return refuse(Code::coordinator_not_available,
                   memory_.account.memory.error_text(memory_.account, *limit));
+
   memory_.bytes = sum;
   return {};
 }

@@ -13,7 +13,7 @@ inline constexpr std::size_t kGroupMembersMax = 4096;
 
 // Where the state of a group or a share session is charged.
 struct MemberMemory {
-  // What a member or session costs besides its lists, and an entry of a list besides its text.
+  // The fixed charge for a member or a session, and for each entry of its lists. Strings are charged on top.
   static constexpr std::size_t kMemberBytes = 2048, kEntryBytes = 256;
 
   broker::HeldAccount& account;
@@ -44,7 +44,7 @@ struct MemberClient {
   std::string id{}, host{};
 };
 
-// Who a request claims to be. It borrows from the request.
+// The member that a request claims to come from. It borrows from the request.
 struct MemberClaim {
   const std::string& member_id;
   const std::optional<std::string>& instance_id;  // of a static member (KIP-345)

@@ -16,17 +16,20 @@ namespace {
 Task<Reply<FindCoordinatorResponse>> find_coordinator(Call& call, const FindCoordinatorRequest& request) {
   if (request.key_type != 0 && request.key_type != 1)
     co_return Failure{Code::invalid_request, "KeyType must be 0 (group) or 1 (transaction)"};
+
   const auto require = [&](const std::string& key) {
     return call.require(request.key_type == 0 ? Resource::kafka_group(key) : Resource::transactional_id(key));
   };
   if (call.version < 4)
     if (const auto allowed = require(request.key); !allowed) co_return allowed.error();
+
   const auto current = co_await call.catch_up_or_close();
   if (!current) co_return current.error();
   const auto leader = co_await call.leader();
   const NodeAddress node = leader.value_or(NodeAddress{-1, "", -1});
   const Code code = leader ? Code::none : Code::coordinator_not_available;
   FindCoordinatorResponse out{.error_code = code, .node_id = node.id, .host = node.host, .port = node.port};
+
   Turns turns(call);
   for (const std::string& key : request.coordinator_keys) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
@@ -48,13 +51,15 @@ void record_consumer(const Call& call, const std::string& group, const std::stri
   call.broker().admin().consumers().heartbeat(call.tenant, topic, group, consumer_of(call));
 }
 
-// The planner has the last word. This tells a client before it has consumed anything.
+// A group either commits offsets in a topic or leases its messages, never both. The planner enforces that;
+// this check lets a client learn of the conflict before it has consumed anything.
 Reply<void> check_kind(const Call& call, const std::string& group, const std::string& topic,
                        Sharing sharing) {
   const auto kind = call.offsets().kind(group, topic);
   const bool commits = kind == store::GroupKind::kafka;
   if (!kind || commits == (sharing == Sharing::exclusive) || !call.allows(offsets_in(topic, group)))
     return {};
+
   const std::string reason =
       fmt::format("group {} {} {}; use another group.id, or delete the group", group,
                   commits ? "has committed offsets for" : "leases the messages of", topic);
@@ -64,6 +69,7 @@ Reply<void> check_kind(const Call& call, const std::string& group, const std::st
 
 Task<Reply<JoinGroupResponse>> join_group(Call& call, const JoinGroupRequest& request) {
   if (const auto valid = check_group_id(request.group_id); !valid) co_return valid.error();
+
   Turns turns(call);
   if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
   ClassicGroup::Join join{request, call.version, consumer_of(call).name + "-" + call.context.new_id().str(),
@@ -74,12 +80,14 @@ Task<Reply<JoinGroupResponse>> join_group(Call& call, const JoinGroupRequest& re
     if (const auto usable = check_kind(call, request.group_id, topic, Sharing::exclusive); !usable)
       co_return usable.error();
   }
+
   if (call.large) {
     co_await resume_on(call.context.executor);
     if (call.context.leading_term() != call.term) co_return Failure{Code::not_coordinator};
   }
   ClassicGroup* group = call.context.coordinator->open_classic(call, request.group_id);
   if (group == nullptr) co_return Failure{Code::inconsistent_group_protocol};
+
   auto response = co_await callback_result<JoinGroupResponse>(call.context.executor, [&](auto done) {
     group->join(std::move(join), {std::move(done), call.client.closed});
   });
@@ -100,6 +108,7 @@ Task<Reply<HeartbeatResponse>> heartbeat(Call& call, const HeartbeatRequest& req
   if (group == nullptr) co_return Failure{Code::unknown_member_id};
   const Code code = group->heartbeat({request.member_id, request.group_instance_id, request.generation_id});
   if (code != Code::none) co_return Failure{code};
+
   const auto topics = group->topics_of(request.member_id);
   for (const std::string& topic : topics.first(std::min(topics.size(), broker::Consumers::kPerTenantMax)))
     record_consumer(call, request.group_id, topic);
@@ -113,6 +122,7 @@ Task<Reply<LeaveGroupResponse>> leave_group(Call& call, const LeaveGroupRequest&
     if (group == nullptr) return Code::unknown_member_id;
     return std::visit([&](auto& typed) { return typed.leave(member_id, instance_id); }, *group);
   };
+
   LeaveGroupResponse out;
   if (call.version < 3) out.error_code = leave(request.member_id, std::nullopt);
   Turns turns(call, Turns::On::coordinator);
@@ -121,6 +131,7 @@ Task<Reply<LeaveGroupResponse>> leave_group(Call& call, const LeaveGroupRequest&
     out.members.add(call.memory, {member.member_id, member.group_instance_id});
   }
   if (!call.memory.ok()) co_return call.check_memory().error();
+
   for (auto& member : out.members) {
     const Reply<void> turn = co_await turns.next();
     member.error_code = turn ? leave(member.member_id, member.group_instance_id) : turn.error().code;
@@ -128,13 +139,15 @@ Task<Reply<LeaveGroupResponse>> leave_group(Call& call, const LeaveGroupRequest&
   co_return out;
 }
 
-// Leaves keyed topics out, so that creating one does not stop the consumers of a pattern.
-// It takes turns on the parsers, because all tenants share the coordinator's.
+// Returns the topics whose names match `regex`. Keyed topics are left out: find_topics() refuses them, so the
+// creation of one would stop every consumer of the pattern. The matching runs on the parser threads, because
+// all tenants share the coordinator's thread.
 Task<Reply<std::vector<machine::Topic>>> matching_topics(Call& call, const std::string& regex) {
-  // Topic names are ASCII.
+  // Latin-1 is enough, because topic names are ASCII.
   const auto pattern =
       co_await compile_pattern(call, "SubscribedTopicRegex", regex, RE2::Options::EncodingLatin1);
   if (!pattern) co_return pattern.error();
+
   std::vector<machine::Topic> all = co_await all_topics(call);
   std::vector<machine::Topic> out;
   Turns turns(call);
@@ -145,14 +158,15 @@ Task<Reply<std::vector<machine::Topic>>> matching_topics(Call& call, const std::
   co_return out;
 }
 
-// `topics` are those that match the subscription's regex. A member loses those that it may no longer
-// describe.
+// Returns the topics of a subscription: those that it names, and `topics`, which match its regex. A topic
+// that the sender may not describe is left out, so a member loses it when its grants change.
 Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
                                     const TopicSubscription& subscription, Sharing sharing,
                                     std::vector<machine::Topic> topics) {
   const bool shared = sharing == Sharing::shared;
   for (const std::string& name : std::set(subscription.names.begin(), subscription.names.end()))
     if (auto topic = call.topics().find(name)) topics.push_back(*std::move(topic));
+
   SubscribedTopics out;
   for (const machine::Topic& topic : topics) {
     if (!call.allows(any_part_of(topic.name))) continue;
@@ -169,7 +183,8 @@ Reply<SubscribedTopics> find_topics(const Call& call, const std::string& group,
   return out;
 }
 
-// All groups wait while a heartbeat is handled, which cannot take turns.
+// Limits the topics of a subscription, because a heartbeat is handled in one step, during which all other
+// groups wait.
 Reply<void> check_subscription(const ConsumerGroupHeartbeatRequest& request, Sharing sharing) {
   const std::size_t topics_max = sharing == Sharing::shared ? ShareSession::kTopicsMax : 10'000;
   const std::size_t topics = request.subscribed_topic_names ? request.subscribed_topic_names->size() : 0;
@@ -190,12 +205,14 @@ Reply<ConsumerGroupHeartbeatResponse> assigned_heartbeat(const Call& call,
   if (request.subscribed_topic_names)
     for (const std::string& name : *request.subscribed_topic_names)
       if (const auto allowed = call.require(any_part_of(name)); !allowed) return allowed.error();
+
   AssignedGroup* group = call.context.coordinator->open_assigned(call, id, sharing);
   if (group == nullptr)
     return Failure{
         Code::invalid_request,
         fmt::format("group {} has members of another protocol; stop them first, or use another group.id",
                     id)};
+
   const bool shared = sharing == Sharing::shared;
   const auto find = [&](const TopicSubscription& subscription) {
     return find_topics(call, id, subscription, sharing, matches);
@@ -216,6 +233,7 @@ Task<Reply<ConsumerGroupHeartbeatResponse>> consumer_heartbeat(Call& call,
       group != nullptr && request.member_epoch > 0 ? group->regex_of(request.member_id) : "");
   if (regex.empty() || request.member_epoch < 0)
     co_return assigned_heartbeat(call, request, Sharing::exclusive);
+
   const auto matches = co_await matching_topics(call, regex);
   co_await resume_on(call.context.executor);
   if (!matches) co_return matches.error();
@@ -232,6 +250,7 @@ Task<Reply<ShareGroupHeartbeatResponse>> share_heartbeat(Call& call,
                                               .subscribed_topic_names = request.subscribed_topic_names};
   const auto result = assigned_heartbeat(call, general, Sharing::shared);
   if (!result) co_return result.error();
+
   ShareGroupHeartbeatResponse out{.member_id = result->member_id,
                                   .member_epoch = result->member_epoch,
                                   .heartbeat_interval_ms = result->heartbeat_interval_ms};

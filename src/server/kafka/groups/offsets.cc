@@ -41,9 +41,11 @@ void add_position(const Call& call, machine::TransactionCommand& command, machin
   command.positions.push_back(std::move(position));
 }
 
-// Submits the command at once, and only in the term whose members the caller has checked.
+// Submits the command without waiting first, and only for the Raft term in which the caller has checked the
+// members; see coordinator.h.
 Task<Reply<void>> write_positions(Call& call, machine::TransactionCommand body) {
   if (body.positions.empty() || !call.memory.ok()) co_return call.check_memory();
+
   body.positions_bytes_max = call.broker().writes().options().entry_bytes_max;
   machine::Command command = call.command(std::move(body));
   command.leader_term = call.term;
@@ -51,15 +53,18 @@ Task<Reply<void>> write_positions(Call& call, machine::TransactionCommand body) 
   if (!outcome && outcome.error().code == ErrorCode::conflict)
     co_return Failure{Code::inconsistent_group_protocol, outcome.error().error};
   if (!outcome) co_return call.failure(outcome.error());
+
   const auto& result = std::get<machine::TransactionOutcome>(outcome->body);
   if (result.reason.empty()) co_return {};
-  // Otherwise a topic has just been deleted, and the retry finds out which.
+  // Any reason other than the size means that a topic has just been deleted. The client retries, and is then
+  // told which topic is unknown.
   co_return Failure{
       result.reason == "too_large" ? Code::invalid_commit_offset_size : Code::coordinator_load_in_progress,
       result.error};
 }
 
-// Like an ack, a commit frees storage, so a tenant's plan can forbid only the first one of a group.
+// Like an ack, a commit frees storage, so a storage quota must not block it. The exception is a group's first
+// commit in a topic, which registers the group there.
 Reply<void> check_plan(Call& call, std::span<const machine::Position> positions) {
   if (call.policy() == nullptr) return {};
   const auto registers = [&](const machine::Position& position) {
@@ -71,6 +76,7 @@ Reply<void> check_plan(Call& call, std::span<const machine::Position> positions)
 Task<Reply<OffsetCommitResponse>> commit(Call& call, const OffsetCommitRequest& request) {
   if (const auto valid = check_group_id(request.group_id); !valid) co_return valid.error();
   if (has_too_many_offsets(call, request)) co_return Failure{Code::invalid_commit_offset_size};
+
   OffsetCommitResponse out;
   machine::TransactionCommand command;
   std::vector<TopicPartition> partitions;
@@ -91,6 +97,7 @@ Task<Reply<OffsetCommitResponse>> commit(Call& call, const OffsetCommitRequest& 
                                            metadata.value_or("")));
     }
   }
+
   const Coordinator::Group* group = call.context.coordinator->find(call, request.group_id);
   const MemberClaim claim{request.member_id, request.group_instance_id,
                           request.generation_id_or_member_epoch};
@@ -99,19 +106,21 @@ Task<Reply<OffsetCommitResponse>> commit(Call& call, const OffsetCommitRequest& 
   if (const auto* classic = std::get_if<ClassicGroup>(group);
       classic != nullptr && classic->awaits_assignment())
     co_return failed_commit(call, std::move(out), Code::rebalance_in_progress);
+
   if (const auto allowed = check_plan(call, command.positions); !allowed) co_return allowed.error();
   const auto written = co_await write_positions(call, std::move(command));
   if (!written) co_return written.error();
   co_return out;
 }
 
-// Reads the offsets of one request. Before version 8 that has one group, and structures of its own.
+// Reads the offsets of one OffsetFetch. The methods are templates because a request before version 8 names a
+// single group, and has other types for its topics and results.
 struct OffsetFetcher {
   Call& call;
   bool require_stable;
   Turns turns{call};
   std::optional<query::OffsetReads::Groups> stored{};        // read on first use
-  std::set<std::pair<std::string, std::int32_t>> pending{};  // of the current group
+  std::set<std::pair<std::string, std::int32_t>> pending{};  // have offsets in an open transaction
 
   // `asked` is null for all topics in which the group has offsets.
   template <class Asked, class Result>
@@ -120,6 +129,7 @@ struct OffsetFetcher {
     if (!asked && !stored) stored = co_await stored_groups(call);
     if (const auto turn = co_await turns.next(); !turn) co_return turn;
     if (require_stable) pending = call.topics().pending_offsets(group);
+
     if (asked) {
       for (const Asked& topic : *asked)
         if (const auto done = co_await read_topic(group, topic, Missing::listed, out); !done) co_return done;
@@ -136,17 +146,20 @@ struct OffsetFetcher {
     co_return Reply<void>();
   }
 
-  enum class Missing : bool { listed, omitted };  // a partition without an offset
+  // Whether the response has the partitions in which the group has no offset.
+  enum class Missing : bool { listed, omitted };
 
   template <class Asked, class Result>
   Task<Reply<void>> read_topic(const std::string& group, const Asked& asked, Missing missing,
                                ResponseArray<Result>& out) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn;
+
     Result result{asked.name};
     Uuid id;
     if constexpr (requires { result.topic_id; }) id = result.topic_id = asked.topic_id;
     const NamedTopic topic(call, group, asked.name, id);
     const bool valid = topic.found && check_group_id(group).has_value();
+
     for (const std::int32_t number : asked.partition_indexes) {
       if (const auto turn = co_await turns.next(); !turn) co_return turn;
       Code code = topic.found ? Code::none : topic.found.error().code;
@@ -164,13 +177,16 @@ struct OffsetFetcher {
 };
 
 Task<Reply<OffsetFetchResponse>> fetch(Call& call, const OffsetFetchRequest& request) {
-  // The previous owner of a partition may have a commit in flight, which this tenant's barrier follows.
+  // The previous owner of a partition may have a commit in flight. The barrier is planned after the tenant's
+  // earlier commands, so the reads below see that commit.
   const auto passed = co_await call.submit(call.command(machine::BarrierCommand{}));
   if (!passed) co_return call.failure(passed.error());
+
   OffsetFetcher fetcher{call, request.require_stable};
   OffsetFetchResponse out;
   Reply<void> read;
   if (call.version < 8) read = co_await fetcher.read(request.group_id, request.topics, out.topics);
+
   std::set<std::string_view> seen;
   for (const auto& group : request.groups) {
     if (!read || !seen.insert(group.group_id).second) continue;
@@ -194,9 +210,11 @@ Task<Reply<OffsetDeleteResponse>> remove(Call& call, const OffsetDeleteRequest& 
   if (const auto valid = check_group_id(request.group_id); !valid) co_return valid.error();
   if (has_too_many_offsets(call, request)) co_return Failure{Code::invalid_commit_offset_size};
   call.report_resource(request.group_id);
+
   const auto stored = co_await stored_groups(call);
   const Coordinator::Group* group = call.context.coordinator->find(call, request.group_id);
   if (group == nullptr && !stored.contains(request.group_id)) co_return Failure{Code::group_id_not_found};
+
   OffsetDeleteResponse out;
   machine::TransactionCommand command;
   for (const auto& asked : request.topics) {
@@ -211,6 +229,7 @@ Task<Reply<OffsetDeleteResponse>> remove(Call& call, const OffsetDeleteRequest& 
         add_position(call, command, machine::kafka_position(asked.name, number, request.group_id, -1, {}));
     }
   }
+
   const auto written = co_await write_positions(call, std::move(command));
   if (!written) co_return written.error();
   co_return out;
@@ -230,6 +249,7 @@ Code check_transactional_commit(Call& call, const TxnOffsetCommitRequest& reques
   const MemberClaim claim{request.member_id, request.group_instance_id,
                           request.generation_id_or_member_epoch};
   if (claim.anonymous()) return Code::none;  // before KIP-447, only the producer's epoch fences
+
   std::vector<TopicPartition> partitions;
   for (const auto& asked : request.topics)
     if (const auto topic = call.topic(asked.name, request.group_id))
