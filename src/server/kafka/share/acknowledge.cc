@@ -17,7 +17,8 @@ Failure lease_ended() {
           "a record is no longer acquired; acknowledge it sooner, renew it, or raise leaseTime"};
 }
 
-// A delivery always has a record, so one that the client reports as a gap must not be lost.
+// A gap counts as a failure. In Kafka it marks an offset without a record, but here every delivery number has
+// a message, which must not be lost.
 machine::AckStatus status_of(AckType type) {
   if (type == AckType::accept) return machine::AckStatus::completed;
   return type == AckType::reject ? machine::AckStatus::dlq : machine::AckStatus::failed;
@@ -34,11 +35,13 @@ void add_item(const Call& call, const Delivery& delivery, machine::AckStatus sta
   item.hash = xxh3_128(delivery.transaction_id);
   item.status = status;
   if (status == completed || (status == retry && !delivery.is_last())) return;
+
   item.dlq_id = call.context.new_id();
   item.error = fmt::format("{} by a share consumer", status == dlq      ? "rejected"
                                                      : status == failed ? "released"
                                                                         : "not acknowledged");
   if (status == dlq || !delivery.is_last()) return;
+
   item.status = dlq;
   item.exhausted = !call.state().require_data_version("", machine::kPacedDeliveryVersion);
   item.error = fmt::format("delivery limit of {} reached: {}", delivery.limit, *item.error);
@@ -53,7 +56,8 @@ Task<Reply<typename Body::Outcome>> submit(const Call& call, Body body) {
   co_return std::get<typename Body::Outcome>(std::move(outcome->body));
 }
 
-// `abandoned` deliveries count towards the delivery limit, but are not failures and have no retry delay.
+// Acks all the deliveries in one command. `abandoned` deliveries count towards the delivery limit, but are
+// not failures and have no retry delay.
 Task<void> settle(ShareCall& share, std::vector<AckedDelivery> acked, std::vector<Delivery> abandoned) {
   machine::AckCommand command;
   command.group = share.group;
@@ -61,18 +65,20 @@ Task<void> settle(ShareCall& share, std::vector<AckedDelivery> acked, std::vecto
   for (const Delivery& delivery : abandoned)
     add_item(share.call, delivery, machine::AckStatus::retry, command);
   if (command.items.empty()) co_return;
+
   const auto outcome = co_await submit(share.call, std::move(command));
   for (std::size_t i = 0; i < acked.size(); ++i)
     if (!outcome || !outcome->items[i].success)
       fail(share, {acked[i].delivery.topic}, outcome ? lease_ended() : outcome.error());
 }
 
-// The deliveries have one lease.
+// All of `deliveries` must belong to the same lease.
 Task<void> renew(ShareCall& share, std::vector<Delivery> deliveries) {
   const Delivery& first = deliveries.front();
   if (!share_may_renew(share.call, share.group))
     co_return fail(share, {first.topic},
                    {Code::invalid_record_state, "the group's share.renew.acknowledge.enable is false"});
+
   machine::RenewCommand command{first.lease.str(), first.lease_seconds};
   for (const Delivery& delivery : deliveries) command.pids.push_back(delivery.pid);
   std::ranges::sort(command.pids);
@@ -81,6 +87,7 @@ Task<void> renew(ShareCall& share, std::vector<Delivery> deliveries) {
     fail(share, {first.topic}, outcome ? lease_ended() : outcome.error());
 }
 
+// Takes the acknowledged deliveries out of the session, and sets the errors of invalid acknowledgements.
 std::vector<AckedDelivery> take(ShareCall& share,
                                 const std::vector<share_acknowledge_request::AcknowledgeTopic>& topics) {
   std::vector<AckedDelivery> out;
@@ -95,6 +102,7 @@ std::vector<AckedDelivery> take(ShareCall& share,
         fail(share, {topic, number}, found.error());
         continue;
       }
+
       const bool valid = number == 0 && !repeated;
       const Code code = valid ? share.session()->take(topic, batches, share.call.context.clock.mono_us(), out)
                               : Code::invalid_request;
@@ -121,11 +129,13 @@ Task<void> ShareCall::acknowledge(const std::vector<share_acknowledge_request::A
     else
       settled.push_back(std::move(one));
   }
+
   std::vector<Delivery> abandoned;
   if (epoch == ShareSession::kCloseEpoch) {
     abandoned = session()->remaining();
     call.context.coordinator->tenant(call).sessions.erase({group, member, call.producer()});
   }
+
   std::vector<Task<void>> writes;
   writes.reserve(renewed.size());
   for (auto& [lease, deliveries] : renewed) writes.push_back(share_acks::renew(*this, std::move(deliveries)));

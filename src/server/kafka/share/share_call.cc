@@ -11,6 +11,7 @@ Reply<void> begin(const ShareCall& share, std::int32_t epoch) {
   if (const auto valid = check_group_id(share.group); !valid) return valid;
   if (share.member.empty() || share.member.size() > kMemberIdBytesMax)
     return Failure{Code::invalid_request, fmt::format("MemberId must have 1 to {} bytes", kMemberIdBytesMax)};
+
   Coordinator::Tenant& tenant = share.call.context.coordinator->tenant(share.call);
   const auto [at, is_new] =
       tenant.sessions.try_emplace({share.group, share.member, share.call.producer()},
@@ -39,7 +40,8 @@ auto acknowledgements_of(const ShareFetchRequest& request) {
   return out;
 }
 
-// A session has one partition of each topic, and a request may also name those that it leaves.
+// A session has one partition of each topic. The limit is twice that many, because a request may also
+// acknowledge records of the topics that it leaves.
 Reply<void> check_size(const auto& request) {
   constexpr std::size_t kPartitionsMax = 2 * ShareSession::kTopicsMax;
   std::size_t count = 0;
@@ -49,7 +51,8 @@ Reply<void> check_size(const auto& request) {
                  fmt::format("the request names {} partitions, and the limit is {}", count, kPartitionsMax)};
 }
 
-// Returns the list of partitions of `topic`, which is the last one of the response or follows it.
+// Returns the response's list of partitions for `topic`, and adds the topic unless it is the last one there.
+// The caller must visit the partitions topic by topic.
 auto& partitions_of(const Call& call, auto& response, const Uuid& topic) {
   auto& topics = response.responses;
   const bool is_last = !topics.empty() && topics[topics.size() - 1].topic_id == topic;
@@ -59,13 +62,16 @@ auto& partitions_of(const Call& call, auto& response, const Uuid& topic) {
 Task<Reply<ShareFetchResponse>> fetch(Call& call, const ShareFetchRequest& request) {
   if (const auto valid = check_size(request); !valid) co_return valid.error();
   const auto acknowledgements = acknowledgements_of(request);
+
   co_await resume_on(call.context.executor);
   ShareCall share{call, request.group_id.value_or(""), request.member_id.value_or("")};
   if (const auto begun = begin(share, request.share_session_epoch); !begun) co_return begun.error();
   if (const Code code = share.session()->update_topics(request); code != Code::none)
     co_return Failure{code, fmt::format("a share session may have {} topics", ShareSession::kTopicsMax)};
+
   co_await share.acknowledge(acknowledgements, request.share_session_epoch);
   if (!request.is_renew_ack && request.max_records > 0) co_await share.acquire(request);
+
   ShareFetchResponse out{.acquisition_lock_timeout_ms = lock_timeout_ms(share)};
   for (auto& [partition, result] : share.results)
     partitions_of(call, out, partition.topic).add(call.memory, std::move(result));
@@ -76,10 +82,12 @@ Task<Reply<ShareAcknowledgeResponse>> acknowledge(Call& call, const ShareAcknowl
   if (request.share_session_epoch == ShareSession::kOpenEpoch)
     co_return Failure{Code::invalid_share_session_epoch, "only ShareFetch opens a session"};
   if (const auto valid = check_size(request); !valid) co_return valid.error();
+
   co_await resume_on(call.context.executor);
   ShareCall share{call, request.group_id.value_or(""), request.member_id.value_or("")};
   if (const auto begun = begin(share, request.share_session_epoch); !begun) co_return begun.error();
   co_await share.acknowledge(request.topics, request.share_session_epoch);
+
   ShareAcknowledgeResponse out{.acquisition_lock_timeout_ms = lock_timeout_ms(share)};
   for (const auto& [partition, result] : share.results)
     partitions_of(call, out, partition.topic)

@@ -26,14 +26,16 @@ std::optional<std::size_t> number_of(const machine::Topic& topic, std::string_vi
   return static_cast<std::size_t>(*number);
 }
 
-// Returns nothing unless the group takes leases in the topic. The records of keys and other names count in
-// the lag of partition 0, where consumers see them; a keyed topic starts at 0, as in ListOffsets.
+// Returns the group's progress in each Kafka partition, or nothing unless the group takes leases in the
+// topic. Queen partitions whose names are not partition numbers count in the lag of partition 0, where
+// consumers see their records. A keyed topic starts at 0, as in ListOffsets.
 Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, const std::string& group,
                                                const machine::Topic& topic) {
   std::vector<Progress> out;
   const auto kind = call.offsets().kind(group, topic.name);
   if (!kind || kind == store::GroupKind::kafka) co_return out;
   out.resize(static_cast<std::size_t>(topic.partitions));
+
   const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row,
                          const query::CursorStates& cursors) {
     const auto cursor = std::ranges::find_if(cursors, [&](const auto& one) { return one.group == group; });
@@ -43,28 +45,32 @@ Task<Reply<std::vector<Progress>>> progress_in(const Call& call, Turns& turns, c
     if (has_cursor && progress.lag >= 0) progress.lag += cursor->backlog(row);
     if (!number) return true;
     progress.start = has_cursor ? cursor->next(row) : row.last_offset + 1;
-    // Only the group's first fetch looks for a start among the appends that are no longer in memory.
+    // The start is unknown if it may lie among appends whose rows are no longer in memory. Only the group's
+    // first fetch searches those.
     if (has_cursor && cursor->implied && progress.start > row.log_start && progress.start <= row.rows_start)
       progress = {-1, -1};
     return true;
   };
+
   query::CursorScan scan(call.state().rows(), call.context.clock, call.tenant, topic.name);
   while (scan.step(visit))
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
   co_return out;
 }
 
-// `asked` is null for all partitions. As in Kafka, one that is unknown has the offset -1 and no error.
+// `asked` is null for all partitions. As in Kafka, an unknown partition has the offset -1 and no error.
 Task<Reply<void>> describe_topic(Call& call, Turns& turns, const std::string& group, const std::string& name,
                                  const std::vector<std::int32_t>* asked, ResponseArray<DescribedTopic>& out) {
   if (const auto turn = co_await turns.next(); !turn) co_return turn;
   if (asked == nullptr && !call.allows(offsets_in(name, group))) co_return Reply<void>();
+
   const auto topic = call.topic(name, group);
   const bool refused = !topic && topic.error().code == Code::topic_authorization_failed;
   Reply<std::vector<Progress>> read;
   if (topic) read = co_await progress_in(call, turns, group, *topic);
   if (!read) co_return read.error();
   if (asked == nullptr && read->empty()) co_return Reply<void>();
+
   auto& results = out.add(call.memory, {name, topic ? topic->id : Uuid{}}).partitions;
   const std::size_t count = asked != nullptr ? asked->size() : topic->keyed ? 1 : read->size();
   for (std::size_t i = 0; i < count; ++i) {
@@ -82,6 +88,7 @@ Task<Reply<DescribeShareGroupOffsetsResponse>> describe(Call& call,
                                                         const DescribeShareGroupOffsetsRequest& request) {
   if (const auto current = co_await call.catch_up(); !current) co_return current.error();
   const auto stored = co_await stored_groups(call);
+
   DescribeShareGroupOffsetsResponse out;
   Turns turns(call, Turns::On::readers);
   std::set<std::string_view> groups;
@@ -93,7 +100,8 @@ Task<Reply<DescribeShareGroupOffsetsResponse>> describe(Call& call,
     call.report_result(result, call.require(Resource::kafka_group(group)));
     const auto found = stored.find(group);
     if (result.error_code != Code::none || (!topics && found == stored.end())) continue;
-    std::set<std::string_view> seen;  // each takes a scan
+
+    std::set<std::string_view> seen;  // a repeated topic would cost another scan
     for (std::size_t i = 0; i < (topics ? topics->size() : found->second.topics.size()); ++i) {
       const std::string& name = topics ? (*topics)[i].topic_name : found->second.topics[i];
       if (!seen.insert(name).second) continue;
@@ -105,7 +113,8 @@ Task<Reply<DescribeShareGroupOffsetsResponse>> describe(Call& call,
   co_return out;
 }
 
-// Call it on Context::executor, before each write.
+// Checks that this node still leads and that the group has no members. Call it on Context::executor, before
+// each write.
 Reply<void> check_empty(const Call& call, const std::string& group) {
   if (call.context.leading_term() != call.term) return Failure{Code::not_coordinator};
   if (call.context.coordinator->find(call, group) == nullptr) return {};
@@ -116,7 +125,7 @@ Reply<void> check_empty(const Call& call, const std::string& group) {
 Task<Reply<std::vector<std::string>>> topics_to_change(Call& call, const std::string& group) {
   if (const auto valid = check_group_id(group); !valid) co_return valid.error();
   call.report_resource(group);
-  // A deposed leader does not know the members.
+  // Confirm that this node still leads, because a deposed leader does not know the members.
   if (const auto current = co_await call.catch_up(); !current) co_return current.error();
   auto stored = co_await stored_groups(call);
   if (stored[group].kind != store::GroupKind::share)
@@ -125,8 +134,8 @@ Task<Reply<std::vector<std::string>>> topics_to_change(Call& call, const std::st
   co_return std::move(stored[group].topics);
 }
 
-// A queue that is not declared as a topic may have named partitions, which a reset would leave where they
-// are.
+// Returns whether every partition is named by a Kafka partition number. A queue that is not declared as a
+// topic may have other partitions, whose cursors a reset of offsets would not move.
 bool has_only_numbers(const Call& call, const machine::Topic& topic) {
   bool numbers = !topic.keyed;
   if (numbers && !topic.declared)
@@ -156,6 +165,7 @@ Task<void> move_start(Call& call, machine::SeekCommand seek, AlteredPartition& r
   machine::Command command = call.command(std::move(seek));
   command.leader_term = call.term;
   const auto outcome = co_await call.submit(std::move(command));
+
   Reply<void> moved;
   if (outcome) {
     if (!to_zero && !std::get<machine::SeekOutcome>(outcome->body).found)
@@ -178,6 +188,7 @@ Task<Reply<AlterShareGroupOffsetsResponse>> alter(Call& call, const AlterShareGr
                       fmt::format("a request may alter {} offsets; split it", machine::kTopicPartitionsMax)};
   const std::string& group = request.group_id;
   if (const auto topics = co_await topics_to_change(call, group); !topics) co_return topics.error();
+
   AlterShareGroupOffsetsResponse out;
   bool registers = false;
   Turns turns(call, Turns::On::coordinator);
@@ -195,6 +206,7 @@ Task<Reply<AlterShareGroupOffsetsResponse>> alter(Call& call, const AlterShareGr
         call.report.error = result.error_code = Code::unknown_topic_or_partition;
     }
   }
+
   if (!call.memory.ok()) co_return call.check_memory().error();
   if (const auto allowed = call.check_policy({.needs_storage = registers}); !allowed)
     co_return allowed.error();
@@ -239,6 +251,7 @@ Task<Reply<DeleteShareGroupOffsetsResponse>> remove(Call& call,
   if (!topics) co_return topics.error();
   if (topics->empty())
     co_return Failure{Code::group_id_not_found, fmt::format("there is no share group {}", request.group_id)};
+
   const Failure unknown{Code::unknown_topic_or_partition, "the group has no offsets in this topic"};
   std::set<std::string_view> left(topics->begin(), topics->end());
   DeleteShareGroupOffsetsResponse out;
@@ -251,6 +264,7 @@ Task<Reply<DeleteShareGroupOffsetsResponse>> remove(Call& call,
     call.report_result(result, topic);
   }
   if (!call.memory.ok()) co_return call.check_memory().error();
+
   for (auto& result : out.responses) {
     if (result.error_code != Code::none) continue;
     const Reply<void> deleted = co_await leave_topic(call, request.group_id, result.topic_name);

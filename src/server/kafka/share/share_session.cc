@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/invariant.h"
+
 namespace queen::kafka {
 namespace {
 
@@ -34,6 +36,7 @@ Code ShareSession::begin(std::int32_t epoch, std::int64_t now_us) {
   } else if (epoch != next_epoch_ && epoch != kCloseEpoch) {
     return Code::invalid_share_session_epoch;
   }
+
   next_epoch_ = epoch % INT32_MAX + 1;
   expires_at_us_ = std::max(expires_at_us_, now_us + kIdleUs);
   std::erase_if(deliveries_, [&](const auto& one) { return one.second.expires_at_us <= now_us; });
@@ -43,9 +46,12 @@ Code ShareSession::begin(std::int32_t epoch, std::int64_t now_us) {
 Code ShareSession::update_topics(const ShareFetchRequest& request) {
   std::set<Uuid> updated = topics_;
   for (const auto& topic : request.topics) updated.insert(topic.topic_id);
-  // Members are assigned only partition 0. librdkafka also forgets the others, when it returns to a node.
+  // A topic is dropped only if the request forgets its partition 0, the one that members are assigned.
+  // librdkafka also lists the other partitions as forgotten when it returns to a node, and still wants the
+  // topic.
   for (const auto& topic : request.forgotten_topics_data)
     if (std::ranges::count(topic.partitions, 0) > 0) updated.erase(topic.topic_id);
+
   if (updated.size() > kTopicsMax) return Code::invalid_request;
   topics_ = std::move(updated);
   return Code::none;
@@ -57,7 +63,8 @@ std::vector<Uuid> ShareSession::next_topics() {
   return out;
 }
 
-// The planner decides when a lease ends. This only has to be later.
+// Keeps a delivery, and the session, until after the lease has ended. The planner decides when that is, so
+// the expiry here need not be exact.
 void ShareSession::extend(Held& held, std::int64_t now_us) {
   constexpr std::int64_t kGraceUs = 5 * kSecondUs;
   held.expires_at_us = now_us + held.delivery.lease_seconds * kSecondUs + kGraceUs;
@@ -65,6 +72,9 @@ void ShareSession::extend(Held& held, std::int64_t now_us) {
 }
 
 bool ShareSession::add(std::int64_t number, Delivery delivery, std::int64_t now_us) {
+  INVARIANT(deliveries_.empty() || number > deliveries_.rbegin()->first,
+            "a share session gets the delivery {} after {}", number, deliveries_.rbegin()->first);
+
   Held held{std::move(delivery), MemberCharge(memory_)};
   if (capacity() == 0 || !held.charge.set(MemberMemory::kEntryBytes + held.delivery.transaction_id.size()))
     return false;
@@ -76,6 +86,7 @@ bool ShareSession::add(std::int64_t number, Delivery delivery, std::int64_t now_
 Code ShareSession::take(const Uuid& topic, const std::vector<AckBatch>& batches, std::int64_t now_us,
                         std::vector<AckedDelivery>& out) {
   if (!well_formed(batches)) return Code::invalid_request;
+
   Code code = Code::none;
   for (const AckBatch& batch : batches) {
     const auto& [first, last, types] = batch;

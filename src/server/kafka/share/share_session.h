@@ -15,7 +15,8 @@ struct Delivery {
   Pid pid;
   std::string transaction_id;
   std::int32_t lease_seconds = 0;
-  std::uint32_t count = 1, limit = 0;  // of the record's deliveries, with this one; 0 = no limit
+  std::uint32_t count = 1;  // of the record's deliveries, including this one
+  std::uint32_t limit = 0;  // on `count`; 0 = none
 
   bool is_last() const { return limit > 0 && count >= limit; }
 };
@@ -43,12 +44,12 @@ class ShareSession {
   Code begin(std::int32_t epoch, std::int64_t now_us);
   // Errors: invalid_request (too many topics).
   Code update_topics(const ShareFetchRequest& request);
-  // Returns its topics, starting at another one each time, so that none starves.
+  // Returns the session's topics, rotated by one more on each call, so that a busy topic starves no other.
   std::vector<Uuid> next_topics();
 
-  // Returns how many more deliveries it can have.
+  // Returns how many more deliveries the session can hold.
   std::size_t capacity() const { return kDeliveriesMax - deliveries_.size(); }
-  // Returns false at a limit.
+  // `number` must be above all earlier ones. Returns false if the session is full or its memory is refused.
   bool add(std::int64_t number, Delivery delivery, std::int64_t now_us);
   // Moves the deliveries that `batches` name to `out`, and copies those that they renew. Errors:
   // invalid_request (nothing is taken), invalid_record_state (one is unknown or expired; the rest are taken).
