@@ -1,11 +1,23 @@
 // Produce. The records of a request become one command, without an allocation for each. A batch is stored as
 // it arrived where consumers can get it that way. Otherwise its records are encoded like those of a push.
 //
-// A client sends further requests before it has a response. If a full queue refused one batch and had room
-// for the next, that would overtake it. Sequence numbers prevent this for an idempotent producer. For any
-// other, a request to a topic with a maxSize runs alone on its connection, and a refused batch waits for room
-// until the request's timeout. The order is then that of the connection, because nothing behind it has
-// started.
+// A client sends further requests before it has a response, and expects each partition to get its batches in
+// the order of the connection. So requests overlap only while they wait for the log. The next one starts when
+// this one is being submitted (allow_next()), and both submit from the connection's thread:
+//
+//   request 1   decode, admit, encode, submit ....... commit, respond
+//   request 2                          decode, admit, encode, submit ....... commit, respond
+//
+// A command is valid only in the Raft term in which its request arrived. It is never forwarded to a new
+// leader, where a later command could arrive first.
+//
+// A full queue can still break the order: if it refused batch 1 and then had room for batch 2, the client's
+// retry of batch 1 would be stored second. Sequence numbers prevent this for an idempotent producer. For any
+// other, a request to a topic with a maxSize runs alone on its connection (hold_back()), and a refused batch
+// waits for room until the request's timeout. Until then nothing can overtake it, because nothing behind it
+// has started.
+//
+// See docs/internals/kafka-producers.md for sequence numbers and stored batches.
 #include <fmt/format.h>
 
 #include <list>
@@ -25,7 +37,8 @@ namespace {
 
 using ProduceResult = produce_response::PartitionProduceResponse;
 
-// KIP-937. Records without a timestamp pass.
+// Checks the records' timestamps against the topic's limits on their distance from the broker's clock
+// (KIP-937). Records without a timestamp pass.
 Reply<void> check_times(const machine::Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
   const auto check = [&](std::string_view config, std::int64_t time_ms,
                          std::int64_t distance_ms) -> Reply<void> {
@@ -43,7 +56,15 @@ Reply<void> check_times(const machine::Topic& topic, const BatchSummary& summary
               : past;
 }
 
-// A valid batch: as it is stored, or else as the items of a push.
+Reply<void> check_records(const machine::Topic& topic, const BatchSummary& summary, std::int64_t now_ms) {
+  if (summary.keyless && topic.compacted)
+    return Failure{Code::invalid_record,
+                   fmt::format("the compacted topic {} takes no record without a key", topic.name)};
+  return check_times(topic, summary, now_ms);
+}
+
+// A valid batch. It has `stored` if it is stored as it arrived, and otherwise `items`, which refer to
+// `bytes`.
 struct DecodedBatch {
   machine::ProduceBatch head;
   ProduceResult& result;
@@ -54,7 +75,8 @@ struct DecodedBatch {
   std::vector<broker::PushItem> items{};
 };
 
-// Its turns never fail it: a producer with acks=0 may close the connection right after its last request.
+// One Produce request. It ignores the errors of Turns::next(), such as a closed connection: a producer with
+// acks=0 may close its connection right after its last request, which must still be stored.
 class ProduceJob {
  public:
   ProduceJob(Call& call, const ProduceRequest& request, ProduceResponse blank)
@@ -78,12 +100,14 @@ class ProduceJob {
       }
     }
     if (batches_.empty()) co_return std::move(response_);
+
     const Reply<void> admitted = co_await admit();
     if (!admitted) co_return admitted.error();
     machine::ProduceCommand body = co_await encode();
-    // The requests of a connection keep their order, because its thread submits them.
+
+    // Submit from the connection's thread, so that the requests of a connection keep their order.
     if (call_.large) co_await resume_on(call_.host.executor());
-    call_.large = submitted_.size() > kInline.batches;  // for the work that is left
+    call_.large = submitted_.size() > kInline.batches;  // only the work on the results is left
 
     if (may_wait_) co_return co_await submit_in_order(std::move(body));
     call_.host.allow_next();
@@ -96,10 +120,12 @@ class ProduceJob {
   struct Limits {
     std::size_t bytes, records, batches;
   };
-  // Of a request; its bytes depend on the settings. All other writes wait while its batches are planned.
-  static constexpr Limits kWhole{0, 250'000, machine::kTopicPartitionsMax};
-  // Of one step on the connection's thread. More would keep that from its other clients for milliseconds.
-  static constexpr Limits kInline{2 << 20, 10'000, 1000};
+  // The limits of a request, which exist because all other writes wait while its batches are planned. The
+  // constructor takes the limit on bytes from the settings.
+  static constexpr Limits kWhole{.bytes = 0, .records = 250'000, .batches = machine::kTopicPartitionsMax};
+  // The limits of one step on the connection's thread. A larger step would keep the thread from its other
+  // clients for milliseconds, so it moves to the parser threads.
+  static constexpr Limits kInline{.bytes = 2 << 20, .records = 10'000, .batches = 1000};
 
   enum class Decoded : bool { yes, needs_parsers };
   struct Submitted {
@@ -107,16 +133,20 @@ class ProduceJob {
     std::size_t records = 0;
   };
 
-  // Gives an invalid batch its error. Returns false, with no effect, if it is too much for this thread.
+  // Adds a valid batch to `batches_`, and gives an invalid one its error. Returns false, with no effect, if
+  // the batch is too much work for the connection's thread.
   bool decode(const Reply<machine::Topic>& topic, BytesView bytes, ProduceResult& result) {
     if (const Code code = check_partition(topic, result.index); code != Code::none) {
       set_result(result, topic ? Failure{code} : topic.error(), -1);
       return true;
     }
+
     const Reply<Decoded> decoded = decode_batch(*topic, bytes, result);
     if (decoded && *decoded == Decoded::needs_parsers) return false;
     if (!decoded) set_result(result, decoded.error(), -1);
-    // It may fit the next request.
+
+    // A batch that exceeds only what earlier batches have left of the request's limits may fit the next
+    // request, so it gets an error that clients retry.
     if (result.error_code == Code::message_too_large && std::ssize(bytes) <= topic->batch_bytes_max() &&
         left_.batches < kWhole.batches)
       result.error_code = Code::request_timed_out;
@@ -124,7 +154,8 @@ class ProduceJob {
     return true;
   }
 
-  Reply<Decoded> decode_batch(const machine::Topic& topic, BytesView bytes, ProduceResult& result) {
+  // The checks that need not read the batch.
+  Reply<void> check_topic_and_size(const machine::Topic& topic, BytesView bytes) const {
     if (topic.is_internal())
       return Failure{Code::invalid_topic_exception, "clients cannot write to this topic"};
     if (call_.context.cipher == nullptr && topic.encrypted)
@@ -139,70 +170,89 @@ class ProduceJob {
     if (left_.batches == 0)
       return Failure{Code::message_too_large,
                      fmt::format("the request has more than {} batches; split it", kWhole.batches)};
+    return {};
+  }
+
+  Reply<Decoded> decode_batch(const machine::Topic& topic, BytesView bytes, ProduceResult& result) {
+    if (const auto valid = check_topic_and_size(topic, bytes); !valid) return valid.error();
     if (!call_.large && bytes.size() > kInline.bytes) return Decoded::needs_parsers;
+
     auto batch = read_batch(bytes);
     if (!batch) return failure_of(batch.error());
     const std::int64_t now_ms = call_.context.clock.wall_us() / kMsUs;
     batch->append_time_ms = topic.uses_append_time() ? std::optional(now_ms) : std::nullopt;
-    const bool compressed = batch->compression != Compression::none;
     if (!call_.large && std::cmp_greater(batch->count, kInline.records)) return Decoded::needs_parsers;
-    // The time for decompression is bounded by its output.
+
+    // Limiting the output of decompression also limits its time.
+    const bool compressed = batch->compression != Compression::none;
     const std::size_t bytes_max = call_.large ? left_.bytes : std::min(left_.bytes, kInline.bytes);
     Reply<Bytes> expanded;
     if (compressed) expanded = expand(*batch, bytes_max);
     if (!expanded) {
       if (expanded.error().code == Code::message_too_large && bytes_max < left_.bytes)
         return Decoded::needs_parsers;
-      left_.bytes /= 2;  // bounds the work for a request that consists of such batches
+      left_.bytes /= 2;  // bounds the total work if every batch of the request fails to decompress
       return expanded.error();
     }
+
     const BytesView records = compressed ? *expanded : batch->records;
     if (const auto taken = take(records.size(), static_cast<std::size_t>(batch->count)); !taken)
       return taken.error();
     const auto summary = summarize(*batch, records);
     if (!summary) return failure_of(summary.error());
-    if (summary->keyless && topic.compacted)
-      return Failure{Code::invalid_record,
-                     fmt::format("the compacted topic {} takes no record without a key", topic.name)};
-    if (const auto timely = check_times(topic, *summary, now_ms); !timely) return timely.error();
+    if (const auto valid = check_records(topic, *summary, now_ms); !valid) return valid.error();
 
-    const BatchProducer& producer = batch->producer;
-    batches_.push_back({{topic.name,
-                         topic.id,
-                         topic.keyed,
-                         result.index,
-                         {producer.id, producer.epoch},
-                         producer.first_sequence,
-                         producer.transactional},
+    if (const auto added = add_batch(topic, *batch, records, *summary, result); !added) return added.error();
+    return Decoded::yes;
+  }
+
+  // Adds a valid batch to `batches_`, unless the sender may not write to its partitions. `records` are
+  // uncompressed.
+  Reply<void> add_batch(const machine::Topic& topic, const RecordBatch& batch, BytesView records,
+                        const BatchSummary& summary, ProduceResult& result) {
+    const BatchProducer& producer = batch.producer;
+    batches_.push_back({{.topic = topic.name,
+                         .topic_id = topic.id,
+                         .keyed = topic.keyed,
+                         .partition = result.index,
+                         .producer = {producer.id, producer.epoch},
+                         .sequence = producer.first_sequence,
+                         .transactional = producer.transactional,
+                         .append_time_ms = batch.append_time_ms.value_or(-1)},
                         result,
-                        *summary});
+                        summary});
     DecodedBatch& out = batches_.back();
-    out.head.append_time_ms = batch->append_time_ms.value_or(-1);
-    if (has_stored_batches_ && topic.allows_stored_batches && is_regular(*batch, *summary, records.size())) {
+    if (has_stored_batches_ && topic.allows_stored_batches && is_regular(batch, summary, records.size())) {
       out.stored =
-          broker::BatchToStore{out.head.topic, out.number, *batch, records.size(), summary->time_ms_max};
+          broker::BatchToStore{out.head.topic, out.number, batch, records.size(), summary.time_ms_max};
     } else {
-      read_items(*batch, records, out);
+      read_items(batch, records, out);
     }
+
     if (const auto allowed = require_partitions(topic, out); !allowed) {
       batches_.pop_back();
       return allowed.error();
     }
-    call_.context.compression.received(topic.id, batch->compression);
+
+    call_.context.compression.received(topic.id, batch.compression);
     may_wait_ |= topic.bounded && producer.id < 0;
-    return Decoded::yes;
+    return {};
   }
 
+  // Checks the sender's grants for the partitions to which the batch goes.
   Reply<void> require_partitions(const machine::Topic& topic, const DecodedBatch& batch) const {
     const machine::ProduceBatch& head = batch.head;
     if (call_.allows(Resource::messages(head.topic))) return {};
-    // The first batch turns a queue into a numbered topic, for all its partitions.
+    // The first batch turns a queue into a numbered topic. That affects all its partitions, so the sender
+    // needs a grant for all of them.
     if (!topic.declared) return call_.require(Resource::messages(head.topic));
     if (!head.keyed) return call_.require(Resource::messages(head.topic, batch.number));
     for (const broker::PushItem& item : batch.items)
       if (auto allowed = call_.require(Resource::messages(head.topic, item.partition)); !allowed)
         return allowed;
-    // Until the upgrade from 0.2 is complete, all senders share a row, and a plain id may be another's.
+
+    // Until the upgrade from 0.2 is complete, all senders share the row of a producer id's sequence numbers.
+    // A plain id can be guessed, so this sender could make another producer's batches look like repetitions.
     if (head.producer.id >= 0 && !head.transactional && !machine::ProducerId{head.producer.id}.is_secret() &&
         !call_.separates_senders())
       return Failure{Code::topic_authorization_failed,
@@ -210,8 +260,9 @@ class ProduceJob {
     return {};
   }
 
-  // Returns whether every consumer reads the batch as the messages that it is decoded to. A record without a
-  // timestamp is given its log time.
+  // Returns whether the batch can be stored as it arrived: every Kafka client must be able to decompress it,
+  // and must find the same offsets and times in it as a pop does. A pop gives a record without a timestamp
+  // its log time.
   bool is_regular(const RecordBatch& batch, const BatchSummary& summary, std::size_t records_bytes) const {
     constexpr std::size_t kBytesMax = 128 << 20;  // libzstd reads no larger frame in one segment
     return summary.consecutive && !summary.untimed && records_bytes <= kBytesMax &&
@@ -219,7 +270,8 @@ class ProduceJob {
             (decompressor_.was_plain() && is_portable(batch.compression, batch.records)));
   }
 
-  // Only the size of the result stays charged, for the copy that outlives it.
+  // Decompresses the records. Of the memory that this needs, only the size of the result stays charged, to
+  // cover the copy of the records that outlives the result.
   Reply<Bytes> expand(const RecordBatch& batch, std::size_t bytes_max) {
     const std::size_t before = call_.memory.used_bytes();
     Reply<void> reserved;
@@ -228,8 +280,10 @@ class ProduceJob {
                                                reserved = reserve(more);
                                                return reserved ? Status() : Status(Error{Errc::busy, {}});
                                              });
+
     const std::size_t charged = call_.memory.used_bytes() - before;
     call_.memory.release(charged - std::min(charged, expanded ? expanded->size() : 0));
+
     if (expanded) return *std::move(expanded);
     if (!reserved) return reserved.error();
     if (expanded.error().code == Errc::full)
@@ -239,6 +293,7 @@ class ProduceJob {
     return Failure{Code::invalid_record, "the records cannot be decompressed: " + expanded.error().what};
   }
 
+  // Counts the uncompressed records of a batch against the request's limits and memory.
   Reply<void> take(std::size_t bytes, std::size_t records) {
     constexpr std::size_t kRecordBytesMin = 7, kRecordOverheadBytes = 256, kBatchOverheadBytes = 512;
     if (records * kRecordBytesMin > bytes)
@@ -248,19 +303,23 @@ class ProduceJob {
                      fmt::format("the batch has {} records in {} bytes, and the request has room for {} in "
                                  "{}; send smaller requests",
                                  records, bytes, left_.records, left_.bytes)};
-    // The items, their frames, the compressed frames, and those packed for the entry or in the log's buffer.
+
+    // The records exist in up to four copies: as items, as frames, as compressed frames, and packed for the
+    // entry or in the log's buffer.
     constexpr std::size_t kCopies = 4;
     if (!call_.memory.allows_copies(kCopies * (taken_bytes_ + bytes)))
       return call_.out_of_memory(Refusal::for_good);
     taken_bytes_ += bytes;
     left_.bytes -= bytes;
     left_.records -= records;
-    // The budget allows for the copies of a request, but not for the overhead of tiny records.
+
+    // The memory budget already allows for the copies of a request, but not for the fixed overhead of many
+    // tiny records.
     const std::size_t overhead = kBatchOverheadBytes + records * kRecordOverheadBytes;
     return reserve(overhead - std::min(overhead, 2 * bytes));
   }
 
-  // A refusal fails only the batch.
+  // Charges memory. Unlike a refused RequestMemory::charge(), a refusal here fails only the batch.
   Reply<void> reserve(std::size_t bytes) {
     if (const Refusal refusal = call_.memory.expect(bytes); refusal != Refusal::none)
       return call_.out_of_memory(refusal);
@@ -268,13 +327,14 @@ class ProduceJob {
     return {};
   }
 
-  // The records have been validated.
+  // Converts the records, which summarize() has validated, into the items of a push.
   void read_items(const RecordBatch& batch, BytesView records, DecodedBatch& out) const {
     const auto count = static_cast<std::size_t>(batch.count);
     out.bytes.reserve(records.size() + count * (out.head.keyed ? 48 : 8) + 16);
-    std::size_t at = 0;
-    std::vector<std::pair<std::size_t, std::size_t>>
-        ends;  // of each name and payload; `bytes` may still move
+
+    // Where each name and payload ends. Views must wait until `out.bytes` is complete, because it may
+    // reallocate.
+    std::vector<std::pair<std::size_t, std::size_t>> ends;
     ends.reserve(count);
     request::KeyNames names(call_.state().rows(), call_.tenant, out.head.topic);
     KeylessNames keyless(call_, out.head.topic);
@@ -289,14 +349,15 @@ class ProduceJob {
 
     const BytesView bytes = out.bytes, number = out.number;
     out.items.reserve(count);
+    std::size_t at = 0;
     for (const auto& [name_end, end] : ends) {
-      out.items.push_back({out.head.topic,
-                           name_end == at ? number : bytes.substr(at, name_end - at),
-                           bytes.substr(name_end, end - name_end),
-                           name_end == end,
-                           {},
-                           {},
-                           {}});
+      out.items.push_back({.queue = out.head.topic,
+                           .partition = name_end == at ? number : bytes.substr(at, name_end - at),
+                           .payload = bytes.substr(name_end, end - name_end),
+                           .null_payload = name_end == end,
+                           .transaction_id = {},
+                           .trace_id = {},
+                           .message_id = {}});
       at = end;
     }
   }
@@ -313,6 +374,7 @@ class ProduceJob {
         summary.stored_bytes +=
             static_cast<std::int64_t>(batch.stored->records_bytes - batch.summary.record_bytes_max);
       }
+
       for (int step = 0;; ++step) {
         const Reply<void> allowed = call_.check_policy(summary);
         if (allowed) break;
@@ -321,11 +383,13 @@ class ProduceJob {
         if (call_.large) co_await resume_on(call_);
       }
     }
+
     const query::EncryptionKeys keys(call_.context.cipher, call_.state());
     const auto encrypts = [this](const DecodedBatch& batch) {
       return call_.state().encrypts(call_.tenant, batch.head.topic);
     };
     if (keys.cipher() == nullptr || std::ranges::none_of(batches_, encrypts) || keys.active()) co_return {};
+
     const broker::Submit submit = [this](machine::Command step) { return call_.submit(std::move(step)); };
     const auto activated = co_await broker::activate_key(keys, submit, call_.context.new_id());
     if (!activated) co_return call_.failure(activated.error());
@@ -339,6 +403,7 @@ class ProduceJob {
     broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
                                   limits.zstd_level,       limits.entry_bytes_max, &encryptor,
                                   call_.producer()};
+
     machine::ProduceCommand body{.transactional_id = request_.transactional_id.value_or(""),
                                  .sender = call_.sequence_sender()};
     body.batches.reserve(batches_.size());
@@ -364,14 +429,16 @@ class ProduceJob {
   }
 
   Failure failure_of_command(const RequestError& error) const {
-    // Encryption was enabled after the records had been encoded.
+    // If this node has a key, encryption was enabled after the records had been encoded, and a retry
+    // succeeds.
     const bool raced = error.code == ErrorCode::encryption_required && call_.context.cipher != nullptr;
     return call_.failure({raced ? ErrorCode::retry : error.code, error.error});
   }
 
-  // Submits the batches, and again those that a full queue refuses, whenever it has room.
+  // Submits the batches. Those that a full queue refuses are submitted again whenever the queue has room.
   Task<Reply<ProduceResponse>> submit_in_order(machine::ProduceCommand body) {
-    // The wait keeps a connection open that its client may have closed. This is librdkafka's longest timeout.
+    // The wait is capped, because the connection is not read meanwhile and so stays open even if its client
+    // has closed it. The cap is librdkafka's longest timeout.
     constexpr std::int32_t kWaitMsMax = 900'000;
     const std::int64_t wait_us = std::min(request_.timeout_ms, kWaitMsMax) * kMsUs;
     const std::int64_t deadline_us = call_.context.clock.mono_us() + wait_us;
@@ -383,7 +450,7 @@ class ProduceJob {
       if (!outcome) {
         const Failure failure = failure_of_command(outcome.error());
         if (refusals.empty()) co_return failure;
-        // An earlier attempt may have stored the other batches.
+        // An earlier attempt may have stored some batches, so fail only those that were still waiting.
         for (const Submitted& batch : submitted_) set_result(*batch.result, failure, -1);
         co_return std::move(response_);
       }
@@ -393,7 +460,8 @@ class ProduceJob {
       has_room = co_await wait_for_room(body, deadline_us);
     }
 
-    // The requests that a closing connection has received would still run, and could overtake this one.
+    // A closing connection would still run the requests that it has received, and they could overtake the
+    // refused batches. A fatal error discards them.
     if (call_.client.closed.stop_requested())
       call_.report.fatal = "it ended while a batch waited for room: " + refusals.front().error;
     co_return respond(refusals);
@@ -418,8 +486,9 @@ class ProduceJob {
     return refusals;
   }
 
-  // Returns false at the deadline, and once the connection closes or this node no longer leads. It polls,
-  // because acks, commits, seeks, retention, deletions and new options all make room.
+  // Returns true once a topic of `body` has room, and false at the deadline, when the connection closes or
+  // when this node no longer leads. It polls, because no single event makes room: acks, commits, seeks,
+  // retention, deletions and new options all do.
   Task<bool> wait_for_room(const machine::ProduceCommand& body, std::int64_t deadline_us) {
     constexpr std::int64_t kPauseUsMax = kThrottleStepMs * kMsUs;
     for (std::int64_t pause_us = kMsUs;; pause_us = std::min(2 * pause_us, kPauseUsMax)) {
@@ -443,7 +512,7 @@ class ProduceJob {
     return false;
   }
 
-  // `outcomes` are those of `submitted_`.
+  // `outcomes` has one element for each of `submitted_`.
   ProduceResponse respond(const std::vector<machine::KafkaOutcome>& outcomes) {
     for (std::size_t i = 0; i < submitted_.size(); ++i) report(submitted_[i], outcomes.at(i));
     return std::move(response_);
@@ -475,7 +544,7 @@ class ProduceJob {
       !call_.state().require_data_version("a stored batch", machine::kKafkaStorageVersion);
   compression::Decompressor decompressor_;
   std::pmr::monotonic_buffer_resource batch_memory_{16 * sizeof(DecodedBatch)};
-  std::pmr::list<DecodedBatch> batches_{&batch_memory_};  // their items refer to them
+  std::pmr::list<DecodedBatch> batches_{&batch_memory_};  // a list, because items point into their batch
   std::vector<Submitted> submitted_;  // in the order of the command, until they have their results
   bool may_wait_ = false;             // a batch without sequence numbers is for a topic with a maxSize
 };

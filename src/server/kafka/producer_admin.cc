@@ -109,7 +109,24 @@ Task<Reply<DescribeProducersResponse>> describe_producers(Call& call,
   co_return response;
 }
 
-// Clients ask every node, and join the lists.
+// The filters of a ListTransactions. One that is empty accepts every transactional id.
+struct TransactionFilter {
+  bool accepts(std::string_view id, const store::TransactorRow& row, std::int64_t now_us) const {
+    if (!states.empty() && !states.contains(state_name(row))) return false;
+    if (!producers.empty() && !producers.contains(row.producer.id)) return false;
+    if (open_ms_min >= 0 &&
+        (row.state != TransactorState::open || (now_us - row.began_at()) / kMsUs < open_ms_min))
+      return false;
+    return pattern == nullptr || RE2::FullMatch(id, *pattern);
+  }
+
+  std::set<std::string_view> states{};
+  std::set<std::int64_t> producers{};
+  std::int64_t open_ms_min = -1;  // for how long the transaction has been open; negative = no filter
+  const RE2* pattern = nullptr;
+};
+
+// Clients ask every node and concatenate the results, so only the leader lists anything.
 Task<Reply<ListTransactionsResponse>> list_transactions(Call& call, const ListTransactionsRequest& request) {
   if (const auto current = co_await call.catch_up(); !current) co_return current.error();
   const bool leads = call.context.leading_term().has_value();
@@ -117,30 +134,25 @@ Task<Reply<ListTransactionsResponse>> list_transactions(Call& call, const ListTr
   if (const auto& regex = request.transactional_id_pattern; regex && !regex->empty())
     pattern = co_await compile_pattern(call, "TransactionalIdPattern", *regex, RE2::Options::EncodingUTF8);
   if (!pattern) co_return pattern.error();
+
   ListTransactionsResponse response;
-  std::set<std::string_view> states;
-  std::set<std::int64_t> producers;
+  TransactionFilter filter{.open_ms_min = request.duration_filter, .pattern = pattern->get()};
   Turns turns(call);
   for (const std::string& state : request.state_filters) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    if (states.insert(state).second && std::ranges::count(kStateNames, std::string_view(state)) == 0)
+    if (filter.states.insert(state).second && std::ranges::count(kStateNames, std::string_view(state)) == 0)
       response.unknown_state_filters.push_back(state);
   }
   for (const std::int64_t id : request.producer_id_filters) {
     if (const auto turn = co_await turns.next(); !turn) co_return turn.error();
-    producers.insert(id);
+    filter.producers.insert(id);
   }
   if (!leads) co_return response;
 
   const std::int64_t now_us = call.context.clock.wall_us();
   const auto add_matching = [&](const store::TransactorKey& key, const store::TransactorRow& row) {
     if (!call.allows(Resource::transactional_id(key.transactional_id))) return;
-    if (!states.empty() && !states.contains(state_name(row))) return;
-    if (!producers.empty() && !producers.contains(row.producer.id)) return;
-    if (request.duration_filter >= 0 &&
-        (row.state != TransactorState::open || (now_us - row.began_at()) / kMsUs < request.duration_filter))
-      return;
-    if (*pattern && !RE2::FullMatch(key.transactional_id, **pattern)) return;
+    if (!filter.accepts(key.transactional_id, row, now_us)) return;
     response.transaction_states.add(call.memory,
                                     {key.transactional_id, row.producer.id, std::string(state_name(row))});
   };

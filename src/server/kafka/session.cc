@@ -53,9 +53,10 @@ Task<Reply<SaslAuthenticateResponse>> sasl_authenticate(Call& call, const SaslAu
   co_return SaslAuthenticateResponse{.session_lifetime_ms = *lifetime_ms};
 }
 
-// Like Kafka's quotas, a rate limit delays the client.
+// Checks a credential. Like Kafka's quotas, a rate limit delays the client, and fails it only after
+// kThrottleStepsMax steps.
 Task<RequestResult<request::Admission>> ask_authenticator(ClientSession& session, std::string credential,
-                                                          auth::Permission permission) {
+                                                      auth::Permission permission) {
   for (int step = 0;; ++step) {
     auto admission = co_await session.service.parts.authenticator(credential, permission);
     co_await resume_on(session.executor);
@@ -64,6 +65,19 @@ Task<RequestResult<request::Admission>> ask_authenticator(ClientSession& session
       co_return admission;
     co_await sleep_for(session.executor, kThrottleStepMs * kMsUs);
   }
+}
+
+// Returns the tenant of the credential, else the one that the user name gives if that is allowed, else the
+// default.
+std::string tenant_of_login(const ServiceParts& parts, const SaslLogin& given,
+                            const request::Admission& admission) {
+  if (admission.principal && !admission.principal->tenant.empty()) {
+    const std::string& tenant = admission.principal->tenant;
+    const std::optional<Uuid> id = Uuid::parse(tenant);
+    return id ? id->str() : tenant;
+  }
+  const std::optional<Uuid> named = parts.user_names_tenant ? Uuid::parse(given.user) : std::nullopt;
+  return named ? named->str() : std::string(kDefaultTenant);
 }
 
 }  // namespace
@@ -120,7 +134,8 @@ void ClientSession::drain() {
   advance();
 }
 
-// A producer with acks=0 may close the connection right after its last request.
+// The Produce requests that wait still run, because a producer with acks=0 may close the connection right
+// after its last request.
 void ClientSession::disconnect() {
   if (std::exchange(transport_, nullptr) == nullptr) return;
   --service.metrics.connections;
@@ -152,6 +167,7 @@ void ClientSession::allow_next() {
 void ClientSession::advance() {
   const auto self = shared_from_this();
   if (std::exchange(advancing_, true)) return;
+
   while (true) {
     if (!running_.empty() && running_.front().written) {
       Slot first = std::move(running_.front());
@@ -165,6 +181,7 @@ void ClientSession::advance() {
       break;
     }
   }
+
   if (closed_.stop_requested() && running_.empty() && unwritten_ == 0) close();
   advancing_ = false;
 }
@@ -178,17 +195,20 @@ void ClientSession::start_request(RequestFrame frame) {
   if (std::exchange(login.bare_token, false))
     return start(log_in_without_header(std::move(frame), running_.emplace_back()),
                  [self = shared_from_this()] { self->advance(); });
+
   const std::int16_t key = api_key_of(frame);
   const Api* const api = service.api_of(frame);
   if (api == nullptr) return fail(fmt::format("the API with the key {} is not supported", key));
   if (needs_login() && !is_login_api(key))
     return fail("the client must log in with SASL/PLAIN or SASL/OAUTHBEARER");
+
   const auto exchange = std::make_shared<Exchange>(shared_from_this(), *api, std::move(frame));
   Slot& slot = running_.emplace_back();
   slot.key = key;
   start(exchange->run_or_relay(), [this, exchange, &slot](Bytes response) {
     const Call::Report& report = exchange->call.report;
-    // Without a response, closing is the only way to make the client look for the leader again.
+    // A failed request without a response, such as a Produce with acks=0, closes the connection. That is the
+    // only way to make the client look for the leader again.
     if (report.no_response && report.error != Code::none) close();
     if (!service.parts.responses->admits_write_result(response.size())) fail(ResponseBudget::kExhausted);
     slot.written = exchange->finish(response.size());
@@ -216,6 +236,7 @@ Task<void> ClientSession::log_in_without_header(RequestFrame frame, Slot& slot) 
 Task<Reply<std::int64_t>> ClientSession::log_in(BytesView message) {
   const auto lifetime_ms = co_await check_login(message);
   if (lifetime_ms) co_return lifetime_ms;
+
   ++service.metrics.login_failures;
   service.node_context().warn("login_failed",
                               {{"address", client.address}, {"reason", lifetime_ms.error().message}});
@@ -224,7 +245,7 @@ Task<Reply<std::int64_t>> ClientSession::log_in(BytesView message) {
   co_return lifetime_ms;
 }
 
-// A client logs in again on the same connection before its token expires (KIP-368).
+// Also serves a later login on the same connection, which a client makes before its token expires (KIP-368).
 Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
   constexpr Code kFailed = Code::sasl_authentication_failed;
   const std::string mechanism = std::exchange(login.mechanism, "");
@@ -233,29 +254,36 @@ Task<Reply<std::int64_t>> ClientSession::check_login(BytesView message) {
     co_return Failure{kFailed, fmt::format("the SASL message has more than {} bytes", kLoginBytesMax)};
   const std::optional<SaslLogin> given = read_sasl_login(mechanism, message);
   if (!given) co_return Failure{kFailed, fmt::format("the SASL/{} message is malformed", mechanism)};
+
   RequestResult<request::Admission> admission = request::Admission{.actor = "anonymous"};
   if (service.parts.authenticator)
     admission = co_await ask_authenticator(*this, given->credential, kAnyClient);
-  // Clients give up after a failed login, but not after a closed connection.
+  // Clients give up after a failed login, but reconnect after a closed connection. So a temporary error
+  // closes it.
   if (!admission && http_status(admission.error().code) >= 429) close();
   if (!admission) co_return Failure{kFailed, admission.error().error};
 
-  std::optional<Uuid> named = service.parts.user_names_tenant ? Uuid::parse(given->user) : std::nullopt;
-  std::string tenant = admission->principal ? admission->principal->tenant : "";
-  if (!tenant.empty()) named = Uuid::parse(tenant);
-  if (named || tenant.empty()) tenant = named ? named->str() : std::string(kDefaultTenant);
-  if (tenant == broker::kProxyTenant) co_return Failure{kFailed, "this tenant is reserved"};
-  if (!login.actor.empty() && tenant != login.tenant)
-    co_return Failure{kFailed, "a connection cannot change its tenant"};
-  if (transport_ != nullptr && !transport_->log_in(tenant)) {
-    close();
-    co_return Failure{kFailed, "the port is full, and the tenant has its share of the connections"};
-  }
-  login = {"", false, given->credential, admission->actor, tenant};
-  if (const auto* policy = dynamic_cast<const request::RequestPolicy*>(admission->principal.get()))
-    login.request_bytes_max = policy->decompressed_bytes_max;
+  if (const auto accepted = accept_login(*given, *admission); !accepted) co_return accepted.error();
   if (!admission->expires_wall_us) co_return 0;
   co_return std::max<std::int64_t>((*admission->expires_wall_us - executor.clock().wall_us()) / kMsUs, 1000);
+}
+
+// Binds the connection to the tenant of a valid credential.
+Reply<void> ClientSession::accept_login(const SaslLogin& given, const request::Admission& admission) {
+  constexpr Code kFailed = Code::sasl_authentication_failed;
+  const std::string tenant = tenant_of_login(service.parts, given, admission);
+  if (tenant == broker::kProxyTenant) return Failure{kFailed, "this tenant is reserved"};
+  if (!login.actor.empty() && tenant != login.tenant)
+    return Failure{kFailed, "a connection cannot change its tenant"};
+  if (transport_ != nullptr && !transport_->log_in(tenant)) {
+    close();
+    return Failure{kFailed, "the port is full, and the tenant has its share of the connections"};
+  }
+
+  login = {.mechanism = "", .credential = given.credential, .actor = admission.actor, .tenant = tenant};
+  if (const auto* policy = dynamic_cast<const request::RequestPolicy*>(admission.principal.get()))
+    login.request_bytes_max = policy->decompressed_bytes_max;
+  return {};
 }
 
 Exchange::Exchange(std::shared_ptr<ClientSession> owner, const Api& api, RequestFrame received)
@@ -271,7 +299,8 @@ Exchange::Exchange(std::shared_ptr<ClientSession> owner, const Api& api, Request
       actor_(api.permission.audited() ? session->login.actor : std::string()),
       started_us_(call.context.clock.mono_us()) {}
 
-// A share session is kept by one node, so its client is sent to the leader instead.
+// Share fetches and acknowledgements (Operation::delivery) are not relayed, because one node keeps their
+// session. Their client is sent to the leader instead.
 Task<Bytes> Exchange::run_or_relay() {
   const ServiceParts& parts = session->service.parts;
   relayed_ = parts.relay != nullptr && call.api.target == Target::any_node &&
@@ -289,7 +318,9 @@ Task<Bytes> Exchange::run() {
   header(call.version);
   header(correlation_id);
   header(call.client.id);
-  // A newer client gets the versions in the layout of version 0, and never a flexible header (KIP-511).
+
+  // An ApiVersions request that is newer than this node knows gets a response in the layout of version 0. No
+  // ApiVersions response has a flexible header (KIP-511).
   const bool lists_versions = key == ApiVersionsRequest::kApi.key;
   const std::int16_t version =
       lists_versions && call.version > info.version_max ? std::int16_t{0} : call.version;
@@ -308,11 +339,14 @@ Task<Bytes> Exchange::run() {
     out(size);
     out(correlation_id);
     if (!lists_versions) out.tagged_fields();
+
     co_await call.api.run(call, in, out);
+
     Bytes prefix;
     append_be(prefix, static_cast<std::uint32_t>(response.size() - sizeof size));
     response.replace(0, prefix.size(), prefix);
   }
+
   if (call.report.no_response) response.clear();
   co_await resume_on(executor());
   if (!call.report.fatal.empty()) session->fail(call.report.fatal);
@@ -326,6 +360,7 @@ Task<Reply<void>> Exchange::admit() {
   admission_ = *std::move(admission);
   call.principal = admission_.principal;
   if (!memory.ok()) co_return call.check_memory();
+
   const Reply<void> ready = co_await check_node();
   if (ready && call.principal) load_rights();
   if (ready && (call.large || call.api.target == Target::group_coordinator)) co_await resume_on(call);
@@ -342,7 +377,8 @@ void Exchange::load_rights() {
   watch_rights(outdated);
 }
 
-// A fetch or a join that ends early is repeated by its client, and is then decided with the new rights.
+// Stops `outdated` when the sender's rights change, which ends the wait of a fetch or a join. The client
+// repeats the request, which is then decided with the new rights.
 void Exchange::watch_rights(std::stop_source outdated) {
   const std::int64_t delay_us =
       request::AccessRules::recheck_delay_us(call.principal.get(), call.context.clock);
@@ -387,6 +423,8 @@ UniqueFunction<void()> Exchange::closer(const char* reason) {
   return [&on = executor(), close] { on.post(close); };
 }
 
+// Checks that this node may serve the request. The first request in a term waits for a read barrier, so that
+// handlers see all that earlier leaders have acknowledged.
 Task<Reply<void>> Exchange::check_node() {
   if (!replica_) co_return call.failure({ErrorCode::not_leader, "this node has no replica of the tenant"});
   Context& context = call.context;
@@ -396,13 +434,14 @@ Task<Reply<void>> Exchange::check_node() {
     if (!term) co_return call.failure({ErrorCode::not_leader, "this node is not the leader"});
     call.term = *term;
   }
+
   const std::int64_t ready_term = context.ready_term;
   if (std::cmp_greater_equal(ready_term, call.term)) co_return {};
   const Reply<void> caught_up = co_await call.catch_up_or_close();
   if (!caught_up) co_return caught_up;
   context.rules.invalidate();
   context.ready_term = static_cast<std::int64_t>(call.term);
-  if (call.principal) co_await resume_on(executor());  // for load_rights()
+  if (call.principal) co_await resume_on(executor());  // load_rights() needs the connection's thread
   co_return {};
 }
 
@@ -427,20 +466,22 @@ UniqueFunction<void()> Exchange::finish(std::size_t response_bytes) {
   if (!relayed_ && call.api.permission.audited())
     audit_log().info("kafka_call", {{"resources", call.report.resources},
                                     {"error_code", static_cast<int>(call.report.error)}});
-  // A client that does not read its response must not keep the replica open.
+
+  // Hold the replica weakly, so that a client that does not read its response cannot keep the replica open.
   if (auto& undelivered = call.report.undelivered)
     undelivered = [weak = std::weak_ptr(replica_), undo = std::move(undelivered)]() mutable {
       if (const auto open = weak.lock()) undo();
     };
+
   const request::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame.bytes),
-                             static_cast<std::int64_t>(response_bytes)};
+                         static_cast<std::int64_t>(response_bytes)};
   return
       [unsent = admission_.finish ? admission_.finish(usage) : nullptr,
        charge = response_bytes >= ResponseBudget::kChargedBytesMin ? context.responses->charge(response_bytes)
                                                                    : nullptr,
        reserved = std::move(frame.reserve),
        undelivered = std::make_unique<http::Undelivered>(std::move(call.report.undelivered))]() mutable {
-        reserved = nullptr;  // before the next request starts
+        reserved = nullptr;  // frees the request's memory before the next request starts
         undelivered->run = nullptr;
       };
 }

@@ -1,10 +1,11 @@
-// One client's connection: its login, and the way of each request from its frame to its response.
+// One client's connection: its login, and each request from its frame to its response.
 #pragma once
 
 #include <deque>
 #include <set>
 
 #include "kafka/metrics.h"
+#include "kafka/sasl.h"
 #include "kafka/service.h"
 
 namespace queen::kafka {
@@ -57,7 +58,8 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
   // Checks a SASL message. Returns how long the login lasts, in milliseconds, or 0 if it does not end. After
   // an error, the connection closes once the response is written.
   Task<Reply<std::int64_t>> log_in(BytesView message);
-  // For the request that has started last. The next one never starts inside this call.
+  // See Call::Host. Both apply to the request that has started last. The next one never starts inside the
+  // call.
   void allow_next();
   void hold_back() { running_.back().holds_back = true; }
   // Closes the connection after a request that cannot have a response.
@@ -75,7 +77,7 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
     std::int16_t key = 0;
     bool allows_next = false, holds_back = false;
     Bytes response;
-    UniqueFunction<void()> written;  // set once it has ended
+    UniqueFunction<void()> written;  // set once the request has ended
   };
 
   // Sends the responses that are ready and starts the requests that may start.
@@ -84,9 +86,10 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
   void start_request(RequestFrame frame);
   Task<void> log_in_without_header(RequestFrame frame, Slot& slot);
   Task<Reply<std::int64_t>> check_login(BytesView message);
+  Reply<void> accept_login(const SaslLogin& given, const request::Admission& admission);
   void send(Bytes frame, UniqueFunction<void()> written);
 
-  Transport* transport_;  // null once it is closed
+  Transport* transport_;  // null once the connection is closed
   std::stop_source closed_;
   request::Deadlines::Timer timer_;
   std::deque<RequestFrame> waiting_;
@@ -97,8 +100,9 @@ class ClientSession final : public Session, public std::enable_shared_from_this<
 
 // One request that has started. Use it on the session's executor, unless Call::Host says otherwise.
 class Exchange final : public Call::Host, public std::enable_shared_from_this<Exchange> {
-  // Keeps the tenant's replica open until the other members are gone. If this node does not serve it, this is
-  // null, `call` has the node's context, and only the handlers of the login are admitted.
+  // Keeps the tenant's replica open, and is declared first so that it outlives the other data members. It is
+  // null if this node does not serve the tenant; `call` then has the node's context, and only the handlers of
+  // the login are admitted.
   const std::shared_ptr<Context> replica_;
 
  public:

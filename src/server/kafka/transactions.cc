@@ -1,5 +1,29 @@
-// InitProducerId and the transaction APIs (KIP-98, KIP-360, KIP-447). All their state is replicated; see
-// docs/internals/kafka-producers.md.
+// InitProducerId and the transaction APIs (KIP-98, KIP-360, KIP-447).
+//
+// A transaction makes records in many partitions, and the offsets of consumer groups, take effect together.
+// Kafka appends the records at once, and its coordinator later writes a marker to each partition. Here
+// records and offsets wait in replicated rows, and the commit appends them all in one log entry. So no reader
+// ever sees an open or aborted record, and the handlers keep no state that a new leader would have to
+// recover:
+//
+//   InitProducerId                       Step::init      raises the epoch, and aborts an open transaction
+//   AddPartitionsToTxn, AddOffsetsToTxn  Step::begin     opens a transaction, unless one is open
+//   Produce (produce.cc)                                 stages records
+//   TxnOffsetCommit                      Step::offsets   stages offsets
+//   EndTxn                               Step::commit or Step::abort
+//
+// The planner refuses a step with an old epoch, which fences a producer that has been replaced. But the epoch
+// stays the same from one transaction to the next, so the planner cannot recognize a step that arrives late:
+//
+//   EndTxn is delayed --> the client repeats it --> its next transaction begins --> the first EndTxn ends
+//   that
+//
+// This node therefore never lets a step outlive the client's attempt by holding or passing it on. A step is
+// dropped if its connection has closed before it is submitted, and it is valid only in the Raft term in which
+// it arrived, so it is never forwarded. A delay in the network can still cause this, as in Kafka before
+// KIP-890.
+//
+// See docs/internals/kafka-producers.md for the states and limits of a transaction.
 #include <fmt/format.h>
 #include <openssl/rand.h>
 
@@ -14,18 +38,21 @@ namespace {
 using machine::ProducerCommand;
 using ProducerStep = ProducerCommand::Step;
 
-// Requests below the version `fenced_from` do not know PRODUCER_FENCED (KIP-588).
+// Submits one step. A request below the version `fenced_from` gets INVALID_PRODUCER_EPOCH instead of
+// PRODUCER_FENCED, which its client does not know (KIP-588).
 Task<Reply<store::Producer>> run_producer_step(Call& call, ProducerCommand body, int fenced_from) {
-  // A client that has given up on a request closes the connection and repeats it on another. If the first one
-  // ran after that, it would fence the client or end its next transaction.
+  // A client that has given up on a request closes the connection and repeats it on another. If the first
+  // attempt ran after the second, it would fence the client or end its next transaction.
   if (call.client.closed.stop_requested()) co_return Failure{Code::coordinator_not_available};
+
   machine::Command command = call.command(std::move(body));
-  // Otherwise a step could be forwarded to the next leader after the client has repeated it there.
+  // Without the term, a step could be forwarded to the next leader after the client has repeated it there.
   command.leader_term = call.term;
   auto outcome = co_await call.submit(std::move(command));
   if (!outcome && outcome.error().code == ErrorCode::conflict)
     co_return Failure{Code::inconsistent_group_protocol, call.failure(outcome.error()).message};
   if (!outcome) co_return call.failure(outcome.error());
+
   const auto* step = std::get_if<machine::ProducerOutcome>(&outcome->body);
   if (step == nullptr) co_return Failure{};
   if (step->result.ok()) co_return step->producer;
@@ -49,8 +76,9 @@ Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProdu
   if (!id && !call.allows(any_part_of(Names::some())))
     if (const auto allowed = call.require(Action::idempotent_write, Resource::cluster()); !allowed)
       co_return allowed.error();
-  // Any node issues a plain id. A forwarded or relayed request with a transactional id could arrive after its
-  // own retry, and fence it.
+
+  // Any node serves a producer without a transactional id. With one, the client must be connected to the
+  // leader: a forwarded or relayed request could arrive after its own retry, and fence the client.
   if (id) {
     const auto term = call.context.leading_term();
     if (!term || call.client.relayed) co_return Failure{Code::not_coordinator};
@@ -58,13 +86,17 @@ Task<Reply<InitProducerIdResponse>> init_producer_id(Call& call, const InitProdu
   }
   if (const auto allowed = call.check_policy({.needs_storage = id.has_value()}); !allowed)
     co_return allowed.error();
-  ProducerCommand command{ProducerStep::init,
-                          id.value_or(""),
-                          {request.producer_id, request.producer_epoch},
-                          request.transaction_timeout_ms};
+
+  ProducerCommand command{.step = ProducerStep::init,
+                          .transactional_id = id.value_or(""),
+                          .producer = {request.producer_id, request.producer_epoch},
+                          .timeout_ms = request.transaction_timeout_ms};
   auto producer = co_await run_producer_step(call, std::move(command), 4);
   if (!producer) co_return producer.error();
-  // A leader of release 0.2 would refuse a plain id from a sender that may write only some keys.
+
+  // Until the upgrade from 0.2 is complete, a sender with grants gets a secret id
+  // (machine/model/producer_id.h). A leader of that release would refuse a plain id from a sender that may
+  // write only some keys.
   if (!id && call.rights.restricted() && !call.separates_senders()) {
     std::uint64_t random = 0;
     if (RAND_bytes(reinterpret_cast<unsigned char*>(&random), sizeof random) != 1)
@@ -92,6 +124,7 @@ Task<Reply<AddPartitionsToTxnResponse>> add_partitions_to_txn(Call& call,
     }
   }
   if (!call.memory.ok()) co_return call.check_memory().error();
+
   if (code == Code::none) {
     ProducerCommand command{ProducerStep::begin,
                             request.v3_and_below_transactional_id,
@@ -99,6 +132,7 @@ Task<Reply<AddPartitionsToTxnResponse>> add_partitions_to_txn(Call& call,
     const auto begun = co_await run_producer_step(call, std::move(command), 2);
     if (!begun) code = begun.error().code;
   }
+
   for (auto& topic : results)
     for (auto& partition : topic.results_by_partition)
       if (partition.partition_error_code == Code::none) partition.partition_error_code = code;
@@ -109,7 +143,10 @@ Task<Reply<AddPartitionsToTxnResponse>> add_partitions_to_txn(Call& call,
 Task<Reply<AddOffsetsToTxnResponse>> add_offsets_to_txn(Call& call, const AddOffsetsToTxnRequest& request) {
   const auto begun = co_await run_producer_step(call, step_of(ProducerStep::begin, request), 2);
   if (!begun) co_return begun.error();
-  if (!call.client.closed.stop_requested())  // otherwise it could replace the watch of its own retry
+
+  // A request whose connection has closed sets no watch, because that could replace the watch of its own
+  // retry.
+  if (!call.client.closed.stop_requested())
     call.context.offset_commits.expect(
         {call.tenant, request.transactional_id},
         call.host.closer("no TxnOffsetCommit has followed AddOffsetsToTxn; the client may be waiting for a "
@@ -147,6 +184,7 @@ auto add_staged_offsets(const Call& call, const txn_offset_commit_request::TxnOf
 Task<Reply<TxnOffsetCommitResponse>> txn_offset_commit(Call& call, const TxnOffsetCommitRequest& request) {
   call.context.offset_commits.arrived({call.tenant, request.transactional_id});
   if (has_too_many_offsets(call, request)) co_return Failure{Code::invalid_commit_offset_size};
+
   ProducerCommand command = step_of(ProducerStep::offsets, request);
   command.group = request.group_id;
   TxnOffsetCommitResponse response;
@@ -156,12 +194,14 @@ Task<Reply<TxnOffsetCommitResponse>> txn_offset_commit(Call& call, const TxnOffs
     response.topics.add(call.memory, add_staged_offsets(call, topic, command));
   }
   if (!call.memory.charge(command.estimated_bytes())) co_return call.check_memory().error();
+
   if (const Code code = check_transactional_commit(call, request); code != Code::none)
     co_return failed_commit(call, std::move(response), code);
   request::RequestSummary summary{.consumes = true};
   for (const store::StagedRow& row : command.offsets)
     for (const store::StagedOffset& offset : row.offsets) summary.add_row(offset.metadata.size());
   if (const auto allowed = call.check_policy(summary); !allowed) co_return allowed.error();
+
   const auto staged = co_await run_producer_step(call, std::move(command), INT16_MAX);
   if (!staged) co_return failed_commit(call, std::move(response), staged.error().code);
   co_return response;
