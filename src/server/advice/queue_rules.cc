@@ -149,11 +149,12 @@ bool advise_on_limit(const QueueFacts& queue, const std::string& group, query::L
              "push less to those partitions");
 }
 
-// The count may have fallen between an ack and the next pop, when no limit was reached. The consumers show it
-// nonetheless: they are as many as may work at once, or one waits although a partition has no holder.
+// Infers from the consumers which limit slows a group. The backlog may have been counted between an ack and
+// the next pop, when no limit was reached. But there may be as many consumers as may work at once, or a
+// consumer may wait although a partition has no holder.
 std::optional<query::Limit> limit_shown_by(std::span<const broker::ActiveConsumer> consumers,
-                                           const store::DeliveryLimits& limits,
-                                           const query::GroupFlow& flow) {
+                                            const store::DeliveryLimits& limits,
+                                            const query::GroupFlow& flow) {
   if (limits.max_concurrency > 0 && std::ssize(consumers) >= limits.max_concurrency &&
       std::cmp_greater(flow.backlog.partitions, limits.max_concurrency))
     return query::Limit::concurrency;
@@ -164,53 +165,87 @@ std::optional<query::Limit> limit_shown_by(std::span<const broker::ActiveConsume
   return limits.partition_rate_limit.on() ? std::optional(query::Limit::partition_rate) : std::nullopt;
 }
 
-void advise_on_consumers(const QueueFacts& queue, const std::string& group, const query::GroupFlow& flow,
-                         AdviceList& out) {
-  const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
-  const bool absent = consumers.empty() && flow.leased_partitions == 0;
-  const query::Backlog* waiting = &flow.backlog;
-  bool reported = false, explained = false;
-  for (const auto& [limit, backlog] : flow.limited) {
-    // A slow rate counts as reached long after the consumers have stopped.
-    if (absent && limit != query::Limit::hold && !overdue_us(queue, *waiting)) waiting = &backlog;
-    if (absent || !advise_on_limit(queue, group, limit, backlog, out)) continue;
-    reported = true;
-    // Some throttled partitions are always between their turn and the next pop.
-    explained |= limit != query::Limit::partition_rate || backlog.partitions >= flow.backlog.partitions;
-  }
-  const auto age_us = overdue_us(queue, *waiting);
-  const bool only_redriven = waiting->messages > 0 && !waiting->oldest_at;  // they have no age
-  if (!age_us && !only_redriven) return;
+void advise_on_absent_consumers(const QueueFacts& queue, const std::string& group,
+                                const query::Backlog& waiting, AdviceList& out) {
   const std::string& name = queue.summary.name;
-  if (age_us && advise_on_unreadable(queue, group, waiting->oldest_partition, out)) return;
-  if (absent)
-    return out.add(
-        {Rule::no_consumer, Severity::warning, Subject{name, group},
-         fmt::format("{} has no consumer in {}, which is {} behind", name, group_label(group),
-                     age_us ? duration_of(*age_us)
-                            : counted(static_cast<std::uint64_t>(waiting->messages), "redriven message")),
-         queue.consumers_complete
-             ? "Start its consumers, or delete the group if it is no longer used."
-             : "Check that its consumers run. They may be connected to a node that did not list them."});
-  if (!age_us || explained) return;
-  if (const auto limit = limit_shown_by(consumers, queue.summary.row.limits_of(group), flow)) {
-    if (!reported) advise_on_limit(queue, group, *limit, flow.backlog, out);
-    return;
-  }
+  const auto age_us = overdue_us(queue, waiting);
+  const std::string behind = age_us
+                                 ? duration_of(*age_us)
+                                 : counted(static_cast<std::uint64_t>(waiting.messages), "redriven message");
+  out.add({Rule::no_consumer, Severity::warning, Subject{name, group},
+           fmt::format("{} has no consumer in {}, which is {} behind", name, group_label(group), behind),
+           queue.consumers_complete
+               ? "Start its consumers, or delete the group if it is no longer used."
+               : "Check that its consumers run. They may be connected to a node that did not list them."});
+}
+
+void advise_on_slow_consumers(const QueueFacts& queue, const std::string& group,
+                              const query::GroupFlow& flow, std::size_t consumer_count, std::int64_t age_us,
+                              AdviceList& out) {
   std::uint64_t partitions = flow.backlog.partitions;
   for (const query::Stall& stall : flow.stalls) partitions += stall.partitions;
-  // A partition is also without a lease between two pops of its consumer.
+  // A partition is also without a lease between two pops of its consumer, so an unleased one shows that more
+  // consumers would help only if there are fewer consumers than partitions.
   const std::uint64_t unleased = flow.backlog.partitions - flow.leased_partitions;
-  const bool more_help = unleased > 0 && partitions > consumers.size();
+  const bool more_help = unleased > 0 && partitions > consumer_count;
+
+  const std::string& name = queue.summary.name;
   out.add(
       {Rule::slow_consumers, Severity::warning, Subject{name, group},
-       fmt::format("The consumers of {} are {} behind on {}", group_label(group), duration_of(*age_us), name),
+       fmt::format("The consumers of {} are {} behind on {}", group_label(group), duration_of(age_us), name),
        more_help ? fmt::format("Add consumers, or make them faster: nobody is working on {}.",
                                counted(unleased, "partition"))
                  : fmt::format("The backlog is in {}, and each has one holder at a time. Make the consumers "
                                "faster, pop larger batches, or use more partitions.",
                                counted(flow.backlog.partitions, "partition")),
        queenctl("cg consumers", {group})});
+}
+
+// Returns the backlog to report for a group without consumers. A slow rate limit counts as reached long after
+// the consumers have stopped, so the partitions behind a limit are candidates too.
+const query::Backlog* unattended_backlog(const QueueFacts& queue, const query::GroupFlow& flow) {
+  const query::Backlog* waiting = &flow.backlog;
+  for (const auto& [limit, backlog] : flow.limited)
+    if (limit != query::Limit::hold && !overdue_us(queue, *waiting)) waiting = &backlog;
+  return waiting;
+}
+
+struct LimitAdvice {
+  bool given = false;
+  bool explains_backlog = false;  // also that of the partitions that no limit holds back at present
+};
+
+LimitAdvice advise_on_limits(const QueueFacts& queue, const std::string& group, const query::GroupFlow& flow,
+                             AdviceList& out) {
+  LimitAdvice advice;
+  for (const auto& [limit, backlog] : flow.limited) {
+    if (!advise_on_limit(queue, group, limit, backlog, out)) continue;
+    advice.given = true;
+    // Under a rate for each partition, some partitions are always between their turn and the next pop. The
+    // rate explains these only if they are no more than the partitions that it holds back.
+    advice.explains_backlog |=
+        limit != query::Limit::partition_rate || backlog.partitions >= flow.backlog.partitions;
+  }
+  return advice;
+}
+
+void advise_on_consumers(const QueueFacts& queue, const std::string& group, const query::GroupFlow& flow,
+                         AdviceList& out) {
+  const auto consumers = std::ranges::equal_range(queue.consumers, group, {}, &broker::ActiveConsumer::group);
+  const bool absent = consumers.empty() && flow.leased_partitions == 0;
+  const LimitAdvice on_limits = absent ? LimitAdvice() : advise_on_limits(queue, group, flow, out);
+
+  const query::Backlog& waiting = absent ? *unattended_backlog(queue, flow) : flow.backlog;
+  const auto age_us = overdue_us(queue, waiting);
+  const bool only_redriven = waiting.messages > 0 && !waiting.oldest_at;  // redriven messages have no age
+  if (!age_us && !only_redriven) return;
+  if (age_us && advise_on_unreadable(queue, group, waiting.oldest_partition, out)) return;
+  if (absent) return advise_on_absent_consumers(queue, group, waiting, out);
+  if (!age_us || on_limits.explains_backlog) return;
+
+  const auto limit = limit_shown_by(consumers, queue.summary.row.limits_of(group), flow);
+  if (!limit) return advise_on_slow_consumers(queue, group, flow, consumers.size(), *age_us, out);
+  if (!on_limits.given) advise_on_limit(queue, group, *limit, flow.backlog, out);
 }
 
 // In Kafka, share consumers divide a partition among themselves, so their topics often have only one. This

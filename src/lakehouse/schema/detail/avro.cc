@@ -31,41 +31,32 @@ class AvroReader {
 
   bool value(std::uint32_t row, int depth) {
     if (!out_.has_room() || !out_.limit(depth <= kDepthMax)) return false;
+
     const AvroType& type = types_[row];
-    std::string_view bytes, unscaled;
-    std::int64_t number = 0;
-    std::uint64_t bits = 0;
     switch (type.kind) {
       case AvroKind::null:
         out_.null();
         return true;
       case AvroKind::boolean:
-        if (!read_fixed(in_, 1, bits) || bits > 1) return false;
-        out_.boolean(bits == 1);
-        return true;
+        return boolean();
       case AvroKind::float32:
-        if (!read_fixed(in_, 4, bits)) return false;
-        out_.real(std::bit_cast<float>(static_cast<std::uint32_t>(bits)));
-        return true;
+        return real<float, std::uint32_t>();
       case AvroKind::float64:
-        if (!read_fixed(in_, 8, bits)) return false;
-        out_.real(std::bit_cast<double>(bits));
-        return true;
+        return real<double, std::uint64_t>();
       case AvroKind::string:
-        return sized(in_, bytes) && out_.utf8(bytes);
+        return text();
       case AvroKind::bytes:
-        return sized(in_, bytes, type.size) && out_.binary(bytes);
+        return binary(type);
       case AvroKind::decimal:
-        return sized(in_, bytes, type.size) && out_.scaled(bytes, type.scale);
+        return decimal(type);
       case AvroKind::big_decimal:
-        return sized(in_, bytes) && sized(bytes, unscaled) && read_zigzag(bytes, number) && bytes.empty() &&
-               out_.scaled(unscaled, number);
+        return big_decimal();
       case AvroKind::uuid:
         return uuid();
       case AvroKind::symbol:
-        return index(type.names.size(), bits) && out_.utf8(type.names[bits]);
-      case AvroKind::choice:  // a union cannot contain a union, so this recurses once
-        return index(type.children.size(), bits) && value(type.children[bits], depth);
+        return symbol(type);
+      case AvroKind::choice:
+        return choice(type, depth);
       case AvroKind::array:
         return array(type.children[0], depth + 1);
       case AvroKind::map:
@@ -73,13 +64,12 @@ class AvroReader {
       case AvroKind::record:
         return record(type, depth + 1);
       default:
-        if (!read_zigzag(in_, number)) return false;
-        if (type.kind == AvroKind::integer || !moment(type, number)) out_.number(number);
-        return true;
+        return integer_or_moment(type);
     }
   }
 
  private:
+  // Reads `size` bytes, or without a size, a length and that many bytes.
   static bool sized(std::string_view& in, std::string_view& bytes, std::optional<std::int64_t> size = {}) {
     return (size || read_zigzag(in, size.emplace())) &&
            read_bytes(in, static_cast<std::uint64_t>(*size), bytes);
@@ -89,6 +79,63 @@ class AvroReader {
     if (!read_varint(in_, position)) return false;
     position = static_cast<std::uint64_t>(unzigzag(position));
     return position < count;
+  }
+
+  bool boolean() {
+    std::uint64_t byte = 0;
+    if (!read_fixed(in_, 1, byte) || byte > 1) return false;
+    out_.boolean(byte == 1);
+    return true;
+  }
+
+  template <class Real, class Bits>
+  bool real() {
+    std::uint64_t bits = 0;
+    if (!read_fixed(in_, sizeof(Bits), bits)) return false;
+    out_.real(std::bit_cast<Real>(static_cast<Bits>(bits)));
+    return true;
+  }
+
+  bool text() {
+    std::string_view bytes;
+    return sized(in_, bytes) && out_.utf8(bytes);
+  }
+
+  bool binary(const AvroType& type) {
+    std::string_view bytes;
+    return sized(in_, bytes, type.size) && out_.binary(bytes);
+  }
+
+  bool decimal(const AvroType& type) {
+    std::string_view unscaled;
+    return sized(in_, unscaled, type.size) && out_.scaled(unscaled, type.scale);
+  }
+
+  // Unlike a decimal, each value has its own scale, which follows the digits.
+  bool big_decimal() {
+    std::string_view bytes, unscaled;
+    std::int64_t scale = 0;
+    return sized(in_, bytes) && sized(bytes, unscaled) && read_zigzag(bytes, scale) && bytes.empty() &&
+           out_.scaled(unscaled, scale);
+  }
+
+  bool symbol(const AvroType& type) {
+    std::uint64_t position = 0;
+    return index(type.names.size(), position) && out_.utf8(type.names[position]);
+  }
+
+  // The depth does not grow: a union cannot contain a union, so this recurses only once.
+  bool choice(const AvroType& type, int depth) {
+    std::uint64_t branch = 0;
+    return index(type.children.size(), branch) && value(type.children[branch], depth);
+  }
+
+  // A date or time that is out of range is written as its number.
+  bool integer_or_moment(const AvroType& type) {
+    std::int64_t number = 0;
+    if (!read_zigzag(in_, number)) return false;
+    if (type.kind == AvroKind::integer || !moment(type, number)) out_.number(number);
+    return true;
   }
 
   bool uuid() {

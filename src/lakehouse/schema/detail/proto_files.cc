@@ -130,33 +130,67 @@ bool defines_options(const std::string& scope, const pb::RepeatedPtrField<pb::De
   });
 }
 
-// Finds what the parser has no limit for. It recurses into groups, copies the name of an extended message for
-// each field and options for each extension range, and takes cubic time for optional fields of one name.
-std::optional<std::string> costly_construct(pb::io::Tokenizer& tokens) {
-  std::vector<std::set<std::string>> optional_fields(1);  // of each open brace
-  bool in_optional = false;
-  std::size_t name_bytes = 0;
-  int ranges = 0;
-  for (int count = 1; tokens.current().type != pb::io::Tokenizer::TYPE_END; tokens.Next(), ++count) {
-    const std::string &token = tokens.current().text, &before = tokens.previous().text;
-    if (token == "{") optional_fields.emplace_back();
-    if (token == "}" && optional_fields.size() > 1) optional_fields.pop_back();
-    if (optional_fields.size() > kBracesMax + 1 || count > kTokensMax)
-      return fmt::format("it exceeds {} levels or {} tokens", kBracesMax, kTokensMax);
+// Finds constructs that would cost Protobuf's parser too much, and for which the library has no limit.
+class CostlyConstructs {
+ public:
+  using Problem = std::optional<std::string>;
 
-    if (token != "." && before != ".") name_bytes = 0;
-    if (tokens.current().type == pb::io::Tokenizer::TYPE_IDENTIFIER) name_bytes += token.size();
-    if (name_bytes > kNameBytesMax) return fmt::format("a name exceeds {} bytes", kNameBytesMax);
-
-    if (before == "extensions" && is_digit(token[0])) ranges = 1;
-    if (token == "," && ranges > 0) ++ranges;
-    if (token == "[" && ranges > 1) return "give each extension range with options its own statement";
-    if (token == "[" || token == ";") ranges = 0;
-
-    if (token == "=" && in_optional && !optional_fields.back().insert(before).second)
-      return fmt::format("the field {} is defined twice", before);
-    in_optional = token != "=" && token != ")" && (in_optional || before == "optional");
+  // Call it for each token in order. `before` is the text of the previous one.
+  Problem add(const pb::io::Tokenizer::Token& token, const std::string& before) {
+    if (Problem problem = check_size(token.text)) return problem;
+    if (Problem problem = check_name(token, before)) return problem;
+    if (Problem problem = check_extension_ranges(token.text, before)) return problem;
+    return check_optional_field(token.text, before);
   }
+
+ private:
+  // The parser recurses into groups.
+  Problem check_size(const std::string& token) {
+    ++tokens_;
+    if (token == "{") optional_fields_.emplace_back();
+    if (token == "}" && optional_fields_.size() > 1) optional_fields_.pop_back();
+    if (optional_fields_.size() > kBracesMax + 1 || tokens_ > kTokensMax)
+      return fmt::format("it exceeds {} levels or {} tokens", kBracesMax, kTokensMax);
+    return std::nullopt;
+  }
+
+  // The parser copies the name of an extended message for each of its fields.
+  Problem check_name(const pb::io::Tokenizer::Token& token, const std::string& before) {
+    if (token.text != "." && before != ".") name_bytes_ = 0;
+    if (token.type == pb::io::Tokenizer::TYPE_IDENTIFIER) name_bytes_ += token.text.size();
+    if (name_bytes_ > kNameBytesMax) return fmt::format("a name exceeds {} bytes", kNameBytesMax);
+    return std::nullopt;
+  }
+
+  // The parser copies the options of an `extensions` statement for each of its ranges.
+  Problem check_extension_ranges(const std::string& token, const std::string& before) {
+    if (before == "extensions" && is_digit(token[0])) ranges_ = 1;
+    if (token == "," && ranges_ > 0) ++ranges_;
+    if (token == "[" && ranges_ > 1) return "give each extension range with options its own statement";
+    if (token == "[" || token == ";") ranges_ = 0;
+    return std::nullopt;
+  }
+
+  // The parser takes cubic time for optional fields that have the same name.
+  Problem check_optional_field(const std::string& token, const std::string& before) {
+    if (token == "=" && in_optional_ && !optional_fields_.back().insert(before).second)
+      return fmt::format("the field {} is defined twice", before);
+    in_optional_ = token != "=" && token != ")" && (in_optional_ || before == "optional");
+    return std::nullopt;
+  }
+
+  int tokens_ = 0;
+  std::size_t name_bytes_ = 0;  // of the dotted name that is being read
+  int ranges_ = 0;              // of the `extensions` statement that is being read
+  bool in_optional_ = false;    // between `optional` and the `=` of that field
+  // The names of the optional fields, for the file and then for each open brace.
+  std::vector<std::set<std::string>> optional_fields_ = std::vector<std::set<std::string>>(1);
+};
+
+std::optional<std::string> costly_construct(pb::io::Tokenizer& tokens) {
+  CostlyConstructs constructs;
+  for (; tokens.current().type != pb::io::Tokenizer::TYPE_END; tokens.Next())
+    if (auto problem = constructs.add(tokens.current(), tokens.previous().text)) return problem;
   return std::nullopt;
 }
 

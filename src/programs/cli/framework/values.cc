@@ -36,6 +36,19 @@ Result<std::string> normalize_seconds(const std::string& text) {
   return std::to_string(*ms / 1000);
 }
 
+Result<std::string> normalize_time(const std::string& text, std::int64_t now_us) {
+  const auto us = parse_time(text, now_us);
+  if (!us) return us.error();
+  return iso_micros(*us);
+}
+
+Result<std::string> normalize_rate(const std::string& text) {
+  const auto rate = machine::parse_rate_limit(text);
+  if (!rate) return not_a(text, machine::kRateLimitSyntax);
+  return fmt::format(R"({{"messages":{},"seconds":{},"burst":{}}})", rate->messages, rate->period_ms / 1000.0,
+                     rate->burst);
+}
+
 }  // namespace
 
 std::optional<std::int64_t> parse_count(std::string_view text) {
@@ -89,11 +102,8 @@ Result<std::string> normalize(Type type, const std::string& text, std::int64_t n
       return not_a(text, "a duration such as 500ms, 10s, 5m, 2h or 7d");
     case Type::seconds:
       return normalize_seconds(text);
-    case Type::time: {
-      const auto us = parse_time(text, now_us);
-      if (!us) return us.error();
-      return iso_micros(*us);
-    }
+    case Type::time:
+      return normalize_time(text, now_us);
     case Type::json:
       if (is_utf8(text) && is_json(text)) return text;
       return not_a(text, R"(JSON; a string needs its own quotes, as in '"text"')");
@@ -101,10 +111,7 @@ Result<std::string> normalize(Type type, const std::string& text, std::int64_t n
       if (is_json(text) && to_number<double>(text)) return text;
       return not_a(text, "a number");
     case Type::rate:
-      if (const auto rate = machine::parse_rate_limit(text))
-        return fmt::format(R"({{"messages":{},"seconds":{},"burst":{}}})", rate->messages,
-                           rate->period_ms / 1000.0, rate->burst);
-      return not_a(text, machine::kRateLimitSyntax);
+      return normalize_rate(text);
     case Type::text:
     case Type::file:
     case Type::list:

@@ -20,28 +20,44 @@ void LakePositions::begin_window(const sink::Manifest& manifest) {
   for (const sink::LostRange& lost : manifest.lost) lost_[lost.partition].push_back(lost);
 }
 
+// Returns whether `record` is its partition's first after a restore, and returns to the offsets of the
+// backup.
+bool LakePositions::follows_restore(const lake::ReadRecord& record, const PartitionOffsets& seen) const {
+  if (seen.runs.empty()) return false;
+  return std::ranges::any_of(abandoned_, [&](const sink::AbandonedSpan& span) {
+    const bool previous_is_abandoned = seen.ts_max >= span.from && seen.ts_max < span.to;
+    if (!previous_is_abandoned || record.ts < span.to) return false;
+    return seen.recreated || (record.offset > seen.end() && restore_check_(record, span));
+  });
+}
+
+// Reports the gaps of the partition's previous incarnation, and forgets its offsets.
+void LakePositions::begin_incarnation(const std::string& partition, PartitionOffsets& seen) {
+  report_gaps(partition, seen);
+  seen = PartitionOffsets{};
+  seen.recreated = true;
+  if (recreated_) recreated_(partition);
+}
+
 void LakePositions::add_record(const lake::ReadRecord& record) {
   PartitionOffsets& seen = partitions_[record.partition];
   const std::vector<sink::LostRange> lost = take_lost(record);
+
   // If its first records were lost, only the manifest shows that a partition is new.
   const bool created_since = !lost.empty() && lost.front().ts_min > seen.ts_max;
-  const bool restored_since =
-      !seen.runs.empty() && std::ranges::any_of(abandoned_, [&](const sink::AbandonedSpan& span) {
-        if (seen.ts_max < span.from || seen.ts_max >= span.to || record.ts < span.to) return false;
-        return seen.recreated || (record.offset > seen.end() && restore_check_(record, span));
-      });
+  const bool restored_since = follows_restore(record, seen);
   if (restored_since) restored_.emplace(record.partition, record.ts);
-  if (!seen.runs.empty() &&
-      (created_since || restored_since || (record.offset < seen.end() && record.ts > seen.ts_max))) {
-    report_gaps(record.partition, seen);
-    seen = PartitionOffsets{};
-    seen.recreated = true;
-    if (recreated_) recreated_(record.partition);
+  if (!seen.runs.empty()) {
+    const bool offsets_restarted = record.offset < seen.end() && record.ts > seen.ts_max;
+    if (created_since || restored_since || offsets_restarted) begin_incarnation(record.partition, seen);
   }
+
+  // A gap after erased records is no finding, so the partition starts again at this record.
   if (seen.runs.size() == 1 && record.offset > seen.end() && erasures_.covers(record.partition, seen.ts_max))
     seen.runs.clear();
-  // A partition may start at any offset, so losses before its first record are irrelevant, as are its
-  // predecessor's.
+
+  // A partition may start at any offset, so losses before its first record are irrelevant, as are those of
+  // its previous incarnation.
   for (const sink::LostRange& range : lost)
     if (!seen.runs.empty() || (range.from > record.offset && created_since)) seen.lost.push_back(range);
   add(record, seen);

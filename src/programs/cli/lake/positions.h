@@ -18,8 +18,8 @@ namespace queen::cli {
 // The offsets seen in a partition's current incarnation. A recreated partition restarts its offsets with
 // greater timestamps.
 struct PartitionOffsets {
-  std::map<std::uint64_t, std::uint64_t>
-      runs;                           // first offset -> end, exclusive; one run unless there are gaps
+  // The end of each run of offsets, exclusive, by its first offset. There is one run unless there are gaps.
+  std::map<std::uint64_t, std::uint64_t> runs;
   std::int64_t ts_max = 0;            // of the highest offset
   std::vector<sink::LostRange> lost;  // declared lost, and not yet matched to a gap
   bool recreated = false;             // an earlier incarnation was seen
@@ -57,6 +57,8 @@ class LakePositions {
 
  private:
   std::vector<sink::LostRange> take_lost(const lake::ReadRecord& record);
+  bool follows_restore(const lake::ReadRecord& record, const PartitionOffsets& seen) const;
+  void begin_incarnation(const std::string& partition, PartitionOffsets& seen);
   void report_gaps(const std::string& partition, PartitionOffsets& seen);
   void gap(PartitionOffsets& seen, std::uint64_t from, std::uint64_t to, const lake::ReadRecord& above);
   void add(const lake::ReadRecord& record, PartitionOffsets& seen);

@@ -171,6 +171,20 @@ struct SearchResults {
 };
 BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unreadable, undecoded))
 
+// `query` has the parsed forms of `in`, which are empty where parsing has failed. Errors: bad_request.
+RequestResult<void> check_search(const SearchParameters& in, const query::SearchQuery& query) {
+  if (in.header_value && !in.header) return bad_request("headerValue needs header");
+  if (in.value && !in.pointer) return bad_request("value needs pointer");
+  if (!in.id && !in.key && !in.header && !in.pointer)
+    return bad_request("give at least one of id, key, header and pointer");
+
+  if (in.pointer && !query.pointer)
+    return bad_request("pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /");
+  if (in.cursor && !query.cursor) return bad_request("cursor must be the next of an earlier response");
+  if (query.from_us > query.to_us) return bad_request("from must not be after to");
+  return {};
+}
+
 Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) {
   query::SearchQuery query{.tenant = request.tenant,
                            .queue = request.param("queue"),
@@ -187,14 +201,7 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
                            .limit = in.limit};
   if (auto refusal = request.authorize(Action::read, Resource::messages(query.queue, query.partition)))
     co_return *refusal;
-  if (in.header_value && !in.header) co_return bad_request("headerValue needs header");
-  if (in.value && !in.pointer) co_return bad_request("value needs pointer");
-  if (!in.id && !in.key && !in.header && !in.pointer)
-    co_return bad_request("give at least one of id, key, header and pointer");
-  if (in.pointer && !query.pointer)
-    co_return bad_request("pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /");
-  if (in.cursor && !query.cursor) co_return bad_request("cursor must be the next of an earlier response");
-  if (query.from_us > query.to_us) co_return bad_request("from must not be after to");
+  if (const auto valid = check_search(in, query); !valid) co_return valid.error();
 
   std::uint64_t undecoded = 0;
   if (request.settings().decoder)
@@ -203,11 +210,13 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
       if (fields.decode_error) ++undecoded;
       return std::move(fields.decoded).value_or(DecodedJson()).text;
     };
+
   const auto read = [&](const query::Resume& resume) -> Task<Reply<SearchResults>> {
     undecoded = 0;
     query.payload_bytes_max = std::min(query.payload_bytes_max, request.settings().responses->allowance());
     const auto page = co_await request.broker().admin().resources().search(query, resume);
     if (!page) co_return page.error();
+
     SearchResults out{*page};
     out.undecoded = only_if(undecoded > 0, undecoded);
     PageDecoder decoder(request);

@@ -265,6 +265,32 @@ std::optional<RequestError> authorize_move(const Request& request, const Resourc
   return request.authorize(any_action(request, {Action::manage, Action::consume}, cursors), cursors);
 }
 
+// Sets the target of a seek whose body has `offset` or `position`. Errors: bad_request.
+RequestResult<void> set_seek_position(const SeekRequest& in, machine::SeekCommand& to) {
+  if (in.offset) {
+    if (!to.partition || in.position || in.to_end || in.timestamp)
+      return bad_request(
+          "offset needs a partition, and cannot be combined with position, toEnd or timestamp");
+    to.offset = in.offset;
+    return {};
+  }
+
+  if (in.to_end || in.timestamp) return bad_request("position cannot be combined with toEnd or timestamp");
+  if (in.position == LogEnd::earliest) to.since_us = 0;
+  return {};
+}
+
+// Sets the target of any other seek. Returns false unless the body has `toEnd: true` or a valid `timestamp`.
+bool set_seek_time(const SeekRequest& in, machine::SeekCommand& to) {
+  if (in.to_end && in.to_end->is_true()) return true;  // a command without a target seeks to the end
+  if (in.to_end && in.to_end->kind != JsonKind::boolean) return false;
+
+  wire::InstantMs since;
+  if (!in.timestamp || !since.read(*in.timestamp)) return false;
+  to.since_us = since.us;
+  return true;
+}
+
 Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
   if (auto error = request.check_path_names()) co_return *error;
   machine::SeekCommand to;
@@ -273,30 +299,28 @@ Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
   to.partition = request.find_param("partition");
   if (auto refusal = authorize_move(request, Resource::queue(to.queue, to.partition, to.group)))
     co_return *refusal;
-  if (in && in->offset) {
-    if (!to.partition || in->position || in->to_end || in->timestamp)
-      co_return bad_request(
-          "offset needs a partition, and cannot be combined with position, toEnd or timestamp");
-    to.offset = in->offset;
-  } else if (in && in->position) {
-    if (in->to_end || in->timestamp)
-      co_return bad_request("position cannot be combined with toEnd or timestamp");
-    if (in->position == LogEnd::earliest) to.since_us = 0;
-  } else if (in && !(in->to_end && in->to_end->is_true())) {
-    wire::InstantMs since;
-    if ((in->to_end && in->to_end->kind != JsonKind::boolean) || !in->timestamp ||
-        !since.read(*in->timestamp))
-      co_return json_response(400, SeekError{false, "Must specify toEnd=true or a timestamp"});
-    to.since_us = since.us;
+
+  if (in && (in->offset || in->position)) {
+    if (const auto valid = set_seek_position(*in, to); !valid) co_return valid.error();
+  } else if (in && !set_seek_time(*in, to)) {
+    co_return json_response(400,
+                            SeekError{.success = false, .error = "Must specify toEnd=true or a timestamp"});
   }
+
   if (auto denial = request.check_policy({.group = {{to.queue, to.group}}})) co_return *denial;
   const auto moved = co_await request.submit(to);
   if (!moved) co_return moved.error();
+
   const auto* missing =
       to.partition ? "Queue or partition not found" : "Queue not found or without partitions";
   if (!moved->found) co_return json_response(404, SeekError{false, missing, to.group, to.queue, 0});
-  co_return SeekResponse{true,        to.group,         to.queue, to.partition, !to.since_us && !to.offset,
-                         to.since_us, moved->partitions};
+  co_return SeekResponse{.success = true,
+                         .consumer_group = to.group,
+                         .queue_name = to.queue,
+                         .partition_name = to.partition,
+                         .seek_to_end = !to.since_us && !to.offset,
+                         .target_timestamp = to.since_us,
+                         .partitions_updated = moved->partitions};
 }
 
 struct SubscriptionRequest {

@@ -326,10 +326,52 @@ RequestResult<machine::Subscription> subscription_of(const PinnedQuery& in, Mode
   return out;
 }
 
+// Checks the names of a pop, and the combination of its options. Returns the rejection, if any.
+std::optional<http::Response> check_pop(const Request& request, const PinnedQuery& in,
+                                        const machine::PopCommand& command) {
+  if (command.labels && !command.labels->namespace_name && !command.labels->task)
+    return pop_bad_request("a discovery pop requires a namespace or a task");
+  if (!command.labels && command.queue.empty()) return error_response(bad_request("queue must not be empty"));
+
+  // A pop may create its queue and group, so the names must be valid for storage.
+  const std::string_view pinned =
+      command.partition ? std::string_view(*command.partition) : std::string_view{};
+  if (!is_utf8(command.queue) || !is_utf8(pinned) || !is_utf8(command.group))
+    return error_response(bad_request("a name is not UTF-8"));
+  if (!request::names_fit(request.tenant, command.queue, pinned, command.group))
+    return error_response(request::name_too_long());
+
+  if (command.conflation.value_or(false) && in.consumer_group.empty())
+    return pop_bad_request("conflation=true needs a consumerGroup");
+  if (command.conflation.value_or(false) && command.commit_on_delivery)
+    return pop_bad_request("conflation=true cannot be used with commitOnDelivery or autoAck");
+  return std::nullopt;
+}
+
+// Checks a pop against the caller's grants and the tenant's plan. Returns the rejection, if any.
+std::optional<http::Response> authorize_pop(Request& request, const PinnedQuery& in,
+                                            const machine::PopCommand& command) {
+  // If the pop names no queue or no partition, the caller needs a grant for all of them: the planner may pick
+  // any, and a lease cannot be filtered afterwards.
+  const auto popped = [&](Decision& decision) {
+    const Names queue = command.labels ? Names::every() : Names(command.queue);
+    decision.require(Action::consume, Resource::queue(queue, command.partition, command.group));
+    if (command.partition && command.conflation.value_or(false))
+      require_registration(decision, request, command.queue, command.group);
+  };
+  if (auto refusal = request.authorize(popped)) return error_response(*refusal);
+
+  if (request.policy() == nullptr) return std::nullopt;
+  request::RequestSummary summary{.group = {{command.queue, command.group}}, .waits = in.wait};
+  if (!command.partition) summary.destinations.push_back({command.queue, {}});
+  return request.check_policy(summary);
+}
+
 // Completes `command` with what all kinds of pop share, and checks it. Returns the rejection, if any.
 std::optional<http::Response> prepare(Request& request, const PinnedQuery& in, machine::PopCommand& command) {
   const auto subscription = subscription_of(in, request.settings().default_subscription);
   if (!subscription) return query_error_response(subscription.error().error);
+
   command.subscription = *subscription;
   command.group = in.consumer_group.empty() ? machine::kQueueMode : in.consumer_group;
   command.conflation = in.conflation;
@@ -340,32 +382,8 @@ std::optional<http::Response> prepare(Request& request, const PinnedQuery& in, m
   command.queue_uuid = request.new_id();
   command.group_uuid = request.new_id();
 
-  if (command.labels && !command.labels->namespace_name && !command.labels->task)
-    return pop_bad_request("a discovery pop requires a namespace or a task");
-  if (!command.labels && command.queue.empty()) return error_response(bad_request("queue must not be empty"));
-  const std::string_view pinned =
-      command.partition ? std::string_view(*command.partition) : std::string_view{};
-  // A pop may create its queue and group, so the names must be valid for storage.
-  if (!is_utf8(command.queue) || !is_utf8(pinned) || !is_utf8(command.group))
-    return error_response(bad_request("a name is not UTF-8"));
-  if (!request::names_fit(request.tenant, command.queue, pinned, command.group))
-    return error_response(request::name_too_long());
-  if (command.conflation.value_or(false) && in.consumer_group.empty())
-    return pop_bad_request("conflation=true needs a consumerGroup");
-  if (command.conflation.value_or(false) && command.commit_on_delivery)
-    return pop_bad_request("conflation=true cannot be used with commitOnDelivery or autoAck");
-  // The planner picks whatever the pop leaves open, and a lease cannot be filtered afterwards.
-  const auto popped = [&](Decision& decision) {
-    const Names queue = command.labels ? Names::every() : Names(command.queue);
-    decision.require(Action::consume, Resource::queue(queue, command.partition, command.group));
-    if (command.partition && command.conflation.value_or(false))
-      require_registration(decision, request, command.queue, command.group);
-  };
-  if (auto refusal = request.authorize(popped)) return error_response(*refusal);
-  if (request.policy() == nullptr) return std::nullopt;
-  request::RequestSummary summary{.group = {{command.queue, command.group}}, .waits = in.wait};
-  if (!command.partition) summary.destinations.push_back({command.queue, {}});
-  return request.check_policy(summary);
+  if (auto rejection = check_pop(request, in, command)) return rejection;
+  return authorize_pop(request, in, command);
 }
 
 IgnoredInput without_effect(const PinnedQuery& in, const machine::PopCommand& command) {
