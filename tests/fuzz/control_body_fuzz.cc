@@ -27,9 +27,9 @@ BOOST_DESCRIBE_STRUCT(EveryField, (),
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   EveryField body;
-  if (const auto error = read_body({reinterpret_cast<const char*>(data), size}, body))
-    INVARIANT(wire::from_json<JsonValue>(error->body, "it").has_value(), "the error is not JSON: {}",
-              error->body);
+  if (const auto read = read_body({reinterpret_cast<const char*>(data), size}, body); !read)
+    INVARIANT(wire::from_json<JsonValue>(read.error().body, "it").has_value(), "the error is not JSON: {}",
+              read.error().body);
   else if (body.slug)
     INVARIANT(is_slug(*body.slug), "accepted the slug {}", std::string(*body.slug));
   ignore(parse_overrides(body.overrides), "either result is valid");

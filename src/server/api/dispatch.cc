@@ -51,7 +51,7 @@ struct Destination {
 // These routes describe a replica, so this node's own serves them even if it is not ready.
 Destination named_destination(const Request& request, const Contexts& contexts) {
   RaftGroupQuery query;
-  if (const auto error = read_query(request, query)) return {query_error_response(error->error)};
+  if (const auto read = read_query(request, query); !read) return {query_error_response(read.error().error)};
   const auto group = static_cast<std::size_t>(query.group);
   if (group >= contexts.tenants().count())
     return {query_error_response(fmt::format("group must be from 0 to {}", contexts.tenants().count() - 1))};
@@ -101,7 +101,7 @@ void decide_and_run(const std::shared_ptr<Request>& request) {
 // The wait for a leader precedes the tenant's turn, in which it would hold up the routes that need no leader.
 Task<void> run_after_waits(std::shared_ptr<Request> request) {
   RequestResult<void> ready;
-  if (request->reserve()) ready = co_await request->wait_for_memory();
+  if (!request->reserve()) ready = co_await request->wait_for_memory();
   if (ready && needs_barrier(*request)) {
     ready = co_await request->catch_up();
     if (ready) request->context->set_limits_loaded();
@@ -112,7 +112,7 @@ Task<void> run_after_waits(std::shared_ptr<Request> request) {
 }
 
 void run_handler(const std::shared_ptr<Request>& request) {
-  if (request->reserve() || needs_barrier(*request) || request->route.cost == Cost::scan)
+  if (!request->reserve() || needs_barrier(*request) || request->route.cost == Cost::scan)
     return start(run_after_waits(request));
   decide_and_run(request);
 }
@@ -166,8 +166,8 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
   // Checks the input. Returns the rejection, if any.
   std::optional<http::Response> admit(Request& request) const {
     // Even the checks copy names. If only the memory of others is in the way, run_handler() waits.
-    if (auto refusal = request.reserve(); refusal && refusal->code == ErrorCode::body_too_large)
-      return error_response(*refusal);
+    if (const auto room = request.reserve(); !room && room.error().code == ErrorCode::body_too_large)
+      return error_response(room.error());
     if (auto error = known.check_limits(request)) return error_response(*error);
     IgnoredInput ignored = known.unknown_in(request);
     if (ignored.error()) return error_response(*ignored.error());

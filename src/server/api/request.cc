@@ -101,7 +101,7 @@ std::optional<RequestError> Request::check_memory() const {
                   node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
 }
 
-std::optional<RequestError> Request::reserve() {
+RequestResult<void> Request::reserve() {
   constexpr std::uint64_t kElementBytes = 1536;  // its structures from the parser to the response
   const std::uint64_t copies = copies_of_input(*this);
   const std::uint64_t producer_bytes =
@@ -109,18 +109,20 @@ std::optional<RequestError> Request::reserve() {
   const Status reserved = responder.reserve(
       http, size.input_bytes + size.result_bytes,
       (copies - 1) * size.input_bytes + size.elements * (kElementBytes + copies * producer_bytes));
-  if (reserved) return std::nullopt;
+  if (reserved) return {};
   return RequestError{reserved.error().code == Errc::busy ? ErrorCode::overloaded : ErrorCode::body_too_large,
                       reserved.error().what};
 }
 
 Task<RequestResult<void>> Request::wait_for_memory() {
   constexpr std::int64_t kRetryUs = 5'000;
-  std::optional<RequestError> refusal = reserve();
-  if (!refusal) co_return {};
-  for (const std::int64_t since_us = context->deadlines.now_us(); refusal; refusal = reserve()) {
+  RequestResult<void> reserved = reserve();
+  if (reserved) co_return {};
+
+  for (const std::int64_t since_us = context->deadlines.now_us(); !reserved; reserved = reserve()) {
     const std::int64_t waited_us = context->deadlines.now_us() - since_us;
-    if (refusal->code != ErrorCode::overloaded || !responder.keep_waiting(waited_us)) co_return *refusal;
+    if (reserved.error().code != ErrorCode::overloaded || !responder.keep_waiting(waited_us))
+      co_return reserved;
     co_await sleep_for(context->timers, kRetryUs);
   }
   co_return co_await next_step();
@@ -302,24 +304,31 @@ Task<RequestResult<void>> Request::activate_key() {
   co_return activated;
 }
 
-std::optional<wire::ReadError> read_body(std::string_view body, const wire::Shape& shape, void* out) {
+InputResult read_query(const Request& request, const wire::Shape& shape, void* out) {
+  if (auto error = wire::read_parameters(request.http.query_parameters(), shape, out))
+    return tl::unexpected(*std::move(error));
+  return {};
+}
+
+InputResult read_body(std::string_view body, const wire::Shape& shape, void* out) {
   const auto json = request::body_value(body);
-  if (!json) return wire::ReadError{json.error()};
-  return wire::read(*json, shape, out, "the body");
+  if (!json) return tl::unexpected(wire::ReadError{json.error()});
+  if (auto error = wire::read(*json, shape, out, "the body")) return tl::unexpected(*std::move(error));
+  return {};
 }
 
 bool binding::accept_query(Request& request, const wire::Shape& shape, void* out) {
-  const auto error = wire::read_parameters(request.http.query_parameters(), shape, out);
-  if (error)
-    request.responder.send(shape.code ? request.route.render_error(*error)
-                                      : query_error_response(error->error));
-  return !error;
+  const InputResult read = read_query(request, shape, out);
+  if (!read)
+    request.responder.send(shape.code ? request.route.render_error(read.error())
+                                      : query_error_response(read.error().error));
+  return read.has_value();
 }
 
 bool binding::accept_body(Request& request, const wire::Shape& shape, void* out) {
-  const auto error = read_body(request.http.body, shape, out);
-  if (error) request.responder.send(request.route.render_error(*error));
-  return !error;
+  const InputResult read = read_body(request.http.body, shape, out);
+  if (!read) request.responder.send(request.route.render_error(read.error()));
+  return read.has_value();
 }
 
 void binding::Finish::operator()(RequestResult<http::Response>&& result) const {

@@ -61,7 +61,7 @@ class Request : public std::enable_shared_from_this<Request> {
   std::optional<RequestError> check_memory() const;
   // Charges the request for `size`, with every copy that is made on the way to the log and the store. Call it
   // after raising `size`, before allocating and before any effect. Errors: overloaded, body_too_large.
-  std::optional<RequestError> reserve();
+  [[nodiscard]] RequestResult<void> reserve();
   // Like reserve(), but waits for its turn if others hold the memory, and then continues like next_step().
   Task<RequestResult<void>> wait_for_memory();
 
@@ -172,14 +172,17 @@ class Request : public std::enable_shared_from_this<Request> {
   std::stop_source abandoned_{std::nostopstate};
 };
 
+using InputResult = tl::expected<void, wire::ReadError>;
+
 // Read input for a handler that shapes its own errors or chooses the order of its checks.
+[[nodiscard]] InputResult read_query(const Request& request, const wire::Shape& shape, void* out);
 template <class T>
-[[nodiscard]] std::optional<wire::ReadError> read_query(const Request& request, T& out) {
-  return wire::read_parameters(request.http.query_parameters(), wire::kShape<T, wire::Use::read>, &out);
+[[nodiscard]] InputResult read_query(const Request& request, T& out) {
+  return read_query(request, wire::kShape<T, wire::Use::read>, &out);
 }
-std::optional<wire::ReadError> read_body(std::string_view body, const wire::Shape& shape, void* out);
+[[nodiscard]] InputResult read_body(std::string_view body, const wire::Shape& shape, void* out);
 template <class T>
-[[nodiscard]] std::optional<wire::ReadError> read_body(std::string_view body, T& out) {
+[[nodiscard]] InputResult read_body(std::string_view body, T& out) {
   return read_body(body, wire::kShape<T, wire::Use::read>, &out);
 }
 

@@ -182,7 +182,7 @@ BOOST_DESCRIBE_STRUCT(IcebergTables, (), (identifiers, next_page_token))
 Reply<IcebergTables> list_tables(Request& request) {
   IcebergPage page;
   // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
-  if (const auto error = api::read_query(request, page)) return *error;
+  if (const auto read = api::read_query(request, page); !read) return read.error();
   const auto after = hex_decode(page.page_token);
   if (!after) return api::bad_request("pageToken must be the next-page-token of an earlier response");
   const auto lake = find_namespace(request, request.param("namespace"));

@@ -191,7 +191,7 @@ RequestResult<VersionedColumns> parse_columns_request(std::string_view body) {
   if (!columns) return api::bad_request(columns.error().what);
   LakeColumns in;
   // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
-  if (const auto error = api::read_body(body, in)) return *error;
+  if (const auto read = api::read_body(body, in); !read) return read.error();
   return VersionedColumns{*std::move(columns), in.version};
 }
 

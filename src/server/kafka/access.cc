@@ -101,7 +101,7 @@ std::int32_t Call::authorized_operations(bool asked, const Resource& resource) c
 }
 
 bool Call::separates_senders() const {
-  return !state().require_data_version("a sender", machine::kSenderSequencesVersion);
+  return state().has_data_version(machine::kSenderSequencesVersion);
 }
 
 // It is a hash, because a subject may be long, or name an entity that is later erased.

@@ -540,8 +540,7 @@ class ProduceJob {
   Turns turns_{call_};
   Limits left_ = kWhole;
   std::size_t taken_bytes_ = 0;  // of the records
-  const bool has_stored_batches_ =
-      !call_.state().require_data_version("a stored batch", machine::kKafkaStorageVersion);
+  const bool has_stored_batches_ = call_.state().has_data_version(machine::kKafkaStorageVersion);
   compression::Decompressor decompressor_;
   std::pmr::monotonic_buffer_resource batch_memory_{16 * sizeof(DecodedBatch)};
   std::pmr::list<DecodedBatch> batches_{&batch_memory_};  // a list, because items point into their batch

@@ -53,8 +53,9 @@ LogField grants_field(const auth::SharedGrants& grants) {
 
 Result<Overrides> parse_overrides(const JsonValue& json) {
   std::vector<std::pair<std::string, JsonValue>> fields;
-  if (!json.is_null() && wire::read(json, fields))
-    return Error{Errc::invalid, "overrides must be a JSON object or null"};
+  const auto error = json.is_null() ? std::nullopt : wire::read(json, fields);
+  if (error) return Error{Errc::invalid, "overrides must be a JSON object or null"};
+
   Overrides overrides;
   for (const auto& [name, value] : fields) {
     if (Limits known; find_limit(known, name) == nullptr)
@@ -72,18 +73,20 @@ Result<Overrides> parse_overrides(const JsonValue& json) {
   return overrides;
 }
 
-std::optional<http::Response> read_body(std::string_view body, const wire::Shape& shape, void* out) {
+OrResponse<void> read_body(std::string_view body, const wire::Shape& shape, void* out) {
+  const auto invalid = [](std::string_view text) { return tl::unexpected(invalid_request(text)); };
   const auto json = wire::from_json<JsonValue>(body, "the body");
   const auto fields = json ? JsonFields::of(wire::as_object(*json)) : std::nullopt;
-  if (!fields) return invalid_request("the body must be a JSON object");
-  if (const auto error = wire::read(*json, shape, out, "the body")) return invalid_request(error->error);
+  if (!fields) return invalid("the body must be a JSON object");
+  if (const auto error = wire::read(*json, shape, out, "the body")) return invalid(error->error);
+
   std::set<std::string_view> known;
   for (const wire::Field& field : shape.fields) known.insert(field.name);
   for (const std::string_view name : fields->names())
     if (!known.contains(name))
-      return invalid_request(fmt::format("unknown field {}; the fields are {}", request::quoted_excerpt(name),
-                                         fmt::join(known, ", ")));
-  return std::nullopt;
+      return invalid(fmt::format("unknown field {}; the fields are {}", request::quoted_excerpt(name),
+                                 fmt::join(known, ", ")));
+  return {};
 }
 
 KeySummary key_summary(const ApiKey& key) {

@@ -52,10 +52,10 @@ LogField grants_field(const auth::SharedGrants& grants);
 // Accepts an object of limits, or null for none. Errors: invalid.
 Result<Overrides> parse_overrides(const JsonValue& json);
 
-// Reads a body that must be an object with only the fields of `shape`. Returns 400 `invalid` otherwise.
-std::optional<http::Response> read_body(std::string_view body, const wire::Shape& shape, void* out);
+// Reads a body that must be an object with only the fields of `shape`. Errors: 400 `invalid`.
+[[nodiscard]] OrResponse<void> read_body(std::string_view body, const wire::Shape& shape, void* out);
 template <class Body>
-std::optional<http::Response> read_body(std::string_view body, Body& out) {
+[[nodiscard]] OrResponse<void> read_body(std::string_view body, Body& out) {
   return read_body(body, wire::kShape<Body, wire::Use::read>, &out);
 }
 
@@ -68,7 +68,7 @@ template <class Body>
 Task<http::Response> call_with_body(Task<http::Response> (*handle)(Services&, const http::Request&, Body),
                                     Services& proxy, const http::Request& request) {
   Body body{};
-  if (auto error = read_body(request.body, body)) return completed(*std::move(error));
+  if (auto read = read_body(request.body, body); !read) return completed(std::move(read).error());
   return handle(proxy, request, std::move(body));
 }
 // Makes a Route::handle of a handler whose third parameter is the described body.

@@ -15,8 +15,9 @@ constexpr int kHandlersRunningMax = 512;  // for each of the control plane, user
 // The broker's report describes the node, so only the control plane sees more than its status.
 void respond_with_health(const Context& context, const http::Handler& of_broker, http::Request request,
                          http::Responder responder) {
-  const bool detailed = !check_control_token(context, request);
-  const bool loaded = !check_directory_loaded(context);
+  const auto token_refusal = check_control_token(context, request);
+  const auto not_loaded = check_directory_loaded(context);
+  const bool detailed = !token_refusal, loaded = !not_loaded;
   responder.add_filter([detailed, loaded](http::Response& response) {
     if (detailed && (loaded || response.status != 200)) return;
     if (!loaded) response.status = 503;

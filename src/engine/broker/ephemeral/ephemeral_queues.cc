@@ -36,7 +36,7 @@ class EphemeralPeers final : public ephemeral::Peers {
   }
 
   bool reads_group_scopes() override {
-    return !broker_.queries().state().require_data_version("a group's scope", machine::kGroupScopesVersion);
+    return broker_.queries().state().has_data_version(machine::kGroupScopesVersion);
   }
 
   void barrier(UniqueFunction<void(bool)> done) override {

@@ -11,6 +11,10 @@ std::optional<RequestError> StateReads::require_data_version(std::string_view fe
   return machine::detail::require_data_version(store_.read(), feature, needed);
 }
 
+bool StateReads::has_data_version(std::uint32_t needed) const {
+  return machine::detail::data_version(store_.read()) >= needed;
+}
+
 std::optional<store::QueueRow> StateReads::queue_options(std::string_view tenant,
                                                          std::string_view queue) const {
   const auto view = store_.read();

@@ -34,6 +34,7 @@ class StateReads {
 
   // See machine::detail::require_data_version().
   std::optional<RequestError> require_data_version(std::string_view feature, std::uint32_t needed) const;
+  bool has_data_version(std::uint32_t needed) const;
   // See QueueNames::find().
   std::string queue_name(std::string_view tenant, const Uuid& id) const;
   std::optional<store::QueueRow> queue_options(std::string_view tenant, std::string_view queue) const;

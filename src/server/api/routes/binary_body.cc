@@ -220,13 +220,15 @@ std::uint64_t decoded_size(std::string_view body) {
 }
 
 BinaryLimits binary_limits(Request& request) {
-  return {request.decompressed_limit(
-              std::min<std::uint64_t>(request.settings().body_bytes_max, kPushBodyBytesMax)),
-          [&request, of_json = request.size.elements](const RequestSize& size) {
-            request.size = size;
-            request.size.elements += of_json;
-            return request.reserve();
-          }};
+  return {
+      request.decompressed_limit(
+          std::min<std::uint64_t>(request.settings().body_bytes_max, kPushBodyBytesMax)),
+      [&request, of_json = request.size.elements](const RequestSize& size) -> std::optional<RequestError> {
+        request.size = size;
+        request.size.elements += of_json;
+        if (const auto reserved = request.reserve(); !reserved) return reserved.error();
+        return std::nullopt;
+      }};
 }
 
 RequestResult<PushBody> parse_binary_body(std::string_view body, const BinaryLimits& limits) {

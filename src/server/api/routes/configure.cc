@@ -35,7 +35,7 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
   OptionChanges out;
   if (in.options.is_null()) {
     // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
-    if (auto error = read_body(request.http.body, out)) return *error;
+    if (const auto read = read_body(request.http.body, out); !read) return read.error();
     for (const char* label : {"namespace", "task"}) out.at<std::string>(label).reset();
   } else {
     const JsonValue options = wire::as_object(in.options);

@@ -131,9 +131,11 @@ BOOST_DESCRIBE_STRUCT(DeadLetterSignatures, (),
 
 Reply<DeadLetterSignatures> summarize(Request& request) {
   SignaturesQuery in;
-  if (const auto error = read_query(request, in))
-    return error->fault == wire::Fault::missing ? json_response(400, ErrorBody{error->error})
-                                                : query_error_response(error->error);
+  if (const auto parsed = read_query(request, in); !parsed) {
+    const wire::ReadError& error = parsed.error();
+    return error.fault == wire::Fault::missing ? json_response(400, ErrorBody{error.error})
+                                               : query_error_response(error.error);
+  }
   const PageQuery<100> newest{.limit = in.limit};
   const auto page = dead_letters(request).page(request.tenant, {in.queue, {}}, newest.range(request));
   DeadLetterSignatures out{to_valid_utf8(in.queue), page.total, page.dead_letters.size()};
@@ -189,9 +191,9 @@ BOOST_DESCRIBE_STRUCT(DeadLettersPurged, (), (success, queue, consumer_group, de
 
 Task<Reply<DeadLettersPurged>> purge(Request& request) {
   PurgeQuery in;
-  if (const auto error = read_query(request, in))
-    co_return json_response(
-        400, Failure{.error = error->error, .message = "set the queue parameter to the queue to purge"});
+  if (const auto parsed = read_query(request, in); !parsed)
+    co_return json_response(400, Failure{.error = parsed.error().error,
+                                         .message = "set the queue parameter to the queue to purge"});
   if (!is_utf8(in.queue) || !is_utf8(in.consumer_group.value_or("")))
     co_return bad_request("queue and consumerGroup must be UTF-8");
   if (auto refusal =

@@ -377,7 +377,7 @@ Task<Reply<EphemeralDeclaration>> configure(Request& request) {
   if (!fields) co_return fields.error();
   if (auto error = check_known(*fields, *request.route.input.body)) co_return *error;
   EphemeralConfigure in;
-  if (const auto error = read_body(request.http.body, in)) co_return invalid(error->error);
+  if (const auto read = read_body(request.http.body, in); !read) co_return invalid(read.error().error);
   if (auto error = check_name("queue", in.queue)) co_return *error;
   if (auto refusal = request.authorize(Action::manage, Resource::queue(in.queue))) co_return *refusal;
   if (auto rejection = check_limiter(request)) co_return *rejection;

@@ -352,9 +352,11 @@ Task<Reply<KvNamespaces>> namespaces(Request& request) {
     return rights.allows(Action::read, Resource::kv(ns, key));
   };
   KvNamespaces out;
-  for (auto& found : query::KvReads(request.broker().queries().state()).namespaces(request.tenant, readable))
-    if (!check_namespace(request, found.name, KvKind::get))
-      out.namespaces.push_back({std::move(found.name), found.keys});
+  for (auto& found :
+       query::KvReads(request.broker().queries().state()).namespaces(request.tenant, readable)) {
+    const Rejection rejection = check_namespace(request, found.name, KvKind::get);
+    if (!rejection) out.namespaces.push_back({std::move(found.name), found.keys});
+  }
   co_return out;
 }
 
@@ -392,7 +394,7 @@ Rejection read_list_query(const Request& request, query::KvListQuery& out) {
   if (!fields) return invalid("kv_bad_body", "the body must be an object");
   if (auto rejection = check_no_tenant(*fields)) return rejection;
   KvListRequest in;
-  if (const auto error = read_body(request.http.body, in)) return invalid(*error);
+  if (const auto read = read_body(request.http.body, in); !read) return invalid(read.error());
   if (!is_namespace(in.namespace_.text)) return invalid("kv_bad_namespace", kBadListedNamespace);
   out = {in.namespace_.text, in.prefix.text, in.after.text, in.limit, in.include_expired, !in.keys_only};
   return check_namespace(request, out.ns, KvKind::get_prefix);

@@ -86,7 +86,7 @@ inline constexpr const char* kNotABatch = R"(the body must be an array, or {"ope
 template <class Any>
 std::optional<Operations<Any>> read_batch(std::string_view body) {
   BatchBody<Any> batch;
-  if (read_body(body, batch)) return std::nullopt;
+  if (!read_body(body, batch)) return std::nullopt;
   return std::move(batch.index() == 0 ? std::get<0>(batch) : std::get<1>(batch).operations);
 }
 

@@ -489,7 +489,8 @@ Task<Reply<PopResponse>> pop_queue(Request& request, Query<QueueQuery> in) {
 // This and the next one validate even those parameters of a queue's pop that have no effect on them.
 Task<Reply<PopResponse>> pop_partition(Request& request) {
   QueueQuery in;
-  if (const auto error = read_query(request, in)) return reject(query_error_response(error->error));
+  if (const auto read = read_query(request, in); !read)
+    return reject(query_error_response(read.error().error));
   machine::PopCommand command;
   command.queue = request.param("queue");
   command.partition =
@@ -499,8 +500,9 @@ Task<Reply<PopResponse>> pop_partition(Request& request) {
 }
 
 Task<Reply<PopResponse>> pop_discovery(Request& request, Query<DiscoveryQuery> in) {
-  if (QueueQuery all; const auto error = read_query(request, all))
-    return reject(query_error_response(error->error));
+  QueueQuery all;
+  if (const auto read = read_query(request, all); !read)
+    return reject(query_error_response(read.error().error));
   machine::PopCommand command;
   command.labels = machine::PopLabels{in.namespace_, in.task};
   command.partitions_max = partitions_max(in);

@@ -229,7 +229,7 @@ Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   if (body->items.empty()) co_return render_push(request, *body, {}, {});
   if (auto error = check_push_names(*body, request.tenant)) co_return *error;
   request.size.elements = body->items.size();
-  if (request.reserve())  // a small push needs no second coroutine
+  if (!request.reserve())  // tried first, so that a push that need not wait allocates no second coroutine
     if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
   if (auto denial = request.check_content(body->items)) co_return *denial;
 

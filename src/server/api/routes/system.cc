@@ -256,7 +256,7 @@ BOOST_DESCRIBE_STRUCT(TenantPurged, (), (success, tenant, partitions_deleted, fo
 Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   if (!in.tenant && !request.http.body.empty()) {
     if (!request::body_fields(request.http.body)) co_return bad_body(std::string(kNotAnObject));
-    if (auto error = read_body<PurgeTarget>(request.http.body, in)) co_return *error;
+    if (const auto read = read_body<PurgeTarget>(request.http.body, in); !read) co_return read.error();
   }
   const std::string tenant = in.tenant ? in.tenant->str() : request.tenant;
   if (tenant == broker::kProxyTenant)

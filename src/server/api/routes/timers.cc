@@ -130,15 +130,15 @@ class TimerReader {
   Rejection decompress(Bytes& payload) {
     const auto bytes_max = request_.decompressed_limit(request_.broker().writes().options().entry_bytes_max);
     const std::uint64_t input_bytes = request_.size.input_bytes;
-    std::optional<RequestError> refusal;
+    RequestResult<void> reserved;
     const auto reserve = [&](std::size_t more) {
       request_.size.input_bytes += more;
-      refusal = request_.reserve();
-      return refusal ? Status(Error{Errc::busy, {}}) : Status();
+      reserved = request_.reserve();
+      return reserved ? Status() : Status(Error{Errc::busy, {}});
     };
     auto plain = decompressor_.decompress(compression::Format::zstd, payload,
                                           {bytes_max - decompressed_bytes_}, reserve);
-    if (refusal) return OperationError{refusal->code, {}, refusal->error};
+    if (!reserved) return OperationError{reserved.error().code, {}, reserved.error().error};
     if (!plain && plain.error().code == Errc::full)
       return too_large(fmt::format(", and those of one request {} bytes together", bytes_max));
     if (!plain && plain.error().what == compression::too_costly().what) return invalid(plain.error().what);
@@ -347,7 +347,7 @@ Task<Reply<TimerPage, TimerCount>> list(Request& request) {
   if (const auto rejection = check_path(request)) co_return reject(*rejection);
   TimerQuery query;
   IgnoredInput ignored;
-  if (const auto error = read_query(request, query)) ignored.add("query", error->field);
+  if (const auto read = read_query(request, query); !read) ignored.add("query", read.error().field);
   const bool counts = request.http.query_value("mode").has_value();
   if (const auto rejection = counts ? check_count_query(request, query) : std::nullopt)
     co_return reject(*rejection);

@@ -467,7 +467,7 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
   if (auto error = transaction.push.items.empty() ? std::nullopt : request.check_memory()) co_return *error;
   if (auto error = check_result_size(request, transaction)) co_return *error;
   request.size.result_bytes += kv_routes::result_bytes_of(request, transaction.command.kv);
-  if (request.reserve())
+  if (!request.reserve())
     if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
   if (auto rejection = request.check_content(transaction.push.items, transaction.command))
     co_return *rejection;

@@ -57,7 +57,7 @@ std::vector<Source> sources_of(ShareCall& share, const ShareFetchRequest& reques
   command.subscription = share_start(call, share.group);
   const std::int32_t lock_ms = group_config_number(call, share.group, kShareLockMs);
   // A follower forwards the pop, and an older leader cannot decode one that has `delivery_limit` or `starts`.
-  const bool upgraded = !call.state().require_data_version("", machine::kKafkaStorageVersion);
+  const bool upgraded = call.state().has_data_version(machine::kKafkaStorageVersion);
   const std::int32_t limit = upgraded ? group_config_number(call, share.group, kShareDeliveryLimit) : 0;
 
   request::RequestSummary summary{.consumes = true, .waits = request.max_wait_ms > 0};

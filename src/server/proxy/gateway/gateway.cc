@@ -307,7 +307,8 @@ Task<RequestResult<request::Admission>> Gateway::admit(std::string key, auth::Pe
   const Context& context = services_.context;
   auto caller = caller_of_key(context, key);
   // The key may have just been created or revoked on another node.
-  if (!caller || check_directory_fresh(context)) {
+  const auto is_stale = [&] { return check_directory_fresh(context).has_value(); };
+  if (!caller || is_stale()) {
     co_await completion<void>([&](Completer<void> done) { context.store->catch_up_then(std::move(done)); });
     if (const auto stale = check_directory_fresh(context)) co_return request::error_of_rejection(*stale);
     caller = caller_of_key(context, key);

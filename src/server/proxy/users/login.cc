@@ -59,7 +59,7 @@ Task<http::Response> log_in(Services& proxy, const http::Request& request) {
     co_return error_response(ErrorCode::login_disabled,
                              "login is disabled; set QUEEN_PROXY_JWT_SECRET to the same value on every node");
   Login in;
-  if (auto error = read_body(request.body, in)) co_return *error;
+  if (const auto read = read_body(request.body, in); !read) co_return read.error();
 
   const LoginThrottle::Attempt attempt{request.peer_address, in.email};
   const auto user = co_await throttled_password_check(proxy, attempt, in.password);
