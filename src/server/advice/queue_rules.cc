@@ -153,8 +153,8 @@ bool advise_on_limit(const QueueFacts& queue, const std::string& group, query::L
 // the next pop, when no limit was reached. But there may be as many consumers as may work at once, or a
 // consumer may wait although a partition has no holder.
 std::optional<query::Limit> limit_shown_by(std::span<const broker::ActiveConsumer> consumers,
-                                            const store::DeliveryLimits& limits,
-                                            const query::GroupFlow& flow) {
+                                           const store::DeliveryLimits& limits,
+                                           const query::GroupFlow& flow) {
   if (limits.max_concurrency > 0 && std::ssize(consumers) >= limits.max_concurrency &&
       std::cmp_greater(flow.backlog.partitions, limits.max_concurrency))
     return query::Limit::concurrency;
@@ -179,9 +179,8 @@ void advise_on_absent_consumers(const QueueFacts& queue, const std::string& grou
                : "Check that its consumers run. They may be connected to a node that did not list them."});
 }
 
-void advise_on_slow_consumers(const QueueFacts& queue, const std::string& group,
-                              const query::GroupFlow& flow, std::size_t consumer_count, std::int64_t age_us,
-                              AdviceList& out) {
+void advise_on_slow_consumers(const QueueFacts& queue, const std::string& group, const query::GroupFlow& flow,
+                              std::size_t consumer_count, std::int64_t age_us, AdviceList& out) {
   std::uint64_t partitions = flow.backlog.partitions;
   for (const query::Stall& stall : flow.stalls) partitions += stall.partitions;
   // A partition is also without a lease between two pops of its consumer, so an unleased one shows that more

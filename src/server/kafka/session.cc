@@ -56,7 +56,7 @@ Task<Reply<SaslAuthenticateResponse>> sasl_authenticate(Call& call, const SaslAu
 // Checks a credential. Like Kafka's quotas, a rate limit delays the client, and fails it only after
 // kThrottleStepsMax steps.
 Task<RequestResult<request::Admission>> ask_authenticator(ClientSession& session, std::string credential,
-                                                      auth::Permission permission) {
+                                                          auth::Permission permission) {
   for (int step = 0;; ++step) {
     auto admission = co_await session.service.parts.authenticator(credential, permission);
     co_await resume_on(session.executor);
@@ -474,7 +474,7 @@ UniqueFunction<void()> Exchange::finish(std::size_t response_bytes) {
     };
 
   const request::Usage usage{static_cast<std::int64_t>(call.report.records), std::ssize(frame.bytes),
-                         static_cast<std::int64_t>(response_bytes)};
+                             static_cast<std::int64_t>(response_bytes)};
   return
       [unsent = admission_.finish ? admission_.finish(usage) : nullptr,
        charge = response_bytes >= ResponseBudget::kChargedBytesMin ? context.responses->charge(response_bytes)

@@ -8,8 +8,7 @@
 //
 // 1. A member reaches the group's epoch only after it has reported that it no longer owns the partitions
 //    outside its target. If it takes longer than its rebalance timeout, it is removed.
-// 2. A member gets a partition of its target only when no other member has it assigned or is still revoking
-// it.
+// 2. A member gets a partition of its target only when no other member has it assigned or is revoking it.
 //
 // For example, B joins while A has the partitions 0 and 1 in epoch 1:
 //
