@@ -26,7 +26,7 @@ class PopFlowTest : public testing::ReplicaContextFixture {
     for (Submitted& call : std::exchange(submitted_, {})) call.done(result);
   }
   // Appends the payload 42 to partition 1. The log stays empty.
-  void query::append_message() {
+  void append_message() {
     qlog::MessageFrame frame;
     frame.payload = "42";
     Bytes frames;
@@ -206,7 +206,7 @@ TEST_F(PopFlowTest, EachTokenWakesOnePacedPopOnTime) {
     timers().run_for(100);
     ASSERT_EQ(submitted_.size(), 1U);
     use_token();
-    query::append_message();
+    append_message();
     claim_message();
   }
   timers().run_for(1);
@@ -409,11 +409,11 @@ TEST_F(PinnedPopTest, APopThatHasEndedLeavesTheIndex) {
 
 // The log is empty, so the message can only come from memory.
 TEST_F(PopFlowTest, KeepsMessagesOnlyForPopsAndReadsThemOnTheClientsThread) {
-  query::append_message();
+  append_message();
   EXPECT_EQ(flow_.recent_bytes(), 0U);
 
   start_long_poll();
-  query::append_message();
+  append_message();
   claim_message();
   EXPECT_EQ(flow_.claims().from_memory, 0U);
   timers().run_for(1);
@@ -426,7 +426,7 @@ TEST_F(PopFlowTest, KeepsMessagesOnlyForPopsAndReadsThemOnTheClientsThread) {
 TEST_F(PopFlowTest, ACancelledPopReleasesWhatItWouldCommitOnDelivery) {
   std::stop_source client;
   start_long_poll(client.get_token(), true);
-  query::append_message();
+  append_message();
   client.request_stop();
   claim_message();
   timers().run_for(1);
