@@ -16,10 +16,12 @@ constexpr auto kPeriodUnits = std::to_array<std::pair<std::string_view, std::int
 
 std::optional<store::RateLimit> parse_rate_limit(std::string_view text) {
   if (text == "0") return store::RateLimit{};
+
   const std::size_t slash = text.find('/'), colon = std::min(text.find(':'), text.size());
   if (slash > colon) return std::nullopt;
   const std::string_view period = text.substr(slash + 1, colon - slash - 1);
   const std::size_t digits = std::min(period.find_first_not_of("0123456789"), period.size());
+
   const auto number = [](std::string_view part) { return to_number<std::int32_t>(part).value_or(0); };
   const std::int32_t count = digits == 0 ? 1 : number(period.substr(0, digits));
   store::RateLimit limit{number(text.substr(0, slash)), 0,

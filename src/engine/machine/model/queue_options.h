@@ -23,16 +23,19 @@ struct QueueOption {
   std::variant<bool Row::*, std::int32_t Row::*, std::int64_t Row::*, std::string Row::*, Label Row::*,
                store::RateLimit Row::*, store::OnExhausted Row::*>
       member;
-  std::string_view category;  // its place in the dashboard. Those of Retention can delete messages
-  std::string_view flag;  // of queenctl. Like `category`, it is empty if the option is only for compatibility
+  // The section of the dashboard that shows the option. Options in the category Retention can delete
+  // messages.
+  std::string_view category;
+  // The flag of queenctl. Like `category`, it is empty if the option exists only for compatibility.
+  std::string_view flag;
   std::string_view help;  // without the unit or a full stop
   Unit unit = Unit::none;
   std::int64_t min = INT32_MIN, max = INT32_MAX;
   bool clamps = false;  // a number beyond a limit becomes the limit, instead of an error
-  std::uint32_t data_version = kDataVersionMin;  // that any value but the default needs
+  std::uint32_t data_version = kDataVersionMin;  // needed by any value but the default
   std::string_view topic_config = {};            // its name in Kafka, if it has one
-  // Takes the value while the cluster is below `data_version`. Earlier releases accepted the option without
-  // effect, so clients that send it must not fail during an upgrade.
+  // The member that stores the value, without effect, while the cluster is below `data_version`. Earlier
+  // releases accepted the option and ignored it, so clients that send it must not fail during an upgrade.
   std::int32_t Row::* inactive = nullptr;
   bool has_effect = true;
 
@@ -54,7 +57,7 @@ struct QueueOption {
   constexpr QueueOption in_kafka(std::string_view config) const {
     return with(&QueueOption::topic_config, config);
   }
-  // Its `help` names the option to use.
+  // For an option that is accepted and ignored. Its `help` names the option to use instead.
   constexpr QueueOption without_effect() const { return with(&QueueOption::has_effect, false); }
 
   // Returns the value as a Kafka config has it.
@@ -65,123 +68,160 @@ struct QueueOption {
   }
 };
 
-// In the order of responses, which have the labels elsewhere.
-inline constexpr auto kQueueOptions = [] {
-  using enum QueueOption::Unit;
-  using Option = QueueOption;
-  using Row = store::QueueRow;
-  constexpr std::string_view kDelivery = "Delivery", kRetries = "Retries", kLimits = "Limits",
-                             kRetention = "Retention", kOther = "Other";
-  return std::to_array<Option>({
-      Option{"priority", &Row::priority, kDelivery, "--priority",
-             "A pop by namespace or task serves queues of a higher priority first"}
-          .within(-1'000'000'000, 1'000'000'000)
-          .since(kPacedDeliveryVersion, &Row::inactive_priority)
-          .in_kafka("queen.priority"),
-      {"leaseTime", &Row::lease_time, kDelivery, "--lease-time",
-       "How long a consumer has to acknowledge a pop", seconds},
-      {"retryLimit", &Row::retry_limit, kRetries, "--retry-limit", "Redeliveries after failed acks"},
-      {"retryDelay", &Row::retry_delay, kRetries, "--retry-delay",
-       "How long a failed ack holds the partition for that group", milliseconds},
-      Option{"maxDeliveries", &Row::max_deliveries, kRetries, "--max-deliveries",
-             "Expired leases after which a message is dead-lettered; 0 is off"}
-          .within(0),
-      Option{"maxSize", &Row::max_size, kLimits, "--max-size",
-             "The backlog of the slowest group at which pushes are refused; 0 is no limit"}
-          .within(0)
-          .since(kPacedDeliveryVersion, &Row::inactive_max_size)
-          .in_kafka("queen.max.size"),
-      Option{"maxQueueSize", &Row::max_size, {}, {}, "An older name of maxSize"}.within(0).since(
-          kPacedDeliveryVersion, &Row::inactive_max_size),
-      Option{
-          "ttl", &Row::ttl, {}, {}, "To remove messages by age, use retentionSeconds with retentionEnabled"}
-          .without_effect(),
-      {"deadLetterQueue", &Row::dead_letter_queue, kRetries, "--dead-letter-queue",
-       "Dead-letters a message that exceeds the retry limit"},
-      {"dlqAfterMaxRetries", &Row::dlq_after_max_retries, kRetries, "--dlq-after-max-retries",
-       "The same as deadLetterQueue; set both to false to turn it off"},
-      {"delayedProcessing", &Row::delayed_processing, kDelivery, "--delayed-processing",
-       "The time from a push until its messages can be popped", seconds},
-      {"windowBuffer", &Row::window_buffer, kDelivery, "--window-buffer",
-       "How long a partition collects messages before it delivers them", seconds},
-      Option{"windowBufferMaxSeconds", &Row::window_buffer_max_seconds, kDelivery, "--window-buffer-max",
-             "The longest wait of the oldest message while pushes keep arriving", seconds}
-          .clamped(0),
-      {"retentionSeconds", &Row::retention_seconds, kRetention, "--retention",
-       "The age at which messages are removed, consumed or not; 0 is off", seconds},
-      {"completedRetentionSeconds", &Row::completed_retention_seconds, kRetention, "--completed-retention",
-       "The age at which consumed messages are removed; 0 is off", seconds},
-      {"retentionEnabled", &Row::retention_enabled, kRetention, "--retention-enabled",
-       "Enables retentionSeconds and completedRetentionSeconds"},
-      {"encryptionEnabled", &Row::encryption_enabled, kOther, "--encryption",
-       "Encrypts new payloads with QUEEN_ENCRYPTION_KEY"},
-      {"maxWaitTimeSeconds", &Row::max_wait_time_seconds, kRetention, "--max-wait-time",
-       "The age at which messages are removed in any case; 0 is off", seconds},
-      Option{"minPopWaitTime",
-             &Row::min_pop_wait_time,
-             {},
-             {},
-             "To collect messages for a pop, use windowBuffer"}
-          .clamped(0, 60'000)
-          .without_effect(),
-      Option{"dedupWindowSeconds", &Row::dedup_window_seconds, kDelivery, "--dedup-window",
-             "How long a partition remembers a transaction id", seconds}
-          .clamped(0),
-      {"retentionSinkHold", &Row::retention_sink_hold, kRetention, "--sink-hold",
-       "A sink that must commit a message before retention removes it"},
-      Option{"retentionSinkHoldMaxSeconds", &Row::retention_sink_hold_max_seconds, kRetention,
-             "--sink-hold-max", "The age at which the sink's hold ends; a minute to 365 days", seconds}
-          .within(60, 31'536'000),
-      Option{"retryMultiplier", &Row::retry_multiplier_permille, kRetries, "--retry-multiplier",
-             "Multiplies the retry delay after each further failure; 1 to 100", thousandths}
-          .within(1000, 100'000),
-      Option{"retryDelayMax", &Row::retry_delay_max, kRetries, "--retry-delay-max",
-             "The longest retry delay; 0 is no limit", milliseconds}
-          .within(0),
-      Option{"retryJitter", &Row::retry_jitter_permille, kRetries, "--retry-jitter",
-             "Shortens each retry delay at random by up to this fraction; 0 to 1", thousandths}
-          .within(0, 1000),
-      {"readBeyondRetention", &Row::read_beyond_retention, kRetention, "--read-beyond-retention",
-       "Reads what retention has removed from the lake. Sets the sink's hold, without an end"},
-      Option{"retentionMessages", &Row::retention_messages, kRetention, "--retention-messages",
-             "How many of its newest messages each partition keeps; 0 is no limit"}
-          .within(0, INT64_MAX)
-          .since(kKafkaStorageVersion),
-      Option{"retentionBytes", &Row::retention_bytes, kRetention, "--retention-bytes",
-             "How many bytes of its newest messages each partition keeps, uncompressed; 0 is no limit"}
-          .within(0, INT64_MAX)
-          .since(kKafkaStorageVersion),
-      Option{"maxConcurrency", &Row::max_concurrency, kLimits, "--max-concurrency",
-             "How many partitions a group may hold at once; 0 is no limit"}
-          .within(0)
-          .since(kPacedDeliveryVersion)
-          .in_kafka("queen.max.concurrency"),
-      Option{"rateLimit", &Row::rate_limit, kLimits, "--rate-limit",
-             "How many messages a group gets per period, and how many at once"}
-          .since(kPacedDeliveryVersion)
-          .in_kafka("queen.rate.limit"),
-      Option{"partitionRateLimit", &Row::partition_rate_limit, kLimits, "--partition-rate-limit",
-             "How many messages a group gets from each partition per period, and how many at once"}
-          .since(kPacedDeliveryVersion)
-          .in_kafka("queen.partition.rate.limit"),
-      Option{"onExhausted", &Row::on_exhausted, kRetries, "--on-exhausted",
-             "After the last retry: advance to the next message, or hold the partition for an operator"}
-          .since(kPacedDeliveryVersion)
-          .in_kafka("queen.on.exhausted"),
-      Option{"deadLetterRetentionSeconds", &Row::dead_letter_retention_seconds, kRetention,
-             "--dead-letter-retention", "The age at which dead letters are removed; 0 is off", seconds}
-          .within(0)
-          .since(kPacedDeliveryVersion)
-          .in_kafka("queen.dead.letter.retention.seconds"),
-      Option{"maxDeadLetters", &Row::max_dead_letters, kRetention, "--max-dead-letters",
-             "How many of its newest dead letters the queue keeps; 0 is no limit"}
-          .within(0)
-          .since(kPacedDeliveryVersion)
-          .in_kafka("queen.max.dead.letters"),
-      {"namespace", &Row::namespace_name, kOther, "--namespace", "A label by which a pop can select queues"},
-      {"task", &Row::task, kOther, "--task", "A second label by which a pop can select queues"},
-  });
-}();
+// The parts of kQueueOptions.
+namespace option_table {
+
+using enum QueueOption::Unit;
+using Option = QueueOption;
+using Row = store::QueueRow;
+inline constexpr std::string_view kDelivery = "Delivery", kRetries = "Retries", kLimits = "Limits",
+                                  kRetention = "Retention", kOther = "Other";
+
+// When messages are delivered, and how often.
+inline constexpr auto kForDelivery = std::to_array<Option>({
+    Option{"priority", &Row::priority, kDelivery, "--priority",
+           "A pop by namespace or task serves queues of a higher priority first"}
+        .within(-1'000'000'000, 1'000'000'000)
+        .since(kPacedDeliveryVersion, &Row::inactive_priority)
+        .in_kafka("queen.priority"),
+    {"leaseTime", &Row::lease_time, kDelivery, "--lease-time", "How long a consumer has to acknowledge a pop",
+     seconds},
+    {"retryLimit", &Row::retry_limit, kRetries, "--retry-limit", "Redeliveries after failed acks"},
+    {"retryDelay", &Row::retry_delay, kRetries, "--retry-delay",
+     "How long a failed ack holds the partition for that group", milliseconds},
+    Option{"maxDeliveries", &Row::max_deliveries, kRetries, "--max-deliveries",
+           "Expired leases after which a message is dead-lettered; 0 is off"}
+        .within(0),
+    Option{"maxSize", &Row::max_size, kLimits, "--max-size",
+           "The backlog of the slowest group at which pushes are refused; 0 is no limit"}
+        .within(0)
+        .since(kPacedDeliveryVersion, &Row::inactive_max_size)
+        .in_kafka("queen.max.size"),
+    Option{"maxQueueSize", &Row::max_size, {}, {}, "An older name of maxSize"}.within(0).since(
+        kPacedDeliveryVersion, &Row::inactive_max_size),
+    Option{"ttl", &Row::ttl, {}, {}, "To remove messages by age, use retentionSeconds with retentionEnabled"}
+        .without_effect(),
+    {"deadLetterQueue", &Row::dead_letter_queue, kRetries, "--dead-letter-queue",
+     "Dead-letters a message that exceeds the retry limit"},
+    {"dlqAfterMaxRetries", &Row::dlq_after_max_retries, kRetries, "--dlq-after-max-retries",
+     "The same as deadLetterQueue; set both to false to turn it off"},
+    {"delayedProcessing", &Row::delayed_processing, kDelivery, "--delayed-processing",
+     "The time from a push until its messages can be popped", seconds},
+    {"windowBuffer", &Row::window_buffer, kDelivery, "--window-buffer",
+     "How long a partition collects messages before it delivers them", seconds},
+    Option{"windowBufferMaxSeconds", &Row::window_buffer_max_seconds, kDelivery, "--window-buffer-max",
+           "The longest wait of the oldest message while pushes keep arriving", seconds}
+        .clamped(0),
+});
+
+// How messages and their ids are stored, and for how long.
+inline constexpr auto kForStorage = std::to_array<Option>({
+    {"retentionSeconds", &Row::retention_seconds, kRetention, "--retention",
+     "The age at which messages are removed, consumed or not; 0 is off", seconds},
+    {"completedRetentionSeconds", &Row::completed_retention_seconds, kRetention, "--completed-retention",
+     "The age at which consumed messages are removed; 0 is off", seconds},
+    {"retentionEnabled", &Row::retention_enabled, kRetention, "--retention-enabled",
+     "Enables retentionSeconds and completedRetentionSeconds"},
+    {"encryptionEnabled", &Row::encryption_enabled, kOther, "--encryption",
+     "Encrypts new payloads with QUEEN_ENCRYPTION_KEY"},
+    {"maxWaitTimeSeconds", &Row::max_wait_time_seconds, kRetention, "--max-wait-time",
+     "The age at which messages are removed in any case; 0 is off", seconds},
+    Option{
+        "minPopWaitTime", &Row::min_pop_wait_time, {}, {}, "To collect messages for a pop, use windowBuffer"}
+        .clamped(0, 60'000)
+        .without_effect(),
+    Option{"dedupWindowSeconds", &Row::dedup_window_seconds, kDelivery, "--dedup-window",
+           "How long a partition remembers a transaction id", seconds}
+        .clamped(0),
+    {"retentionSinkHold", &Row::retention_sink_hold, kRetention, "--sink-hold",
+     "A sink that must commit a message before retention removes it"},
+    Option{"retentionSinkHoldMaxSeconds", &Row::retention_sink_hold_max_seconds, kRetention,
+           "--sink-hold-max", "The age at which the sink's hold ends; a minute to 365 days", seconds}
+        .within(60, 31'536'000),
+});
+
+// How the retry delay grows.
+inline constexpr auto kForBackoff = std::to_array<Option>({
+    Option{"retryMultiplier", &Row::retry_multiplier_permille, kRetries, "--retry-multiplier",
+           "Multiplies the retry delay after each further failure; 1 to 100", thousandths}
+        .within(1000, 100'000),
+    Option{"retryDelayMax", &Row::retry_delay_max, kRetries, "--retry-delay-max",
+           "The longest retry delay; 0 is no limit", milliseconds}
+        .within(0),
+    Option{"retryJitter", &Row::retry_jitter_permille, kRetries, "--retry-jitter",
+           "Shortens each retry delay at random by up to this fraction; 0 to 1", thousandths}
+        .within(0, 1000),
+});
+
+// How much of a partition can be read, apart from the age of its messages.
+inline constexpr auto kForHistory = std::to_array<Option>({
+    {"readBeyondRetention", &Row::read_beyond_retention, kRetention, "--read-beyond-retention",
+     "Reads what retention has removed from the lake. Sets the sink's hold, without an end"},
+    Option{"retentionMessages", &Row::retention_messages, kRetention, "--retention-messages",
+           "How many of its newest messages each partition keeps; 0 is no limit"}
+        .within(0, INT64_MAX)
+        .since(kKafkaStorageVersion),
+    Option{"retentionBytes", &Row::retention_bytes, kRetention, "--retention-bytes",
+           "How many bytes of its newest messages each partition keeps, uncompressed; 0 is no limit"}
+        .within(0, INT64_MAX)
+        .since(kKafkaStorageVersion),
+});
+
+// How fast a group gets messages.
+inline constexpr auto kForPacing = std::to_array<Option>({
+    Option{"maxConcurrency", &Row::max_concurrency, kLimits, "--max-concurrency",
+           "How many partitions a group may hold at once; 0 is no limit"}
+        .within(0)
+        .since(kPacedDeliveryVersion)
+        .in_kafka("queen.max.concurrency"),
+    Option{"rateLimit", &Row::rate_limit, kLimits, "--rate-limit",
+           "How many messages a group gets per period, and how many at once"}
+        .since(kPacedDeliveryVersion)
+        .in_kafka("queen.rate.limit"),
+    Option{"partitionRateLimit", &Row::partition_rate_limit, kLimits, "--partition-rate-limit",
+           "How many messages a group gets from each partition per period, and how many at once"}
+        .since(kPacedDeliveryVersion)
+        .in_kafka("queen.partition.rate.limit"),
+});
+
+// What becomes of a message after its last attempt.
+inline constexpr auto kForDeadLetters = std::to_array<Option>({
+    Option{"onExhausted", &Row::on_exhausted, kRetries, "--on-exhausted",
+           "After the last retry: advance to the next message, or hold the partition for an operator"}
+        .since(kPacedDeliveryVersion)
+        .in_kafka("queen.on.exhausted"),
+    Option{"deadLetterRetentionSeconds", &Row::dead_letter_retention_seconds, kRetention,
+           "--dead-letter-retention", "The age at which dead letters are removed; 0 is off", seconds}
+        .within(0)
+        .since(kPacedDeliveryVersion)
+        .in_kafka("queen.dead.letter.retention.seconds"),
+    Option{"maxDeadLetters", &Row::max_dead_letters, kRetention, "--max-dead-letters",
+           "How many of its newest dead letters the queue keeps; 0 is no limit"}
+        .within(0)
+        .since(kPacedDeliveryVersion)
+        .in_kafka("queen.max.dead.letters"),
+});
+
+inline constexpr auto kLabels = std::to_array<Option>({
+    {"namespace", &Row::namespace_name, kOther, "--namespace", "A label by which a pop can select queues"},
+    {"task", &Row::task, kOther, "--task", "A second label by which a pop can select queues"},
+});
+
+template <std::size_t... Sizes>
+constexpr auto joined(const std::array<Option, Sizes>&... parts) {
+  std::array<Option, (Sizes + ...)> all{};
+  auto next = all.begin();
+  ((next = std::copy(parts.begin(), parts.end(), next)), ...);
+  return all;
+}
+
+inline constexpr auto kAll =
+    joined(kForDelivery, kForStorage, kForBackoff, kForHistory, kForPacing, kForDeadLetters, kLabels);
+
+}  // namespace option_table
+
+// Responses list the options in this order, except the labels, which they show elsewhere.
+inline constexpr auto kQueueOptions = option_table::kAll;
 
 // The options that a group can have for itself, in the order of store::GroupLimits.
 inline constexpr auto kFirstGroupOption = static_cast<std::size_t>(
@@ -189,8 +229,8 @@ inline constexpr auto kFirstGroupOption = static_cast<std::size_t>(
     kQueueOptions.begin());
 inline constexpr auto kGroupOptions = std::span(kQueueOptions).subspan<kFirstGroupOption, 3>();
 
-// Calls `visit(option, optional, value)` with each member of the GroupLimits `own` and its counterpart in
-// `row`.
+// Calls `visit(option, own_value, row_value)` for each of kGroupOptions. `own` is a store::GroupLimits, whose
+// values are optional, and `row` is a store::QueueRow.
 void each_group_option(auto& own, auto& row, const auto& visit) {
   visit(kGroupOptions[0], own.max_concurrency, row.max_concurrency);
   visit(kGroupOptions[1], own.rate_limit, row.rate_limit);
