@@ -10,13 +10,15 @@
 namespace queen::machine {
 
 struct Bounds {
-  // Frame bytes in a pop, whose response is built in memory. The rest stays unclaimed; the first is exempt.
+  // Frame bytes in a pop, whose response is built in memory. Further messages stay unclaimed. The first
+  // message is delivered whatever its size.
   Bound<std::uint64_t> pop_bytes{32 << 20, AtLeast{1}};
   // Redriven messages in a lease. The next lease has the rest.
   Bound<std::uint64_t> redriven_per_lease{1'000, AtLeast{1}};
-  // Messages after the cursor that an ack without a lease searches. It fails for a later one.
+  // Messages after the cursor that an ack without a lease searches. The ack of a message beyond them fails.
   Bound<std::int64_t> ack_search_messages{1 << 20, AtLeast{1}};
-  // Evicted messages after the cursor that an ack without a lease reads. It fails for a later one.
+  // Evicted messages after the cursor that an ack without a lease reads from the log. The ack of a message
+  // beyond them fails.
   Bound<std::int64_t> ack_cold_messages{65'536, AtLeast{1}};
   // Messages before the cursor in the first step of the search for a repeated ack. The search then widens.
   Bound<std::int64_t> ack_look_back_messages{1'024, AtLeast{1}};
@@ -35,23 +37,27 @@ struct Bounds {
   Bound<std::size_t> deletion_rows{1'000, AtLeast{1}};
   // Dead letters in a step of trimming a queue. Another step follows.
   Bound<std::size_t> trim_dead_letters{256, AtLeast{1}};
-  // Their bytes, because a deletion decodes the row with its payload. Another step follows.
+  // Bytes of dead letters in a step of trimming, which decodes each row with its payload. Another step
+  // follows.
   Bound<std::size_t> trim_bytes{1 << 20, AtLeast{1}};
   // Bytes of copies that a step of a redrive moves. The next step has the other dead letters.
   Bound<std::size_t> redrive_copy_bytes{1 << 20, AtLeast{1}};
 
   // Rows that a step of an erasure deletes. Another step follows.
   Bound<std::size_t> erase_rows{500, AtLeast{1}};
-  // Bytes that it reads of timers, and of staged records, which have no index by partition. Likewise.
+  // Bytes of timers, and of staged records, that a step of an erasure scans, because neither has an index by
+  // partition. Another step follows.
   Bound<std::size_t> erase_scan_bytes{1 << 20, AtLeast{1}};
-  // Receipts that an erasure examines for expiry. With n, at most about one in n outlives its time.
+  // Receipts of completed erasures that a new erasure examines for expiry. With a bound of n, at most about
+  // one receipt in n is kept after it has expired.
   Bound<std::size_t> receipts_examined{4, AtLeast{1}};
 
   // Bytes in a row of tombstones. Another row is begun.
   Bound<std::size_t> tombstone_bytes{32 << 10, AtLeast{1}};
   // Bytes of messages in a range of the time index, and so in a lookup's read. Another range is begun.
   Bound<std::uint64_t> time_range_bytes{1 << 20, AtLeast{1}};
-  // Ranges below a partition's start, roughly. The lake and a base outlast retention, so those are merged.
+  // Ranges of the time index below a partition's start, roughly. Records in the lake or in a compacted
+  // topic's base outlast retention, so their ranges are merged to stay near this number.
   Bound<std::uint64_t> history_time_ranges{1'024, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

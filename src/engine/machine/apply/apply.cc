@@ -21,6 +21,7 @@ Error apply_error(EntryIndex index, std::string_view what) {
   return {Errc::corrupt, fmt::format("entry {} cannot be applied: {}", index.value, what)};
 }
 
+// Checks that the entry is well formed, and that it continues the clock and the id allocators in `state`.
 Status check_against(const LogState& state, EntryIndex index, const Entry& entry) {
   if (Status status = validate_entry(entry); !status) return apply_error(index, status.error().what);
   if (entry.now_us < state.last_now_us)
@@ -44,8 +45,9 @@ void advance(LogState& state, const Entry& entry) {
   }
 }
 
-// Collects the queues whose waiting pops must be woken, now or later. Changes of the ready sets cover
-// registered groups. Pinned pops that wait for a limit of an unregistered group also need the effects.
+// Collects the queues whose waiting pops must be woken, now or later. The store's changes to the ready sets
+// cover registered groups. An unregistered group has no ready set, so the effects are visited too, for its
+// pinned pops that wait for a limit.
 class WakeUpCollector {
  public:
   explicit WakeUpCollector(store::Store& store) : store_(store), by_id_(store.take_ready_changes()) {}
@@ -80,6 +82,7 @@ class WakeUpCollector {
       else
         out_.queues.push_back({queue->tenant, queue->name});
     }
+
     sort_distinct(out_.queues);
     sort_distinct(out_.later);
     return std::move(out_);
@@ -91,7 +94,8 @@ class WakeUpCollector {
     list.erase(std::unique(list.begin(), list.end()), list.end());
   }
 
-  // Returns the partition, if it exists.
+  // Wakes the partition's queue if the partition has messages after `committed`. Returns the partition, if it
+  // exists.
   std::optional<store::Partition> add_if_unread(Pid pid, std::int64_t committed) {
     auto partition = store_.partition(pid);
     if (!partition || partition->last_offset <= committed) return partition;
@@ -118,7 +122,8 @@ Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
       error.sys_errno};
 }
 
-// Nodes with the same digest at the same index have gone through the same states.
+// Adds the rows that this entry wrote to the digest chain. Replicas with the same digest at the same index
+// have gone through the same states.
 Status extend_chain(store::Store& store, EntryIndex index) {
   const auto before = meta_number(store, store::kMetaDigestChain, 0);
   if (!before) return before.error();
@@ -147,15 +152,18 @@ Result<Applied> apply_commands(store::Store& store, EntryIndex index, const Entr
   auto state = LogState::load(store);
   if (!state) return state.error();
   if (Status status = check_against(*state, index, entry); !status) return status.error();
+
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
     if (i % kPrefetchedMax == 0) prefetch_partitions(store, std::span(entry.effects).subspan(i));
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
     if (Status status = machine::run_effect(store, entry.effects[i], index, i, entry.now_us); !status)
       return at_effect(status.error(), entry, i);
   }
+
   advance(*state, entry);
   state->save(store);
   if (Status status = extend_chain(store, index); !status) return status.error();
+
   WakeUpCollector wake_ups(store);
   for (const Effect& effect : entry.effects) std::visit(wake_ups, effect);
   return wake_ups.take(entry.now_us);
@@ -191,10 +199,12 @@ Status record_term(store::Store& store, EntryIndex index, std::uint64_t term) {
   const auto applied_term = meta_number(store, store::kMetaAppliedTerm, 0);
   if (!applied_term) return applied_term.error();
   if (term == *applied_term) return {};
+
   auto starts = applied_terms(store);
   if (!starts) return starts.error();
   if (!starts->empty() && term <= starts->back().term)
     return apply_error(index, fmt::format("its term {} does not follow term {}", term, starts->back().term));
+
   starts->push_back({index, term});
   std::vector<std::uint64_t> numbers;
   for (const TermStart& start : std::span(*starts).last(std::min(starts->size(), kTermStartsMax))) {
@@ -212,14 +222,17 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   const auto store_lock = store.write_lock();
   const auto applied = meta_number(store, store::kMetaAppliedIndex, 0);
   if (!applied) return applied.error();
-  if (index.value <= *applied) return Applied{{}, {}, std::nullopt, {}, true};
+  if (index.value <= *applied)
+    return Applied{.queues = {}, .later = {}, .timer_due = std::nullopt, .over_limit = {}, .skipped = true};
   if (index.value != *applied + 1)
     return apply_error(index, fmt::format("the last applied index is {}", *applied));
 
-  store.take_write_sum();  // rows written between entries belong to this node
+  // Rows written between entries are local to this node, and must stay out of the digest chain.
+  store.take_write_sum();
   auto out = entry.commands.empty() ? apply_control(store, index, term, entry)
                                     : apply_commands(store, index, entry, crash_points);
   if (!out) return out;
+
   if (Status status = record_term(store, index, term); !status) return status.error();
   store.put(Keyspace::meta, store::kMetaAppliedTerm, store::encode_meta_u64(term));
   store.put(Keyspace::meta, store::kMetaAppliedIndex, store::encode_meta_u64(index.value));

@@ -1,4 +1,23 @@
-// Applies log entries to the store. The result is identical on every node.
+// Applies log entries to the store.
+//
+// The problem. Every replica must reach the same state, and so must a node that restarts from a checkpoint
+// and replays the log, possibly days later and with other settings.
+//
+// The rule. Apply makes no decisions. An entry has the planner's results, with all ids, offsets and times
+// already chosen, and apply executes its effects in order (run_effect.cc). It reads only the entry and the
+// store: no clock, no setting and no message payload. What happens to an entry depends on its index:
+//
+//   at or below the applied index   it is skipped, so passing an entry twice is harmless
+//   the applied index + 1           it is validated and executed, and becomes the applied index
+//   higher                          apply fails, because an entry is missing
+//
+// Why it is safe. The whole entry is applied under the store's write lock, and the applied index is a row of
+// the same store. So neither a reader nor a checkpoint sees a part of an entry, or rows that disagree with
+// the index.
+//
+// An entry states the next partition id and KV version that the planner saw. If the store has others, or if
+// an effect contradicts a row, this replica has diverged, and the node stops instead of writing more. Other
+// differences show in digest_chain(), a running hash of all writes that replicas can compare.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +50,7 @@ struct Applied {
   std::optional<std::int64_t> timer_due;
   // Partitions that an append has left above `retentionMessages` or `retentionBytes`; they may repeat.
   std::vector<Pid> over_limit;
-  bool skipped = false;  // at or below the applied index: nothing was changed
+  bool skipped = false;  // the entry was already applied, and nothing changed
 };
 
 // Validates the entry, executes its effects in order and updates the metadata, the applied index last. Takes

@@ -12,8 +12,8 @@ using store::AnyTable, store::Owner;
 
 constexpr std::size_t kAll = AnyTable::kAll;
 
-// Erases up to `limit` rows of the partition from those ordered tables that `in` selects, and returns their
-// number. Its row in `garbage` stays, because it records how far that has come.
+// Erases up to `limit` rows of the partition from the ordered tables that `in` selects, and returns their
+// number. The partition's row in `garbage` stays, because it records the progress of the deletion.
 std::size_t erase_rows_of(View& view, Pid pid, std::size_t limit, bool (*in)(const AnyTable&)) {
   std::size_t erased = 0;
   for (const AnyTable& table : store::kTables)
@@ -55,7 +55,8 @@ std::size_t erase_appends(View& view, Pid pid, std::size_t limit) {
   return count;
 }
 
-// Leaves its cursors and appends.
+// Erases the partition's own row and its base, and updates its queue's counters. Its cursors and append rows
+// stay.
 void erase_partition(View& view, Pid pid) {
   set_base(view, pid, std::nullopt);
   const store::Partition partition = view.partition(pid).value();
@@ -82,17 +83,19 @@ class Chunk {
   Chunk(View& view, std::size_t left) : view_(view), left_(left) {}
 
   bool spent() const { return left_ == 0; }
-  // Resumes at the stage where the previous chunk stopped.
+  // Deletes rows of one garbage partition, resuming at the stage where the previous chunk stopped.
   Status take(Pid pid) {
     const auto found = store::kGarbage.try_get(view_, pid);
     if (!found) return found.error();
     if (!*found) return {};
+
     store::GarbageRow row = **found;
     auto stage = static_cast<Stage>(row.resume && !row.resume->empty() ? row.resume->front() : '\0');
     for (; stage < Stage::last; stage = static_cast<Stage>(static_cast<int>(stage) + 1)) {
       left_ -= run(stage, pid);
       if (spent()) break;  // this stage may have more rows
     }
+
     if (spent()) {
       row.resume = Bytes(1, static_cast<char>(stage));
       store::kGarbage.put(view_, pid, row);
@@ -154,6 +157,7 @@ Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pi
   };
   if (Status read = store::kDlqByPos.try_each(context.view, store::kDlqByPos.prefix(pid), {}, take); !read)
     return read;
+
   const store::Queue& owner = *context.view.queue(queue);
   for (const Uuid& id : to_erase)
     if (Status status = erase_dead_letter(context, owner.tenant, owner.name, id); !status) return status;
@@ -163,6 +167,7 @@ Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pi
 Status run(const EffectContext& context, const QueueDelete& effect) {
   const store::Queue* queue = context.view.find_queue(effect.tenant, effect.queue);
   if (queue == nullptr || !queue->row) return {};
+
   context.view.put_backlog_counters(queue->id, std::nullopt);
   for (const Bytes& key : store::kGroups.keys_of_queue(context.view, effect.tenant, effect.queue)) {
     const GroupDelete deletion{effect.tenant, effect.queue, store::kGroups.parse_last(key).value_or("")};
@@ -172,6 +177,7 @@ Status run(const EffectContext& context, const QueueDelete& effect) {
     make_garbage(context.view, pid, queue->row->uuid, context.now_us);
     return true;
   });
+
   for (const AnyTable& table : store::kTables)
     if (table.owner == Owner::queue && table.ordered())
       table.erase_all(context.view, table.keys_of_queue(context.view, effect.tenant, effect.queue));
@@ -240,11 +246,12 @@ Status run(const EffectContext& context, const ErasureSet& effect) {
   return {};
 }
 
-// Traces come first, because their indexes go with them.
+// Traces are erased first and by erase_trace(), because their rows in the trace indexes must go with them.
 Status run(const EffectContext& context, const TenantPurge& effect) {
   const auto traces = store::kTraces.keys_of_tenant(context.view, effect.tenant, effect.limit);
   for (const Bytes& key : traces)
     if (Status status = erase_trace(context.view, key); !status) return status;
+
   std::size_t left = effect.limit - traces.size();
   for (const AnyTable& table : store::kTables)
     if (table.owner == Owner::tenant && !kPurgedFirst.contains(table.keyspace) &&

@@ -13,12 +13,14 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, const 
   const store::KeyOf<Key> key(store::scratch_key(name));
   auto old = table.try_get(context.view, key);
   if (!old) return old;
+
   if (!row)
     table.erase(context.view, key);
   else if constexpr (std::is_same_v<Row, store::SequenceRow>)
     context.put(table.keyspace, key.bytes(), store::scratch_row(*row));
   else
     context.put(table, key, *row);
+
   if (*old && row && (*old)->expires_at == row->expires_at) return old;
   if (*old) store::kProducerExpiry.erase(context.view, {table.keyspace, (*old)->expires_at, key.bytes()});
   if (row) context.put(store::kProducerExpiry, {table.keyspace, row->expires_at, key.bytes()}, {});
@@ -52,6 +54,7 @@ Status run(const EffectContext& context, const TimeRangeSet& effect) {
     replaced.emplace_back(row.encoded_key);
     return true;
   };
+
   const auto& index = store::kTimeIndex;
   index.each(context.view, index.prefix(pid), index.key(pid, range.first + 1), visit);
   index.erase_all(context.view, replaced);
@@ -80,7 +83,8 @@ Status run(const EffectContext& context, const TransactorSet& effect) {
 Status run(const EffectContext& context, const StagedInsert& effect) {
   update_staged(context.view, effect.key.tenant, effect.row.topic,
                 [&](auto& counters, const store::Queue& queue) {
-                  // An erasure replaces rows.
+                  // An erasure replaces a staged row by one with fewer records, so the old row's count is
+                  // subtracted.
                   if (const auto old = store::kStaged.try_get(context.view, effect.key); old && *old)
                     store::count_staged(counters, queue, effect.key.producer_id, **old, -1);
                   store::count_staged(counters, queue, effect.key.producer_id, effect.row, 1);

@@ -15,12 +15,14 @@ Status run(const EffectContext& context, const PartitionStartSet& effect) {
   if (effect.log_start > partition.last_offset + 1 || effect.rows_start > partition.last_offset + 1)
     return fatal(fmt::format("log_start {} or rows_start {} is past the end of partition {} (last offset {})",
                              effect.log_start, effect.rows_start, effect.pid.value, partition.last_offset));
+
   const store::BacklogUpdate backlog(context.view, partition.queue, effect.pid);
   const bool deletes_messages = effect.log_start > partition.log_start;
   const bool evicts_rows = effect.rows_start > partition.rows_start;
   partition.log_start = std::max(partition.log_start, effect.log_start);
   partition.txns_start = std::max(partition.txns_start, effect.txns_start);
   partition.rows_start = std::max(partition.rows_start, effect.rows_start);
+
   if (deletes_messages) {
     const bool empties = partition.log_start > partition.last_offset;
     const std::int64_t freed = empties || std::cmp_greater(effect.retained_bytes, partition.retained_bytes)
@@ -30,8 +32,10 @@ Status run(const EffectContext& context, const PartitionStartSet& effect) {
     partition.retained_bytes -= freed;
     add_to_counter(context.view, partition.queue, &store::QueueCounters::retained_bytes, -freed);
   }
+
   if (evicts_rows) context.view.drop_appends(effect.pid, partition.rows_start);
   context.view.put_partition(effect.pid, partition);
+
   if (!deletes_messages || effect.dead_letters_max == 0) return {};
   return erase_dead_letters(context, partition.queue, effect.pid, {0, partition.log_start},
                             effect.dead_letters_max);
@@ -40,11 +44,13 @@ Status run(const EffectContext& context, const PartitionStartSet& effect) {
 void set_base(View& view, Pid pid, const std::optional<store::BaseRow>& row) {
   const auto old = store::kBases.get(view, pid);
   if (old == row) return;
+
   const store::BaseRow from = old.value_or(store::BaseRow()), to = row.value_or(store::BaseRow());
   for (const Pid chain : {from.blocks.pid, from.pass.pid})
     if (chain.value != 0 && !to.names(chain)) store::kBaseOwners.erase(view, {chain.value, pid});
   for (const Pid chain : {to.blocks.pid, to.pass.pid})
     if (chain.value != 0 && !from.names(chain)) store::kBaseOwners.put(view, {chain.value, pid}, {});
+
   if (row)
     store::kBases.put(view, pid, *row);
   else

@@ -16,7 +16,8 @@ using namespace detail;
 
 using store::QueueCounters;
 
-// Bounds names as if they were parts of one key of the store. Every node must apply the same limit.
+// Returns the size that the names would have as parts of one key of the store. It is used to limit names that
+// are not stored in a key. Every node must apply the same limit.
 std::size_t key_bytes(std::initializer_list<std::string_view> names) {
   std::size_t bytes = 0;
   for (const std::string_view name : names)
@@ -25,7 +26,7 @@ std::size_t key_bytes(std::initializer_list<std::string_view> names) {
 }
 constexpr std::size_t kLeaseKeyBytes = 38;
 
-// These give the name an id if it has none.
+// queue_named() and group_named() create an id for a name that has none yet.
 const store::Queue& queue_named(View& view, const std::string& tenant, const std::string& name) {
   if (const store::Queue* found = view.find_queue(tenant, name)) return *found;
   const store::QueueId id{view.next_id()};
@@ -46,10 +47,13 @@ Status run(const EffectContext& context, const QueueUpsert& effect) {
   const store::QueueRow before = std::exchange(queue.row, effect.row).value_or(store::QueueRow{});
   const store::QueueId id = queue.id;
   context.view.put_queue(std::move(queue));
+
   if ((before.max_size > 0) != (effect.row.max_size > 0))
     context.view.put_backlog_counters(
         id, store::count_backlog(context.view, *context.view.queue(id), context.view.index_step()));
-  // Writing a partition updates the ready sets.
+
+  // Each partition whose pause has changed is written again unchanged, because a write updates the ready
+  // sets.
   for (const store::QueueRow* row : {&before, &effect.row})
     for (const store::PartitionPause& pause : row->pauses.partitions) {
       if (before.pauses.stops(pause.pid) == effect.row.pauses.stops(pause.pid)) continue;
@@ -65,9 +69,11 @@ Status run(const EffectContext& context, const GroupUpsert& effect) {
   const auto old = std::exchange(group.row, effect.row);
   group.row->reg_index = old ? old->reg_index : context.index.value;
   group.row->reg_effect = old ? old->reg_effect : context.ordinal;
+
   const store::KeyOf<store::GroupKey> key{effect.tenant, effect.queue, effect.group};
   context.put(store::kGroups, key, *group.row);
   context.check_key(Keyspace::groups, key.bytes().size() + sizeof(Pid));
+
   const bool recounts = store::changes_readiness(context.view.group(group.id), group);
   context.view.put_group(group);
   if (recounts) store::recount_group(context.view, group);
@@ -78,6 +84,7 @@ Status run(const EffectContext& context, const GroupUpsert& effect) {
 Status run(const EffectContext& context, const PartitionCreate& effect) {
   if (context.view.partition(effect.pid))
     return fatal(fmt::format("partition {} exists already", effect.pid.value));
+
   store::Partition partition;
   partition.uuid = effect.uuid;
   partition.queue = queue_named(context.view, effect.tenant, effect.queue).id;
@@ -85,6 +92,7 @@ Status run(const EffectContext& context, const PartitionCreate& effect) {
   partition.last_write_at = effect.created_at;
   if (context.view.find_partition(partition.queue, effect.partition))
     return fatal(fmt::format("partition {} has the same name as an existing partition", effect.pid.value));
+
   context.check_key(Keyspace::partitions, key_bytes({effect.tenant, effect.queue, effect.partition}));
   context.check_key(Keyspace::queues, key_bytes({effect.tenant, effect.queue}) + sizeof(Pid));
   context.view.add_partition(effect.pid, effect.partition, partition);
@@ -99,6 +107,7 @@ Status run(const EffectContext& context, const Append& effect) {
   if (effect.count == 0 || base != partition->last_offset + 1 || effect.payload_bytes == UINT32_MAX)
     return fatal(fmt::format("cannot append {} messages at offset {} to partition {} (last offset {})",
                              effect.count, base, effect.pid.value, partition->last_offset));
+
   const store::BacklogUpdate backlog(context.view, partition->queue, effect.pid);
   partition->last_offset = base + effect.count - 1;
   partition->last_write_at = effect.created_at;
@@ -119,10 +128,12 @@ Status run(const EffectContext& context, const Append& effect) {
 
 Status run(const EffectContext& context, const CursorSet& effect) {
   const auto partition = context.view.partition(effect.pid);
-  if (!partition) return {};  // it was deleted
+  if (!partition) return {};  // the partition was deleted
+
   const std::size_t bytes = sizeof(Pid) + key_bytes({effect.group});
   if (effect.row.worker) context.check_key(Keyspace::cursors, kLeaseKeyBytes + bytes);
   context.check_key(Keyspace::cursors, bytes);
+
   const store::GroupId group = group_named(context.view, partition->queue, effect.group).id;
   const store::BacklogUpdate backlog(context.view, partition->queue, effect.pid, group);
   context.view.put_cursor(effect.pid, group, effect.row);
@@ -185,7 +196,8 @@ Status run(const EffectContext&, const Noop&) {
   return {};
 }
 
-// Sees the overloads of this file as well as those in run_effect.h.
+// Calls the overload of run() for the effect. From here, those of this file and of run_effect.h are all
+// visible.
 Status run_any(const EffectContext& context, const auto& effect) {
   return run(context, effect);
 }

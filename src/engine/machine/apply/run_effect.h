@@ -21,10 +21,11 @@ struct EffectContext {
   EntryIndex index;
   std::uint32_t ordinal = 0;
   std::int64_t now_us = 0;
-  // The last key that a checkpoint could not hold. The effect must then be undone.
+  // Set if the effect has tried to write a key that is empty or too long for the checkpoint. The effect must
+  // then be undone.
   mutable std::optional<InvalidKey> invalid_key = {};
 
-  // Returns false, and sets `invalid_key`, unless a key may have this size.
+  // Returns whether a key may have this size. If not, sets `invalid_key`.
   bool check_key(Keyspace keyspace, std::size_t bytes) const;
   void put(Keyspace keyspace, BytesView key, BytesView value) const {
     if (check_key(keyspace, key.size())) view.put(keyspace, key, value);

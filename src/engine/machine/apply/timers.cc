@@ -4,8 +4,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// `timer` is an effect that names one. Erases its `timers_due` entry and returns its row, if it exists.
-// Errors: corrupt.
+// Erases the `timers_due` entry of the timer that the effect `timer` names, and returns the timer's row, if
+// it exists. Errors: corrupt.
 Result<std::optional<store::TimerRow>> take(const EffectContext& context, const auto& timer) {
   auto row = store::kTimers.try_get(context.view, {timer.tenant, timer.queue, timer.key});
   if (row && *row)

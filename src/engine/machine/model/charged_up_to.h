@@ -1,4 +1,4 @@
-// How far the rows that a command adds may take its tenant's memory account.
+// How far the rows that a command adds may raise its tenant's memory usage.
 #pragma once
 
 #include <cstdint>
@@ -7,9 +7,9 @@ namespace queen::machine {
 
 // In ascending order.
 enum class ChargedUpTo : std::uint8_t {
-  limit,
-  reserve,    // half as much again, which is for consuming
-  unlimited,  // it is needed to free memory, and may add a few rows to do so
+  limit,      // up to the tenant's limit
+  reserve,    // up to one and a half times the limit, so that a tenant at its limit can still consume
+  unlimited,  // for a command that is needed to free memory, and may add a few rows to do so
 };
 
 }  // namespace queen::machine

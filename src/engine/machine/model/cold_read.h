@@ -1,8 +1,8 @@
 // Cold reads. An append is cold if its row was evicted from memory while it is still in the log; a
 // partition's cold range is [txns_start, rows_start). The planner does no I/O, so it returns a ColdRead when
-// it needs a cold append. The caller reads the log and resubmits the command with the results in ColdData.
-// In a queue that is read beyond retention, all offsets below log_start are cold too, and come from the lake.
-// So are the messages of a lease below txns_start, which the log keeps for it (leased_range.h).
+// it needs a cold append. The caller reads the log and resubmits the command with the results in ColdData. In
+// a queue that is read beyond retention, all offsets below log_start are cold too, and come from the lake.
+// Leased messages below txns_start are also cold; the log keeps them for the lease (leased_range.h).
 #pragma once
 
 #include <algorithm>
@@ -30,7 +30,8 @@ struct ColdRead {
   // For `appends`: stop after this many frame bytes and omit hashes. 0 loads the whole range with hashes.
   std::uint64_t bytes_max = 0;
   static constexpr std::uint64_t kAllSizes = 1ULL << 62;  // as `bytes_max`: the whole range, without hashes
-  // As `since_us` of `appends`: also give the ack's items a copy of their message, for a dead letter.
+  // A value of `since_us` for an `appends` read. The broker then also gives each of the ack's items a copy of
+  // its message, for a dead letter.
   static constexpr std::int64_t kWithCopies = -1;
 
   bool wants_copies() const { return kind == Kind::appends && since_us == kWithCopies; }
@@ -82,7 +83,7 @@ struct ColdData {
              return range.pid == pid && range.from <= from && to <= range.to;
            });
   }
-  // The lake has nothing to deliver or copy below `offset`.
+  // Records that the lake has no message of the partition below `offset`.
   void set_history_start(Pid pid, std::int64_t offset) {
     starts.push_back({{ColdRead::Kind::appends, pid}, offset, 0});
   }
@@ -93,12 +94,13 @@ struct ColdData {
         offset = std::max(offset, start.offset);
     return offset;
   }
-  // For an ack: the items have all the copies that they will get from this read.
+  // For an ack: records that a read with kWithCopies is done, so that the planner does not ask for it again
+  // even if an item got no copy.
   void set_copied(const ColdRead& read) { starts.push_back({.cold_read = read}); }
   bool copied(const ColdRead& read) const {
     return std::ranges::any_of(starts, [&read](const ColdStart& start) { return start.cold_read == read; });
   }
-  // For a pop: the read of the partition's history has failed.
+  // For a pop: records that the read of the partition's messages from the lake has failed.
   void set_unreadable(Pid pid) { covered.push_back({pid, 0, -1}); }
   Pid last_unreadable() const {
     const auto last =

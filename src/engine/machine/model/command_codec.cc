@@ -8,13 +8,14 @@ namespace {
 struct CommandFormat {
   static constexpr wire::MsgpackType kStrings = wire::MsgpackType::bin;
 
-  // This is a second copy of a batch's frames, which the planner can do without.
+  // PushBatch::stored is not sent. It is a second copy of the batch's frames, which the planner can do
+  // without.
   static void write(auto& out, const std::optional<StoredPayload>&) { out.nil(); }
   static void read(auto& in, std::optional<StoredPayload>&) { in.nil(); }
 
-  // Push and ack outcomes go to disk, one per message, so their usual forms are written as a single integer:
-  // the offset of a queued message, and flags for an ack without an error. The structured bindings stop the
-  // build when one of them gains a field.
+  // The outcomes of forwarded pushes and acks are written to the log, with an item for each message. So their
+  // usual forms are written as a single integer: the offset of a queued message, and flags for an ack without
+  // an error. The structured bindings stop the build if either struct gains a field.
   static void write(auto& out, const PushItemOutcome& item) {
     const auto& [status, offset, first_in_batch] = item;
     if (status != PushItemOutcome::Status::queued || first_in_batch) return out.fields(item);

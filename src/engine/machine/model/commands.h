@@ -80,11 +80,11 @@ struct Command {
   // Set if another node forwarded the command. If it has effects, its outcome is then recorded in the entry.
   std::optional<Origin> origin = std::nullopt;
   IdAnswers evicted_ids = {};  // answers to Outcome::id_lookups; never sent to another node
-  // If it is not 0, the command rests on what this node knows as the leader of that term. It is never
-  // forwarded, and fails with not_leader in any other term.
+  // If not 0, the command is based on what this node knows as the leader of that term. It is never forwarded,
+  // and fails with not_leader in any other term.
   std::uint64_t leader_term = 0;
 
-  // See CommandBody.
+  // Returns whether the command adds data, and is therefore refused when the node is full; see CommandBody.
   bool grows() const;
 };
 

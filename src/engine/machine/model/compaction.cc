@@ -17,6 +17,7 @@ CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queu
   CleaningPolicy out;
   const auto topic = store::kTopics.get(view, {queue.tenant, queue.name});
   if (!topic || !queue.row) return out;
+
   const auto text = [&](std::string_view name) {
     return topic->config(name).value_or(find_topic_config_rule(name)->default_value);
   };
@@ -24,6 +25,7 @@ CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queu
     constexpr std::int64_t kMsMax = (std::int64_t{1} << 60) / kMsUs;  // so that sums of times cannot overflow
     return std::min(to_number<std::int64_t>(text(name)).value_or(kMsMax), kMsMax) * kMsUs;
   };
+
   out.compacts = is_compacted(*topic, *queue.row);
   out.lag_us_min = duration_us("min.compaction.lag.ms");
   out.lag_us_max = duration_us("max.compaction.lag.ms");
@@ -31,6 +33,7 @@ CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queu
   out.segment_us = duration_us(kSegmentMsConfig);
   out.dirty_ppm_min =
       static_cast<std::int64_t>(to_number<double>(text("min.cleanable.dirty.ratio")).value_or(1) * 1e6);
+
   out.retention_messages = queue.row->retention_messages;
   out.retention_bytes = queue.row->retention_bytes;
   const Cutoffs at_zero = cutoffs_without_hold(*queue.row, 0, 0);
@@ -44,12 +47,14 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
   const store::Partition partition = view.partition(pid).value();
   const store::Queue& queue = *view.queue(partition.queue);
   CleaningLimit out{partition.last_offset, now_us - policy.lag_us_min + 1};
-  // The sink of the retention hold may not have started yet.
+
+  // The sink that the retention hold names counts even if it has not started and registered yet.
   if (queue.row && !queue.row->retention_sink_hold.empty())
     out.before_us = std::min(out.before_us, limits_hold(view, queue, now_us).from_us);
   for (const std::string& sink : sinks_mirroring(view, queue.tenant, queue.name))
     out.before_us =
         std::min(out.before_us, mirrored_before_us(view, queue.tenant, queue.name, sink, now_us).value_or(0));
+
   view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
     if (!reads_compacted(&group)) out.end = std::min(out.end, cursor.committed + 1);
     return true;

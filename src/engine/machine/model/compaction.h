@@ -11,7 +11,7 @@ namespace queen::machine {
 
 // What a queue's options and topic configs ask of the cleaner.
 struct CleaningPolicy {
-  bool compacts = false;  // otherwise a pass only applies retention to a base that is left
+  bool compacts = false;  // if false, a pass only applies retention to an existing base
   std::int64_t lag_us_min = 0, lag_us_max = 0, tombstone_us = 0, segment_us = 0;
   std::int64_t dirty_ppm_min = 0;                                              // min.cleanable.dirty.ratio
   std::int64_t retention_us = 0, retention_messages = 0, retention_bytes = 0;  // 0 = off
@@ -23,7 +23,8 @@ BOOST_DESCRIBE_STRUCT(CleaningPolicy, (),
                        retention_us, retention_messages, retention_bytes))
 CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queue);
 
-// Returns whether the group can read the records of a base. Null is a group that its first pop will create.
+// Returns whether the group can read the records of a base. `group` is null for a group that does not exist
+// yet, and that its first pop would create.
 inline bool reads_compacted(const store::Group* group) {
   const bool fetches = group != nullptr && group->commits_offsets();
   return form_allows(RecordForm::compacted, fetches ? RecordUse::fetch : RecordUse::lease);
@@ -34,17 +35,17 @@ inline bool reads_compacted(const store::Group* group) {
 struct CleaningLimit {
   std::int64_t end = 0, before_us = 0;
 };
-// The partition must exist.
+// Returns how far the log cleaner may go in a partition, which must exist.
 CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPolicy& policy,
                              std::int64_t now_us);
 
-// Where a group would begin: at the first record from both the offset and the time on.
+// Where a group would begin: at the first record that is at or after both `offset` and `since_us`.
 struct GroupStart {
   std::int64_t offset = 0, since_us = 0;
 };
-// Returns whether the group would miss records of the partition's base.
+// Returns whether a group that begins at `start` would have to read records of the partition's base.
 bool starts_in_base(const store::View& view, Pid pid, GroupStart start);
-// Returns a conflict if so.
+// Fails with `conflict` if the group would have to read records of the partition's base, and cannot.
 std::optional<RequestError> check_starts_in_log(const store::View& view, Pid pid, std::string_view group,
                                                 GroupStart start);
 

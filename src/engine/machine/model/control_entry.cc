@@ -26,9 +26,10 @@ std::optional<Bytes> membership_in(BytesView entry) {
   return std::get<MembershipSet>(std::move(decoded->effects.front())).membership;
 }
 
-// The bases of a marker are counts, because a wrong base may be the reason why the entry is skipped.
+// In a marker, `pid_base` and `kv_version_base` say how many ids to use up, not where the allocators stand,
+// because a wrong base may be the reason why the entry is skipped.
 Bytes encode_skip_marker(const Entry& skipped) {
-  Entry marker{skipped.now_us, 0, 1, {}, {}};
+  Entry marker{.now_us = skipped.now_us, .pid_base = 0, .kv_version_base = 1, .commands = {}, .effects = {}};
   for (const Effect& effect : skipped.effects) {
     if (allocated_pid(effect)) ++marker.pid_base;
     if (std::holds_alternative<KvPut>(effect)) ++marker.kv_version_base;

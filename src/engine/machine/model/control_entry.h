@@ -22,9 +22,10 @@ Bytes encode_membership_entry(BytesView membership, std::uint32_t data_version);
 // time for an entry with commands.
 std::optional<Bytes> membership_in(BytesView entry);
 
-// Returns the encoded skip marker that replaces `skipped`. It advances the clock and the id allocators as
-// `skipped` would have, and uses up one more KV version. A node that applied `skipped` and one that applied
-// its marker therefore cannot both apply the next planned entry.
+// Returns the encoded skip marker that replaces the entry `skipped`. The marker advances the clock and the id
+// allocators as `skipped` would have, and uses up one more KV version. If one node has applied `skipped` and
+// another its marker, their allocators therefore differ, and one of them stops at the next planned entry
+// instead of diverging silently.
 Bytes encode_skip_marker(const Entry& skipped);
 bool is_skip_marker(const Entry& entry);
 

@@ -37,9 +37,11 @@ class WideDecimal {
     if (mpd_iszero(&value_)) return "0";
     if ((status_ & MPD_Inexact) != 0 || value_.exp < -kScaleMax || mpd_adjexp(&value_) >= kDigitsMax)
       return std::nullopt;
+
     const std::unique_ptr<char, void (*)(void*)> text(mpd_qformat(&value_, "f", &context_, &status_),
                                                       mpd_free);
     INVARIANT(text != nullptr, "mpdecimal is out of memory");
+
     std::string mantissa = text.get();
     std::erase_if(mantissa, [](char c) { return c == '-' || c == '.'; });
     const std::string_view limit = mpd_isnegative(&value_) ? "170141183460469231731687303715884105728"
@@ -61,7 +63,8 @@ class WideDecimal {
 
 }  // namespace
 
-// The result is exact if the double's shortest text is, so that storing and parsing it changes nothing.
+// The result counts as exact if the double's shortest text fits an exact decimal. That is what parse() would
+// make of the text, so storing and parsing the result changes nothing.
 std::optional<Decimal> Decimal::from_double(double value) {
   if (!std::isfinite(value)) return std::nullopt;
   char buffer[32];

@@ -101,7 +101,8 @@ struct EffectFormat {
 
   // A row is nested as the store encodes it.
   static void write(auto& out, const StoreRow auto& row) { out(store::encode_row(row)); }
-  // Every claim and ack has a cursor, and every Kafka batch the other two, so they are encoded in place.
+  // These three rows are encoded in place, without a temporary buffer, because every claim and ack has a
+  // cursor, and every Kafka batch has a sequence and a time range.
   static void write(auto& out, const store::CursorRow& row) { write_in_place(out, row); }
   static void write(auto& out, const store::SequenceRow& row) { write_in_place(out, row); }
   static void write(auto& out, const store::TimeRange& row) { write_in_place(out, row); }
@@ -209,7 +210,8 @@ void write_effect(EntryWriter& out, const auto& effect, std::uint16_t version) {
   store_le(bytes.data() + body_at - 4, static_cast<std::uint32_t>(bytes.size() - body_at));
 }
 
-// For the effects that every message has. Flattened, writing a field is a store and not two calls.
+// Like write_effect(), for Append and CursorSet, which are written for every message. Inlining everything
+// makes writing a field one store instead of two calls.
 [[gnu::flatten]] void write_inlined(EntryWriter& out, const auto& effect, std::uint16_t version) {
   write_effect(out, effect, version);
 }
@@ -249,6 +251,7 @@ Status read_command(EntryReader& in, std::uint32_t data_version, Commands comman
   BytesView outcome;
   in(command.request_id, command.first_effect, command.effect_count, tag, version, outcome);
   if (!in.ok()) return corrupt_entry("a command is truncated");
+
   if (tag == kOutcomeNone) {
     if (version != 0 || !outcome.empty())
       return corrupt_entry("an empty outcome has a nonzero version or length");
@@ -278,6 +281,7 @@ Result<EffectBytes> read_effect_bytes(EntryReader& in, std::uint32_t data_versio
   EffectBytes effect;
   in(effect.kind, effect.version, effect.body);
   if (!in.ok()) return corrupt_entry("an effect is truncated");
+
   const auto kind = std::ranges::find(kKinds, effect.kind, &EffectKind::id);
   const bool listed = kind != kKinds.end() && effect.version >= 1 && effect.version <= kind->added_in.size();
   const std::uint32_t needed = listed ? kind->added_in[effect.version - 1] : 0;
@@ -303,6 +307,7 @@ bool decode_effect(const EffectBytes& bytes, const std::shared_ptr<const void>& 
 Status read_entry(BytesView bytes, Commands commands, Entry& entry, const auto& decode) {
   const auto body = body_of(bytes);
   if (!body) return body.error();
+
   EntryReader in(*body);
   const auto format = in.next<std::uint16_t>();
   if (in.ok() && format != kFormat) return unsupported_entry(fmt::format("format {}", format));
@@ -339,7 +344,7 @@ std::uint16_t kind_of(const Effect& effect) {
 }
 
 std::uint32_t data_version_of(const Effect& effect) {
-  // A lease on an empty batch has no encoding of its own.
+  // A lease on an empty batch needs this data version, although CursorSet has no separate version for it.
   constexpr std::uint32_t kEmptyLeaseDataVersion = 6;
   const auto* cursor = std::get_if<CursorSet>(&effect);
   const bool empty_lease = cursor != nullptr && cursor->row.batch_end == cursor->row.committed;

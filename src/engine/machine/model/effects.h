@@ -117,14 +117,14 @@ struct DlqDelete {
   std::string tenant, queue;
   Uuid dlq_id;
 };
-// Without a row the redrive is deleted.
+// Sets a redrive, or deletes it if `row` is empty.
 struct RedriveSet {
   static constexpr EffectKind kKind{40, {11}};
   store::RedriveKey key;
   std::optional<store::RedriveRow> row;
 };
-// Marks a message for another delivery to one group, and keeps it until then. The command counts
-// it in the group's cursor. Ignored if the partition does not exist.
+// Marks a message for another delivery to one group, and keeps it until then. The same command must also
+// count it in the group's cursor. Ignored if the partition does not exist.
 struct RedrivenInsert {
   static constexpr EffectKind kKind{41, {11, kExactRemovalVersion}};
   Pid pid;
@@ -196,7 +196,7 @@ struct TraceDelete {
   static constexpr EffectKind kKind{43, {12}};
   store::TraceKey key;
 };
-// Without a row the erasure is deleted.
+// Sets an erasure, or deletes it if `row` is empty.
 struct ErasureSet {
   static constexpr EffectKind kKind{44, {12, 13}};
   store::ErasureKey key;
@@ -240,13 +240,13 @@ struct StreamsStateDelete {
   Pid pid;
   std::string key;
 };
-// Without a value the flag is unset.
+// Sets a flag, or unsets it if `value` is empty.
 struct FlagSet {
   static constexpr EffectKind kKind{23, {4}};
   std::string name;
   std::optional<Bytes> value;
 };
-// Without a row the tenant has no quota of that kind.
+// Sets the tenant's quota of this kind, or removes it if `row` is empty.
 struct QuotaSet {
   static constexpr EffectKind kKind{24, {4}};
   store::QuotaKind kind = store::QuotaKind::kv;
@@ -262,8 +262,8 @@ struct EphemeralConfigDelete {
   static constexpr EffectKind kKind{26, {4}};
   std::string tenant, queue;
 };
-// Stores the cluster's membership, which is opaque here, and the highest data version that
-// later entries may use. It is the only effect of an entry without commands (control_entry.h).
+// Stores the cluster's membership, which is opaque here, and the highest data version that later entries may
+// use. It is the only kind of effect that an entry without commands may have (control_entry.h).
 struct MembershipSet {
   static constexpr EffectKind kKind{29, {7}};
   Bytes membership;
@@ -277,42 +277,47 @@ struct TenantPurge {
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
 };
 
-// Ignored if the queue does not exist. QueueDelete removes the row.
+// Sets the row that declares a queue as a Kafka topic. Ignored if the queue does not exist. QueueDelete
+// removes the row.
 struct TopicSet {
   static constexpr EffectKind kKind{50, {12}};
   std::string tenant, queue;
   store::TopicRow row;
 };
 
-// Without a row it is deleted.
+// Sets the sequence numbers of a Kafka producer in one partition, or deletes them if `row` is empty.
 struct SequenceSet {
   static constexpr EffectKind kKind{51, {12, 14, kSenderSequencesVersion}};
   store::SequenceKey key;
   std::optional<store::SequenceRow> row;
 };
 
-// Without a row it is deleted. Unless the row is open, what the former one had staged is deleted too.
+// Sets the state of a Kafka transactional id, or deletes it if `row` is empty. Unless the new state is
+// `open`, the rows that the transaction had staged are deleted too.
 struct TransactorSet {
   static constexpr EffectKind kKind{52, {12}};
   store::TransactorKey key;
   std::optional<store::TransactorRow> row;
 };
 
+// Adds or replaces a row of records or offsets that an open Kafka transaction has staged.
 struct StagedInsert {
   static constexpr EffectKind kKind{53, {12, 14, 14}};
   store::StagedKey key;
   store::StagedRow row;
 };
 
-// Replaces the base of a partition, or deletes it without a row. Ignored if the partition does not exist.
+// Replaces the base of a compacted partition, or deletes it if `row` is empty. Ignored if the partition does
+// not exist.
 struct BaseSet {
   static constexpr EffectKind kKind{54, {kKafkaStorageVersion}};
   Pid pid;
   std::optional<store::BaseRow> row;
-  bool allocates = false;  // the pid of the row's pass is new
+  bool allocates = false;  // the effect takes `row->pass.pid` from the allocator
 };
 
-// Writes a block to the log of the partition `pid`, as a record of one message. It changes no row.
+// Writes a block of a compacted partition's base to the log of the partition `pid`, as a record of one
+// message. It changes no row.
 struct BlockAppend {
   static constexpr EffectKind kKind{55, {kKafkaStorageVersion}};
   static constexpr std::string_view kTransactionId = "block";  // of that message
@@ -324,14 +329,16 @@ struct BlockAppend {
   std::uint64_t queue_id = 0;
 };
 
-// Replaces the ranges that begin within this one. Ignored if the partition does not exist.
+// Sets a range of the time index, and deletes the ranges that begin within it. Ignored if the partition does
+// not exist.
 struct TimeRangeSet {
   static constexpr EffectKind kKind{56, {kKafkaStorageVersion}};
   Pid pid;
   store::TimeRange range;
 };
 
-// Adds to the QueueCounters of what was discarded. Ignored if the queue does not exist.
+// Adds to a queue's counters of dropped messages and removed dead letters. Ignored if the queue does not
+// exist.
 struct CountsAdd {
   static constexpr EffectKind kKind{57, {kPacedDeliveryVersion}};
   std::string tenant, queue;

@@ -30,7 +30,7 @@ struct IdAnswer {
 };
 using IdAnswers = std::map<std::pair<Pid, Hash128>, IdAnswer>;
 
-// Rules out most lookups, from memory.
+// A filter in memory over the evicted ids. It makes a lookup on disk unnecessary for most new ids.
 class EvictedIdFilter {
  public:
   virtual ~EvictedIdFilter() = default;

@@ -13,12 +13,12 @@
 //   reads their ids there, and a copy of each message that becomes a dead letter.
 // - A lease of messages from the lake, or of redriven ones, has their hashes in `delivered`.
 //
-// The partition start never waits for a lease. However often it is renewed, it keeps only the appends of one
-// batch, and an erasure of any of its messages ends it.
+// The partition start never waits for a lease. However often a lease is renewed, it keeps only the appends of
+// one batch, and an erasure of any of its messages ends it.
 //
 // The pin needs no entry of its own. A claim from the log starts at or above log_start, so every replica has
-// the records when it applies the claim. It drops the pin once its applied log time has reached the expiry,
-// and no later entry can renew the lease or accept an ack under it.
+// the records when it applies the claim. A replica drops the pin once its applied log time has reached the
+// lease's expiry, after which no entry can renew the lease or accept an ack under it.
 #pragma once
 
 #include <algorithm>
@@ -33,9 +33,9 @@ struct LeasedRange {
   std::int64_t first = 0, last = 0;  // offsets, both inclusive
 };
 
-// Release 0.2 left the cursor behind the removed messages when it claimed later ones. This moves it to the
-// start of such a lease, which may have expired. The acks of earlier leases may have failed for that reason
-// alone, so their expiries no longer count against the message.
+// Release 0.2 left the cursor before the removed messages when it claimed later ones. This function moves
+// such a cursor to the start of its lease, which may have expired. The gap may have been the only reason why
+// the acks of earlier leases failed, so their expiries no longer count against the message.
 inline void move_to_lease(store::CursorRow& row) {
   if (!row.batch_end || !row.attempt_offset || row.on_redriven()) return;
   const std::int64_t first = *row.attempt_offset;
@@ -58,8 +58,8 @@ inline bool has_own_hashes(const store::CursorRow& row) {
   return !row.delivered.empty();
 }
 
-// Returns the messages whose records the lease of a stored cursor keeps in the log. A conflated lease has its
-// hash, but may need the record for a dead letter.
+// Returns the messages whose records the lease of a stored cursor keeps in the log. A conflated lease stores
+// the hash of its message, but still pins the record, which a dead letter may need.
 inline std::optional<LeasedRange> pinned_range(store::CursorRow row, std::int64_t now_us) {
   if (!detail::lease_live(row, now_us) || row.on_redriven()) return std::nullopt;
   if (has_own_hashes(row) && !row.lease_conflated) return std::nullopt;

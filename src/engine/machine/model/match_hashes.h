@@ -26,6 +26,7 @@ void match_hashes(std::span<std::optional<Offset>> offsets, const auto& hash_of,
     offsets[i].reset();
     wanted[hash_of(i)].positions.push_back(i);
   }
+
   std::size_t left = offsets.size();
   each_message([&](std::int64_t offset, const Hash128& hash, auto...) {
     const auto found = wanted.find(hash);
@@ -33,6 +34,7 @@ void match_hashes(std::span<std::optional<Offset>> offsets, const auto& hash_of,
     offsets[found->second.positions[found->second.next++]] = static_cast<Offset>(offset);
     return --left > 0;
   });
+
   for (const auto& [hash, one] : wanted)
     for (std::size_t i = one.next; i > 0 && i < one.positions.size(); ++i)
       offsets[one.positions[i]] = offsets[one.positions[i - 1]];

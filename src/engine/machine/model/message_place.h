@@ -20,8 +20,9 @@ enum class Place : std::uint8_t {
   gone,
 };
 
-// `offset` is in 0..last_offset. A dead letter or redriven message without a copy keeps its own record in the
-// log, whatever this returns. So does a lease, but a new dead letter cannot take that over.
+// `offset` is in 0..last_offset. Whatever this returns, an existing dead letter or redriven message without a
+// copy keeps its own record in the log. A lease keeps its records too, but a new dead letter cannot rely on
+// that.
 inline Place place_of(const store::Queue& queue, const store::Partition& partition, std::int64_t offset) {
   if (offset >= partition.log_start) return Place::log;
   if (offset >= partition.txns_start) return Place::pinned_in_log;

@@ -53,7 +53,7 @@ std::set<std::string> sinks_with_lake(const store::View& view, std::string_view 
         next->key.substr(kDocuments.size(), next->key.find(':', kDocuments.size()) - kDocuments.size());
     if (store::kKv.contains(view, {tenant, kSinkNamespace, sink_document_key(sink, queue, "committed")}))
       sinks.insert(sink);
-    from = prefix + sink + ";";  // follows all of its keys
+    from = prefix + sink + ";";  // ';' follows ':', so this skips the sink's other keys
   }
   return sinks;
 }

@@ -30,11 +30,11 @@ std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::str
 std::optional<std::int64_t> mirrored_from_us(const store::View& view, std::string_view tenant,
                                              std::string_view queue, std::string_view sink);
 
-// Returns whether a lake of the queue is older than the queue, or has outlived it, and may have rows with
-// keys.
+// Returns whether the lake may have rows with keys from an earlier queue of the same name, which has been
+// deleted.
 bool lake_has_earlier_keys(const store::View& view, std::string_view tenant, std::string_view queue);
 
-// Returns the sinks that mirror the queue or have a commit pointer for it, so also retired ones.
+// Returns the sinks that mirror the queue or have a commit pointer for it. The latter include retired sinks.
 std::set<std::string> sinks_with_lake(const store::View& view, std::string_view tenant,
                                       std::string_view queue);
 

@@ -1,14 +1,17 @@
 // The ids of Kafka's idempotent producers (docs/internals/kafka-producers.md).
 //
-// Whoever writes under another's id with its next sequence number makes that producer's next batch look like
-// a repetition, which is acknowledged and not stored. Ids can be guessed, and DescribeProducers lists them.
-// So the sender is part of the key of a sequence row: under another's id, it changes only its own row.
+// A client that writes under another producer's id, with that producer's next sequence number, makes the
+// producer's own next batch look like a repetition, which is acknowledged and not stored. Ids can be guessed,
+// and DescribeProducers lists them. So the key of a sequence row includes the sender, which identifies the
+// client's credentials. A client that uses another's id then changes only its own row.
 //
-// A row has no sender if there is no authentication, if it is of a transaction, whose id is verified, or if
-// it is older than kSenderSequencesVersion. A sender that has no row yet continues from a copy of that one.
+// A row has no sender if there is no authentication, if it belongs to a transaction, whose producer id is
+// verified, or if it is older than kSenderSequencesVersion. A sender that has no row yet continues from a
+// copy of the row without a sender.
 //
-// An id is the time of its issue. Release 0.2 relied on secret ids for senders with grants: bit 62, then the
-// day of issue modulo 16, then 58 random bits. They stay valid, and are issued until no such node is left.
+// An id is the time of its issue. Release 0.2 instead gave secret ids to senders with grants: bit 62, then
+// the day of issue modulo 16, then 58 random bits. Such ids stay valid, and are still issued while the
+// cluster has a node of that release.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +26,8 @@ struct ProducerId {
             static_cast<std::int64_t>(random >> (64 - kRandomBits))};
   }
   constexpr bool is_secret() const { return value >= kSecretBit; }
-  // Returns a time at or after its issue. That of a secret id is the end of the latest day that fits.
+  // Returns a time at or after the id was issued. For a secret id it is the end of the latest day that
+  // matches the id's day modulo 16.
   constexpr std::int64_t issued_by_us(std::int64_t now_us) const {
     if (!is_secret()) return value;
     const std::int64_t days_ago = (day_of(now_us) + kDays - (value >> kRandomBits) % kDays) % kDays;

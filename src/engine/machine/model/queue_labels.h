@@ -13,7 +13,8 @@ struct QueueLabels {
   std::optional<std::string> namespace_name = {}, task = {};
 };
 
-// Returns those of a queue that is created by its first use, as in `<namespace>.<task>.<anything>`.
+// Returns the labels of a queue that is created by its first use. They come from its name, which is read as
+// `<namespace>.<task>.<anything>`.
 inline QueueLabels labels_of_name(std::string_view queue) {
   const std::size_t dot = queue.find('.');
   QueueLabels labels{.namespace_name = std::string(queue.substr(0, dot))};

@@ -15,8 +15,9 @@ using namespace detail;
 
 namespace {
 
-// A committed message is retained until it has this age, for late readers. The age must not count from the
-// end of the last window: that moves only after a push, which a full disk refuses.
+// A message that the sink has committed is retained until it has this age, for late readers. The age counts
+// from now and not from the end of the sink's last window. That end moves only after a push, so a full disk,
+// which refuses pushes, would never be freed.
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;
@@ -25,7 +26,7 @@ std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
   return now_us - seconds * kSecondUs;
 }
 
-// Older messages are not held for a sink.
+// Returns the timestamp before which messages are no longer held for a sink (retentionSinkHoldMaxSeconds).
 std::int64_t hold_cap(const store::QueueRow& queue, std::int64_t now_us) {
   const std::int64_t seconds = queue.retention_sink_hold_max_seconds;
   return ago(now_us, seconds == 0 ? kHoldSecondsDefault : std::max(seconds, kHoldSecondsMin));
@@ -121,7 +122,7 @@ std::vector<RegisteredGroup> registered_groups(const View& view, const store::Qu
 Completion completion_of(const View& view, Pid pid, std::int64_t log_start,
                          const std::vector<RegisteredGroup>& groups) {
   Completion out;
-  // (after, last] of each cursor
+  // The range of offsets (after, last] that each cursor has acknowledged.
   boost::container::small_vector<std::array<std::int64_t, 2>, 16> acknowledged;
   view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
     out.committed = std::min(out.committed.value_or(cursor.committed), cursor.committed);
@@ -130,10 +131,12 @@ Completion completion_of(const View& view, Pid pid, std::int64_t log_start,
           {cursor.committed - static_cast<std::int64_t>(cursor.total_consumed), cursor.committed});
     return true;
   });
+
   std::sort(acknowledged.begin(), acknowledged.end());
   out.acknowledged = log_start - 1;
   for (const auto& [after, last] : acknowledged)
     if (after <= out.acknowledged) out.acknowledged = std::max(out.acknowledged, last);
+
   for (const RegisteredGroup& group : groups)
     if (!view.cursor(pid, group.group))
       out.wanted_us = std::min(out.wanted_us.value_or(group.wanted_us), group.wanted_us);
@@ -163,13 +166,16 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
       queue && (queue->pauses.stops(pid) || queue->read_beyond_retention))
     return false;
   if (is_numbered_partition(view, *view.queue(partition.queue), pid)) return false;
+
   bool idle = true;
   view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
-    // A new partition of the same name would start with a full burst.
+    // The partition's rate limit must have refilled, because a new partition of the same name would start
+    // with a full burst.
     idle = !cursor.redrive && !cursor.held() && cursor_idle(cursor, before) &&
            store::partition_bucket(*view.queue(partition.queue), group.name, cursor).full_at() <= now_us;
     return idle;
   });
+
   // Streams state keeps the partition alive: open windows wait indefinitely for its next message.
   return idle && store::kStreamsState.keys_of_partition(view, pid, 1).empty();
 }

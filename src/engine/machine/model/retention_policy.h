@@ -18,10 +18,10 @@ namespace queen::machine {
 // An append is eligible for removal if its timestamp is below a cutoff. A disabled cutoff is kNever.
 struct Cutoffs {
   static constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::min();
-  std::int64_t all = kNever;
-  std::int64_t completed = kNever;  // applies only if completed() is true
-  std::int64_t wait = kNever;
-  std::int64_t txns = kNever;  // hash lists; capped at log_start
+  std::int64_t all = kNever;        // from retentionSeconds
+  std::int64_t completed = kNever;  // from completedRetentionSeconds; applies only if completed() is true
+  std::int64_t wait = kNever;       // from maxWaitTimeSeconds
+  std::int64_t txns = kNever;       // for forgetting transaction ids; applies only below log_start
   // For evicting append rows. Equals `txns`, or is earlier if pops need the rows to evaluate a delay or
   // window.
   std::int64_t rows = kNever;
@@ -52,7 +52,8 @@ struct RetentionLimits {
   bool reached_by(std::int64_t kept_messages, std::int64_t kept_bytes) const {
     return (messages > 0 && kept_messages >= messages) || (bytes > 0 && kept_bytes >= bytes);
   }
-  // If true for the size only, it may be that the first append cannot be spared.
+  // Returns whether retention may have something to remove. If only the size is exceeded, the oldest append
+  // may still have to stay, because the others alone would fall below the limit.
   bool exceeded_by(const store::Partition& partition) const {
     return reached_by(partition.last_offset - partition.log_start, partition.retained_bytes - 1);
   }
@@ -63,14 +64,16 @@ struct LimitsHold {
   std::int64_t from_us = std::numeric_limits<std::int64_t>::max();
   std::string sink = {};
 };
-// A limit can be exceeded long before a sink's window closes. So unlike retention by age, the limits wait for
-// every sink that mirrors the queue, as well as that of the retention hold, for as long as that hold may
-// last. The queue must have options.
+// A limit on size or count can be exceeded long before a sink's window closes. So unlike retention by age,
+// these limits wait for every sink that mirrors the queue, as well as for the sink of the retention hold.
+// They wait at most retentionSinkHoldMaxSeconds. `queue.row` must be set.
 LimitsHold limits_hold(const store::View& view, const store::Queue& queue, std::int64_t now_us);
 
-// For a queue that is read beyond retention: returns a time after which no message has left the log by age.
+// For a queue that is read beyond retention: returns a time such that retention by age has removed no newer
+// message from the log.
 std::int64_t removed_before_us(const store::QueueRow& queue, std::int64_t now_us);
-// Carries that time, and that of the last purge, over to the options that replace `old`.
+// Carries the time of removed_before_us(), and the time of the last purge, over from `old` to the options
+// that replace it.
 void keep_history_times(store::QueueRow& row, const store::QueueRow& old, std::int64_t now_us);
 
 // Returns the timestamp from which pops need the append rows in memory, to evaluate a delay or window buffer.
@@ -78,7 +81,7 @@ std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us)
 
 // Append rows created before the time in this flag may have been evicted inside the deduplication window.
 inline constexpr std::string_view kEvictedBeforeFlag = "rows_evicted_before";
-// Returns that time, or 0 if no row was evicted early. It never decreases.
+// Returns the time in kEvictedBeforeFlag, or 0 if no row was evicted early. It never decreases.
 std::int64_t evicted_before_us(const store::View& view);
 
 // The progress of a partition's consumer groups.

@@ -21,6 +21,8 @@ std::int64_t retry_delay_us(const store::QueueRow& queue, std::uint32_t earlier_
   for (std::uint32_t left = earlier_failures; left > 0; left /= 2, factor *= factor)
     if (left % 2 == 1) grown_us *= factor;
   const auto delay_us = static_cast<std::int64_t>(std::min(grown_us, max_us));
+
+  // The jitter shortens the delay by a pseudo-random part of it.
   char seed[sizeof pid.value];
   store_le(seed, pid.value);
   const std::uint64_t random = xxh3_64({seed, sizeof seed}, static_cast<std::uint64_t>(now_us));

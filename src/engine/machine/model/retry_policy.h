@@ -19,7 +19,8 @@ inline bool holds_exhausted(const store::QueueRow& queue) {
   return queue.on_exhausted == store::OnExhausted::hold;
 }
 
-// Returns whether it otherwise becomes a dead letter. If not, it is dropped.
+// Returns whether a message that fails with no retries left, and does not hold its partition, becomes a dead
+// letter. If not, it is dropped.
 inline bool keeps_dead_letters(const store::QueueRow& queue) {
   return queue.dead_letter_queue || queue.dlq_after_max_retries;
 }
@@ -32,8 +33,8 @@ std::int64_t retry_delay_us(const store::QueueRow& queue, std::uint32_t earlier_
 // Returns the failure that a consumer has reported, with its error cut at a UTF-8 boundary.
 store::DeliveryFailure reported_failure(std::int64_t offset, std::string_view error, std::int64_t now_us);
 
-// Returns the latest failure of a message that the cursor has not settled. That may be the expiry of the
-// lease that it still holds.
+// Returns the latest failure of a message that the cursor has not settled. If the cursor still holds a lease
+// that has expired, that expiry is the failure.
 std::optional<store::DeliveryFailure> last_failure(const store::CursorRow& cursor, std::int64_t now_us);
 
 // Makes a stored cursor a head cursor (plan/consume/redriven.h).

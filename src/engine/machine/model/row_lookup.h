@@ -38,14 +38,17 @@ const store::GroupRow* group_row(const View& view, std::string_view tenant, std:
 // Returns the partition's queue, or null if the tenant has no such partition.
 const store::Queue* tenants_queue_of(const View& view, std::string_view tenant, Pid pid);
 
-// A lease names its group, so an ack or a cycle that carries one need not.
+// A lease belongs to one group, so an ack or a streams cycle that has a lease id need not name its group. The
+// next three functions find the group.
+
 // Returns whether the cursor holds the lease, which may have expired, or has released it last.
 inline bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {
   return cursor.worker == lease || (cursor.released && cursor.released->worker == lease);
 }
 // Returns the group whose cursor in the partition holds the lease, or null.
 const store::Group* group_with_lease(const View& view, Pid pid, const store::LeaseId& lease);
-// Also finds one that has released it. Each cursor that it searches takes one from `cursors_left`.
+// Like group_with_lease(), but also finds a group that has released the lease last. That takes a search of
+// the partition's cursors; each one decrements `cursors_left`, and the search ends at 0.
 const store::Group* group_knowing_lease(const View& view, Pid pid, const store::LeaseId& lease,
                                         std::size_t& cursors_left);
 
@@ -62,9 +65,9 @@ struct LogState {
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise);
 // Returns the highest data version that a new entry may use.
 std::uint64_t data_version(const View& view);
-// Refuses `feature`, which the error names, with the code `retry` until the cluster has version `needed`. The
-// node that receives a request must call it, because an older leader may not decode the command, or may
-// ignore a part.
+// Returns an error with the code `retry` if the cluster is below the data version `needed`. `feature` is for
+// the error text. The node that receives a request must call it, and not only the leader, because an older
+// leader may fail to decode the command, or may ignore a part of it.
 std::optional<RequestError> require_data_version(const View& view, std::string_view feature,
                                                  std::uint32_t needed);
 

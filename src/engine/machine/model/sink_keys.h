@@ -43,7 +43,8 @@ inline std::string mirror_prefix(std::string_view queue) {
   return "mirror:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
 
-// The row of a partition's DerivedMessages (machine/model/erasures.h), and the prefix of those of a queue.
+// derived_key() is the key of a partition's DerivedMessages (machine/model/erasures.h). The keys of one queue
+// begin with derived_prefix().
 inline std::string derived_prefix(std::string_view queue) {
   return "derived:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
@@ -51,8 +52,9 @@ inline std::string derived_key(std::string_view queue, std::string_view partitio
   return derived_prefix(queue) + hex_lower(xxh3_128(partition).view());
 }
 
-// The row with the first offset that left a partition before the sink had stored its baseline, and the prefix
-// of those of a queue.
+// early_removal_key() is the key of the row with the first offset that was removed from a partition before
+// the sink had stored its baseline (machine/plan/tombstones.cc). The keys of one queue begin with
+// early_removal_prefix().
 inline std::string early_removal_prefix(std::string_view sink, std::string_view queue) {
   return "removed:" + std::string(sink) + ":" + hex_lower(xxh3_128(queue).view()) + ":";
 }

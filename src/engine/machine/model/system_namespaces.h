@@ -50,7 +50,7 @@ struct KvAccess {
   bool through_proxy = false;
 };
 
-// The limits that a write passes. The default passes none.
+// The limits from which a write is exempt. By default it is exempt from none.
 struct KvExemption {
   bool disk = false;    // the disk limit, and admission control
   bool memory = false;  // the memory limit
@@ -59,7 +59,8 @@ struct KvExemption {
 
 struct SystemNamespace {
   std::string_view name;
-  // It is in the reserved tenant, which no request reaches. In other tenants the name is an ordinary one.
+  // Set if the namespace is in the reserved tenant, which no request reaches. In other tenants the name is an
+  // ordinary one.
   bool in_reserved_tenant = false;
   KvAccess access = {};
   KvExemption exemption = {};
@@ -83,7 +84,7 @@ constexpr SystemNamespace in_reserved_tenant(std::string_view name) {
 
 inline constexpr std::array kSystemNamespaces{
     // Retention and the sink's buffers wait for these rows. There are a few for each queue and node,
-    // tombstones and early removals until the sink has read them, and at most 16 MiB of schemas. They
+    // tombstones and early removals until the sink has read them, and at most 16 MiB of schemas. The rows
     // describe the nodes, which the proxy hides from tenants.
     SystemNamespace{.name = kSinkNamespace,
                     .access = {.read = KvCallers::admin,
@@ -92,7 +93,8 @@ inline constexpr std::array kSystemNamespaces{
                                .through_proxy = false},
                     .exemption = detail::kPassesEveryLimit,
                     .on_erase = store::OnErase::reported},
-    // A check is the guard of a lock. Only a renewal is exempt, and it replaces a row.
+    // Anyone may use `check`, which is how a write makes sure that its client still holds a lock. Only the
+    // renewal of a lock is exempt, and it replaces a row.
     SystemNamespace{.name = kLocksNamespace,
                     .access = {.read = KvCallers::admin,
                                .check = KvCallers::anyone,
@@ -102,11 +104,11 @@ inline constexpr std::array kSystemNamespaces{
                     .on_erase = store::OnErase::reported},
     // The configs of Kafka's groups, which can be set before a group exists.
     SystemNamespace{.name = kGroupConfigNamespace, .access = detail::kForAdmins},
-    // The cursors of `queenctl lake restore`. Without one, the restore pushes its records again, and the sink
-    // continues a lake that already has them.
+    // The progress of `queenctl lake restore`. If a row were deleted, the restore would push its records
+    // again, and the sink would add them to a lake that already has them.
     SystemNamespace{.name = kRestoreNamespace, .access = detail::kForAdmins},
-    // Only taking access away is exempt, so that the client that fills a node can be stopped. It adds at most
-    // 1,000 empty rows.
+    // Only writes that take access away are exempt, so that a client that fills a node can be stopped. They
+    // add at most 1,000 empty rows.
     SystemNamespace{.name = kAccessNamespace,
                     .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve}},
     detail::in_reserved_tenant(kProxyMetaNamespace),       // two rows

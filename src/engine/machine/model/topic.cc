@@ -37,7 +37,8 @@ constexpr TopicConfigRule since(std::uint32_t data_version, TopicConfigRule rule
   return rule;
 }
 
-// Release 0.1 keeps stored configs that it does not know, and ignores them.
+// The configs that are stored in a topic's row. Release 0.1 keeps those that it does not know, and ignores
+// them.
 constexpr auto kStoredConfigRules = [] {
   using enum ConfigType;
   return std::to_array<TopicConfigRule>({
@@ -99,7 +100,8 @@ std::vector<std::string> trimmed_items(std::string_view text, char separator) {
   return items;
 }
 
-// Returns the values that `rule` accepts, unless `value` is one of them.
+// Returns nullopt if `rule` accepts `value`. Otherwise describes the values that it accepts, for an error
+// message.
 std::optional<std::string> values_instead_of(const TopicConfigRule& rule, std::string_view value) {
   if (!rule.choices.empty()) {
     const auto choices = trimmed_items(rule.choices, '|');
@@ -108,6 +110,7 @@ std::optional<std::string> values_instead_of(const TopicConfigRule& rule, std::s
   }
   if (rule.option != nullptr && rule.option->is<store::RateLimit>())
     return parse_rate_limit(value) ? std::nullopt : std::optional<std::string>(kRateLimitSyntax);
+
   if (rule.type == ConfigType::list) {
     const auto is_replica = [](std::string_view item) {
       const auto ids = trimmed_items(item, ':');
@@ -116,6 +119,7 @@ std::optional<std::string> values_instead_of(const TopicConfigRule& rule, std::s
     if (value == "*" || std::ranges::all_of(trimmed_items(value, ','), is_replica)) return std::nullopt;
     return "* or a list of PARTITION:BROKER";
   }
+
   const std::int64_t max =
       std::min<std::int64_t>(rule.max, rule.type == ConfigType::int32 ? INT32_MAX : INT64_MAX);
   const auto within = [&]<class Number>(std::optional<Number> number) {
@@ -131,7 +135,8 @@ std::optional<store::TopicRow> topic_row(const store::View& view, const store::Q
   return store::kTopics.get(view, {queue.tenant, queue.name});
 }
 
-// A queue may have a million partitions, so this bisects instead of listing them.
+// Returns the number of partitions of an undeclared topic; see Topic. A queue may have a million partitions,
+// so this bisects instead of listing them.
 std::int32_t count_numbers(const store::View& view, store::QueueId queue) {
   constexpr std::int32_t kProbed = 64;
   const auto exists = [&](std::int32_t number) {
@@ -175,7 +180,8 @@ bool has_distinct_key_names(const store::View& view) {
   if (store::kFlags.contains(view, kDistinctKeyNamesFlag)) return true;
   if (detail::data_version(view) < kDistinctKeyNamesVersion) return false;
 
-  // The commit of an open transaction may still create a partition under the earlier rule.
+  // The newer rule waits until no open transaction has staged records for a keyed topic, because its commit
+  // could still create a partition under the older rule.
   bool staged_keys = false;
   store::kStaged.each(view, {}, [&](const store::Stored<store::StagedKey, store::StagedRow>& entry) {
     const store::StagedKey key = entry.key();
@@ -203,16 +209,15 @@ std::optional<Topic> find_topic(const store::View& view, std::string_view tenant
 
   const bool compacted = is_compacted(*row, *queue->row);
   const bool allows_stored_batches = !unmet_use(RecordForm::stored_batch, *row, *queue->row);
-  return Topic{std::move(*row),
-               queue->name,
-               queue->row->uuid,
-               declared,
-               queue->row->retention_enabled ? std::max(queue->row->retention_seconds, 0) : 0,
-               queue->row->encryption_enabled,
-               queue->row->retention_bytes,
-               queue->row->max_size > 0,
-               compacted,
-               allows_stored_batches};
+  Topic topic{std::move(*row), queue->name, queue->row->uuid};
+  topic.declared = declared;
+  topic.retention_seconds = queue->row->retention_enabled ? std::max(queue->row->retention_seconds, 0) : 0;
+  topic.encrypted = queue->row->encryption_enabled;
+  topic.retention_bytes = queue->row->retention_bytes;
+  topic.bounded = queue->row->max_size > 0;
+  topic.compacted = compacted;
+  topic.allows_stored_batches = allows_stored_batches;
+  return topic;
 }
 
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,

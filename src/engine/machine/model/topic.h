@@ -27,9 +27,9 @@ inline constexpr std::string_view kTimeIndexFlag = "time_index";
 // Holds the log time from which on no new partition of a keyed topic is shared by two keys, as an i64 row.
 inline constexpr std::string_view kDistinctKeyNamesFlag = "distinct_key_names";
 
-// Every queue with a valid topic name is a topic. Until a Kafka client creates it, alters it or produces to
-// it, it is not declared: it is then numbered, up to the highest of its partitions "0" to "63" and those that
-// follow without a gap.
+// Every queue with a valid topic name is a topic. It becomes declared when a Kafka client creates it, alters
+// it or produces to it. An undeclared topic is numbered, and its partitions go up to the highest of the
+// queue's partitions "0" to "63", or further if the following numbers exist without a gap.
 struct Topic : store::TopicRow {
   std::string name;
   Uuid id;  // the queue's, so a recreated topic has another
@@ -56,11 +56,12 @@ inline bool asks_for_compaction(const store::TopicRow& topic) {
   return topic.config(kCleanupConfig).value_or("delete") != "delete";
 }
 
-// Returns something that the configuration of a topic asks of its records, and that `form` does not allow.
-// Records may take that form only if there is nothing.
+// Returns a use that the configuration of a topic requires of its records, and that `form` does not allow.
+// Records may be stored in that form only if it returns nullopt.
 std::optional<RecordUse> unmet_use(RecordForm form, const store::TopicRow& topic,
                                    const store::QueueRow& queue);
-// Release 0.1 accepted `compact` on any topic, so it may ask for compaction and not allow it.
+// Returns whether the topic asks for compaction and its configuration allows it. Release 0.1 accepted
+// `compact` on any topic, so the first does not imply the second.
 inline bool is_compacted(const store::TopicRow& topic, const store::QueueRow& queue) {
   return asks_for_compaction(topic) && !unmet_use(RecordForm::compacted, topic, queue);
 }
@@ -91,7 +92,9 @@ struct TopicConfigRule {
   std::string_view choices = {};          // if not empty, the only values, separated by '|'
   // Any value but the default waits for this data version, because older nodes would ignore it.
   std::uint32_t data_version = 0;
-  bool has_effect = true;  // otherwise it tunes a part of Kafka's storage that Queen lacks, and is only kept
+  // False for a config that tunes a part of Kafka's storage which Queen lacks. Its value is stored and
+  // ignored.
+  bool has_effect = true;
   const QueueOption* option = nullptr;  // if set, the value is that queue option, and not in the topic's row
 };
 // Every topic config of Kafka 4.4, `queen.partitioning`, and those of kQueueOptions. Sorted by name.
@@ -109,11 +112,13 @@ std::optional<std::string> topic_config_value(const Topic& topic, std::string_vi
 std::int64_t configured_limit(const store::TopicRow& topic, std::string_view name);
 // Returns the retention that the topic's configs ask for, rounded up; 0 = off.
 std::int32_t configured_retention_seconds(const Topic& topic);
-// Likewise for `retention.bytes`. Its 0 becomes 1, which keeps the last append.
+// Returns the limit that `retention.bytes` asks for; 0 = no limit. A configured 0 becomes 1, which keeps the
+// last append.
 std::int64_t configured_retention_bytes(const Topic& topic);
 
-// Returns the error for erasing `partition` as if it were one entity, if the queue is a numbered topic, or
-// if its lake may have a partition of that number from an earlier one.
+// Returns an error if `partition` may have the records of many keys, so that it cannot be erased as one
+// entity. That is so if the queue is a numbered topic, or if its lake may have a partition of that number
+// from a deleted topic of the same name.
 std::optional<RequestError> check_partition_is_entity(const store::View& view, std::string_view tenant,
                                                       std::string_view queue, std::string_view partition);
 

@@ -34,6 +34,7 @@ SumsByQueue sums_of(const View& view) {
   store::kDlq.each(view, {}, [&](const store::Stored<store::DlqKey, store::DeadLetterRow>& row) {
     if (const auto name = store::kDlq.parse(row.encoded_key)) ++out[{name->tenant, name->queue}].dead_letters;
   });
+
   for (auto pid = view.next_pid(Pid{}); pid; pid = view.next_pid(Pid{pid->value + 1})) {
     const auto partition = view.partition(*pid);
     if (!partition) continue;
@@ -55,6 +56,7 @@ class StateCheck {
   void run() {
     each_stored(Keyspace::meta, [&](BytesView key, BytesView value) { meta(key, value); });
     for (const store::AnyTable& table : store::kTables) owners(table);
+
     each(store::kPartitions, &StateCheck::partition);
     each(store::kQueues, &StateCheck::paused_partitions);
     each(store::kCursors, &StateCheck::cursor);
@@ -65,6 +67,7 @@ class StateCheck {
     each(store::kTimeIndex, &StateCheck::time_range);
     producers();
     append_rows();
+
     each(store::kDlq, &StateCheck::dead_letter);
     each(store::kDlqByPos, &StateCheck::dead_letters_at);
     each(store::kKv, &StateCheck::kv);
@@ -76,13 +79,14 @@ class StateCheck {
     each(store::kTraceExpiry, &StateCheck::trace_expiry);
     each(store::kStreamsQueries, &StateCheck::streams_query);
     each(store::kStreamsState, &StateCheck::streams_state);
+
     for (const auto& [queue, sums] : sums_of(view_)) counters(queue.first, queue.second, sums);
     for (const std::string& difference : view_.check_indexes())
       findings_.add(finding_of("store index: " + difference));
   }
 
  private:
-  // report() and expect() refer to the row that is being visited.
+  // Calls `check` for each row of the keyspace. Meanwhile, report() and expect() refer to that row.
   void each_stored(Keyspace keyspace, FunctionRef<void(BytesView key, BytesView value)> check) {
     view_.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       keyspace_ = keyspace;
@@ -123,7 +127,7 @@ class StateCheck {
     if (!holds) report(what);
   }
 
-  // Whether `index` has this row, and it refers to the one that is being visited.
+  // Returns whether `index` has a row with the key `at` that refers to the row being visited.
   template <class Index>
   bool refers_here(const Index& index, const store::KeyOf<typename Index::KeyType>& at) const {
     return index.find(view_, at) == index.encode(key_);
@@ -188,7 +192,7 @@ class StateCheck {
     expect(store::kQueues.contains(view_, {row.tenant, row.queue}), "its queue does not exist");
   }
 
-  // A deletion of the queue removes its partitions before its row, so a paused one may be gone.
+  // Deleting a queue removes its partitions before its row, so a paused partition may no longer exist.
   void paused_partitions(const store::QueueKey& name, const store::QueueRow& row) {
     for (const store::PartitionPause& paused : row.pauses.partitions)
       if (const auto partition = store::named_partition(view_, paused.pid))
@@ -297,6 +301,7 @@ class StateCheck {
       next = append->end + 1;
       ends[pid->value] = next;
     });
+
     each(store::kPartitions, [&](const store::PidKey& name, const store::PartitionRow& partition) {
       if (is_garbage(name.pid) || partition.rows_start > partition.last_offset) return;
       const auto found = ends.find(name.pid.value);
