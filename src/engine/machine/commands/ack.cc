@@ -1,4 +1,5 @@
 // Plans an ack: validates leases, emits cursor updates and dead letters, and sets each item's outcome.
+// plan/consume/ack.h explains the rules.
 #include "machine/commands/ack.h"
 
 #include <algorithm>
@@ -75,8 +76,8 @@ void request_read(const AckContext& context, const std::optional<ColdRead>& read
     context.out.cold_reads.push_back(*read);
 }
 
-// Asks for the evicted hashes of a live lease. A settled message is only looked for if its ack is repeated,
-// which cold_look_back() does above txns_start.
+// Requests the evicted hashes of a live lease. Its settled messages matter only if their ack is repeated.
+// They are read here only below txns_start, because cold_look_back() covers the later ones when needed.
 void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   if (has_own_hashes(cursor) || cursor.on_redriven()) return;
@@ -87,7 +88,8 @@ void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   request_read(context, target.read_evicted(std::max(delivered.first, cursor.committed + 1), delivered.last));
 }
 
-// Asks for the messages of a live lease that may become dead letters, and that a new one cannot pin.
+// Requests copies of the leased messages that may become dead letters and lie below txns_start, where a new
+// dead letter cannot keep a record in the log.
 void request_copies(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const LeasedRange delivered = delivered_range(cursor);
@@ -99,7 +101,7 @@ void request_copies(const AckContext& context, const AckTarget& target) {
     return !item.payload && makes_dead_letter(target, item);
   };
   if (std::ranges::none_of(target.items, lacks_copy)) return;
-  // A redriven message has its own pin or copy, unless release 0.1 redrove it from the lake.
+  // A redriven message already pins its record or holds a copy, unless release 0.1 redrove it from the lake.
   if (cursor.on_redriven() &&
       (!target.only_in_lake(from) ||
        has_redriven_copy(context.cycle.view, target.pid, target.group.name.view(), from)))
@@ -110,7 +112,7 @@ void request_copies(const AckContext& context, const AckTarget& target) {
   if (!context.ack.cold.copied(read)) context.out.cold_reads.push_back(read);
 }
 
-// Asks for what ack_target() needs of the cold messages, unless the command has it.
+// Requests the cold reads that ack_target() will need, unless the command already has their results.
 void request_cold_reads(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const bool live = lease_live(cursor, context.cycle.now);
@@ -140,6 +142,7 @@ ItemOffsets resolve_ahead(const AckContext& context, const AckTarget& target, bo
   return resolve_between(context.cycle, target, target.cursor.committed + 1, target.partition.last_offset);
 }
 
+// Returns one ResolvedAck for each message that the items resolved to, sorted by offset.
 PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
                                      const ItemOffsets& offsets) {
   PerItem<ResolvedAck> resolved;
@@ -148,6 +151,7 @@ PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget&
     const AckItem& item = context.ack.items[target.items[i]];
     if (offsets[i]) resolved.push_back({*offsets[i], item.status, &item});
   }
+
   // Of the items for one message, the first with the highest precedence is kept.
   const auto order = [](const ResolvedAck& one) {
     return std::tuple(one.offset, -precedence(one.status), one.item);
@@ -157,7 +161,8 @@ PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget&
   return resolved;
 }
 
-// Returns whether a dead letter of the message holds the copy that its item has.
+// Returns whether a dead letter of the message must hold a copy (AckItem::payload), because it cannot refer
+// to a record in the log.
 bool takes_copy(const AckTarget& target, std::int64_t offset) {
   return target.cursor.on_redriven() ? target.only_in_lake(offset) : !has_record(target.place(offset));
 }
@@ -172,6 +177,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.row.group = target.group.name;
   effect.row.offset = message.offset;
   effect.row.transaction_id = message.item->transaction_id;
+
   effect.row.in_log = !message.item->payload || !takes_copy(target, message.offset);
   if (!effect.row.in_log) {
     effect.row.message_id = message.item->message_id;
@@ -180,11 +186,13 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   if (target.cursor.on_redriven()) keep_redriven_copy(context.cycle.view, effect.row);
   INVARIANT(!effect.row.in_log || target.cursor.on_redriven() || has_record(target.place(message.offset)),
             "a dead letter refers to offset {}, which the log may have lost", message.offset);
+
   const auto& own = message.item->error;
   effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
   effect.row.retry_count =
       target.cursor.batch_retry_count + expired_leases(target.cursor, message.offset, context.cycle.now);
   effect.row.failed_at = context.cycle.now;
+
   const std::size_t bytes =
       effect.row.transaction_id.size() + effect.row.payload.size() + effect.row.error.size();
   if (!context.cycle.reject(context.cycle.budget->reserve_dead_letter(bytes)))
@@ -200,13 +208,20 @@ void sample_drain(const AckContext& context, const AckTarget& target, const Sett
       .record_throughput(static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
+// Emits the dead letters and the cursor of a settlement.
 void write(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
            const PerItem<ResolvedAck>& resolved, const Settlement& settlement) {
   for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
   if (!settlement.changed) return;
-  CursorSet set{target.pid, target.group.name, settlement.cursor, settlement.failed, target.queue.hash};
-  // An ack completes the messages that it passes without naming them. But a failure that could not be
-  // resolved, as of a message that has just expired from the lake, may be of any of those.
+
+  CursorSet set{.pid = target.pid,
+                .group = target.group.name,
+                .row = settlement.cursor,
+                .failed_delta = settlement.failed,
+                .queue_id = target.queue.hash};
+  // An ack also completes the messages that the cursor passes and that no item names. But a nack that could
+  // not be resolved, such as that of a message which has just expired from the lake, may refer to any of
+  // those messages. In that case their earlier dead letters stay.
   bool completes_others = true;
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status != AckStatus::completed)
@@ -216,9 +231,11 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
     if (item == resolved.end() || item->offset != offset) return completes_others;
     return item->status == AckStatus::completed;
   });
+
   emit_head_cursor(context.cycle, std::move(set));
   if (settlement.dropped > 0 && data_version(context.cycle.view) >= kPacedDeliveryVersion)
-    context.cycle.emit(CountsAdd{target.queue.tenant, target.queue.name, settlement.dropped, 0});
+    context.cycle.emit(
+        CountsAdd{.tenant = target.queue.tenant, .queue = target.queue.name, .dropped = settlement.dropped});
 }
 
 // Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
@@ -230,6 +247,7 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
       unresolved.push_back(i);
   const std::vector<bool> finished =
       unresolved.empty() ? std::vector<bool>() : finished_before(context.cycle, target, unresolved);
+
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     const AckItem& item = context.ack.items[target.items[i]];
     AckItemOutcome& out = context.out.items[target.items[i]];
@@ -242,6 +260,8 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
       out.success = out.noop = true;
     if (!out.success) out.error = kUnresolvable;
   }
+
+  // The broker searches the log for the items that may repeat the ack of a message whose row is evicted.
   const auto range = unresolved.empty() ? std::nullopt : cold_look_back(target);
   if (!range) return;
   AckOutcome::LookBack look_back{*range, {}};
@@ -258,7 +278,7 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     AckItemOutcome& out = context.out.items[target.items[i]];
-    // A redriven batch may be older than the hashes, and then only the lease identifies it.
+    // The hashes of a redriven batch may have been forgotten. The matching lease id is then taken as proof.
     out.success = out.lease_released = offsets[i] || released->first < target.partition.txns_start;
     if (!out.success) out.error = kUnresolvable;
   }
@@ -266,7 +286,7 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
 }
 
 // Drops the failed messages that have expired from the lake during their lease, because nothing is left to
-// keep. Returns false if another one lacks the copy that its dead letter needs.
+// keep in a dead letter. Returns false if any other failed message lacks the copy that its dead letter needs.
 bool prepare_dead_letters(const AckTarget& target, Settlement& settlement) {
   if (settlement.dead_lettered.empty() || target.cursor.on_redriven()) return true;
 
@@ -289,11 +309,13 @@ void ack_target(const AckContext& context, AckTarget& target) {
     if (!accept_retried_ack(context, target)) context.fail(target.items, kBadLease);
     return;
   }
+
   const auto offsets = resolve_ahead(context, target, live);
   const PerItem<ResolvedAck> resolved = merge_by_offset(context, target, offsets);
-  // Otherwise a late ack without a lease, of this or a later message, would end the hold.
+  // Only an operator ends a hold. A late ack without a lease, of the held message or a later one, must not.
   if (target.cursor.held() && !resolved.empty()) return context.fail(target.items, kPartitionHeld);
-  Settlement settlement{target.cursor, {}, false, false, 0};
+
+  Settlement settlement{.cursor = target.cursor, .dead_lettered = {}};
   if (!resolved.empty())
     settlement =
         live ? settle_leased(target, resolved, context.cycle.now) : settle_unleased(target, resolved);
@@ -303,13 +325,14 @@ void ack_target(const AckContext& context, AckTarget& target) {
                                                  store::first_readable(target.queue, target.partition)),
                                         settlement.cursor.committed))
     return context.fail(target.items, kTooManyFailures);
+
   set_item_outcomes(context, target, offsets, settlement);
   if (live) sample_drain(context, target, settlement);
   write(context, target, offsets, resolved, settlement);
 }
 
-// For an ack that names no group. Returns the one that holds the lease or, for a retried ack, released it
-// last.
+// For an ack that names no group: returns the group that holds the lease or, if the ack is a retry, the group
+// that released it last.
 const store::Group* group_of_lease(const AckContext& context, Pid pid, const store::LeaseId& lease) {
   const View& view = context.cycle.view;
   if (context.retries == AckRetries::rejected) return group_with_lease(view, pid, lease);
@@ -330,6 +353,7 @@ class TargetLoader {
       context_.fail(items, "no partition " + first.partition_id.str());
       return std::nullopt;
     }
+
     if (std::exchange(lease_text_, first.lease_id.view()) != first.lease_id.view())
       lease_ = store::LeaseId::parse(lease_text_);
     const store::Group* group = group_;
@@ -342,8 +366,16 @@ class TargetLoader {
       context_.fail(items, lease_text_.empty() ? kUnresolvable : kBadLease);
       return std::nullopt;
     }
-    return AckTarget{context_.ack, pid,     items,  !lease_text_.empty(), lease_,
-                     *partition,   *queue_, *group, std::move(*cursor)};
+
+    return AckTarget{.command = context_.ack,
+                     .pid = pid,
+                     .items = items,
+                     .fenced = !lease_text_.empty(),
+                     .lease = lease_,
+                     .partition = *partition,
+                     .queue = *queue_,
+                     .group = *group,
+                     .cursor = std::move(*cursor)};
   }
 
  private:
@@ -388,8 +420,10 @@ std::vector<ItemRun> group_items(const AckContext& context, std::vector<std::siz
       context.out.items[i].error = "no partition " + items[i].partition_id.str();
     }
   }
+
   const auto key_of = [&](std::size_t i) { return std::pair(pids[i], items[i].lease_id.view()); };
   if (!std::ranges::is_sorted(order, {}, key_of)) std::ranges::stable_sort(order, {}, key_of);
+
   std::vector<ItemRun> runs;
   runs.reserve(order.size());
   for (auto begin = order.begin(); begin != order.end();) {
@@ -408,6 +442,7 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
   AckOutcome out;
   out.items.resize(ack.items.size());
   const AckContext context{cycle, command, ack, retries, out};
+
   std::vector<AckTarget> targets;
   std::vector<std::size_t> order;
   const std::vector<ItemRun> runs = group_items(context, order);
@@ -420,8 +455,10 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
     request_cold_reads(context, *target);
     targets.push_back(std::move(*target));
   }
+
   // Change nothing until the cold data of every target is available.
   if (!out.cold_reads.empty()) return out;
+
   const bool several_leases =
       std::ranges::adjacent_find(ack.items, std::not_equal_to(), &AckItem::lease_id) != ack.items.end();
   for (AckTarget& target : targets) {
@@ -442,7 +479,7 @@ std::uint64_t AckCommand::estimated_bytes() const {
   const std::size_t common = detail::common_error(*this).size();
   for (const AckItem& item : items) {
     bytes += kItemBytes + (item.payload ? kCommandBytes + item.payload->size() : 0);
-    // Every dead letter has its own copy of these.
+    // Each dead letter stores its transaction id and its error text.
     if (item.status == AckStatus::failed || item.status == AckStatus::dlq)
       bytes +=
           item.transaction_id.size() + (item.error && !item.error->empty() ? item.error->size() : common);

@@ -18,11 +18,12 @@ struct AckItem {
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
   Uuid dlq_id;  // generated for every item that is not completed
-  // The original message, if the item may be dead-lettered and its id is forgotten.
+  // A copy of the message for a dead letter. The broker adds it if the item may be dead-lettered and the
+  // message is below txns_start, where a dead letter cannot refer to the log.
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
-  // With `dlq`: no consumer asked for that, but the message has used up its deliveries, so OnExhausted::hold
-  // applies. Needs kPacedDeliveryVersion.
+  // Set with `dlq` if the broker, not a consumer, gives up on a message that has used up its deliveries.
+  // OnExhausted::hold then applies. Needs kPacedDeliveryVersion.
   bool exhausted = false;
 
   bool may_dead_letter() const { return status == AckStatus::failed || status == AckStatus::dlq; }
@@ -38,8 +39,9 @@ struct AckCommand {
   std::string group{kQueueMode};
   std::vector<AckItem> items;
   ColdData cold;  // results of earlier cold reads
-  // For the messages of a pop with a delivery_limit. That limit replaces the default of retryLimit, and a
-  // message that exceeds another retryLimit always becomes a dead letter. Needs kKafkaStorageVersion.
+  // Set if the messages come from a pop with a delivery_limit. A retryLimit that has its default value is
+  // then ignored. If the queue has another retryLimit, a message that exceeds it always becomes a dead
+  // letter. Needs kKafkaStorageVersion.
   bool delivery_limited = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }

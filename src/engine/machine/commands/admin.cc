@@ -27,7 +27,8 @@ std::optional<std::string> key_not_held(const View& view, std::string_view held)
 
 RequestResult<Nothing> plan(Cycle& cycle, const Command&, const FlagCommand& body) {
   std::optional<Bytes> value = body.value;
-  // The node checked this too, but against a store that may lack another node's key.
+  // The submitting node has checked this too, but its store may not yet have had a key that another node
+  // recorded.
   if (body.name.starts_with(kKeyFlagPrefix) && value && value->starts_with(kKeyInUseIfHeld)) {
     if (auto id = key_not_held(cycle.view, *value))
       return RequestError{ErrorCode::encryption_key_missing, *std::move(id)};
@@ -52,9 +53,9 @@ EphemeralConfigureOutcome plan(Cycle& cycle, const Command& command, const Ephem
 }
 
 EphemeralDeleteOutcome plan(Cycle& cycle, const Command& command, const EphemeralDeleteCommand& body) {
-  if (!declared(cycle, command, body.queue)) return {false};
+  if (!declared(cycle, command, body.queue)) return {.declared = false};
   cycle.emit(EphemeralConfigDelete{command.tenant, body.queue});
-  return {true};
+  return {.declared = true};
 }
 
 Nothing plan(Cycle&, const Command&, const BarrierCommand&) {

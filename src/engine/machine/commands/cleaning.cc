@@ -8,7 +8,8 @@ namespace queen::machine {
 namespace detail {
 namespace {
 
-// Configs, groups and sinks may have changed since the pass began.
+// Returns whether the pass may still replace the base. Configs, groups and sinks may have changed since it
+// began.
 bool may_finish(const Cycle& cycle, const CleanCommand& body, const store::Partition& partition) {
   const CleanedRange& range = body.range;
   if (range.policy != cleaning_policy(cycle.view, *cycle.view.queue(partition.queue))) return false;
@@ -41,16 +42,23 @@ CleanOutcome plan(Cycle& cycle, const Command&, const CleanCommand& body) {
   row->pass = body.step == write || body.step == finish ? body.pass : store::BlockChain();
   if (body.step == begin) row->pass.pid = Pid{cycle.log.next_pid++};
   if (!body.block.empty())
-    cycle.emit(BlockAppend{body.pass.pid, static_cast<std::uint64_t>(body.pass.last_offset), body.pid,
-                           body.block, body.compressed, cycle.view.queue(partition->queue)->hash});
+    cycle.emit(BlockAppend{.chain = body.pass.pid,
+                           .offset = static_cast<std::uint64_t>(body.pass.last_offset),
+                           .pid = body.pid,
+                           .payload = body.block,
+                           .compressed = body.compressed,
+                           .queue_id = cycle.view.queue(partition->queue)->hash});
+
   if (body.step == finish) finish_pass(*row, body.range, cycle.now);
   if (body.step == discard && row->created_at == 0) row.reset();
-  cycle.emit(BaseSet{body.pid, row, body.step == begin});
+  cycle.emit(BaseSet{.pid = body.pid, .row = row, .allocates = body.step == begin});
   if (body.step == finish)
-    advance_start(
-        cycle, body.pid,
-        {.messages = {body.range.end, body.range.bytes, body.range.oldest_live_at}, .cleaned = true});
-  return {true, row};
+    advance_start(cycle, body.pid,
+                  {.messages = {.end = body.range.end,
+                                .bytes = body.range.bytes,
+                                .oldest_live_at = body.range.oldest_live_at},
+                   .cleaned = true});
+  return {.done = true, .base = row};
 }
 
 }  // namespace detail

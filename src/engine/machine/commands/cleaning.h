@@ -6,12 +6,13 @@
 
 namespace queen::machine {
 
-// The records that a pass has taken from the log, and what it took for granted.
+// The records that a pass has moved from the log into the base, and the policy under which it did so.
 struct CleanedRange {
-  std::int64_t end = 0;             // the new log_start
-  std::int64_t mapped_end = 0;      // the records below this have superseded earlier ones; at least `end`
+  std::int64_t end = 0;  // the new log_start
+  // Records below this offset have superseded earlier records with the same key. It is at least `end`.
+  std::int64_t mapped_end = 0;
   std::int64_t moved_at = 0;        // the timestamp of the record before `end`; 0 if log_start stays
-  std::int64_t oldest_live_at = 0;  // that of the record at `end`
+  std::int64_t oldest_live_at = 0;  // the timestamp of the record at `end`
   std::uint64_t bytes = 0;          // uncompressed, of the appends that end in the range
   std::int64_t start = 0;           // retention and erasure have removed the records below this
   CleaningPolicy policy = {};
@@ -20,8 +21,8 @@ struct CleanedRange {
 BOOST_DESCRIBE_STRUCT(CleanedRange, (),
                       (end, mapped_end, moved_at, oldest_live_at, bytes, start, policy, cut_bytes))
 
-// A step does nothing unless the partition still has `log_start` and `base`. So a pass ends when anything
-// else removes records, and a step that is repeated has no effect.
+// One step of a pass. It does nothing unless the partition's log_start and base still equal `log_start` and
+// `base`. So a pass ends when anything else removes records, and a step that is repeated has no effect.
 struct CleanCommand {
   static constexpr std::size_t kCommandId = 43;
   using Outcome = struct CleanOutcome;
@@ -33,7 +34,8 @@ struct CleanCommand {
   Step step = Step::begin;
   std::int64_t log_start = 0;
   std::optional<store::BaseRow> base = {};
-  // For `write` and `finish`: the next block as a record's payload, which may be empty, and the pass with it.
+  // For `write` and `finish`: `block` is the next block as a record's payload, and may be empty. `pass`
+  // describes the blocks of the pass including that one.
   SharedBytes block = {};
   bool compressed = false;
   store::BlockChain pass = {};
@@ -41,7 +43,7 @@ struct CleanCommand {
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes + block.size(); }
-  bool grows() const { return false; }  // a full disk may depend on it
+  bool grows() const { return false; }  // compaction may be the only way to free a full disk
 };
 BOOST_DESCRIBE_ENUM(CleanCommand::Step, begin, write, finish, discard)
 BOOST_DESCRIBE_STRUCT(CleanCommand, (), (pid, step, log_start, base, block, compressed, pass, range))

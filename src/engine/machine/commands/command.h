@@ -48,12 +48,14 @@ class CommandRules {
   std::string problem_;
 };
 
-// No part has a default, so that a new command does not compile until somebody has decided each. It also
-// needs an overload of detail::plan() that returns its Outcome, or a RequestResult of it. If its rows may
-// exceed the tenant's limit, it says how far in a constant `kChargedUpTo` or a member `charged_up_to()`.
+// What the body of a command must declare. No part has a default, so that a new command does not compile
+// until its author has decided each. A body also needs an overload of detail::plan() that returns its
+// Outcome, or a RequestResult of it. If its rows may exceed the tenant's memory limit, it says how far in a
+// constant `kChargedUpTo` or a member `charged_up_to()`.
 template <class T>
 concept CommandBody = requires(const T& body, CommandRules& rules) {
-  // The numbers under which it and its outcome are encoded. Both count from 0 without gaps, and never change.
+  // The numbers under which the command and its outcome are encoded. Both count from 0 without gaps, and
+  // never change.
   T::kCommandId;
   T::Outcome::kOutcomeId;
   // Checks, in a command from another node, what the planner, apply and the log take for granted: sizes that
@@ -69,15 +71,16 @@ concept CommandBody = requires(const T& body, CommandRules& rules) {
 
 // When the broker stops submitting the steps of a command that has not ended.
 enum class StopsAt : std::uint8_t {
-  deadline,  // the caller's
-  end,       // the deadline only limits the wait for the first step, so what has begun is completed
-  slice,     // the deadline, or after kStepSliceUs with an outcome that tells the caller to repeat it
+  deadline,  // at the caller's deadline
+  end,       // never: the deadline only limits the wait for the first step
+  slice,     // at the deadline, or after kStepSliceUs with an outcome that tells the caller to go on
 };
 inline constexpr std::int64_t kStepSliceUs = 5'000'000;
 
 // A command whose work takes several entries, so that other commands run in between. After each step the
-// broker calls advance() with its outcome, and submits the command again if that returns true. The result is
-// the last outcome; if that has a member `add(earlier)`, it is first given the total of the steps before it.
+// broker calls advance() with the step's outcome, and submits the command again if that returns true. The
+// caller gets the last outcome. If the outcome type has a member `add(earlier)`, the broker uses it to add up
+// the outcomes of all steps.
 template <class T>
 concept SteppedCommand = requires(T& body, const typename T::Outcome& last) {
   { body.advance(last) } -> std::same_as<bool>;
@@ -91,7 +94,7 @@ concept ColdCommand = requires(T& body, const typename T::Outcome& outcome) {
   outcome.cold_reads;
 };
 
-// The commands of one header.
+// The list of the commands that one header declares. model/commands.h joins these lists.
 template <CommandBody... Bodies>
 using Family = boost::mp11::mp_list<Bodies...>;
 

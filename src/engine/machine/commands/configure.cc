@@ -13,7 +13,8 @@
 namespace queen::machine {
 namespace {
 
-// Returns the entry of `integers` that says whether the option was sent, or null.
+// Returns the option's entry in `integers`, or null if the option was not sent. For a rate limit it is the
+// entry of `.messages`.
 const std::optional<std::int64_t>* given_integer(const ConfigureCommand& configure,
                                                  const QueueOption& option) {
   const auto given =
@@ -39,6 +40,7 @@ std::optional<RequestError> set_rate_limit(store::RateLimit& limit, std::string_
     if (!error && (number < min || number > max)) error = option_out_of_range(path, min, max, scale);
     return static_cast<std::int32_t>(number);
   };
+
   limit = {part("messages", 0, 0, store::RateLimit::kMessagesMax)};
   if (!limit.on()) return error;
   limit.period_ms = part("seconds", 0, 1, store::RateLimit::kPeriodMsMax, store::QueueRow::kPermille);
@@ -93,6 +95,7 @@ std::optional<RequestError> set_options(store::QueueRow& row, const ConfigureCom
     };
     if (auto error = std::visit(set, option.member)) return error;
   }
+
   if (is_sink_hold_name(row.retention_sink_hold)) return std::nullopt;
   return RequestError{ErrorCode::bad_request,
                       "retentionSinkHold must be at most 64 characters of A-Z a-z 0-9 . _ -"};
@@ -114,7 +117,7 @@ std::optional<RequestError> check_options(const store::View& view, const Configu
 namespace detail {
 namespace {
 
-// Returns an empty string unless some options cannot be combined.
+// Returns the error text if the row has options that cannot be combined, or else an empty string.
 std::string_view conflict_of(const store::QueueRow& row) {
   if (row.read_beyond_retention && row.retention_sink_hold.empty())
     return "readBeyondRetention needs retentionSinkHold; turn both off, or neither";
@@ -125,13 +128,14 @@ std::string_view conflict_of(const store::QueueRow& row) {
   return {};
 }
 
-// The command has passed check_options().
+// Sets the limits of one group. The command has passed check_options().
 RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& command,
                                                 const ConfigureCommand& configure) {
   using store::GroupLimits;
   const store::QueueRow* old = queue_row(cycle.view, command.tenant, configure.queue);
   if (old == nullptr)
     return RequestError{ErrorCode::not_found, fmt::format("queue {} does not exist", configure.queue)};
+
   const GroupLimits inherited{configure.group}, *before = old->own_limits_of(configure.group);
   GroupLimits own = before != nullptr && !configure.replace ? *before : inherited;
   store::QueueRow asked, row = *old;
@@ -140,10 +144,12 @@ RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& com
     if (const auto* given = given_integer(configure, option))
       limit = given->has_value() ? std::optional(value) : std::nullopt;
   });
+
   auto& all = row.group_limits;
   auto at = std::ranges::lower_bound(all, own.group, {}, &GroupLimits::group);
   if (before != nullptr) at = all.erase(at);
   if (own != inherited) all.insert(at, own);
+
   if (all.size() > GroupLimits::kGroupsMax)
     return RequestError{
         ErrorCode::conflict,
@@ -155,6 +161,7 @@ RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& com
         ErrorCode::conflict,
         fmt::format("{} is a Kafka consumer group, which reads by offset; limits need a share group or pops",
                     own.group)};
+
   if (*old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});
   return ConfigureOutcome{std::move(row)};
 }
@@ -172,8 +179,9 @@ std::optional<RequestError> check_allows_compacted(const store::View& view, cons
                       "records; set cleanup.policy=delete, and let retention or DeleteRecords remove them"};
 }
 
-// Nothing is appended to an encrypted queue as plaintext. The commit of a Kafka transaction only moves what
-// was staged, and must not fail, because its client may already have recorded it as done.
+// Refuses to turn on encryption while an open Kafka transaction has records for the queue. They were staged
+// as plaintext, and the commit appends them unchanged. Refusing the commit instead is not possible, because
+// its client may already have recorded it as done.
 std::optional<RequestError> check_nothing_staged(const store::View& view, const store::Queue& queue) {
   bool staged = false;
   view.scan(Keyspace::staged, store::kStaged.prefix(queue.tenant, ""), {},
@@ -183,6 +191,7 @@ std::optional<RequestError> check_nothing_staged(const store::View& view, const 
               staged = row.topic_id == queue.row->uuid && !row.appends.empty();
               return !staged;
             });
+
   if (!staged) return std::nullopt;
   return RequestError{
       ErrorCode::conflict,
@@ -192,37 +201,63 @@ std::optional<RequestError> check_nothing_staged(const store::View& view, const 
                   queue.name)};
 }
 
-}  // namespace
+// Returns the row to which the command's options are applied. `old` is null for a new queue. Even a
+// replacement keeps the queue's identity, its pauses and the limits of its groups.
+store::QueueRow row_to_configure(const store::QueueRow* old, const ConfigureCommand& configure,
+                                 std::int64_t now_us) {
+  if (old != nullptr && !configure.replace) return *old;
 
-RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
-                                     const ConfigureCommand& configure) {
-  if (auto error = check_options(cycle.view, configure)) return *std::move(error);
-  if (!configure.group.empty()) return configure_group(cycle, command, configure);
-  const auto* old = queue_row(cycle.view, command.tenant, configure.queue);
-  store::QueueRow row = old && !configure.replace ? *old : store::QueueRow::configure_defaults();
-  row.uuid = old ? old->uuid : configure.queue_uuid;
-  row.created_at = old ? old->created_at : cycle.now;
-  if (old) row.pauses = old->pauses;
-  if (old) row.group_limits = old->group_limits;
-  if (auto error = set_options(row, configure)) return *std::move(error);
+  store::QueueRow row = store::QueueRow::configure_defaults();
+  row.uuid = old != nullptr ? old->uuid : configure.queue_uuid;
+  row.created_at = old != nullptr ? old->created_at : now_us;
+  if (old != nullptr) {
+    row.pauses = old->pauses;
+    row.group_limits = old->group_limits;
+  }
+  return row;
+}
+
+// Moves the values that the cluster's data version does not support yet to their QueueOption::inactive.
+void deactivate_unsupported(const store::View& view, store::QueueRow& row) {
   for (const QueueOption& option : kQueueOptions) {
     const auto deactivate = [&]<class Value>([[maybe_unused]] Value store::QueueRow::* member) {
       if constexpr (std::is_integral_v<Value>)
         if (row.*member != Value{})
           row.*option.inactive = static_cast<std::int32_t>(std::exchange(row.*member, Value{}));
     };
-    if (option.inactive != nullptr && data_version(cycle.view) < option.data_version)
+    if (option.inactive != nullptr && data_version(view) < option.data_version)
       std::visit(deactivate, option.member);
   }
+}
+
+// Refuses new options that the records of an existing queue do not allow.
+std::optional<RequestError> check_fits_records(const store::View& view, const store::Queue& queue,
+                                               const store::QueueRow& options) {
+  if (auto error = check_allows_compacted(view, queue, options)) return error;
+  const bool begins_encrypting = options.encryption_enabled && !queue.row->encryption_enabled;
+  return begins_encrypting ? check_nothing_staged(view, queue) : std::nullopt;
+}
+
+}  // namespace
+
+RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
+                                     const ConfigureCommand& configure) {
+  if (auto error = check_options(cycle.view, configure)) return *std::move(error);
+  if (!configure.group.empty()) return configure_group(cycle, command, configure);
+
+  const auto* old = queue_row(cycle.view, command.tenant, configure.queue);
+  store::QueueRow row = row_to_configure(old, configure, cycle.now);
+  if (auto error = set_options(row, configure)) return *std::move(error);
+  deactivate_unsupported(cycle.view, row);
   if (const std::string_view conflict = conflict_of(row); !conflict.empty())
     return RequestError{ErrorCode::bad_request, std::string(conflict)};
+
   if (old) {
     const store::Queue& queue = *cycle.view.find_queue(command.tenant, configure.queue);
-    if (auto error = check_allows_compacted(cycle.view, queue, row)) return *std::move(error);
-    if (row.encryption_enabled && !old->encryption_enabled)
-      if (auto error = check_nothing_staged(cycle.view, queue)) return *std::move(error);
+    if (auto error = check_fits_records(cycle.view, queue, row)) return *std::move(error);
+    keep_history_times(row, *old, cycle.now);
   }
-  if (old) keep_history_times(row, *old, cycle.now);
+
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});
   return ConfigureOutcome{std::move(row)};
 }

@@ -21,9 +21,9 @@ struct ConfigureCommand {
   std::map<std::string, std::optional<std::int64_t>> integers;
   std::map<std::string, std::optional<std::string>> texts;  // also the names of enumerators
   Uuid queue_uuid;                                          // used if the queue is created
-  // If it is not empty, the command changes the kGroupOptions of this group, whose default is to inherit.
-  // Needs kPacedDeliveryVersion. Codes: not_found (the queue), conflict (a Kafka consumer group, or too many
-  // groups).
+  // If `group` is not empty, the command changes the kGroupOptions of that group, which by default inherits
+  // the queue's. Needs kPacedDeliveryVersion. Codes: not_found (the queue), conflict (a Kafka consumer group,
+  // or too many groups).
   std::string group = {};
 
   // Adds an option from a value that parse_topic_config() has returned.
@@ -40,11 +40,12 @@ struct ConfigureOutcome {
 };
 BOOST_DESCRIBE_STRUCT(ConfigureOutcome, (), (row))
 
-// Sets the options of the command that kQueueOptions has, and ignores others. Errors: bad_request, for a
-// value that the option cannot have; `row` may then be partly changed. It does not check combinations.
+// Copies the command's options into `row`, and ignores names that are not in kQueueOptions. Errors:
+// bad_request, for a value that the option cannot have; `row` may then be partly changed. It does not check
+// combinations of options.
 std::optional<RequestError> set_options(store::QueueRow& row, const ConfigureCommand& configure);
-// Errors: those of set_options(), and of require_data_version(), which says why the receiving node must call
-// this as well.
+// Checks the command's values, and that the cluster's data version supports them. The node that receives the
+// request must call it too; see require_data_version(). Errors: those of that function and of set_options().
 std::optional<RequestError> check_options(const store::View& view, const ConfigureCommand& configure);
 
 using ConfigureFamily = Family<ConfigureCommand>;

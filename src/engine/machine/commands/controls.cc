@@ -32,7 +32,8 @@ RequestResult<Controlled> find_controlled(const View& view, std::string_view ten
   return RequestError{ErrorCode::not_found, fmt::format("queue {} has no partition {}", queue, *partition)};
 }
 
-// A Fetch names no group, so nothing can be withheld from such a group or delivered to it again.
+// Returns the error for a control on a Kafka consumer group. A Fetch names no group, so the broker can
+// neither withhold messages from such a group nor deliver them to it again.
 RequestError reads_by_offset(std::string_view group, std::string_view remedy) {
   return {ErrorCode::conflict,
           fmt::format("{} is a Kafka consumer group, which reads by offset; {}", group, remedy)};
@@ -47,6 +48,7 @@ void set_pause(std::vector<Pause>& list, Key Pause::* key, const Pause& pause, b
   if (!paused && listed) list.erase(at);
 }
 
+// Plans one UnblockCommand.
 struct Unblocker {
   Cycle& cycle;
   const Command& command;
@@ -64,10 +66,12 @@ struct Unblocker {
       return RequestError{
           ErrorCode::conflict,
           fmt::format("leaseId {} has ended, and the partition has been leased again", body.lease_id->str())};
+
     if (cursor && cursor->redrive && !leased && !held && body.action != UnblockCommand::Action::release)
       turn_to_redriven(cycle.view, out.pid, body.group, *cursor);
     else if (cursor)
       to_head_cursor(*cursor);
+
     if (body.action != UnblockCommand::Action::release) return settle_head();
     if (held) return start_afresh();
     // An expired lease stays, so that the next pop counts it towards maxDeliveries.
@@ -76,7 +80,8 @@ struct Unblocker {
     return end_lease();
   }
 
-  // The head message gets all its attempts.
+  // Ends the lease and clears the retry state, so that the next message to be delivered has all of its
+  // attempts.
   UnblockOutcome start_afresh() {
     reset_retry_state(*cursor);
     cursor->expiries.reset();
@@ -85,17 +90,20 @@ struct Unblocker {
 
   UnblockOutcome end_lease() {
     clear_lease(*cursor);
-    emit_head_cursor(cycle, CursorSet{out.pid, group.name, *cursor, 0, queue.hash});
+    emit_head_cursor(cycle,
+                     CursorSet{.pid = out.pid, .group = group.name, .row = *cursor, .queue_id = queue.hash});
     out.changed = true;
     return out;
   }
 
+  // Skips or dead-letters the head message.
   RequestResult<UnblockOutcome> settle_head() {
-    const GroupStart start =
-        cursor ? GroupStart{cursor->committed + 1} : GroupStart{0, store::subscription_start_us(*group.row)};
+    const GroupStart start = cursor ? GroupStart{.offset = cursor->committed + 1}
+                                    : GroupStart{.since_us = store::subscription_start_us(*group.row)};
     if (auto error = check_starts_in_log(cycle.view, out.pid, body.group, start)) return *error;
     if (!cursor && !start_cursor()) return out;
     if (auto error = find_head()) return *error;
+
     if (body.action == UnblockCommand::Action::dead_letter) {
       store::DeadLetterRow row;
       row.pid = out.pid;
@@ -109,6 +117,7 @@ struct Unblocker {
       }
       add_dead_letter(std::move(row));
     }
+
     advance_cursor(*cursor, out.offset);
     return start_afresh();
   }
@@ -125,6 +134,7 @@ struct Unblocker {
     return first.has_value();
   }
 
+  // Sets `out.offset` to the head message. Fails if there is none, or if the command expects another.
   std::optional<RequestError> find_head() {
     const bool redriven = cursor->on_redriven();
     const std::int64_t first =
@@ -138,6 +148,7 @@ struct Unblocker {
       return RequestError{ErrorCode::conflict,
                           fmt::format("consumer group {} has no unacknowledged message in partition {}",
                                       body.group, body.partition)};
+
     // A conflating group gets only the newest message, which changes with every push.
     const bool conflates = group.row && group.row->conflation && !redriven && !held;
     const std::int64_t last = conflates ? partition.last_offset : first;
@@ -171,22 +182,28 @@ struct Unblocker {
   }
 };
 
-// Transaction ids stay for the rest of the deduplication window. Returns the number of messages.
+// Removes all messages of the partition and moves its cursors to the end. Their transaction ids stay for the
+// rest of the deduplication window. Returns the number of messages.
 std::int64_t empty_partition(Cycle& cycle, const store::Queue& queue, Pid pid) {
   const store::Partition row = cycle.view.partition(pid).value();
   std::vector<CursorSet> moves;
   cycle.view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
     if (cursor.committed < row.last_offset)
-      moves.push_back({pid, group.name, moved_to(cursor, row.last_offset, cycle.now), 0, queue.hash});
+      moves.push_back({.pid = pid,
+                       .group = group.name,
+                       .row = moved_to(cursor, row.last_offset, cycle.now),
+                       .queue_id = queue.hash});
     return true;
   });
   for (CursorSet& move : moves) cycle.emit(std::move(move));
+
   const std::int64_t compacted = base_records(cycle.view, pid);
-  advance_start(cycle, pid, {removal_of_all(row)});
+  advance_start(cycle, pid, {.messages = removal_of_all(row)});
   return compacted + row.last_offset + 1 - row.log_start;
 }
 
-// Returns false if `rows_left` has run out, so that the partition may have more.
+// Deletes the partition's redriven messages. Returns false if `rows_left` has run out, so that more may
+// remain.
 bool purge_redriven(Cycle& cycle, Pid pid, std::size_t& rows_left) {
   std::vector<SharedBytes> groups;
   cycle.view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
@@ -201,6 +218,7 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
   // A change of a partition updates the ready set of every group.
   const std::size_t fan_out = 1 + fan_out_of(cycle, queue.tenant, queue.name);
   const std::size_t effects_before = cycle.entry.effects.size();
+
   const std::size_t step = cycle.bounds.purge_rows;
   std::size_t visits = 0, rows_left = step;
   store::each_pid(cycle.view, queue.id, Pid{out.from_pid}, [&](Pid pid) {
@@ -214,11 +232,13 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
   });
 }
 
-// The dead letters go first. Garbage collection removes the rows that are left after the last step.
+// One step of deleting a partition. Its dead letters go first, in as many steps as they need. The last step
+// turns the partition into garbage, whose other rows are collected later.
 void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, PurgeOutcome& out) {
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
   const std::size_t step = cycle.bounds.purge_rows;
+
   std::vector<Uuid> ids;
   store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(pid), [&](const std::vector<Uuid>& of_message) {
     std::ranges::copy(of_message, std::back_inserter(ids));
@@ -228,6 +248,7 @@ void delete_partition(Cycle& cycle, const Command& command, const Controlled& wh
   out.dead_letters = std::min(ids.size(), step);
   for (std::size_t i = 0; i < out.dead_letters; ++i) cycle.emit(DlqDelete{row.tenant, row.queue, ids[i]});
   if (!out.done) return;
+
   out.messages = static_cast<std::uint64_t>(row.last_offset + 1 - row.log_start);
   const Uuid queue_uuid = what.queue->row->uuid;
   end_pause(cycle, command, {row.queue, std::nullopt, row.partition});
@@ -241,6 +262,7 @@ RequestResult<PauseOutcome> plan(Cycle& cycle, const Command& command, const Pau
   using store::Pauses;
   const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
   if (!found) return found.error();
+
   store::QueueRow row = *found->queue->row;
   Pauses& pauses = row.pauses;
   if (body.group) {
@@ -256,19 +278,22 @@ RequestResult<PauseOutcome> plan(Cycle& cycle, const Command& command, const Pau
   } else if (body.paused != pauses.queue.has_value()) {
     pauses.queue = body.paused ? std::optional(cycle.now) : std::nullopt;
   }
+
   if (pauses.groups.size() > Pauses::kGroupsMax || pauses.partitions.size() > Pauses::kPartitionsMax)
     return RequestError{ErrorCode::conflict,
                         fmt::format("at most {} groups and {} partitions of a queue can be paused; resume "
                                     "one, or pause the queue",
                                     Pauses::kGroupsMax, Pauses::kPartitionsMax)};
-  if (pauses == found->queue->row->pauses) return PauseOutcome{false};
+
+  if (pauses == found->queue->row->pauses) return PauseOutcome{.changed = false};
   cycle.emit(QueueUpsert{command.tenant, body.queue, std::move(row)});
-  return PauseOutcome{true};
+  return PauseOutcome{.changed = true};
 }
 
 void end_pause(Cycle& cycle, const Command& command, PauseCommand pause) {
   pause.paused = false;
-  [[maybe_unused]] const auto ended = plan(cycle, command, pause);  // what does not exist is not paused
+  // The only error is that the group or partition does not exist, and then it has no pause to end.
+  [[maybe_unused]] const auto ended = plan(cycle, command, pause);
 }
 
 RequestResult<UnblockOutcome> plan(Cycle& cycle, const Command& command, const UnblockCommand& body) {
@@ -288,7 +313,8 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
   PurgeOutcome out{.from_pid = body.from_pid, .pid_end = first_step ? cycle.log.next_pid : body.pid_end};
   const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
   if (!found && first_step) return found.error();
-  if (!found || found->pid >= Pid{out.pid_end}) return out;  // it was deleted between two steps
+  if (!found || found->pid >= Pid{out.pid_end}) return out;  // the target was deleted between two steps
+
   store::QueueRow options = *found->queue->row;
   if (found->pid && is_numbered_partition(cycle.view, *found->queue, *found->pid))
     return RequestError{ErrorCode::conflict,
@@ -303,10 +329,12 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
                         fmt::format("sink {} has not committed the newest messages; wait for its next "
                                     "window, or set force, and the lake will record them as lost",
                                     *sink)};
+
   if (found->pid)
     delete_partition(cycle, command, *found, out);
   else
     purge_queue(cycle, *found->queue, out);
+
   if (options.read_beyond_retention) {
     options.removed_before = std::max(cycle.now, cycle.view.counters(found->queue->id).last_push_us);
     if (first_step) options.purged_before = cycle.view.counters(found->queue->id).last_push_us + 1;

@@ -1,6 +1,5 @@
 // What an operator does about a stuck or unwanted message: pausing delivery, freeing a partition, and
-// purging. Each command fails with not_found for an unknown queue, partition or
-// group.
+// purging. Each command fails with not_found for an unknown queue, partition or group.
 #pragma once
 
 #include "machine/commands/command.h"
@@ -28,9 +27,9 @@ struct PauseOutcome {
 };
 BOOST_DESCRIBE_STRUCT(PauseOutcome, (), (changed))
 
-// Ends a group's lease, retry delay or hold in one partition, and may settle its head message, which is the
-// held one or else the one that it would get next. Codes: conflict (there is no head message, or `offset` or
-// `lease_id` is out of date).
+// Ends a group's lease, retry delay or hold in one partition. `skip` and `dead_letter` also settle the head
+// message, which is the held message or else the one that the group would get next. Codes: conflict (there is
+// no head message, or `offset` or `lease_id` is out of date).
 struct UnblockCommand {
   static constexpr std::size_t kCommandId = 32;
   using Outcome = struct UnblockOutcome;
@@ -41,7 +40,7 @@ struct UnblockCommand {
     Pid pid;
     std::int64_t offset = 0;
     std::string transaction_id;
-    // The copy of a message from the lake.
+    // `id` and `payload` are set if the message was read from the lake, so that its dead letter needs a copy.
     std::optional<Uuid> id = {};
     Bytes payload = {};
   };
@@ -87,7 +86,7 @@ struct PurgeCommand {
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue;
   std::optional<std::string> partition = {};
-  bool force = false;                       // also if a sink has not committed the messages
+  bool force = false;                       // purge even if a sink has not committed the messages
   std::uint64_t from_pid = 0, pid_end = 0;  // from the previous step's outcome
 
   void check(CommandRules&) const {}

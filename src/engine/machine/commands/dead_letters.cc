@@ -24,7 +24,9 @@ DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLet
                                        cycle.bounds.trim_bytes);
   for (const Uuid& id : ids) cycle.emit(DlqDelete{command.tenant, body.queue, id});
   if (!ids.empty())
-    cycle.emit(CountsAdd{command.tenant, body.queue, 0, static_cast<std::uint32_t>(ids.size())});
+    cycle.emit(CountsAdd{.tenant = command.tenant,
+                         .queue = body.queue,
+                         .removed_dead_letters = static_cast<std::uint32_t>(ids.size())});
   return {ids.size()};
 }
 
@@ -35,6 +37,7 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
   using Status = PushItemOutcome::Status;
   const auto dead_letter = store::kDlq.get(cycle.view, {command.tenant, body.queue, body.dlq_id});
   if (!dead_letter) return DeadLetterReplayOutcome{Verdict::gone, 0};
+
   const PushBatch& copy = body.copy.batches.at(0);
   const std::int64_t after = last_message_time(cycle.view, command.tenant, copy.queue, copy.partition);
   auto pushed = plan(cycle, command, body.copy);
@@ -44,6 +47,7 @@ RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command
     return RequestError{ErrorCode::too_large,
                         entry_limit_error("the message", copy.weight(), body.copy.batch_bytes_max)};
   if (item.status == Status::duplicate) return DeadLetterReplayOutcome{Verdict::duplicate, item.offset};
+
   if (store::pid_of(cycle.view, command.tenant, copy.queue, copy.partition) == dead_letter->pid)
     note_replayed(cycle, command.tenant, body.queue, *dead_letter, after);
   cycle.emit(DlqDelete{command.tenant, body.queue, body.dlq_id});
@@ -60,6 +64,7 @@ std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queu
   if (count_max <= 0 && age_us_max <= 0) return {};
   const Bytes running = store::kRedrives.prefix(store::RedriveState::running, queue.tenant, queue.name);
   if (store::kRedrives.count(view, running, 1) > 0) return {};
+
   const std::int64_t surplus = count_max > 0 ? view.counters(queue.id).dead_letters - count_max : 0;
   std::vector<Uuid> ids;
   std::size_t bytes = 0;

@@ -45,8 +45,9 @@ struct DeadLetterTrimCommand {
 BOOST_DESCRIBE_STRUCT(DeadLetterTrimCommand, (), (queue))
 
 // Returns up to `limit` of the oldest dead letters that are beyond the queue's bounds of age and count, or
-// fewer once they have `bytes_max`. It reads one row more than it returns, because it goes by the time in
-// their ids. Returns none while a redrive of the queue runs, which is to deliver the oldest ones.
+// fewer once their size reaches `bytes_max`. Dead letters are ordered by the time in their ids, so the scan
+// stops at the first one that may stay. Returns none while a redrive of the queue runs, because the redrive
+// is about to deliver the oldest ones.
 std::vector<Uuid> excess_dead_letters(const store::View& view, const store::Queue& queue, std::int64_t now_us,
                                       std::size_t limit, std::size_t bytes_max = SIZE_MAX);
 

@@ -12,7 +12,8 @@ namespace {
 
 static_assert(kDefaultBounds.deletion_rows <= kDeleteChunkRowsMax);
 
-// How long a step closes its queue. The next one may never come, if the node that submits them stops.
+// For how long a step of a queue's deletion keeps the queue from getting new partitions. The time is limited,
+// because the next step never comes if the node that submits the steps stops.
 constexpr std::int64_t kClosedUs = 5'000'000;
 
 std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std::string_view queue,
@@ -35,8 +36,10 @@ class PurgeStep {
     if (kPurgedFirst.any([this](const auto& table) { return remove_first(table); })) return out_;
     // Garbage rows name no tenant, so all of them have to go.
     if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
+
     remove_first(store::kQuotas);
-    // Also emitted if it has no row to remove, for the metrics history.
+    // TenantPurge is emitted even if no row is left, because applying it also drops the tenant's metrics
+    // history.
     cycle_.emit(TenantPurge{tenant(), static_cast<std::uint32_t>(cycle_.bounds.deletion_rows)});
     out_.done = !tenant_has_rows(cycle_.view, tenant());
     return out_;
@@ -45,7 +48,7 @@ class PurgeStep {
  private:
   const std::string& tenant() const { return command_.tenant; }
 
-  // Returns false if the tenant has no row in the table.
+  // Removes one step's worth of the tenant's rows in the table. Returns false if the tenant has none there.
   bool remove_first(const auto& table) {
     const std::size_t limit = table.keyspace == Keyspace::queues ? 1 : cycle_.bounds.deletion_rows.get();
     const std::vector<Bytes> keys = table.keys_of_tenant(cycle_.view, tenant(), limit);
@@ -54,7 +57,7 @@ class PurgeStep {
     return !keys.empty();
   }
 
-  // These return whether the step has room for another row.
+  // emit() and the overloads of remove() return whether the step has room for another row.
   bool emit(Effect deletion) {
     cycle_.emit(std::move(deletion));
     return true;
@@ -75,7 +78,7 @@ class PurgeStep {
   }
   bool remove(Keyspace table, const store::QueueKey& key) {
     if (table == Keyspace::eph_config) return emit(EphemeralConfigDelete{key.tenant, key.queue});
-    // A step of a queue's deletion takes no more than these.
+    // To count the deleted partitions, it is enough to look at as many as one step can delete.
     const auto pids =
         partitions_of(cycle_.view, key.tenant, key.queue, 0, ~0ULL, cycle_.bounds.deletion_rows);
     plan(cycle_, command_, QueueDeleteCommand{key.queue, 0});
@@ -119,8 +122,10 @@ std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::s
 // partitions created after the first one, the queue takes no new ones, so pushes cannot prolong the deletion.
 QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteCommand& body) {
   const auto* row = queue_row(cycle.view, command.tenant, body.queue);
-  if (!row) return {body.pid_end != 0, true, body.pid_end};
-  QueueDeleteOutcome out{true, true, body.pid_end == 0 ? cycle.log.next_pid : body.pid_end};
+  if (!row) return {.existed = body.pid_end != 0, .done = true, .pid_end = body.pid_end};
+  QueueDeleteOutcome out{
+      .existed = true, .done = true, .pid_end = body.pid_end == 0 ? cycle.log.next_pid : body.pid_end};
+
   const std::size_t step = cycle.bounds.deletion_rows;
   const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, step + 1);
   // Each partition may be in the ready set of each group.
@@ -128,16 +133,19 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, step);
   auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, pids_max + 1);
   const std::uint64_t queue = store::queue_hash(command.tenant, body.queue);
+
   if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= step) {
     cycle.hints.reopen(queue);
     prepare_removal(cycle, pids);
     cycle.emit(QueueDelete{command.tenant, body.queue});
     return out;
   }
+
   out.done = false;
   const std::size_t dead_letter_count = std::min(dead_letters.size(), step);
   for (std::size_t i = 0; i < dead_letter_count; ++i)
     cycle.emit(DlqDelete{command.tenant, body.queue, dead_letters[i]});
+
   pids.resize(std::min({pids.size(), pids_max, step - dead_letter_count}));
   if (pids.empty()) return out;
   if (pids.back().value >= out.pid_end) cycle.hints.closed_until(queue) = cycle.now + kClosedUs;
@@ -146,8 +154,9 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   return out;
 }
 
-// A group's deletion removes its rows from the first three. Its dead letters stay, and its redriven messages
-// join them. Offsets that an open transaction has staged for it end with that transaction.
+// The tables with rows of a group. Deleting a group removes its rows from `groups`, `cursors`, `redriven` and
+// `group_rates`. Its dead letters stay, and its redriven messages become dead letters again. Offsets that an
+// open transaction has staged for it end with that transaction.
 constexpr store::TableList<store::kGroups, store::kCursors, store::kRedriven, store::kDlqByPos,
                            store::kStaged, store::kGroupRates>
     kTablesOfGroups{};
@@ -159,20 +168,19 @@ static_assert(store::handles_all(kTablesOfGroups,
 // resume from a cursor that is about to be deleted.
 GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteCommand& body) {
   GroupDeleteOutcome out;
-  const bool first = body.from_pid == 0;
-  if (first && !body.keep_registration) end_pause(cycle, command, {body.queue, body.group, std::nullopt});
-  if (const store::GroupKey key{command.tenant, body.queue, body.group};
-      first && !body.keep_registration && store::kGroupRates.contains(cycle.view, key))
-    cycle.emit(GroupRateSet{key, std::nullopt});
-  if (first && !body.keep_registration && group_row(cycle.view, command.tenant, body.queue, body.group)) {
-    cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
-    out.registration_deleted = true;
+  if (body.from_pid == 0 && !body.keep_registration) {
+    end_pause(cycle, command, {.queue = body.queue, .group = body.group, .partition = std::nullopt});
+    const store::GroupKey key{command.tenant, body.queue, body.group};
+    if (store::kGroupRates.contains(cycle.view, key)) cycle.emit(GroupRateSet{key, std::nullopt});
+    out.registration_deleted = group_row(cycle.view, command.tenant, body.queue, body.group) != nullptr;
+    if (out.registration_deleted) cycle.emit(GroupDelete{command.tenant, body.queue, body.group});
   }
+
   const std::size_t step = cycle.bounds.deletion_rows;
   const auto pids = partitions_of(cycle.view, command.tenant, body.queue, body.from_pid, ~0ULL, step + 1);
-  const std::size_t now = std::min(pids.size(), step);
+  const std::size_t count = std::min(pids.size(), step);
   std::size_t rows_left = step;
-  for (std::size_t i = 0; i < now; ++i) {
+  for (std::size_t i = 0; i < count; ++i) {
     const auto cursor = store::cursor_of(cycle.view, pids[i], body.group);
     if (!cursor) continue;
     if (cursor->redrive) rows_left -= return_redriven(cycle, command, pids[i], body.group, rows_left);
@@ -189,6 +197,7 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
 
 GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
   const bool more = expire_producers(cycle);
+
   DeleteChunk chunk;
   chunk.limit = static_cast<std::uint32_t>(cycle.bounds.deletion_rows);
   // Each partition has at least a row or two, so more would rarely fit the limit.

@@ -74,7 +74,8 @@ inline bool GroupDeleteCommand::advance(const Outcome& last) {
   return last.resume_from.has_value();
 }
 
-// Deletes up to Bounds::deletion_rows left by deleted partitions, and expires Kafka producers.
+// Deletes up to Bounds::deletion_rows of the rows that deleted partitions have left, and expires Kafka
+// producers.
 struct GarbageCommand {
   static constexpr std::size_t kCommandId = 10;
   using Outcome = struct GarbageOutcome;
@@ -110,7 +111,7 @@ BOOST_DESCRIBE_STRUCT(TenantPurgeCommand, (), (dry_run))
 struct TenantPurgeOutcome {
   static constexpr std::size_t kOutcomeId = 26;
   bool found = false;            // the tenant had rows before this step
-  bool done = false;             // it has none after it
+  bool done = false;             // the tenant has no rows after this step
   std::uint64_t partitions = 0;  // deleted by this step
 
   void add(const TenantPurgeOutcome& earlier) {

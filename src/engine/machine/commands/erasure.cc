@@ -18,10 +18,11 @@ namespace {
 using store::ErasureRow, store::ErasureStage, store::LakeErasureState;
 
 constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
-// As for a tombstone, this is how long the bucket may be away.
+// How long a row of DerivedMessages waits for a sink that cannot reach its bucket. Tombstones wait as long.
 constexpr std::int64_t kDerivedLifetimeUs = kSecondUs * 86'400 * 30;
 
-// Ignores a row that was last written before `since`.
+// Returns the derived messages that the KV row `key` lists, or none if the row was last written before
+// `since`.
 DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const std::string& key,
                              std::int64_t since = 0) {
   const auto row = sink_row(cycle.view, tenant, key);
@@ -29,7 +30,8 @@ DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const 
   return wire::from_json<DerivedMessages>(row->value, key).value_or(DerivedMessages());
 }
 
-// The last run of a full list takes in the new one, with any messages between them.
+// Appends `run`. If the list is full, its last run is extended instead, to cover `run` and any messages
+// between the two.
 void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run& run) {
   if (runs.size() < DerivedMessages::kRunsMax) return runs.push_back(run);
   DerivedMessages::Run& last = runs.back();
@@ -38,7 +40,7 @@ void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run
   last.through = std::max(last.through, run.through);
 }
 
-// `key` has the stage under which the row was stored so far.
+// Stores an erasure under the key of its current stage. `key` has the stage under which it was stored so far.
 void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   if (key.stage != row.stage()) cycle.emit(ErasureSet{key, std::nullopt});
   key.stage = row.stage();
@@ -46,13 +48,14 @@ void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   cycle.emit(ErasureSet{std::move(key), std::move(row)});
 }
 
-// delete_messages() does it for the partition's cursors, appends and base.
+// Returns whether EraseStep needs a step for the table. The partition's cursors, append rows and base need
+// none, because delete_messages() handles them.
 constexpr bool needs_erasing_step(const store::AnyTable& table) {
   return table.on_erase == store::OnErase::removed && table.keyspace != Keyspace::cursors &&
          table.keyspace != Keyspace::txns && table.keyspace != Keyspace::bases;
 }
 
-// The messages go last, because a timer, a staged record or a dead letter that is left can become one.
+// Plans one EraseCommand; erasure.h explains the order of the work.
 class EraseStep {
  public:
   EraseStep(Cycle& cycle, const Command& command, const EraseCommand& body)
@@ -80,34 +83,44 @@ class EraseStep {
     if (earlier && body_.before && earlier->requested_at() >= *body_.before)
       return EraseOutcome{out_.cursor, earlier};
     if (auto error = check()) return *error;
+
     if (body_.before && writes_row_2_) extend_repetition(earlier);
     if (!find_messages()) return out_;
     if (auto base = base_to_split()) return await_cleaner(*base);
     if (!measure_messages()) return out_;
+
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
-    // Garbage may be of a deleted partition that had this name.
-    if (out_.cursor.next_timer || staged_left() || rows_left_ == 0 ||
-        plan(cycle_, command_, GarbageCommand{}).more)
-      return out_;
+
+    // The messages go only when no other row is left. That includes all garbage, which may belong to a
+    // deleted partition of the same name.
+    if (out_.cursor.next_timer || staged_left() || rows_left_ == 0) return out_;
+    const GarbageOutcome garbage = plan(cycle_, command_, GarbageCommand{});
+    if (garbage.more) return out_;
+
     if (pid_) delete_messages();
     finish(earlier);
     return out_;
   }
 
  private:
-  // A log loses only its oldest messages. So a repetition goes on through the messages that are derived from
-  // erased data as long as no other message precedes them. The receipt names the rest.
+  // For a repetition: moves `before_` past the messages that were derived from erased data. Only a
+  // partition's oldest messages can be removed, so this stops at the first message that must stay. If derived
+  // messages may follow that one, it sets `derived_kept_`, which the receipt reports.
   void extend_repetition(const std::optional<ErasureRow>& earlier) {
     const std::int64_t original = *body_.before;
     const std::int64_t latest = std::max(cycle_.now, cycle_.log.max_created_at_us);
     if (earlier) before_ = std::max(original, earlier->before);
+
     const auto derived = find_derived(cycle_, command_.tenant, derived_key(body_.queue, body_.partition));
     for (const DerivedMessages::Run& run : derived.runs) {
       if (run.oldest >= original || run.through < *before_ || run.through > latest) continue;
       derived_kept_ = derived_kept_ || run.newest >= original || run.after >= *before_;
       if (!derived_kept_) before_ = run.through + 1;
     }
+
+    // If derived messages were not yet being noted at the time of the erasure, any later message, and any
+    // dead letter of a timer, may be derived.
     if (notes_begin_at() < original) return;
     const auto pid = store::pid_of(cycle_.view, command_.tenant, body_.queue, body_.partition);
     derived_kept_ =
@@ -116,7 +129,8 @@ class EraseStep {
         (pid && store::kDlqByPos.count(cycle_.view, store::kDlqByPos.prefix(*pid, kTimerGroup), 1) > 0);
   }
 
-  // Derived messages are noted once a sink has started and has registered for the queue.
+  // Returns the time from which derived messages have been noted: when a sink had started and had registered
+  // for the queue.
   std::int64_t notes_begin_at() const {
     const auto created = [this](std::string_view key) {
       const auto row = sink_row(cycle_.view, command_.tenant, key);
@@ -130,21 +144,27 @@ class EraseStep {
     return std::max(registered, created(kErasureSyncKey));
   }
 
+  // Returns whether the erasure removes a message with this timestamp.
   bool covers(std::int64_t time) const { return !before_ || time < *before_; }
-  // For rows, which can be erased singly.
+  // Like covers(), for rows such as timers. They can be erased one by one, so the original `before` applies,
+  // not the one that extend_repetition() has moved.
   bool covered_originally(std::int64_t time) const { return !body_.before || time < *body_.before; }
-  // A transaction may have records from before and after a restore, which cannot be told apart.
+  // Returns whether staged records remain to be examined. They are left alone if `derived_kept_` is set: a
+  // transaction may then have records from before and after a restore, which cannot be told apart.
   bool staged_left() const { return writes_row_2_ && !derived_kept_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
   std::optional<RequestError> check() const {
     if (body_.before > cycle_.now)
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
-    // A restored sink starts its queues, and so ends erasures, only after it has repeated all of them.
+
+    // A repetition skips the checks below, including the limit on running erasures. A restored sink ends no
+    // erasure until it has repeated all of them, so that limit could block it for ever.
     if (body_.before) return std::nullopt;
     if (!body_.whole_partition)
       if (auto error = check_partition_is_entity(cycle_.view, command_.tenant, body_.queue, body_.partition))
         return error;
+
     const Bytes running = store::kErasures.prefix(ErasureStage::running, command_.tenant);
     if (store::kErasures.count(cycle_.view, running, EraseCommand::kRunningMax) == EraseCommand::kRunningMax)
       return RequestError{
@@ -152,6 +172,7 @@ class EraseStep {
           fmt::format(
               "{} erasures are running, which is the limit; see what they wait for in GET /api/v1/erasures",
               EraseCommand::kRunningMax)};
+
     if (queue_ != nullptr || body_.cursor.next_timer != "" || has_timers_or_lake()) return std::nullopt;
     return RequestError{ErrorCode::not_found,
                         fmt::format("queue {} does not exist, and has no timers and no lake", body_.queue)};
@@ -163,7 +184,7 @@ class EraseStep {
     return store::kTimers.count(cycle_.view, store::kTimers.prefix(command_.tenant, body_.queue), 1) > 0;
   }
 
-  // Returns false if that needs a cold read.
+  // Finds the partition and sets `end_`. Returns false if that needs a cold read.
   bool find_messages() {
     if (queue_ != nullptr) pid_ = cycle_.view.find_partition(queue_->id, body_.partition);
     if (!pid_) return true;
@@ -171,6 +192,7 @@ class EraseStep {
     if (!covers(partition_.created_at)) pid_.reset();
     end_ = pid_ ? partition_.last_offset + 1 : 0;
     if (!pid_ || covers(partition_.last_created_at)) return true;
+
     ColdRead cold_read;
     const auto first =
         first_retained_since(cycle_.view, body_.cold, {*pid_, queue_->hash, partition_}, *before_, cold_read);
@@ -179,8 +201,8 @@ class EraseStep {
     return first.has_value();
   }
 
-  // A repetition can end below log_start. Returns the base if it has both erased and later records, and
-  // otherwise sets `end_` by it.
+  // In a compacted topic, a repetition can end below log_start, among the records of the base. Returns the
+  // base if it has both erased and later records. If it has only later ones, sets `end_` to its start.
   std::optional<store::BaseRow> base_to_split() {
     if (!pid_ || end_ > partition_.log_start) return std::nullopt;
     const auto base = store::kBases.get(cycle_.view, *pid_);
@@ -190,8 +212,8 @@ class EraseStep {
     return std::nullopt;
   }
 
-  // The records are hidden at once. The erasure goes on when a pass has removed them, so that the purge of
-  // files finds their blocks dead.
+  // Marks the erased records of the base, which hides them from readers at once. The erasure goes on only
+  // after a pass of the log cleaner has removed them, so that the purge of files finds their blocks unused.
   RequestResult<EraseOutcome> await_cleaner(store::BaseRow base) {
     if (base.erased_before >= *before_)
       return RequestError{ErrorCode::retry, "the log cleaner is removing the erased records; retry"};
@@ -201,8 +223,9 @@ class EraseStep {
     return out_;
   }
 
-  // Returns false if that needs a cold read, or if there are too many for one step, which then removes some.
-  // Only a repeated erasure leaves later messages, and so has to add up the sizes of the others.
+  // Sets `removal_` to the messages before `end_`. Returns false if that needs a cold read, or if they are
+  // too many for one step, in which case it removes some of them. Only a repetition has to add up their
+  // sizes, because a new erasure removes all messages.
   bool measure_messages() {
     if (!pid_) return true;
     ColdRead cold_read;
@@ -226,6 +249,7 @@ class EraseStep {
     if (!out_.cursor.next_timer) return;
     const Bytes from = store::kTimers.key(command_.tenant, body_.queue, *out_.cursor.next_timer);
     out_.cursor.next_timer.reset();
+
     std::vector<Effect> deletions;
     std::size_t bytes = 0;
     const auto visit = [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
@@ -242,13 +266,15 @@ class EraseStep {
     emit_all(std::move(deletions), removed().timers);
   }
 
-  // The transactions stay open. A commit then has the same result as if it had preceded the erasure.
+  // Removes the partition's records from the staged rows of open Kafka transactions. The transactions stay
+  // open, and a later commit has the same result as if it had preceded the erasure.
   void delete_staged() {
     if (!staged_left()) return;
     EraseCursor& cursor = out_.cursor;
     const Bytes from = store::kTransactors.key(command_.tenant, *cursor.next_transactor);
     const std::uint64_t first = std::exchange(cursor.next_staged, 0);
     cursor.next_transactor.reset();
+
     std::vector<StagedInsert> rewrites;
     std::size_t bytes = 0;
     const auto visit = [&](const store::Stored<store::TransactorKey, store::TransactorRow>& stored) {
@@ -257,7 +283,8 @@ class EraseStep {
       std::uint64_t number = stored.encoded_key == from ? first : 0;
       for (; number < end && bytes < cycle_.bounds.erase_scan_bytes; ++number)
         bytes += rewrite_staged({command_.tenant, "", transactor.producer.id, number}, rewrites);
-      // The transactor's own row counts only once it is passed, or a large one would end every step.
+      // The size of the transactional id's own row is counted only after its staged rows. Otherwise a large
+      // row could use up every step before any progress is made.
       if (bytes < cycle_.bounds.erase_scan_bytes) {
         bytes += stored.encoded_key.size() + stored.value.size();
         return true;
@@ -267,8 +294,10 @@ class EraseStep {
       return false;
     };
     store::kTransactors.each(cycle_.view, store::kTransactors.prefix(command_.tenant), from, visit);
+
     for (StagedInsert& rewrite : rewrites) {
-      // The offsets that Produce returns for later records must remain lower bounds.
+      // The count of staged records is reset. Produce adds it to the offsets that it returns, and those must
+      // remain lower bounds now that records are gone.
       store::SequenceKey key{command_.tenant, rewrite.key.producer_id, body_.queue,
                              partition_number(body_.partition).value_or(-1)};
       if (auto row = store::kSequences.get(cycle_.view, key); row && std::exchange(row->staged, 0) > 0)
@@ -278,10 +307,11 @@ class EraseStep {
     }
   }
 
-  // Adds the row without the partition's records to `rewrites`, if it has some. Returns the cost in bytes.
+  // If the staged row has records of the partition, adds a copy without them to `rewrites`. Returns the bytes
+  // to count towards the step's scan.
   std::size_t rewrite_staged(store::StagedKey key, std::vector<StagedInsert>& rewrites) {
     const auto value = store::kStaged.find(cycle_.view, key);
-    if (!value) return kCommandBytes;  // a row of offsets has this number
+    if (!value) return kCommandBytes;  // this number belongs to a row of offsets, whose key has a group
     auto row = store::kStaged.row_of(*value);
     const auto erased = std::erase_if(row.appends, [&](const store::StagedAppend& append) {
       const bool matches = row.topic == body_.queue && append.partition == body_.partition;
@@ -299,7 +329,8 @@ class EraseStep {
     const auto visit = [&](const store::DlqByPosKey& at, const std::vector<Uuid>& ids) {
       if (at.offset >= end_) return true;
       for (const Uuid& id : ids) {
-        // The dead letter of a timer has no offset that would date it.
+        // The dead letter of a timer has no offset, so its time of failure decides whether a repetition
+        // covers it.
         const bool is_later =
             at.offset < 0 &&
             !covered_originally(
@@ -337,7 +368,8 @@ class EraseStep {
     emit_all(std::move(deletions), removed().traces);
   }
 
-  // Also state that was written after `before`, because it may be computed from the erased messages.
+  // Deletes all stream state of the partition, even if it was written after `before`, because it may have
+  // been computed from the erased messages.
   void delete_stream_state() {
     std::vector<Effect> deletions;
     for (const Bytes& key : store::kStreamsState.keys_of_partition(cycle_.view, *pid_, rows_left_)) {
@@ -347,7 +379,9 @@ class EraseStep {
     emit_all(std::move(deletions), removed().stream_state);
   }
 
-  // A consumer's error may quote the message, and a lease keeps its messages even after a partial ack.
+  // Moves every cursor past the erased messages. It also ends a lease that includes any of them, even one
+  // that a partial ack has settled, because the lease pins their records. And it clears a recorded failure,
+  // whose error text may quote the message.
   void move_cursors() {
     std::vector<CursorSet> moves;
     cycle_.view.each_cursor(*pid_, [&](const store::Group& group, const store::CursorRow& cursor) {
@@ -355,13 +389,15 @@ class EraseStep {
       store::CursorRow row =
           affected ? moved_to(cursor, std::max(cursor.committed, end_ - 1), cycle_.now) : cursor;
       if (row.failure && row.failure->offset < end_) row.failure.reset();
-      if (row != cursor) moves.push_back({*pid_, group.name, std::move(row), 0, queue_->hash});
+      if (row != cursor)
+        moves.push_back({.pid = *pid_, .group = group.name, .row = std::move(row), .queue_id = queue_->hash});
       return true;
     });
     for (CursorSet& move : moves) cycle_.emit(std::move(move));
   }
 
-  // The transaction ids go too, because the log keeps a record as long as its id.
+  // Also forgets the messages' transaction ids, because the log keeps a record as long as its id is
+  // remembered.
   void delete_messages() {
     move_cursors();
     remove_measured({.txns_start = end_});
@@ -376,10 +412,11 @@ class EraseStep {
     advance_start(cycle_, *pid_, advance);
   }
 
+  // Stores the receipt, and sets the flag that makes every node purge its files.
   void finish(const std::optional<ErasureRow>& earlier) {
     ErasureRow& row = out_.row.emplace();
     row.partition = body_.partition;
-    // The timestamp that a push would get now.
+    // For a new erasure, `before` is the timestamp that a push to the partition would get now.
     row.before = before_.value_or(
         std::max(cycle_.now, pid_ ? partition_.last_created_at + 1 : cycle_.partition_created_min));
     row.partition_created_at = pid_ ? partition_.created_at : row.before;
@@ -391,25 +428,30 @@ class EraseStep {
       row.repeats = body_.before.value_or(0);
       row.derived_kept = derived_kept_;
     }
+
     if (!sinks_mirroring(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::pending;
     else if (!sinks_with_lake(cycle_.view, command_.tenant, body_.queue).empty())
       row.lake.state = LakeErasureState::kept;
+
     const ErasureStage stage = earlier ? earlier->stage() : ErasureStage::running;
-    // It replaces one that has no receipt yet, as when a request is retried.
+    // This erasure replaces an earlier one that is still running, as when a request is retried. The receipt
+    // counts what both have removed.
     if (earlier && stage == ErasureStage::running) {
       if (row.staged) *row.staged += earlier->staged.value_or(0);
       boost::mp11::mp_for_each<
           boost::describe::describe_members<store::ErasedCounts, boost::describe::mod_public>>(
           [&](auto count) { row.removed.*count.pointer += earlier->removed.*count.pointer; });
     }
+
     store_erasure(cycle_, {stage, command_.tenant, body_.queue, erasure_hash(body_.partition)}, row);
     cycle_.emit(FlagSet{std::string(kErasedThroughFlag),
                         store::encode_i64_row(static_cast<std::int64_t>(row.index))});
     expire_receipts();
   }
 
-  // Starts at the hash of this partition's name, which is a random place.
+  // Examines a few completed receipts of the queue, and deletes those that have expired. It starts at the
+  // hash of this partition's name, so that different erasures examine different receipts.
   void expire_receipts() {
     std::vector<store::ErasureKey> expired;
     std::size_t examined = 0;
@@ -450,6 +492,7 @@ RequestResult<EraseOutcome> plan(Cycle& cycle, const Command& command, const Era
 Nothing plan(Cycle& cycle, const Command& command, const ErasureProgressCommand& body) {
   auto row = find_erasure(cycle.view, command.tenant, body.queue, body.partition);
   if (!row || row->before != body.before || row->stage() == ErasureStage::completed) return {};
+
   store::ErasureKey key{row->stage(), command.tenant, body.queue, erasure_hash(body.partition)};
   const bool purged = !row->files_purged && body.purged_through >= row->index;
   const bool advanced =
@@ -470,15 +513,18 @@ std::int64_t last_message_time(const View& view, std::string_view tenant, std::s
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
                   DerivedMessages::Run run) {
   if (run.oldest >= cycle.node_started_at) return;
-  // A sink creates this row before it reads the bucket, and rewrites it afterwards.
+  // Notes are needed only until the sink has repeated the erasures in its bucket. A sink creates this row
+  // before it reads the bucket, and rewrites it afterwards.
   const auto synced = sink_row(cycle.view, tenant, kErasureSyncKey);
   if (!synced || synced->updated > std::max(cycle.node_started_at, synced->created)) return;
   if (data_version(cycle.view) < kErasureRow2Version || sinks_with_lake(cycle.view, tenant, queue).empty())
     return;
+
   run.through = std::max(run.through, last_message_time(cycle.view, tenant, queue, partition));
   std::string key = derived_key(queue, partition);
   DerivedMessages derived = find_derived(cycle, tenant, key, synced->updated);
   add_run(derived.runs, run);
+
   store::KvRow stored{.value = wire::to_json(derived),
                       .version = cycle.allocate_kv_version(),
                       .expires_at = cycle.now + kDerivedLifetimeUs,
@@ -490,16 +536,19 @@ void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queu
 void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue,
                    const store::DeadLetterRow& dead_letter, std::int64_t after) {
   const std::string partition(cycle.view.partition_name(dead_letter.pid));
-  DerivedMessages::Run copy{after, 0,
-                            dead_letter.failed_at};  // unless the row of its append dates the message
-  if (const auto append = dead_letter.offset < 0
-                              ? std::nullopt
-                              : store::append_at(cycle.view, dead_letter.pid, dead_letter.offset)) {
+  const auto append = dead_letter.offset < 0
+                          ? std::nullopt
+                          : store::append_at(cycle.view, dead_letter.pid, dead_letter.offset);
+
+  // Without its append row, all that is known of the original message is that it preceded its failure.
+  DerivedMessages::Run copy{.after = after, .oldest = 0, .newest = dead_letter.failed_at};
+  if (append) {
     copy.oldest = copy.newest = append->created_at;
+    // The original may itself be a derived message, and the copy then comes from the same older data.
     const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
-    for (const DerivedMessages::Run& run : derived.runs)  // the message may itself be derived
+    for (const DerivedMessages::Run& run : derived.runs)
       if (run.after < append->created_at && append->created_at <= run.through)
-        copy = {after, run.oldest, run.newest};
+        copy = {.after = after, .oldest = run.oldest, .newest = run.newest};
   }
   note_derived(cycle, tenant, queue, partition, copy);
 }

@@ -38,8 +38,9 @@ class KvEvaluator {
     Key& key = key_of(op);
     const bool live = key.row && key.row->live_at(cycle_.now);
     KvOpOutcome out;
-    const bool overwrites = op.kind == KvKind::put && !op.expect;  // which reports the new row
+    const bool overwrites = op.kind == KvKind::put && !op.expect;  // such a put reports only the new row
     if (live && !overwrites) out.row = found(op.key, *key.row);
+
     if (op.kind == KvKind::get) {
       if (live) read_bytes_ += key.row->value.size();
       return out;
@@ -48,12 +49,14 @@ class KvEvaluator {
       increment(key, op, live, out);
       return out;
     }
+
     out.reason = precondition_failure(op, live ? key.row->version : 0);
     if (!out.reason.empty()) {
       // A failed delete still removes an expired row.
       if (op.kind == KvKind::del && key.row && !live) remove(key);
       return out;
     }
+
     out.applied = true;
     if (op.kind == KvKind::check) return out;
     if (op.kind == KvKind::del)
@@ -81,6 +84,7 @@ class KvEvaluator {
     std::vector<std::string> keys = op.keys;
     std::sort(keys.begin(), keys.end());
     keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+
     std::vector<std::string_view> missing;
     for (const std::string& key : keys) {
       const auto row = stored(op.ns, key);
@@ -93,6 +97,7 @@ class KvEvaluator {
         out.rows.push_back(found(key, *row));
       }
     }
+
     // Report missing keys in request order, including duplicates.
     for (const std::string& key : op.keys)
       if (std::binary_search(missing.begin(), missing.end(), std::string_view(key)))
@@ -119,6 +124,7 @@ class KvEvaluator {
                       out.rows.push_back(found(entry.encoded_key.substr(ns.size()), row));
                       return true;
                     });
+
     if (out.truncated && !out.rows.empty()) out.next_after = out.rows.back().key;
     if (out.truncated && out.rows.empty() && !op.after.empty()) out.next_after = op.after;
     return out;
@@ -158,13 +164,15 @@ class KvEvaluator {
       out.reason = "type";
       return;
     }
+
     const auto next = Decimal::sum(*current, number(op.delta));
     if (!next || (!op.min.empty() && Decimal::compare(*next, number(op.min)) < 0) ||
         (!op.max.empty() && Decimal::compare(*next, number(op.max)) > 0)) {
       out.reason = "limit";
-      if (!live) out.row = KvFound{op.key, current->text(), 0, std::nullopt, 0};
+      if (!live) out.row = KvFound{.key = op.key, .value = current->text(), .expires_at = std::nullopt};
       return;
     }
+
     out.applied = true;
     put(key, next->text(), live ? key.row->expires_at : expiry_of(op), out);
   }
@@ -225,6 +233,7 @@ KvOutcome plan(Cycle& cycle, const Command& command, const KvCommand& kv) {
   out.ops.resize(kv.ops.size());
   bool reads = false;
   bool writes = false;
+
   for (const std::size_t i : evaluation_order(kv)) {
     const KvOp& op = kv.ops[i];
     KvOpOutcome result = evaluator.evaluate(op);
@@ -236,14 +245,17 @@ KvOutcome plan(Cycle& cycle, const Command& command, const KvCommand& kv) {
               .failed_row = std::move(result.row)};
     out.ops[i] = std::move(result);
   }
+  // The single-key operations are done. get_many and get_prefix run after them, and see their writes.
   const bool wrote = evaluator.wrote();
   evaluator.commit();
+
   for (std::size_t i = 0; i < kv.ops.size(); ++i) {
     if (!is_page(kv.ops[i].kind)) continue;
     out.ops[i] = kv.ops[i].kind == KvKind::get_many ? evaluator.read_many(kv.ops[i])
                                                     : evaluator.read_prefix(kv.ops[i]);
     reads = true;
   }
+
   // A command that mixes reads and writes takes a log position even if it wrote nothing.
   if (writes && reads && !wrote) cycle.emit(Noop{});
   return out;
@@ -261,6 +273,7 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
     expired.push_back({at, entry.row()});
     return true;
   });
+
   for (const Expired& one : expired) {
     const auto row = store::kKv.get(cycle.view, store::Encoded{one.key});
     if (!row || row->version != one.at.version) continue;  // the key was deleted or overwritten
@@ -274,7 +287,7 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
 
 namespace {
 
-// Returns the limits that every operation of the command passes.
+// Returns the limits from which the command is exempt: those from which each of its operations is.
 KvExemption exemption_of(const KvCommand& command) {
   KvExemption common = detail::kPassesEveryLimit;
   for (const KvOp& op : command.ops) {

@@ -33,14 +33,14 @@ struct KvCommand {
   static constexpr std::size_t kOriginalFields = 1;
   using Outcome = struct KvOutcome;
   std::vector<KvOp> ops;
-  // The broker has made these operations, and they add a bounded number of rows. Only then do the exemptions
-  // of their namespaces apply; see machine/model/system_namespaces.h.
+  // Set if the broker itself has made these operations, which add a bounded number of rows. Only then do the
+  // exemptions of their namespaces apply; see machine/model/system_namespaces.h.
   bool by_broker = false;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   bool grows() const;
-  // Like grows(), for the memory limit.
+  // Like grows(), but returns whether the command is refused when the node is short of memory, not of disk.
   bool grows_memory() const;
   ChargedUpTo charged_up_to() const;
 };

@@ -28,25 +28,30 @@ void release_undelivered(store::CursorRow& row) {
 
 ReleaseOutcome plan(Cycle& cycle, const Command& command, const ReleaseCommand& release) {
   ReleaseOutcome out;
+  // Lets `update` change the head cursor, and stores the cursor if `update` returns true. Returns false if
+  // the partition is no longer leased under this lease id.
   const auto change = [&](Pid pid, const auto& update) {
     const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, pid);
     const store::Group* group = queue != nullptr ? cycle.view.find_group(queue->id, release.group) : nullptr;
     if (group == nullptr) return false;
     auto cursor = cycle.view.cursor(pid, group->id);
     if (!cursor || cursor->worker != store::LeaseId{release.lease_id}) return false;
+
     to_head_cursor(*cursor);
-    CursorSet set{pid, group->name, *cursor, 0, queue->hash};
+    CursorSet set{.pid = pid, .group = group->name, .row = *cursor, .queue_id = queue->hash};
     if (!update(set.row)) return true;
     forget_failures(cycle, *queue, *cursor, set);
     emit_head_cursor(cycle, std::move(set));
     return true;
   };
+
   for (const auto& partial : release.truncated)
     change(partial.pid, [&](store::CursorRow& row) {
       if (partial.delivered <= row.committed) return false;
       row.batch_end = partial.delivered;
       return true;
     });
+
   for (const auto& end : release.settled) {
     const bool ours = change(end.pid, [&](store::CursorRow& row) {
       if (end.delivered > row.committed)
@@ -57,6 +62,7 @@ ReleaseOutcome plan(Cycle& cycle, const Command& command, const ReleaseCommand& 
     });
     if (!ours) out.lost.push_back(end.pid);
   }
+
   for (const Pid pid : release.pids)
     change(pid, [](store::CursorRow& row) {
       release_undelivered(row);
@@ -69,19 +75,23 @@ RenewOutcome plan(Cycle& cycle, const Command& command, const RenewCommand& rene
   RenewOutcome out;
   const auto lease = store::LeaseId::parse(renew.lease_id);
   if (!lease) return out;
+
   for (auto claim = cycle.view.next_claim(*lease, {}); claim;
        claim = cycle.view.next_claim(*lease, Pid{claim->pid.value + 1})) {
     if (!renew.pids.empty() && !std::ranges::binary_search(renew.pids, claim->pid)) continue;
     const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, claim->pid);
     auto cursor = cycle.view.cursor(claim->pid, claim->group);
     if (queue == nullptr || !lease_live(cursor.value(), cycle.now)) continue;
+
     const std::int64_t expires = std::max(*cursor->lease_expires, cycle.now + renew.seconds * kSecondUs);
     ++out.renewed;
     out.expires_at = std::min(out.expires_at.value_or(expires), expires);
     if (expires == *cursor->lease_expires) continue;
     cursor->lease_expires = expires;
-    cycle.emit(
-        CursorSet{claim->pid, cycle.view.group(claim->group)->name, std::move(*cursor), 0, queue->hash});
+    cycle.emit(CursorSet{.pid = claim->pid,
+                         .group = cycle.view.group(claim->group)->name,
+                         .row = std::move(*cursor),
+                         .queue_id = queue->hash});
   }
   return out;
 }

@@ -16,10 +16,12 @@ constexpr std::uint32_t kPartitionsMax = 64;
 constexpr double kDrainSeconds = 0.2;
 constexpr double kBatchMin = 100;
 constexpr double kBatchMax = 1000;
-constexpr std::size_t kWorkersExpected = 64;  // among which autopilot divides maxConcurrency
+// Autopilot divides a group's maxConcurrency among this many workers.
+constexpr std::size_t kWorkersExpected = 64;
 constexpr std::int64_t kIndexingRecheckUs = 10'000;
 
-// The queue may have more for the pop, which therefore neither ends empty nor turns to a lower priority.
+// For a group whose ready set is still being built. The queue may have messages that the set does not show
+// yet, so the pop asks for an early recheck, and does not turn to queues of a lower priority.
 void wait_for_index(PopContext& pop) {
   pop.budget.stopped_early = true;
   pop.schedule_recheck(pop.cycle.now + kIndexingRecheckUs);
@@ -29,6 +31,7 @@ void wait_for_index(PopContext& pop) {
 // Visits the group's ready partitions round-robin, starting where the previous pop stopped.
 void collect(PopContext& pop, GroupHint& hint) {
   if (pop.target.paused()) return;
+
   const Pid start = hint.next_pid;
   bool partial = false;
   for (auto [from, end] : {std::pair(start, store::kPidEnd), std::pair(Pid{}, start)}) {
@@ -42,12 +45,14 @@ void collect(PopContext& pop, GroupHint& hint) {
       hint.next_pid = pop.budget.stopped_early ? *ready.pid : from;
     }
   }
+
   if (!pop.out.cold_reads.empty()) hint.next_pid = start;
   end_claims(pop);
   if (partial) wait_for_index(pop);
 }
 
-// Claims the partitions for which cold data was loaded. They go first so that others cannot starve them.
+// Claims the partitions for which cold data was loaded. They go first, because other ready partitions could
+// otherwise fill the batch every time.
 void collect_cold(PopContext& pop, GroupHint& hint) {
   std::vector<Pid> pids;
   const auto add = [&](Pid pid) {
@@ -55,6 +60,7 @@ void collect_cold(PopContext& pop, GroupHint& hint) {
   };
   for (const ColdStart& known : pop.target.pop.cold.starts) add(known.cold_read.pid);
   for (const ColdData::Range& range : pop.target.pop.cold.covered) add(range.pid);
+
   for (const Pid pid : pids) {
     if (pop.full()) return;
     if (tenants_queue_of(pop.cycle.view, pop.target.tenant, pid) != pop.target.queue) continue;
@@ -73,6 +79,7 @@ std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
   return std::max<std::size_t>(cycle.pops_by_group[{target.tenant, target.name, target.pop.group}], 1);
 }
 
+// Sets the pop's batch size and number of partitions, from the request or by autopilot.
 void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, PopOutcome& out) {
   const PopCommand& command = target.pop;
   out.batch = std::max<std::uint32_t>(command.batch, 1);
@@ -80,10 +87,12 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
       command.partitions_max, 1, command.share ? PopCommand::kSharePartitionsMax : kPartitionsMax);
   if (command.partition) out.partitions_max = 1;
   if (command.partition || command.labels || target.conflation) return;
+
   if (command.autopilot_batch)
     out.batch = static_cast<std::uint32_t>(
         std::lround(std::clamp(hint.drained_per_second.value_or(0) * kDrainSeconds, kBatchMin, kBatchMax)));
   if (!command.autopilot_partitions) return;
+
   const std::size_t pops = concurrent_pops(cycle, target);
   std::size_t ready = 0;
   for (Pid from; ready < pops * kPartitionsMax; ++ready) {
@@ -91,6 +100,7 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
     if (!pid) break;
     from = Pid{pid->value + 1};
   }
+
   std::size_t share = (ready + pops - 1) / pops;
   // A worker that took all the partitions that its group may hold would leave the others idle.
   const std::int32_t most = target.queue ? target.options().limits_of(command.group).max_concurrency : 0;
@@ -115,6 +125,7 @@ std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant
     queues.push_back({key.queue, unreadable ? LabelledQueue::kUnreadable : std::int64_t{row.priority}});
   };
   store::kQueues.each(cycle.view, store::kQueues.prefix(tenant), visit);
+
   std::ranges::stable_sort(queues, std::greater(), &LabelledQueue::priority);
   for (auto first = queues.begin(); first != queues.end();) {
     const auto end =
@@ -133,17 +144,22 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
   for (const auto& [name, priority] : queues) {
-    // Its reads would fail together with those of the others.
+    // The cold reads of a pop fail together, so a queue that is known to be unreadable must not add its reads
+    // to those of other queues.
     if (priority == LabelledQueue::kUnreadable && !out.cold_reads.empty()) return;
+
     PopTarget target{command.tenant, pop, name};
     if (prepare_target(cycle, target, out).has_value()) continue;
     PopContext context{cycle, target, out, budget};
     if (context.full()) continue;
+
     GroupHint& hint = cycle.hints.of(target.group_id());
     collect_cold(context, hint);
     collect(context, hint);
     if (out.claims.size() == claims) continue;
-    // Only the first queue of a priority has had its turn: the others got what was left of the batch.
+
+    // The rotation advances only to the first queue of each priority that had claims. The later queues got
+    // only what was left of the batch.
     if (std::exchange(served_priority, priority) != priority)
       cycle.hints.last_queue(command.tenant, pop, priority) = name;
     for (const SharedBytes shared = name; claims < out.claims.size(); ++claims)
@@ -182,9 +198,11 @@ PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop
   PopTarget target{command.tenant, pop, pop.queue};
   PopOutcome out;
   if (cycle.reject(prepare_target(cycle, target, out)) || !out.cold_reads.empty()) return out;
+
   GroupHint& hint = cycle.hints.of(target.group_id());
   choose_dimensions(cycle, target, hint, out);
   if (!target.queue) return out;
+
   PopBudget budget{.messages = out.batch, .bytes = cycle.bounds.pop_bytes};
   PopContext context{cycle, target, out, budget};
   if (!pop.partition) {
@@ -197,7 +215,7 @@ PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop
   return out;
 }
 
-// The names share one buffer.
+// Fills in the partition names of the claims. The names share one allocation.
 void name_partitions(const View& view, std::vector<PopClaim>& claims) {
   std::size_t bytes = 0;
   for (const PopClaim& claim : claims) bytes += view.partition_name(claim.pid).size();

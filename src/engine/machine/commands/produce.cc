@@ -1,4 +1,5 @@
-// Plans Kafka's record batches: checks their sequence numbers, then appends or stages them.
+// Plans Kafka's record batches: checks their sequence numbers, then appends or stages them. produce.h
+// explains the rules.
 #include "machine/commands/produce.h"
 
 #include <fmt/format.h>
@@ -42,17 +43,10 @@ class SequenceCheck {
     if (row_ && batch_.producer.epoch < row_->epoch)
       return KafkaOutcome{KafkaCode::invalid_producer_epoch, fmt::format("the producer's epoch is {}, not {}",
                                                                          row_->epoch, batch_.producer.epoch)};
-    std::int32_t expected = 0;
-    if (continues_row()) {
-      const auto& times = row_->append_times_ms;
-      for (std::size_t age = 0; age < row_->batches.size(); ++age) {
-        const store::SequencedBatch& stored = row_->batches[row_->batches.size() - 1 - age];
-        if (stored.first == batch_.sequence && stored.last == last_)
-          return KafkaOutcome{.offset = stored.base_offset,
-                              .append_time_ms = age < times.size() ? times[times.size() - 1 - age] : -1};
-      }
-      expected = sequence_after(row_->batches.back().last, 1);
-    }
+
+    if (auto repeated = outcome_of_first_copy()) return repeated;
+
+    const std::int32_t expected = continues_row() ? sequence_after(row_->batches.back().last, 1) : 0;
     if (batch_.sequence == expected) return std::nullopt;
     if (resumes_after_restore() && (!continues_row() || is_ahead_of(expected))) return std::nullopt;
     return KafkaOutcome{
@@ -60,17 +54,20 @@ class SequenceCheck {
         fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
   }
 
-  // Returns how many records the transaction that began then has staged for the partition. A batch in the
-  // very entry of its beginning is not counted, because it may be of the transaction before.
+  // Returns how many records the transaction that began at `began_at` has staged for the partition. A row
+  // written in the same entry as that beginning is not counted, because it may belong to the previous
+  // transaction.
   std::int64_t staged_since(std::int64_t began_at) const {
     return continues_row() && row_->written_at > began_at ? row_->staged : 0;
   }
 
+  // Emits the row with this batch as its newest. `staged` is the count that staged_since() will return.
   void record(std::int64_t base_offset, std::int64_t staged) && {
     if (!continues_row())
       row_ = store::SequenceRow{.topic_id = batch_.topic_id, .epoch = batch_.producer.epoch};
     if (row_->batches.size() >= store::SequenceRow::kBatchesMax) row_->batches.erase(row_->batches.begin());
     row_->batches.push_back({batch_.sequence, last_, base_offset});
+
     if (data_version(cycle_.view) >= kKafkaStorageVersion) {
       row_->written_at = cycle_.now;
       row_->staged = staged;
@@ -79,17 +76,21 @@ class SequenceCheck {
       if (times.size() > row_->batches.size()) times.erase(times.begin());
       if (batch_.append_time_ms < 0) times.clear();
     }
+
     constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;  // so that few batches change the expiry index
     if (row_->expires_at < cycle_.now + kSequenceExpiryUs)
       row_->expires_at = cycle_.now + kSequenceExpiryUs + kSlackUs;
     cycle_.emit(SequenceSet{std::move(key_), std::move(row_)});
   }
 
-  // Makes the batch, which is refused for now, the only one that can be stored next.
+  // For a batch that is refused for now and will be sent again. If the producer could continue at any
+  // sequence number, a later batch could overtake this one. This emits a row under which only this batch can
+  // be next.
   void keep_place() && {
     const bool resumes = resumes_after_restore();
     if (!takes_any_sequence() && !resumes) return;
-    // No batch begins at -1, so none is taken for a repetition of this one.
+    // The row's only batch ends just before the refused one. It begins at -1, so that no real batch is taken
+    // for its repetition.
     store::SequenceRow row{cycle_.now + kSequenceExpiryUs, batch_.topic_id, batch_.producer.epoch};
     row.batches.push_back({-1, sequence_after(batch_.sequence, INT32_MAX), -1});
     if (resumes) row.written_at = cycle_.now;
@@ -97,19 +98,34 @@ class SequenceCheck {
   }
 
  private:
-  // A client goes on counting when its row has expired or its topic was recreated. A producer that is too
-  // young for the former must start at 0, or its second batch could overtake a first one that failed.
+  // If the batch repeats one that the row remembers, returns the outcome that its first copy had.
+  std::optional<KafkaOutcome> outcome_of_first_copy() const {
+    if (!continues_row()) return std::nullopt;
+    const auto& times = row_->append_times_ms;
+    for (std::size_t age = 0; age < row_->batches.size(); ++age) {
+      const store::SequencedBatch& stored = row_->batches[row_->batches.size() - 1 - age];
+      if (stored.first == batch_.sequence && stored.last == last_)
+        return KafkaOutcome{.offset = stored.base_offset,
+                            .append_time_ms = age < times.size() ? times[times.size() - 1 - age] : -1};
+    }
+    return std::nullopt;
+  }
+
+  // Returns whether the batch may have any sequence number. A client goes on counting when its row has
+  // expired or its topic was recreated. But a producer whose id is too recent for its row to have expired
+  // must start at 0, or its second batch could overtake a first one that failed.
   bool takes_any_sequence() const {
     if (row_) return row_->topic_id != batch_.topic_id;
     return ProducerId{batch_.producer.id}.issued_by_us(cycle_.now) < cycle_.now - kSequenceExpiryUs;
   }
-  // The batches since the backup are lost, so the first one after a restore may leave a gap. That of a
-  // transaction may not, because its commit would then store only a part of it.
+  // Returns whether the batch may leave a gap in the sequence, because it is the first after a restore, which
+  // loses the batches since the backup. A transactional batch may not, because the commit would then store
+  // only a part of the transaction.
   bool resumes_after_restore() const {
     return !batch_.transactional &&
            may_have_lost_batches(cycle_, batch_.producer.id, row_ ? row_->written_at : 0);
   }
-  // Sequence numbers wrap around.
+  // Returns whether the batch's sequence number comes after `expected`. Sequence numbers wrap around at 2^31.
   bool is_ahead_of(std::int32_t expected) const {
     return ((batch_.sequence - expected) & INT32_MAX) < INT32_MAX / 2;
   }
@@ -137,11 +153,7 @@ class ProducePlanner {
 
  private:
   KafkaOutcome plan_records(const ProduceBatch& batch) {
-    if (!topic_ || topic_->name != batch.topic)
-      topic_ = find_topic(cycle_.view, command_.tenant, batch.topic);
-    if (!topic_ || topic_->id != batch.topic_id || topic_->keyed != batch.keyed ||
-        !topic_->has_partition(batch.partition))
-      return unknown_topic(batch.topic);
+    if (!load_topic(batch)) return unknown_topic(batch.topic);
     std::uint64_t records = 0;
     for (const PushBatch& part : batch.push.batches) records += part.items();
     if (records == 0) return {KafkaCode::invalid_record, "the batch has no records"};
@@ -153,34 +165,55 @@ class ProducePlanner {
       if (open.code == KafkaCode::producer_fenced) open.code = KafkaCode::invalid_producer_epoch;  // KIP-588
       if (!open.ok()) return open;
     }
+
     std::optional<SequenceCheck> sequence;
-    if (batch.producer.id >= 0)
-      if (auto refusal = sequence.emplace(cycle_, command_.tenant, body_.sender, batch, records).refusal())
-        return *std::move(refusal);
+    if (batch.producer.id >= 0) {
+      sequence.emplace(cycle_, command_.tenant, body_.sender, batch, records);
+      if (auto refusal = sequence->refusal()) return *std::move(refusal);
+    }
+
     const CommitCost cost = cost_of(batch);
     if (KafkaOutcome fits = admit(batch, cost); !fits.ok()) return fits;
     if (KafkaOutcome room = check_room(batch, records); !room.ok()) {
       if (sequence) std::move(*sequence).keep_place();
       return room;
     }
+    return store_records(batch, records, cost, transactor, sequence);
+  }
 
+  // Sets `topic_`. Returns whether it is still the topic that the batch was prepared for.
+  bool load_topic(const ProduceBatch& batch) {
+    if (!topic_ || topic_->name != batch.topic)
+      topic_ = find_topic(cycle_.view, command_.tenant, batch.topic);
+    return topic_ && topic_->id == batch.topic_id && topic_->keyed == batch.keyed &&
+           topic_->has_partition(batch.partition);
+  }
+
+  // Stages or appends a batch that has passed its checks, and records its sequence numbers.
+  KafkaOutcome store_records(const ProduceBatch& batch, std::uint64_t records, CommitCost cost,
+                             std::optional<Transactor>& transactor, std::optional<SequenceCheck>& sequence) {
     if (batch.keyed) begin_distinct_key_names();
     KafkaOutcome stored = transactor ? stage(*transactor, batch, cost) : append(batch, records);
     if (!stored.ok()) return stored;
     stored.append_time_ms = batch.append_time_ms;
+
+    // Staged records have no offset yet. The client gets the one that the commit will assign unless another
+    // writer comes first.
     std::int64_t staged = 0;
     if (transactor && sequence && tracks_staged(batch)) {
       staged = sequence->staged_since(transactor->began_at());
       stored.offset = end_of(batch) + staged;
       staged += static_cast<std::int64_t>(records);
     }
+
     if (sequence) std::move(*sequence).record(stored.offset, staged);
     if (!std::exchange(topic_->declared, true)) declare_topic(cycle_, command_, *topic_);
     return stored;
   }
 
-  // See request/key_names.h. The flag separates the partitions that this entry has created so far from those
-  // of this batch.
+  // Sets kDistinctKeyNamesFlag once the cluster names keys by the newer rule (request/key_names.h). The time
+  // in the flag is after the creation of every partition so far, also in this entry, and partitions created
+  // from now on are not dated before it.
   void begin_distinct_key_names() {
     if (store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag) || !has_distinct_key_names(cycle_.view))
       return;
@@ -207,7 +240,8 @@ class ProducePlanner {
             batch.push.batches.size() * std::clamp<std::uint64_t>(weight, 1, ProduceCommand::kWritesMax)};
   }
 
-  // Clients split a batch that is too large, and repeat one that has timed out.
+  // Checks the size of the batch and of the command so far. Clients split a batch that gets
+  // message_too_large, and send one that gets request_timed_out again.
   KafkaOutcome admit(const ProduceBatch& batch, CommitCost cost) {
     constexpr std::uint64_t kMax = ProduceCommand::kWritesMax;
     constexpr std::size_t kTopicsMax = 512;
@@ -218,6 +252,7 @@ class ProducePlanner {
       return {KafkaCode::message_too_large,
               fmt::format("the batch has {} keys and the limit is {}; lower batch.size", keys,
                           kMax * keys / cost.writes)};
+
     if (batch.shares_key_names && has_distinct_key_names(cycle_.view))
       return {KafkaCode::request_timed_out,
               "the upgrade has just changed how keys are named; retry this batch"};
@@ -228,25 +263,31 @@ class ProducePlanner {
     return {};
   }
 
-  // The last batch may exceed maxSize, because clients choose the size of a batch and not all can split one.
-  // Java and librdkafka repeat a batch after NOT_ENOUGH_REPLICAS, and know that it was not stored.
+  // Applies maxSize. A batch is accepted unless the backlog is already full, even if it then exceeds maxSize,
+  // because clients choose the size of a batch and not all can split one. The error is NOT_ENOUGH_REPLICAS,
+  // after which Java and librdkafka know that the batch was not stored, and send it again.
   KafkaOutcome check_room(const ProduceBatch& batch, std::uint64_t records) const {
     const store::QueueId queue = cycle_.view.find_queue(command_.tenant, batch.topic)->id;
     auto backlog = store::bounded_backlog(cycle_.view, queue);
     if (!backlog || !backlog->full()) return {};
+
     const auto& staged = cycle_.view.backlog_counters(queue)->staged;
-    // Only the id of a transactional batch has been verified.
+    // The producer id selects a transaction only if the batch is transactional; no other id has been
+    // verified.
     const std::int64_t transaction = batch.transactional ? batch.producer.id : -1;
     if (const auto own = staged.find(transaction); own != staged.end() && own->second >= backlog->max_size)
       return {
           KafkaCode::record_list_too_large,
           fmt::format("the transaction has {} records for topic {}, whose maxSize is {}; commit more often",
                       own->second, batch.topic, backlog->max_size)};
-    // No consumer can make room in a topic that open transactions fill, so one of them goes on. It is the
-    // same one until it ends, and the next waits until consumers have caught up.
+
+    // If open transactions alone fill the topic, no consumer can make room, and all of them would wait for
+    // ever. So the transaction with the lowest producer id may go on, provided that the committed backlog is
+    // below maxSize.
     if (!backlog->counting && backlog->staged >= backlog->max_size &&
         backlog->messages - backlog->staged < backlog->max_size && staged.begin()->first == transaction)
       return {};
+
     backlog->messages += static_cast<std::int64_t>(records);
     return {KafkaCode::not_enough_replicas, queue_full_error(batch.topic, *backlog)};
   }
@@ -256,7 +297,10 @@ class ProducePlanner {
     std::int64_t offset = -1;
     for (const PushBatch& part : batch.push.batches)
       offset = append_unchecked(cycle_, command_, queue,
-                                {part.partition, part.hashes, stored_payload(part), part.times});
+                                {.partition = part.partition,
+                                 .hashes = part.hashes,
+                                 .payload = stored_payload(part),
+                                 .times = part.times});
     count_appended(out_.appended, batch.topic, records);
     return {.offset = batch.keyed ? -1 : offset};
   }
@@ -281,16 +325,19 @@ class ProducePlanner {
   ProduceOutcome out_;
 };
 
-// The offsets are tried now, so that the commit does not fail on them.
+// Stages a group's offsets. It also commits them in a trial cycle, which is discarded, so that an offset that
+// cannot be stored fails now and not at the commit.
 KafkaOutcome stage_offsets(Cycle& cycle, const Command& command, const ProducerCommand& body,
                            Transactor& transactor) {
   if (KafkaOutcome open = transactor.check_open(body.producer); !open.ok()) return open;
   if (body.group.empty()) return {KafkaCode::invalid_request, "the group id is empty"};
+
   CommitCost cost{body.estimated_bytes()};
   for (const store::StagedRow& row : body.offsets) cost.writes += row.offsets.size();
   std::vector<store::StagedRow> rows = body.offsets;
   if (KafkaOutcome staged = transactor.stage(body.group, rows, cost, body.bytes_max); !staged.ok())
     return staged;
+
   TentativeCycle trial(cycle);
   for (const store::StagedRow& row : body.offsets) commit_offsets(trial.cycle(), command, body.group, row);
   cycle.reject(std::move(trial.cycle().rejection));

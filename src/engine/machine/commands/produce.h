@@ -1,5 +1,31 @@
 // Kafka's idempotent and transactional producers (KIP-98, KIP-360); see docs/internals/kafka-producers.md.
-// A command of a producer with an id may be repeated if its outcome is unknown.
+//
+// The problem. A producer has up to five batches in flight, and sends a batch again if its outcome is
+// unknown. Each batch must still be stored once and in order. The batches and offsets of a transaction must
+// also appear together or not at all, even if the producer has been replaced in the meantime.
+//
+// The rule for sequence numbers. A row for each producer and partition has the producer's epoch and its last
+// five batches. If the last one had the sequence numbers 10 to 14:
+//
+//   15 to 19                         is stored
+//   10 to 14                         is not stored again, and gets the offset of the first copy
+//   20 to 24                         fails with out_of_order_sequence_number, because 15 to 19 is missing
+//   any numbers in a lower epoch     fails with invalid_producer_epoch
+//
+// The rule for transactions. Records and offsets are not appended but staged, in rows of their own. A commit
+// appends the records, sets the cursors and deletes those rows, all in one entry. So readers never see an
+// open or aborted record, and the log needs no transaction markers. A transactional id has these states:
+//
+//   init ──▶ idle ──begin──▶ open ──commit───▶ committed   From each of these three, `begin` opens the next
+//                             ├────abort─────▶ aborted     transaction. After a timeout, the producer must
+//                             └────timeout───▶ timed_out   first get the new epoch with `init`.
+//
+// Why it is safe. A batch and its sequence row are in the same entry, so no crash or election can keep one
+// without the other. `init` and a timeout raise the epoch and discard what is staged, and every later step
+// needs the current epoch. Without that, a producer whose transaction had timed out could go on, and commit
+// its second half as a new transaction.
+//
+// So a command of a producer with an id may be repeated if its outcome is unknown.
 #pragma once
 
 #include "machine/commands/push.h"
@@ -11,8 +37,9 @@ namespace queen::machine {
 struct ProduceBatch {
   static constexpr std::size_t kOriginalFields = 8;
   std::string topic;
-  Uuid topic_id;       // of the topic for which the records were assigned to partitions
-  bool keyed = false;  // the same
+  // The topic as it was when the records were assigned to partitions. The batch fails if either has changed.
+  Uuid topic_id;
+  bool keyed = false;
   std::int32_t partition = 0;
   store::Producer producer = {};
   std::int32_t sequence = -1;  // of the first record, if there is a producer
@@ -21,7 +48,8 @@ struct ProduceBatch {
   // also limits their sum, and the whole transaction.
   PushCommand push = {};
   std::int64_t append_time_ms = -1;  // the timestamp that the broker has given its records, if any
-  // A key has been given a new partition that has_distinct_key_names() would not allow.
+  // Set if a key was given a new partition by the older naming rule, under which two keys can share one. The
+  // batch must be sent again if has_distinct_key_names() has become true since.
   bool shares_key_names = false;
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
@@ -32,12 +60,14 @@ BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
 struct ProduceCommand {
   static constexpr std::size_t kCommandId = 39, kOriginalFields = 2;
   using Outcome = struct ProduceOutcome;
-  // A batch with more keys is too large. One that takes the command above this must be sent again.
+  // The most appends in one command. A batch that alone needs more fails with message_too_large. A batch that
+  // takes the command's total above it fails with an error on which clients retry.
   static constexpr std::uint64_t kWritesMax = 10'000;
 
   std::string transactional_id = {};
   std::vector<ProduceBatch> batches = {};
-  std::string sender = {};  // of its rows (model/producer_id.h); empty before kSenderSequencesVersion
+  // The sender in the keys of the sequence rows (model/producer_id.h). Empty before kSenderSequencesVersion.
+  std::string sender = {};
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
@@ -77,17 +107,19 @@ struct ProducerCommand {
 
   Step step = Step::init;
   std::string transactional_id = {};  // only `init` may have none
-  store::Producer producer = {};      // for `init`, what the client has had so far, if anything
+  store::Producer producer = {};      // for `init`: the client's earlier id and epoch, if any
   std::int32_t timeout_ms = 0;        // for `init`
   std::string group = {};             // for `offsets`
   std::vector<store::StagedRow> offsets = {};
-  // The broker sets these: the limit of a transaction, and for admission, the size of the one to commit.
+  // The broker sets these. `bytes_max` limits the size of a transaction. `commit_bytes` is the size of the
+  // transaction that a commit will append, for admission control.
   std::uint64_t bytes_max = 96ULL << 20, commit_bytes = 0;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
-  // A commit replaces rows in memory, and must not fail for lack of space that Produce has granted. Offsets
-  // must not wait for admission, or a rebalance could overtake them.
+  // Only `init` is refused when the node is full. A commit only moves records that Produce has already
+  // accepted, and must not fail for lack of space. Offsets must not wait for admission, or a rebalance could
+  // overtake them.
   bool grows() const { return step == Step::init; }
   // The records were charged when they were staged, and the end of their transaction frees them.
   ChargedUpTo charged_up_to() const {

@@ -1,5 +1,30 @@
 // Plans a push: deduplicates messages, assigns offsets and timestamps, and creates missing queues and
 // partitions.
+//
+// The problem. A client that has lost the response to a push sends the push again, and its messages must not
+// be stored twice. The answer must be exact, although the deduplication window may hold more ids than fit in
+// memory, and the planner does no I/O.
+//
+// The rule. A message is a duplicate if its partition has received the same transaction id within the queue's
+// window, or earlier in the same batch. Ids are compared by their 128-bit hashes. The outcome of a duplicate
+// has the offset of the original, and the other messages of the batch become one append:
+//
+//   stored    a at offset 7
+//   pushed    a           b        c        b
+//   outcome   duplicate   queued   queued   duplicate
+//   offset    7           8        9        8
+//
+// mark_duplicates() looks in three places:
+//
+//   DedupIndex             the append rows in memory, including those that are planned and not yet applied
+//   EvictedIdCheck         the rows that were evicted inside the window. If a filter cannot rule an id out,
+//                          the command is undone; the broker looks the id up on disk and submits it again
+//   BatchDuplicateFinder   the earlier items of the batch
+//
+// Why it is safe. The check and the append are one step of the planner, so of two concurrent pushes with one
+// id, the second sees the first. The hashes are part of the Append effect, so a new leader has the id of
+// every message that it has. The index and the filter only say where to look: a message is dropped only if
+// its full hash matches a stored one. See docs/internals/deduplication.md for eviction and recovery.
 #include "machine/commands/push.h"
 
 #include <fmt/format.h>
@@ -24,7 +49,7 @@ using ItemStatus = PushItemOutcome::Status;
 
 // What a push needs of a queue. A run of batches for one queue looks it up once.
 struct PushQueue {
-  store::QueueId id;  // 0 if there is none
+  store::QueueId id;  // 0 if the queue does not exist
   std::uint64_t hash = 0;
   bool has_row = false, encrypted = false;
   std::int64_t dedup_window_us = 0;
@@ -32,10 +57,13 @@ struct PushQueue {
 
 PushQueue push_queue(const Cycle& cycle, std::string_view tenant, std::string_view name) {
   const store::Queue* queue = cycle.view.find_queue(tenant, name);
-  if (queue == nullptr) return {{}, store::queue_hash(tenant, name)};
-  if (!queue->row) return {queue->id, queue->hash};
-  return {queue->id, queue->hash, true, queue->row->encryption_enabled,
-          queue->row->dedup_window_seconds * kSecondUs};
+  if (queue == nullptr) return {.id = {}, .hash = store::queue_hash(tenant, name)};
+  if (!queue->row) return {.id = queue->id, .hash = queue->hash};
+  return {.id = queue->id,
+          .hash = queue->hash,
+          .has_row = true,
+          .encrypted = queue->row->encryption_enabled,
+          .dedup_window_us = queue->row->dedup_window_seconds * kSecondUs};
 }
 
 // A batch and the rows of its destination.
@@ -66,6 +94,7 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
     cycle.dedup.find(query, stored);
     cycle.push.evicted.find(query, target.command.evicted_ids, stored);
   }
+
   const auto& firsts = cycle.push.duplicates.find(batch.hashes);
   std::size_t kept = 0;
   for (std::size_t i = 0; i < batch.items(); ++i) {
@@ -98,13 +127,15 @@ void copy_queued_items(const PushBatch& batch, const PushBatchOutcome& out, Appe
     hashes.append(batch.hashes.view(), i * kHashBytes, kHashBytes);
     frames.append(batch.frames.view(), begin, batch.frame_ends[i] - begin);
   }
+
   if (frames.size() < batch.frames.size() / 2) frames.shrink_to_fit();
   append.hashes = std::move(hashes);
   append.payload = raw_payload(std::move(frames));
 }
 
-// The appends of whole batches share a buffer with the other batches, for which the entry is not charged. If
-// those are most of it, the appends get a buffer of their own.
+// The batches of a push share one buffer. An append that stores a whole batch keeps that buffer alive as long
+// as the entry, but the entry is charged only for the append's own bytes. So if most of the buffer belongs to
+// batches that were not stored whole, the appends are moved to a smaller buffer.
 void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std::span<Effect> emitted) {
   std::size_t shared = 0, dropped = 0;
   for (std::size_t i = 0; i < push.batches.size(); ++i) {
@@ -114,6 +145,7 @@ void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std:
     if (batch.stored) (whole ? shared : dropped) += batch.hashes.size() + batch.stored->bytes.size();
   }
   if (shared == 0 || shared >= dropped) return;
+
   std::vector<SharedBytes*> slices;
   for (Effect& effect : emitted)
     if (auto* append = std::get_if<Append>(&effect); append != nullptr && append->payload->settled)
@@ -121,7 +153,7 @@ void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std:
   repack(slices);
 }
 
-// In these two, `ordinal` is unique in the command.
+// `ordinal` seeds the UUID, here and in partition_uuid(), and must be unique in the command.
 void create_queue(Cycle& cycle, const Command& command, std::string_view queue, std::size_t ordinal) {
   const Uuid uuid = derived_uuid(command.request_id, "queue", ordinal);
   cycle.emit(QueueUpsert{command.tenant, std::string(queue), implicit_queue(queue, uuid, cycle.now)});
@@ -150,6 +182,7 @@ Append next_append_of(const Cycle& cycle, Pid pid, const store::Partition& parti
   return append;
 }
 
+// Emits one append with the `kept` items that are not duplicates, and gives them their offsets.
 void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcome& out) {
   create_missing(cycle, target);
   Append append = next_append_of(cycle, *target.pid, *target.partition, kept);
@@ -162,6 +195,7 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   }
   append.payload_bytes = append.payload->raw_bytes;
   append.queue_id = out.queue_id;
+
   std::uint64_t offset = append.base_offset;
   for (PushItemOutcome& item : out.items)
     if (item.status == ItemStatus::queued) item.offset = offset++;
@@ -169,6 +203,7 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
             offset - append.base_offset, kept);
   INVARIANT(append.hashes.size() == kept * kHashBytes, "{} bytes of hashes for {} messages",
             append.hashes.size(), kept);
+
   index_times(cycle, append, target.batch.partition, *target.partition, target.batch.times);
   cycle.emit(std::move(append));
 }
@@ -179,15 +214,18 @@ void plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max, PushBatchO
             "a batch of {} items with {} bytes of hashes", batch.items(), batch.hashes.size());
   INVARIANT(batch.frame_ends.back() == batch.frames.size(), "frames end at {} of {}", batch.frame_ends.back(),
             batch.frames.size());
+
   out.items.resize(batch.items());
   out.queue_id = target.queue.hash;
   target.pid = cycle.view.find_partition(target.queue.id, batch.partition);
   if (target.pid) target.partition = cycle.view.partition(*target.pid);
+
   if (batch.weight() > bytes_max) {
     for (PushItemOutcome& item : out.items) item.status = ItemStatus::too_large;
   } else if (const std::size_t kept = mark_duplicates(cycle, target, out); kept > 0) {
     store_items(cycle, target, kept, out);
   }
+
   // A duplicate within the batch reports the offset just assigned to its original.
   for (PushItemOutcome& item : out.items)
     if (item.first_in_batch) item.offset = out.items[*item.first_in_batch].offset;
@@ -200,11 +238,14 @@ const std::vector<std::optional<std::uint32_t>>& BatchDuplicateFinder::find(Byte
   const std::size_t count = hashes.size() / kHashBytes;
   firsts_.assign(count, std::nullopt);
   if (count < 2) return firsts_;
+
+  // Starting a new round empties the table without clearing it.
   const std::size_t want = std::bit_ceil(std::max<std::size_t>(count * 2, 64));
   if (slots_.size() < want || ++round_ == 0) {
     slots_.assign(std::max(want, slots_.size()), Slot{});
     round_ = 1;
   }
+
   const std::size_t mask = slots_.size() - 1;
   for (std::uint32_t i = 0; i < count; ++i) {
     const BytesView hash = hashes.substr(i * kHashBytes, kHashBytes);
@@ -244,6 +285,7 @@ std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store:
   if (!pid)
     pid = create_partition(cycle, command, queue.name, messages.partition,
                            partition_uuid(command, cycle.log.next_pid));
+
   const store::Partition partition = cycle.view.partition(*pid).value();
   Append append = next_append_of(cycle, *pid, partition, AppendIds{messages.hashes}.count());
   append.bucket = bucket_of(queue.tenant, queue.name, messages.partition);
@@ -272,16 +314,20 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
     resolved = batch.queue;
     return queue;
   };
+
   // Reject the whole push rather than store plaintext in an encrypted queue.
   for (const PushBatch& batch : push.batches) {
     if (!batch.encrypted && resolve(batch).encrypted) return plaintext_error(batch.queue);
   }
+
   PushOutcome out;
   out.batches.resize(push.batches.size());
   const std::size_t first_effect = cycle.entry.effects.size();
   for (std::size_t i = 0; i < push.batches.size(); ++i)
-    plan_batch(cycle, {command, push.batches[i], i, resolve(push.batches[i])}, push.batch_bytes_max,
-               out.batches[i]);
+    plan_batch(
+        cycle,
+        {.command = command, .batch = push.batches[i], .ordinal = i, .queue = resolve(push.batches[i])},
+        push.batch_bytes_max, out.batches[i]);
   release_dropped_bytes(push, out, std::span(cycle.entry.effects).subspan(first_effect));
   return out;
 }
@@ -292,6 +338,7 @@ std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const Pus
   auto pushed = plan(cycle, command, push);
   if (!pushed) return Rollback{std::string(name_of(pushed.error().code)), std::move(pushed.error().error)};
   out = std::move(*pushed);
+
   for (std::size_t i = 0; i < out.batches.size(); ++i) {
     const auto where = [&batch = push.batches[i]] {
       return batch.partition.str() + " of queue " + batch.queue.str();
@@ -336,6 +383,7 @@ std::optional<std::string> check_width(const PushCommand& push, PushWidth limit)
   if (push.batches.size() > limit.partitions)
     return too_many(push.batches.size(), "partitions", limit.partitions);
   if (push.batches.size() <= limit.queues) return std::nullopt;
+
   std::unordered_set<std::string_view, TableHash> queues;
   for (const PushBatch& batch : push.batches) queues.insert(batch.queue);
   if (queues.size() > limit.queues) return too_many(queues.size(), "queues", limit.queues);

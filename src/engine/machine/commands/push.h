@@ -10,10 +10,12 @@ namespace queen::machine {
 inline constexpr std::size_t kInlineBatchItems = 4;
 
 // The items of one push that go to one partition, in request order. The batches of a command may share
-// buffers. The entry keeps `hashes` and `stored`, so theirs must hold little else.
+// buffers. The entry keeps the buffers of `hashes` and `stored` alive, so those buffers must hold little
+// else.
 //
-// In a ProduceCommand, which is never forwarded, it may be a stored batch: `hashes` then has that form of
-// AppendIds, `frames` and `stored` have the payload section, and `frame_ends` is empty.
+// In a ProduceCommand, which is never forwarded, the items may be one stored Kafka batch. `hashes` then holds
+// the batch form of AppendIds, `frames` and `stored` hold the batch's payload section, and `frame_ends` is
+// empty.
 struct PushBatch {
   static constexpr std::size_t kOriginalFields = 7;
   SharedBytes queue, partition;
@@ -22,7 +24,7 @@ struct PushBatch {
   SmallVector<std::uint32_t, kInlineBatchItems> frame_ends;  // end of each item's frame in `frames`
   bool encrypted = false;                        // payloads are encrypted if the queue requires it
   std::optional<StoredPayload> stored;           // all frames in log form; used if no item is dropped
-  std::optional<store::RecordTimes> times = {};  // for the time index; without it, lookups read the batch
+  std::optional<store::RecordTimes> times = {};  // for the time index; if unset, searches read the batch
   std::size_t items() const { return frame_ends.empty() ? AppendIds{hashes}.count() : frame_ends.size(); }
   // weight() is the size that is compared with PushCommand::batch_bytes_max.
   static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
@@ -37,8 +39,8 @@ struct PushCommand {
   static constexpr std::size_t kCommandId = 0;
   using Outcome = struct PushOutcome;
   std::vector<PushBatch> batches;  // distinct (queue, partition)
-  std::uint64_t batch_bytes_max = 96ULL
-                                  << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES; a larger batch fails with too_large
+  // From QUEEN_RAFT_ENTRY_MAX_BYTES. A larger batch fails with too_large.
+  std::uint64_t batch_bytes_max = 96ULL << 20;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
@@ -51,8 +53,8 @@ BOOST_DESCRIBE_STRUCT(PushCommand, (), (batches, batch_bytes_max))
 struct PushWidth {
   std::size_t partitions = 0, queues = 0;
 };
-// A write to a partition updates a row for each group of its queue. This limits the sum of those groups over
-// the partitions of one command, unless it has only one.
+// A write to a partition updates a row for each group of its queue. This constant limits the sum of those
+// rows over all partitions of one command. A command with a single partition is exempt.
 inline constexpr std::size_t kFanOutMax = 50'000;
 // Returns an error text for the client if `push` exceeds `limit`.
 std::optional<std::string> check_width(const PushCommand& push, PushWidth limit);

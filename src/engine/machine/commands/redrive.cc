@@ -14,7 +14,8 @@ namespace {
 
 using store::RedriveState;
 
-// A step redrives the dead letters of at most this much time, and may make up for being as late.
+// One step redrives at most as many dead letters as the rate allows in this time. A step that comes late may
+// make up for at most this much of its delay.
 constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;
 
 bool is_running(const RedriveOutcome& redrive) {
@@ -38,7 +39,8 @@ store::RedrivenRow redriven_row(const View& view, const store::DeadLetterHead& h
   return {std::move(row.transaction_id), true, row.message_id, std::move(row.payload), row.failed_at};
 }
 
-// Sets `taken` and `redriven` of the outcome.
+// Turns dead letters into redriven messages, and counts them in their cursors. Sets `taken` and `redriven` of
+// the outcome.
 RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive,
                                      std::span<const Uuid> ids) {
   const std::uint64_t queue = store::queue_hash(redrive.tenant, redrive.queue);
@@ -50,6 +52,7 @@ RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redr
     if (!found) continue;
     const auto head = store::kDlq.row_of<store::DeadLetterHead>(*found);
     if (!can_redrive(cycle.view, head)) continue;
+
     // After a seek, a group can have several dead letters of one message.
     if (!store::kRedriven.contains(cycle.view, {head.pid, head.group, head.offset}))
       ++added[{head.pid, std::string(head.group)}];
@@ -60,11 +63,13 @@ RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redr
     cycle.emit(DlqDelete{redrive.tenant, redrive.queue, id});
     ++out.redriven;
   }
+
   for (const auto& [name, count] : added) {
     store::CursorRow cursor = store::cursor_of(cycle.view, name.first, name.second).value();
     if (!cursor.redrive) cursor.redrive.emplace();
     cursor.redrive->waiting += count;
-    cycle.emit(CursorSet{name.first, name.second, std::move(cursor), 0, queue});
+    cycle.emit(
+        CursorSet{.pid = name.first, .group = name.second, .row = std::move(cursor), .queue_id = queue});
   }
   return out;
 }
@@ -77,6 +82,7 @@ RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const R
   const std::vector<RedriveOutcome> others = redrives_of(cycle.view, command.tenant);
   for (const RedriveOutcome& other : others)
     if (other.key.id == body.id) return other;
+
   if (std::cmp_greater_equal(std::ranges::count_if(others, is_running), RedriveStartCommand::kRunningMax))
     return RequestError{
         ErrorCode::conflict,
@@ -84,7 +90,9 @@ RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const R
                     RedriveStartCommand::kRunningMax)};
   if (others.size() >= RedriveStartCommand::kKeptMax)
     cycle.emit(RedriveSet{std::find_if_not(others.rbegin(), others.rend(), is_running)->key, std::nullopt});
-  // The first step has a later timestamp, so that a message that fails again is too new to match.
+
+  // The first step comes after `created_at`, so a redriven message that fails again gets a dead letter that
+  // is too new for this redrive.
   RedriveOutcome out{{state_with(body.remaining), command.tenant, body.queue, body.id},
                      {.filter = body.filter,
                       .rate = body.rate,
@@ -102,12 +110,13 @@ RequestResult<RedriveStepOutcome> plan(Cycle& cycle, const Command& command, con
     return RequestError{ErrorCode::not_found, fmt::format("redrive {} is not running", body.id.str())};
   RedriveOutcome redrive{{RedriveState::running, command.tenant, body.queue, body.id}, *std::move(found)};
   store::RedriveRow& row = redrive.row;
-  if (cycle.now < row.next_step_at) return RedriveStepOutcome{0, row.next_step_at - cycle.now};
+  if (cycle.now < row.next_step_at) return RedriveStepOutcome{.wait_us = row.next_step_at - cycle.now};
 
   const std::int64_t rate = std::max<std::int64_t>(row.rate, 1);
   const std::int64_t allowed = std::max<std::int64_t>(rate * kRedriveStepUs / kSecondUs, 1);
   const auto count = static_cast<std::size_t>(std::min<std::int64_t>(allowed, std::ssize(body.dead_letters)));
   RedriveStepOutcome out = move_dead_letters(cycle, redrive.key, std::span(body.dead_letters).first(count));
+
   row.redriven += out.redriven;
   row.remaining = body.dead_letters.size() - out.taken + body.later;
   row.skipped = body.skipped;
@@ -149,7 +158,8 @@ bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_lett
   if (view.find_group(partition.queue, dead_letter.group)->commits_offsets()) return false;
 
   if (dead_letter.in_log || detail::data_version(view) >= kExactRemovalVersion) return true;
-  // Until every node can read a redriven row with a copy, the log must be able to replace the copy.
+  // Before kExactRemovalVersion a redriven row cannot hold the dead letter's copy, so the log must still have
+  // the message.
   return has_record(place_of(*view.queue(partition.queue), partition, dead_letter.offset));
 }
 

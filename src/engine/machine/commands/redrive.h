@@ -12,7 +12,8 @@ namespace queen::machine {
 struct RedriveStartCommand {
   static constexpr std::size_t kCommandId = 34;
   using Outcome = struct RedriveOutcome;
-  // Dead letters fill the reserve, so their redrive must begin without it. It adds one of kKeptMax rows.
+  // A tenant whose dead letters have used up its memory reserve must still be able to redrive them. The
+  // command adds one row, and a tenant has at most kKeptMax of those.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kRunningMax = 16, kKeptMax = 100;  // per tenant
   static constexpr std::uint32_t kRateMax = 10'000, kIdsMax = 1'000, kTextBytesMax = 1'024;
@@ -42,14 +43,17 @@ BOOST_DESCRIBE_STRUCT(RedriveOutcome, (), (key, row))
 struct RedriveStepCommand {
   static constexpr std::size_t kCommandId = 35;
   using Outcome = struct RedriveStepOutcome;
-  // It replaces dead letters, and is how a tenant at its limit gets rid of them.
+  // A step replaces dead letters by redriven rows. It is how a tenant at its memory limit gets rid of dead
+  // letters, so no limit refuses it.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kStep = 100;
 
   std::string queue;
   Uuid id;
-  std::vector<Uuid> dead_letters;        // at most kStep
-  std::uint64_t later = 0, skipped = 0;  // the other matches; the redrive completes when none remains
+  std::vector<Uuid> dead_letters;  // at most kStep
+  // The other dead letters that match the filter: those left for later steps, and those that cannot be
+  // redriven. The redrive completes when none is left for later.
+  std::uint64_t later = 0, skipped = 0;
 
   void check(CommandRules& rules) const {
     rules.require(dead_letters.size() <= kStep, "too many dead letters");
@@ -83,8 +87,8 @@ using RedriveFamily = Family<RedriveStartCommand, RedriveStepCommand, RedriveCan
 
 // Returns the tenant's redrives, newest first.
 std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_view tenant);
-// Returns false for a timer, for a group that was deleted or leases nothing, and for a message that the log
-// may have lost.
+// Returns whether the dead letter can be delivered to its group again. It cannot if it is a timer's, if its
+// group was deleted or is a Kafka consumer group, or if the log may have lost its message.
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter);
 
 namespace detail {

@@ -52,6 +52,7 @@ class RetentionPlanner {
     const store::Queue& queue = *cycle_.view.queue(partition->queue);
     if (!move.remove)
       return queue.row && advance_start(cycle_, move.pid, still_valid(move, *partition, queue));
+
     if (command_.cleanup_us <= 0 ||
         !partition_dead(cycle_.view, move.pid, *partition, cycle_.now, command_.cleanup_us))
       return false;
@@ -77,29 +78,38 @@ class RetentionPlanner {
     return append && append->end == end - 1 && append->created_at == timestamp;
   }
 
-  // Returns whether the messages that stay reach a limit, and no sink waits for the others.
+  // Returns whether `retentionMessages` or `retentionBytes` allows the move: the messages that stay must
+  // still reach one of those limits, and no sink may be waiting for the messages that go.
   bool beyond_limits(const RetentionMove& move, const store::Partition& partition,
                      const store::Queue& queue) {
     const RetentionLimits limits(*queue.row);
     if (!limits.any() || move.log_start > partition.last_offset) return false;
-    // Each append has its own timestamp. One that is cut stays charged in full, which must not count as kept.
+
+    // Each append has its own timestamp, so equal timestamps on both sides of the new start mean that it cuts
+    // an append. A cut append stays charged in full, which overstates the bytes that stay, so only the limit
+    // on messages can justify such a move.
     const bool cuts = move.oldest_live_at == move.log_timestamp;
     const std::int64_t bytes =
         cuts ? 0 : partition.retained_bytes - static_cast<std::int64_t>(move.retained_bytes);
     if (!limits.reached_by(partition.last_offset + 1 - move.log_start, bytes)) return false;
+
     const auto last = store::append_at(cycle_.view, move.pid, move.log_start - 1);
     if (last && (last->created_at != move.log_timestamp || cuts == (last->end < move.log_start)))
       return false;
+
     const auto [held_from, fresh] = held_from_.try_emplace(queue.id);
     if (fresh) held_from->second = limits_hold(cycle_.view, queue, cycle_.now).from_us;
     return move.log_timestamp < held_from->second;
   }
 
+  // Returns whether the proposed log_start is still valid.
   bool log_moves(const RetentionMove& move, const store::Partition& partition, const store::Queue& queue) {
     if (move.log_timestamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
-    // It would end the pass, and under steady retention no long pass would ever finish.
+    // Retention waits while the log cleaner has a pass in progress. Moving the start would end the pass, and
+    // under steady retention no long pass would ever finish.
     if (store::kBases.get(cycle_.view, move.pid).value_or(store::BaseRow()).pass.pid.value != 0) return false;
+
     if (beyond_limits(move, partition, queue)) return true;
     if (!ends_append(move.pid, partition, move.log_start, move.log_timestamp)) return false;
     const Cutoffs cutoffs = cutoffs_for(move, *queue.row);
@@ -116,6 +126,7 @@ class RetentionPlanner {
     return move.oldest_live_at;
   }
 
+  // Returns the parts of the proposal that the queue's options and the partition's rows still allow.
   StartAdvance still_valid(const RetentionMove& move, const store::Partition& partition,
                            const store::Queue& queue) {
     const Cutoffs cutoffs = cutoffs_for(move, *queue.row);
@@ -123,8 +134,9 @@ class RetentionPlanner {
     if (log_moves(move, partition, queue)) {
       const auto oldest = oldest_live(move);
       if (oldest || move.log_start > partition.last_offset)
-        out.messages = {move.log_start, move.retained_bytes, oldest};
+        out.messages = {.end = move.log_start, .bytes = move.retained_bytes, .oldest_live_at = oldest};
     }
+
     if (move.txns_timestamp != 0 && move.txns_timestamp < cutoffs.txns &&
         ends_append(move.pid, partition, move.txns_start, move.txns_timestamp))
       out.txns_start = move.txns_start;
@@ -168,6 +180,7 @@ class EvictionPlanner {
       return true;
     const store::Queue& queue = *cycle_.view.queue(partition->queue);
     if (!queue.row) return true;
+
     const std::int64_t needed_from = std::min(rows_needed_from(*queue.row, cycle_.now),
                                               store::counted_from_us(cycle_.view, pid, *partition));
     std::int64_t rows_start = partition->rows_start;
@@ -183,7 +196,10 @@ class EvictionPlanner {
       return true;
     });
     if (rows_start == partition->rows_start) return finished;
-    if (!std::exchange(evicted_any_, true) && before_ > evicted_before_us(cycle_.view))
+
+    // The flag tells pushes that ids inside their window may now be missing from the append rows.
+    const bool is_first = !std::exchange(evicted_any_, true);
+    if (is_first && before_ > evicted_before_us(cycle_.view))
       cycle_.emit(FlagSet{std::string(kEvictedBeforeFlag), store::encode_i64_row(before_)});
     advance_start(cycle_, pid, {.rows_start = rows_start});
     return finished;

@@ -18,15 +18,16 @@ struct RetentionMove {
   Pid pid;
   // The log_start at the time of the scan. If it has changed since, the proposed log_start is ignored.
   std::int64_t log_start_from = 0;
-  // Proposed; on append boundaries, except that `retentionMessages` may put log_start inside an append.
+  // The proposed starts. They are on append boundaries, except that `retentionMessages` may put log_start
+  // inside an append.
   std::int64_t log_start = 0, txns_start = 0, rows_start = 0;
   // The timestamp of the last message below each proposed start; 0 = not proposed.
   std::int64_t log_timestamp = 0, txns_timestamp = 0, rows_timestamp = 0;
   std::uint64_t retained_bytes = 0;  // uncompressed, of the appends that end in [log_start_from, log_start)
   std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
   bool remove = false;                         // delete the idle partition instead
-  std::optional<SinkProgress> sink_progress =
-      {};  // ignored unless the queue's retention hold names that sink
+  // Ignored unless the queue's retention hold names this sink.
+  std::optional<SinkProgress> sink_progress = {};
 };
 BOOST_DESCRIBE_STRUCT(RetentionMove, (),
                       (pid, log_start_from, log_start, txns_start, rows_start, log_timestamp, txns_timestamp,
@@ -75,7 +76,7 @@ BOOST_DESCRIBE_STRUCT(EvictRowsCommand, (), (before_us, rows_max, from_pid))
 
 struct EvictRowsOutcome {
   static constexpr std::size_t kOutcomeId = 27;
-  bool held = false;                         // a delay, window buffer or maxSize needs rows, which stay
+  bool held = false;                         // some rows stayed for a delay, window buffer or maxSize
   std::optional<std::uint64_t> resume_from;  // from_pid of the next step
 };
 BOOST_DESCRIBE_STRUCT(EvictRowsOutcome, (), (held, resume_from))

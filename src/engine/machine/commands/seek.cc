@@ -24,8 +24,9 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
   return pids;
 }
 
-// Estimates the cursors that a seek of a whole queue has yet to create. It errs low, by taking every pid from
-// `pid_end` on for a partition of this queue, so that a seek which only moves cursors is never refused.
+// Estimates how many cursors a seek of a whole queue has yet to create. It assumes that every pid from
+// `pid_end` on is a partition of this queue. The estimate is therefore never too high, and a seek that only
+// moves existing cursors is never refused.
 std::int64_t missing_cursors(const Cycle& cycle, const Command& command, const SeekCommand& seek,
                              std::uint64_t pid_end) {
   const store::QueueId queue = cycle.view.find_queue(command.tenant, seek.queue)->id;
@@ -35,8 +36,9 @@ std::int64_t missing_cursors(const Cycle& cycle, const Command& command, const S
   return cycle.view.counters(queue).partitions - static_cast<std::int64_t>(cursors + newer);
 }
 
-// A seek acknowledges nothing. Completed retention takes the `total_consumed` messages before a cursor as
-// acknowledged, so the count loses the messages to be read again, and restarts after any that are skipped.
+// Returns the cursor's `total_consumed` after a seek to `committed`. Retention of completed messages takes
+// that many messages before the cursor as acknowledged, but a seek acknowledges nothing. So a seek back
+// subtracts the messages that will be read again, and a seek that skips retained messages resets the count.
 std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t committed,
                                   std::int64_t log_start) {
   if (committed > cursor.committed) return committed >= log_start ? 0 : cursor.total_consumed;
@@ -44,20 +46,25 @@ std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t c
          std::min(cursor.total_consumed, static_cast<std::uint64_t>(cursor.committed - committed));
 }
 
+// Registers the seek's share group if it is new to the queue. Returns false if the command is rejected.
 bool register_share_group(Cycle& cycle, const Command& command, const SeekCommand& seek) {
-  if (const store::GroupRow* row = group_row(cycle.view, command.tenant, seek.queue, seek.group))
-    return row->kind != store::GroupKind::kafka ||
-           !cycle.reject(RequestError{
-               ErrorCode::conflict, fmt::format("group {} is a Kafka consumer group of {}, not a share group",
-                                                seek.group, seek.queue)});
+  if (const store::GroupRow* known = group_row(cycle.view, command.tenant, seek.queue, seek.group)) {
+    if (known->kind != store::GroupKind::kafka) return true;
+    cycle.reject(RequestError{
+        ErrorCode::conflict,
+        fmt::format("group {} is a Kafka consumer group of {}, not a share group", seek.group, seek.queue)});
+    return false;
+  }
+
   store::GroupRow row =
       new_group(cycle, seek.group, derived_uuid(command.request_id, "seek group", 0), *seek.share);
   row.kind = store::GroupKind::share;
   return register_group(cycle, {command.tenant, seek.queue, seek.group, std::move(row)});
 }
 
-// Returns the cursor's new position if the seek is to a record of the partition's base. Only a Kafka consumer
-// group can read there, and the planner does not know the times of single records.
+// Returns the cursor's new committed offset if the seek is to a record in the base of a compacted partition,
+// or else nullopt. Only a Kafka consumer group can read there. A seek to a time inside the base fails,
+// because the planner does not know the times of single records.
 RequestResult<std::optional<std::int64_t>> seek_in_base(const Cycle& cycle, const SeekCommand& seek, Pid pid,
                                                         const store::Partition& partition) {
   const std::optional<std::int64_t> elsewhere;
@@ -65,7 +72,9 @@ RequestResult<std::optional<std::int64_t>> seek_in_base(const Cycle& cycle, cons
   if (!base ||
       (seek.offset ? *seek.offset < base->start || *seek.offset >= partition.log_start : !seek.since_us))
     return elsewhere;
-  const GroupStart start = seek.offset ? GroupStart{*seek.offset, 0} : GroupStart{0, *seek.since_us};
+
+  const GroupStart start =
+      seek.offset ? GroupStart{.offset = *seek.offset} : GroupStart{.since_us = *seek.since_us};
   if (auto error = check_starts_in_log(cycle.view, pid, seek.group, start)) return *std::move(error);
   if (seek.offset) return std::optional(*seek.offset - 1);
   if (!starts_in_base(cycle.view, pid, start)) return elsewhere;
@@ -85,18 +94,21 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
   SeekOutcome out;
   out.pid_end = seek.pid_end == 0 ? cycle.log.next_pid : seek.pid_end;
   if (!queue_row(cycle.view, command.tenant, seek.queue)) return out;
+
   const std::vector<Pid> pids = targets(cycle, command, seek, out);
   if (out.resume_from)
     if (auto error = cycle.budget->check_stepped_cursors(missing_cursors(cycle, command, seek, out.pid_end)))
       return *std::move(error);
   out.found = !pids.empty();
   out.partitions = static_cast<std::uint32_t>(pids.size());
+
   const std::uint64_t queue = store::queue_hash(command.tenant, seek.queue);
   const SharedBytes group = seek.group;
   std::vector<CursorSet> moves;
   for (const Pid pid : pids) {
     const auto partition = cycle.view.partition(pid);
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, seek.queue);
+
     std::int64_t committed = partition->last_offset;
     const std::int64_t oldest = store::first_readable(cycle.view, *partition);
     const auto in_base = seek_in_base(cycle, seek, pid, *partition);
@@ -119,11 +131,14 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
       }
       committed = *first - 1;
     }
+
     const auto cursor = store::cursor_of(cycle.view, pid, seek.group);
     store::CursorRow row = moved_to(cursor, committed, cycle.now);
     if (cursor) row.total_consumed = consumed_after_seek(*cursor, committed, partition->log_start);
-    if (cursor != row) moves.push_back({pid, group, std::move(row), 0, queue});
+    if (cursor != row)
+      moves.push_back({.pid = pid, .group = group, .row = std::move(row), .queue_id = queue});
   }
+
   if (!out.cold_reads.empty()) return out;
   if (seek.share && !register_share_group(cycle, command, seek)) return out;
   for (CursorSet& move : moves) cycle.emit(std::move(move));
@@ -134,6 +149,7 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
   SubscribeOutcome out;
   // Queue mode always starts at the oldest message.
   if (subscribe.group == kQueueMode) return out;
+
   std::vector<std::string> queues;
   const auto take = [&](store::QueueKey key) {
     if (queues.size() == cycle.bounds.subscribe_queues)
@@ -144,6 +160,7 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
   };
   store::kQueues.each(cycle.view, store::kQueues.prefix(command.tenant),
                       store::kQueues.key(command.tenant, subscribe.from_queue), take);
+
   for (std::size_t i = 0; i < queues.size(); ++i) {
     const auto* registered = group_row(cycle.view, command.tenant, queues[i], subscribe.group);
     if (!registered) continue;
@@ -153,7 +170,8 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
     row.subscription_ts = subscribe.from_us;
     if (row == *registered) continue;
     row.reg_index = row.reg_effect = 0;  // apply preserves the original values
-    // Applying this effect takes a whole index_step(), so change only one queue per command.
+    // Applying this effect rebuilds the group's ready set, which can take a whole index_step(). So a step
+    // changes only one queue.
     if (i + 1 < queues.size()) out.resume_from = queues[i + 1];
     cycle.emit(GroupUpsert{command.tenant, std::move(queues[i]), subscribe.group, std::move(row)});
     break;

@@ -19,8 +19,9 @@ struct SeekCommand {
   ColdData cold;  // results of this step's earlier cold reads
   // The next offset to read, in place of `since_us`. Codes: bad_request unless it is retained or the end.
   std::optional<std::int64_t> offset = {};
-  // For a Kafka share group. If it is new to the queue, it is registered with this start for the other
-  // partitions. Codes: conflict if it is a Kafka consumer group.
+  // Set for a Kafka share group. If the group is new to the queue, it is registered with this subscription,
+  // which says where it starts in the other partitions. Codes: conflict, if the name is that of a Kafka
+  // consumer group.
   std::optional<Subscription> share = {};
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
@@ -55,7 +56,8 @@ inline bool SeekCommand::advance(const Outcome& last) {
   return last.resume_from.has_value();
 }
 
-// The next round must cover the same partitions.
+// Keeps `pid_end`, so that the step covers the same partitions when it is submitted again after its cold
+// reads.
 inline void SeekCommand::repeat(const Outcome& last) {
   pid_end = last.pid_end;
 }

@@ -66,14 +66,15 @@ void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
 
 void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
   constexpr std::string_view kError = "a streams cycle failed";
-  // A cycle does not say which message failed, so none can become a dead letter. Unless the queue holds, it
-  // has no retry limit.
+  // A streams cycle does not say which message failed, so none can become a dead letter. The retry limit
+  // therefore applies only if the queue holds the partition after the last attempt.
   if (queue.row && holds_exhausted(*queue.row)) {
     const std::int64_t first = std::max(row.committed + 1, row.attempt_offset.value_or(0));
     if (retries_left(*queue.row, row) == 0)
       return hold_at(row, row.lease_conflated ? *row.batch_end : first, kError, cycle.now);
     ++row.batch_retry_count;
   }
+
   row.failure = reported_failure(row.committed + 1, kError, cycle.now);
   const std::uint32_t earlier = std::max(row.attempt_count, 1U) - 1;
   const std::int64_t delay_us = queue.row ? retry_delay_us(*queue.row, earlier, body.pid, cycle.now) : 0;
@@ -93,6 +94,7 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
   if (ack.completed && !(cursor && cursor->batch_end))
     return Rollback{"no_batch", "the group has no leased batch in this partition"};
   if (!cursor) return std::nullopt;
+
   to_head_cursor(*cursor);
   const store::CursorRow before = *cursor;
   out.ack = StreamsCycleOutcome::Acked{};
@@ -112,7 +114,8 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
     if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
     end_lease(*cursor, first);
   }
-  CursorSet set{body.pid, group, std::move(*cursor), 0, queue.hash};
+
+  CursorSet set{.pid = body.pid, .group = group, .row = std::move(*cursor), .queue_id = queue.hash};
   forget_failures(cycle, queue, before, set);
   emit_head_cursor(cycle, std::move(set));
   return std::nullopt;
@@ -148,11 +151,13 @@ StreamsRegisterOutcome plan(Cycle& cycle, const Command& command, const StreamsR
     out.denied = true;
     return out;
   }
+
   out.fresh = !known;
   const bool changed = known && known->row.config_hash != body.config_hash;
   out.mismatch = changed && !body.reset;
   if (out.mismatch) return out;
   out.reset = changed;
+
   store::StreamsQueryRow row{
       body.name, body.source, body.sink, body.config_hash, known ? known->row.created : cycle.now, cycle.now};
   // Skip the write if only the update time would change.
@@ -170,6 +175,7 @@ StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycl
       queue != nullptr && store::kStreamsQueries.contains(cycle.view, {command.tenant, body.query_id});
   if (!out.found) return out;
   out.queue = queue->name;
+
   TentativeCycle tentative(cycle);
   StreamsCyclePlanner planner{tentative.cycle(), command, body, *queue, out};
   std::optional<Rollback> failure = planner.ack();
@@ -180,6 +186,7 @@ StreamsCycleOutcome plan(Cycle& cycle, const Command& command, const StreamsCycl
     out.ack.reset();
     return out;
   }
+
   planner.state();
   tentative.commit();
   return out;
@@ -190,29 +197,35 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
   if (!stored) return {};
   const store::StreamsQueryRow& query = *stored;
   const SharedBytes group = body.group.empty() ? "streams." + query.name : body.group;
-  StreamsClaimOutcome out{true, cycle.now, cycle.now + body.lease_seconds * kSecondUs, {}};
+  StreamsClaimOutcome out{.found = true,
+                          .now_us = cycle.now,
+                          .expires_us = cycle.now + body.lease_seconds * kSecondUs,
+                          .partitions = {}};
+
   for (const Pid pid : body.pids) {
     StreamsClaimOutcome::Partition& result = out.partitions.emplace_back();
     result.pid = pid;
     const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, pid);
     if (queue == nullptr || queue->name != query.source) continue;
     result.name = cycle.view.partition_name(pid);
+
     auto cursor = store::cursor_of(cycle.view, pid, group);
     result.status = claim_status(cycle.view, cycle.view.partition(pid).value(), cursor, cycle.now);
     if (queue->row && (queue->row->pauses.stops(group.view()) || queue->row->pauses.stops(pid)))
       result.status = StreamsClaimOutcome::Status::busy;
-    // It delivers no message, but holds the partition.
+    // A streams claim delivers no message, but its lease counts towards the group's maxConcurrency.
     if (result.status == StreamsClaimOutcome::Status::claimed &&
         store::allowance_of(cycle.view, *queue, group, cycle.now).partitions == 0)
       result.status = StreamsClaimOutcome::Status::busy;
     if (result.status != StreamsClaimOutcome::Status::claimed) continue;
+
     clear_lease(*cursor);
     pass_removed(*cursor, store::first_readable(*queue, cycle.view.partition(pid).value()));
     cursor->batch_end = cursor->committed;
     cursor->worker = store::LeaseId{body.lease_id};
     cursor->lease_acquired = cycle.now;
     cursor->lease_expires = out.expires_us;
-    cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue->hash});
+    cycle.emit(CursorSet{.pid = pid, .group = group, .row = *std::move(cursor), .queue_id = queue->hash});
   }
   return out;
 }

@@ -30,6 +30,7 @@ TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op)
   row.producer_sub = op.producer_sub;
   row.created = old ? old->created : cycle.now;
   row.updated = cycle.now;
+
   using Status = TimerOpOutcome::Status;
   TimerOpOutcome out{old ? Status::rescheduled : Status::scheduled, op.transaction_id, op.message_id,
                      row.deliver_at};
@@ -54,14 +55,16 @@ class TimerFirePlanner {
   TimerFireOutcome run() {
     find_due();
     for (const PushBatch& batch : push_.batches)
-      runs_.push_back(
-          {last_message_time(cycle_.view, command_.tenant, batch.queue, batch.partition), INT64_MAX});
+      runs_.push_back({.after = last_message_time(cycle_.view, command_.tenant, batch.queue, batch.partition),
+                       .oldest = INT64_MAX});
+
     PushOutcome pushed;
     if (!push_.batches.empty()) {
       auto planned = plan(cycle_, command_, push_);
       INVARIANT(planned.has_value(), "the push of fired timers was rejected: {}", planned.error().code);
       pushed = std::move(*planned);
     }
+
     for (const Due& due : due_) settle(due, pushed.batches[due.batch].items[due.item]);
     for (std::size_t b = 0; b < runs_.size(); ++b)
       note_derived(cycle_, command_.tenant, push_.batches[b].queue, push_.batches[b].partition, runs_[b]);
@@ -94,6 +97,7 @@ class TimerFirePlanner {
       selected[timer.batch][timer.item] = true;
       due_.push_back({&timer, *std::move(row), timer.batch, timer.item});
     }
+
     push_.batch_bytes_max = fire_.push.batch_bytes_max;
     std::vector<std::size_t> batch_at(selected.size());
     std::vector<std::vector<std::uint32_t>> item_at(selected.size());
@@ -107,7 +111,8 @@ class TimerFirePlanner {
     }
   }
 
-  // Encryption was turned on after the timer had been read. It is encrypted when it is read again.
+  // Returns whether the queue's encryption was turned on after the broker had prepared the timer's message as
+  // plaintext. The timer is then skipped, and the broker encrypts its message at the next attempt.
   bool lacks_encryption(const TimerFireCommand::Timer& timer, const store::TimerRow& row) const {
     if (row.encrypted || fire_.push.batches[timer.batch].encrypted) return false;
     const store::QueueRow* queue = queue_row(cycle_.view, command_.tenant, timer.queue);
@@ -120,8 +125,9 @@ class TimerFirePlanner {
     return !backlog || taken_[queue]++ < backlog->room();
   }
 
-  // A timer that fires frees its rows, but may add a partition to the ready set of each group. This is not an
-  // attempt.
+  // Postpones the timer, and returns true, if its tenant has no memory left and firing would take more than
+  // it frees. Firing deletes the timer's rows, but a new partition is added to the ready set of each group.
+  // The postponement does not count as a failed attempt.
   bool postpone_if_full(const TimerFireCommand::Timer& timer, const store::TimerRow& row,
                         std::size_t groups) {
     constexpr std::int64_t kTimerRowsBytes = 200;  // at least, without the payload
@@ -141,11 +147,13 @@ class TimerFirePlanner {
   std::vector<std::uint32_t> copy_selected(const PushBatch& from, const std::vector<bool>& selected) {
     std::vector<std::uint32_t> indexes(selected.size());
     if (std::find(selected.begin(), selected.end(), true) == selected.end()) return indexes;
+
     PushBatch& batch = push_.batches.emplace_back();
     batch.queue = from.queue;
     batch.partition = from.partition;
     batch.encrypted = true;  // lacks_encryption() has checked each timer
     batch.times = from.times;
+
     std::uint32_t begin = 0;
     Bytes hashes, frames;
     for (std::size_t i = 0; i < selected.size(); ++i) {
@@ -158,6 +166,7 @@ class TimerFirePlanner {
       }
       begin = end;
     }
+
     batch.hashes = std::move(hashes);
     batch.frames = std::move(frames);
     if (batch.items() == from.items()) batch.stored = from.stored;
@@ -178,6 +187,7 @@ class TimerFirePlanner {
       ++out_.skipped;
       return;
     }
+
     ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
     if (item.status == PushItemOutcome::Status::queued) {
       DerivedMessages::Run& run = runs_[due.batch];
@@ -196,6 +206,7 @@ class TimerFirePlanner {
     const std::uint32_t attempts = due.row.attempts + 1;
     if (attempts >= fire_.attempts_max && due.timer->dead_letter_payload)
       return move_to_dlq(due, attempts, std::move(error));
+
     std::int64_t delay = fire_.backoff_max_us;
     // Exponential backoff: backoff_min_us * 2^(previous attempts), capped at backoff_max_us.
     if (due.row.attempts < 62 && fire_.backoff_min_us <= (fire_.backoff_max_us >> due.row.attempts))
@@ -207,7 +218,8 @@ class TimerFirePlanner {
 
   void move_to_dlq(const Due& due, std::uint32_t attempts, std::string error) {
     store::DeadLetterRow dead_letter;
-    const std::size_t ordinal = fire_.push.batches.size() + out_.dead_lettered;  // after the push's
+    const std::size_t ordinal =
+        fire_.push.batches.size() + out_.dead_lettered;  // above the ordinals of the push's batches
     dead_letter.pid = ensure_partition(cycle_, command_, due.timer->queue, due.row.partition, ordinal);
     dead_letter.group = kTimerGroup;
     dead_letter.offset = -1;
@@ -217,11 +229,14 @@ class TimerFirePlanner {
     dead_letter.error = std::move(error);
     dead_letter.retry_count = attempts;
     dead_letter.failed_at = cycle_.now;
+
     const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
     cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
-    // A repeated erasure cannot tell this row from the dead letter of a later timer, so its receipt names it.
-    note_derived(cycle_, command_.tenant, due.timer->queue, due.row.partition,
-                 {cycle_.now, due.row.updated, cycle_.now, cycle_.now});
+    // An erasure that is repeated after a restore cannot tell this dead letter from that of a later timer,
+    // and leaves it. This note makes the erasure's receipt report that.
+    note_derived(
+        cycle_, command_.tenant, due.timer->queue, due.row.partition,
+        {.after = cycle_.now, .oldest = due.row.updated, .newest = cycle_.now, .through = cycle_.now});
     remove(due);
     ++out_.dead_lettered;
   }
@@ -249,6 +264,7 @@ RequestResult<TimersOutcome> plan(Cycle& cycle, const Command& command, const Ti
           ErrorCode::encryption_required,
           "queue " + op.queue + " is encrypted, and the payload is not: the node has no encryption key"};
   }
+
   TimersOutcome out;
   out.ops.reserve(timers.ops.size());
   for (const TimerOp& op : timers.ops)

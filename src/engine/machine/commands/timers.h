@@ -58,7 +58,8 @@ BOOST_DESCRIBE_STRUCT(TimersOutcome, (), (ops))
 struct TimerFireCommand {
   static constexpr std::size_t kCommandId = 21;
   using Outcome = struct TimerFireOutcome;
-  // Timers that cannot fire would hold up those of other tenants, so timers.cc postpones them instead.
+  // The tenant's memory limit never refuses the command, because its due timers would then hold up those of
+  // other tenants. timers.cc postpones single timers instead.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   struct Timer {
     std::string queue, key;

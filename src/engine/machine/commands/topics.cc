@@ -20,6 +20,7 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   const std::int32_t min = body.mode == TopicCommand::Mode::create ? 1 : topic.partitions + 1;
   const store::Queue* queue = cycle.view.find_queue(tenant, topic.name);
   const std::int64_t groups = queue != nullptr ? cycle.view.counters(queue->id).groups : 0;
+  // Each new partition may be added to the ready set of every group, so many groups allow fewer at once.
   const std::int64_t added_max = std::max<std::int64_t>(std::int64_t{kFanOutMax} / (groups + 1), 1);
   const auto max = std::min<std::int64_t>(kTopicPartitionsMax, min - 1 + added_max);
   if (*body.partitions < min || *body.partitions > max)
@@ -30,43 +31,54 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   return {};
 }
 
-// Collects the queue options in `options`. A replacement keeps those that it does not name, because a tool
-// that knows only Kafka's configs would otherwise lift the limits that were set over HTTP.
-KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& topic,
-                         ConfigureCommand& options, const TopicCommand& body) {
-  // The queue's retention may have been set over HTTP.
-  auto changes = body.configs;
-  if (body.mode == TopicCommand::Mode::replace)
-    topic.configs.clear();
-  else if (changes.contains(std::string(kCleanupConfig)))
-    for (const std::string_view name : {kRetentionConfig, kRetentionBytesConfig})
-      changes.emplace(name, topic_config_value(topic, name));
-  for (auto& [name, value] : changes) {
-    const TopicConfigRule* rule = find_topic_config_rule(name);
-    if (rule == nullptr)
-      return {KafkaCode::invalid_config, fmt::format("{:.100} is not a topic config; leave it out", name)};
-    if (value) {
-      auto parsed = parse_topic_config(cycle.view, *rule, *value);
-      if (!parsed) return {KafkaCode::invalid_config, std::move(parsed).error()};
-      value = std::move(*parsed);
-    }
-    if (rule->option != nullptr) {
-      options.add(*rule->option, value);
-      continue;
-    }
-    if (name == kPartitioningConfig) {
-      if (topic.declared && topic.keyed != (value == "key"))
-        return {KafkaCode::invalid_config, name + " is fixed when a topic is created; create another topic"};
-      topic.keyed = value == "key";
-      continue;
-    }
+// Sets one config, or restores its default if `value` is empty. A config that stands for a queue option is
+// added to `options` instead.
+KafkaOutcome set_config(const View& view, Topic& topic, ConfigureCommand& options, const std::string& name,
+                        std::optional<std::string> value) {
+  const TopicConfigRule* rule = find_topic_config_rule(name);
+  if (rule == nullptr)
+    return {KafkaCode::invalid_config, fmt::format("{:.100} is not a topic config; leave it out", name)};
+  if (value) {
+    auto parsed = parse_topic_config(view, *rule, *value);
+    if (!parsed) return {KafkaCode::invalid_config, std::move(parsed).error()};
+    value = std::move(*parsed);
+  }
+
+  if (rule->option != nullptr) {
+    options.add(*rule->option, value);
+  } else if (name == kPartitioningConfig) {
+    if (topic.declared && topic.keyed != (value == "key"))
+      return {KafkaCode::invalid_config, name + " is fixed when a topic is created; create another topic"};
+    topic.keyed = value == "key";
+  } else {
     auto at = std::ranges::lower_bound(topic.configs, name, {}, &store::TopicConfig::name);
     if (at != topic.configs.end() && at->name == name) at = topic.configs.erase(at);
     if (value) topic.configs.insert(at, {name, *value});
   }
+  return {};
+}
+
+// Applies the command's configs to `topic`, and collects those that are queue options in `options`. A
+// replacement keeps the queue options that it does not name, because a tool that knows only Kafka's configs
+// would otherwise lift the limits that were set over HTTP.
+KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& topic,
+                         ConfigureCommand& options, const TopicCommand& body) {
+  auto changes = body.configs;
+  if (body.mode == TopicCommand::Mode::replace) {
+    topic.configs.clear();
+  } else if (changes.contains(std::string(kCleanupConfig))) {
+    // A new cleanup.policy can suspend or resume retention. The queue's retention may have been set over
+    // HTTP, so its current values are stored as configs, unless the command has its own.
+    for (const std::string_view name : {kRetentionConfig, kRetentionBytesConfig})
+      changes.emplace(name, topic_config_value(topic, name));
+  }
+
+  for (const auto& [name, value] : changes)
+    if (KafkaOutcome set = set_config(cycle.view, topic, options, name, value); !set.ok()) return set;
   if (const auto lag_min = to_number<std::int64_t>(topic.config("min.compaction.lag.ms").value_or("0"));
       lag_min > configured_limit(topic, "max.compaction.lag.ms"))
     return {KafkaCode::invalid_config, "min.compaction.lag.ms cannot exceed max.compaction.lag.ms"};
+
   if (body.mode == TopicCommand::Mode::replace || changes.contains(std::string(kRetentionConfig)))
     topic.retention_seconds = configured_retention_seconds(topic);
   if (body.mode == TopicCommand::Mode::replace || changes.contains(std::string(kRetentionBytesConfig)))
@@ -112,7 +124,7 @@ void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic,
   store::QueueRow row = old != nullptr ? *old : implicit_queue(topic.name, topic.id, cycle.now);
   if (topic.retention_seconds > 0 && !row.retention_enabled) {
     row.retention_enabled = true;
-    row.completed_retention_seconds = 0;  // it had no effect so far
+    row.completed_retention_seconds = 0;  // it had no effect while retention was off, and must not gain one
   }
   if (row.retention_enabled) row.retention_seconds = topic.retention_seconds;
   row.retention_bytes = topic.retention_bytes;
@@ -140,20 +152,24 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const TopicCommand& body
   if (!is_topic_name(body.topic))
     return {KafkaCode::invalid_topic,
             "a topic name must be 1 to 249 of A-Z a-z 0-9 . _ -, and not ., .. or __consumer_offsets"};
+
   auto topic = find_topic(cycle.view, command.tenant, body.topic);
   const bool creates = body.mode == TopicCommand::Mode::create;
   if (creates && topic && topic->declared)
     return {KafkaCode::topic_already_exists, fmt::format("Topic '{}' already exists.", body.topic)};
   if (!creates && !topic) return unknown_topic(body.topic);
+
   const std::optional<Topic> adopted = creates ? topic : std::nullopt;
   if (!topic) topic = Topic{{}, body.topic, derived_uuid(command.request_id, "topic", 0)};
   if (KafkaOutcome set = set_partitions(cycle, command.tenant, *topic, body); !set.ok()) return set;
   ConfigureCommand options;
   if (KafkaOutcome set = set_configs(cycle, command.tenant, *topic, options, body); !set.ok()) return set;
+
   if (body.configs.contains(std::string(kCleanupConfig)))
     if (KafkaOutcome can = check_can_compact(cycle, command, *topic); !can.ok()) return can;
   if (adopted)
     if (KafkaOutcome keeps = check_keeps_messages(*topic, *adopted); !keeps.ok()) return keeps;
+
   if (body.validate_only) return {};
   write_queue_of(cycle, command, *topic, options);
   declare_topic(cycle, command, *topic);
@@ -170,15 +186,19 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   if (queue.row && queue.row->read_beyond_retention)
     return {KafkaCode::policy_violation,
             "with readBeyondRetention, the retention of the table removes records"};
+
   const Pid pid = cycle.view.find_partition(queue.id, std::to_string(body.partition)).value_or(Pid{});
   const store::Partition row = cycle.view.partition(pid).value_or(store::Partition{});
   const std::int64_t end = row.last_offset + 1, before = body.before == -1 ? end : body.before;
   if (before < 0 || before > end)
     return {KafkaCode::offset_out_of_range, fmt::format("offset {} is outside 0 to {}", before, end)};
+
+  // Records below log_start exist only in the base of a topic that was compacted.
   trim_base(cycle, pid, std::min(before, row.log_start));
   if (const auto base = store::kBases.get(cycle.view, pid); base && before <= row.log_start)
     return {.offset = base->start};
   if (before <= row.log_start) return {.offset = row.log_start};
+
   const std::int64_t start = std::min(before, mirrored_end(cycle, pid));
   ColdRead cold_read;
   const auto removal = measure_removal(cycle, body.cold, pid, start, cold_read);
@@ -186,7 +206,7 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   // A follower of an older version cannot read an outcome that asks for more.
   const bool can_continue = data_version(cycle.view) >= kExactRemovalVersion;
   if (!removal && can_continue) return {.cold_reads = {cold_read}};
-  if (removal) advance_start(cycle, pid, {*removal});
+  if (removal) advance_start(cycle, pid, {.messages = *removal});
   if (more && !can_continue)
     return {KafkaCode::request_timed_out,
             "not all records could be deleted yet; repeat the request once every node is upgraded"};

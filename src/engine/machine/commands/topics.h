@@ -38,13 +38,14 @@ BOOST_DESCRIBE_ENUM(KafkaCode, none, offset_out_of_range, unknown_topic_or_parti
                     invalid_txn_state, invalid_producer_id_mapping, invalid_transaction_timeout,
                     invalid_record, producer_fenced)
 
-// Unless the code is `none`, nothing was changed; with request_timed_out a part may have been.
+// If the code is not `none`, nothing was changed. The exception is request_timed_out, after which a part of
+// the command may have been done.
 struct KafkaOutcome {
   static constexpr std::size_t kOutcomeId = 33;
   static constexpr std::size_t kOriginalFields = 3;
   KafkaCode code = KafkaCode::none;
   std::string error = {};
-  std::int64_t offset = -1;               // see the command
+  std::int64_t offset = -1;               // its meaning depends on the command
   bool more = false;                      // the command needs another step
   std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
   std::int64_t append_time_ms = -1;       // see ProduceOutcome
@@ -57,7 +58,7 @@ struct TopicCommand {
   static constexpr std::size_t kCommandId = 37;
   using Outcome = KafkaOutcome;
   // `create` also accepts a queue that is not declared as a topic yet, unless the configs would shorten its
-  // retention or turn on compaction. `replace` resets the other configs.
+  // retention or turn on compaction. `replace` resets the configs that the command does not name.
   enum class Mode : std::uint8_t { create, alter, replace };
 
   std::string topic;

@@ -6,11 +6,12 @@ namespace queen::machine {
 namespace detail {
 
 TraceOutcome plan(Cycle& cycle, const Command& command, const TraceCommand& body) {
-  if (body.pid && tenants_queue_of(cycle.view, command.tenant, *body.pid) == nullptr) return {false};
+  if (body.pid && tenants_queue_of(cycle.view, command.tenant, *body.pid) == nullptr)
+    return {.stored = false};
   TraceAppend append{command.tenant, body.pid, body.transaction_id, body.row};
   append.row.created_at = cycle.now;
   cycle.emit(std::move(append));
-  return {true};
+  return {.stored = true};
 }
 
 TraceExpireOutcome plan(Cycle& cycle, const Command&, const TraceExpireCommand& body) {
@@ -21,7 +22,7 @@ TraceExpireOutcome plan(Cycle& cycle, const Command&, const TraceExpireCommand& 
   });
   if (expired == 0) return {};
   cycle.emit(TraceExpire{cutoff, body.limit});
-  return {expired > body.limit};
+  return {.more = expired > body.limit};
 }
 
 }  // namespace detail

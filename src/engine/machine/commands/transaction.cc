@@ -43,6 +43,7 @@ StepResult Transaction::acks() {
     out.undecided = out.undecided || !acked.cold_reads.empty();
   }
   if (out.undecided) return std::nullopt;
+
   for (const AckOutcome& acked : out.acks)
     for (const AckItemOutcome& item : acked.items)
       if (!item.success) return Rollback{"rejected_ack", item.error};
@@ -54,6 +55,7 @@ StepResult Transaction::positions() {
   for (const Position& position : body.positions) bytes += position_bytes(position);
   if (bytes > body.positions_bytes_max)
     return Rollback{"too_large", entry_limit_error("the list of positions", bytes, body.positions_bytes_max)};
+
   for (std::size_t i = 0; i < body.positions.size(); ++i)
     if (!plan_position(cycle, command, body.positions[i], i))
       return Rollback{"queue_not_found", "queue " + body.positions[i].queue + " does not exist"};
@@ -79,6 +81,7 @@ TransactionOutcome plan(Cycle& cycle, const Command& command, const TransactionC
   TransactionOutcome out;
   TentativeCycle tentative(cycle);
   Transaction transaction{tentative.cycle(), command, body, out};
+
   using Step = StepResult (Transaction::*)();
   for (const Step step : {&Transaction::acks, &Transaction::pushes, &Transaction::positions, &Transaction::kv,
                           &Transaction::timers}) {
@@ -89,6 +92,7 @@ TransactionOutcome plan(Cycle& cycle, const Command& command, const TransactionC
     out.error = std::move(rollback->error);
     return out;
   }
+
   tentative.commit();
   return out;
 }

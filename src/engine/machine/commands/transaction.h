@@ -1,4 +1,25 @@
-// Committing acks, pushes, positions, KV operations and timers together.
+// Transactions: committing acks, pushes, positions, KV operations and timers together.
+//
+// The problem. A consumer that acknowledges a message and pushes its result needs both or neither. With only
+// the ack, the result is lost. With only the push, the message is delivered again and its result is doubled.
+//
+// The rule. A transaction is one command. The planner runs the usual code for each of its parts, in a nested
+// cycle (plan/tentative_cycle.h) in which each part sees the effects of the earlier ones:
+//
+//   part        rolls the transaction back if
+//   acks        any item fails, for example because its lease has expired
+//   pushes      a message is too large, duplicates a stored one, or lacks the queue's encryption
+//   positions   a queue does not exist, or the list is too large
+//   kv          a `required` operation is not applied
+//   timers      a payload lacks the queue's encryption
+//
+// At the first failure the nested cycle is discarded. Otherwise all of its effects join the current entry.
+//
+// Why it is safe. An entry is durable and applied as a whole, and the planner runs one command at a time, so
+// a transaction needs no locks and no second phase. The lease protects against a slow consumer: once the
+// lease has expired and another consumer may have the message, the ack fails, and the pushes fail with it.
+// For the same reason, repeating the ack that released a lease fails here, although a plain ack accepts that.
+// Otherwise a client that retried a committed transaction would run its other parts twice.
 #pragma once
 
 #include "machine/commands/ack.h"
@@ -14,16 +35,18 @@ namespace queen::machine {
 struct Position {
   static constexpr std::size_t kOriginalFields = 6;
   std::string queue, partition, group;
-  std::optional<std::int64_t>
-      offset;  // next offset to read, >= 0, possibly past the end; nullopt deletes the cursor
+  // The next offset to read: at least 0, and possibly past the end. nullopt deletes the cursor.
+  std::optional<std::int64_t> offset;
   std::string metadata;
   Subscription subscription;  // used if the group is not registered yet
-  // It is an offset of a Kafka consumer group. Codes: conflict, if the group pops from the queue.
+  // Set for the committed offset of a Kafka consumer group. Codes: conflict, if a group of that name pops
+  // from the queue.
   bool kafka = false;
 };
 BOOST_DESCRIBE_STRUCT(Position, (), (queue, partition, group, offset, metadata, subscription, kafka))
 
-// A negative offset deletes the cursor. Partitions without an offset count as unread, for lag and retention.
+// Returns the position for an offset that a Kafka consumer group commits. A negative offset deletes the
+// cursor. Partitions without an offset count as unread, for lag and retention.
 inline Position kafka_position(std::string_view topic, std::int32_t partition, std::string_view group,
                                std::int64_t offset, std::string_view metadata) {
   return {.queue = std::string(topic),

@@ -8,6 +8,7 @@ BacklogLimit::BacklogLimit(const store::View& view, const Command& command) : vi
   const auto* replay = std::get_if<DeadLetterReplayCommand>(&command.body);
   const PushCommand* push = replay != nullptr ? &replay->copy : client_push_of(command);
   if (push == nullptr) return;
+
   std::optional<std::string_view> name;
   for (const PushBatch& batch : push->batches) {
     if (std::exchange(name, batch.queue.view()) == batch.queue.view()) continue;
@@ -20,18 +21,19 @@ BacklogLimit::BacklogLimit(const store::View& view, const Command& command) : vi
   }
 }
 
-// An error that a retry cannot overcome takes precedence.
+// If one queue gives too_large and another queue_full, too_large is returned, because a retry cannot help.
 std::optional<RequestError> BacklogLimit::check() const {
   std::optional<RequestError> full;
   for (const Before& before : queues_) {
     const std::int64_t added = view_.counters(before.queue).pushed - before.pushed;
     store::BoundedBacklog after = store::bounded_backlog(view_, before.queue).value();
-    // A transaction that registers a group would begin the count anew with each retry. It is judged as a push
-    // that precedes the registration.
+    // Registering a group restarts the count of the backlog. A transaction that also pushes would then be
+    // refused on every retry, so it is checked as if its push came before the registration.
     if (after.counting) after.messages = std::max(after.messages, before.backlog + added);
     after.counting = before.counting;
     if (added == 0 || (!after.counting && after.messages <= std::max(after.max_size, before.backlog)))
       continue;
+
     const std::string& name = view_.queue(before.queue)->name;
     if (added > after.max_size)
       return RequestError{
@@ -50,6 +52,7 @@ std::string queue_full_error(std::string_view queue, const store::BoundedBacklog
         "queue {} may be full: maxSize is {}, and the backlog is being counted after a change of that option "
         "or of a group; retry shortly",
         queue, backlog.max_size);
+
   const bool named = backlog.slowest != nullptr && backlog.slowest->name.view() != kQueueMode;
   const bool unregistered = backlog.slowest == nullptr && backlog.messages > backlog.staged;
   return fmt::format(

@@ -1,5 +1,5 @@
-// Applies maxSize to a command that pushes. The command is planned first and judged by its net change, so its
-// duplicates add nothing and its acks make room.
+// Applies maxSize to a command that pushes. The command is planned first, and its net change of the backlog
+// is checked afterwards, so that its duplicates add nothing and its acks make room.
 #pragma once
 
 #include "machine/model/commands.h"
@@ -9,14 +9,14 @@ namespace queen::machine::detail {
 
 class BacklogLimit {
  public:
-  // Notes the backlogs of the queues that the command pushes to. Timers and Kafka's batches have rules of
-  // their own. `view` must outlive it.
+  // Records the backlogs of the queues that the command pushes to; construct it before planning the command.
+  // It ignores timers and Kafka's batches, which have rules of their own. `view` must outlive this object.
   BacklogLimit(const store::View& view, const Command& command);
-  // Returns whether one of them has a maxSize.
+  // Returns whether any queue that the command pushes to has a maxSize.
   bool applies() const { return !queues_.empty(); }
-  // Fails if a queue has since got messages, and its backlog has grown and exceeds maxSize, or was still
-  // being counted. Errors: queue_full, or too_large if those messages would not fit in the empty queue
-  // either.
+  // Call it after planning the command. Fails if the command has added messages to a queue, and that queue's
+  // backlog either has grown and exceeds maxSize, or was still being counted. Errors: queue_full, or
+  // too_large if the added messages would not fit in the empty queue either.
   std::optional<RequestError> check() const;
 
  private:

@@ -7,7 +7,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// Less than this is left to the memory limit, so that consumers go on under memory pressure.
+// A command that adds at most this much is not compared with the node's free memory, so that consumers can go
+// on under memory pressure. Small pushes and puts are refused earlier, by the broker's memory limit.
 constexpr std::int64_t kSmallGrowthBytes = 256 << 10;
 
 template <class... Kinds>
@@ -31,14 +32,17 @@ bool is_exempt(const Command& command) {
   return charged_up_to(command) == ChargedUpTo::unlimited;
 }
 
-// The options of queues and topics are among these, because they turn on retention.
+// Returns whether the effect may use the reserve above the tenant's limit. QueueUpsert and TopicSet may,
+// because a tenant at its limit must be able to turn on retention.
 bool may_use_reserve(const Effect& effect) {
   return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, TopicSet,
                    KvDelete, TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet,
                    CountsAdd, GroupRateSet>(effect);
 }
 
-// Only the metadata of a position can make a cursor grow by more than a lease and an error.
+// Returns whether the command only updates existing cursors, which no limit refuses. A cursor then grows by
+// at most a lease and an error text. A transaction with positions is excluded, because a position can add
+// metadata.
 bool only_moves_cursors(const Command& command, std::span<const Effect> effects,
                         const store::Overlay::Growth& growth) {
   const auto* transaction = std::get_if<TransactionCommand>(&command.body);
@@ -57,8 +61,9 @@ CommandBudget::CommandBudget(const Command& command, const StepLimits& limits, s
       used_bytes_(used_bytes +
                   (bytes_max_ > 0 && limits.held_bytes ? limits.held_bytes(command.tenant) : 0)) {}
 
-// Only a transaction can register several groups on one queue, and only it can be split.
 std::optional<RequestError> CommandBudget::reserve_group(std::size_t partitions) {
+  // The total is limited only for a transaction that registers several groups. No other command registers
+  // several on one queue, or could be split into smaller requests by its client.
   const bool splittable = visited_partitions_ > 0 && is_one_of<TransactionCommand>(command_.body);
   visited_partitions_ += partitions;
   if (splittable && visited_partitions_ > kFanOutMax)
@@ -73,7 +78,8 @@ std::optional<RequestError> CommandBudget::reserve_cursors(std::size_t count) {
   return reserve(static_cast<std::int64_t>(count) * store::charged_bytes(store::CursorRow{}));
 }
 
-// The copies of a step's rows are freed while later steps run.
+// Counts each row once and not kCopies times, because the copies of a step's rows are freed while later steps
+// run.
 std::optional<RequestError> CommandBudget::check_stepped_cursors(std::int64_t count) const {
   const std::int64_t bytes = count * store::charged_bytes(store::CursorRow{});
   if (auto rejection = check_account(bytes, bytes_max_ + bytes_max_ / 2)) return rejection;
@@ -97,9 +103,11 @@ std::optional<RequestError> CommandBudget::reserve(std::int64_t bytes) {
 std::optional<RequestError> CommandBudget::check(std::span<const Effect> effects,
                                                  const store::Overlay& overlay) {
   if (bytes_max_ == 0 && !check_node(overlay.growth_bytes_max())) return std::nullopt;
+
   const store::Overlay::Growth growth = overlay.growth();
   growth_bytes_ = growth.bytes;
   if (is_exempt(command_) || only_moves_cursors(command_, effects, growth)) return std::nullopt;
+
   const bool consumes =
       charged_up_to(command_) == ChargedUpTo::reserve || std::ranges::all_of(effects, may_use_reserve);
   if (auto rejection = check_account(growth.bytes, bytes_max_ + (consumes ? bytes_max_ / 2 : 0)))
@@ -117,7 +125,8 @@ std::optional<RequestError> CommandBudget::check_account(std::int64_t bytes, std
                   bytes, used_bytes_, bytes_max_)};
 }
 
-// Dead letters count at any size, because a failing consumer would turn its whole backlog into rows.
+// kSmallGrowthBytes does not apply to a command that adds dead letters. Otherwise a failing consumer could
+// turn its whole backlog into rows, a little at a time.
 std::optional<RequestError> CommandBudget::check_node(std::int64_t bytes, std::int64_t copies) const {
   if (bytes <= (dead_letters_ ? 0 : kSmallGrowthBytes) || bytes <= limits_.free_bytes / copies)
     return std::nullopt;

@@ -15,27 +15,30 @@ namespace queen::machine::detail {
 // use a reserve of half as much again. Deletions and updates of existing cursors always fit.
 class CommandBudget {
  public:
-  // The references outlive it. `used_bytes` are the tenant's rows, including the entries in flight.
+  // `command` and `limits` must outlive the budget. `used_bytes` is the size of the tenant's rows, including
+  // those of entries that are not applied yet.
   CommandBudget(const Command& command, const StepLimits& limits, std::int64_t used_bytes);
 
-  // These check rows before they are written, because one small command can add very many. The calls of a
-  // command add up. Codes: those of check(), and too_large.
+  // The reserve functions check rows before they are written, because one small command can add very many.
+  // All reservations of a command add up. Codes: those of check(), and too_large.
   std::optional<RequestError> reserve_group(std::size_t partitions);
   std::optional<RequestError> reserve_cursors(std::size_t count);
   std::optional<RequestError> reserve_dead_letter(std::size_t row_bytes);
-  // Checks the cursors that this step and the later ones will add, because one step alone is too small for
-  // check() to refuse under memory pressure. Codes: those of check().
+  // For a command that takes several steps: checks that the `count` cursors which this step and the later
+  // ones will add fit in memory. One step alone is too small for check() to refuse under memory pressure.
+  // Codes: those of check().
   std::optional<RequestError> check_stepped_cursors(std::int64_t count) const;
   // Checks the planned command, whose writes follow the savepoint of `overlay`. Codes: memory_quota_exceeded,
   // memory_pressure.
   std::optional<RequestError> check(std::span<const Effect> effects, const store::Overlay& overlay);
 
-  // What check() found. It is 0 for a command of a tenant without a limit that was sure to fit.
+  // Returns the growth of the tenant's rows that check() measured. It is 0 if check() did not measure,
+  // because the tenant has no limit and the command was sure to fit in the node's memory.
   std::int64_t growth_bytes() const { return growth_bytes_; }
   bool reserve_is_spent() const { return bytes_max_ > 0 && used_bytes_ >= bytes_max_ + bytes_max_ / 2; }
   std::size_t groups_max() const { return limits_.groups_max; }
-  // Records the ids that the search for acknowledged messages has compared. They count as work, and a command
-  // begins no search after kSearchedIdsMax.
+  // Counts the transaction ids that acks compare while they search for their messages. The count is part of
+  // the command's work, and a command begins no further search once it exceeds kSearchedIdsMax.
   static constexpr std::uint64_t kSearchedIdsMax = 4 << 20;
   void add_searched_ids(std::uint64_t count) { searched_ids_ += count; }
   std::uint64_t searched_ids() const { return searched_ids_; }
@@ -43,7 +46,7 @@ class CommandBudget {
   std::optional<RequestError> check_node(std::int64_t bytes, std::int64_t copies = kCopies) const;
 
  private:
-  // A new row is also in the overlay, in the entry and in the checkpoint.
+  // Besides the store, the overlay, the entry and the checkpoint each have a copy of a new row.
   static constexpr std::int64_t kCopies = 4;
 
   std::optional<RequestError> reserve(std::int64_t bytes);

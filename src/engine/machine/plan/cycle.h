@@ -1,4 +1,5 @@
-// The state of a planning cycle, which produces one entry, and what the plans of several commands share.
+// The state of a planning cycle, which produces one entry (see planner.h), and the functions that the plans
+// of several kinds of command share.
 #pragma once
 
 #include <cstdint>
@@ -44,7 +45,8 @@ struct PushScratch {
   EvictedIdCheck evicted;
 };
 
-// The effects of a tentative cycle may still be discarded (see TentativeCycle).
+// In a tentative cycle, effects may still be discarded (see TentativeCycle), so emit() does not add the ids
+// of an append to the deduplication index.
 enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
@@ -58,21 +60,22 @@ struct Cycle {
   PopHints& hints;
   PushScratch& push;
   Entry& entry;
-  // By tenant, queue and group; computed lazily.
+  // The number of pops among `commands`, by tenant, queue and group. It is computed when first needed.
   std::map<std::array<std::string_view, 3>, std::size_t> pops_by_group;
   CycleMode mode = CycleMode::final;
   // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
   std::optional<RequestError> rejection = {};
-  // Exceeds the timestamps of all mirrored partitions that this entry removed. A sink distinguishes
-  // partitions with the same name by time, so a new partition must not be dated earlier. It is also at least
-  // kDistinctKeyNamesFlag, if this entry sets that.
+  // The earliest creation time that a new partition may get. A sink tells partitions of the same name apart
+  // by time, so this exceeds the timestamps of all mirrored partitions that this entry has removed. If this
+  // entry sets kDistinctKeyNamesFlag, it is also at least the time in that flag.
   std::int64_t partition_created_min = 0;
   CommandBudget* budget = nullptr;   // of the current command
   std::int64_t node_started_at = 0;  // see StepLimits
 
   // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);
-  // Sets `rejection` unless it is set. Returns whether the command is rejected.
+  // Rejects the current command if `why` has a value; the first reason is kept. Returns whether the command
+  // is rejected, by this call or an earlier one.
   bool reject(std::optional<RequestError> why) {
     if (!rejection) rejection = std::move(why);
     return rejection.has_value();
@@ -98,7 +101,7 @@ struct NewMessages {
   StoredPayload payload;
   std::optional<store::RecordTimes> times = {};
 };
-// Returns all frames of the batch, in log form if it has that.
+// Returns all frames of the batch as one payload: PushBatch::stored if that is set, otherwise uncompressed.
 StoredPayload stored_payload(const PushBatch& batch);
 // Appends without looking for duplicates, and creates a missing partition. Returns the first offset.
 std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store::Queue& queue,
@@ -109,8 +112,8 @@ RequestError plaintext_error(std::string_view queue);
 // Returns the number of groups of a queue, which is how many ready sets a write to one of its partitions
 // updates.
 std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue);
-// Emits the registration of a new group of an existing queue. Returns false, and rejects the command, if it
-// exceeds a limit.
+// Emits the registration of a new group of an existing queue. Returns false, and rejects the command, if the
+// group would exceed a limit.
 bool register_group(Cycle& cycle, GroupUpsert group);
 // Returns the error for a key of `bytes`, which exceeds store::kKeyBytesMax.
 RequestError key_too_long(Keyspace keyspace, std::size_t bytes);
@@ -121,11 +124,13 @@ std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::u
 struct Rollback {
   std::string reason, error;
 };
-// Plans the push of such a command. Fails if a message is too large or was pushed by an earlier command.
+// Plans the push of an all-or-nothing command. Fails if a message is too large or was pushed by an earlier
+// command.
 std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
                                  PushOutcome& out);
 
-// Must precede the effect that deletes these partitions of one queue.
+// Tells the sinks and the deduplication index that these partitions of one queue are about to be deleted.
+// Call it before emitting the effect that deletes them.
 void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids);
 // Ends the pause, if there is one, of a group or partition that is about to be deleted.
 void end_pause(Cycle& cycle, const Command& command, PauseCommand pause);
@@ -142,7 +147,8 @@ std::optional<RequestError> check_kafka_group(const View& view, std::string_view
                                               std::string_view queue, std::string_view group);
 // Estimates the bytes that a position adds to an entry.
 std::uint64_t position_bytes(const Position& position);
-// `ordinal` is the position's index in the command. Returns false, emitting nothing, if the queue is missing.
+// Sets or deletes a group's cursor. `ordinal` is the position's index in the command. Returns false, emitting
+// nothing, if the queue is missing.
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal);
 
 }  // namespace queen::machine::detail

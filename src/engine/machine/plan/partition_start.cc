@@ -9,7 +9,7 @@
 namespace queen::machine::detail {
 namespace {
 
-// The sink has committed every message of the queue that is older than this.
+// Returns a time before which the sink has committed every message of the queue.
 std::int64_t committed_before_us(const Cycle& cycle, const store::Queue& queue, std::string_view sink) {
   return mirrored_before_us(cycle.view, queue.tenant, queue.name, sink, cycle.now).value_or(0);
 }
@@ -18,7 +18,8 @@ bool retains_since(const store::Partition& partition, std::int64_t since_us) {
   return partition.log_start <= partition.last_offset && partition.last_created_at >= since_us;
 }
 
-// A queue with more partitions than one command may visit is taken to have such a message.
+// Returns whether the queue may retain a message from `since_us` or later. If it has more partitions than one
+// command may visit, the answer is yes.
 bool may_retain_since(const View& view, const store::Queue& queue, std::int64_t since_us) {
   const store::QueueCounters counters = view.counters(queue.id);
   if (counters.pushed == 0 || counters.last_push_us < since_us) return false;
@@ -45,7 +46,7 @@ std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known
   if (end <= partition.log_start) return Removal{partition.log_start};
   if (end > partition.last_offset) return removal_of_all(partition);
 
-  // The first append that stays is visited too, for its timestamp.
+  // The range of appends includes the first one that stays, because its timestamp becomes `oldest_live_at`.
   Removal out{std::min(end, partition.log_start + cycle.bounds.removal_messages), 0,
               partition.oldest_live_at};
   const std::int64_t last_evicted = std::min(out.end, partition.rows_start - 1);
@@ -58,6 +59,7 @@ std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known
                  .bytes_max = ColdRead::kAllSizes};
     return std::nullopt;
   }
+
   for_each_append(view, known, pid, partition.log_start, out.end, [&out](const store::AppendView& append) {
     if (append.end < out.end) out.bytes += append.retained_bytes.value_or(0);
     out.oldest_live_at = append.created_at;
@@ -72,6 +74,7 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
                           .log_start = old.log_start,
                           .oldest_live_at = old.oldest_live_at,
                           .queue_id = cycle.view.queue(old.queue)->hash};
+
   if (const Removal& removal = advance.messages; removal.end > old.log_start) {
     INVARIANT(removal.end > old.last_offset || removal.oldest_live_at,
               "partition {} keeps offset {} without a timestamp", pid.value, removal.end);
@@ -84,11 +87,13 @@ bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance) {
       plan_early_removal(cycle, pid, removal);
     }
   }
+
   start.txns_start = std::max(old.txns_start, std::min(advance.txns_start, start.log_start));
   start.rows_start = std::max({old.rows_start, advance.rows_start, start.txns_start});
   if (start.log_start == old.log_start && start.txns_start == old.txns_start &&
       start.rows_start == old.rows_start)
     return false;
+
   cycle.dedup.removed(pid, start.rows_start - old.rows_start);
   cycle.emit(start);
   if (start.log_start > old.log_start) trim_time_index(cycle, pid, old.log_start);

@@ -1,6 +1,28 @@
 // Moves the start of a partition, for retention, purges, erasures, Kafka's DeleteRecords, the log cleaner and
-// the eviction of append rows. No other code emits a PartitionStartSet, so there is one rule for the retained
-// bytes: an append is charged in full until its last message is removed, and is then subtracted once.
+// the eviction of append rows. A partition has three starts, none of which ever moves back:
+//
+//   0              txns_start                    log_start                    last_offset
+//   | forgotten    | removed; ids remembered     | retained                   |
+//                  | append rows evicted | append rows in memory              |
+//                                        rows_start
+//
+// `txns_start` is at most the other two. `rows_start` may be on either side of `log_start`.
+//
+// The problem. Removing messages also changes the retained bytes of the partition and its queue, the base of
+// a compacted topic, the time index, the deduplication index, and what a sink must be told. The bytes are the
+// hard part: only the size of a whole append is known, but a start may fall inside an append.
+//
+// The rule. Only advance_start() emits a PartitionStartSet, and it makes all of those changes. An append is
+// charged in full until its last message is removed, and is then subtracted once. With two appends, of the
+// offsets 0 to 9 and 1,000 bytes, and of the offsets 10 to 19 and 500 bytes:
+//
+//   log_start        0       4       10    15    20
+//   retained bytes   1,500   1,500   500   500   0
+//
+// Why it is safe. A removal subtracts the appends that end inside its range, and the ranges of successive
+// removals do not overlap. So the count does not depend on how many steps the start took, or on who moved it.
+// An estimate, such as an average size per message, would let the count drift, and a limit on retained bytes
+// would then remove too much or too little.
 #pragma once
 
 #include "machine/plan/cycle.h"
@@ -22,25 +44,28 @@ Removal removal_of_all(const store::Partition& partition);
 std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known, Pid pid, std::int64_t end,
                                        ColdRead& cold_read);
 
-// Tells the sinks that have yet to store a baseline that `removal` is about to be made; see tombstones.cc.
+// Records `removal` for the sinks that have not stored their baseline yet; see tombstones.cc. Call it before
+// the partition's start moves.
 void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal);
 
 // What to remove from the start of a partition. A part that is left out, or is already removed, is ignored.
 struct StartAdvance {
   Removal messages = {};
-  std::int64_t txns_start = 0;         // forgets transaction ids, but never those of retained messages
-  std::int64_t rows_start = 0;         // evicts append rows; those of forgotten ids always go
+  // Forgets the transaction ids below this offset, but never those of retained messages.
+  std::int64_t txns_start = 0;
+  // Evicts the append rows below this offset. The rows of forgotten ids are always evicted.
+  std::int64_t rows_start = 0;
   std::uint32_t dead_letters_max = 0;  // how many dead letters of removed messages to delete
-  // The survivors of the messages are now in the base. Any other removal of messages drops the base, whose
-  // records are all older.
+  // Set by the log cleaner, which has copied the surviving records of `messages` into the partition's base.
+  // Any other removal of messages drops the base, because all of its records are older.
   bool cleaned = false;
 };
 
 // The partition must exist. Returns false if nothing had to change.
 bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance);
 
-// Removes the records of the partition's base that are below `end`, and ends a pass in progress. Their blocks
-// stay until the next pass, unless no record is left.
+// Removes the records of the partition's base that are below `end`, and ends a pass of the log cleaner that
+// is in progress. The blocks of those records stay until the next pass, unless no record is left.
 void trim_base(Cycle& cycle, Pid pid, std::int64_t end);
 // Returns the number of records in the partition's base.
 std::int64_t base_records(const View& view, Pid pid);
@@ -48,8 +73,8 @@ std::int64_t base_records(const View& view, Pid pid);
 // Returns an offset below which every sink of the queue has committed the partition's messages.
 std::int64_t mirrored_end(const Cycle& cycle, Pid pid);
 
-// Returns a sink that may not have committed all retained messages of the partition `only`, or without one,
-// of the queue.
+// Returns a sink that may not have committed all retained messages of the partition `only`, or of the whole
+// queue if `only` is empty.
 std::optional<std::string> sink_behind(const Cycle& cycle, const store::Queue& queue,
                                        std::optional<Pid> only);
 

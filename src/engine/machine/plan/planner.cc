@@ -27,13 +27,14 @@ struct UuidHash {
 Outcome plan_body(Cycle& cycle, const Command& command) {
   const auto plan_one = [&]<class Body>(const Body& body) -> Outcome {
     RequestResult<typename Body::Outcome> planned = plan(cycle, command, body);
-    if (planned) return {{}, {}, std::move(*planned)};
-    return {planned.error().code, std::move(planned.error().error), {}};
+    if (planned) return {.code = ErrorCode::none, .error = {}, .body = std::move(*planned)};
+    return {.code = planned.error().code, .error = std::move(planned.error().error), .body = {}};
   };
   return std::visit(plan_one, command.body);
 }
 
-// A guess. Most commands have one effect, and the others one for each partition.
+// Estimates how many effects the commands will emit, to reserve space for them. Most commands emit one
+// effect; pushes, pops and acks emit one for each partition.
 std::size_t expected_effects(std::span<const Command* const> commands) {
   constexpr std::size_t kExpectedMax = 2048;
   std::size_t count = 0;
@@ -42,19 +43,22 @@ std::size_t expected_effects(std::span<const Command* const> commands) {
     count += push != nullptr ? push->batches.size() : 1;
     if (const auto* pop = std::get_if<PopCommand>(&command->body)) count += pop->partitions_max;
     if (const auto* ack = std::get_if<AckCommand>(&command->body)) count += ack->items.size();
-    // Beside its appends, a batch has a sequence and a range of record times.
+    // Besides its appends, a Kafka batch emits a SequenceSet and a TimeRangeSet.
     if (const auto* produce = std::get_if<ProduceCommand>(&command->body))
       for (const ProduceBatch& batch : produce->batches) count += batch.push.batches.size() + 2;
   }
   return std::min(count, kExpectedMax);
 }
 
-// Limits one command, because all other clients wait while it is planned and applied.
+// Limits how many partitions and queues one command pushes to, because all other clients wait while it is
+// planned and applied.
 constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 
+// Returns an error text if the push would write to too many partitions, queues or ready sets.
 std::optional<std::string> check_push(Cycle& cycle, const Command& command, const PushCommand& push) {
   if (auto error = check_width(push, kAtomicWidthMax)) return error;
   if (push.batches.size() < 2) return std::nullopt;
+
   std::size_t fan_out = 0, groups = 0;
   std::optional<std::string_view> queue;
   for (const PushBatch& batch : push.batches) {
@@ -114,7 +118,7 @@ class EntryLimits {
   Bytes scratch_;
 };
 
-// The request fields that the keys of a table are made of.
+// Returns the fields of a request from which the keys of the table are made, for an error message.
 std::string_view key_fields(store::Keyspace keyspace) {
   using enum store::Keyspace;
   switch (keyspace) {
@@ -148,9 +152,9 @@ std::string_view key_fields(store::Keyspace keyspace) {
   }
 }
 
-// Keeps effects that apply would reject out of the log. Such an entry would stop every node that applies it,
-// and stop it again in every replay. The effect has just been run with the result `ran`. Codes:
-// name_too_long, or internal for a bug in the planner.
+// Checks an effect that has just been run on the overlay with the result `ran`. An effect that apply would
+// reject must stay out of the log: its entry would stop every node that applies it, and again in every
+// replay. Codes: name_too_long, or internal for a bug in the planner.
 std::optional<RequestError> check_effect(const Effect& effect, const Status& ran,
                                          const std::optional<InvalidKey>& invalid_key) {
   if (invalid_key && invalid_key->bytes > 0) return key_too_long(invalid_key->keyspace, invalid_key->bytes);
@@ -160,8 +164,8 @@ std::optional<RequestError> check_effect(const Effect& effect, const Status& ran
                                   kind_of(effect), ran ? "malformed" : ran.error().what)};
 }
 
-// Apply advances the id allocators by counting effects. If the planner disagreed, the next entry would stop
-// every node, so it is better to stop this one before anything is logged.
+// Apply advances the id allocators by counting effects. If the planner had allocated another number of ids,
+// the next entry would stop every node. It is better to stop only this node, before anything is logged.
 void assert_complete(const Entry& entry, const LogState& after) {
   std::uint64_t partitions = 0, kv_puts = 0;
   for (const Effect& effect : entry.effects) {
@@ -173,6 +177,7 @@ void assert_complete(const Entry& entry, const LogState& after) {
   INVARIANT(after.kv_version_next == entry.kv_version_base + kv_puts,
             "{} versions were allocated for {} KV puts", after.kv_version_next - entry.kv_version_base,
             kv_puts);
+
   INVARIANT(!entry.commands.empty(), "{} effects belong to no command", entry.effects.size());
   const EntryCommand& last = entry.commands.back();
   INVARIANT(last.first_effect + last.effect_count == entry.effects.size(),
@@ -187,6 +192,20 @@ std::optional<RecordedOutcome> record_outcome(const Command& command, const Outc
   return recorded;
 }
 
+// Records in the entry that its effects from `first` on belong to the command, or returns why the entry
+// cannot take them. It is the last check of a command, because encoding a large outcome is slow.
+std::optional<RequestError> add_to_entry(Entry& entry, std::size_t first, const Command& command,
+                                         const Outcome& outcome, EntryLimits& limits) {
+  const std::span<const Effect> effects = std::span(entry.effects).subspan(first);
+  EntryCommand logged{.request_id = command.request_id,
+                      .first_effect = static_cast<std::uint32_t>(first),
+                      .effect_count = static_cast<std::uint32_t>(effects.size()),
+                      .recorded = record_outcome(command, outcome)};
+  if (auto rejection = limits.charge(effects, logged)) return rejection;
+  entry.commands.push_back(std::move(logged));
+  return std::nullopt;
+}
+
 }  // namespace
 
 namespace detail {
@@ -194,6 +213,7 @@ namespace detail {
 void Cycle::emit(Effect effect) {
   if (entry.effects.size() < entry.effects.capacity())
     prefetch_bytes(std::to_address(entry.effects.end()), sizeof effect);
+
   const EffectContext context{view, index, static_cast<std::uint32_t>(entry.effects.size()), now};
   const Status status = detail::run_effect(context, effect);
   reject(check_effect(effect, status, context.invalid_key));
@@ -202,6 +222,7 @@ void Cycle::emit(Effect effect) {
     reject(RequestError{
         ErrorCode::retry,
         fmt::format("queue {} is being deleted; nothing was changed; retry shortly", create->queue)});
+
   if (const auto* append = std::get_if<Append>(&effect)) {
     log.max_created_at_us = std::max(log.max_created_at_us, append->created_at);
     if (mode == CycleMode::final) dedup.appended(append->pid, append->base_offset, append->hashes);
@@ -231,6 +252,8 @@ Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_
   for (const BytesView part : {request_id.view(), purpose, BytesView(number_bytes, sizeof number)})
     seed.append(part);
   const Hash128 hash = xxh3_128({seed.data(), seed.size()});
+
+  // The first six bytes of a UUIDv7 are its timestamp. Bytes 6 and 8 hold the version and the variant.
   Uuid out{hash.canonical};
   std::copy_n(request_id.bytes.begin(), 6, out.bytes.begin());
   out.bytes[6] = static_cast<std::uint8_t>(0x70 | (out.bytes[6] & 0x0F));
@@ -294,7 +317,8 @@ struct Planner::State {
     if (bytes > 0) left.free_bytes -= bytes;
   }
 
-  // Returns why an outcome cannot be kept in memory until its client has received it.
+  // Charges an outcome, which stays in memory until its client has received it, to the budget for responses.
+  // Returns an error if the outcome is large and the budget is spent.
   std::optional<RequestError> charge_result(const Outcome& outcome) {
     if (left.result_bytes_max == 0 && result_bytes(outcome) > ResponseBudget::kSmallBytesMax)
       return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
@@ -313,21 +337,25 @@ struct Planner::State {
     prefetch_for(command, store, cycle);
     if (const PushCommand* pushed = client_push_of(command))
       if (auto error = check_push(cycle, command, *pushed))
-        return {ErrorCode::too_large, std::move(*error), {}};
+        return {.code = ErrorCode::too_large, .error = std::move(*error), .body = {}};
+
     CommandBudget budget(command, left, memory_of(command.tenant));
     cycle.budget = &budget;
     std::vector<Effect>& effects = cycle.entry.effects;
     const std::size_t first = effects.size();
     const LogState log_before = cycle.log;
     overlay.savepoint();
+
+    // A client repeats a push that a full queue has refused. Each attempt would leave stale slots for the
+    // same ids in the deduplication index, which slows their lookups. So if a queue has a maxSize, the mode
+    // is tentative, and the ids are indexed only once the command is accepted.
     const BacklogLimit backlog(overlay, command);
-    // Clients repeat a push to a full queue. Its ids are indexed only once it is accepted, because lookups of
-    // an id with many stale slots are slow.
     cycle.mode = backlog.applies() ? CycleMode::tentative : CycleMode::final;
     Outcome outcome = plan_body(cycle, command);
     cycle.reject(backlog.check());
     cycle.budget = nullptr;
     searched_ids += budget.searched_ids();
+
     auto lookups = push.evicted.take_lookups();
     if (!lookups.empty())
       cycle.rejection = RequestError{ErrorCode::retry, "evicted transaction ids must be looked up"};
@@ -336,29 +364,39 @@ struct Planner::State {
     if (!rejection) rejection = charge_result(outcome);
     if (effects.size() == first && lookups.empty()) {
       if (!rejection) return outcome;
-      return {rejection->code, std::move(rejection->error), {}};
+      return {.code = rejection->code, .error = std::move(rejection->error), .body = {}};
     }
+
     if (!rejection) rejection = budget.check(std::span(effects).subspan(first), overlay);
-    if (!rejection) {  // recording a large outcome is slow
-      EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
-                          static_cast<std::uint32_t>(effects.size() - first),
-                          record_outcome(command, outcome)};
-      rejection = limits.charge(std::span(effects).subspan(first), logged);
-      if (!rejection) {
-        cycle.entry.commands.push_back(std::move(logged));
-        charge_growth(cycle.index, command.tenant, budget.growth_bytes());
-        for (std::size_t i = first; backlog.applies() && i < effects.size(); ++i)
-          if (const auto* append = std::get_if<Append>(&effects[i]))
-            dedup.appended(append->pid, append->base_offset, append->hashes);
-        return outcome;
-      }
+    if (!rejection) rejection = add_to_entry(cycle.entry, first, command, outcome, limits);
+    if (rejection) {
+      undo_command(cycle, first, log_before);
+      return {.code = rejection->code,
+              .error = std::move(rejection->error),
+              .body = {},
+              .id_lookups = std::move(lookups)};
     }
-    for (; effects.size() > first; effects.pop_back())
-      if (const auto* append = std::get_if<Append>(&effects.back()); append != nullptr && !backlog.applies())
+
+    charge_growth(cycle.index, command.tenant, budget.growth_bytes());
+    if (cycle.mode == CycleMode::tentative) index_ids(std::span(effects).subspan(first));
+    return outcome;
+  }
+
+  // Adds the transaction ids of the appends among `effects` to the deduplication index.
+  void index_ids(std::span<const Effect> effects) {
+    for (const Effect& effect : effects)
+      if (const auto* append = std::get_if<Append>(&effect))
+        dedup.appended(append->pid, append->base_offset, append->hashes);
+  }
+
+  // Removes the effects of the current command, which begin at `first`, and the rows and ids that they took.
+  void undo_command(Cycle& cycle, std::size_t first, const LogState& log_before) {
+    const bool ids_indexed = cycle.mode == CycleMode::final;
+    for (std::vector<Effect>& effects = cycle.entry.effects; effects.size() > first; effects.pop_back())
+      if (const auto* append = std::get_if<Append>(&effects.back()); append != nullptr && ids_indexed)
         dedup.removed(append->pid, append->count);
     overlay.rollback();
     cycle.log = log_before;
-    return {rejection->code, std::move(rejection->error), {}, false, std::move(lookups)};
   }
 };
 
@@ -369,26 +407,39 @@ Planner::~Planner() = default;
 
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
                            const StepLimits& limits) {
-  const auto locked = state_->store.read();  // collecting a delta changes the tables
+  // The lock keeps out a checkpoint, which changes the tables while it collects their modified rows.
+  const auto locked = state_->store.read();
   state_->left = limits;
   state_->overlay.set_epoch(index.value);
   View& view = state_->overlay;
   LogState log = state_->in_flight ? state_->in_flight->second : must(LogState::load(view));
+
   Entry entry;
   entry.now_us = state_->last_now_us = state_->next_now(log, wall_us);
   entry.commands.reserve(commands.size());
   entry.effects.reserve(expected_effects(commands));
   entry.pid_base = log.next_pid;
   entry.kv_version_base = log.kv_version_next;
-  Cycle cycle{view,          state_->bounds, entry.now_us, index, commands, log,
-              state_->dedup, state_->hints,  state_->push, entry, {},       CycleMode::final};
-  cycle.node_started_at = limits.node_started_at_us;
+  Cycle cycle{.view = view,
+              .bounds = state_->bounds,
+              .now = entry.now_us,
+              .index = index,
+              .commands = commands,
+              .log = log,
+              .dedup = state_->dedup,
+              .hints = state_->hints,
+              .push = state_->push,
+              .entry = entry,
+              .pops_by_group = {},
+              .mode = CycleMode::final,
+              .node_started_at = limits.node_started_at_us};
 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());
   auto& logged = state_->request_ids;
   logged.clear();
   out.work.reserve(commands.size());
+
   EntryLimits entry_limits(state_->effect_bytes_max, data_version(view));
   const std::uint64_t work_begin = state_->work();
   for (const Command* command : commands) {
@@ -402,8 +453,10 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
     if (entry.commands.size() > logged.size()) logged.insert(command->request_id);
   }
   if (entry.effects.empty()) return out;
+
   assert_complete(entry, log);
-  // The log cache keeps the entry and counts only its content, and a pop may claim 1 of 1000 partitions.
+  // The log's cache keeps the entry, and is charged for its effects but not for unused capacity. Much may be
+  // unused: expected_effects() reserves for every partition that a pop may claim.
   if (entry.effects.capacity() > 2 * entry.effects.size() + 8) entry.effects.shrink_to_fit();
   log.last_now_us = entry.now_us;
   state_->in_flight.emplace(index, log);

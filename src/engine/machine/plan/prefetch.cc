@@ -15,11 +15,12 @@ struct Prefetcher {
   const store::Store& store;
   const Cycle& cycle;
 
-  // Most pushes have one queue.
+  // Looks up every partition in the queue of the first batch, because most pushes have only one queue.
   void operator()(const PushCommand& push) const {
     if (push.batches.size() < 2) return;
     const store::Queue* queue = store.find_queue(tenant, push.batches.front().queue);
     if (queue == nullptr) return;
+
     const auto batches = std::span(push.batches).first(std::min(push.batches.size(), kPrefetchedMax));
     prefetch_bytes(batches.data(), batches.size_bytes());  // another core has written them
     SmallVector<std::string_view, kPrefetchedMax> names;
@@ -28,6 +29,7 @@ struct Prefetcher {
       __builtin_prefetch(batch.hashes.data());
       names.push_back(batch.partition);
     }
+
     PrefetchedPids pids(names.size());
     store.guess_pids(queue->id, names, pids);
     for (std::size_t i = 0; i < batches.size(); ++i) cycle.dedup.prefetch(pids[i], batches[i].hashes);
@@ -42,6 +44,7 @@ struct Prefetcher {
     if (pop.partitions_max < 2 && !pop.autopilot_partitions) return;
     const store::Group* group = store::group_of(store, tenant, pop.queue, pop.group);
     if (group == nullptr) return;
+
     constexpr std::size_t kClaimsMax = 64;
     PrefetchedPids pids;
     Pid from = cycle.hints.of(group->id).next_pid;
@@ -59,6 +62,7 @@ struct Prefetcher {
     for (const AckItem& item : items)
       for (const SharedBytes* text : {&item.partition_id, &item.lease_id})
         if (!text->empty()) prefetch_bytes(text->data(), std::min(text->size(), kCacheLineBytes));
+
     PrefetchedPids pids;
     for (const AckItem& item : items)
       if (const auto pid = parse_pid(item.partition_id); pid && (pids.empty() || pids.back() != *pid))

@@ -1,4 +1,4 @@
-// Loads the rows that a command is likely to read into the cache. No outcome depends on it.
+// Loads the rows that a command is likely to read into the processor's cache. No outcome depends on it.
 #pragma once
 
 #include "machine/plan/cycle.h"

@@ -1,4 +1,4 @@
-// The states of a transactional id (docs/internals/kafka-producers.md).
+// The states of a transactional id; commands/produce.h has a diagram.
 #include "machine/plan/producers.h"
 
 #include <fmt/format.h>
@@ -13,7 +13,8 @@ namespace {
 
 using store::TransactorState;
 
-// Flags with the last id that was issued, and with the first one since the last restore, as i64 rows.
+// The names of two flags, both i64 rows: the last producer id that was issued, and the first one that was
+// issued after the last restore.
 constexpr std::string_view kLastProducerIdFlag = "last_producer_id",
                            kFirstRestoredIdFlag = "first_restored_producer_id";
 
@@ -64,11 +65,12 @@ store::Producer new_producer(Cycle& cycle) {
 
 bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at) {
   const std::int64_t restored_at = number_flag(cycle.view, kRestoredAtFlag);
-  // Before that version, no row says when it was written.
+  // Before kKafkaStorageVersion, sequence rows do not record when they were written.
   if (written_at >= restored_at || data_version(cycle.view) < kKafkaStorageVersion) return false;
 
-  // The old broker may go on issuing ids after the backup has been restored elsewhere, until it is stopped.
-  // So only ids from the first that this one has issued are known to be its own.
+  // The broker whose backup was restored may go on issuing ids until it is stopped. So an id is known to come
+  // from the restored broker, and to have lost nothing, only if it is at least the first id that this broker
+  // issued.
   if (number_flag(cycle.view, kLastProducerIdFlag) < restored_at) return true;
   const std::int64_t first_own_id = std::max(restored_at, number_flag(cycle.view, kFirstRestoredIdFlag));
   return ProducerId{producer_id}.issued_from_us(cycle.now) < first_own_id;
@@ -127,10 +129,14 @@ ProducerOutcome Transactor::init(const store::Producer& client, std::int32_t tim
     return {
         {KafkaCode::invalid_transaction_timeout, fmt::format("transaction.timeout.ms is {}, outside 1 to {}",
                                                              timeout_ms, ProducerCommand::kTimeoutMsMax)}};
+
   const bool resumes = client.id >= 0;
+  // A client that has the previous epoch has missed the response to its `init`, or its transaction has timed
+  // out. Either way the epoch has already been raised for it.
   if (row_ && resumes && row_->previous == client) return {{}, row_->producer};
   if (row_ && resumes && row_->producer != client)
     return {{KafkaCode::producer_fenced, "a newer producer has the same transactional id"}};
+
   if (!row_) row_.emplace();
   row_->previous = resumes ? std::optional(client) : std::nullopt;
   row_->timeout_ms = timeout_ms;
@@ -161,14 +167,19 @@ KafkaOutcome Transactor::stage(const std::string& group, std::span<store::Staged
       return {group.empty() ? KafkaCode::record_list_too_large : KafkaCode::invalid_commit_offset_size,
               std::move(*error)};
   }
+
   // The commit will copy all of the transaction at once, and cannot be refused.
   cycle_.reject(cycle_.budget->check_node(static_cast<std::int64_t>(totals.bytes)));
   if (rows.empty()) return {};
-  // If the transaction began before a restore, a repeated erasure must not remove these records with it.
+
+  // The transaction may have begun before a restore. An erasure that is repeated after the restore would then
+  // remove all of its staged records; this note keeps it from removing these newer ones.
   for (const store::StagedRow& row : rows)
     for (const store::StagedAppend& append : row.appends)
-      note_derived(cycle_, key_.tenant, row.topic, append.partition,
-                   {cycle_.now, row_->began_at(), cycle_.now, cycle_.now});
+      note_derived(
+          cycle_, key_.tenant, row.topic, append.partition,
+          {.after = cycle_.now, .oldest = row_->began_at(), .newest = cycle_.now, .through = cycle_.now});
+
   for (store::StagedRow& row : rows)
     cycle_.emit(StagedInsert{{key_.tenant, group, row_->producer.id, totals.rows++}, std::move(row)});
   row_->staged = std::move(totals);
@@ -188,29 +199,35 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
   if (check_epoch(client).ok() && row_->state == TransactorState::committed) return {};
   ProducerOutcome out{check_open(client)};
   if (!out.result.ok()) return out;
+
   for (const Bytes& key : staged_keys_of(cycle_.view, key_.tenant, *row_)) {
     store::StagedRow staged = store::kStaged.get(cycle_.view, store::Encoded{key}).value();
     const store::Queue* queue = cycle_.view.find_queue(key_.tenant, staged.topic);
     // As in Kafka, the records of a deleted topic go with it.
     if (queue == nullptr || !queue->row || queue->row->uuid != staged.topic_id) continue;
+
     for (store::StagedAppend& append : staged.appends) {
       count_appended(out.appended, staged.topic, AppendIds{append.hashes}.count());
       const std::int64_t after = last_message_time(cycle_.view, key_.tenant, staged.topic, append.partition);
       append_unchecked(cycle_, command, *queue,
-                       {append.partition,
-                        std::move(append.hashes),
-                        {std::move(append.frames), append.compressed, true, append.raw_bytes},
-                        staged.times});
+                       {.partition = append.partition,
+                        .hashes = std::move(append.hashes),
+                        .payload = {.bytes = std::move(append.frames),
+                                    .compressed = append.compressed,
+                                    .settled = true,
+                                    .raw_bytes = append.raw_bytes},
+                        .times = staged.times});
       note_derived(cycle_, key_.tenant, staged.topic, append.partition,
-                   {after, row_->began_at(), row_->began_at()});
+                   {.after = after, .oldest = row_->began_at(), .newest = row_->began_at()});
     }
     if (!staged.offsets.empty()) commit_offsets(cycle_, command, store::kStaged.fields_of(key).group, staged);
   }
+
   close(TransactorState::committed);
   return out;
 }
 
-// The epoch is raised so that the client cannot commit the rest of the transaction as a new one.
+// A timeout raises the epoch, so that the client cannot commit the rest of the transaction as a new one.
 std::uint64_t Transactor::expire() {
   const std::uint64_t rows = 1 + row_.value().staged.rows;
   if (row_->state != TransactorState::open) {
@@ -229,6 +246,7 @@ bool expire_producers(Cycle& cycle) {
     rows += Transactor(cycle, store::kTransactors.fields_of(key)).expire();
     if (rows >= cycle.bounds.deletion_rows) return true;
   }
+
   const std::vector<Bytes> sequences = expired_keys(cycle, Keyspace::sequences);
   for (const Bytes& key : sequences) cycle.emit(SequenceSet{store::kSequences.fields_of(key), std::nullopt});
   return sequences.size() == cycle.bounds.deletion_rows;

@@ -15,7 +15,8 @@ KafkaOutcome unknown_topic(std::string_view name);
 // Writes the topic's row and creates its missing numbered partitions. Its queue must exist.
 void declare_topic(Cycle& cycle, const Command& command, const Topic& topic);
 
-// The size of something in an entry. A write is an append or an offset, weighted by the groups of its queue.
+// What a batch or a set of offsets adds to the entry that stores it. A write is an append or an offset; an
+// append counts as several if its queue has many groups.
 struct CommitCost {
   std::uint64_t bytes = 0, writes = 0;
 };
@@ -31,10 +32,10 @@ class Transactor {
   ProducerOutcome commit(const Command& command, const store::Producer& client);
   // Fails unless `client` has the current epoch and an open transaction.
   KafkaOutcome check_open(const store::Producer& client) const;
-  // Of the open transaction.
+  // Returns the log time at which the open transaction began.
   std::int64_t began_at() const { return row_.value().began_at(); }
-  // Adds the rows to the open transaction, or none if it could then not be committed. Records have no
-  // `group`.
+  // Adds the rows to the open transaction. Fails, and adds none, if the transaction would become too large to
+  // commit. `group` is empty for rows of records.
   KafkaOutcome stage(const std::string& group, std::span<store::StagedRow> rows, CommitCost cost,
                      std::uint64_t bytes_max);
   // Aborts the open transaction, or deletes the row. Returns the number of rows deleted.
@@ -50,11 +51,11 @@ class Transactor {
   std::optional<store::TransactorRow> row_;
 };
 
-// An id is the time at which it was issued, or the next free number. It is therefore not issued again even
-// after an older backup has been restored.
+// Issues a producer id: the current log time, or the last id plus one if that is higher. An id is therefore
+// not issued again even after an older backup has been restored.
 store::Producer new_producer(Cycle& cycle);
-// Returns whether a restore may have lost batches of the producer in a partition. `written_at` is when its
-// last known one was stored there, or 0 if none is known.
+// Returns whether a restore may have lost batches of the producer in a partition. `written_at` is when the
+// producer's last known batch was stored there, or 0 if none is known.
 bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at);
 // Sets the group's cursors. May reject the command.
 void commit_offsets(Cycle& cycle, const Command& command, const std::string& group,

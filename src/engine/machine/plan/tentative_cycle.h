@@ -16,12 +16,21 @@ class TentativeCycle {
       : parent_(parent),
         rows_(parent.view),
         log_(parent.log),
-        cycle_{rows_,  parent.bounds, parent.now, parent.index, parent.commands,     log_, parent.dedup,
-               hints_, parent.push,   entry_,     {},           CycleMode::tentative} {
-    cycle_.partition_created_min = parent.partition_created_min;
-    cycle_.budget = parent.budget;
-    cycle_.node_started_at = parent.node_started_at;
-  }
+        cycle_{.view = rows_,
+               .bounds = parent.bounds,
+               .now = parent.now,
+               .index = parent.index,
+               .commands = parent.commands,
+               .log = log_,
+               .dedup = parent.dedup,
+               .hints = hints_,
+               .push = parent.push,
+               .entry = entry_,
+               .pops_by_group = {},
+               .mode = CycleMode::tentative,
+               .partition_created_min = parent.partition_created_min,
+               .budget = parent.budget,
+               .node_started_at = parent.node_started_at} {}
   TentativeCycle(const TentativeCycle&) = delete;
   TentativeCycle& operator=(const TentativeCycle&) = delete;
 

@@ -7,8 +7,9 @@
 namespace queen::machine::detail {
 namespace {
 
-// Records without a timestamp need no row. A few of them join one all the same, with this assumed size, or
-// alternating writers would make a row for each append.
+// Records without a timestamp need no range in the index. A short run of them is nevertheless included in a
+// range, with this assumed size per record. Otherwise two writers that alternate, one with timestamps and one
+// without, would add a row for each append.
 constexpr std::uint64_t kUntimedRecordBytes = 1 << 10;
 
 std::optional<store::TimeRange> last_range_below(const View& view, Pid pid, std::int64_t end) {
@@ -34,11 +35,15 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
     if (data_version(cycle.view) < kKafkaStorageVersion) return;
     cycle.emit(FlagSet{std::string(kTimeIndexFlag), store::encode_i64_row(cycle.now)});
   }
+
   if (times && times->max_ms < 0) return;
   const auto base = static_cast<std::int64_t>(append.base_offset);
   store::TimeRange range{base, base + append.count, times ? times->max_ms : store::TimeRange::kUnknown,
                          append.payload_bytes};
   if (times && times->untimed) range.max_ms = std::max(range.max_ms, append.created_at / kMsUs);
+
+  // The new range absorbs the previous one until that has reached its size. Only a numbered topic gets a
+  // first range.
   if (const auto last = last_range_below(cycle.view, append.pid, base)) {
     const std::uint64_t untimed = static_cast<std::uint64_t>(base - last->end) * kUntimedRecordBytes;
     if (untimed > 0 && untimed < cycle.bounds.time_range_bytes)
@@ -53,6 +58,7 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
 void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   if (!partition_number(cycle.view.partition_name(pid))) return;
   const store::Partition partition = cycle.view.partition(pid).value();
+
   std::vector<store::TimeRange> passed;  // newest first
   std::uint64_t bytes = 0;
   store::each_time_range(cycle.view, pid, partition.log_start, [&](const store::TimeRange& range) {
@@ -63,8 +69,10 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
     return true;
   });
   if (passed.empty()) return;
+
   if (!store::kBases.contains(cycle.view, pid) && store::first_readable(cycle.view, partition) > 0)
     return forget_times(cycle, pid, passed.front().end);
+
   for (auto next = passed.begin(); next != passed.end();) {
     const auto newest = next++;
     store::TimeRange range = *newest;
@@ -75,8 +83,8 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   }
 }
 
-// A row stays, because offsets without one stand for records without a timestamp, and readBeyondRetention may
-// later make these readable again.
+// One range is kept, because offsets without a range are taken for records without a timestamp, and
+// readBeyondRetention may later make the removed records readable again.
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end) {
   const auto last = last_range_below(cycle.view, pid, end);
   if (!last) return;

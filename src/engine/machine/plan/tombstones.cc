@@ -2,11 +2,12 @@
 //
 // A tombstone has the offsets of a removed partition.
 //
-// An early removal concerns a partition that is older than the sink. The sink does not owe the offsets that
-// had left such a partition before, so its first run stores where each one begins, as its baseline. That run
-// needs the bucket, and may come days after the registration. Until then, the first removal from each such
-// partition leaves its first offset in a row, so that the run can count the messages as lost. The sink
-// deletes these rows once it has its baseline.
+// An early removal concerns a partition that is older than the sink. The sink need not mirror the messages
+// that such a partition had lost before the sink registered. So the sink's first run stores the offset at
+// which each such partition begins, which is called its baseline. That run needs the bucket, and may come
+// days after the registration. Until then, the first removal from each such partition records the first
+// removed offset in a row, so that the run can count the messages as lost. The sink deletes these rows once
+// it has its baseline.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -19,7 +20,7 @@
 namespace queen::machine::detail {
 namespace {
 
-// A sink deletes the tombstones that it has processed. This is for a sink that never returns.
+// A sink deletes the tombstones that it has processed. They also expire, in case the sink never returns.
 constexpr std::int64_t kTombstoneLifetimeUs = kSecondUs * 86'400 * 30;
 
 void put_sink_row(Cycle& cycle, const std::string& tenant, std::string key, std::string value,
@@ -40,7 +41,7 @@ bool has_baseline(const View& view, const store::Queue& queue, std::string_view 
   return has("committed") || has("baseline");
 }
 
-// Returns the time from which the sink owes every message of a new partition of the queue.
+// Returns the time from which the sink must mirror every message of a new partition of the queue.
 std::int64_t registered_since_us(const View& view, const store::Queue& queue, const std::string& sink) {
   std::int64_t since_us = INT64_MAX;
   for (const std::string& prefix : {std::string(kMirrorAllPrefix), mirror_prefix(queue.name)})
@@ -57,6 +58,7 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
   const std::string& queue = partitions.front().queue;
   const std::set<std::string> sinks = sinks_mirroring(cycle.view, tenant, queue);
   if (sinks.empty()) return;
+
   std::vector<std::string> lists;
   for (const store::PartitionRow& row : partitions) {
     if (row.last_offset < 0) continue;
@@ -67,6 +69,7 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
         lists.back().empty() ? "" : ",", json_string(row.partition), row.uuid.str(), row.log_start,
         row.last_offset, row.created_at, row.last_write_at);
   }
+
   for (const std::string& sink : sinks) {
     for (const std::string& list : lists) {
       const std::uint64_t version = cycle.allocate_kv_version();
@@ -86,12 +89,14 @@ void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal) {
     const std::int64_t since_us = start_us ? *start_us : registered_since_us(cycle.view, queue, sink);
     if (partition.created_at >= since_us) continue;
 
-    // A row from before the starting point of `latest` is about messages that the sink skips.
+    // Only the first removal is recorded. A row that is older than `since_us` is replaced, because it is
+    // about messages that a sink which starts at `latest` skips.
     std::string key = early_removal_key(sink, queue.name, cycle.view.partition_name(pid));
     const auto earlier = sink_row(cycle.view, queue.tenant, key);
     if (earlier && earlier->live_at(cycle.now) && earlier->updated + 1 >= since_us) continue;
 
-    // Without the rows of its appends, a removal across the starting point counts as a whole.
+    // A sink that starts at `latest` loses only the messages from its starting point on. If the append rows
+    // are evicted, that point cannot be found, and all removed messages count as lost.
     std::int64_t first = partition.log_start;
     if (start_us) {
       if (removal.oldest_live_at && *removal.oldest_live_at < *start_us) continue;

@@ -14,9 +14,10 @@ namespace {
 
 constexpr std::int64_t kDuplicateAckSecondsMin = 900;
 constexpr std::int64_t kDuplicateAckMessages = 65'536, kDuplicateAckLakeMessages = 1'024;
-// An ack of an older message is not recognized as a repetition.
+// How far before the cursor a repeated ack is searched for. The repeated ack of an older message fails.
 constexpr std::int64_t kLookBackMessagesMax = 1 << 20;
-// Deriving the hash of a message in a stored batch counts as searching this many.
+// The hash of a message in a stored batch must be computed, which costs as much as comparing this many
+// hashes.
 constexpr std::uint64_t kDerivedHashCost = 3;
 
 // Visits the message hashes in [from, to] in offset order, until `visit` returns false.
@@ -49,7 +50,7 @@ void for_each_leased_hash(const Cycle& cycle, const AckTarget& target, std::int6
     if (!visit(offset, hashes[static_cast<std::size_t>(offset - first)], cycle.now)) return;
 }
 
-// `each_hash(visit)` visits the messages as for_each_hash() does.
+// Resolves the target's items among the messages that `each_hash(visit)` visits, as for_each_hash() does.
 ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
   ItemOffsets out(target.items.size());
   // Usually the items are the first messages of the range, in order.
@@ -60,6 +61,7 @@ ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
     return in_order < out.size();
   });
   if (in_order == out.size()) return out;
+
   const auto hash_of = [&](std::size_t i) { return target.command.items[target.items[i]].hash; };
   match_hashes(std::span(out), hash_of, each_hash);
   return out;
@@ -85,7 +87,7 @@ ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target) {
       target, [&](const auto& visit) { for_each_leased_hash(cycle, target, from, delivered.last, visit); });
 }
 
-// Retention may have removed their hashes, so their rows have the ids.
+// Hashes the transaction ids in the redriven rows, because retention may have removed the append rows.
 ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target) {
   const std::int64_t first = target.cursor.committed + 1, last = target.cursor.batch_end.value_or(first);
   return resolve_among(target, [&](const auto& visit) {
@@ -113,6 +115,7 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
   const std::int64_t since = cycle.now - seconds * kSecondUs;
   const std::int64_t committed = target.cursor.committed;
   std::int64_t to = committed;
+
   std::vector<bool> finished(target.items.size());
   std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t position : positions)

@@ -29,17 +29,20 @@ void release(Settlement& out, std::int64_t first) {
   out.released = true;
 }
 
-// The default of retryLimit would end the deliveries to a share group before the group's own default does.
+// A share group has a delivery limit of its own, whose default is higher than that of retryLimit. So for a
+// share group, retryLimit applies only if it differs from its default.
 bool has_no_retries_left(const AckTarget& target) {
   if (target.command.delivery_limited && target.options().retry_limit == store::QueueRow().retry_limit)
     return false;
   return retries_left(target.options(), target.cursor) == 0;
 }
 
-// These two are about a message that has had its last attempt.
+// For a message that has had its last attempt: returns whether it holds its partition.
 bool holds_partition(const AckTarget& target, const AckItem& item) {
   return holds_exhausted(target.options()) && (item.status == AckStatus::failed || item.exhausted);
 }
+
+// For a message that has had its last attempt: returns whether it becomes a dead letter, or else is dropped.
 bool keeps_dead_letter(const AckTarget& target, const AckItem& item) {
   return item.status == AckStatus::dlq || target.command.delivery_limited ||
          keeps_dead_letters(target.options());
@@ -63,6 +66,7 @@ struct BatchSettler {
     std::int64_t last_completed = -1;
     for (const ResolvedAck& message : resolved)
       if (message.status == AckStatus::completed) last_completed = message.offset;
+
     std::int64_t settled = resolved[head].offset - 1;
     for (std::size_t i = head; i < resolved.size(); ++i) {
       const ResolvedAck& message = resolved[i];
@@ -81,6 +85,19 @@ struct BatchSettler {
     return settled;
   }
 };
+
+// Records a failure after which the message is delivered again, and starts its retry delay.
+void prepare_redelivery(const AckTarget& target, const ResolvedAck& message, store::CursorRow& cursor,
+                        std::int64_t now_us) {
+  if (message.status == AckStatus::failed) {
+    const std::int64_t delay_us =
+        retry_delay_us(target.options(), cursor.batch_retry_count, target.pid, now_us);
+    if (delay_us > 0) cursor.retry_at = now_us + delay_us;
+    ++cursor.batch_retry_count;
+  }
+  if (const auto& error = message.item->error; error || message.status == AckStatus::failed)
+    cursor.failure = reported_failure(message.offset, error.value_or(""), now_us);
+}
 
 }  // namespace
 
@@ -118,10 +135,13 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
   INVARIANT(resolved.back().offset <= *target.cursor.batch_end,
             "offset {} is past the lease, which ends at {}", resolved.back().offset,
             *target.cursor.batch_end);
-  Settlement out{target.cursor, {}, false, true, 0};
+
+  Settlement out{.cursor = target.cursor, .dead_lettered = {}, .changed = true};
   const std::int64_t first = target.cursor.committed + 1;
   BatchSettler settler{target, resolved, has_no_retries_left(target)};
   for (const ResolvedAck& message : resolved) out.failed += message.status == AckStatus::failed ? 1 : 0;
+
+  // The messages before the first nack are completed.
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head != resolved.begin()) advance_cursor(out.cursor, std::prev(head)->offset);
   if (head == resolved.end()) {
@@ -133,20 +153,16 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
     reset_retry_state(out.cursor);
     return out;
   }
+
   const bool redeliver =
       head->status == AckStatus::retry || (head->status == AckStatus::failed && !settler.retries_exhausted);
   if (redeliver) {
-    if (head->status == AckStatus::failed) {
-      const std::int64_t delay_us =
-          retry_delay_us(target.options(), out.cursor.batch_retry_count, target.pid, now_us);
-      if (delay_us > 0) out.cursor.retry_at = now_us + delay_us;
-      ++out.cursor.batch_retry_count;
-    }
-    if (const auto& error = head->item->error; error || head->status == AckStatus::failed)
-      out.cursor.failure = reported_failure(head->offset, error.value_or(""), now_us);
+    prepare_redelivery(target, *head, out.cursor, now_us);
     release(out, first);
     return out;
   }
+
+  // The first nack is final: its message is dead-lettered, dropped or held.
   advance_cursor(out.cursor, settler.settle_from(out, static_cast<std::size_t>(head - resolved.begin())));
   release(out, first);
   if (const ResolvedAck* held = settler.held)
@@ -159,9 +175,10 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
 // Without a lease, `completed` items advance the cursor. The first nack and all later items are ignored.
 Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
   assert_unsettled(target, resolved);
-  Settlement out{target.cursor, {}, false, false, 0};
+  Settlement out{.cursor = target.cursor, .dead_lettered = {}};
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head == resolved.begin()) return out;
+
   out.changed = true;
   advance_cursor(out.cursor, std::prev(head)->offset);
   const bool whole = !out.cursor.batch_end || out.cursor.committed >= *out.cursor.batch_end;

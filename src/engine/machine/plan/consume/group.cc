@@ -28,8 +28,8 @@ void resolve_names(const View& view, PopTarget& target) {
   if (target.pop.partition) target.pinned = view.find_partition(queue->id, *target.pop.partition);
 }
 
-// Returns why the queue cannot have this new group. Its ready set may get every partition at once, so the
-// memory is reserved beforehand.
+// Checks the limits on a new group of the queue, and returns the error if it exceeds one. The group's ready
+// set may get every partition at once, so the memory for that is reserved beforehand.
 std::optional<RequestError> reserve_registration(Cycle& cycle, const store::Queue& queue,
                                                  std::string_view group) {
   const std::size_t key_bytes = store::kGroups.key(queue.tenant, queue.name, group).size();
@@ -45,9 +45,12 @@ std::optional<RequestError> reserve_registration(Cycle& cycle, const store::Queu
   return cycle.budget->reserve_group(static_cast<std::size_t>(counters.partitions));
 }
 
+// Registers the pop's group with `row`, and creates the cursors that PopCommand::starts asks for. Returns
+// false if the command is rejected.
 bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row) {
   if (!register_group(cycle, {target.queue->tenant, target.queue->name, target.pop.group, row})) return false;
   resolve_names(cycle.view, target);
+
   const std::vector<std::int64_t>& starts = target.pop.starts;
   if (!starts.empty() && cycle.reject(cycle.budget->reserve_cursors(starts.size()))) return false;
   for (std::size_t number = 0; number < starts.size(); ++number) {
@@ -62,17 +65,18 @@ bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row
 }
 
 // A conflating pinned pop registers its group and creates a cursor in every existing partition. It emits
-// nothing if any partition needs a cold read. In a large queue the registration alone says where the group
-// starts.
+// nothing if any partition needs a cold read. A queue with too many partitions for one step gets no cursors:
+// the subscription in the registration then says where the group starts.
 void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   store::GroupRow row = registration(cycle, target);
-  constexpr std::size_t kVisitsPerCursor = 4;  // a write takes longer than a visit
+  constexpr std::size_t kVisitsPerCursor = 4;  // writing a cursor costs as much as this many visits
   row.seeded = std::cmp_less_equal(cycle.view.counters(target.queue->id).partitions,
                                    cycle.view.index_step() / kVisitsPerCursor);
   if (!row.seeded) {
     register_target(cycle, target, row);
     return;
   }
+
   PopTarget registered = target;
   registered.registration = &row;
   std::vector<std::pair<Pid, store::CursorRow>> cursors;
@@ -86,6 +90,7 @@ void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
       out.cold_reads.push_back(cold_read);
     return true;
   });
+
   if (!out.cold_reads.empty() || cycle.reject(cycle.budget->reserve_cursors(cursors.size()))) return;
   if (!register_target(cycle, target, row)) return;
   for (const auto& [pid, cursor] : cursors) cycle.emit(target.set_cursor(pid, cursor));
@@ -111,12 +116,13 @@ std::optional<RequestError> check_target(const PopTarget& target) {
   return std::nullopt;
 }
 
-// Returns why the group cannot register on a compacted topic. A refused group returns with each pop, so the
-// partition that refused the last one is checked first.
+// Returns an error if the group would have to read compacted records in any partition. A refused group tries
+// again with each pop, so the partition that caused the last refusal is checked first.
 std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   const auto check = [&](Pid pid) {
     return check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id()));
   };
+
   Pid& known = cycle.hints.compacted_partition(target.queue->hash);
   if (tenants_queue_of(cycle.view, target.tenant, known) == target.queue)
     if (auto error = check(known)) return error;
@@ -128,6 +134,7 @@ std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   return std::nullopt;
 }
 
+// Decides whether the pop conflates, and reports in `out` if the request asked for the opposite.
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
   const bool requested = target.pop.conflation.value_or(false);
@@ -165,6 +172,7 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
   const PopCommand& pop = target.pop;
   resolve_names(cycle.view, target);
   if (auto error = check_target(target)) return error;
+
   if (pop.partition) {
     if (pinned_registers(cycle, target)) register_pinned(cycle, target, out);
   } else if (pop.labels) {
@@ -180,6 +188,7 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
       register_target(cycle, target, registration(cycle, target));
     }
   }
+
   decide_policy(target, out);
   return std::nullopt;
 }
@@ -188,7 +197,8 @@ void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, Registrat
   resolve_names(cycle.view, target);
   if (target.registration || check_target(target) || check_bases(cycle, target)) return;
 
-  // A group that starts after the last push has nothing to index; see may_have_ready() and recount_group().
+  // Counts the partitions that the registration will add to the group's ready set. A group that starts after
+  // the last push adds none; see may_have_ready() and recount_group().
   const store::GroupRow row = registration(cycle, target);
   const store::QueueCounters queue = cycle.view.counters(target.queue->id);
   const bool indexes = target.group != nullptr || (target.options().max_size > 0 && queue.groups == 0) ||
@@ -215,6 +225,7 @@ void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, Registrat
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
                                               const std::optional<store::CursorRow>& cursor) {
   if (!store::kBases.contains(cycle.view, pid)) return std::nullopt;
+
   GroupStart start{cursor ? cursor->committed + 1 : 0};
   if (!cursor)
     start.since_us = store::subscription_start_us(target.registration ? *target.registration
@@ -222,6 +233,7 @@ std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarge
   if (const auto number = to_number<std::size_t>(cycle.view.partition_name(pid));
       !cursor && !target.registration && number && *number < target.pop.starts.size())
     start = {target.pop.starts[*number]};
+
   auto error = check_starts_in_log(cycle.view, pid, target.pop.group, start);
   if (error && target.pop.share)
     error->error += ", with share.auto.offset.reset=latest or kafka-share-groups.sh --reset-offsets";
@@ -233,10 +245,13 @@ std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget
   store::CursorRow row;
   row.created_at = cycle.now;
   const store::GroupRow group = target.registration ? *target.registration : registration(cycle, target);
+
   row.committed = store::first_readable(*target.queue, partition) - 1;
   if (target.pop.group == kQueueMode || group.mode == store::GroupMode::all) return row;
+
   row.committed = partition.last_offset;
   if (!target.registration && group.mode == store::GroupMode::from_now) return row;
+
   const auto first = first_retained_since(cycle.view, target.pop.cold, {pid, target.queue->hash, partition},
                                           store::subscription_start_us(group), cold_read);
   if (!first) return std::nullopt;
@@ -251,12 +266,18 @@ std::optional<std::int64_t> first_retained_since(const View& view, const ColdDat
   const std::int64_t oldest = store::first_readable(view, partition);
   const store::TimestampSearch found = store::search_timestamp(view, at.pid, partition, oldest, since);
   if (!found.cold) return found.offset;
-  cold_read = {ColdRead::Kind::start, at.pid, at.queue_id, oldest, partition.rows_start - 1, since, 0};
+
+  cold_read = {.kind = ColdRead::Kind::start,
+               .pid = at.pid,
+               .queue_id = at.queue_id,
+               .from = oldest,
+               .to = partition.rows_start - 1,
+               .since_us = since};
   for (const ColdStart& start : known.starts) {
     if (start.cold_read.kind != cold_read.kind || start.cold_read.pid != at.pid ||
         start.cold_read.since_us != since)
       continue;
-    // The earlier read found no match, and more rows have been evicted since.
+    // An earlier read that found no match is out of date if more rows have been evicted since.
     if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
     return std::clamp(start.offset, oldest, partition.last_offset + 1);
   }

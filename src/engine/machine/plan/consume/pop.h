@@ -24,27 +24,31 @@ struct PopTarget {
   bool paused() const { return options().pauses.stops(pop.group); }
   store::GroupId group_id() const { return group != nullptr ? group->id : store::GroupId{}; }
   CursorSet set_cursor(Pid pid, const store::CursorRow& row) const {
-    return {pid, group != nullptr ? group->name : SharedBytes(pop.group), row, 0, queue->hash};
+    return {.pid = pid,
+            .group = group != nullptr ? group->name : SharedBytes(pop.group),
+            .row = row,
+            .queue_id = queue->hash};
   }
 };
 
 // Loads the queue, group and pinned partition into `target`, creates the queue and group where the pop
 // implies it, and sets the conflation policy. Registers nothing if it requests a cold read, or for a pop by
-// label.
-// Returns why the group cannot pop from this queue, if so.
+// label. Returns an error if the group cannot pop from this queue.
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
 // The registrations of one attempt of a pop by label.
 struct RegistrationStep {
-  std::size_t visits = 0;  // of the partitions that they index
+  std::size_t visits = 0;  // partitions that the registrations add to ready sets
   bool more = false;       // a queue must wait for another step
-  // The first limit that kept the group from a queue. The pop still serves the others.
+  // The error of the first limit that kept the group from registering on a queue. The pop still serves the
+  // other queues.
   std::optional<RequestError> refusal = {};
 };
 // Registers the group on an existing queue, if it is new there and the step has room.
 void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, RegistrationStep& step);
 
-// Returns why the group, with this cursor or none, cannot pop from a compacted partition.
+// Returns an error if the group's next message has been moved into the base of a compacted partition, from
+// which pops cannot read. `cursor` is empty if the group has none in the partition.
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
                                               const std::optional<store::CursorRow>& cursor);
 
@@ -86,7 +90,8 @@ struct PopContext {
   const PopTarget& target;
   PopOutcome& out;
   PopBudget& budget;
-  // Claims count down its two numbers. end_claims() charges `delivered` to the group's rate.
+  // What the group's maxConcurrency and rateLimit still allow. Each claim reduces its `partitions` and
+  // `messages`. end_claims() charges `delivered` to the group's rate limit.
   store::Allowance allowance = store::allowance_of(cycle.view, *target.queue, target.pop.group, cycle.now);
   std::uint64_t delivered = 0;
 
@@ -108,9 +113,10 @@ struct PopContext {
 };
 
 // Leases the partition's available messages. If a lease, delay, window or limit blocks the partition,
-// schedules a recheck for its end. The claim has no names yet.
+// schedules a recheck for the time when that ends. The caller fills in the queue and partition names of the
+// claim.
 void try_claim(PopContext& pop, Pid pid);
-// Must follow the last try_claim() of a queue.
+// Charges the claims to the group's rate limit. Call it after the last try_claim() of a queue.
 void end_claims(PopContext& pop);
 
 // Moves the cursor past the messages before `oldest`, which can no longer be read. They do not count as

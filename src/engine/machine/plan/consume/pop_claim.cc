@@ -1,5 +1,31 @@
-// Decides whether one partition is ready for a pop and leases a range of its messages. This is also where an
-// expired lease is replaced (see machine/model/lease_expiry.h).
+// Claims: decides whether one partition is ready for a pop, and leases a range of its messages.
+//
+// The problem. A group must get the messages of a partition in order, and each at least once, although its
+// consumers pop concurrently and may fail at any time.
+//
+// The rule. The group has one cursor row in the partition, and that row holds at most one lease. A claim
+// leases the messages that directly follow the committed offset, and only if no lease is live:
+//
+//   offset    7   8   9 | 10  11  12 | 13  14 | 15  16
+//             settled   | leased     | due    | held back by delayedProcessing
+//                     ^            ^
+//             committed    batch_end
+//
+// try_claim() asks four questions, and leaves the partition at the first one that stops it:
+//
+//   1. Is the cursor blocked, by a pause, a live lease, a retry delay or the partition's rate limit?
+//   2. Where does the group continue: at a redriven message, after its cursor, or where it subscribed?
+//   3. Which messages are due, given the window buffer and the delay?
+//   4. How many of them fit the batch size, the byte budget and the rate limits?
+//
+// Why it is safe. A claim never commits a message that it delivers. If the response is lost or the consumer
+// fails, the lease expires, and the next claim starts at the same offset (machine/model/lease_expiry.h). Two
+// pops cannot lease the same partition, because the planner runs them one after the other, and the second
+// reads the cursor that the first has written.
+//
+// The planner does no I/O. If a claim needs append rows that were evicted from memory, the pop returns a cold
+// read instead, and the broker submits it again with the result (machine/model/cold_read.h). One outcome
+// never has both claims and cold reads, because a pop that is submitted again would lose its first claims.
 #include <algorithm>
 
 #include "machine/model/lease_expiry.h"
@@ -16,6 +42,7 @@ std::int64_t lease_us(const PopCommand& pop, const store::QueueRow& queue) {
   return std::max<std::int64_t>(seconds, 1) * kSecondUs;
 }
 
+// A partition that a pop is about to claim.
 struct Candidate {
   Pid pid;
   store::Partition partition;
@@ -36,12 +63,15 @@ std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
   const std::int64_t delay = std::int64_t{std::max(pop.target.options().delayed_processing, 0)} * kSecondUs;
   const std::int64_t held_from = pop.cycle.now - delay + 1;  // messages from this time on are delayed
   if (delay == 0 || candidate.partition.last_created_at < held_from) return candidate.partition.last_offset;
+
   const store::TimestampSearch found =
       store::search_timestamp(pop.cycle.view, candidate.pid, candidate.partition, candidate.first, held_from);
   if (!found.cold) return found.offset - 1;
+
   auto& remembered = pop.cycle.hints.cold_timestamp(candidate.pid, candidate.first);
   candidate.head_timestamp = remembered;
   if (remembered >= held_from) return candidate.first - 1;
+
   // An earlier cold read is still usable: messages that were due then are due now.
   for (const ColdStart& known : pop.target.pop.cold.starts) {
     if (known.cold_read.kind != ColdRead::Kind::due || known.cold_read.pid != candidate.pid ||
@@ -50,11 +80,17 @@ std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
     if (known.offset == candidate.first) candidate.head_timestamp = remembered = known.timestamp;
     return known.offset - 1;
   }
-  pop.request_read({ColdRead::Kind::due, candidate.pid, pop.target.queue->hash, candidate.first,
-                    candidate.partition.rows_start - 1, held_from, 0});
+
+  pop.request_read({.kind = ColdRead::Kind::due,
+                    .pid = candidate.pid,
+                    .queue_id = pop.target.queue->hash,
+                    .from = candidate.first,
+                    .to = candidate.partition.rows_start - 1,
+                    .since_us = held_from});
   return std::nullopt;
 }
 
+// Returns the time at which the delay of the candidate's first message ends.
 std::int64_t due_at(const PopContext& pop, const Candidate& candidate) {
   const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   const std::int64_t timestamp = candidate.head_timestamp ? *candidate.head_timestamp
@@ -68,7 +104,8 @@ std::uint32_t next_attempt(const store::CursorRow& row, std::int64_t first) {
   return row.attempt_offset == first ? row.attempt_count + 1 : 1;
 }
 
-// Gives a new lease the hashes that its acks will not find in the log (machine/model/leased_range.h).
+// Stores in a new lease the hashes of the transaction ids that its acks would not find in the log; see
+// machine/model/leased_range.h.
 void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& candidate) {
   row.delivered.clear();
   if (!row.lease_conflated && !row.on_redriven() && !candidate.starts_in_lake()) return;
@@ -93,7 +130,8 @@ void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& 
                       row.delivered.push_back(append.hash_at(offset));
                     return true;
                   });
-  // A node of release 0.2 reads the lake without hashes. The acks then read it again.
+  // A node of release 0.2 makes its cold reads of the lake without hashes. The lease then keeps none, and its
+  // acks read the lake again.
   if (row.delivered.size() != count) row.delivered.clear();
 }
 
@@ -104,9 +142,11 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
             row.committed);
   INVARIANT(row.retry_at <= pop.cycle.now, "partition {} is leased during its retry delay",
             candidate.pid.value);
+
   row.attempt_count = next_attempt(row, candidate.first);
   row.attempt_offset = candidate.first;
   row.retry_at.reset();
+
   row.batch_end = last;
   row.batch_start.reset();
   row.worker = store::LeaseId{command.lease_id};
@@ -128,7 +168,9 @@ std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int6
         const std::int64_t from = std::max(candidate.first, append.base);
         const std::int64_t end = std::min(last, append.end);
         const auto requested = static_cast<std::uint64_t>(std::max<std::int64_t>(end - from + 1, 0));
+
         if (!fits) fits = candidate.first - 1;
+
         // The first message of a pop is delivered regardless of its size.
         const bool first_of_all = pop.out.claims.empty() && from == candidate.first;
         std::uint64_t& left = pop.budget.bytes;
@@ -141,8 +183,8 @@ std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int6
   return fits.value_or(last);  // if no append was found, reading the claim reports the error
 }
 
-// Counts a claim towards the limits of the group. So does one that waits for a cold read, or a pop with one
-// token would read from every partition that it could otherwise take.
+// Counts a claim towards the limits of the group. It is also called for a claim that waits for a cold read.
+// Otherwise a pop that may deliver one message would request a read from every ready partition.
 void use_allowance(PopContext& pop, std::uint64_t messages) {
   pop.allowance.messages -= messages;
   --pop.allowance.partitions;
@@ -162,13 +204,20 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
       candidate.starts_in_lake() ? last : std::min(last, candidate.partition.rows_start - 1);
   if (known != cold_data.covered.end())
     return within_bytes(pop, candidate, known->to < cold_end ? known->to : last);
-  // A single message is delivered regardless of its size.
+
+  // No read of the sizes is needed if the pop takes a single message, which is delivered whatever its size.
   const bool single = std::min(pop.budget.messages, pop.allowance.messages) == 1;
   if (single && pop.out.claims.empty() && !candidate.starts_in_lake()) return last;
-  // A lookup for each message would cost as much as reading it. The broker keeps to its response budget.
+  // A share pop takes one message from each partition, so looking up its size would cost as much as reading
+  // it. The broker limits the size of the response instead.
   if (pop.target.pop.share && !candidate.starts_in_lake()) return last;
-  pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, candidate.first, cold_end,
-                    0, pop.cycle.bounds.pop_bytes});
+
+  pop.request_read({.kind = ColdRead::Kind::appends,
+                    .pid = candidate.pid,
+                    .queue_id = pop.target.queue->hash,
+                    .from = candidate.first,
+                    .to = cold_end,
+                    .bytes_max = pop.cycle.bounds.pop_bytes});
   const auto messages = static_cast<std::uint64_t>(last - candidate.first + 1);
   pop.budget.messages -= std::min(pop.budget.messages, messages);
   use_allowance(pop, messages);
@@ -180,17 +229,22 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
   // The size of a cold redriven message is unknown. The broker shortens the claim to its response budget.
   if (candidate.cursor->on_redriven())
     return candidate.starts_cold() ? newest : within_bytes(pop, candidate, newest);
+
   if (pop.target.conflation) {
     const bool known =
         !candidate.is_cold(newest) || pop.target.pop.cold.covers(candidate.pid, newest, newest);
     if (known) return newest;
-    pop.request_read({ColdRead::Kind::appends, candidate.pid, pop.target.queue->hash, newest, newest, 0, 0});
+    pop.request_read({.kind = ColdRead::Kind::appends,
+                      .pid = candidate.pid,
+                      .queue_id = pop.target.queue->hash,
+                      .from = newest,
+                      .to = newest});
     use_allowance(pop, 1);
     return std::nullopt;
   }
 
-  // A lease from the lake keeps a hash for each message, and no limit refuses a pop on an existing cursor. So
-  // a tenant without memory gets one message at a time.
+  // A lease of messages from the lake stores a hash for each, and the memory limit never refuses a pop on an
+  // existing cursor. So a tenant that has used up its memory gets one message at a time.
   const bool lacks_memory = candidate.starts_in_lake() && pop.cycle.budget->reserve_is_spent();
   const auto capacity = lacks_memory ? 1 : static_cast<std::int64_t>(pop.budget.messages);
   const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
@@ -202,7 +256,8 @@ store::RateBucket bucket_of(const PopContext& pop, const store::CursorRow& curso
   return {pop.allowance.limits.partition_rate_limit, cursor.rate_empty_at};
 }
 
-// Returns the highest offset up to `last` that both rate limits allow. Each has a token.
+// Returns the highest offset up to `last` that the group's and the partition's rate limits allow. The caller
+// has checked that each allows at least one message.
 std::int64_t within_rates(const PopContext& pop, const Candidate& candidate, std::int64_t last) {
   const std::uint64_t tokens =
       std::min(pop.allowance.messages, bucket_of(pop, *candidate.cursor).tokens(pop.cycle.now));
@@ -210,7 +265,8 @@ std::int64_t within_rates(const PopContext& pop, const Candidate& candidate, std
   return candidate.first + static_cast<std::int64_t>(tokens) - 1;
 }
 
-// Tokens are never given back, not even for a claim that is released: its messages may have been sent.
+// Charges a claim to the partition's rate limit, the pop's batch size and the group's limits. Releasing a
+// claim does not return its tokens, because its messages may already have been sent.
 void charge_claim(PopContext& pop, store::CursorRow& cursor, std::uint64_t messages) {
   cursor.rate_empty_at = bucket_of(pop, cursor).after_taking(messages, pop.cycle.now);
   pop.budget.messages -= messages;
@@ -218,62 +274,96 @@ void charge_claim(PopContext& pop, store::CursorRow& cursor, std::uint64_t messa
   pop.delivered += messages;
 }
 
-void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
-  if (pop.allowance.throttle) {  // only a pinned pop gets this far
-    pop.out.throttled = true;
-    return;
-  }
-  const bool conflating = pop.target.conflation;
-  const std::int64_t head = conflating ? newest : candidate.first;
-  const auto expiries = expiries_from(*candidate.cursor, head);
+// How the earlier deliveries of a partition's next message restrict its next lease.
+struct Redelivery {
+  std::optional<store::LeaseExpiries> expiries;
+  // A lease on the message has expired, and the queue has maxDeliveries. An expired batch does not show which
+  // message stopped its worker, so its messages are redelivered one at a time.
+  bool isolating = false;
+  // This is the last delivery that a share pop's delivery limit allows, or a later one. The message is
+  // delivered alone. Otherwise one that stops its worker would use up the deliveries of the whole batch.
+  bool at_limit = false;
+  bool exhausted = false;  // see PopClaim::exhausted
+};
+
+// `head` is the first message that the claim would deliver.
+Redelivery redelivery_of(const PopContext& pop, const Candidate& candidate, std::int64_t head) {
+  Redelivery out{.expiries = expiries_from(*candidate.cursor, head)};
   const std::int64_t max_deliveries = pop.target.options().max_deliveries;
-  // An expired batch does not show which message stopped its worker, so they are redelivered one at a time.
-  const bool isolating = expiries && max_deliveries > 0;
-  // Likewise the last delivery, or a message that stops its worker would use up those of the others.
+  out.isolating = out.expiries && max_deliveries > 0;
+  const bool expired_too_often =
+      out.isolating && out.expiries->alone && out.expiries->count >= max_deliveries;
+
   const std::uint32_t limit = pop.target.pop.delivery_limit;
   const std::uint32_t attempt = next_attempt(*candidate.cursor, candidate.first);
-  const bool at_limit = limit > 0 && attempt >= std::max(limit, 2U);
-  if ((isolating || at_limit) && pop.target.pop.share) {  // its batch spans partitions
-    pop.budget.stopped_early = true;
-    if (!pop.out.claims.empty()) return;
-  }
-  const auto taken = last_to_claim(
-      pop, candidate, isolating || pop.target.pop.share ? head : within_rates(pop, candidate, newest));
-  if (!taken || *taken < candidate.first) return;
-  const std::int64_t last = *taken;
-  if (!pop.out.cold_reads.empty()) {
-    ++pop.budget.skipped;
-    const std::uint64_t messages = conflating ? 1 : static_cast<std::uint64_t>(last - candidate.first + 1);
-    pop.budget.messages -= messages;
-    return use_allowance(pop, messages);
-  }
+  out.at_limit = limit > 0 && attempt >= std::max(limit, 2U);
+  const bool delivered_too_often = out.at_limit && attempt > limit;
+
+  out.exhausted = expired_too_often || delivered_too_often;
+  return out;
+}
+
+// Leases the messages from `candidate.first` to `last`, adds the claim to the outcome and emits the cursor.
+void grant_claim(PopContext& pop, Candidate& candidate, std::int64_t last, const Redelivery& redelivery) {
   store::CursorRow& row = *candidate.cursor;
   const bool after_expiry = row.worker.has_value();
   if (after_expiry) row.failure = last_failure(row, pop.cycle.now);
   if (row.failure && row.failure->offset < candidate.first) row.failure.reset();
   lease(pop, row, candidate, last);
-  row.expiries = expiries;
+  row.expiries = redelivery.expiries;
+
   PopClaim out;
   out.pid = candidate.pid;
   out.queue_id = pop.target.queue->hash;
   out.first = static_cast<std::uint64_t>(candidate.first);
   out.last = static_cast<std::uint64_t>(last);
-  out.deliver_from = conflating ? out.last : out.first;
+  out.deliver_from = pop.target.conflation ? out.last : out.first;
   out.delivery_attempt = pop.target.pop.commit_on_delivery ? 1 : row.attempt_count;
   out.cold = candidate.starts_cold();
   out.after_expiry = after_expiry;
-  out.expiries = expiries ? expiries->count : 0;
-  out.exhausted =
-      (at_limit && attempt > limit) || (isolating && expiries->alone && expiries->count >= max_deliveries);
+  out.expiries = redelivery.expiries ? redelivery.expiries->count : 0;
+  out.exhausted = redelivery.exhausted;
+
   charge_claim(pop, row, out.last - out.deliver_from + 1);
   pop.out.claims.reserve(pop.out.partitions_max);
   pop.out.claims.push_back(std::move(out));
   emit_head_cursor(pop.cycle, pop.target.set_cursor(candidate.pid, row));
 }
 
-// A claim is a range, so it ends at the first gap. All its messages have copies or none has, so that an ack
-// can tell from the first whether a dead letter needs the lake. Redriven messages are not conflated, and have
-// already waited for their delay and window.
+// Claims as many of the messages from `candidate.first` to `newest` as the limits of the pop allow.
+void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
+  // Only a pinned pop gets here while its group is throttled; any other stops at PopContext::full().
+  if (pop.allowance.throttle) {
+    pop.out.throttled = true;
+    return;
+  }
+
+  const bool conflating = pop.target.conflation;
+  const bool share = pop.target.pop.share;
+  const std::int64_t head = conflating ? newest : candidate.first;
+  const Redelivery redelivery = redelivery_of(pop, candidate, head);
+  // The batch of a share pop spans partitions, so a message is alone only if it is the pop's only claim.
+  if (share && (redelivery.isolating || redelivery.at_limit)) {
+    pop.budget.stopped_early = true;
+    if (!pop.out.claims.empty()) return;
+  }
+
+  const std::int64_t wanted = redelivery.isolating || share ? head : within_rates(pop, candidate, newest);
+  const auto last = last_to_claim(pop, candidate, wanted);
+  if (!last || *last < candidate.first) return;
+  if (pop.out.cold_reads.empty()) return grant_claim(pop, candidate, *last, redelivery);
+
+  // The pop will be submitted again after its cold reads, and can then claim this partition. Counting the
+  // claim now keeps the pop from requesting more reads than its batch can use.
+  ++pop.budget.skipped;
+  const std::uint64_t messages = conflating ? 1 : static_cast<std::uint64_t>(*last - candidate.first + 1);
+  pop.budget.messages -= messages;
+  use_allowance(pop, messages);
+}
+
+// Claims a run of consecutive redriven messages. Either all of them hold a copy of their payload or none
+// does, so that an ack can tell from the first whether a dead letter needs a read of the lake. Redriven
+// messages are not conflated, and have already waited for their delay and window.
 void claim_redriven(PopContext& pop, Candidate& candidate) {
   candidate.first = candidate.cursor->redrive->head;
   std::uint64_t left =
@@ -282,8 +372,8 @@ void claim_redriven(PopContext& pop, Candidate& candidate) {
   std::optional<bool> copies;
   each_redriven(pop.cycle.view, candidate.pid, pop.target.pop.group, candidate.first,
                 [&](std::int64_t offset, const store::RedrivenHead& row) {
-                  if (offset != last + 1 || std::exchange(copies, row.has_copy) == !row.has_copy)
-                    return false;
+                  if (offset != last + 1 || (copies && *copies != row.has_copy)) return false;
+                  copies = row.has_copy;
                   last = offset;
                   return --left > 0;
                 });
@@ -319,7 +409,8 @@ std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
   return head->created_at + seconds * kSecondUs;
 }
 
-// Returns whether the group's lease, retry delay or rate keeps it from the partition for now.
+// Returns whether a live lease, a retry delay or the partition's rate limit keeps the group from claiming the
+// partition now. If so, schedules a recheck for the time when that ends.
 bool must_wait(PopContext& pop, const store::CursorRow& cursor) {
   std::int64_t until = bucket_of(pop, cursor).next_at();
   if (lease_live(cursor, pop.cycle.now))
@@ -331,8 +422,9 @@ bool must_wait(PopContext& pop, const store::CursorRow& cursor) {
   return until > pop.cycle.now;
 }
 
-// Returns the first offset that the log or the lake can deliver, or nullopt if the group must not go on. A
-// compacted topic refuses a pop of that topic, but one by namespace or task has other queues to serve.
+// Returns the first offset that the log or the lake can deliver, or nullopt if the group cannot pop from the
+// partition. If the group's next message is compacted, a pop of that queue is rejected. A pop by namespace or
+// task only skips the partition, because it has other queues to serve.
 std::optional<std::int64_t> oldest_deliverable(PopContext& pop, const Candidate& candidate) {
   const PopCommand& command = pop.target.pop;
   const std::int64_t log_start = candidate.partition.log_start;
@@ -369,11 +461,14 @@ void claim_due(PopContext& pop, Candidate& candidate) {
 void try_claim(PopContext& pop, Pid pid) {
   const auto partition = pop.cycle.view.partition(pid);
   if (!partition || partition->last_offset < 0) return;
-  Candidate candidate{pid, *partition, pop.cycle.view.cursor(pid, pop.target.group_id()), 0, std::nullopt};
+  Candidate candidate{.pid = pid,
+                      .partition = *partition,
+                      .cursor = pop.cycle.view.cursor(pid, pop.target.group_id()),
+                      .head_timestamp = std::nullopt};
   const bool is_new_cursor = !candidate.cursor;
 
   const bool paused = pop.target.paused() || pop.target.options().pauses.stops(pid);
-  // Without a cursor, a pinned pop goes on to record where its group starts.
+  // A pause does not yet stop a pinned pop without a cursor, which may have to record where its group starts.
   if (paused && candidate.cursor) return;
   if (candidate.cursor && must_wait(pop, *candidate.cursor)) return;
 
@@ -400,7 +495,7 @@ void try_claim(PopContext& pop, Pid pid) {
 void pass_removed(store::CursorRow& row, std::int64_t oldest) {
   if (oldest <= row.committed + 1) return;
   row.committed = oldest - 1;
-  // The next message does not inherit the retries of one that is gone.
+  // The retries of a removed message do not count against the next one.
   if (!row.failure || row.failure->offset < oldest) row.batch_retry_count = 0;
 }
 

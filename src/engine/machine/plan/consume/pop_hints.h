@@ -29,7 +29,8 @@ struct GroupHint {
 class PopHints {
  public:
   GroupHint& of(store::GroupId group) { return at(groups_, group); }
-  // The queue of this priority that last had its turn in a discovery pop with the same group and labels.
+  // The queue of this priority that was served first by the last discovery pop with the same group and
+  // labels. The next pop starts after it.
   std::string& last_queue(std::string_view tenant, const PopCommand& pop, std::int64_t priority) {
     return at(last_queues_,
               Rotation(tenant, pop.group, pop.labels->namespace_name, pop.labels->task, priority));
@@ -55,7 +56,7 @@ class PopHints {
   }
 
  private:
-  static constexpr std::size_t kHintsMax = 65'536;  // of one kind; then all of them are dropped
+  static constexpr std::size_t kHintsMax = 65'536;  // per map; a map that exceeds it is cleared
 
   using Label = std::optional<std::string>;
   using Rotation = std::tuple<std::string, std::string, Label, Label, std::int64_t>;

@@ -16,6 +16,22 @@ bool ensure_group(Cycle& cycle, const Command& command, const Position& position
   return register_group(cycle, {command.tenant, position.queue, position.group, std::move(row)});
 }
 
+void delete_cursor(Cycle& cycle, Pid pid, const store::CursorRow& cursor, const std::string& group,
+                   std::uint64_t queue_id) {
+  if (!cursor.redrive) return cycle.emit(CursorDelete{pid, group, queue_id});
+  cycle.reject(RequestError{ErrorCode::conflict,
+                            "the position cannot be deleted, because redriven messages wait for its "
+                            "group; consume them first"});
+}
+
+// A Kafka consumer group leaves a topic when its last offset there is deleted, and then no longer delays the
+// topic's retention.
+void unregister_if_unused(Cycle& cycle, const Command& command, const Position& position) {
+  const store::Group* group = store::group_of(cycle.view, command.tenant, position.queue, position.group);
+  if (group != nullptr && cycle.view.cursor_count(group->id) == 0)
+    cycle.emit(GroupDelete{command.tenant, position.queue, position.group});
+}
+
 }  // namespace
 
 store::CursorRow moved_to(std::optional<store::CursorRow> cursor, std::int64_t committed,
@@ -54,36 +70,29 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   if (position.kafka &&
       cycle.reject(check_kafka_group(cycle.view, command.tenant, position.queue, position.group)))
     return true;
+
   const std::uint64_t queue = store::queue_hash(command.tenant, position.queue);
   auto pid = store::pid_of(cycle.view, command.tenant, position.queue, position.partition);
   auto cursor = pid ? store::cursor_of(cycle.view, *pid, position.group) : std::nullopt;
   if (!position.offset) {
-    if (cursor && cursor->redrive)
-      cycle.reject(RequestError{ErrorCode::conflict,
-                                "the position cannot be deleted, because redriven messages wait for its "
-                                "group; consume them first"});
-    else if (cursor)
-      cycle.emit(CursorDelete{*pid, position.group, queue});
-    // With its last offset, a Kafka consumer group leaves the topic, and no longer delays its retention.
-    const store::Group* group =
-        position.kafka ? store::group_of(cycle.view, command.tenant, position.queue, position.group)
-                       : nullptr;
-    if (group != nullptr && cycle.view.cursor_count(group->id) == 0)
-      cycle.emit(GroupDelete{command.tenant, position.queue, position.group});
+    if (cursor) delete_cursor(cycle, *pid, *cursor, position.group, queue);
+    if (position.kafka) unregister_if_unused(cycle, command, position);
     return true;
   }
+
   if (!pid)
     pid = create_partition(cycle, command, position.queue, position.partition,
                            derived_uuid(command.request_id, "position partition", ordinal));
   if (!ensure_group(cycle, command, position, ordinal)) return true;  // the command is rejected
+
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
-  // A position acknowledges every message before it, as a committed offset does in Kafka. One beyond the end
-  // skips messages that are yet to be pushed.
+  // A position acknowledges every message before it, as a committed offset does in Kafka. A position beyond
+  // the partition's end acknowledges nothing, because it skips messages that have not been pushed yet.
   const bool beyond_end = row.committed > cycle.view.partition(*pid).value().last_offset;
   row.total_consumed = beyond_end ? 0 : static_cast<std::uint64_t>(*position.offset);
   row.metadata = position.metadata;
   row.set_to_start = *position.offset == 0;
-  cycle.emit(CursorSet{*pid, position.group, std::move(row), 0, queue});
+  cycle.emit(CursorSet{.pid = *pid, .group = position.group, .row = std::move(row), .queue_id = queue});
   return true;
 }
 

@@ -13,7 +13,8 @@ void forget_head(store::CursorRow& row) {
   row.expiries.reset();
 }
 
-// Gives the retry state of a stored cursor back to its first unread message.
+// Ends the delivery of redriven messages in a stored cursor, and restores the retry state that its first
+// unread message had before they took precedence.
 void turn_to_unread(store::CursorRow& row) {
   if (row.on_redriven()) {
     forget_head(row);
@@ -30,8 +31,8 @@ void turn_to_unread(store::CursorRow& row) {
 bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter) {
   const auto cursor = store::cursor_of(view, dead_letter.pid, dead_letter.group);
   if (!cursor) return false;
-  // A pinned pop creates a cursor without a registration, and a group can lose its cursors and stay
-  // registered.
+  // Either the cursor or the registration may be what dates the group: a pinned pop creates a cursor without
+  // a registration, and a group can lose its cursors and stay registered.
   if (cursor->created_at <= dead_letter.failed_at) return true;
 
   const store::Group* group =
@@ -69,10 +70,13 @@ void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::
     lowest = offset;
     return false;
   });
-  if (!lowest) {  // an operator has skipped the entry that added them
+  // The cursor counts redriven messages that do not exist if an operator has skipped the entry that added
+  // them.
+  if (!lowest) {
     row.redrive->waiting = 0;
     return turn_to_unread(row);
   }
+
   if (!row.on_redriven()) {
     row.redrive->unread_attempts = row.attempt_offset == row.committed + 1 ? row.attempt_count : 0;
     row.redrive->unread_retries = row.batch_retry_count;
@@ -84,6 +88,7 @@ void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::
 void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   store::CursorRow& row = set.row;
   if (!row.on_redriven()) return cycle.emit(std::move(set));
+
   store::RedriveCursor& redrive = *row.redrive;
   const std::int64_t next = row.committed + 1;
   INVARIANT(next >= redrive.head, "the cursor moved back from redriven offset {} to {}", redrive.head, next);
@@ -99,6 +104,7 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   redrive.head = next;
   redrive.batch_end = row.batch_end.value_or(-1);
 
+  // In the stored form, `committed` refers to the unread messages again, and a lease covers none of them.
   const store::CursorRow stored = store::cursor_of(cycle.view, set.pid, set.group).value();
   row.committed = stored.committed;
   row.total_consumed = stored.total_consumed;
@@ -111,6 +117,7 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
                               std::int64_t last) {
   constexpr std::int64_t kRowsMax = 10'000;
   if (last - first < kRowsMax) return false;
+
   std::int64_t rows = 0;
   const auto count = [&](std::int64_t offset, const store::RedrivenHead&) {
     return offset <= last && ++rows <= kRowsMax;
@@ -125,12 +132,15 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
 
 void forget_failures(Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
                      FunctionRef<bool(std::int64_t)> completed) {
-  constexpr std::uint64_t kIdsPerRow = 128;  // what a deletion counts towards the command's limit on searches
+  // One deleted row counts as this many ids towards CommandBudget::kSearchedIdsMax.
+  constexpr std::uint64_t kIdsPerRow = 128;
   const std::int64_t last = set.row.committed;
   if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
     return;
   if (before.lease_conflated && set.row.held()) return;  // only the held message was delivered
-  // The cursor also passes what retention has removed and what conflation has left out.
+
+  // Only delivered messages count. The cursor may also pass messages that retention has removed or that
+  // conflation has left out.
   const std::int64_t delivered =
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
   const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
@@ -149,6 +159,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   };
   store::kDlqByPos.each(cycle.view, store::kDlqByPos.prefix(set.pid, set.group.view()),
                         store::kDlqByPos.key(set.pid, set.group.view(), first), visit);
+
   if (before.redrive && !before.on_redriven()) {
     std::uint64_t& waiting = set.row.redrive->waiting;
     each_redriven(cycle.view, set.pid, set.group, first, [&](std::int64_t offset, const auto&) {
@@ -160,6 +171,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
     });
     turn_to_unread(set.row);
   }
+
   cycle.budget->add_searched_ids(deletions.size() * kIdsPerRow);
   for (Effect& deletion : deletions) cycle.emit(std::move(deletion));
 }
@@ -167,18 +179,21 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit) {
   auto cursor = store::cursor_of(cycle.view, pid, group);
   if (!cursor || !cursor->redrive || limit == 0) return 0;
+
   std::size_t count = 0;
   std::int64_t last = 0;
   each_redriven(cycle.view, pid, group, 0, [&](std::int64_t offset, const auto&) {
     last = offset;
     return ++count < limit;
   });
+
   std::uint64_t& waiting = cursor->redrive->waiting;
   waiting -= count < limit ? waiting : std::min<std::uint64_t>(count, waiting);
   turn_to_unread(*cursor);
+
   const std::uint64_t queue = cycle.view.queue(cycle.view.partition(pid).value().queue)->hash;
   cycle.emit(RedrivenDelete{pid, group.str(), 0, last, queue});
-  cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue});
+  cycle.emit(CursorSet{.pid = pid, .group = group, .row = *std::move(cursor), .queue_id = queue});
   return count;
 }
 

@@ -1,8 +1,9 @@
 // Delivers redriven messages (docs/internals/redrive.md). They are rows of `redriven`, and share the lease of
 // the group's cursor, so that a partition still has one holder.
 //
-// The rules of pop, ack and the controls work on a head cursor: one whose `committed` is just before the
-// message that is next, whether that is redriven or unread. So they need no second version.
+// Pop, ack and the controls work on a head cursor: a copy of the stored cursor whose `committed` is just
+// before the message that is delivered next, whether that message is redriven or unread. The same code thus
+// serves both kinds of message. to_head_cursor() makes a head cursor, and emit_head_cursor() stores it.
 #pragma once
 
 #include "machine/model/retry_policy.h"
@@ -28,16 +29,16 @@ void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::
 // Emits a head cursor in its stored form, and deletes the redriven messages that it has passed.
 void emit_head_cursor(Cycle& cycle, CursorSet&& set);
 
-// After a seek back, a group can complete a message that it failed before. This deletes its dead letters and
-// redriven rows of the delivered messages that `set` passes, so that no redrive repeats them. `before` and
-// `set.row` are head cursors; call it before emit_head_cursor(). `completed` excludes those that failed
-// again.
+// After a seek back, a group can complete a message that it failed before. This function deletes the group's
+// dead letters and redriven rows for the delivered messages that `set` commits, so that no redrive repeats
+// them. `before` and `set.row` are head cursors; call it before emit_head_cursor(). `completed` returns false
+// for a message that has just failed again, whose rows stay.
 void forget_failures(
     Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
     FunctionRef<bool(std::int64_t offset)> completed = [](std::int64_t) { return true; });
 
-// Tells whether forget_failures() would delete more rows at the offsets `first` to `last` than a lease can
-// cover. An ack without a lease must ask, because it can pass a million messages.
+// Returns whether forget_failures() would have too many rows to delete at the offsets `first` to `last`. Only
+// an ack without a lease needs this check, because it can commit a million messages at once.
 bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std::int64_t first,
                               std::int64_t last);
 
@@ -53,8 +54,8 @@ bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter);
 // Deletes up to `limit` of the group's redriven messages, and ends a lease on them. Returns their number.
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
 // Like drop_redriven(), for a group that is being deleted: the messages become its dead letters again,
-// because they may have no other copy. Returns how much of `limit` it has spent; a large copy counts as
-// several.
+// because they may have no other copy. Returns how much of `limit` it has spent; a message with a large copy
+// counts as several.
 std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
                             std::size_t limit);
 

@@ -21,7 +21,8 @@ std::uint32_t fingerprint_of(Pid pid, BytesView hash) {
 }
 
 // Returns whether the message at `offset` has the full hash and is within the window. Offsets below `low` are
-// not. It is raised when an expired message is met, because a reused id can have many.
+// known to be outside the window. When the message turns out to be too old, `low` is raised to the start of
+// the window, because a reused id can have many old messages.
 bool holds(const IdQuery& query, std::int64_t offset, BytesView hash, std::int64_t& low) {
   if (offset < low) return false;
   const auto append = store::append_at(query.view, query.pid, offset);
@@ -93,6 +94,7 @@ void DedupIndex::load(const IdQuery& query) {
     messages += AppendIds{append.hashes}.deduplicated().size() / kHashBytes;
     return true;
   });
+
   if (messages >= shards_.size())
     for (Shard& shard : shards_) shard.reserve(shard.used + messages / shards_.size());
   store::each_append(query.view, query.pid, 0, [&](const store::AppendView& append) {
@@ -101,12 +103,13 @@ void DedupIndex::load(const IdQuery& query) {
   });
 }
 
-// Prefetches the slots. Otherwise a large table costs one cache miss after another.
+// Computes the fingerprints of `hashes` and prefetches their slots. Without the prefetch, each lookup in a
+// large table would wait for its own cache miss.
 void DedupIndex::prepare(Pid pid, BytesView hashes) {
   fingerprints_.clear();
   for (std::size_t at = 0; at < hashes.size(); at += kHashBytes)
     fingerprints_.push_back(fingerprint_of(pid, hashes.substr(at, kHashBytes)));
-  // In a loop of their own, the TLB misses of the prefetches overlap.
+  // The prefetches have a loop of their own, so that their TLB misses overlap.
   for (const std::uint32_t fingerprint : fingerprints_) {
     const Shard& shard = shard_of(fingerprint);
     __builtin_prefetch(shard.slots.data() + shard.home_of(fingerprint));
@@ -127,6 +130,7 @@ std::optional<std::uint64_t> DedupIndex::probe(const IdQuery& query, std::size_t
   const std::uint32_t fingerprint = fingerprints_[index];
   const Shard& shard = shard_of(fingerprint);
   if (shard.slots.empty()) return std::nullopt;
+
   const std::int64_t last = query.partition.last_offset;
   std::int64_t low = query.partition.rows_start;
   const BytesView hash = query.hashes.substr(index * kHashBytes, kHashBytes);
@@ -136,7 +140,8 @@ std::optional<std::uint64_t> DedupIndex::probe(const IdQuery& query, std::size_t
        at = at + 1 == shard.slots.size() ? 0 : at + 1) {
     if (shard.slots[at].fingerprint != fingerprint) continue;
     if (++repeats == repeats_max_) return search_rows(query, hash);
-    // A slot has 32 bits of the offset, and the rows of stored batches can span more.
+    // A slot has only the low 32 bits of the offset, and a partition with stored batches can have more
+    // offsets than that in memory. So every offset with those bits is tried.
     for (std::int64_t offset = last - (static_cast<std::uint32_t>(last) - shard.slots[at].offset);
          offset >= low; offset -= 1LL << 32)
       if (offset < earliest.value_or(INT64_MAX) && holds(query, offset, hash, low)) earliest = offset;
@@ -148,7 +153,8 @@ void DedupIndex::appended(Pid pid, std::uint64_t base_offset, BytesView hashes) 
   if (is_loaded(pid)) insert(pid, base_offset, hashes);
 }
 
-// A slot does not name its partition, so stale ones cannot be found. Each pays for reloading two others.
+// A slot does not name its partition, so stale slots cannot be removed one by one. Clearing the index when a
+// third is stale means that at most two slots are reloaded for each stale one.
 void DedupIndex::removed(Pid pid, std::int64_t messages) {
   if (messages == 0 || !is_loaded(pid)) return;
   stale_ += static_cast<std::size_t>(messages);

@@ -1,7 +1,7 @@
-// An index of the transaction ids in the `txns` rows, which are authoritative. One open-addressing table
-// serves all partitions, so that a partition costs only its ids: 10 to 15 bytes each. A slot has a
-// fingerprint of partition and id, and an offset. Matches are verified against the row's full hash, so stale
-// slots are harmless. push.cc looks up every pushed message here, and drops the duplicates.
+// An index of the transaction ids in the append rows (keyspace `txns`), which are authoritative.
+// commands/push.cc looks up every pushed message here. One open-addressing table serves all partitions, so
+// that a partition costs only its ids: 10 to 15 bytes each. A slot has a fingerprint of partition and id, and
+// an offset. A match is verified against the full hash in the append row, so stale slots are harmless.
 #pragma once
 
 #include <array>
@@ -31,18 +31,20 @@ using FoundOffsets = std::vector<std::optional<std::uint64_t>>;  // one per hash
 class DedupIndex {
  public:
   // A fingerprint gets at most `repeats_max` slots. An id can be stored any number of times while
-  // deduplication is off, and inserting its repeats would take quadratic time. With that many, the rows are
-  // searched instead.
+  // deduplication is off, and inserting all of its repeats would take quadratic time. A lookup that finds
+  // `repeats_max` slots searches the append rows instead.
   explicit DedupIndex(std::size_t repeats_max = kDefaultBounds.dedup_repeats) : repeats_max_(repeats_max) {}
 
-  // Resizes `offsets`.
+  // Sets `offsets`, for each hash of the query, to the offset of the earliest message that has it, or
+  // nullopt.
   void find(const IdQuery& query, FoundOffsets& offsets);
   // Starts loading the slot of the first hash into the cache.
   void prefetch(Pid pid, BytesView hashes) { prepare(pid, hashes.substr(0, sizeof(Hash128))); }
   // Must be called for every planned append; otherwise find() misses duplicates. It ignores stored batches.
   void appended(Pid pid, std::uint64_t base_offset, BytesView hashes);
-  // The rows of this many messages are gone. Once a third of the slots are stale, the index is cleared.
-  // Messages of stored batches have no slots, so they only make that happen sooner.
+  // Reports that the append rows of this many messages are gone, so their slots are stale. Once a third of
+  // all slots are stale, the index is cleared. Messages of stored batches have no slots; counting them only
+  // clears the index sooner.
   void removed(Pid pid, std::int64_t messages);
   void clear() { *this = DedupIndex(repeats_max_); }
 

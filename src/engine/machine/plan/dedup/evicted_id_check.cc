@@ -9,7 +9,8 @@
 namespace queen::machine {
 namespace {
 
-// While a command waited for its answer, the window may have moved or grown, and more rows may be gone.
+// Returns whether an answer still holds. While its command waited for the lookup, the deduplication window
+// may have moved or grown, and more rows may have been evicted.
 bool is_current(const IdAnswer& answer, std::int64_t since_us, std::int64_t evicted_before) {
   if (answer.since_us > since_us) return false;
   return answer.offset ? answer.created_at >= since_us : answer.until_us >= evicted_before;
@@ -22,12 +23,14 @@ void EvictedIdCheck::find(const IdQuery& query, const IdAnswers& answers, FoundO
   if (partition.rows_start == partition.txns_start || partition.last_created_at < query.since_us) return;
   const std::int64_t evicted_before = evicted_before_us(query.view);
   if (evicted_before <= std::max<std::int64_t>(query.since_us, 0)) return;
+
   selected_.clear();
   if (filter_ != nullptr) {
     filter_->select(query.pid, query.hashes, evicted_before, selected_);
   } else {
     for (std::uint32_t i = 0; i < offsets.size(); ++i) selected_.push_back(i);
   }
+
   for (const std::uint32_t i : selected_) {
     const Hash128 hash{ByteReader(query.hashes.substr(i * kHashBytes)).array<kHashBytes>()};
     const auto known = answers.find({query.pid, hash});

@@ -12,12 +12,14 @@ namespace queen::machine {
 // Not thread-safe; used only by the planner.
 class EvictedIdCheck {
  public:
-  // `filter` outlives it. If it is null, no id is ruled out.
+  // `filter` must outlive this object. If it is null, no id is ruled out.
   explicit EvictedIdCheck(const EvictedIdFilter* filter) : filter_(filter) {}
 
-  // Sets the offset of each hash whose answer names a message, and keeps a lookup for each that needs one.
+  // Sets the offset of each hash that `answers` shows to be a duplicate. For each hash that the filter cannot
+  // rule out and that has no current answer, it records a lookup.
   void find(const IdQuery& query, const IdAnswers& answers, FoundOffsets& offsets);
-  // If there are any, the results of find() were incomplete and the command must be undone.
+  // Returns the lookups recorded since the last call. If there are any, the results of find() were
+  // incomplete, and the command must be undone.
   std::vector<IdLookup> take_lookups() { return std::exchange(lookups_, {}); }
 
  private:
