@@ -9,7 +9,8 @@
 namespace queen::schema {
 namespace {
 
-// Leaves room for other escapes than ours, and for metadata.
+// A response is larger than its document, because it has metadata, and the registry may escape more
+// characters than encode_document() does.
 constexpr std::size_t kResponseBytesMax = 4 * kDocumentBytesMax;
 constexpr std::size_t kSubjectBytesMax = 1024;
 

@@ -10,7 +10,7 @@ namespace queen::advice {
 namespace {
 
 constexpr std::int64_t kLagEntriesMax = 1000;  // as for /health
-constexpr double kDiskMarginPct = 5;           // below the watermark
+constexpr double kDiskMarginPct = 5;           // below the disk limit
 
 void advise_on_node(const NodeFacts& node, const ClusterFacts& cluster, AdviceList& out) {
   using enum Severity;

@@ -56,7 +56,8 @@ void advise_on_replica(const placement::View& view, std::size_t group, const pla
         "It may be starting or catching up. If this lasts, read the node's log.");
 }
 
-// Five voters in three zones share some, and still survive the loss of any.
+// Reports the zones whose loss would cost a Raft group its majority. Sharing a zone is not reported by
+// itself: five voters in three zones must share, and still survive the loss of any one.
 void advise_on_zones(const placement::View& view, AdviceList& out) {
   std::map<std::string, std::vector<std::size_t>> groups_by_zone;
   for (std::size_t group = 0; group < view.map.groups.size(); ++group) {

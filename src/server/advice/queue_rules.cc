@@ -136,7 +136,7 @@ bool advise_on_limit(const QueueFacts& queue, const std::string& group, query::L
          queenctl("queue limits", {name})});
     return true;
   };
-  // The counts may be older than the options.
+  // Check that the limit is still set, because the backlog may have been counted before the options changed.
   if (limit == query::Limit::concurrency)
     return limits.max_concurrency > 0 &&
            add(Rule::concurrency_limit, "maxConcurrency", std::to_string(limits.max_concurrency),
@@ -312,7 +312,8 @@ void advise_on_unread(const QueueFacts& queue, AdviceList& out) {
              "Start a consumer. If the queue is read only by offset, give it a retention time."});
 }
 
-// It ends once the queue keeps such messages, or a day after the last one.
+// Reports dropped messages until the queue is configured to keep such messages, or until a day after the last
+// drop.
 void advise_on_drops(const query::QueueSummaryView& queue, AdviceList& out) {
   if (queue.dropped == 0 || machine::keeps_dead_letters(queue.row) || machine::holds_exhausted(queue.row))
     return;

@@ -39,7 +39,8 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
   const std::vector<query::ReadFailure> failures = request.broker().admin().read_failures(request.tenant);
   std::size_t heads_read = 0;
   for (const auto& queue : resources.summaries(request.tenant, in.queue)) {
-    // Its advice may name any of its partitions and groups.
+    // The caller must be allowed to read the whole queue, because advice may name any of its partitions and
+    // groups.
     if (!rights.allows(api::Action::read, api::Resource::queue(queue.name))) continue;
     const auto consumers =
         std::ranges::equal_range(active.consumers, queue.name, {}, &broker::ActiveConsumer::queue);

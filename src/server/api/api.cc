@@ -54,7 +54,8 @@ Task<void> leave_ephemeral(SharedContext context) {
   if (context) co_await context->ephemeral.leave();
 }
 
-// Holds the context only between its waits.
+// Recounts the usage of the tenants that have a quota. It does not hold the context while it waits, so that
+// the job cannot keep the replica open.
 Task<void> refresh_usage(std::weak_ptr<Context> weak, broker::Broker& node, Job& job) {
   while (!weak.expired()) {
     bool due = false;
@@ -86,7 +87,8 @@ class AttachedContext final : public broker::Attachment {
   void release(UniqueFunction<void()> done) override {
     constexpr std::int64_t kHandOverUs = 15'000'000;
     released_ = true;
-    // The hand-over counts as a request, until it has ended or its time is up. Both happen on `timers`.
+    // The hand-over of ephemeral queues holds the context as a request does, until it has ended or its time
+    // is up. Both happen on `timers`.
     auto held = std::make_shared<SharedContext>(context_->group.all->find(context_->group.number));
     withdraw(std::move(done));
     context_->timers.post([&context = *context_, held = std::move(held)] {

@@ -100,7 +100,7 @@ using Contexts = broker::ByGroup<Context>;
 // The API of a node. Thread-safe; nothing blocks, and handlers do only for short disk reads.
 class Api {
  public:
-  // It and the references must outlive the last response.
+  // The Api, and the objects that Parts refers to, must outlive the last response.
   struct Parts {
     const broker::TenantGroups& tenants;
     Clock& clock;
@@ -119,7 +119,7 @@ class Api {
   // For the guard of the broker's listener.
   auth::NodeRights node_rights() const;
 
-  // They must exist until the relay has stopped.
+  // The route table and the servers must exist until the relay has stopped.
   struct Listeners {
     const http::Routes& routes;    // as given to the constructor
     http::Server *broker, *proxy;  // null if the node has none

@@ -77,7 +77,8 @@ struct Context {
     return deadlines.now_us() + clamp_ms(timeout_ms) * 1000;
   }
 };
-// That of a request keeps the replica open. What waits for a client must hold only a weak_ptr.
+// A request's pointer to its context keeps the replica open. Anything that waits for a client must therefore
+// hold only a weak_ptr, or a slow client could keep the replica from closing.
 using SharedContext = std::shared_ptr<Context>;
 
 // Adds the job that counts the usage of the tenants that have a quota. It ends with the context.

@@ -30,7 +30,7 @@ BOOST_DESCRIBE_STRUCT(DecodedFields, (), (decoded, decode_error))
 // Thread-safe.
 class ValueDecoder {
  public:
-  // Of a value, and of its JSON. It bounds the time of one call.
+  // The limit on the size of a value, and on that of its JSON. It bounds the time of one call.
   static constexpr std::size_t kBytesMax = 1 << 20;
 
   virtual ~ValueDecoder() = default;

@@ -48,7 +48,8 @@ struct Destination {
   NodeId node{};            // if not 0, only that one may serve it
 };
 
-// These routes describe a replica, so this node's own serves them even if it is not ready.
+// Finds the destination of a request that names its Raft group. Such routes describe a replica, so this
+// node's replica serves them even if it is not ready.
 Destination named_destination(const Request& request, const Contexts& contexts) {
   RaftGroupQuery query;
   if (const auto read = read_query(request, query); !read) return {query_error_response(read.error().error)};
@@ -98,7 +99,9 @@ void decide_and_run(const std::shared_ptr<Request>& request) {
   request->route.handler(request);
 }
 
-// The wait for a leader precedes the tenant's turn, in which it would hold up the routes that need no leader.
+// Waits for memory, for a read barrier and for the tenant's turn, as the route needs. The barrier comes
+// before the turn: it may wait for a leader, and inside the turn it would hold up the tenant's routes that
+// need no leader.
 Task<void> run_after_waits(std::shared_ptr<Request> request) {
   RequestResult<void> ready;
   if (!request->reserve()) ready = co_await request->wait_for_memory();
@@ -117,7 +120,8 @@ void run_handler(const std::shared_ptr<Request>& request) {
   decide_and_run(request);
 }
 
-// The copy has no client that could leave, so the groups stay alike.
+// Runs a copy of the request in one Raft group. The copy has no client, so a client that disconnects cannot
+// cancel it in some groups and leave them different from the others.
 Task<http::Response> run_copy(const Request& request, std::size_t number) {
   const SharedContext group = serving_context(*request.context->group.all, number);
   if (!group) co_return co_await relay_copy(request, number);
@@ -153,7 +157,8 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
     request->keep_alive = shared_from_this();
     Destination to = destination_of(*request, *contexts, std::move(relayed));
     if (!to.rejection && !to.context) return start(relay_request(request, to.group, to.node));
-    // The parser reports a size that is unknown here, or too large.
+    // If the decompressed size is unknown or above the limit, charge only the body, and leave it to the
+    // parser to report the error.
     const bool decodes = decoded_bytes < request->decompressed_limit(kUnknownDecodedBytes);
     request->size.input_bytes = decodes ? decoded_bytes : request->http.body.size();
     if (auto rejection = admit(*request)) return request->responder.send(*std::move(rejection));
@@ -165,7 +170,8 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
 
   // Checks the input. Returns the rejection, if any.
   std::optional<http::Response> admit(Request& request) const {
-    // Even the checks copy names. If only the memory of others is in the way, run_handler() waits.
+    // Reserve memory first, because even the checks below copy names. A request that can never fit is refused
+    // here. One that only has to wait for other requests does so in run_handler().
     if (const auto room = request.reserve(); !room && room.error().code == ErrorCode::body_too_large)
       return error_response(room.error());
     if (auto error = known.check_limits(request)) return error_response(*error);
@@ -173,7 +179,8 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
     if (ignored.error()) return error_response(*ignored.error());
     if (!request.settings().tenancy_header && !request.http.tenant_header.empty())
       ignored.add("header", "x-queen-tenant");
-    // The result of a push is never replaced by an error, so only its connection charges it.
+    // charge_response() may replace a response with an error, which must not happen to the result of a push.
+    // That result is charged only by its connection.
     if (route.permission.access != Access::write_only)
       request.responder.add_filter([budget = request.settings().responses,
                                     access = route.permission.access](http::Response& response) {

@@ -5,7 +5,8 @@
 namespace queen::api {
 namespace {
 
-// The writer does not know whether the request has had an effect, so this is the higher limit of a write.
+// Applies the limit for the result of a write, which is higher than that for a read, because the code that
+// renders a response does not know whether the request has had an effect.
 std::optional<RequestError> check_response_size(const ResponseBudget& budget, std::uint64_t bytes) {
   if (bytes > budget.response_bytes_max())
     return RequestError{ErrorCode::too_large,

@@ -24,7 +24,8 @@ struct Route;
 // An element takes a few bytes in a request and up to a kilobyte to process, so the body limit alone is not
 // enough.
 inline constexpr std::size_t kListElementsMax = 100'000;
-// Of one request, and therefore the most messages in a pop. Each ack may name another partition or lease.
+// The most acks in one request, and therefore the most messages in a pop. Each ack may name another partition
+// or lease.
 inline constexpr std::size_t kAcksMax = 10'000;
 RequestError too_many_elements(std::string_view path, std::size_t elements_max = kListElementsMax);
 

@@ -70,7 +70,8 @@ Guarded guard_of(const Request& request) {
 Task<RequestResult<http::Response>> call_other_node(const Request& request, Relay::Call call) {
   call.deadline_mono_us = request.context->clock.mono_us() + kRelayedRequestUs;
   ResponseBudget& budget = *request.settings().responses;
-  // With autoAck, the response of a pop has the only copy of its messages, so it is refused now or never.
+  // Check the budget before a pop is relayed, and not when its response arrives: with autoAck, that response
+  // has the only copy of its messages, and must not be dropped.
   const Permission& permission = request.route.permission;
   const bool pops = request.route.is_pop();
   if (pops && !budget.admits_write_result(UINT64_MAX)) co_return response_budget_error();
@@ -210,7 +211,8 @@ Task<void> relay_request(std::shared_ptr<Request> request, std::size_t group, No
   constexpr std::size_t kPollBodyBytesMax = 4 << 10;
   Relay::Call call{.service = RelayService::http, .group = group, .node = node};
   std::optional<std::stop_callback<UniqueFunction<void()>>> on_shutdown;
-  // on_disconnect() ends the charge for the body, which the relay keeps.
+  // Only a long poll with a small body is cancelled when its client leaves. on_disconnect() ends the charge
+  // for the body, but the relay keeps the body in memory.
   if (request->route.may_long_poll() && request->http.body.size() <= kPollBodyBytesMax) {
     const std::stop_source ended;
     const auto end = [ended] { std::stop_source(ended).request_stop(); };
@@ -231,7 +233,7 @@ Task<http::Response> relay_copy(const Request& request, std::size_t group) {
                    encode_relayed(request.http, request.http.body, Guarded::none, request.tenant)};
   auto response = co_await call_other_node(request, std::move(call));
   if (!response) co_return request.route.render_error(response.error());
-  // This node reports that itself.
+  // Drop the other node's report of ignored input, because this node adds its own.
   std::erase_if(response->headers, [](const auto& header) { return header.first == "Queen-Ignored"; });
   co_return *std::move(response);
 }

@@ -184,7 +184,8 @@ std::optional<RequestError> Request::check_decided() const {
 }
 
 std::optional<RequestError> Request::check_response(const http::Response& response) const {
-  // A pop that has messages took them before it was ended, and with autoAck it has their only copy.
+  // The response of a pop that has messages is sent even if the caller has lost its rights. The pop took them
+  // before that, and with autoAck the response has their only copy.
   const bool can_be_withheld = response.items == 0 || route.permission.access == Access::read_only;
   if (abandoned_.stop_requested() && can_be_withheld)
     if (auto accepted = rights_unchanged(); !accepted) return std::move(accepted).error();

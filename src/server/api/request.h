@@ -18,7 +18,7 @@ inline constexpr std::uint64_t kLargeRequestBytes = 256 << 10;
 // A second wording of Request::timeout_text.
 inline constexpr std::string_view kWriteTimeout = "the deadline passed; a write may still take effect";
 
-// What the memory of a request follows from.
+// The sizes from which Request::reserve() estimates the memory of a request.
 struct RequestSize {
   std::uint64_t input_bytes = 0;   // the body, and what it decompresses to
   std::uint64_t elements = 0;      // of its lists, such as messages and acks

@@ -1,5 +1,5 @@
-// The pairs that ids and commands come down to, for Request::authorize(). A part of a transaction needs what
-// its own route needs, so each is described once.
+// Translates ids and commands into the pairs of an action and a resource that they need, for
+// Request::authorize(). A part of a transaction needs the same as its own route, so both use these functions.
 #pragma once
 
 #include "api/request.h"

@@ -29,9 +29,10 @@ class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
   bool is_full(const std::string& tenant);
   // Starts the tenant's next scan. If it is destroyed without being called, so are the scans that wait.
   using EndTurn = UniqueFunction<void()>;
-  // Runs `work` on an admin thread, or destroys it if the node stops or it is shed: its client has gone by
-  // then, and another scan waits. `client` must live as long as `work`; if it is null, `work` is never shed.
-  // With the first, the turn ends when `work` returns.
+  // Both run `work` on an admin thread. It is destroyed instead if the node stops, or if it is shed because
+  // its client has gone and another scan waits. `client` must live as long as `work`; if it is null, `work`
+  // is never shed. With post(), the turn ends when `work` returns; with post_turn(), when it calls the
+  // EndTurn.
   void post(std::string tenant, http::Responder* client, UniqueFunction<void()> work);
   void post_turn(std::string tenant, http::Responder* client, UniqueFunction<void(EndTurn)> work);
 

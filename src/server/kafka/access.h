@@ -45,11 +45,11 @@ struct AclOperation {
 // Returns the operations that ACLs have on a kind in kAclTypes.
 std::span<const AclOperation> acl_operations(ResourceKind kind);
 
-// That a topic exists, which a grant on any part of it tells.
+// The resource for learning that a topic exists, which a grant on any part of the topic allows.
 constexpr Resource any_part_of(Names topic) {
   return Resource::messages(topic, Names::some());
 }
-// Where a group stands in a topic.
+// The resource for a group's offsets or leases in a topic.
 constexpr Resource offsets_in(Names topic, Names group) {
   return Resource::queue(topic, Names::every(), group);
 }

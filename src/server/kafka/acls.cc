@@ -12,7 +12,7 @@ namespace {
 // The protocol's numbers and names.
 constexpr std::int8_t kAny = 1, kMatch = 2, kLiteral = 3, kPrefixed = 4, kAllow = 3;
 constexpr std::string_view kUser = "User:", kClusterName = "kafka-cluster";
-// Of the ACLs or filters of a request. All are compared with a subject's rules in one step.
+// The most ACLs or filters in a request. All are compared with a subject's rules in one step.
 constexpr std::size_t kElementsMax = 1000;
 
 // What a subject is allowed, from every host.
@@ -204,10 +204,11 @@ Task<Reply<DescribeAclsResponse>> describe(Call& call, const DescribeAclsRequest
   co_return out;
 }
 
-// An action that amounts to several ACLs goes only with all of them. The others could not be stored in its
-// place: READ on a topic and on a group combine with other ACLs, so a removal would widen access.
+// Removes an action from a grant only if all the ACLs that it amounts to are in `matched`. The remaining ACLs
+// could not be stored in its place: READ on a topic and on a group combine with other ACLs, so a removal
+// would widen access.
 RequestResult<void> remove_acls(const Acls& matched, request::SubjectRules& rules) {
-  // An empty row would take away the subject's role.
+  // Do not create a row for a subject that has none, because an empty row would take away the subject's role.
   if (rules.version == 0) return RequestError{ErrorCode::retry, "the rules have just been deleted; retry"};
   for (auth::Grant& grant : rules.grants)
     std::erase_if(grant.ops, [&](Action action) {

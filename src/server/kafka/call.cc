@@ -151,8 +151,8 @@ Task<RequestResult<machine::Outcome>> Call::submit(machine::Command complete) co
   if (!memory.ok()) co_return memory_error(*this, memory.refusal());
   if (api.permission.operation != auth::Operation::read)
     if (auto undecided = check_decided()) co_return *std::move(undecided);
-  // The command, its effects, the planner's overlay, the entry, the log's buffer and the store. Produce
-  // checks each of its batches instead.
+  // A write exists in up to six copies: the command, its effects, the planner's overlay, the entry, the log's
+  // buffer and the store. Produce checks each of its batches instead.
   constexpr std::uint64_t kRowCopies = 6;
   if (api.info.key != ProduceRequest::kApi.key &&
       !memory.allows_copies(kRowCopies * machine::estimated_bytes(complete)))

@@ -29,7 +29,8 @@ class FetchJob {
       const std::int64_t began_us = call_.context.clock.mono_us();
       co_await read_all();
       if (!is_complete(end_us)) {
-        // Each round visits every partition, so rounds towards a minimum take at most a tenth of the time.
+        // Pause for a multiple of the time that a read takes. Each round visits every partition twice, and a
+        // fetch that waits for its minimum should spend at most a tenth of the time reading.
         const std::int64_t next_us = began_us + 20 * (call_.context.clock.mono_us() - began_us);
         const Wakeup pause;
         if (bytes_ > 0) co_await pause.wait(call_.context, std::min(next_us, end_us), call_.client.closed);
@@ -48,7 +49,7 @@ class FetchJob {
     TopicCompression::Setting compression;
     bool append_time;
   };
-  // At most, beyond the payloads.
+  // The most that a batch and a record add to the size of the payloads.
   static constexpr std::int64_t kBatchBytes = record_batch::kHeaderBytes, kRecordBytes = 24;
 
   Task<Reply<void>> resolve_partitions() {
@@ -113,7 +114,8 @@ class FetchJob {
     const std::uint64_t allowed = std::min(
         budget.allowance(), call_.policy() != nullptr ? call_.policy()->decompressed_bytes_max : UINT64_MAX);
     bytes_max_ = std::min<std::int64_t>(request_.max_bytes, static_cast<std::int64_t>(allowed));
-    // Few bytes can take long to read, if they are parts of large appends.
+    // Stop adding records after a time, because even a few bytes can take long to read if they are parts of
+    // large appends.
     const std::int64_t enough_us = call_.context.clock.mono_us() + 250 * kMsUs;
     for (std::size_t i = 0; i < entries_.size(); ++i) {
       const Reply<void> turn = co_await turns_.next();

@@ -15,7 +15,8 @@ TopicMetadata metadata_of(Call& call, const MetadataRequest& request, const mach
   TopicMetadata out{Code::none, topic.name, topic.id, topic.is_internal()};
   out.topic_authorized_operations =
       call.authorized_operations(request.include_topic_authorized_operations, Resource::queue(topic.name));
-  // Unlike a failure of the whole request, this one leaves the connection open.
+  // If the partitions do not fit in memory, fail only this topic. A failure of the whole Metadata request
+  // would close the connection.
   const auto count = static_cast<std::size_t>(topic.partitions);
   if (const Refusal refusal = call.memory.expect(kPartitionBytes * count); refusal != Refusal::none) {
     call.report.error = out.error_code = call.out_of_memory(refusal).code;

@@ -42,7 +42,8 @@ inline Failure read_failure(const Call& call, const RequestError& error) {
 // Blocks on the disk, unless the entry asks only for the bounds.
 inline Task<Reply<query::FetchEntryResponse>> read_partition(const Call& call, query::FetchEntry entry) {
   if (entry.queue == machine::kOffsetsTopic) co_return query::FetchEntryResponse();
-  // The lake counts a message's memory too.
+  // Allow twice the entry's bytes, because a read from the lake counts the memory of each message as well as
+  // its payload.
   const query::FetchLimits limits{.bytes_max = 2 * entry.bytes_max};
   auto read = co_await call.broker().queries().read(call.tenant, std::span(&entry, 1), limits);
   if (!read) {

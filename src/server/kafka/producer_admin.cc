@@ -46,7 +46,8 @@ struct OpenTransaction {
   std::int16_t epoch;
   std::int64_t began_at;
 
-  // Returns whether it has the last batch of one of its producer's rows. A row without a time may be in it.
+  // Returns whether the transaction contains the last batch of this row of its producer. A row without a time
+  // is assumed to belong to the transaction.
   bool includes(const store::SequenceKey& key, const store::SequenceRow& row) const {
     return key.sender.empty() && row.epoch == epoch && (row.written_at == 0 || row.written_at >= began_at);
   }

@@ -79,12 +79,14 @@ class TimeSearch {
     co_return call_.check_memory();
   }
 
-  // Records without a row are older than the index, or have no timestamp. Log times never fall, so the log's
-  // own index tells where the former end, and which of the latter can match.
+  // Adds the offsets that no row of the time index covers. Such records are older than the index, or have no
+  // timestamp. Log times never fall, so the log's own index tells where the older records end, and which of
+  // those without a timestamp can match.
   Task<Reply<void>> add_unlisted(std::int64_t first, std::int64_t end) {
     if (!indexed_from_) {
       Reply<std::int64_t> indexed = end_, matching = end - 1;
-      // The first case spares a request to the lake.
+      // A partition that is newer than the index is indexed from offset 0. Knowing that saves a request to
+      // the lake.
       if (indexed_since_us_ > 0 && created_at_ >= indexed_since_us_ && reads_lake())
         indexed = 0;
       else if (indexed_since_us_ > 0)

@@ -15,13 +15,11 @@
 // The planner refuses a step with an old epoch, which fences a producer that has been replaced. But the epoch
 // stays the same from one transaction to the next, so the planner cannot recognize a step that arrives late:
 //
-//   EndTxn is delayed --> the client repeats it --> its next transaction begins --> the first EndTxn ends
-//   that
+//   EndTxn is delayed --> the client repeats it --> its next transaction begins --> the late EndTxn ends it
 //
-// This node therefore never lets a step outlive the client's attempt by holding or passing it on. A step is
-// dropped if its connection has closed before it is submitted, and it is valid only in the Raft term in which
-// it arrived, so it is never forwarded. A delay in the network can still cause this, as in Kafka before
-// KIP-890.
+// So the node must not add such a delay itself. A step is dropped if its connection has closed before it is
+// submitted. The step of a transaction is also valid only in the Raft term in which it arrived, so it is
+// never forwarded. A delay in the network can still end the wrong transaction, as in Kafka before KIP-890.
 //
 // See docs/internals/kafka-producers.md for the states and limits of a transaction.
 #include <fmt/format.h>

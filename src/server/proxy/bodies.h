@@ -40,7 +40,8 @@ struct Scopes : std::vector<Scope> {
 inline constexpr wire::Rule kRoleField =
     wire::field("role").expected("one of viewer, consumer, producer, admin");
 
-// A null may be a list that the client has failed to build, so it does not stand for no restriction.
+// `grants: null` is refused. It may be a list that the client has failed to build, so it must not mean "no
+// restriction".
 inline constexpr wire::Rule kGrantsField = wire::field("grants").not_null();
 
 // Returns null if the field is absent. Errors: those of auth::Grants::parse().

@@ -172,7 +172,7 @@ class RunningProxy final : public Proxy {
   }
 
   http::Verdict guard(http::Request& head, bool retried) {
-    // A request waits only once, so the directory catches up too.
+    // A request may wait only once before it is checked again, so this wait also lets the directory catch up.
     if (auth::Jwks* keys = retried ? nullptr : keys_to_refresh(head))
       return {.wait = [this, keys](UniqueFunction<void()> retry) {
         keys->refresh(

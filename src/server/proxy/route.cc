@@ -115,7 +115,8 @@ Task<std::optional<http::Response>> check_rules(Context& context, const Route& r
   const SignedIn& sender = signed_in(request);
   const std::string tenant = broker_tenant_of(context.settings, *sender.account);
   const auto member = Caller{sender.account, nullptr, sender.session, sender.role}.principal();
-  // Changing rules cannot lift the grants of an ID token, so a new key must not either.
+  // The holder of an ID token with grants cannot lift them by changing rules, and must not escape them by
+  // creating a key or a member either.
   if (route.options.on_workspace == auth::Action::alter && member.rights.restricted())
     co_return error_response(ErrorCode::scope_denied, "a token with grants cannot manage keys or members");
   const auto rights = co_await rights_in(context, tenant, member);

@@ -25,7 +25,8 @@ const Tree* only_choice(const Tree& list) {
   return only;
 }
 
-// The pending fields of a proposal own it.
+// The parsed files of a schema. It is shared, because the fields that a Proposal has yet to describe keep it
+// alive.
 class SchemaTrees : public std::enable_shared_from_this<SchemaTrees> {
  public:
   SchemaTrees(const Document& document, Proposal& proposal) : proposal_(proposal) {

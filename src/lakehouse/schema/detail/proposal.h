@@ -15,10 +15,10 @@ inline constexpr int kProposedScale = 9;
 // The calls describe the current place, which is at first the whole value.
 class Proposal {
  public:
-  // It is a scalar.
+  // Says that the current place is a scalar.
   void column(lake::ColumnType type, int precision = 0, int scale = 0);
-  // It is an object with this field, for which `describe` is called later. `object` identifies the type of
-  // the object, so that a recursive type is entered once.
+  // Says that the current place is an object with this field, for which `describe` is called later. `object`
+  // identifies the type of the object, so that a recursive type is entered once.
   void field(const void* object, std::string_view name, std::function<void()> describe);
   lake::Columns finish();
 

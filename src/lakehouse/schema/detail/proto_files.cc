@@ -121,7 +121,8 @@ bool is_needed(const pb::UninterpretedOption& option) {
           is({"features", "message_encoding"}));
 }
 
-// The library would interpret options with such a definition in place of its own.
+// Returns whether a schema defines one of Protobuf's own types for options. The library would then interpret
+// options with that definition in place of its own.
 bool defines_options(const std::string& scope, const pb::RepeatedPtrField<pb::DescriptorProto>& types) {
   return std::ranges::any_of(types, [&](const pb::DescriptorProto& type) {
     const std::string name = scope.empty() ? type.name() : scope + "." + type.name();

@@ -64,7 +64,8 @@ std::string key_text(const ProtoField& field, std::uint64_t bits) {
                                                         : std::to_string(signed_of(field, bits));
 }
 
-// `unwrapped` is the value of its one field that is set.
+// How a message is written as JSON. With `unwrapped`, it is written as the value of its one field that is
+// set.
 enum class Form : std::uint8_t { object, unwrapped, timestamp, duration, decimal };
 
 // What is worked out once for each type of message.

@@ -185,7 +185,8 @@ ArchiveWriter::ArchiveWriter(const broker::BackupManifest& manifest, ArchiveFile
                              std::string checksums)
     : manifest_(manifest), output_(output), archive_(archive_write_new()), checksums_(std::move(checksums)) {}
 
-// Otherwise libarchive would pad and end an incomplete archive.
+// Makes further writes fail before the archive is freed. Otherwise libarchive would pad an incomplete archive
+// and give it an end marker.
 ArchiveWriter::~ArchiveWriter() {
   output_error_ = Error{Errc::unavailable, "the archive was abandoned"};
   archive_write_free(archive_);
@@ -379,7 +380,8 @@ class BackupDownload {
   }
 
  private:
-  // The replica may move, or its node may stop. The attempts outlast an election.
+  // Copies one Raft group, and retries if its replica moves or its node stops. Together, the attempts last
+  // longer than an election.
   Outcome copy_placed_group() {
     constexpr int kAttempts = 5;
     const std::size_t group = whole_.end_group();

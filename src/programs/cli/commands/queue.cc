@@ -35,7 +35,7 @@ Command configure_command() {
           "limit."};
 }
 
-// The partitions would not fit on the line of a field.
+// A table leaves out the partitions, because their list would not fit on one line.
 Outcome describe_queue(Invocation& in) {
   const auto body = fetch_json(in, {.path = kQueuePath});
   if (!body) return body.error();

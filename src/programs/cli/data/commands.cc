@@ -39,7 +39,8 @@ Outcome run_data_verify(Invocation& in) {
   return report->damaged ? Exit::damaged : Exit::ok;
 }
 
-// The boot does the work, so that it logs the bytes and keeps them.
+// Leaves the truncation itself to the node's next start, whose recovery logs the removed bytes and keeps a
+// copy of them.
 Outcome run_data_truncate(Invocation& in) {
   const auto disk = disk::make_posix_disk();
   const std::string directory = in.text("DIR").value_or("");

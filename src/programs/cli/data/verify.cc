@@ -85,7 +85,7 @@ class Coverage final : public qlog::RecordReader {
           fmt::format("offset {} of partition {} also appears in an earlier record", base, pid.value));
     if (base > partition.next) gap(pid, partition, partition.next, base - 1);
     partition.next = std::max(partition.next, end);
-    // All of an append that DeleteRecords has cut counts, until its last message is removed.
+    // An append that DeleteRecords has cut is charged in full until its last message is removed.
     if (partition.bytes) *partition.bytes += qlog::raw_payload_bytes(record).value_or(0);
     compare_row(place, record, partition);
   }
@@ -113,7 +113,8 @@ class Coverage final : public qlog::RecordReader {
             fmt::format("the base of partition {} has {} records in {} bytes, but its blocks have {} in {}",
                         base.pid.value, base.expected.records, base.expected.bytes,
                         base.found.chain().records, base.found.chain().bytes));
-    // The retained ones have been reported as gaps.
+    // Report the missing messages of dead letters that lie below the partition's start. Those from the start
+    // on have already been reported as gaps.
     for (const auto& [pid, offset] : pinned_) {
       const Partition& partition = partition_of(pid);
       if (offset >= partition.log_start) continue;
@@ -319,7 +320,7 @@ class DataVerification {
     return {};
   }
 
-  // Returns any other error.
+  // Turns a `corrupt` error into a fatal finding, and returns any other error.
   Status add_if_corrupt(FindingKind kind, const std::string& path, const Error& error) {
     if (error.code != Errc::corrupt) return error;
     add_fatal(kind, path, error.what);

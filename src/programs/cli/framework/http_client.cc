@@ -175,7 +175,8 @@ Expected<Response> HttpClient::send_with_retries(const Request& request) {
   for (std::int64_t backoff_ms = kBackoffMsMin;; backoff_ms = std::min(2 * backoff_ms, kBackoffMsMax)) {
     auto response = transfer_->attempt(request);
     if (!transfer_->may_retry(request, response)) return response;
-    // A node without a leader waits for one before it responds. For a brief request, that time counts.
+    // A node without a leader waits for one before it responds. For a brief request, that wait counts towards
+    // the time for retries.
     if (!first_failure_us) first_failure_us = response && is_brief(request) ? start_us : clock.mono_us();
     const bool throttled = response && response->status == 429;
     if (!throttled && request.may_repeat && !request.may_repeat()) return response;

@@ -56,7 +56,7 @@ bool Output::record(std::string_view json) {
   if (format() == Format::yaml) return data("---\n" + json_to_yaml(JsonView(json)));
   if (json.find('\n') == std::string_view::npos && json.find('\r') == std::string_view::npos)
     return data(json);
-  // In JSON these can only be whitespace between tokens.
+  // JSON can have line breaks only as whitespace between tokens, so replacing them changes no value.
   std::string one_line(json);
   std::ranges::replace_if(one_line, [](char c) { return c == '\n' || c == '\r'; }, ' ');
   return data(one_line);

@@ -132,7 +132,8 @@ class HttpBrokerLog final : public BrokerLog {
 
   // Returns the JSON of one of the sink's KV rows, if it exists.
   Result<std::optional<std::string>> document(const std::string& key) {
-    // A key is the first of those that it is a prefix of.
+    // List one row with the key as the prefix. If the key exists, it sorts first among the keys with that
+    // prefix.
     const auto body = post(
         kKvListRoute, fmt::format(R"({{"namespace":"queen-s3","prefix":{},"limit":1}})", json_string(key)));
     if (!body) return body.error();

@@ -22,7 +22,8 @@ Error unavailable(const s3::S3Error& error) {
 std::string_view prefix_of(std::string_view key) {
   constexpr std::string_view kSidecar = "/_queen";
   std::string_view prefix = key.substr(0, key.rfind("/tenant="));
-  // A prefix may itself end with that name.
+  // Only keys other than data have `/_queen` after the prefix. In a data key, a trailing `/_queen` is part of
+  // the prefix itself.
   const bool is_data = key.find("/dt=", prefix.size()) != key.npos || key.ends_with("/maintained");
   if (!is_data && prefix.ends_with(kSidecar)) prefix.remove_suffix(kSidecar.size());
   return prefix;
@@ -93,7 +94,8 @@ Result<std::optional<sink::Manifest>> LakeBucket::manifest_at(const std::string&
   const auto origin = is_copy_ ? written_under(**bytes) : std::nullopt;
   auto manifest = sink::parse_manifest_at(origin ? with_prefix(key, *origin) : key, **bytes);
   if (!manifest) return std::move(manifest).error();
-  // The inventory keeps its key, by which a restore that began on the original resumes on a copy.
+  // The inventory's key is not resolved, because a restore that began on the original lake recognizes it by
+  // that key when it resumes on a copy.
   for (sink::ManifestObject& object : manifest->objects) object.key = resolve(object.key);
   manifest->previous = resolve(manifest->previous);
   return std::optional(*std::move(manifest));

@@ -663,7 +663,8 @@ class LakeVerification {
     if (!lost || !skipped) return lost ? skipped.error() : lost.error();
     report_.counted_lost = *lost;
 
-    // Otherwise older records may be in files that were not read, or have expired.
+    // Log records older than the lake count as skipped only if all rows were seen. With --from or expiry,
+    // they may be in files that were not read, or have expired.
     const bool saw_all_rows = options_.from == INT64_MIN && pointer_ && pointer_->expired_before == 0;
     report_.skipped = std::max(*skipped, saw_all_rows ? compare_->older() : 0);
     return {};

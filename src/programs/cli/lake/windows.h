@@ -35,7 +35,7 @@ struct SummarizedWindows {
   std::string key;  // of the root
   sink::Inventory inventory;
   sink::FilePage content;  // of all pages
-  // Presents them as one window with the number of the last, and the layout `inventory`.
+  // Presents the replaced windows as one window, with the number of the last and the layout `inventory`.
   sink::Manifest as_window() const;
 };
 
@@ -62,7 +62,8 @@ class LakeWindows {
   void expect(std::uint64_t k) { last_ = std::max(last_, k); }
   // Maps the first window under each prefix to that prefix.
   std::map<std::uint64_t, std::string> prefixes() const;
-  // Reads them under all these prefixes. Errors: unavailable; corrupt, naming the object; those of `check`.
+  // erasures() reads the erasure records under all of prefixes(). Errors: unavailable; corrupt, naming the
+  // object; those of `check`.
   using ErasureCheck = std::function<Status(const std::string& key, const sink::ErasureRecord&)>;
   Result<LakeErasures> erasures(const ErasureCheck& check = {}) const;
   // Errors: unavailable, corrupt (the manifest is missing, malformed or of another window).

@@ -146,7 +146,8 @@ RequestResult<ParsedAck> parse_ack(const Request& request) {
     else if (!single && is_item_field(name))
       out.ignored.add("body", name);
   });
-  // Without these, the items would be completed, or acknowledged without their lease.
+  // These fields are errors at the top level of a batch. If they were ignored there, the items would be
+  // completed despite a `status`, or acknowledged without their lease.
   for (const std::string_view name : {"transactionId", "leaseId", "status"})
     if (const JsonValue* value = top->find_set(name); !single && value != nullptr && value->text != R"("")")
       return bad_body(fmt::format("{} belongs in each item of acknowledgments", name));
@@ -242,7 +243,8 @@ BOOST_DESCRIBE_STRUCT(Extended, (),
 Task<Reply<Extended>> extend(Request& request, OptionalBody<std::optional<ExtendRequest>> in) {
   machine::RenewCommand renew{request.param("leaseId"), (in && *in ? **in : ExtendRequest()).seconds};
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
-  // A lease ends in normal operation, which is no refusal. So that of another caller looks like one that has.
+  // A lease that belongs to another caller gets the same response as one that has ended, and not a refusal.
+  // The two cannot be told apart here, and it is normal for a lease to end.
   if (request.restricted()) {
     if (const auto current = co_await request.catch_up(); !current) co_return current.error();
     renew.pids = allowed_claims(request, renew.lease_id);

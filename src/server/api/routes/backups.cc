@@ -12,7 +12,8 @@ RequestError no_backups() {
   return {ErrorCode::no_such_route, "this node makes no backups"};
 }
 
-// Group 0 is copied first. Restored without the map, it would let the other groups be founded again.
+// Refuses a backup until every Raft group is founded. Group 0, which has the placement map, is copied first.
+// If its copy did not show a group as founded, the restored cluster would found that group again.
 std::optional<RequestError> check_founded(const placement::Agent* agent) {
   if (agent == nullptr) return std::nullopt;
   const auto view = agent->view();

@@ -125,7 +125,8 @@ class BinaryBodyParser {
     return text == "null" ? std::string_view() : text;
   }
 
-  // It is stored as it is, so its value must be in the stored form.
+  // Adds a message that has a key, headers or a binary value. Its payload is stored as it arrived, so the
+  // JSON value in it must already be in the form that stored_json() returns.
   void add_extended(broker::PushItem item, BytesView payload) {
     const auto content = MessageContent::decode(payload);
     const auto value = request::body_value(content ? content->json() : "");

@@ -51,7 +51,8 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
   return out;
 }
 
-// Points the hold at the sink that will serve the reads.
+// If the request turns on readBeyondRetention, sets retentionSinkHold to the sink that will serve those
+// reads.
 Task<std::optional<RequestError>> hold_for_history(Request& request, std::string queue,
                                                    OptionChanges& options) {
   if (const auto& on = options.at<bool>("readBeyondRetention"); !on || *on != true) co_return std::nullopt;
@@ -190,7 +191,8 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
   if (auto error = add_options(request, command, *options)) co_return *error;
-  // This node must not take a label for present that the queue has lost.
+  // A label that the queue already has needs no grant. Catch up first, so that a lagging node does not allow
+  // a label that has since been removed.
   if (request.restricted())
     if (const auto current = co_await request.catch_up(); !current) co_return current.error();
   if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, command); }))

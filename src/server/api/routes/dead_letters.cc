@@ -324,7 +324,8 @@ std::optional<RequestError> authorize_source(const Request& request,
       [&](Decision& decision) { decision.require_by_id(Action::manage, source, "dead letter", *id); });
 }
 
-// Every group gets the copy. Elsewhere, it is also shown to those who may not read the original.
+// Requires the grants for a replay. Every group gets the copy. A copy in another queue or partition also
+// reaches callers who may not read the original, so moving it requires the right to read the original.
 void require_target(Decision& decision, const Request& request, const Replayed& replay) {
   const query::DeadLetter& source = replay.source;
   const bool moves = replay.queue != source.queue || replay.partition != source.partition;
@@ -391,7 +392,8 @@ machine::DeadLetterReplayCommand prepare(const Request& request, Replayed& repla
 }
 
 Task<RequestResult<machine::DeadLetterReplayOutcome>> submit_copy(Request& request, Replayed& replay) {
-  // The copy stays encrypted even if its queue is not, so the planner cannot enforce that.
+  // The copy of an encrypted message is encrypted even if its queue is not. The planner checks the key only
+  // for encrypted queues, so activate it here.
   if (replay.source.stored_encrypted)
     if (const auto active = co_await request.activate_key(); !active) co_return active.error();
   const auto command = [&] { return request.command(prepare(request, replay)); };

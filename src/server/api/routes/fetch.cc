@@ -196,7 +196,7 @@ Task<std::optional<http::Response>> try_fetch(Request& request, const FetchPlan&
   if (!results) co_return error_response(results.error());
   if (!is_satisfied(*results, std::min(bytes_min, allowance / 2))) co_return std::nullopt;
 
-  // The read of an entry counts stored bytes, which JSON can multiply.
+  // The read was limited by stored bytes, but JSON can be several times larger, so apply the limit again.
   for (query::FetchEntryResponse& result : *results) result.messages.shorten_to(limits.response_bytes_max);
   if (!withhold_large_records(budget, *results)) co_return error_response(response_budget_error());
   co_return render_fetch(request, plan, *results);
@@ -364,7 +364,8 @@ struct ChangedResponse {
 };
 BOOST_DESCRIBE_STRUCT(ChangedResponse, (), (safe_time, safe_time_degraded, entries))
 
-// The first safe time holds for all entries, because the later ones are read afterwards.
+// Many entries are read one at a time. The response has the safe time of the first read, which also holds for
+// the other entries, because they are read later.
 Task<RequestResult<broker::ChangedResponse>> find_changed(Request& request,
                                                           std::span<const broker::ChangedEntry> entries) {
   constexpr std::uint64_t kRowBytes = 400, kBytesPerNameByte = 8;  // as a struct, and as JSON with escapes

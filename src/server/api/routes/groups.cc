@@ -340,7 +340,8 @@ Task<Reply<Subscribed>> subscribe(Request& request, OptionalBody<SubscriptionReq
   const auto from_us = wire::InstantMs::parse(text);
   if (!from_us) co_return bad_request("subscriptionTimestamp must be a timestamp (ISO-8601)");
   const machine::SubscribeCommand command{request.param("group"), *from_us, {}};
-  // To need only the queues that the group reads would tell whether it reads others.
+  // Require the grant for every queue. If only the queues that the group reads were checked, a refusal would
+  // tell the caller that the group reads others.
   if (auto refusal = authorize_move(request, Resource::queue(Names::every(), Names::every(), command.group)))
     co_return *refusal;
   const auto stored = co_await request.submit(command);

@@ -43,7 +43,7 @@ bool is_namespace(std::string_view name) {
          name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789._-") == std::string_view::npos;
 }
 
-// Includes check, which can also be `required`.
+// `check` counts as a write, because like a write it can be `required`.
 bool is_write(KvKind kind) {
   return kind != KvKind::get && kind != KvKind::get_many && kind != KvKind::get_prefix;
 }

@@ -28,7 +28,7 @@ struct PinnedQuery {
       field("subscription_mode", "Where a new consumer group starts: new or all."),
       field("subscription_from", "now or an ISO instant; wins over the mode."),
       field("conflation", "Deliver only the newest message of each partition."),
-      // One request can acknowledge no more.
+      // The batch is limited to what one ack request can acknowledge.
       field("batch", "Maximum messages across all partitions; 200 by default.").clamp(1, kAcksMax),
       field("timeout", "The deadline in milliseconds, at most 60000; DEFAULT_TIMEOUT by default."),
       field("lease_seconds", "0 uses each queue's leaseTime.").clamp(0, INT32_MAX),
@@ -397,8 +397,8 @@ IgnoredInput without_effect(const PinnedQuery& in, const machine::PopCommand& co
   return ignored;
 }
 
-// Releases the lease if the response is not delivered. It retains no payloads, but their charge, because it
-// lives until the response has been sent.
+// Returns the callback that releases the lease if the response is not delivered. The callback lives until the
+// response has been sent, so it keeps the memory charge of the payloads, but not the payloads themselves.
 auto release_on_loss(const Request& request, PopEcho echo, broker::PopResponse claims) {
   for (broker::PopPart& part : claims.parts) part.messages = {};
   claims.read.reset();
@@ -421,12 +421,14 @@ Reply<PopResponse> respond(Request& request, PopEcho& echo, RequestResult<broker
   }
   http::Response response = render_pop(echo, *result);
   response.items = message_count(*result);
-  // The broker has charged an estimate, which is far too high for some keys and headers.
+  // Replace the broker's charge with the true size. The broker's estimate is far too high for some keys and
+  // headers.
   if (response.body.size() >= ResponseBudget::kChargedBytesMin && !fits_frames(*result))
     result->charge = request.settings().responses->charge(response.body.size());
   if (!result->parts.empty())
     response.undelivered = release_on_loss(request, std::move(echo), *std::move(result));
-  // A client that has closed only its own side would still accept the write.
+  // If the client has gone, release the lease now. A client that has closed only its sending side would still
+  // accept the write, and the response would count as delivered.
   if (request.responder.client_gone()) response.undelivered.reset();
   return response;
 }
@@ -486,7 +488,8 @@ Task<Reply<PopResponse>> pop_queue(Request& request, Query<QueueQuery> in) {
   return pop(request, in, std::move(command));
 }
 
-// This and the next one validate even those parameters of a queue's pop that have no effect on them.
+// pop_partition() and pop_discovery() validate all parameters of a queue's pop, even those that have no
+// effect on them.
 Task<Reply<PopResponse>> pop_partition(Request& request) {
   QueueQuery in;
   if (const auto read = read_query(request, in); !read)

@@ -24,7 +24,7 @@ struct RateLimitForm {
 };
 BOOST_DESCRIBE_STRUCT(RateLimitForm, (), (messages, seconds, burst))
 
-// In a response.
+// The options as a response shows them.
 struct QueueOptions {
   static constexpr std::int32_t kHoldSecondsDefault = 604'800;
   const store::QueueRow& row;
@@ -33,7 +33,7 @@ struct QueueOptions {
   mutable std::optional<RateLimitForm> rate_limit{};  // the one that is being written
 };
 
-// In a request. A null restores the default.
+// The options as a request changes them. A null restores the default.
 struct OptionChanges {
   template <class T>
   using Values = std::map<std::string_view, wire::Omitted<std::optional<T>>>;  // by name

@@ -37,7 +37,8 @@ std::string group_of_query(std::string_view name) {
   return fmt::format("streams.{}", name);
 }
 
-// Returns that group. `other_group`, if not empty, is one under which the request takes leases.
+// Requires the right to consume the query's source as group_of_query(), and returns that group.
+// `other_group`, if not empty, is a further group under which the request takes leases.
 std::string require_query(Decision& decision, const Request& request, const Uuid& id, Names partitions,
                           std::string_view other_group = {}) {
   const auto query =

@@ -278,7 +278,8 @@ Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
                            "a node that may hold ephemeral queues did not respond; repeat the request"};
   const bool found = rows->found || nodes.count > 0;
   const bool done = in.dry_run ? !found : rows->done;
-  // Rows of deleted partitions may be all that is left.
+  // An unfinished purge counts as having found something, because rows of deleted partitions may be all that
+  // is left.
   co_return TenantPurged{true, tenant, rows->partitions, found || !done, done};
 }
 

@@ -71,7 +71,7 @@ inline bool lacks_memory(const OperationError& fault) {
   return fault.error == ErrorCode::overloaded || fault.error == ErrorCode::body_too_large;
 }
 // Returns the first fault: timers_bad_request, timer_horizon_exceeded, payload_too_large, name_too_long, or
-// one of those two.
+// one for which lacks_memory() is true.
 Rejection read_timers(Request& request, const Operations<TimerOperation>& operations,
                       machine::TimersCommand& out);
 

@@ -456,7 +456,8 @@ std::optional<RequestError> check_result_size(const Request& request, const Tran
 Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request) {
   Transaction transaction{request.new_id()};
   if (auto failure = TransactionReader(request, transaction).read()) {
-    // A rollback has the status 200 and so needs a decision, although this one has touched nothing.
+    // A rollback has the status 200, and a successful response is withheld unless the handler has asked for a
+    // decision. This transaction has touched nothing, so the decision is empty.
     std::ignore = request.authorize([](Decision&) {});
     co_return *failure;
   }

@@ -14,8 +14,7 @@
 // 2. Groups are used on one executor, and a handler submits its command without waiting after it has checked
 //    the member. So no rebalance comes between the check and the submission.
 // 3. OffsetFetch first submits a barrier, which follows the commands that were submitted before it. So the
-// new
-//    owner of a partition sees a commit of the previous owner that was still in flight:
+//    new owner of a partition sees a commit of the previous owner that was still in flight:
 //
 //      A commits 70: checked, submitted --> rebalance --> B fetches: barrier --> 70 is applied --> B reads 70
 //

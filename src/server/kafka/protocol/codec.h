@@ -28,9 +28,10 @@ class ResponseArray;
 // zero.
 class Codec {
  public:
-  // Of all arrays and tagged fields in one message, which bounds the work of its handler.
+  // The most elements in all arrays and tagged fields of one message, which bounds the work of its handler.
   static constexpr std::size_t kElementsMax = 100'000;
-  // Of all strings in one message that are not UTF-8. Repairing them is slow, and may triple their size.
+  // The most bytes in those strings of one message that are not UTF-8. Repairing them is slow, and may triple
+  // their size.
   static constexpr std::size_t kRepairedBytesMax = 64 << 10;
 
   // What a reader may make of its input.
@@ -86,7 +87,7 @@ class Codec {
   void operator()(std::optional<std::string>& value, int nullable_from);
   // Null is read as empty.
   void bytes(Bytes& value);
-  // Those of a request stay in its frame, and those of a response count against the ResponseBudget.
+  // The records of a request stay in its frame, and those of a response count against the ResponseBudget.
   void records(BytesView& value);
   void records(Bytes& value);
   // Skips them, or writes that there are none.
@@ -135,7 +136,8 @@ class Codec {
       : version(api_version), mode_(mode), in_(in), out_(out), flexible_(flexible) {}
 
   bool reads() const { return mode_ == Mode::read; }
-  // If so, it has counted their length.
+  // Returns whether a measurer leaves out the contents of an array or of records. If so, this call has
+  // counted their length field.
   bool skips_contents();
   // Counts a heap block before it is allocated. Returns ok().
   bool allocate(std::size_t bytes);

@@ -21,7 +21,7 @@ class RequestMemory {
  public:
   // An ordinary request needs no more than this, and never asks the budget.
   static constexpr std::size_t kFreeBytes = 32 << 10;
-  // Of all error messages in one response.
+  // The most bytes in all error messages of one response.
   static constexpr std::size_t kMessageBytesMax = 64 << 10;
 
   // `reserve` takes further bytes from the budget, at most `bytes_max` in all. It must outlive this.

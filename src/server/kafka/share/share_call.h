@@ -15,10 +15,10 @@
 // session maps it back to the lease. For example, a pop leases offset 7 of "alice" and offset 0 of "bob".
 // They are sent as the offsets 100 and 101, and accepting 101 acks the message of "bob".
 //
-// Only the planner decides who holds a message, and only leases are replicated. A session that is lost or out
-// of date therefore loses no message: its leases expire, and the messages are delivered again. A delivery
-// number must never be used twice, however, or a late acknowledgement of the first record would settle the
-// second.
+// Only the planner decides who holds a message. Leases are replicated, and sessions are not. A session that
+// is lost or out of date therefore loses no message: its leases expire, and the messages are delivered again.
+// A delivery number must never be used twice, however, or a late acknowledgement of the first record would
+// settle the second.
 //
 // A consumer gets one message of a partition at a time, because it may acknowledge its records in any order,
 // and an ack moves the partition's cursor. A message that was leased but does not fit the session or the

@@ -280,7 +280,8 @@ Task<void> change_topics(Call& call, std::vector<TopicChange>& changes) {
     } else if (const auto granted = require_priority(call, *change); !granted) {
       change = granted.error();
     } else if (change->configs.size() > machine::topic_config_rules().size()) {
-      // The planner would find that too, but all other writes wait for it.
+      // The planner would refuse unknown configs too, but all other writes would wait while it went through
+      // them.
       change = Failure{Code::invalid_config,
                        fmt::format("the request has {} configs for the topic, and only {} are supported",
                                    change->configs.size(), machine::topic_config_rules().size())};

@@ -40,8 +40,8 @@ class Draft {
     return {*found->workspace};
   }
 
-  // By email and, if `wanted` has one, by id. A user whom a workspace admin created is taken over, which
-  // needs a new password, because the admin knows the old one.
+  // Finds the user by email and, if `wanted` has one, by id. A user whom a workspace admin created is taken
+  // over, which needs a new password, because the admin knows the old one.
   Ensured<User> user(const Tenant& owner, User wanted) {
     const auto found = context_.directory().user_by_email(wanted.email);
     if (!found) {
@@ -67,7 +67,7 @@ class Draft {
       changes_.put.emplace_back(std::move(member));
   }
 
-  // By hash.
+  // Finds the key by its hash.
   Ensured<ApiKey> key(const Workspace& workspace, ApiKey wanted) {
     const auto found = context_.directory().key_by_hash(wanted.hash);
     wanted.cluster_id = workspace.id;

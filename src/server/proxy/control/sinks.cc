@@ -188,7 +188,8 @@ OrResponse<std::string> seal_registry_password(const Services& proxy, const std:
                                                const SinkRequest& wanted,
                                                const sink::RegistrySettings& registry,
                                                const std::optional<sink::StoredSink>& stored) {
-  // Every node is a member of the proxy's group, so all can read what its version allows.
+  // Without a replica of the tenant, use the data version of the proxy's own Raft group. Every node is a
+  // member of that group, so all nodes can read what its version allows.
   const auto local = proxy.context.broker_of(tenant);
   const query::StateReads& state = (local ? *local : proxy.context.own_broker).queries().state();
   if (const auto old = state.require_data_version("registryUrl", machine::kSchemaDecodingVersion);
@@ -273,7 +274,8 @@ Task<http::Response> put_sink(Services& proxy, const http::Request& request) {
   if (!row) co_return unavailable_response(row.error());
   const OrResponse<void> key = co_await activate_key(proxy);
   bool written = false;
-  // As an update of the directory, the write cannot follow the purge of a tenant that is being deleted.
+  // The row is written as part of an update of the directory. It is therefore ordered with the deletion of
+  // its tenant, and cannot appear after that tenant has been purged.
   const DirectoryStore::Decide decide = [&](const Directory& directory, Changes& changes) {
     const auto account = directory.account((*workspace)->id);
     if (!account) return unknown_workspace_response((*workspace)->slug);
@@ -319,7 +321,8 @@ machine::KvOp remove_sink(std::string_view workspace_id) {
 }
 
 sink::WorkspaceStatus sink_workspace_status(const Context& context, std::string_view workspace_id) {
-  // Read first: seeding ends only after the directory has caught up with the leader.
+  // Read `seeded` before the account. Seeding ends only after the directory has caught up with the leader, so
+  // an account that is read afterwards is current.
   const bool provisional = !context.seeded;
   const Ref<Account> account = context.directory().account(workspace_id);
   if (!account) return {.slug = "", .provisional = provisional};

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::int64_t kKvCommandTimeoutUs = 5 * kSecondUs;  // enough for an election
 constexpr std::int64_t kUpdateTimeoutUs = 10 * kSecondUs;
-// Both outlast an election.
+// Both are longer than a Raft election takes.
 constexpr std::int64_t kCatchUpWaitUs = 3 * kSecondUs, kStalenessMarginUs = 4 * kSecondUs;
 constexpr std::int64_t kResubmitPauseUs = 100 * kMsUs;
 
@@ -156,7 +156,8 @@ class KvDirectoryStore final : public DirectoryStore {
     auto delta = read_delta(*kv_, directory_->revision(), context_.log);
     const bool unreadable = !delta && delta.error().code == Errc::corrupt;
     if (unreadable && !unreadable_) {
-      // Revocations can no longer be seen, so no credential may stay valid.
+      // This node can no longer see revocations, so it empties its directory, which invalidates every
+      // credential.
       directory_->apply({.revision = 0, .replaces_all = true});
       context_.log.error("directory_unreadable", {{"error", delta.error().what}});
     }

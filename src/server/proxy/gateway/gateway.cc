@@ -115,10 +115,12 @@ std::optional<http::Response> TenantRequest::check(const request::RequestSummary
 }
 
 void TenantRequest::finish(http::Response& response) const {
-  // Requests that were admitted together all passed the check in check_head().
+  // Check the unsent responses again, because requests that were admitted together all passed check_head()
+  // before any of them had a response.
   const bool only_reads = permission().access == auth::Access::read_only;
   if (auto backlog = only_reads ? check_unsent() : std::nullopt) response = *std::move(backlog);
-  // The client of a write needs its result, so the limit is higher. Pops were sized before they were read.
+  // The client of a write needs its result, so that is dropped only at twice the limit. The result of a pop
+  // is never dropped: its size was limited before its messages were read.
   if (!only_reads && permission().operation != Operation::delivery &&
       std::ssize(response.body) >= kCountedBytesMin && entry_->unsent_bytes > 2 * unsent_bytes_max() &&
       check_unsent()) {
@@ -131,7 +133,8 @@ void TenantRequest::finish(http::Response& response) const {
   const auto unsent =
       meter({static_cast<std::int64_t>(response.items), body_bytes_, std::ssize(response.body)});
   if (!unsent) return;
-  // Both writing and dropping the response destroy the callback.
+  // Keep `unsent` alive in the response's callback, which is destroyed whether the response is written or
+  // dropped.
   if (!response.undelivered) response.undelivered = std::make_shared<http::Undelivered>([] {});
   response.undelivered->run = [unsent, run = std::move(response.undelivered->run)]() mutable { run(); };
 }

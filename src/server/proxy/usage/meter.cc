@@ -88,7 +88,8 @@ std::string Meter::key_of(std::string_view workspace_id, RowId id) const {
 
 void Meter::record(std::string_view workspace_id, std::string_view key_id, Operation op, Counts counts) {
   const MutexLock lock(mutex_);
-  // A row that has been freed must not start again at zero, so time does not go back here.
+  // Never let the time go back. The row of an earlier minute may have been stored and freed; it would start
+  // again at zero and overwrite the stored totals.
   const std::int64_t now_us = latest_us_ = std::max(latest_us_, clock_.wall_us());
   auto& rows = usage_of(workspace_id).rows;
   const auto add_to = [&](RowId id) -> UsageRow& {

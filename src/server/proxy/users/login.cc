@@ -37,7 +37,8 @@ Task<OrResponse<Ref<User>>> throttled_password_check(Services& proxy, LoginThrot
     proxy.throttle.finish(attempt, Outcome::not_checked);
     co_return tl::unexpected(unavailable_response(user.error()));
   }
-  // Above its tenant's rate, the right password counts as a failure, or a tenant could keep the queue full.
+  // Above its tenant's rate, the right password counts as a failure. Otherwise a tenant could keep the queue
+  // for password hashing full with valid logins.
   constexpr std::int64_t kRequestsPerLogin = 5;
   const auto wait_s =
       *user ? proxy.requests.take((*user)->tenant_id + "/login", kRequestsPerLogin) : std::nullopt;

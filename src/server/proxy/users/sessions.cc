@@ -50,7 +50,8 @@ std::string credentials_stamp(const User& user) {
   return unpadded_base64url(std::span(digest).first(16));
 }
 
-// The setting is registered as a whole. OpenSSL also keeps the decoded key, and copies single lines.
+// Registers the other forms of the key as secrets. The setting itself is registered only as a whole, but
+// OpenSSL also keeps the decoded key, and copies single lines of the PEM text.
 void register_private_key(const EVP_PKEY* key, std::string_view pem) {
   std::array<char, 32> seed{};
   std::size_t size = seed.size();
@@ -142,7 +143,8 @@ class JwtSessions final : public Sessions {
     session.accepted_until_us = session.person->accepted_until_us;
     user->id = session.person->subject;
     for (const std::string& role : session.person->group_roles) {
-      // Grants cannot limit what an operator reads of the node.
+      // A token with grants is never an operator, because grants could not limit what an operator reads of
+      // the node.
       if (role == kOperatorRole)
         session.is_operator = settings_.operator_enabled && !session.person->rights.restricted();
       const auto in_workspace = parse_workspace_role(role);

@@ -20,7 +20,7 @@ void add_advice(JsonView list, const std::string& check, Report& report) {
                     row["command"].text(),
                     row["link"].text()};
     if (!row["error"].is_null()) finding.detail.append(": ").append(row["error"].text());
-    // It replaces the same warning from /health.
+    // The advice on a node's warning replaces the finding that /health has given for the same warning.
     if (finding.check == "node_warning")
       std::erase_if(report, [&](const Finding& old) { return finding.detail.ends_with(": " + old.detail); });
     report.push_back(std::move(finding));

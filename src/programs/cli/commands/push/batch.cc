@@ -85,10 +85,12 @@ std::string PushBatch::body_of(std::span<const PushBatch> batches) {
 Expected<PushCounts> PushBatch::send(HttpClient& client, std::span<const PushBatch> batches) {
   const bool binary = batches.front().encoding_ == PushEncoding::binary;
   SystemClock clock;
-  // Half of the window is left for the next attempt.
+  // Repeat a request only in the first half of the deduplication window, so that the repetition still arrives
+  // within the window.
   const auto may_repeat = [&, started_us = clock.mono_us()] {
     const auto window = dedup_window_of(client.endpoint(), batches.front().queue_, Retry::idempotent);
-    // A new queue deduplicates, but a token that may not read the window cannot know.
+    // A queue that does not exist yet will deduplicate by default, so repeating is safe. If the token may not
+    // read the window, that is unknown.
     if (!window) return window.error().exit != Exit::auth;
     return clock.mono_us() - started_us < *window * kSecondUs / 2;
   };

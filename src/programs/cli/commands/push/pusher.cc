@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::size_t kBatchBytesMax = 1 << 20;  // exceeded only by the last message of a batch
 constexpr std::int64_t kBatchMessagesMax = 100'000, kConnectionsMax = 64;
-// Together they are the default of QUEEN_PROXY_MAX_BATCH_ITEMS.
+// The product of the two is the default of QUEEN_PROXY_MAX_BATCH_ITEMS.
 constexpr std::size_t kDefaultBatchMessages = 1000, kCombinedBatchesMax = 10;
 constexpr std::size_t kCombinedBytesMax = 4 << 20;
 
@@ -40,7 +40,7 @@ Pusher::~Pusher() {
 }
 
 Outcome Pusher::add(const PushMessage& message) {
-  // Both names select the same partition.
+  // An empty name and "Default" select the same partition, so they must use the same connection.
   const std::string_view partition = message.partition.empty() ? "Default" : message.partition;
   Connection& connection = connections_[std::hash<std::string_view>{}(partition) % connections_.size()];
   connection.filling.add(message);

@@ -27,7 +27,8 @@ Expected<bool> TargetLog::has(const lake::ReadRecord& record) {
   if (const auto found = page_ids_.find(record.offset); found != page_ids_.end())
     return found->second == record.transaction_id;
 
-  // If the queue has had this record, storing it again would undo the later ones of its key.
+  // Compaction has removed the record at this offset. If that was this record, storing it again would
+  // override the later records of its key.
   return Outcome(
       Exit::user,
       fmt::format("queue {} is compacted, and no longer shows whether it has had the record at offset "

@@ -73,7 +73,7 @@ class TableCheck {
     return table ? Status() : report_damage("hint", table.error());
   }
 
-  // The hint is read again, because the first one may have been written since the check began.
+  // Reads the hint again, because the table's first hint may have been written since the check began.
   Status check_hint_exists(const iceberg::TableMetadata& table) {
     if (table.snapshots.size() < 2 || !is_under_prefix(table.snapshots.front().manifest_list)) return {};
     const auto hint = files_.hinted_metadata();

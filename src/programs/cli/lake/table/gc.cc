@@ -31,7 +31,8 @@ class UnreferencedSearch {
     if (auto marked = mark(**current, Damage::fails); !marked) return marked;
     const auto old = newest_old_metadata(iceberg::snapshot_of(**current).value_or(0));
     if (!old) return old.error();
-    // Metadata is uploaded before its commit, so only the older of the two is known to have been committed.
+    // Metadata is uploaded before its commit, so of the two newest snapshots before the cutoff, only the
+    // older is known to have been committed.
     if (old->size() < 2) return {};
     const std::uint64_t oldest_kept = old->begin()->first;
     for (const std::string& location : old->begin()->second)
@@ -65,7 +66,8 @@ class UnreferencedSearch {
     return {};
   }
 
-  // The rule of the broker's sweep. A manifest stays until the broker's marker covers it.
+  // Finds the objects that maintenance has replaced, by the same rule as the broker's sweep. A window's
+  // manifest stays until the broker's `maintained` marker covers the window.
   Status each_replaced(const EachUnreferenced& each) const {
     if (inventories_.empty() || inventories_.begin()->second.empty()) return {};
     LakeBucket& bucket = files_.bucket();
