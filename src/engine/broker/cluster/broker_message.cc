@@ -18,14 +18,15 @@ struct BrokerMessageFormat {
     io.require(error.code != ErrorCode::none);
   }
 
-  // Every signed number is a time.
+  // Every signed field of these messages is a time, so all are checked against kMessageTimeMaxUs.
   static void write(auto& out, std::int64_t us) { append_le(out.bytes(), us); }
   static void read(auto& in, std::int64_t& us) {
     us = in.bytes().template le<std::int64_t>();
     in.require(us >= 0 && us <= kMessageTimeMaxUs);
   }
 
-  // A service of a newer build decodes, so that the caller can be told that it is not served.
+  // An unknown service, which a newer build may call, is decoded without an error, so that the caller can be
+  // told that this node does not serve it.
   static void write(auto& out, PeerService service) { out(static_cast<std::uint8_t>(service)); }
   static void read(auto& in, PeerService& service) {
     service = PeerService{in.template next<std::uint8_t>()};

@@ -18,13 +18,15 @@ struct ForwardedCommand {
   BytesView command;  // from encode_command()
 };
 BOOST_DESCRIBE_STRUCT(ForwardedCommand, (), (origin, oldest, timeout_us, command))
-// To the leader: these commands have had no response for a while.
+// To the leader: the origin has had no response to these attempts for a while, and asks whether they were
+// lost.
 struct ForwardQuery {
   std::uint64_t session = 0, term = 0;
   std::vector<std::uint64_t> sequences;
 };
 BOOST_DESCRIBE_STRUCT(ForwardQuery, (), (session, term, sequences))
-// To the origin: the command had no effect. The outcome holds once the entry `index` is applied.
+// To the origin: the outcome of a command that had no effects. The origin may respond with it once it has
+// applied the entry `index`.
 struct ForwardOutcome {
   std::uint64_t session = 0, sequence = 0;
   EntryIndex index;

@@ -23,6 +23,7 @@ replica::Factory ClusterReplica::replicator_factory(const replica::RecoveredRaft
   return [this, &recovered, &executors, &stages](replica::Host host) {
     host.events.on_leader = [this] { router_.on_leader(); };
     host.events.on_message = [this](NodeId from, BytesView bytes) { return on_message(from, bytes); };
+
     const auto term_at = [this](EntryIndex index) {
       return replica::applied_term_at(context_.store.read(), index);
     };
@@ -35,6 +36,7 @@ replica::Factory ClusterReplica::replicator_factory(const replica::RecoveredRaft
                  ? 0.0
                  : std::max(disk_limit_.thresholds().high_pct - disk_limit_.used_pct(), 0.0);
     };
+
     return replica::make_raft_replicator(
         std::move(host), {*context_.settings.raft, recovered, context_.disk, context_.settings.directory,
                           executors, stages, context_.random, *snapshot_storage_, sequencer_.applied(),
@@ -60,6 +62,7 @@ Status ClusterReplica::on_message(NodeId from, BytesView bytes) {
 void ClusterReplica::describe(Health& health) const {
   replica::ClusterStatus& status = health.cluster.emplace(sequencer_.cluster()->status());
   const Settings& settings = context_.settings;
+
   const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
   const std::uint64_t behind = commit - std::min(commit, health.applied);
   health.data_through_us = machine::safe_time_us(context_.store.read());
@@ -69,10 +72,12 @@ void ClusterReplica::describe(Health& health) const {
   const bool has_quorum = settings.ready_quorum_us == 0
                               ? status.leader.value != 0
                               : status.quorum_age_us && *status.quorum_age_us <= settings.ready_quorum_us;
+
   // A restarted node begins at its checkpoint, and must first regain what it had applied before.
   if (ready_at_ == 0) ready_at_ = status.leader_committed.value;
   const bool restarting = ready_at_ == 0 || health.applied < ready_at_;
   const bool taking_over = status.leader == status.self && status.role != replica::Role::leader;
+
   const auto report = [&status](bool holds, replica::Problem problem, std::string_view text) {
     if (!holds || status.problem != replica::Problem::none) return;
     status.problem = problem;
@@ -83,6 +88,7 @@ void ClusterReplica::describe(Health& health) const {
          "this node knows no leader that a majority of the voters follows: start them, or check the network");
   report(lags, replica::Problem::behind,
          "this node has not applied what the leader committed: if it does not catch up, check its disk");
+
   health.ready = health.ready && status.problem == replica::Problem::none &&
                  status.role != replica::Role::stopped && !status.loading_snapshot && !taking_over &&
                  !restarting;

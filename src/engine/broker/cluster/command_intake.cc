@@ -10,7 +10,8 @@
 namespace queen::broker {
 namespace {
 
-// Before kKvWriterVersion no forwarded command has the mark, so its namespaces decide, as in release 0.2.
+// Sets `by_broker` in a forwarded KV command. Below kKvWriterVersion nodes do not send that field, so it is
+// inferred from the namespaces that the command uses, as in release 0.2.
 void infer_kv_writer(machine::Command& command, const store::SharedStore& store) {
   auto* kv = std::get_if<machine::KvCommand>(&command.body);
   if (kv == nullptr || machine::detail::data_version(store.read()) >= machine::kKvWriterVersion) return;
@@ -48,12 +49,14 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
   if (!accept(message)) return {};
   auto command = machine::decode_command(message.command);
   if (!command) {
-    // The origin would otherwise repeat it until its deadline.
+    // Respond with an error that is final. Without a response, the origin would send the command again until
+    // its deadline.
     respond(
         from, message.origin,
         RequestError{ErrorCode::internal, "the leader cannot decode the command: " + command.error().what});
     return std::move(command).error();
   }
+
   infer_kv_writer(*command, context_.store);
   command->origin = message.origin;
   command->deadline_mono_us = context_.clock.mono_us() + message.timeout_us;
@@ -66,7 +69,10 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
 
 void CommandIntake::respond(NodeId to, const machine::Origin& origin,
                             const RequestResult<machine::Outcome>& result) {
-  if (result ? result->recorded : result.error().code == ErrorCode::outcome_unknown) return;
+  // If the command is or may be in an entry, the origin learns its outcome from the log.
+  const bool may_be_in_log = result ? result->recorded : result.error().code == ErrorCode::outcome_unknown;
+  if (may_be_in_log) return;
+
   Bytes message;
   if (result) {
     const std::int64_t log_time_us = context_.clock.wall_us() + sequencer_.clock_lead_us();
@@ -77,6 +83,7 @@ void CommandIntake::respond(NodeId to, const machine::Origin& origin,
     message = encode_broker_message(ForwardError{origin.session, origin.sequence, result.error()});
   }
   sequencer_.cluster()->send(to, message);
+
   const MutexLock lock(mutex_);
   Session* session = session_of(origin.session, origin.term);
   if (session != nullptr && origin.sequence >= session->oldest)
@@ -94,6 +101,7 @@ void CommandIntake::on_query(NodeId from, const ForwardQuery& query) {
           session->attempts.try_emplace(sequence, Attempt::no_effect).first->second == Attempt::no_effect)
         without_effect.push_back(sequence);
   }
+
   for (const std::uint64_t sequence : without_effect)
     sequencer_.cluster()->send(
         from, encode_broker_message(ForwardError{

@@ -1,4 +1,5 @@
-// On the leader, receives the commands of other nodes and submits each attempt at most once.
+// On the leader, receives the commands of other nodes and submits each attempt at most once. command_router.h
+// describes the protocol.
 #pragma once
 
 #include <functional>
@@ -10,11 +11,11 @@
 
 namespace queen::broker {
 
-// Thread-safe. It responds only while this node leads in the attempt's term. Otherwise it cannot know whether
-// the attempt was planned, and the origin learns that from the log.
+// Thread-safe. An attempt or a query is ignored unless this node leads in the attempt's term. In any other
+// term this node cannot know whether the attempt was planned, and the origin learns that from the log.
 class CommandIntake {
  public:
-  // `admit` submits to this node's sequencer. The references outlive it.
+  // `admit` submits to this node's sequencer. The referenced objects must outlive the intake.
   CommandIntake(const ReplicaContext& context, Sequencer& sequencer, std::function<void(Pending)> admit)
       : context_(context), sequencer_(sequencer), admit_(std::move(admit)) {}
 
@@ -25,7 +26,7 @@ class CommandIntake {
  private:
   enum class Attempt : std::uint8_t {
     may_commit,
-    no_effect,  // also one that has not arrived, which is then never accepted
+    no_effect,  // also an attempt that was queried before it arrived, and is refused if it still does
   };
   struct Session {
     std::uint64_t oldest = 0;

@@ -39,6 +39,7 @@ void CommandRouter::submit(Pending pending) {
   call->done = std::move(pending.done);
   call->permit = std::move(pending.permit);
   call->deadline_us = deadline_us != 0 ? deadline_us : context_.clock.mono_us() + kInternalDeadlineUs;
+
   MutexLock lock(mutex_);
   const std::size_t waiting = calls_.size();
   if (stopped_ || (deadline_us != 0 && waiting >= 2 * context_.settings.command_queue_depth)) {
@@ -48,6 +49,7 @@ void CommandRouter::submit(Pending pending) {
     lock.unlock();
     return call->done(std::move(error));
   }
+
   const Sequence sequence = ++last_sequence_;
   calls_.emplace_hint(calls_.end(), sequence, std::move(call));
   schedule_tick();
@@ -55,11 +57,13 @@ void CommandRouter::submit(Pending pending) {
   attempt(sequence);
 }
 
-// Every attempt has a sequence of its own, so that a late response to an earlier one is ignored.
+// Starts the next attempt of a waiting call, if there is a leader. Every attempt gets a new sequence number,
+// so that a late response to an earlier attempt is ignored.
 void CommandRouter::attempt(Sequence previous) {
   const auto leader = sequencer_.cluster()->leader();
   const bool here = leader.id == context_.settings.raft->self;
   if (leader.id.value == 0 || (here && !leading_)) return;
+
   MutexLock lock(mutex_);
   const auto found = calls_.find(previous);
   if (found == calls_.end() || found->second->state != Call::State::waiting) return;
@@ -68,45 +72,59 @@ void CommandRouter::attempt(Sequence previous) {
     lock.unlock();
     return finish(previous, RequestError{ErrorCode::not_leader, "the leader has changed"});
   }
+
   const Sequence sequence = ++last_sequence_;
   auto moved = calls_.extract(found);
   moved.key() = sequence;
   calls_.insert(calls_.end(), std::move(moved));
   call->leader = leader;
   call->state = here ? Call::State::local : Call::State::sending;
+
   if (here) {
     Admission::Permit permit = std::move(call->permit);
     lock.unlock();
     return submit_here(sequence, *call, std::move(permit));
   }
+
   const std::int64_t timeout_us = std::max<std::int64_t>(call->deadline_us - context_.clock.mono_us(), 0);
-  const ForwardedCommand header{{session_, sequence, leader.term}, calls_.begin()->first, timeout_us, {}};
+  const ForwardedCommand header{.origin = {session_, sequence, leader.term},
+                                .oldest = calls_.begin()->first,
+                                .timeout_us = timeout_us,
+                                .command = {}};
   lock.unlock();
   forward(header, *call, leader.id);
 }
 
+// Returns whether the call's attempt can no longer commit: this node has applied an entry of a later term
+// without finding the attempt's outcome.
 bool CommandRouter::superseded(const Call& call) const {
   return call.state == Call::State::forwarded && call.leader.term < applied_.term;
 }
 
 void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit permit) {
-  // The call may time out before the command is moved back into `kept`.
+  // The callback shares ownership of the command, because the sequencer moves the command back into `kept`
+  // after planning, and the call may have timed out and been destroyed by then.
   auto done = [this, sequence, kept = call.command](RequestResult<machine::Outcome> result) {
     if (!result && result.error().code == ErrorCode::not_leader)
       return on_failed_attempt(sequence, result.error());
     finish(sequence, std::move(result));
   };
-  sequencer_.submit(
-      {std::move(*call.command), std::move(done), call.command.get(), false, std::move(permit)});
+  sequencer_.submit({.command = std::move(*call.command),
+                     .done = std::move(done),
+                     .keep = call.command.get(),
+                     .permit = std::move(permit)});
 }
 
 void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId leader) {
-  // An older leader would refuse the command for a field that it does not know.
+  // Below kKafkaStorageVersion, leave out the record times. A leader of an older release would refuse the
+  // command because it does not know that field.
   if (machine::PushCommand* push = push_in(*call.command))
     for (machine::PushBatch& batch : push->batches)
       if (batch.times && machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion)
         batch.times.reset();
-  // The mark stays for a later attempt, which may be on this node.
+
+  // Below kKvWriterVersion, `by_broker` is not sent either. It is cleared only during the encoding, because a
+  // later attempt may run on this node.
   auto* kv = std::get_if<machine::KvCommand>(&call.command->body);
   const bool hides_mark = kv != nullptr && kv->by_broker &&
                           machine::detail::data_version(context_.store.read()) < machine::kKvWriterVersion;
@@ -123,7 +141,8 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
   call.next_query_us = context_.clock.mono_us() + kQueryAfterUs;
 }
 
-// The next attempt waits for a tick or a new leader, because the same node would fail it again.
+// Ends the call with `error`, unless another attempt may succeed. That attempt waits for the next tick or a
+// new leader, because the same node would fail an immediate one too.
 void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
   if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry) return finish(sequence, error);
   const MutexLock lock(mutex_);
@@ -141,6 +160,7 @@ Status CommandRouter::on_outcome(const ForwardOutcome& message) {
   if (!outcome) return std::move(outcome).error();
   if (message.session != session_) return {};
   leader_clock_offset_us_.store(message.log_time_us - context_.clock.wall_us(), std::memory_order_relaxed);
+
   {
     const MutexLock lock(mutex_);
     const auto found = calls_.find(message.sequence);
@@ -166,6 +186,7 @@ void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::En
       finish(command.recorded->sequence, RequestError{ErrorCode::outcome_unknown, outcome.error().what});
     }
   }
+
   std::vector<std::pair<Sequence, machine::Outcome>> ready;
   MutexLock lock(mutex_);
   const bool new_term = entry.term != applied_.term;
@@ -174,6 +195,7 @@ void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::En
     if (const auto found = calls_.find(decided_.begin()->second); found != calls_.end())
       ready.emplace_back(found->first, std::move(*found->second->outcome));
   lock.unlock();
+
   for (auto& [sequence, outcome] : ready) finish(sequence, std::move(outcome));
   if (new_term) retry_waiting();
 }
@@ -232,14 +254,17 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
   if (std::string cause = sequencer_.stopped_cause(); !cause.empty())
     return RequestError{ErrorCode::retry, "this node is not accepting writes: " + cause};
   if (sequencer_.cluster()->leader().id.value != 0) return std::nullopt;
+
   const auto status = sequencer_.cluster()->status();
   using enum replica::Problem;
-  // The other problems can end at any moment, such as when a node starts.
+  // These problems need the operator or a long time, so calls fail at once. Calls wait through the other
+  // problems, which can end at any moment, such as when another node starts.
   if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
       status.problem == other_cluster || status.problem == disk_full)
     return RequestError{ErrorCode::no_leader, status.problem_text};
   if (status.role == replica::Role::stopped)
     return RequestError{ErrorCode::no_leader, "this node is restarting"};
+
   const MutexLock lock(mutex_);
   if (context_.clock.mono_us() < give_up_us_) return std::nullopt;
   return RequestError{ErrorCode::no_leader, "this node is stopping and knows no leader"};
@@ -253,6 +278,7 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
   std::erase_if(calls_, [&](const auto& item) {
     const CallPtr& call = item.second;
     if (!all && now < call->deadline_us) return false;
+
     RequestError error =
         all.value_or(RequestError{ErrorCode::no_leader, "no leader accepted the command in time"});
     if (call->state != Call::State::waiting)
@@ -264,10 +290,12 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
     return true;
   });
   lock.unlock();
+
   for (auto& [call, error] : failed) call->done(std::move(error));
 }
 
-// The command or its response may have been lost with a connection. Only the leader can tell.
+// Asks the leader about forwarded attempts that are overdue. The command or its response may have been lost
+// with a connection, and only the leader can tell whether the attempt may still commit.
 void CommandRouter::query_leader() {
   const auto leader = sequencer_.cluster()->leader();
   const std::int64_t now = context_.clock.mono_us();
@@ -282,6 +310,7 @@ void CommandRouter::query_leader() {
       query.sequences.push_back(sequence);
     }
   }
+
   if (leader.id.value != 0 && !query.sequences.empty())
     sequencer_.cluster()->send(leader.id, encode_broker_message(query));
 }
@@ -291,7 +320,8 @@ void CommandRouter::drain() {
   give_up_us_ = std::min(give_up_us_, context_.clock.mono_us() + kDrainWithoutLeaderUs);
 }
 
-// While calls remain, the ticks wake run_until().
+// run_until() checks its condition after each task of the apply thread. While calls remain, tick() provides
+// such tasks.
 void CommandRouter::stop() {
   const std::int64_t until = context_.clock.mono_us() + kRouterStopUs;
   context_.threads.apply->run_until([this, until] {

@@ -1,9 +1,30 @@
 // Takes each command of this node to the leader, wherever that is, and has it take effect at most once.
 //
-// An attempt is valid for one term. If it has effects, the leader records its outcome in the entry, where
-// this node finds it when it applies that entry. Once this node has applied an entry of a later term without
-// finding it, the attempt can no longer commit, and the command is sent again. See
-// docs/internals/cluster.md.
+// A forwarded command may get no response, because a connection broke or the leader died. Sending it again
+// could apply it twice, and not sending it would turn every election into errors for clients. The rule is
+// that a command is sent again only when its previous attempt is known to have no effect, now or later.
+//
+// An attempt is identified by this process's random session and a sequence number, and names the term of the
+// leader that it is sent to. The leader plans it only in that term, and only once (command_intake.h). If the
+// command has effects, the leader records its outcome in the entry, where this node finds it when it applies
+// that entry, even if the leader has died. An attempt is therefore known to have failed in three cases:
+// - The leader responds with an error.
+// - This node asks about an overdue attempt, and the leader has not received it or planned it without
+//   effects. The leader says so, and from then on refuses the attempt if it still arrives.
+// - This node applies an entry of a later term without having found the attempt. Terms in the log do not
+//   decrease, so no entry of the attempt's term can follow.
+//
+// Hearing of a new leader is not enough, because the new leader may have the old one's entry and commit it:
+//
+//     index     20   21   22
+//     term       4    4    5     Term 5 has begun, but an attempt of term 4 may be in entry 21.
+//                ^ applied       The command is sent again only after entry 22 has been applied.
+//
+// The outcome of a command without effects comes in a message, with the leader's applied index. This node
+// responds once it has applied that far, so that its client's next read here sees no older state.
+//
+// If the deadline passes while an attempt is undecided, the client is told that the command may have taken
+// effect. See "Forwarding" in docs/internals/cluster.md.
 #pragma once
 
 #include <atomic>
@@ -20,19 +41,19 @@ namespace queen::broker {
 // Thread-safe; only stop() blocks. No callback runs under its lock.
 class CommandRouter {
  public:
-  // The references outlive it.
+  // The referenced objects must outlive the router.
   CommandRouter(const ReplicaContext& context, Sequencer& sequencer);
 
   // Like Sequencer::submit(), on any node. On success the command has been applied here. Further errors:
-  // no_leader (it had no effect), timeout and outcome_unknown (it may have).
+  // no_leader (the command had no effect), timeout and outcome_unknown (it may have had one).
   void submit(Pending pending);
 
-  // On the apply thread; see Sequencer::Hooks.
+  // on_applied() and on_leadership() run on the apply thread; see Sequencer::Hooks.
   void on_applied(const replica::LogEntry& entry, const machine::Entry& decoded);
   void on_leadership(bool leading);
-  // The leader has changed.
+  // Call it when another node, or none, has become the leader.
   void on_leader();
-  // Errors: invalid.
+  // Handles the leader's response to a command without effects. Errors: invalid (the outcome is malformed).
   Status on_outcome(const ForwardOutcome& message);
   void on_error(const ForwardError& message);
 
@@ -94,7 +115,7 @@ class CommandRouter {
     EntryIndex index;
     std::uint64_t term = 0;
   } applied_ GUARDED_BY(mutex_);
-  // From then on, no call waits while there is no leader.
+  // From this monotonic time on, calls fail instead of waiting while there is no leader. drain() sets it.
   std::int64_t give_up_us_ GUARDED_BY(mutex_) = INT64_MAX;
   bool tick_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };

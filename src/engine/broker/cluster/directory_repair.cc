@@ -23,10 +23,12 @@ Result<std::unique_ptr<DirectoryRepair>> DirectoryRepair::start(const Settings& 
   if (!state) return state.error();
   if (!*state || (*state)->node != settings.raft->self)
     return Error{Errc::not_found, "not this node's directory"};
+
   auto storage = open_store_only(settings, disk, executor.clock(), log);
   if (!storage) return std::move(storage).error();
   auto running = std::make_unique<RunningRepair>();
   running->storage = std::move(*storage);
+
   auto repair =
       replica::BootRepair::start({{disk, settings.directory, *settings.raft, log.with_target("raft")},
                                   **state,

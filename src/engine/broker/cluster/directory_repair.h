@@ -12,7 +12,7 @@ class DirectoryRepair {
  public:
   // Locks the directory and starts to fetch its damaged records through the transport of `settings`, which no
   // broker can use afterwards. Blocks while it reads the directory. The references must outlive the result.
-  // Errors: any means that a repair would not help; nothing was changed.
+  // Any error means that a repair would not help, and that nothing was changed.
   static Result<std::unique_ptr<DirectoryRepair>> start(const Settings& settings, disk::Disk& disk,
                                                         Executor& executor, Random& random,
                                                         const Logger& log);

@@ -20,10 +20,12 @@ void PeerCalls::call(NodeId to, CallRequest request, std::int64_t deadline_mono_
     lock.unlock();
     return done(RequestError{ErrorCode::retry, "this node is stopping or has too many calls to other nodes"});
   }
+
   request.id = ++last_id_;
   calls_.emplace(request.id, Waiting{deadline_mono_us, std::move(done)});
   if (!std::exchange(expiry_scheduled_, true)) timers_.post_after(kPeerCallExpiryUs, [this] { expire(); });
   lock.unlock();
+
   if (!send_(to, encode_broker_message(request)))
     finish(request.id, RequestError{ErrorCode::retry, fmt::format("node {} is unreachable", to.value)});
 }
@@ -53,11 +55,12 @@ bool PeerCalls::is_congested(NodeId to) {
 void PeerCalls::respond(NodeId to, const CallResponse& response) {
   Bytes message = encode_broker_message(response);
   MutexLock lock(mutex_);
-  if (!backlogs_.contains(to)) {  // new responses must not starve earlier ones
+  if (!backlogs_.contains(to)) {  // otherwise this response queues behind the earlier ones
     lock.unlock();
     if (send_(to, message)) return;
     lock.lock();
   }
+
   if (stopped_) return;
   Backlog& backlog = backlogs_[to];
   if (backlog.responses.size() == kPeerCallsMax) return;
@@ -81,6 +84,7 @@ void PeerCalls::resend() {
       backlog.responses.pop_front();
     }
   }
+
   std::erase_if(backlogs_, [](const auto& one) { return one.second.responses.empty(); });
   resend_scheduled_ = !backlogs_.empty() && !stopped_;
   if (resend_scheduled_) timers_.post_after(kResendIntervalUs, [this] { resend(); });

@@ -15,7 +15,7 @@ namespace queen::broker {
 class PeerCalls {
  public:
   using Send = std::function<bool(NodeId, BytesView)>;
-  // `timers` outlives it, and is stopped before it is destroyed.
+  // `timers` must outlive this object, and must be stopped before this object is destroyed.
   PeerCalls(Executor& timers, Random& random, Send send)
       : timers_(timers), send_(std::move(send)), last_id_(random.next()) {}
 
@@ -31,8 +31,8 @@ class PeerCalls {
     std::int64_t deadline_us = 0;
     Callback<Bytes> done;
   };
-  // The responses to one node that the transport did not accept. Their calls have taken effect, so they are
-  // kept. The node's further calls are rejected while the backlog is large.
+  // The responses to one node that the transport did not accept. Their calls have taken effect, so the
+  // responses are kept and sent again. The node's further calls are rejected while the backlog is large.
   struct Backlog {
     struct Response {
       Bytes message;
@@ -50,13 +50,13 @@ class PeerCalls {
 
   Executor& timers_;
   const Send send_;
-  SharedMutex handlers_mutex_;  // held while one runs
+  SharedMutex handlers_mutex_;  // held shared while a handler runs
   std::map<PeerService, ClusterService::Handler> handlers_ GUARDED_BY(handlers_mutex_);
   Mutex mutex_;
   std::map<std::uint64_t, Waiting> calls_ GUARDED_BY(mutex_);
-  // Starts at random, so that a response from before a restart matches nothing.
+  // Call ids start at a random number, so that a response to a call from before a restart matches no call.
   std::uint64_t last_id_ GUARDED_BY(mutex_);
-  std::map<NodeId, Backlog> backlogs_ GUARDED_BY(mutex_);  // none is empty
+  std::map<NodeId, Backlog> backlogs_ GUARDED_BY(mutex_);  // a backlog is removed when it is empty
   bool expiry_scheduled_ GUARDED_BY(mutex_) = false,
                          resend_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };

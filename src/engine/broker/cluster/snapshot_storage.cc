@@ -55,7 +55,7 @@ Status scan_snapshot_store(const SnapshotHost& host, const std::string& director
   });
 }
 
-// LMDB leaves this file behind. It is never synced, and holds no data.
+// Removes the lock file that LMDB leaves in a snapshot. It holds no data, and is never synced.
 Status remove_lock_file(const SnapshotHost& host, const std::string& directory) {
   auto removed = host.disk.remove_file(directory + "/store/lock.mdb");
   return !removed && removed.error().code == Errc::not_found ? Status() : removed;
@@ -68,14 +68,17 @@ Status recover_snapshot_logs(const SnapshotHost& host, const std::string& direct
   const auto exists = host.disk.exists(directory);
   if (!exists) return exists.error();
   if (!*exists) return Error{Errc::corrupt, "the snapshot has no queue logs"};
+
   auto requested = qlog::request_truncation(host.disk, directory, EntryIndex{durable.durable_index + 1});
   if (!requested) return requested;
+
   qlog::Options options = host.settings.logs;
   options.directory = directory;
   options.clock = &host.clock;
   qlog::InlineRunner runner;
   const auto logs = qlog::QueueLogs::open(host.disk, runner, options, durable, appends_of_entry(), host.log);
   if (!logs) return logs.error();
+
   const std::uint64_t last = (*logs)->recovery().last_index;
   if (last == durable.durable_index) return (*logs)->close();
   return Error{Errc::corrupt,
@@ -121,9 +124,11 @@ class ReplicaSnapshotStorage final : public replica::SnapshotStorage {
       return Error{Errc::corrupt,
                    fmt::format("this node sends no snapshot, because {} of its log files are damaged",
                                damaged.size())};
+
     StoreSample sample;
     if (auto copied = copy_store(directory + "/store", sample); !copied) return std::move(copied).error();
     if (auto removed = remove_lock_file(host(), directory); !removed) return std::move(removed).error();
+
     const auto durable = durable_state(sample.rows());
     if (!durable) return durable.error();
     auto linked =
@@ -134,7 +139,8 @@ class ReplicaSnapshotStorage final : public replica::SnapshotStorage {
 
   Status copy_store(const std::string& directory, StoreSample& sample) {
     const auto copy = open_snapshot_store(host(), directory);
-    // Errc::corrupt would mean that this node's own data is damaged.
+    // The new, empty copy could not be opened. That is not reported as Errc::corrupt, which would mean that
+    // this node's own data is damaged.
     if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
     if (!copy) return copy.error();
     Status copied = context_.checkpoint.copy_to(**copy, std::bind_front(&StoreSample::add, &sample));
@@ -154,11 +160,13 @@ Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
   if (auto scanned = scan_snapshot_store(host, directory + "/store", sample); !scanned) return scanned;
   if (auto removed = remove_lock_file(host, directory); !removed) return removed;
   if (auto known = check_version(sample.rows()); !known) return Error{Errc::corrupt, known.error().what};
+
   const auto found = sample.position();
   if (found.index != position.index || found.term != position.term)
     return Error{Errc::corrupt,
                  fmt::format("the snapshot's store is at entry {} of term {}, expected {} of {}",
                              found.index.value, found.term, position.index.value, position.term)};
+
   const auto durable = durable_state(sample.rows());
   if (!durable) return durable.error();
   return recover_snapshot_logs(host, directory + "/qlog", *durable);

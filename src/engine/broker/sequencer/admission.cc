@@ -86,11 +86,17 @@ void Admission::State::expire_waiters() {
     rejected += expired.size();
     if (!waiting.empty()) arm();
   }
-  if ((before + expired.size() + kRejectionsPerLine - 1) / kRejectionsPerLine !=
-      (before + kRejectionsPerLine - 1) / kRejectionsPerLine)
-    log.warn("admission_rejected", {{"times", before + expired.size()}, {"budget_bytes", limits.bytes_max}});
+
+  // Log the first rejection, and then one in every kRejectionsPerLine.
+  const auto lines_for = [](std::uint64_t count) {
+    return (count + kRejectionsPerLine - 1) / kRejectionsPerLine;
+  };
+  const std::uint64_t after = before + expired.size();
+  if (lines_for(after) != lines_for(before))
+    log.warn("admission_rejected", {{"times", after}, {"budget_bytes", limits.bytes_max}});
+
   for (auto& decided : expired) decided(std::nullopt);
-  // Commands that were queued behind an expired one may fit now.
+  // Commands that were waiting behind an expired command may fit now, and release() admits them.
   release(0);
 }
 
@@ -114,6 +120,7 @@ Admission::~Admission() {
 
 void Admission::enter(std::uint64_t bytes, Decided decided) {
   if (state_->limits.bytes_max == 0) return decided(Permit());
+
   bool closed = false;
   {
     const MutexLock lock(state_->mutex);
@@ -125,6 +132,7 @@ void Admission::enter(std::uint64_t bytes, Decided decided) {
     }
     if (!closed) state_->held += bytes;
   }
+
   if (closed) return decided(std::nullopt);
   decided(Permit(state_, bytes));
 }
@@ -149,7 +157,7 @@ void Admission::close() {
 
 Admission::Stats Admission::stats() const {
   const MutexLock lock(state_->mutex);
-  return {state_->held, state_->waiting.size(), state_->rejected};
+  return {.held_bytes = state_->held, .waiting = state_->waiting.size(), .rejected = state_->rejected};
 }
 
 }  // namespace queen::broker

@@ -45,7 +45,7 @@ class Admission {
   // Admits in FIFO order. A command larger than the whole budget is admitted when no permit is outstanding.
   // `decided` runs once: immediately, on the thread that releases a permit, or on `timers`.
   void enter(std::uint64_t bytes, Decided decided);
-  // Returns a permit if enter() would give one immediately.
+  // Returns a permit if enter() would grant one without waiting, and otherwise nullopt.
   std::optional<Permit> try_enter(std::uint64_t bytes);
   // Rejects all waiting and future commands.
   void close();

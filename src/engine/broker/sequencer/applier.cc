@@ -16,9 +16,15 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   auto decoded = std::static_pointer_cast<const machine::Entry>(entry.decoded);
   if (!decoded) {
     auto read = machine::decode_entry(entry.entry);
-    if (!read) return record_failure({entry.index.value, entry.term, "", "node", read.error().what});
+    if (!read)
+      return record_failure({.index = entry.index.value,
+                             .term = entry.term,
+                             .digest = "",
+                             .error_class = "node",
+                             .error = read.error().what});
     decoded = std::make_shared<const machine::Entry>(std::move(*read));
   }
+
   CrashPoints* const crash_points = context_.settings.crash_points;
   reach_point(crash_points, CrashPoint::commit_before_apply);
   hooks_.before(*decoded);
@@ -30,15 +36,20 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
     // An invalid entry fails on every node; a disk or memory error is local.
     const Error& error = applied.error();
     const bool deterministic = error.code == Errc::corrupt || error.code == Errc::invalid;
-    return record_failure({entry.index.value, entry.term, machine::entry_digest(*decoded),
-                           deterministic ? "deterministic" : "node", error.what});
+    return record_failure({.index = entry.index.value,
+                           .term = entry.term,
+                           .digest = machine::entry_digest(*decoded),
+                           .error_class = deterministic ? "deterministic" : "node",
+                           .error = error.what});
   }
+
   if (machine::is_skip_marker(*decoded)) {
     const MutexLock lock(mutex_);
     skipped_.push_back({entry.index.value, entry.term});
   } else if (!entry.messages.empty()) {
     hooks_.appended(entry.messages);
   }
+
   checkpointer_.applied(entry.index, entry.touched, entry.bytes);
   reach_point(crash_points, CrashPoint::apply_store_committed);
   hooks_.after(*decoded, *applied);
@@ -83,6 +94,7 @@ Error Applier::record_failure(Health::ApplyFailure failure) {
                {{"QUEEN_RAFT_APPLY_SKIP", fmt::format("{}{}:{}", group, failure.index, failure.digest)},
                 {"reason", "set this on every node if every node fails on the same entry"}});
   }
+
   const MutexLock lock(mutex_);
   failure_ = failure;
   return {Errc::corrupt, fmt::format("apply failed at index {} term {} digest {}: {}", failure.index,

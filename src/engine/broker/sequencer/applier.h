@@ -19,13 +19,13 @@ namespace queen::broker {
 // Use it on the apply thread. The const methods are thread-safe.
 class Applier {
  public:
-  // Run for each entry, before its responses are sent.
+  // The hooks run for each entry, before the responses to its commands are sent.
   struct Hooks {
     std::function<void(const machine::Entry&)> before;
     std::function<void(const machine::Entry&, const machine::Applied&)> after;
-    std::function<void(std::span<const qlog::MessageToWrite>)> appended;  // if it has messages
+    std::function<void(std::span<const qlog::MessageToWrite>)> appended;  // only for an entry with messages
   };
-  // The references outlive it.
+  // The referenced objects must outlive the Applier.
   Applier(const ReplicaContext& context, Checkpointer& checkpointer, Hooks hooks);
 
   // Returns the decoded entry. Errors: corrupt; the store may be partly updated, and the replica must stop.
@@ -35,12 +35,12 @@ class Applier {
   void checkpoint_if_due();
   // Call it once per checkpoint interval.
   void checkpoint_periodically();
-  // True while the changes are over their budget and cannot be given to a checkpoint, because the previous
-  // one is running. This is a write stall, as in LevelDB.
+  // True while the store's changes since the last checkpoint are over their memory budget and the next
+  // checkpoint cannot begin, because the previous one is still running. This is a write stall, as in LevelDB.
   bool stalled() const { return stalled_since_us_ != kNotStalled; }
   // How long the running checkpoint has kept this node from planning or, on a follower, from applying.
   std::int64_t stall_us() const;
-  static constexpr std::int64_t kLongStallUs = 5'000'000;  // is reported to the operator
+  static constexpr std::int64_t kLongStallUs = 5'000'000;  // a longer stall is reported to the operator
 
   // The entry that could not be applied, if any.
   std::optional<Health::ApplyFailure> failure() const;

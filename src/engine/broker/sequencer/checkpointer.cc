@@ -14,13 +14,15 @@ constexpr std::uint64_t kFailuresPerLine = 60;
 constexpr std::uint64_t kCheckpointDueBytes = 64 << 20;  // of checkpoint_memory_bytes()
 constexpr int kFinalFoldStepsMax = 8;
 
-// The changed rows exist up to four times: as dirty keys, in the delta, and in LMDB's new pages, which are
-// half full. Each also has a header and a checksum there, and an entry for sorting.
+// Estimates the memory that a checkpoint of `changes` takes. A changed row exists up to four times: as a
+// dirty key, in the delta, and twice over in LMDB's new pages, which are half full. Each row also needs a
+// header, a checksum and an entry for sorting.
 std::uint64_t checkpoint_memory_bytes(store::TableSize changes) {
   return 4 * changes.bytes + 80 * changes.rows;
 }
 
-// After any other error, a sync may have failed. A retry could then succeed although data was lost.
+// Only a lack of space or file descriptors is retried. After any other error a sync may have failed, and a
+// retry could then succeed although data was lost.
 bool checkpoint_may_retry(const Error& error) {
   return error.code == Errc::full || error.code == Errc::busy;
 }
@@ -64,8 +66,8 @@ bool Checkpointer::nothing_changed() const {
 }
 
 Checkpointer::Running Checkpointer::begin_delta() {
-  // Increment before reading any state: a caller that saw the old number relies on this delta to include its
-  // earlier changes.
+  // Take the number before reading any state. A thread that still saw the previous number in
+  // checkpoints_begun() relies on this delta to include the changes that it had made until then.
   const std::uint64_t number = checkpoints_begun_.fetch_add(1, std::memory_order_acq_rel) + 1;
   const auto files = logs_.take_changed_files();
   const auto store_lock = store_.write_lock();
@@ -87,7 +89,8 @@ void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
     store_.erase(Keyspace::meta, store::meta_qlog_files(log));
     store_.erase(Keyspace::meta, store::meta_qlog_tail(log));
   }
-  // This follows the removals, because a removed log may have been written to again.
+  // The tails are written after the rows of removed logs were erased, because a removed log may have been
+  // created and written to again.
   for (const auto& [log, tail] : changed_tails_)
     store_.put(Keyspace::meta, store::meta_qlog_tail(log), store::encode_meta_u64(tail));
   changed_tails_.clear();
@@ -104,7 +107,8 @@ Status Checkpointer::write(const store::Delta& delta) {
   return {};
 }
 
-// Takes one step per task, so that checkpoints do not wait for a whole fold.
+// Moves rows from the checkpoint file's journal into its tables. Each task takes one step, so that a
+// checkpoint does not wait for the whole journal to be folded.
 void Checkpointer::fold() {
   if (!file_status_) return;
   const auto stepped = file_.fold(store::CheckpointFile::Fold::if_due);
@@ -138,6 +142,7 @@ void Checkpointer::begin_periodic(std::int64_t interval_us) {
 void Checkpointer::done(Running& running, const Status& status, std::int64_t started_us) {
   const auto held = std::move(running_);  // keeps `running` alive
   last_failed_ = !status;
+
   if (status) {
     durable_.store(running.index, std::memory_order_release);
     checkpoints_durable_.store(running.number, std::memory_order_release);
@@ -147,10 +152,12 @@ void Checkpointer::done(Running& running, const Status& status, std::int64_t sta
                {{"index", running.index}, {"rows", running.delta.count()}, {"ms", last_took_us_ / 1000}});
     return;
   }
+
   {
     const auto store_lock = store_.write_lock();
     store_.requeue_delta(std::move(running.delta));
   }
+
   const bool full = status.error().code == Errc::full;
   if (checkpoint_may_retry(status.error())) {
     // The logs have every entry. Retry on the next tick, when space or descriptors may be available.
@@ -160,6 +167,7 @@ void Checkpointer::done(Running& running, const Status& status, std::int64_t sta
     if (full && volume_full_ && status.error().sys_errno != 0) volume_full_();
     return;
   }
+
   failed_(status.error());
 }
 
@@ -172,6 +180,7 @@ Status Checkpointer::finish() {
     const auto store_lock = store_.write_lock();
     store_.requeue_delta(std::move(unwritten));
   }
+
   if (!file_status_) return file_status_;
   if (!nothing_changed()) {
     Running last = begin_delta();
@@ -180,6 +189,7 @@ Status Checkpointer::finish() {
     durable_.store(last.index, std::memory_order_release);
     checkpoints_durable_.store(last.number, std::memory_order_release);
   }
+
   for (int step = 0; step < kFinalFoldStepsMax; ++step) {
     const auto stepped = file_.fold(store::CheckpointFile::Fold::now);
     if (!stepped && !checkpoint_may_retry(stepped.error())) return stepped.error();

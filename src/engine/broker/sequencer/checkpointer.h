@@ -1,5 +1,26 @@
-// Writes store checkpoints. A delta is started on the apply thread and written on the checkpoint thread, so
-// apply never waits for the disk.
+// Writes checkpoints of the store, so that a restart replays only the end of the log, and so that the log
+// before a checkpoint can be reclaimed.
+//
+// A checkpoint must be the store exactly as it was after one entry, yet apply must not wait for the disk.
+// So it is written as a delta, the rows that have changed since the previous checkpoint, in two stages:
+//
+//     apply thread        ... entry 8 | begin() | entry 9, entry 10 ...          | done(): durable() is 8
+//     checkpoint thread                         | collect the rows, write, sync  |
+//
+// begin() runs between two entries. It puts into the store what recovery must know about the logs: the
+// applied index, the files of each log, and the last entry in each log. It then marks the delta's end in
+// constant time. The store keeps the rows as of that mark for the checkpoint thread, even if apply changes
+// them again. One checkpoint runs at a time, and is written in one transaction.
+//
+// Recovery (boot/boot.h) relies on three rules:
+// - A checkpoint is never ahead of the log, because an entry is applied only after it has been synced.
+// - durable() advances only after the transaction is synced. Reclamation removes no entry above durable(),
+//   so the log always has every entry after the checkpoint that a crash leaves.
+// - No change is left out. If a write fails for lack of space or file descriptors, its rows are carried over
+//   to the next delta. Otherwise the next checkpoint would name a later index and lack these rows for good.
+//
+// After any other error, nothing more is written and the replica stops: a sync may have failed, and a second
+// sync can report success although the data of the first is lost.
 #pragma once
 
 #include <atomic>
@@ -38,10 +59,11 @@ class Checkpointer {
   void applied(EntryIndex index, const std::vector<LogId>& logs, std::uint64_t bytes);
   std::uint64_t bytes_since() const { return bytes_since_; }
   // Returns true if a checkpoint of the current changes would use up the memory budget. The caller should
-  // then begin one or, if one is running, stop making changes. False after a failed checkpoint, because
-  // waiting would block the deletions that free space.
+  // then begin one or, if one is running, stop making changes. Returns false after a failed checkpoint,
+  // because a stall would also block the deletions that free disk space.
   bool over_budget() const;
-  // Returns true if the changes are over_budget(), or so many that waiting for more would only take memory.
+  // Returns true if a checkpoint should begin now: the changes are over_budget(), or already so large that
+  // collecting more of them would only cost memory.
   bool due() const;
   bool running() const { return running_ != nullptr; }
   // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
@@ -54,8 +76,9 @@ class Checkpointer {
   Status finish();
 
   EntryIndex durable() const { return EntryIndex{durable_.load(std::memory_order_acquire)}; }
-  // Checkpoints are numbered from 1. One numbered above checkpoints_begun() includes every change made before
-  // that call. It is on disk once checkpoints_durable() reaches its number.
+  // Checkpoints are numbered from 1. A checkpoint with a number above the result of checkpoints_begun()
+  // includes every change made before that call, and is on disk once checkpoints_durable() reaches its
+  // number.
   std::uint64_t checkpoints_begun() const { return checkpoints_begun_.load(std::memory_order_acquire); }
   std::uint64_t checkpoints_durable() const { return checkpoints_durable_.load(std::memory_order_acquire); }
 
@@ -92,10 +115,11 @@ class Checkpointer {
   std::int64_t last_ended_us_ = 0, last_took_us_ = 0;  // of the last checkpoint that was written
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;
-  // These belong to the checkpoint thread.
-  bool folding_ = false;  // a step is posted
+  // `folding_` and `file_status_` are used only on the checkpoint thread.
+  bool folding_ = false;  // the next step of folding the journal is posted
   Status file_status_;    // after an error, nothing more is written and the next checkpoint fails
-  std::map<LogId, std::uint64_t> changed_tails_;  // since the last delta
+  // The index of the last entry in each log that was written to since the last delta.
+  std::map<LogId, std::uint64_t> changed_tails_;
 };
 
 }  // namespace queen::broker

@@ -8,7 +8,7 @@
 namespace queen::broker {
 namespace {
 
-// While there are no more tenants than this, the idle ones keep their buffers.
+// Up to this number of tenants, idle tenants keep their buffers for reuse.
 constexpr std::size_t kTenantsKeptMax = 16;
 
 bool is_late(const Pending& pending, std::int64_t now_mono_us) {
@@ -22,7 +22,8 @@ void reject(Pending pending, RequestError error) {
   pending.done(std::move(error));
 }
 
-// Counts `pending` and makes room for it. The caller adds it to the result.
+// Adds `pending` to the totals and returns its tenant's ring, which has room for it. The caller must insert
+// it there.
 CommandQueue::Ring& CommandQueue::queue_for(Pending& pending) {
   Tenant& tenant = tenants_[pending.command.tenant];
   tenant.work = std::max(tenant.work, work_min_);
@@ -51,7 +52,8 @@ void CommandQueue::requeue(std::span<Pending> commands) {
     queue_for(*pending).push_front(std::move(*pending));
 }
 
-// Payloads and items that touch no row take time too.
+// The size of a command is charged as well as its rows, because payloads and items that touch no row also
+// take time to plan.
 void CommandQueue::charge(const Pending& pending, std::uint64_t rows) {
   constexpr std::uint64_t kBytesPerRow = 64;
   tenants_[pending.command.tenant].work += 1 + rows + pending.bytes / kBytesPerRow;
@@ -67,6 +69,7 @@ void CommandQueue::forget_idle_tenants() {
 std::vector<Pending> CommandQueue::take_batch(std::vector<Pending>& batch, std::size_t commands_max,
                                               std::uint64_t bytes_max, std::int64_t now_mono_us) {
   forget_idle_tenants();
+
   SmallVector<Tenants::value_type*, kTenantsKeptMax> order;
   for (auto& named : tenants_)
     if (!named.second.queue.empty()) order.push_back(&named);

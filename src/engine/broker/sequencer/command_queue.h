@@ -13,6 +13,7 @@
 
 namespace queen::broker {
 
+// A command on its way to the planner, and the callback for its outcome.
 struct Pending {
   machine::Command command;
   Callback<machine::Outcome> done;
@@ -41,8 +42,8 @@ class CommandQueue {
   // Moves commands back to the front, in their order.
   void requeue(std::span<Pending> commands);
 
-  // Moves commands to the empty `batch`, up to the limits. The first one may exceed `bytes_max`. Returns
-  // those that it skipped because their deadline has passed.
+  // Moves commands to the empty `batch`, up to the limits. The first command may exceed `bytes_max`. Returns
+  // the commands that were left out because their deadline has passed.
   std::vector<Pending> take_batch(std::vector<Pending>& batch, std::size_t commands_max,
                                   std::uint64_t bytes_max, std::int64_t now_mono_us);
   std::vector<Pending> take_late(std::int64_t now_mono_us);
@@ -65,7 +66,9 @@ class CommandQueue {
   Tenants tenants_;
   std::size_t size_ = 0;
   std::uint64_t bytes_ = 0;
-  std::uint64_t work_min_ = 0;  // of the tenants in the last batch; one that was idle resumes here
+  // The lowest `work` among the tenants of the last batch. A tenant that was idle resumes from this value, so
+  // that being idle earns it no lasting priority.
+  std::uint64_t work_min_ = 0;
 };
 
 }  // namespace queen::broker

@@ -39,7 +39,8 @@ bool DiskLimit::volume_full() {
     set(true, 100);
     return true;
   }
-  // The volume may have filled since the last check, although small writes may still fit.
+  // There was no reserve to release. Measure the volume again, since it may have filled after the last check,
+  // and report whether small writes still fit.
   check();
   const auto usage = disk_.volume(directory_);
   return usage && usage->free_bytes >= kRetryFreeBytesMin;

@@ -14,7 +14,7 @@
 namespace queen::broker {
 
 // `reserve.bin`: preallocated space that is released when the volume is full, so that queues can be drained.
-// Thread-safe. Its mutex is held across the I/O of its own file and no other.
+// Thread-safe. Its mutex is held during the I/O on this file, and during no other I/O.
 class DiskReserve {
  public:
   // Adopts an existing reserve file. A size of 0 disables the reserve.
@@ -26,8 +26,8 @@ class DiskReserve {
   std::uint64_t held_bytes() const;
   // Recreates the file if at least twice its size is free.
   void restore(const disk::VolumeUse& usage);
-  // Returns the free bytes minus those needed to recreate the reserve. A volume smaller than twice the
-  // reserve never has one.
+  // Returns the free bytes minus those needed to recreate the reserve. Nothing is subtracted on a volume
+  // smaller than twice the reserve, where the reserve is never created.
   std::uint64_t free_for_growth(const disk::VolumeUse& usage) const;
 
  private:
@@ -67,7 +67,8 @@ class DiskLimit {
   // if there is now space for writes that do not grow the data.
   bool volume_full();
   // Returns whether a copy of `bytes`, which will replace a larger file, fits on the volume and leaves room
-  // for acks and deletions. Releases the reserve if that makes it fit, until reached() is false.
+  // for acks and deletions. If the copy fits only without the reserve, the reserve is released, and is not
+  // recreated until reached() is false again.
   bool make_room(std::uint64_t bytes);
 
  private:
@@ -79,7 +80,7 @@ class DiskLimit {
   Logger log_;
   DiskReserve reserve_;
   std::atomic<bool> reached_{false};
-  std::atomic<bool> reserve_lent_{false};  // by make_room()
+  std::atomic<bool> reserve_lent_{false};  // make_room() has released the reserve for a copy
   std::atomic<double> used_pct_{0};
   std::atomic<std::uint64_t> free_bytes_{0};
   mutable Mutex mutex_;

@@ -1,5 +1,5 @@
-// Identifies the commands that are subject to the memory limit. Command::grows() does so for the disk
-// limit and admission control.
+// Identifies the commands that the memory limit refuses. The commands that the disk limit and admission
+// control apply to are identified by Command::grows().
 #pragma once
 
 #include "machine/model/commands.h"

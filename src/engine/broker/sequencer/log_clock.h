@@ -9,9 +9,9 @@
 
 namespace queen::broker {
 
-// With Follow::monotonic it advances at real speed even if the wall clock steps back: max(wall, last + 1,
-// last + elapsed monotonic time). With Follow::wall it advances by 1 µs per call until the wall clock catches
-// up. Only lead_us() is thread-safe.
+// With Follow::monotonic, log time advances at real speed even if the wall clock steps back: max(wall, last +
+// 1, last + elapsed monotonic time). With Follow::wall it advances by 1 µs per call until the wall clock
+// catches up. Only lead_us() is thread-safe.
 class LogClock {
  public:
   enum class Follow : bool { monotonic, wall };  // QUEEN_RAFT_CLOCK
@@ -21,15 +21,18 @@ class LogClock {
     last_ = std::max(last_, timestamp_us);
     publish();
   }
-  // Continues from `timestamp_us`, without counting the time in which another node set the timestamps.
+  // Continues from `timestamp_us` when this node becomes the leader. The monotonic time since its own last
+  // timestamp is not added, because another leader advanced log time meanwhile.
   void resume(std::int64_t timestamp_us) {
     started_ = false;
     last_ = timestamp_us;
     publish();
   }
-  // A wall clock that reads more than `wall_limit_us` is taken to be wrong.
+  // Returns the next timestamp. A wall clock that reads more than `wall_limit_us` is taken to be wrong, and
+  // is followed only up to that limit.
   std::int64_t now_us(std::int64_t wall_limit_us = INT64_MAX) {
-    // In the other order, a pause between the two readings would put log time ahead for good.
+    // Read the wall clock first. If it were read second, a pause between the two readings would be counted
+    // twice, and log time would stay ahead of the wall clock for good.
     const std::int64_t wall = clock_.wall_us();
     const std::int64_t mono = clock_.mono_us();
     const bool real_speed = started_ && follow_ == Follow::monotonic;

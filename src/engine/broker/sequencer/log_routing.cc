@@ -14,7 +14,7 @@ concept AnyEffectOf = (std::same_as<Effect, Kinds> || ...);
 
 // Maps each effect to its log. A new kind of effect does not compile until it is listed here.
 struct LogOf : RoutingContext {
-  // `queue_id` is 0 if the effect does not have it.
+  // `queue_id` is 0 if the effect has no queue id. The queue is then looked up through the partition.
   LogId of_pid(Pid pid, std::uint64_t queue_id) const {
     if (queue_id == 0)
       if (const auto partition = view.partition(pid)) queue_id = view.queue(partition->queue)->hash;
@@ -58,16 +58,19 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
   std::vector<LogId> logs;
   const LogOf log_of{{layout, view, exists}};
   for (const auto& effect : entry.effects) {
-    // These accompany appends, and must not cost them the sync of a second log.
+    // These effects of Kafka producers occur together with appends. Routing them to the system log would add
+    // the sync of a second log to each of those appends.
     if (std::holds_alternative<machine::SequenceSet>(effect) ||
         std::holds_alternative<machine::TransactorSet>(effect) ||
         std::holds_alternative<machine::TimeRangeSet>(effect))
       continue;
-    // This one accompanies claims.
+    // A GroupRateSet occurs together with claims, and must not add a log to their entry either.
     if (std::holds_alternative<machine::GroupRateSet>(effect)) continue;
+
     const LogId log = std::visit(log_of, effect);
     if (logs.empty() || logs.back() != log) logs.push_back(log);
   }
+
   std::sort(logs.begin(), logs.end());
   logs.erase(std::unique(logs.begin(), logs.end()), logs.end());
   if (logs.empty()) logs.push_back(kSystemLog);
@@ -91,6 +94,7 @@ std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::
   proposal->now_us = entry->now_us;
   proposal->entry = machine::encode_entry(*entry);
   proposal->bytes = proposal->entry.size();
+
   const LogOf log_of{context};
   proposal->messages.reserve(static_cast<std::size_t>(std::ranges::count_if(
       entry->effects, [](const auto& effect) { return std::holds_alternative<Append>(effect); })));
@@ -101,6 +105,7 @@ std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::
                                     kHash.view(), block->payload, block->compressed});
       proposal->bytes += kHash.view().size() + block->payload.size();
     }
+
     const auto* append = std::get_if<Append>(&effect);
     if (append == nullptr) continue;
     INVARIANT(append->payload.has_value(), "append to {} without its payload", append->pid.value);
@@ -111,6 +116,7 @@ std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::
                                   append->hashes, payload, append->payload->compressed});
     proposal->bytes += append->hashes.size() + payload.size();
   }
+
   proposal->touched = touched_logs(*entry, context.layout, context.view, context.exists);
   proposal->decoded = std::move(entry);
   return proposal;

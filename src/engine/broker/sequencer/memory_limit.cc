@@ -7,17 +7,19 @@
 
 namespace queen::broker {
 namespace {
-// Below this, nearly every entry would wait for a checkpoint of its own.
+// With a smaller budget, nearly every entry would wait for a checkpoint of its own.
 constexpr std::uint64_t kCheckpointBudgetMin = 4 << 20;
 }  // namespace
 
 void MemoryLimit::check() {
   if (settings_.short_voter) short_voter_ = settings_.short_voter().value;
   if (settings_.limit_bytes == 0) return;
+
   used_bytes_ = settings_.used_bytes();
   const double pct = 100.0 * static_cast<double>(used_bytes()) / static_cast<double>(settings_.limit_bytes);
   const bool is_reached = pct >= (reached() ? settings_.low_pct : settings_.high_pct);
   if (reached_.exchange(is_reached) == is_reached) return;
+
   log_.warn("memory_watermark",
             {{"pressure", is_reached}, {"used_bytes", used_bytes()}, {"limit_bytes", settings_.limit_bytes}});
 }

@@ -22,11 +22,12 @@ class MemoryLimit {
   bool refuses_growth() const { return reached() || short_voter_.load(std::memory_order_relaxed) != 0; }
   // As of the last check().
   std::uint64_t used_bytes() const { return used_bytes_; }
-  // The memory that one checkpoint may take: half of what is free, or of what `high_pct` keeps free.
+  // The memory that one checkpoint may take: half of the free memory. Usage above `high_pct` is not counted,
+  // so the budget does not shrink further once the limit is reached.
   std::uint64_t checkpoint_budget_bytes() const;
-  // The memory that new rows may take. There is none while reached() is true.
+  // The memory that new rows may take. It is 0 while refuses_growth() is true.
   std::int64_t free_bytes() const;
-  // Names the usage, the limit and the remedy.
+  // Returns the error for a refused write, which names the usage, the limit and the remedy.
   std::string error_text() const;
   // Measures the process and updates reached(). Does nothing if there is no limit.
   void check();

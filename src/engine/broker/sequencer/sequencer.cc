@@ -17,7 +17,8 @@ namespace {
 
 constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // the longest that a request can have
 constexpr std::int64_t kDeadlineSweepUs = 100'000;
-constexpr std::int64_t kIndexingPauseUs = 1'000;  // between steps; lets readers have the store
+// The pause between two steps of building the store's indexes, in which readers get the store's lock.
+constexpr std::int64_t kIndexingPauseUs = 1'000;
 
 RequestError deadline_error() {
   return {ErrorCode::timeout, "the deadline passed before the command was planned; nothing was done"};
@@ -61,11 +62,13 @@ void Sequencer::start(EntryIndex next, const replica::Factory& make_replicator) 
     const MutexLock lock(mutex_);
     epoch_ = replica::Epoch{};
   }
+
   checkpointer_.on_ended([this] {
     checkpoint_if_due();
     apply_committed();
   });
   store_.set_index_step(store_.bounds().index_step);
+
   replicator_->start();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
@@ -85,6 +88,7 @@ replica::Events Sequencer::replicator_events() {
     wake_planner();
   };
   events.on_stopped = [this](const Error& cause) { poison(cause); };
+
   events.on_epoch = [this](std::optional<replica::Epoch> epoch) {
     threads_.apply->post([this, epoch] { on_epoch(epoch); });
   };
@@ -92,7 +96,8 @@ replica::Events Sequencer::replicator_events() {
   return events;
 }
 
-// The entries in flight stay, because they may still commit under another leader.
+// Rejects the queued commands when an epoch begins or ends. The entries in flight are kept, because they may
+// still commit under another leader.
 void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
   std::vector<Pending> queued;
   {
@@ -119,15 +124,19 @@ void Sequencer::submit(Pending&& pending) {
       return;
     }
   }
+
   reject(std::move(pending), std::move(*error));
 }
 
 std::optional<RequestError> Sequencer::check_accepting(const machine::Command& command) const {
   if (!cause_.empty()) return RequestError{ErrorCode::retry, "this node is not accepting writes: " + cause_};
   if (stopping_) return RequestError{ErrorCode::retry, "this node is stopping"};
-  // Its origin forwards a command again once a later term has begun without it.
+
+  // A forwarded command is valid only in the term that it was sent for. Its origin sends it again in a later
+  // term, so planning this copy there too would apply the command twice.
   if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
   if (command.leader_term != 0 && command.leader_term != epoch_->term) return not_leader_error();
+
   if (disk_limit_.reached() && command.grows())
     return RequestError{
         ErrorCode::storage_full,
@@ -135,8 +144,9 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   if (replicator_->majority_lacks_space() && command.grows())
     return RequestError{ErrorCode::storage_full,
                         "disk usage is above the high watermark on a majority of the voters"};
-  // Up to twice the depth may be queued. Internal commands, which have no deadline, are exempt: they are few
-  // and must not fail.
+
+  // Up to twice `command_queue_depth` commands may be queued. Internal commands, which have no deadline, are
+  // always accepted: they are few and must not fail.
   if (command.deadline_mono_us != 0 && queue_.size() >= 2 * settings_.command_queue_depth)
     return RequestError{ErrorCode::overloaded,
                         fmt::format("the command queue is full ({} commands); retry later", queue_.size())};
@@ -168,8 +178,11 @@ void Sequencer::stop() {
     MutexLock lock(mutex_);
     stopping_ = true;
   }
-  // Entries in flight must not wait forever for file descriptors.
+
+  // If the process has run out of file descriptors, the log writer now gives up after a short time. The wait
+  // below could otherwise last forever.
   replicator_->stop_waiting();
+
   // Wait until every accepted command has completed.
   threads_.apply->run_until([this] {
     MutexLock lock(mutex_);
@@ -194,9 +207,11 @@ void Sequencer::poison(const Error& cause) {
     if (!cause_.empty()) return;
     cause_ = cause.what;
   }
+
   replicator_->abandon();
   log_.error("node_stopped", {{"reason", cause.what}});
-  // Use the apply thread, so that entries that did commit are reported as successful first.
+  // Fail the waiting commands from the apply thread's queue, so that the entries that have already committed
+  // are applied and reported as successful first.
   threads_.apply->post([this] {
     fail_all({ErrorCode::outcome_unknown,
               "the node stopped after a storage failure while the request was in progress"});
@@ -215,7 +230,9 @@ void Sequencer::fail_all(const RequestError& error) {
   for (auto& pending : queue) pending.done(RequestError{ErrorCode::retry, error.error});
 }
 
-// A deposed leader may not know it yet. Outcomes that it computed without an entry would be stale.
+// Sends the outcomes of `waiters`. An outcome that was planned without an entry is held until a majority
+// confirms that this node still leads in `term`, because a leader that has been deposed without knowing it
+// plans from stale state.
 void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
   WakeBatch wakes;
   std::vector<Waiter> unconfirmed;
@@ -223,10 +240,13 @@ void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
     if (std::exchange(waiter.unconfirmed, false)) {
       unconfirmed.push_back(std::move(waiter));
     } else {
+      INVARIANT(waiter.depends_on <= applied(), "an outcome that depends on entry {} is sent at entry {}",
+                waiter.depends_on.value, applied().value);
       waiter.done(std::move(waiter.outcome));
-      waiter.charge.reset();  // the response is charged in its place
+      waiter.charge.reset();  // the receiver of the outcome has charged its own response by now
     }
   }
+
   if (unconfirmed.empty()) return;
   replicator_->confirm_leadership(
       term, [this, term, held = std::move(unconfirmed)](const Status& status) mutable {
@@ -241,9 +261,10 @@ void Sequencer::fail(std::vector<Waiter> waiters, const RequestError& error) {
   for (auto& waiter : waiters) waiter.done(error);
 }
 
-// A single node cannot sync an entry before the running sync ends. Planning a few commands meanwhile would
-// gain less time than it costs to wake a thread, so they are left to the thread that syncs. In a cluster they
-// would wait for a round trip.
+// Returns whether the planner should take a step now. On a single node, a small batch waits until no entry is
+// in flight: its entry could not be synced before the running sync ends, and planning it earlier gains less
+// time than it costs to wake a thread. In a cluster the wait would last a round trip, so small batches are
+// planned at once.
 bool Sequencer::has_batch_to_plan() const {
   if (applier_.stalled() || queue_.empty() || in_flight_.size() >= settings_.pipeline) return false;
   if (draining_) return in_flight_.empty();
@@ -260,24 +281,26 @@ void Sequencer::wake_planner() {
   threads_.apply->post([this] { run_planner(); });
 }
 
-// One step of the planner; `planning_` is set.
+// Takes one step of the planner: discards the entries that the log could not write, or plans one batch.
 void Sequencer::run_planner() {
   replica::Epoch epoch;
   bool lost = false;
   {
     MutexLock lock(mutex_);
-    // After a loss, wait until all entries before the lost ones have been applied.
+    // After the log has lost entries, nothing is planned until all earlier entries have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
     if (in_flight_.empty()) draining_ = false;
   }
+
   if (hooks_.planning(batch_)) {
     MutexLock lock(mutex_);
     queue_.requeue(batch_);
     batch_.clear();
     take_batch();
   }
+
   if (lost) {
     discard_lost_entries();
   } else if (!batch_.empty()) {
@@ -286,7 +309,9 @@ void Sequencer::run_planner() {
     plan(epoch);
     plan_steps_.end();
   }
-  clear_for_reuse(batch_);  // not under the lock: releasing a permit may submit another command
+
+  // The batch is cleared outside the lock, because releasing an admission permit may submit another command.
+  clear_for_reuse(batch_);
   MutexLock lock(mutex_);
   planning_ = false;
   wake_planner();
@@ -295,11 +320,14 @@ void Sequencer::run_planner() {
 void Sequencer::take_batch() {
   auto skipped = queue_.take_batch(batch_, settings_.bounds.batch_commands, settings_.batch_bytes_max,
                                    threads_.apply->clock().mono_us());
-  // The callbacks must not run under the lock.
+  // The commands whose deadline has passed are rejected in tasks of their own, because their callbacks must
+  // not run under the lock.
   for (Pending& late : skipped)
     threads_.apply->post([late = std::move(late)]() mutable { reject(std::move(late), deadline_error()); });
 }
 
+// At the first batch of an epoch, restarts the planner and log time from the store. The overlay may hold the
+// effects of entries that another leader has overwritten.
 void Sequencer::enter_epoch(const replica::Epoch& epoch) {
   if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return;
   planner_.reset();
@@ -320,9 +348,17 @@ void Sequencer::plan(const replica::Epoch& epoch) {
   SmallVector<const machine::Command*, 128> commands;
   commands.reserve(batch_.size());
   for (const auto& pending : batch_) commands.push_back(&pending.command);
-  auto cycle = planner_.plan({commands.data(), commands.size()}, replicator_->next_index(),
+
+  const EntryIndex index = replicator_->next_index();
+  auto cycle = planner_.plan({commands.data(), commands.size()}, index,
                              clock_.now_us(replicator_->clock_limit_us()), step_limits());
+  INVARIANT(cycle.outcomes.size() == cycle.work.size(), "{} outcomes for {} planned commands",
+            cycle.outcomes.size(), cycle.work.size());
+  INVARIANT(cycle.outcomes.size() <= batch_.size(), "{} outcomes for a batch of {} commands",
+            cycle.outcomes.size(), batch_.size());
   end_step(cycle.work);
+
+  const EntryIndex depends_on = cycle.entry ? index : newest_in_flight();
   std::vector<Waiter> waiters;
   waiters.reserve(batch_.size());
   for (std::size_t i = 0; i < batch_.size(); ++i) {
@@ -332,21 +368,19 @@ void Sequencer::plan(const replica::Epoch& epoch) {
       look_up_ids(std::move(call), std::move(cycle.outcomes[i].id_lookups));
       continue;
     }
-    waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
-    waiters.back().unconfirmed = !cycle.entry && cluster() != nullptr;
-    const std::uint64_t result_bytes = machine::result_charge(waiters.back().outcome);
+
+    waiters.push_back({.done = std::move(call.done),
+                       .outcome = std::move(cycle.outcomes[i]),
+                       .command = {},
+                       .unconfirmed = !cycle.entry && cluster() != nullptr,
+                       .depends_on = depends_on});
+    Waiter& waiter = waiters.back();
+    const std::uint64_t result_bytes = machine::result_charge(waiter.outcome);
     if (result_bytes >= ResponseBudget::kChargedBytesMin)
-      waiters.back().charge = settings_.responses->charge(result_bytes);
-    const bool may_retry = !call.retried && !call.command.grows();
-    if (call.keep) *call.keep = std::move(call.command);
-    // The buffers of a command are freed before the entry makes copies of its own.
-    if (!may_retry)
-      call.command.body.emplace<machine::BarrierCommand>();
-    else if (call.keep)
-      waiters.back().keep = call.keep;
-    else
-      waiters.back().command = std::move(call.command);
+      waiter.charge = settings_.responses->charge(result_bytes);
+    keep_for_retry(call, waiter);
   }
+
   if (cycle.entry) {
     reach_point(settings_.crash_points, CrashPoint::planner_planned);
     clock_.raise(cycle.entry->now_us);
@@ -356,7 +390,28 @@ void Sequencer::plan(const replica::Epoch& epoch) {
   }
 }
 
-// The command keeps its admission permit, which bounds the commands that wait here.
+// Returns a planned command to a caller that asked for it, and saves it in `waiter` if it may be retried
+// after a full volume. Otherwise its buffers are freed now, before the entry makes copies of its own.
+void Sequencer::keep_for_retry(Pending& planned, Waiter& waiter) {
+  const bool may_retry = !planned.retried && !planned.command.grows();
+  if (planned.keep) *planned.keep = std::move(planned.command);
+
+  if (!may_retry)
+    planned.command.body.emplace<machine::BarrierCommand>();
+  else if (planned.keep)
+    waiter.keep = planned.keep;
+  else
+    waiter.command = std::move(planned.command);
+}
+
+// Returns index 0 if no entry is in flight.
+EntryIndex Sequencer::newest_in_flight() const {
+  const MutexLock lock(mutex_);
+  return in_flight_.empty() ? EntryIndex{} : in_flight_.back().index;
+}
+
+// Searches the id index on a reader thread, and submits the command again with the answers. The command keeps
+// its admission permit meanwhile, which bounds the memory of the commands that wait for a search.
 void Sequencer::look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups) {
   threads_.readers->post([this, pending = std::move(pending), lookups = std::move(lookups)]() mutable {
     const Status status = ids_.look_up(lookups, pending.command.evicted_ids);
@@ -374,25 +429,38 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
     proposal = make_proposal(std::make_shared<const machine::Entry>(std::move(entry)),
                              {logs_.layout(), view, exists});
   }
+
   const EntryIndex index = replicator_->next_index();
+  bool continues_in_flight = false;
   {
-    // Register first: the entry may commit before propose() returns.
+    // Register the entry before proposing it, because it may commit before propose() returns.
     MutexLock lock(mutex_);
-    in_flight_.push_back({index, epoch.term, std::move(waiters)});
+    INVARIANT(in_flight_.size() < settings_.pipeline, "{} entries are in flight, and the limit is {}",
+              in_flight_.size(), settings_.pipeline);
+    continues_in_flight = in_flight_.empty() || (in_flight_.back().index.value + 1 == index.value &&
+                                                 in_flight_.back().term == epoch.term);
+    in_flight_.push_back({.index = index, .term = epoch.term, .waiters = std::move(waiters)});
   }
+
   const auto proposed = replicator_->propose(std::move(proposal), epoch);
   if (proposed) {
+    // These hold only for an accepted entry. If the epoch has just ended, `index` may belong to the next one.
     INVARIANT(*proposed == index, "proposed as {}, expected {}", proposed->value, index.value);
+    INVARIANT(continues_in_flight, "entry {} of term {} does not continue the entries in flight", index.value,
+              epoch.term);
     reach_point(settings_.crash_points, CrashPoint::propose_sent);
     return;
   }
+
+  // The replicator has refused the entry.
   std::vector<Waiter> rejected;
   {
     MutexLock lock(mutex_);
-    if (in_flight_.empty() || in_flight_.back().index != index) return;  // poison() failed them
+    if (in_flight_.empty() || in_flight_.back().index != index) return;  // fail_all() has responded
     rejected = std::move(in_flight_.back().waiters);
     in_flight_.pop_back();
   }
+
   if (proposed.error().code == Errc::full) return retry_or_fail(std::move(rejected));
   if (cluster() == nullptr) return fail(std::move(rejected), {ErrorCode::retry, proposed.error().what});
   {
@@ -403,7 +471,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   fail(std::move(rejected), not_leader_error());
 }
 
-// Commands without effects may have read state from entries that are not durable yet, so they wait too.
+// Responds to a batch that produced no entry. Its outcomes may depend on entries that are not durable yet, so
+// they are sent together with those of the newest entry in flight.
 void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term) {
   bool stopped = false;
   {
@@ -416,7 +485,8 @@ void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64
       return;
     }
   }
-  // The state that they read may never become durable.
+
+  // The replica has stopped, so the state that these commands read may never become durable.
   if (stopped)
     return fail(std::move(waiters),
                 {ErrorCode::outcome_unknown, "the node stopped after a storage failure; outcome unknown"});
@@ -426,12 +496,14 @@ void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64
 void Sequencer::apply_committed() {
   if (applier_.failure()) return committed_.clear();
   if (committed_.empty() || apply_is_stalled()) return;
+
   do {
     const replica::EntryPtr entry = std::move(committed_.front());
     committed_.pop_front();
     if (!apply_one(*entry)) return;
     checkpoint_if_due();
   } while (!committed_.empty() && !apply_is_stalled());
+
   planner_.applied(applied());
   replicator_->applied(applied());
   schedule_indexing();
@@ -442,7 +514,9 @@ void Sequencer::schedule_indexing() {
   threads_.apply->post_after(kIndexingPauseUs, [this] { continue_indexing(); });
 }
 
-// Under steady writes the overlay would never drop its incomplete backlog counters, so it is emptied once.
+// Takes one step of building the store's ready sets and backlog counters. When a counter is complete, the
+// planner's overlay may still have an incomplete copy of it, which steady writes would keep there forever.
+// `draining_` therefore pauses planning until the overlay is empty.
 void Sequencer::continue_indexing() {
   if (!stopped_cause().empty()) return;
   bool counted = false;
@@ -452,6 +526,7 @@ void Sequencer::continue_indexing() {
     counted = store_.continue_indexing();
     apply_steps_.end();
   }
+
   indexing_scheduled_ = false;
   schedule_indexing();
   const MutexLock lock(mutex_);
@@ -467,22 +542,33 @@ bool Sequencer::apply_one(const replica::LogEntry& entry) {
     fail_all({ErrorCode::outcome_unknown, "apply failed on this node"});
     return false;
   }
+
   std::vector<Waiter> waiters;
   std::vector<InFlight> overwritten;
   {
     MutexLock lock(mutex_);
+    INVARIANT(entry.index.value == applied().value + 1, "entry {} was applied after entry {}",
+              entry.index.value, applied().value);
     applied_.store(entry.index.value, std::memory_order_release);
-    // No entry of an earlier term can follow this one.
+
+    // Terms in the log do not decrease, so entries in flight from an earlier term can no longer commit.
     if (!in_flight_.empty() && in_flight_.front().term < entry.term) {
       std::move(in_flight_.begin(), in_flight_.end(), std::back_inserter(overwritten));
       in_flight_.clear();
     }
+
+    INVARIANT(in_flight_.empty() || in_flight_.front().index >= entry.index,
+              "entry {} is still in flight after entry {} was applied", in_flight_.front().index.value,
+              entry.index.value);
     if (!in_flight_.empty() && in_flight_.front().index == entry.index) {
+      INVARIANT(in_flight_.front().term == entry.term, "entry {} was proposed in term {} but has term {}",
+                entry.index.value, in_flight_.front().term, entry.term);
       waiters = std::move(in_flight_.front().waiters);
       in_flight_.pop_front();
     }
     wake_planner();
   }
+
   respond(std::move(waiters), entry.term);
   for (InFlight& lost : overwritten) fail(std::move(lost.waiters), not_leader_error());
   if (hooks_.applied) hooks_.applied(entry, **decoded);
@@ -503,8 +589,8 @@ void Sequencer::tick_checkpoint() {
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
 
-// A leader stalls by planning nothing. A follower can only stop applying, and Raft then stops reading entries
-// for it.
+// Returns whether apply must wait for a checkpoint. A leader keeps applying during a write stall, and stops
+// planning instead. A follower can only stop applying, and Raft then stops delivering entries to it.
 bool Sequencer::apply_is_stalled() const {
   const MutexLock lock(mutex_);
   return applier_.stalled() && !epoch_;
@@ -534,13 +620,19 @@ void Sequencer::discard_lost_entries() {
       lost.push_back(std::move(in_flight_.back()));
       in_flight_.pop_back();
     }
+    INVARIANT(in_flight_.empty(), "entry {} is still in flight, but the planner restarts at entry {}",
+              in_flight_.back().index.value, lost_from_->value);
+
     lost_from_.reset();
     planner_.reset();
     replicator_->accept_loss();
   }
+
   const bool has_space = why == Errc::busy || disk_limit_.volume_full();
   if (disk_limit_.reached()) reject_growing_commands();
-  // `lost` is newest first, and each entry is requeued at the front, which preserves the order.
+
+  // `lost` is ordered newest first, and the commands of each entry go to the front of the queue, so the
+  // commands end up in their original order.
   for (auto& entry : lost) {
     if (!has_space)
       for (auto& waiter : entry.waiters) {
@@ -566,11 +658,15 @@ void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
   for (auto& waiter : lost) {
     if (waiter.keep) waiter.command = std::move(*waiter.keep);
     if (waiter.command) {
-      retried.push_back({std::move(*waiter.command), std::move(waiter.done), waiter.keep, true});
+      retried.push_back({.command = std::move(*waiter.command),
+                         .done = std::move(waiter.done),
+                         .keep = waiter.keep,
+                         .retried = true});
     } else {
       rejected.push_back(std::move(waiter));
     }
   }
+
   {
     MutexLock lock(mutex_);
     queue_.requeue(retried);

@@ -1,5 +1,31 @@
 // The path of every write: command -> planner -> replicator -> apply -> response. The planner and apply take
 // turns on the apply thread, because each needs the store to itself.
+//
+// An entry takes a sync, and in a cluster a round trip, to commit. The planner does not wait for that. It
+// keeps the effects of the entries in flight (proposed, not yet applied) in an overlay on the store, and
+// plans the next batch of commands on top of them:
+//
+//     ... 7  8 | 9  10  11 | commands that are queued for entry 12
+//      applied | in flight |
+//
+// The outcome of a command is known as soon as it is planned, but it may depend on any entry in flight, and
+// such an entry can still be lost. Hence the rule: an outcome is sent only when every entry that the planner
+// had seen is applied. This also holds for a command without effects, which gets no entry. If entry 11
+// stores a message, a second push of that message is a duplicate and writes nothing. Its response waits for
+// entry 11, because the client would otherwise be told that a message is stored which a crash can undo.
+// In a cluster, a batch without any entry also waits until a majority confirms that this node still leads.
+//
+// An entry in flight can be lost in three ways. Each time, all later entries in flight go with it, because
+// they were planned on top of it.
+// - The volume of a single node is full. If entry 10 cannot be written, entry 9 is applied first. Then the
+//   overlay is discarded, and index 10 is used again. Commands that add no data, such as acks, are planned
+//   once more in the space of the disk reserve; the others fail.
+// - The leader is deposed. Its entries may still commit under the next leader, so their responses keep
+//   waiting. Applying an entry of a later term proves that the remaining ones never will, because terms in a
+//   log do not decrease. Their commands fail with `not_leader`, and may be submitted again. The next epoch
+//   (replica/replicator.h) starts with an empty overlay.
+// - A write, a sync or apply fails. The replica stops for good, and the commands in flight fail with
+//   `outcome_unknown`, since recovery may or may not find their entries.
 #pragma once
 
 #include <atomic>
@@ -33,11 +59,11 @@ class Sequencer {
  public:
   // All run on the apply thread.
   struct Hooks {
-    // These commands are about to be planned. Returns true if it has submitted commands that should join
-    // them.
+    // Receives the commands that are about to be planned. Returns true if the hook has submitted further
+    // commands that should be planned in the same step.
     std::function<bool(std::span<const Pending>)> planning;
     Applier::Hooks apply;
-    // Only in a cluster. An entry has been applied, and applied() includes it.
+    // Only in a cluster. Runs after each entry has been applied, when applied() includes the entry.
     std::function<void(const replica::LogEntry&, const machine::Entry&)> applied;
     // Only in a cluster. This node begins or ceases to accept commands.
     std::function<void(bool leading)> leadership;
@@ -50,8 +76,8 @@ class Sequencer {
   void start(EntryIndex next, const replica::Factory& make_replicator);
   // Thread-safe. `done` runs exactly once: on a pipeline thread or, if rejected at once, on the caller's.
   void submit(Pending&& pending);
-  // Rejects new commands and blocks until the accepted ones have completed. In a cluster, where that
-  // depends on other nodes, they are abandoned instead. Idempotent.
+  // Rejects new commands and blocks until the accepted ones have completed. In a cluster, completion depends
+  // on other nodes, so the accepted commands are abandoned instead. Idempotent.
   void stop();
 
   // Stops accepting writes permanently. Thread-safe; the first cause is kept.
@@ -67,20 +93,26 @@ class Sequencer {
   replica::Cluster* cluster() { return replicator_->cluster(); }
   // Entries proposed and not yet applied.
   std::size_t in_flight() const;
-  // A step of apply is an entry, or a step of building the store's indexes.
+  // The longest recent steps of the planner and of apply. A step of apply is one entry, or one step of
+  // building the store's indexes.
   const StepMeter& plan_steps() const { return plan_steps_; }
   const StepMeter& apply_steps() const { return apply_steps_; }
 
  private:
+  // A planned command whose outcome may not be sent yet.
   struct Waiter {
     Callback<machine::Outcome> done;
     machine::Outcome outcome;
-    // Saved for one retry if the entry cannot be written. If the caller supplied `keep`, it is there instead.
+    // The command, saved for one retry in case its entry cannot be written. If the caller supplied
+    // Pending::keep, the command is saved in `*keep` instead.
     std::optional<machine::Command> command;
     machine::Command* keep = nullptr;
-    bool unconfirmed = false;  // no entry proves that this node led when the command was planned
+    // True if the command's batch has no entry, whose commit would prove that this node still leads.
+    bool unconfirmed = false;
     ResponseBudget::Charge charge = nullptr;  // for the KV values in `outcome`
+    EntryIndex depends_on{};                  // the newest entry that `outcome` may depend on
   };
+  // An entry that is proposed and not yet applied, with the outcomes that are sent once it is applied.
   struct InFlight {
     EntryIndex index;
     std::uint64_t term = 0;
@@ -93,6 +125,8 @@ class Sequencer {
   void take_batch() REQUIRES(mutex_);
   void enter_epoch(const replica::Epoch& epoch);
   void plan(const replica::Epoch& epoch);
+  void keep_for_retry(Pending& planned, Waiter& waiter);
+  EntryIndex newest_in_flight() const;
   void look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups);
   void propose(machine::Entry entry, std::vector<Waiter> waiters, const replica::Epoch& epoch);
   void respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term);
@@ -136,7 +170,7 @@ class Sequencer {
   machine::Planner planner_;                 // apply thread
   std::uint64_t planned_epoch_ = 0;          // apply thread
   std::vector<Pending> batch_;               // apply thread; the commands of the running step
-  std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
+  std::deque<replica::EntryPtr> committed_;  // apply thread; committed entries that wait for apply
   bool indexing_scheduled_ = false;          // apply thread
   StepMeter plan_steps_{threads_.apply->clock()}, apply_steps_{threads_.apply->clock()};
   std::unique_ptr<replica::Replicator> replicator_;
@@ -145,16 +179,16 @@ class Sequencer {
   std::optional<replica::Epoch> epoch_ GUARDED_BY(mutex_);
   CommandQueue queue_ GUARDED_BY(mutex_);
   std::deque<InFlight> in_flight_ GUARDED_BY(mutex_);
-  std::optional<EntryIndex> lost_from_ GUARDED_BY(mutex_);
+  std::optional<EntryIndex> lost_from_ GUARDED_BY(mutex_);  // the first entry that the log could not write
   Errc lost_cause_ GUARDED_BY(mutex_) = Errc::full;
   bool stopping_ GUARDED_BY(mutex_) = false;
   bool planning_ GUARDED_BY(mutex_) = false;  // a planner step is running or scheduled
-  bool draining_ GUARDED_BY(mutex_) = false;  // nothing is planned while entries are in flight
+  bool draining_ GUARDED_BY(mutex_) = false;  // if set, planning waits until no entry is in flight
   bool sweep_scheduled_ GUARDED_BY(mutex_) = false;
-  std::string cause_ GUARDED_BY(mutex_);
+  std::string cause_ GUARDED_BY(mutex_);  // why the replica has stopped; empty while it runs
 
   std::atomic<std::uint64_t> applied_{0};
-  bool stop_called_ = false;  // the owner's thread
+  bool stop_called_ = false;  // used only on the thread that calls stop()
 };
 
 }  // namespace queen::broker

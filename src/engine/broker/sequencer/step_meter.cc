@@ -24,6 +24,7 @@ void StepMeter::end() {
     period.longest_us = 0;
     period.number = number;
   }
+
   const std::int64_t elapsed_us = now_us - began_mono_us_, longest_us = period.longest_us;
   if (elapsed_us > longest_us)
     period.longest_us = std::clamp(clock_.thread_cpu_us() - read_cpu_us_, longest_us, elapsed_us);

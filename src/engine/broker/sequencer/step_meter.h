@@ -10,13 +10,13 @@
 namespace queen::broker {
 
 // Reading a thread's CPU time is a system call, so steps that begin within a millisecond on one thread share
-// a reading. A result may be too high by that much.
+// a reading. A result may therefore be up to a millisecond too high.
 class StepMeter {
  public:
-  // `clock` outlives it.
+  // `clock` must outlive the meter.
   explicit StepMeter(Clock& clock) : clock_(clock) {}
 
-  // Call both on the thread of the step. Steps do not overlap.
+  // Call begin() and end() on the thread that runs the step. Steps must not overlap.
   void begin();
   void end();
   // Returns the CPU time of the longest step in this half minute and the one before. Thread-safe.
