@@ -25,18 +25,20 @@ namespace {
 using store::Keyspace;
 
 constexpr std::uint64_t kBootBytesMin = 8ULL << 20;
-constexpr unsigned kLoadThreadsMax = 8;  // more would only wait for their turn to add rows
+constexpr unsigned kLoadThreadsMax = 8;  // rows are added by one thread at a time, so more would only wait
 
 Error boot_error(std::string text) {
   return Error{Errc::corrupt, std::move(text)};
 }
 
-// The data is intact, so no remedy for damage may follow.
+// An error for a directory whose data is intact. It is not Errc::corrupt, so that the operator is not shown
+// the remedy for damage.
 Error unusable_directory(std::string text) {
   return Error{Errc::invalid, std::move(text)};
 }
 
-// On a completely full volume even LMDB's mapped lock file cannot be written.
+// Releases the disk reserve if the volume is nearly full. Without free space, opening the checkpoint would
+// fail, because LMDB cannot write its lock file.
 void release_reserve_if_full(const Settings& settings, disk::Disk& disk, const Logger& log) {
   const auto use = disk.volume(settings.directory);
   if (use && use->free_bytes < kBootBytesMin)
@@ -53,7 +55,8 @@ void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger 
             {"reason", "fsync and file locks may be unreliable there; use a local file system"}});
 }
 
-// Checks that `directory` does not belong to the cluster replicator. Errors: invalid (it does), unavailable.
+// Checks that `directory` does not belong to the cluster replicator. Errors: invalid (it belongs to a cluster
+// member), unavailable.
 Status check_owner(const std::string& directory, disk::Disk& disk) {
   const auto state = disk.exists(directory + "/raft/state.json");
   if (!state) return state.error();
@@ -71,14 +74,14 @@ Error tenant_cannot_move(const Settings& settings, const std::string& tenant) {
                       tenant, settings.directory)};
 }
 
-// Keeps a change of QUEEN_TENANT_GROUPS from hiding a tenant's data.
-// Checks at startup that none of Settings::moved_tenants has rows in `store` or occurs in an entry that
-// `store` does not include yet. Errors: invalid (one has; the text is for the operator), corrupt,
-// unavailable.
+// Keeps a change of QUEEN_TENANT_GROUPS from hiding a tenant's data. Checks that no tenant in
+// Settings::moved_tenants has rows in `store` or occurs in an entry that is not applied yet. Errors: invalid
+// (such a tenant has data here; the text is for the operator), corrupt, unavailable.
 Status check_moved_tenants(const Settings& settings, const store::View& store, qlog::QueueLogs& logs) {
   for (const std::string& tenant : settings.moved_tenants)
     if (machine::tenant_has_rows(store, tenant)) return tenant_cannot_move(settings, tenant);
-  // Only a cluster node leaves entries unapplied. An effect that creates such a row names the tenant.
+  // Only a cluster node has unapplied entries at this point. An effect that creates a tenant's row contains
+  // the tenant's id, so it is enough to search the bytes of each entry.
   if (!settings.raft || settings.moved_tenants.empty()) return {};
   return logs.replay([&settings](const qlog::RecoveredEntry& recovered) -> Status {
     for (const std::string& tenant : settings.moved_tenants)
@@ -96,6 +99,7 @@ Result<qlog::DurableState> durable_state(const store::Store& store) {
   };
   out.durable_index = number(store::kMetaDurableIndex);
   out.qlog_durable_index = number(store::kMetaQlogDurableIndex);
+
   bool valid = true;
   store.scan(Keyspace::meta, store::kMetaQlogTailPrefix, {}, [&](BytesView key, BytesView value) {
     const auto log = store::meta_log_id(store::kMetaQlogTailPrefix, key);
@@ -118,6 +122,7 @@ Result<qlog::DurableState> durable_state(const store::Store& store) {
   }
   if (!valid)
     return boot_error("store keyspace meta: a qlog_layout, qlog_tail or qlog_files row does not parse");
+
   const auto applied = number(store::kMetaAppliedIndex);
   if (applied != out.durable_index) {
     return boot_error(fmt::format("store keyspace meta: applied_index {} and durable_index {} disagree",
@@ -131,6 +136,7 @@ Status check_version(const store::Store& store) {
   if (!bytes) return {};
   const auto found = store::decode_meta_u64(*bytes);
   if (!found) return boot_error("store keyspace meta: cluster_version does not parse");
+
   if (*found < machine::kDataVersionMin)
     return unusable_directory(
         fmt::format("the store has data version {} and this build reads none below {}: {}", *found,
@@ -149,6 +155,7 @@ Status replay(OpenedStorage& opened, CrashPoints* crash_points, Clock& clock,
   const auto& report = opened.logs->recovery();
   std::uint64_t done = 0;
   std::int64_t logged_at = clock.mono_us();
+
   auto status = opened.logs->replay([&](const qlog::RecoveredEntry& recovered) -> Status {
     auto entry = machine::decode_entry(recovered.entry);
     if (!entry)
@@ -158,6 +165,7 @@ Status replay(OpenedStorage& opened, CrashPoints* crash_points, Clock& clock,
     if (!applied)
       return boot_error(
           fmt::format("entry {} cannot be replayed: {}", recovered.index.value, applied.error().what));
+
     ++done;
     const double fraction =
         static_cast<double>(done) / static_cast<double>(std::max<std::uint64_t>(report.entries_to_replay, 1));
@@ -171,6 +179,7 @@ Status replay(OpenedStorage& opened, CrashPoints* crash_points, Clock& clock,
     return {};
   });
   if (!status) return status;
+
   const auto applied = machine::applied_index(*opened.store).value;
   if (applied == report.last_index) return {};
   return boot_error(fmt::format("replay ended at entry {}, the logs at {}", applied, report.last_index));
@@ -196,22 +205,26 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   auto checkpoint = open_checkpoint(settings, settings.directory + "/store", log);
   if (!checkpoint) return std::move(checkpoint).error();
   opened.checkpoint = std::move(*checkpoint);
+
   const store::RowVersionCheck versions(settings.directory + "/store/data.mdb");
   ThreadPool threads("queen-load", std::clamp(std::thread::hardware_concurrency(), 1U, kLoadThreadsMax));
-  // Injected executors may all run on this thread, which could then not wait for them.
+  // Load without the pool if the executors are injected, as in the simulator. Everything may then run on this
+  // one thread, which must not block on others.
   Pool* const pool = settings.executors == nullptr ? &threads : nullptr;
   if (auto loaded = opened.checkpoint->load(*opened.store, versions, pool); !loaded) return loaded;
   if (settings.store_verify) {
     if (auto verified = verify_store(*opened.store, *opened.checkpoint, clock, log); !verified)
       return verified;
   }
+
   auto durable = durable_state(*opened.store);
   if (!durable) return std::move(durable).error();
   opened.durable = std::move(*durable);
   return {};
 }
 
-// Records the layout in the next checkpoint, because the layout files have no checksum.
+// Puts the layout of the logs into the store, and so into the next checkpoint. The files that record the
+// layout have no checksum, so later boots check them against this row.
 void record_layout(OpenedStorage& opened) {
   if (opened.durable.layout) return;
   const auto& layout = opened.logs->layout();
@@ -231,7 +244,8 @@ Status create_store(const Settings& settings, OpenedStorage& opened, const Logge
   return opened.checkpoint->write(opened.store->take_delta());
 }
 
-// Creates the checkpoint file only after the logs have been found complete, so that a failed boot does not.
+// Opens and recovers the logs. A missing checkpoint file is created only after the logs have been found
+// complete, so that a boot that is refused leaves no empty checkpoint behind.
 Status open_logs(const Settings& settings, const qlog::Options& options, OpenedStorage& opened,
                  disk::Disk& disk, qlog::ParallelRunner& runner, const Logger& log) {
   auto logs = qlog::QueueLogs::open(disk, runner, options, opened.durable, appends_of_entry(), log);
@@ -245,6 +259,7 @@ Status open_logs(const Settings& settings, const qlog::Options& options, OpenedS
 Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock, const Logger& log) {
   const auto existed = has_checkpoint(settings);
   if (!existed) return existed.error();
+
   using store::Store;
   opened.store = std::make_unique<Store>(
       settings.store_verify_reads ? store::VerifyReads::yes : store::VerifyReads::no, settings.store_bounds);
@@ -252,6 +267,7 @@ Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
     if (auto loaded = load_store(settings, opened, clock, log); !loaded) return loaded;
   }
   opened.durable.store_missing = !*existed || opened.checkpoint->fresh();
+
   // In a cluster the leader raises the version, once every node has been upgraded.
   return settings.raft ? check_version(*opened.store) : upgrade_version(*opened.store);
 }
@@ -265,7 +281,8 @@ Result<replica::SavedState> claim_for_raft(const replica::RaftDirectory& directo
   return replica::claim_directory(directory, has_data ? replica::HasData::yes : replica::HasData::no, random);
 }
 
-// Calls `open` again after every rewrite, because what recovery found is then out of date.
+// Opens the logs with `open`, and replaces the entries that QUEEN_RAFT_APPLY_SKIP names with skip markers.
+// After each rewrite the logs are opened again, because the results of their recovery are out of date.
 Status open_and_skip(const replica::RaftDirectory& directory, OpenedStorage& opened,
                      const std::function<Status()>& open) {
   for (;;) {
@@ -275,6 +292,21 @@ Status open_and_skip(const replica::RaftDirectory& directory, OpenedStorage& ope
     if (*rewritten == replica::LogRewritten::no) return {};
     if (auto closed = std::exchange(opened.logs, nullptr)->close(); !closed) return closed;
   }
+}
+
+// Does what must precede the loading of the checkpoint. A cluster member installs a snapshot that it has
+// received, or discards its data if the operator asks for that. A single node removes the snapshots that
+// unfinished backups have left.
+Status prepare_directory(const Settings& settings, disk::Disk& disk, Random* random, const Logger& log) {
+  if (!settings.raft) {
+    if (auto owned = check_owner(settings.directory, disk); !owned) return owned;
+    replica::remove_snapshots(disk, settings.directory, log);
+    return {};
+  }
+
+  Status installed = replica::install_snapshot(disk, settings.directory, log, settings.crash_points);
+  if (!installed) return installed;
+  return replica::discard_if_requested({disk, settings.directory, *settings.raft, log}, *random);
 }
 
 void log_recovery(const OpenedStorage& opened, std::int64_t took_us, Logger& log) {
@@ -326,13 +358,7 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
   release_reserve_if_full(settings, disk, log);
   warn_of_file_system(settings.directory, disk, log);
   opened.lock = std::move(*lock);
-  Status prepared = settings.raft
-                        ? replica::install_snapshot(disk, settings.directory, log, settings.crash_points)
-                        : check_owner(settings.directory, disk);
-  if (prepared && settings.raft)
-    prepared = replica::discard_if_requested({disk, settings.directory, *settings.raft, log}, *random);
-  if (!prepared) return prepared.error();
-  if (!settings.raft) replica::remove_snapshots(disk, settings.directory, log);  // those of backups
+  if (auto prepared = prepare_directory(settings, disk, random, log); !prepared) return prepared.error();
 
   const std::int64_t started = clock.mono_us();
   if (auto done = open_store(settings, opened, clock, log); !done) return std::move(done).error();
@@ -340,11 +366,13 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
     const replica::RaftDirectory directory{disk, settings.directory, *settings.raft, log.with_target("raft")};
     auto state = claim_for_raft(directory, opened, *random);
     if (!state) return state.error();
+
     const bool was_in_doubt = state->hard.doubt.term != 0;
     const auto options =
         replica::member_log_options(directory, *state, *opened.store, log_options(settings, clock));
     const auto open = [&] { return open_logs(settings, options, opened, disk, runner, log); };
     if (auto done = open_and_skip(directory, opened, open); !done) return std::move(done).error();
+
     auto raft = replica::recover_raft(directory, *state, *opened.store, *opened.logs, clock);
     if (!raft) return std::move(raft).error();
     if (!was_in_doubt) raft->sole_cut = opened.logs->recovery().cut;
@@ -356,6 +384,7 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
     if (auto done = replay(opened, settings.crash_points, clock, progress, log); !done)
       return std::move(done).error();
   }
+
   if (auto empty = check_moved_tenants(settings, *opened.store, *opened.logs); !empty)
     return std::move(empty).error();
   log_recovery(opened, clock.mono_us() - started, log);

@@ -21,6 +21,7 @@ Status verify_store(const store::SharedStore& store, store::CheckpointFile& file
     rows += step->rows;
     done = step->pass_done;
   }
+
   std::uint64_t bytes = 0;
   for (const store::Keyspace keyspace : store::kKeyspaces) bytes += store.read()->bytes(keyspace);
   log.info("store_verified", {{"tables", store::kKeyspaces.size()},
