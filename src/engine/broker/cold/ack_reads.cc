@@ -16,8 +16,8 @@ namespace {
 
 // What this node's store says about the first message of a lookup.
 struct LookupStart {
-  bool forgotten = false;  // it is below txns_start
-  bool readable = false;   // from the log or the lake, even without a lease
+  bool forgotten = false;  // it is below txns_start, so its transaction id is no longer kept
+  bool readable = false;   // it can be read from the log or the lake even without a lease
 };
 
 LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRead& lookup) {
@@ -28,7 +28,8 @@ LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRea
           .readable = lookup.from >= store::first_readable(view, *partition)};
 }
 
-// A leader of release 0.2 does not ask for copies. It expects them with the ids of the lake's messages.
+// A leader of release 0.2 never asks for copies of messages. It expects an ack to bring them whenever it
+// brings the ids of messages from the lake.
 bool leader_may_expect_copies(const store::SharedStore& store, const machine::AckCommand& ack) {
   return std::ranges::any_of(ack.items, &machine::AckItem::may_dead_letter) &&
          machine::detail::data_version(store.read()) < machine::kRequestedCopiesVersion;
@@ -109,7 +110,8 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
   const query::ColdLog log(context.logs, context.settings.bounds.reads);
   DeadLetterCopies copies(context, ack);
   for (const machine::ColdRead& lookup : std::exchange(lookups, {})) {
-    // The leader may have forgotten ids that this node still has.
+    // A request for copies is served here even if this node still has the ids, because the leader may be
+    // ahead of this node and have forgotten them.
     const LookupStart start = lookup_start(context.store, lookup);
     if (!start.forgotten && !lookup.wants_copies()) {
       lookups.push_back(lookup);
@@ -120,7 +122,8 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
     if (!in_log) return RequestError{ErrorCode::internal, in_log.error().what};
     if (lookup.wants_copies()) ack.cold.set_copied(lookup);
     if (!*in_log) {
-      // The lease was taken from the lake, and the queue is no longer read from there.
+      // The messages were leased from the lake. If the queue is no longer read from the lake, tell the
+      // planner that no copies will come.
       if (lookup.wants_copies() && !start.readable) ack.cold.set_history_start(lookup.pid, lookup.to + 1);
       lookups.push_back(lookup);
       continue;

@@ -11,20 +11,20 @@
 
 namespace queen::broker {
 
-// Gives the items of an ack a copy of their message, if they may become dead letters. The copies together
-// fit in an entry; an item beyond that gets none.
+// Gives each item of an ack that may become a dead letter a copy of its message. The copies must fit in one
+// entry together, so an item whose copy would exceed that gets none.
 class DeadLetterCopies {
  public:
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   DeadLetterCopies(const ReplicaContext& context, machine::AckCommand& ack) : context_(context), ack_(ack) {}
 
-  // Looks for the items of this partition from now on.
+  // Selects the ack's items of this partition, for the following calls of offer().
   void begin(Pid pid);
   std::size_t items_left() const { return wanted_.size(); }
 
   enum class Source : std::uint8_t { log, lake };  // the lake has plaintext
-  // Takes the partition's messages in offset order. As in the planner, the k-th item with an id is the k-th
-  // such message. Errors: encryption_key_missing.
+  // Call it with the partition's messages in offset order. If several items have the same transaction id, the
+  // k-th of them gets the k-th message with that id, as in the planner. Errors: encryption_key_missing.
   RequestResult<void> offer(const query::Message& message, Source source);
 
  private:
@@ -40,9 +40,10 @@ class DeadLetterCopies {
 RequestResult<Bytes> plaintext_copy(const ReplicaContext& context, std::string_view tenant, bool encrypts,
                                     const query::Message& message);
 
-// Adds to `ack` what the log has of the messages whose ids are forgotten, and leaves the other lookups. The
-// lake is then asked only for what it alone has. Blocks on the disk.
-// Errors: internal (the log cannot be read), encryption_key_missing.
+// Serves from the log the lookups of `ack` that ask for copies of messages, or for messages below txns_start,
+// which the log keeps only for a lease. The other lookups, and those that the log cannot serve, stay in
+// `lookups`, so the lake is asked only for what it alone has. Blocks on the disk. Errors: internal (the log
+// cannot be read), encryption_key_missing.
 RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckCommand& ack,
                                 std::vector<machine::ColdRead>& lookups);
 

@@ -45,17 +45,20 @@ Task<RequestResult<void>> ColdLake::serve(ColdData& facts, std::vector<ColdRead>
       lookups.push_back(lookup);
       continue;
     }
+
     const auto found = co_await history_.find(*partition, lookup.since_us);
     if (!found) {
       facts.set_unreadable(lookup.pid);
       co_return found.error();
     }
+
     ColdRead rest = lookup;
     rest.from = std::max(lookup.from, static_cast<std::int64_t>(found->offset));
     if (rest.from < partition->row.log_start || rest.from > rest.to) {
       facts.starts.push_back({lookup, rest.from, found->ts_us});
       continue;
     }
+
     co_await resume_on(*context_.threads.readers);
     if (const Status read =
             query::ColdLog(context_.logs, context_.settings.bounds.reads).read({&rest, 1}, facts);
@@ -76,16 +79,20 @@ Task<RequestResult<void>> ColdLake::serve(machine::PopCommand& pop, const machin
     auto chosen = co_await order_.choose(pop.group, asked, *first);
     if (!chosen.empty()) lookups = std::move(chosen);
   }
-  // The planner has claimed nothing with the earlier results, and they would pile up.
+
+  // Drop the results of earlier rounds. The planner claimed nothing with them, and the command would
+  // otherwise grow with every round.
   pop.cold.appends.clear();
   std::erase_if(pop.cold.covered, [](const ColdData::Range& range) { return range.from <= range.to; });
-  // What is left marks unreadable partitions. The planner continues after the last.
+  // The remaining ranges mark unreadable partitions. Keep only the newest marks, since the planner continues
+  // after the last one.
   constexpr std::ptrdiff_t kUnreadableMax = 128;
   if (auto& marks = pop.cold.covered; std::ssize(marks) > kUnreadableMax)
     marks.erase(marks.begin(), marks.end() - kUnreadableMax);
   std::erase_if(pop.cold.starts, [&](const machine::ColdStart& start) {
     return std::ranges::count(lookups, start.cold_read.pid, &ColdRead::pid) == 0;
   });
+
   const auto searched = co_await serve(pop.cold, lookups);
   const auto measured = co_await serve_sizes(pop, lookups);
   co_return measured ? searched : measured;
@@ -103,6 +110,7 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
     served.push_back(lookup);
     return true;
   });
+
   const auto results = co_await history_.read(partitions, query::LakeRange().bytes_max);
   RequestResult<void> out;
   for (std::size_t i = 0; i < results.size(); ++i) {
@@ -113,19 +121,21 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
       order_.leave_out(pop.group, partitions[i]);
       continue;
     }
+
     const auto first = static_cast<std::int64_t>(results[i]->start);
     const std::vector<query::Message>& messages = results[i]->read.messages;
     if (first > served[i].from) pop.cold.set_history_start(pid, first);
     if (!messages.empty()) pop.cold.covered.push_back({pid, first, first + std::ssize(messages) - 1});
     add_lake_appends(pop.cold, pid, messages);
   }
+
   if (out && !results.empty() && pop.cold.appends.empty() && !pop.partition)
     co_await skip_expired_after(pop, partitions.back());
   co_return out;
 }
 
-// Partitions that have expired altogether tend to be neighbours, and each round of the planner writes an
-// entry.
+// Marks the ready partitions after `expired` whose history has also expired completely, so that the planner
+// skips them all in one round. Such partitions tend to be neighbours, and each round writes an entry.
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const query::PartitionHistory& expired) {
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
     const auto view = context_.store.read();
@@ -133,6 +143,7 @@ Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const query::P
     if (group == nullptr) return std::nullopt;
     return view->next_ready(group->id, Pid{after.value + 1}, store::kPidEnd, machine::safe_time_us(view)).pid;
   };
+
   auto pid = next_ready(expired.pid);
   for (int i = 0; pid && i < context_.settings.bounds.expired_partitions; ++i, pid = next_ready(*pid)) {
     const auto partition = history_.of(*pid);
@@ -147,7 +158,8 @@ Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<
   DeadLetterCopies copies(context_, ack);
   const std::vector<ColdRead> all = std::exchange(lookups, {});
   for (ColdRead lookup : all) {
-    // The log has the hashes from txns_start on.
+    // Only the offsets below txns_start are read from the lake, because the log has the hashes of the later
+    // ones.
     if (const auto partition = history_for(lookup); partition && lookup.from < partition->row.txns_start) {
       const auto last = static_cast<std::uint64_t>(std::min(lookup.to, partition->row.txns_start - 1));
       const auto served = co_await serve_hashes(ack, partition->only(partition->range.from, last), copies);
@@ -160,7 +172,8 @@ Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<
   co_return RequestResult<void>();
 }
 
-// Reads until every item is found.
+// Reads the partition's history in growing pieces until every item of the ack is found, the range ends, or
+// eight reads' worth of bytes have been read.
 Task<RequestResult<void>> ColdLake::serve_hashes(machine::AckCommand& ack, query::PartitionHistory partition,
                                                  DeadLetterCopies& copies) {
   copies.begin(partition.pid);
@@ -196,6 +209,7 @@ Task<void> ColdLake::look_back(const machine::AckCommand& ack, machine::AckOutco
         co_await history_.read(partition->only(partition->range.from, static_cast<std::uint64_t>(range.to)));
     co_await resume_on(*context_.threads.readers);
     if (!found) break;
+
     ColdData facts;
     add_lake_appends(facts, range.pid, found->read.messages);
     machine::resolve_duplicate_acks(ack, range, facts, search.items, outcome);
@@ -218,6 +232,7 @@ Task<RequestResult<machine::UnblockCommand::Message>> ColdLake::dead_letter(Pid 
                                                  *std::move(copy)};
     }
   }
+
   if (kept.messages.empty())
     co_return RequestError{
         ErrorCode::conflict,
@@ -234,6 +249,7 @@ Task<ColdLake::Claimed> ColdLake::read_claims(const std::string& group,
     if (!partition || claim.deliver_from >= partition->range.end) continue;
     order_.narrow(group, partitions.emplace_back(partition->only(claim.deliver_from, claim.last)));
   }
+
   auto results = co_await history_.read(partitions, bytes_max);
   Claimed out;
   for (std::size_t i = 0; i < results.size(); ++i) {

@@ -9,36 +9,39 @@
 
 namespace queen::broker {
 
-// Thread-safe. Tasks borrow their arguments, may end on the reader's thread, and have the errors of
-// LakeReader.
+// Thread-safe. Tasks borrow their arguments, may end on the thread of the lake's reader, and have the errors
+// of LakeReader.
 class ColdLake {
  public:
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   ColdLake(const ReplicaContext& context, const query::History& history)
       : context_(context), history_(history) {}
 
-  // Returns the partition if a part of the lookup is below its log.
+  // Returns the partition's history if the lookup begins below the start of its log, and otherwise nullopt.
   std::optional<query::PartitionHistory> history_for(const machine::ColdRead& lookup) const;
 
-  // These three add what the lake has to the command's facts, and leave in `lookups` what the log must add.
-  // After an error, a pop can still be submitted: it passes over the partitions that failed. The error is
-  // that of the last one.
+  // Each serve() adds what the lake has to the command's ColdData, and leaves in `lookups` what must still be
+  // read from the log. After an error, a pop can still be submitted, and passes over the partitions that
+  // failed. The error is that of the last failed partition.
   Task<RequestResult<void>> serve(machine::PopCommand& pop, const machine::PopOutcome& asked,
                                   std::vector<machine::ColdRead>& lookups);
-  // Also attaches the messages that may become dead letters, which the log cannot keep for them.
+  // For an ack, also attaches copies of the messages that may become dead letters, because the log no longer
+  // has those messages.
   Task<RequestResult<void>> serve(machine::AckCommand& ack, std::vector<machine::ColdRead>& lookups);
-  // Only searches by time.
+  // For other commands, serves only the lookups that search for an offset by time.
   Task<RequestResult<void>> serve(machine::ColdData& facts, std::vector<machine::ColdRead>& lookups);
 
-  // Does the part of ColdLog::look_back() that only the lake can. Starts and ends on the broker's readers.
+  // Searches the lake for the messages of repeated acks, as ColdLog::look_back() searches the log. Starts and
+  // ends on the broker's reader threads.
   Task<void> look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome);
 
   // Returns the messages of the claims that start below the log, in about `bytes_max`.
   using Claimed = std::map<Pid, RequestResult<query::Messages>>;
   Task<Claimed> read_claims(const std::string& group, std::span<const machine::PopClaim> claims,
                             std::uint64_t bytes_max);
-  // Returns the message for its dead letter: from the lake with a copy of its payload, or else from the log.
-  // Starts on the broker's readers. Errors: also conflict (it is in neither).
+  // Returns what a dead letter needs of the message at `offset`: from the lake with a copy of its payload, or
+  // else from the log. Starts on the broker's reader threads. Further error: conflict (the message is in
+  // neither).
   Task<RequestResult<machine::UnblockCommand::Message>> dead_letter(Pid pid, std::uint64_t queue_id,
                                                                     std::int64_t offset);
 

@@ -12,8 +12,9 @@ namespace {
 
 using machine::AckCommand;
 
-// Returns the size that the entry limit applies to. Of a single ack only the error counts: its message was
-// accepted by a push, perhaps under a higher limit, and would block its partition if it could not be removed.
+// Returns the size that the entry limit applies to. For an ack of a single message, only its error text
+// counts. The message was accepted by a push, perhaps under a higher limit, and would block its partition if
+// it could not become a dead letter.
 std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
   if (acks.size() == 1 && acks.front().items.size() == 1) {
     const auto& error = acks.front().items.front().error;
@@ -28,14 +29,16 @@ std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
 
 OutcomeTask run_ack(const Submitter& submitter, machine::Command& command) {
   const ReplicaContext& context = submitter.context();
-  // The other parts of a transaction have their own limits.
+  // Only the acks are measured here, because the other parts of a transaction have limits of their own.
   if (const std::uint64_t bytes = limited_bytes(acks_of(command)); bytes > context.settings.entry_bytes_max)
     co_return refusal_of(
         command, {ErrorCode::bad_request,
                   fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
                               "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
                               bytes, context.settings.entry_bytes_max)});
+
   auto result = co_await submitter.run(command);
+
   auto* acked = result && result->ok() ? std::get_if<machine::AckOutcome>(&result->body) : nullptr;
   if (acked != nullptr && !acked->look_back.empty()) {
     co_await resume_on(*context.threads.readers);

@@ -1,5 +1,5 @@
-// Runs an ack or a transaction, and then searches the log and the lake for the messages that the planner
-// could not find, because it does no I/O.
+// Runs an ack or a transaction. The planner does no I/O, so it cannot find acknowledged messages whose rows
+// are evicted; those are then searched in the log and the lake.
 #pragma once
 
 #include "broker/pipeline/submitter.h"

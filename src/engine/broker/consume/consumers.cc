@@ -18,6 +18,7 @@ void ConsumerList::merge(ConsumerList other) {
   std::ranges::move(other.holders, std::back_inserter(holders));
   std::ranges::move(consumers, std::back_inserter(other.consumers));
   consumers.clear();
+
   const auto key = [](const ActiveConsumer& one) { return std::tie(one.queue, one.group, one.id); };
   std::ranges::sort(other.consumers, {}, key);
   for (ActiveConsumer& one : other.consumers) {
@@ -58,6 +59,7 @@ Consumers::Entry* Consumers::enter(std::string_view tenant, std::string_view que
   std::uint64_t hash = 0;
   for (const std::string_view name : {queue, group, std::string_view(who.name), who.address, who.subject})
     hash = 31 * hash + (name.empty() ? 0 : table_hash(name));
+
   const MutexLock lock(mutex_);
   auto known = tenants_.find(tenant);
   if (known == tenants_.end()) known = tenants_.emplace(tenant, Tenant{memory_.account(tenant)}).first;
@@ -66,6 +68,7 @@ Consumers::Entry* Consumers::enter(std::string_view tenant, std::string_view que
     ++found->second.consumer.waiting_pops;
     return &found->second;
   }
+
   if (owner.entries.size() < kPerTenantMax) {
     const ConsumerId id{who.name, std::string(who.address),
                         to_valid_utf8(who.subject.substr(0, kSubjectBytesMax))};
@@ -93,13 +96,15 @@ void Consumers::leave(Entry* entry, const store::LeaseId& lease, std::uint64_t m
   --entry->consumer.waiting_pops;
   entry->consumer.delivered += messages;
   entry->last_pop_mono_us = now_us;
+
   if (messages == 0 || (!entry->leases.empty() && entry->leases.back() == lease)) return;
   if (entry->leases.size() == entry->leases.capacity()) drop_ended_leases(*entry);
   entry->leases.push_back(lease);
 }
 
-// Acks do not come here: they may go to another node. Half of the vector is left free, so a pop causes two
-// lookups on average. An expired lease stays until it is replaced, and so shows which consumer let it expire.
+// Removes the leases that have ended, by looking each one up in the store. Acks cannot remove them, because
+// an ack may go to another node. Half of the vector is left free, so a pop causes two lookups on average. An
+// expired lease stays until another claim replaces it, and so shows which consumer let it expire.
 void Consumers::drop_ended_leases(Entry& entry) const {
   auto& leases = entry.leases;
   {
@@ -107,6 +112,7 @@ void Consumers::drop_ended_leases(Entry& entry) const {
     std::erase_if(leases, [&](const store::LeaseId& lease) { return !view->next_claim(lease, Pid{}); });
   }
   leases.resize(std::min(leases.size(), kLeasesMax));
+
   const std::size_t capacity = std::max(2 * leases.size(), kLeaseCapacityMin);
   if (leases.capacity() > 16 * capacity) leases.shrink_to_fit();
   if (entry.charge_for(std::max(capacity, leases.capacity())))
@@ -135,6 +141,7 @@ void Consumers::drop_idle_consumers() {
     const auto view = store_.read();
     return view->next_claim(lease, Pid{}).has_value();
   };
+
   const MutexLock lock(mutex_);
   for (auto& [name, tenant] : tenants_)
     std::erase_if(tenant.entries, [&](const auto& one) {
@@ -165,6 +172,7 @@ ConsumerList Consumers::list(const ConsumerQuery& query) {
   MutexLock lock(mutex_);
   const auto known = tenants_.find(query.tenant);
   if (known == tenants_.end()) return {};
+
   ConsumerList out{clock_.mono_us() >= known->second.incomplete_until_us};
   for (const auto& [hash, entry] : known->second.entries)
     if ((!query.queue || query.queue == entry.consumer.queue) &&
@@ -178,6 +186,7 @@ ConsumerList Consumers::list(const ConsumerQuery& query) {
       consumer.leased_partitions += leased_partitions(consumer.queue, lease);
       if (wanted.contains(lease)) out.holders.push_back({lease, consumer.id});
     }
+
     consumer.idle_us = consumer.waiting_pops > 0 ? 0 : clock_.mono_us() - last_pop_mono_us;
     if (consumer.idle_us > kActiveUs && consumer.leased_partitions == 0) continue;
     const auto view = store_.read();

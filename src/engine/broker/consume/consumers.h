@@ -1,5 +1,6 @@
-// Who pops from this node, and which leases each consumer holds. None of it is replicated or stored, so it
-// adds nothing to the log. A reader asks every node, and a node that restarts forgets its part.
+// Records which consumers pop from this node, and which leases each of them holds. The records are neither
+// replicated nor stored, so they add nothing to the log. A request for the list asks every node, and a node
+// that restarts forgets its records.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +33,7 @@ BOOST_DESCRIBE_STRUCT(ConsumerId, (), (name, address, subject))
 struct ActiveConsumer {
   std::string queue, group;
   ConsumerId id;
-  std::int64_t idle_us = 0;  // since its last pop ended; 0 while one is in progress
+  std::int64_t idle_us = 0;  // since its last pop ended; 0 while a pop is in progress
   std::uint64_t waiting_pops = 0, leased_partitions = 0;
   std::uint64_t delivered = 0;  // messages, since it was first recorded
 };
@@ -47,8 +48,8 @@ BOOST_DESCRIBE_STRUCT(LeaseHolder, (), (lease, id))
 
 struct ConsumerQuery {
   std::string tenant;
-  std::optional<std::string> queue{}, group{};  // all if empty
-  std::vector<store::LeaseId> leases{};         // whose holders are wanted; they may have expired
+  std::optional<std::string> queue{}, group{};  // an empty field selects all queues or groups
+  std::vector<store::LeaseId> leases{};  // the leases whose holders are wanted, even if they have expired
 };
 BOOST_DESCRIBE_STRUCT(ConsumerQuery, (), (tenant, queue, group, leases))
 
@@ -62,22 +63,22 @@ struct ConsumerList {
 };
 BOOST_DESCRIBE_STRUCT(ConsumerList, (), (complete, consumers, holders))
 
-// A consumer is active during a pop, for kActiveUs after it, and while it holds a live lease.
-// Thread-safe. Call it without the store's lock, which it takes under its own.
+// A consumer is active during a pop, for kActiveUs after it, and while it holds a live lease. Thread-safe.
+// Call it without the store's lock, because it takes that lock while it holds its own mutex.
 class Consumers {
   struct Entry;
 
  public:
   static constexpr std::int64_t kActiveUs = kMinuteUs;
-  // Further consumers are served but not recorded, like those for which the tenant has no memory. One counts
-  // once for each queue and group.
+  // The most consumers that are recorded for a tenant; a client counts once for each queue and group that it
+  // pops. Further consumers are served but not recorded, and so are those for which the tenant has no memory.
   static constexpr std::size_t kPerTenantMax = 8192;
   static constexpr std::size_t kLeasesMax = 4096;  // recorded for each consumer; the oldest are kept
 
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   Consumers(const store::SharedStore& store, HeldMemory& memory, Clock& clock)
       : store_(store), memory_(memory), clock_(clock) {}
-  // Forgets the consumers that are no longer active. run() is the job that does so now and then.
+  // Forgets the consumers that are no longer active. run() is the job that calls this periodically.
   void drop_idle_consumers();
   Task<void> run(Job& job);
   // Forgets the tenant's consumers, except those whose pop is in progress.
@@ -87,7 +88,7 @@ class Consumers {
   // leases. A pop by namespace or task is recorded only on the queues that deliver to it.
   class Pop {
    public:
-    // `command` is a PopCommand. The arguments and what `who` borrows outlive it.
+    // `command` is a PopCommand. The arguments, and the strings that `who` points to, must outlive the Pop.
     Pop(Consumers& consumers, const machine::Command& command, ConsumerView who);
     // Call it once, after this node has applied the claims of `delivered`.
     void end(std::span<const PopPart> delivered);
@@ -113,21 +114,22 @@ class Consumers {
   struct Record {
     ActiveConsumer consumer;
     std::int64_t last_pop_mono_us = 0;
-    std::vector<store::LeaseId> leases{};  // oldest first; some have ended
+    std::vector<store::LeaseId> leases{};  // oldest first; includes ended leases until they are dropped
   };
   struct Entry : Record {
     HeldCharge charge;
 
-    // Returns false if the tenant has no memory for it and that many leases.
+    // Charges the tenant for this entry with room for `lease_count` leases. Returns false if the tenant has
+    // no memory for that.
     bool charge_for(std::size_t lease_count);
   };
   struct Tenant {
     std::shared_ptr<HeldAccount> account;
     std::unordered_map<std::uint64_t, Entry> entries{};  // by the table_hash() of all names
-    std::int64_t incomplete_until_us = 0;                // a consumer that is active was not recorded
+    std::int64_t incomplete_until_us = 0;  // until then, an active consumer may be missing from `entries`
   };
 
-  // Returns null at a limit.
+  // Counts the start of a pop. Returns null if a limit keeps the consumer from being recorded.
   Entry* enter(std::string_view tenant, std::string_view queue, std::string_view group,
                const ConsumerView& who);
   void leave(Entry* entry, const store::LeaseId& lease, std::uint64_t messages);

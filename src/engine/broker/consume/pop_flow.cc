@@ -17,36 +17,40 @@ namespace {
 using machine::PopCommand;
 using machine::PopOutcome;
 constexpr std::int64_t kWakeStepUs = 100'000;
-// How long after a recheck time a pop claims. With a burst of 1, what a paced pop is late is lost to its
-// rate.
+// How long after its recheck time a pop claims. The margin of a paced pop is small, because with a burst of 1
+// any time by which the pop is late lowers the rate that its group reaches.
 constexpr std::int64_t kMarginUs = 1000, kPacedMarginUs = 20;
-// What a response has for each message besides its payload, transaction id, partition and group.
+// An estimate of the bytes that a response needs for each message, besides its payload, transaction id,
+// partition and group.
 constexpr std::uint64_t kMessageMetadataBytes = 300;
 
 struct ReadyPartitions {
   std::size_t count = 0;                // an upper bound, up to the limit that was asked for
-  std::optional<std::int64_t> next_us;  // when the first of the others is ready, if there is one
+  std::optional<std::int64_t> next_us;  // when the next partition that is not counted becomes ready
   bool paced = false;                   // the group has a limit
 };
 
-// Counts the partitions that are ready for the group at log time `now_us` or soon after, or, if it has
-// limits, those that it may claim at once. All count if the group is not registered, or its ready set is
-// being built. Takes the store's read lock.
+// Counts, up to `limit`, the partitions that are ready for the group at log time `now_us` or soon after. For
+// a paced group, counts only those that its limits let it claim at once. Returns `limit` if the number is
+// unknown, because the group is not registered or its ready set is being built. Takes the store's read lock.
 ReadyPartitions ready_partitions(const store::SharedStore& store, const QueueName& name,
                                  std::string_view group_name, std::int64_t now_us, std::size_t limit) {
   const auto view = store.read();
   const store::Queue* queue = view->find_queue(name.tenant, name.queue);
   if (queue == nullptr) return {limit, std::nullopt};
+
   // The caller estimates log time from its own clock, which may be behind the leader's.
   const std::int64_t applied_us = machine::safe_time_us(view);
   const store::Allowance allowance =
       store::allowance_of(view, *queue, group_name, std::max(now_us, applied_us));
   if (allowance.throttle) return {0, allowance.throttle.until_us, true};
   limit = std::min<std::uint64_t>({limit, allowance.partitions, allowance.messages});
+
   ReadyPartitions out{0, std::nullopt, allowance.limits.any()};
   const store::Group* group = view->find_group(queue->id, group_name);
   if (group == nullptr || !group->row) return {limit, std::nullopt, out.paced};
   if (queue->row && queue->row->pauses.stops(group_name)) return {};
+
   const std::int64_t by_us = std::max(now_us + (out.paced ? 0 : 2 * kWakeStepUs), applied_us);
   for (Pid from; out.count < limit; ++out.count) {
     const store::NextDue next = view->next_ready(group->id, from, store::kPidEnd, by_us);
@@ -67,7 +71,7 @@ PopResponse empty_response(const PopOutcome& outcome) {
   return response;
 }
 
-// Empties `from`, which keeps its capacity.
+// Moves the messages and buffers of `from` to the end of `to`. `from` keeps its capacity.
 void move_messages(query::Messages& from, query::Messages& to) {
   to.messages.insert(to.messages.end(), from.messages.begin(), from.messages.end());
   std::ranges::move(from.buffers, std::back_inserter(to.buffers));
@@ -75,7 +79,8 @@ void move_messages(query::Messages& from, query::Messages& to) {
   from.buffers.clear();
 }
 
-// Its message has reached maxDeliveries, or the pop's delivery limit.
+// Returns whether the part's message has reached maxDeliveries or the pop's delivery limit, and so must
+// become a dead letter.
 bool is_exhausted(const PopPart& part) {
   return part.claim.exhausted && !part.messages.empty();
 }
@@ -101,8 +106,68 @@ machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& re
   return out;
 }
 
+// Reads the claims of one pop, one after the other, within the bytes that its response may have.
+struct ClaimReader {
+  const query::Reader& reader;
+  ResponseBudget& responses;
+  const PopCall& pop;
+  const RecentMessages::Copy& recent;
+  ColdLake::Claimed& from_lake;
+  // False if `recent` has all claims. The pop then runs on its client's thread, which must not wait for the
+  // disk, and reading from `recent` fails only if memory is damaged.
+  const bool may_read_log;
+  const std::uint64_t allowance;    // the bytes that the response may have
+  const std::uint64_t group_bytes;  // of the group's name in JSON
+  std::uint64_t bytes = 0;          // that the messages read so far take in the response
+
+  // Reads the messages of the part's claim into the empty `out`. Sets `over_budget` and `key_error`.
+  void read_part(PopPart& part, query::Messages& out) {
+    const machine::PopClaim& claim = part.claim;
+    // An exhausted claim has one message, which is dead-lettered instead of sent, and so needs no budget.
+    part.over_budget = bytes >= allowance && !claim.exhausted;
+    if (part.over_budget) return;
+
+    const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
+    const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
+    const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
+
+    // If the read of the lake has failed, try this node: a redriven message is in the log, or has a copy.
+    const auto lake_read = from_lake.find(claim.pid);
+    const bool asked_lake = lake_read != from_lake.end();
+    const bool in_lake = asked_lake && lake_read->second;
+    if (in_lake)
+      out = std::move(*lake_read->second);
+    else
+      read_locally(claim, last, left, out);
+
+    // The reads above count stored bytes. Allow twice as many in JSON, which leaves room for base64.
+    const std::uint64_t read_bytes = out.shorten_to(2 * left);
+    part.over_budget =
+        (!claim.exhausted && !responses.admits(read_bytes)) || (in_lake && out.messages.empty());
+    if (part.over_budget)
+      out = {};
+    else if (!claim.exhausted)
+      bytes += read_bytes + out.messages.size() * metadata;
+
+    part.key_error = std::exchange(out.key_error, std::nullopt);
+    if (asked_lake && !in_lake && !part.key_error) part.key_error = lake_read->second.error();
+  }
+
+  // Reads and decrypts the claim up to offset `last`: from memory, the log or the copies of redriven
+  // messages.
+  void read_locally(const machine::PopClaim& claim, std::uint64_t last, std::uint64_t bytes_max,
+                    query::Messages& out) const {
+    const bool in_memory = recent.read(claim.pid, claim.deliver_from, last, bytes_max, out);
+    if (!in_memory && may_read_log)
+      out = reader.range(claim.pid, claim.queue_id, claim.deliver_from, last, bytes_max);
+    if (claim.cold && out.messages.empty())
+      out = reader.redriven_copies(claim.pid, pop.group, claim.deliver_from, last, bytes_max);
+    reader.decryptor().decrypt(pop.name.tenant, out);
+  }
+};
+
 struct UnreadParts {
-  std::optional<RequestError> error;  // of the last one that could not be read
+  std::optional<RequestError> error;  // of the last part that could not be read
   bool other_queues_first = false;    // a pop by namespace or task should try again
 };
 
@@ -129,6 +194,7 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
   // Stop claiming early enough for the response to be delivered before the deadline.
   const std::int64_t margin_us =
       std::clamp<std::int64_t>((command.deadline_mono_us - context_.clock.mono_us()) / 4, 0, 250'000);
+
   std::optional<PartitionKey> pinned;
   if (body.partition) pinned = PartitionKey::of(command.tenant, body.queue, *body.partition);
   PopCall call{.name = {command.tenant, body.queue},
@@ -144,23 +210,46 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
   co_return response;
 }
 
-// A long poll that finds nothing ready, and others of its group waiting, would claim in vain. It waits behind
-// them for kWakeStepUs at most, because only the planner may decide that a response is empty.
+// Returns whether a long poll should park before its first claim. If nothing is ready and other pops of its
+// group are parked, the claim would most likely find nothing. The pop parks for kWakeStepUs at most, because
+// only the planner may decide that a response is empty.
 bool PopFlow::should_queue_up(const PopCall& pop) const {
   const bool has_time = pop.stop_claiming_at - context_.clock.mono_us() > 10 * kWakeStepUs;
   if (!has_time || pop.pinned || !waiters_.has_parked(pop.name, pop.group)) return false;
   const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, log_time_us(), 1);
-  return ready.count == 0 && !ready.paced;  // it would hold up a paced line
+  // A pop of a paced group claims first, to learn when its limit ends. Parked without that time, it could
+  // become the oldest of its line and delay the pops behind it, which have no timers.
+  return ready.count == 0 && !ready.paced;
+}
+
+bool PopFlow::should_give_up(const PopCall& pop) const {
+  return !may_claim(pop) || pop.client.cancelled.stop_requested();
+}
+
+// Returns whether a pop whose wait has ended for the reason `why` may claim again.
+bool PopFlow::may_claim_after(const PopCall& pop, PopWake why) const {
+  return why != PopWake::interrupted && why != PopWake::refused && may_claim(pop);
+}
+
+// Returns whether a long poll that has claimed nothing should park. A paced pop parks even if its time is
+// up, because wait_for_messages() then wakes the next pop of its line to take over the line's timer.
+bool PopFlow::should_park(const PopCall& pop, const PopOutcome& outcome) const {
+  return may_claim(pop) || outcome.paced;
 }
 
 Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machine::Command& command,
                                                             bool wait) {
-  const auto give_up = [this, &pop] { return !may_claim(pop) || pop.client.cancelled.stop_requested(); };
+  const auto give_up = [this, &pop] { return should_give_up(pop); };
   submitter_.unreadable_queues().avoid_outages(command.tenant, std::get<PopCommand>(command.body));
-  if (const std::uint64_t wakes = wait ? waiters_.watch(pop) : 0; wait && should_queue_up(pop)) {
-    const PopWake why = co_await waiters_.park(pop, wakes, context_.clock.mono_us() + kWakeStepUs);
-    if (why == PopWake::interrupted) co_return PopResponse{};
+
+  if (wait) {
+    const std::uint64_t wakes = waiters_.watch(pop);
+    if (should_queue_up(pop)) {
+      const PopWake why = co_await waiters_.park(pop, wakes, context_.clock.mono_us() + kWakeStepUs);
+      if (why == PopWake::interrupted) co_return PopResponse{};
+    }
   }
+
   while (true) {
     const std::uint64_t wakes_before = wait ? waiters_.watch(pop) : 0;
     auto result = co_await submitter_.run(command, give_up);
@@ -168,32 +257,40 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
       pass_wake_on(pop);
       co_return *std::move(failure);
     }
+
     auto& body = std::get<PopCommand>(command.body);
     auto& outcome = std::get<PopOutcome>(result->body);
+    // The planner still asks for evicted rows, so the pop gave up before it could claim.
     if (!outcome.cold_reads.empty()) {
       pass_wake_on(pop);
       co_return empty_response(outcome);
     }
+
     if (!outcome.claims.empty()) {
-      if (auto response = co_await deliver(pop, body, outcome)) co_return *std::move(response);
+      auto response = co_await deliver(pop, body, outcome);
+      if (response) co_return *std::move(response);
       continue;
     }
+
+    // While the group's ready set is being built, an empty outcome does not show that there are no messages.
+    // Even a pop that does not wait for messages therefore tries again.
     if (!wait && outcome.indexing && outcome.recheck_at) {
       const PopWake why =
           co_await waiters_.park(pop, waiters_.watch(pop), mono_at(*outcome.recheck_at, kMarginUs));
       body.cold = {};
-      if (why != PopWake::interrupted && why != PopWake::refused && may_claim(pop)) continue;
+      if (may_claim_after(pop, why)) continue;
       pass_wake_on(pop);
     }
-    if (!wait || (!may_claim(pop) && !outcome.paced)) co_return empty_response(outcome);
+
+    if (!wait || !should_park(pop, outcome)) co_return empty_response(outcome);
     body.cold = {};
-    if (auto response = co_await wait_for_messages(pop, body, wakes_before, outcome))
-      co_return *std::move(response);
+    auto response = co_await wait_for_messages(pop, body, wakes_before, outcome);
+    if (response) co_return *std::move(response);
   }
 }
 
-// Returns the log time until which this node's store shows that a paced pop would claim in vain, which may be
-// kNever, or nullopt if it should try.
+// Returns the log time before which a paced pop cannot claim anything, judging by this node's store. The time
+// may be kNever. Returns nullopt if the pop should claim now.
 std::optional<std::int64_t> PopFlow::paced_until(const PopCall& pop, const PopCommand& body) const {
   const std::int64_t now_us = log_time_us();
   if (pop.in_line) {
@@ -201,6 +298,7 @@ std::optional<std::int64_t> PopFlow::paced_until(const PopCall& pop, const PopCo
     return ready.paced && ready.count == 0 ? std::optional(ready.next_us.value_or(store::kNever))
                                            : std::nullopt;
   }
+
   const auto view = reader_.store().read();
   const store::Queue* queue = view->find_queue(pop.name.tenant, pop.name.queue);
   const auto pid = queue != nullptr ? view->find_partition(queue->id, *body.partition) : std::nullopt;
@@ -213,8 +311,11 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const 
                                                             std::uint64_t wakes_before,
                                                             const PopOutcome& outcome) {
   pop.paced = outcome.paced;
-  if (std::exchange(pop.in_line, !pop.pinned || outcome.throttled) && !pop.in_line)
-    waiters_.wake_oldest(pop.name, pop.group, 1);
+  const bool was_in_line = std::exchange(pop.in_line, !pop.pinned || outcome.throttled);
+  // A pinned pop that leaves its group's line may have taken the line's wake-up, so it passes that on.
+  if (was_in_line && !pop.in_line) waiters_.wake_oldest(pop.name, pop.group, 1);
+
+  // A paced pop parks again, without a command, for as long as the store shows that it could not claim.
   std::optional<std::int64_t> recheck_at = outcome.recheck_at.value_or(store::kNever);
   PopWake why = PopWake::retry;
   while (recheck_at) {
@@ -228,8 +329,11 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const 
     wakes_before = waiters_.watch(pop);
     recheck_at = paced_until(pop, body);
   }
+
   if (why == PopWake::retry || (why == PopWake::timer && may_claim(pop))) co_return std::nullopt;
-  // It may have held its group's only recheck timer.
+
+  // The pop ends without another claim. It may have had the only recheck timer of its group, so it wakes the
+  // next pop, which sets its own.
   if (why != PopWake::refused || pop.paced) waiters_.wake_oldest(pop.name, pop.group, 1);
   co_return why == PopWake::interrupted ? PopResponse{} : empty_response(outcome);
 }
@@ -243,19 +347,23 @@ void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
   }
 }
 
-// Converts log time, which may be kNever, to monotonic time. The margin makes sure that it has passed.
+// Converts log time, which may be kNever, to monotonic time. The margin makes sure that the log time has
+// passed when a timer for the result fires.
 std::int64_t PopFlow::mono_at(std::int64_t timestamp_us, std::int64_t margin_us) const {
   if (timestamp_us == store::kNever) return store::kNever;
   const std::int64_t left_us = std::max<std::int64_t>(timestamp_us - log_time_us(), 0);
   return context_.clock.mono_us() + left_us + margin_us;
 }
 
-// Parked pops have no timer for leases and delays that began after they were parked.
+// Pops that are already parked have no timer for a lease or delay that begins later, so this sets one for the
+// queue.
 void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   if (!waiters_.has_lines(name)) return;
+
   // Round up, so that a busy queue has a few timers instead of one per claim.
   const std::int64_t at = (mono_at(timestamp_us, kMarginUs) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
   if (!waiters_.arm_wake(name, at)) return;
+
   context_.threads.timers->post_at(at, [this, name, at] {
     waiters_.disarm_wake(name, at);
     for (const auto& [group, paced] : waiters_.count_wake(name)) {
@@ -267,8 +375,9 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   });
 }
 
-// What is claimed but not read is released by trim_claims(). Reading starts at a random claim, because the
-// planner returns the same ones in the same order, and a busy partition would starve those behind it.
+// Reads as many of the claimed messages as the response budget allows; trim_claims() releases the rest.
+// Reading starts at a random claim, because the planner returns the same partitions in the same order each
+// time, and a busy partition would otherwise use up the budget and starve those behind it.
 PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome,
                                  const RecentMessages::Copy& recent, ColdLake::Claimed from_lake) {
   ResponseBudget& responses = *context_.settings.responses;
@@ -280,64 +389,46 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
   read.messages.reserve(all->messages.capacity());
   response.parts.reserve(outcome.claims.size());
   for (auto& claim : outcome.claims) response.parts.emplace_back().claim = std::move(claim);
-  const std::uint64_t allowance = responses.allowance();
+
   const std::size_t count = response.parts.size(), start = xxh3_64(lease_id.view()) % count;
+  ClaimReader claim_reader{.reader = reader_,
+                           .responses = responses,
+                           .pop = pop,
+                           .recent = recent,
+                           .from_lake = from_lake,
+                           .may_read_log = recent.claims() < count,
+                           .allowance = responses.allowance(),
+                           .group_bytes = json_escaped_bytes(pop.group)};
   // The first index and count of each part in `all`.
   SmallVector<std::pair<std::size_t, std::size_t>, 64> places(count);
-  const std::uint64_t group_bytes = json_escaped_bytes(pop.group);
-  std::uint64_t bytes = 0;
   for (std::size_t i = start; i < start + count; ++i) {
-    auto& [claim, messages, over_budget, key_error] = response.parts[i % count];
-    // An exhausted claim has one message, which is dead-lettered instead of sent.
-    over_budget = bytes >= allowance && !claim.exhausted;
-    if (over_budget) continue;
-    const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
-    const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
-    const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
-    // If the lake fails, redriven messages are still in the log, or have copies.
-    const auto old = from_lake.find(claim.pid);
-    const bool in_lake = old != from_lake.end() && old->second;
-    // Only damaged memory fails to decode. With all claims in memory, this thread must not read the log.
-    if (in_lake)
-      read = std::move(*old->second);
-    else if (!recent.read(claim.pid, claim.deliver_from, last, left, read) && recent.claims() < count)
-      read = reader_.range(claim.pid, claim.queue_id, claim.deliver_from, last, left);
-    if (!in_lake && claim.cold && read.messages.empty())
-      read = reader_.redriven_copies(claim.pid, pop.group, claim.deliver_from, last, left);
-    if (!in_lake) reader_.decryptor().decrypt(pop.name.tenant, read);
-
-    // The reads count stored bytes. In JSON they may take twice as many, which leaves room for base64.
-    const std::uint64_t read_bytes = read.shorten_to(2 * left);
-    over_budget = (!claim.exhausted && !responses.admits(read_bytes)) || (in_lake && read.messages.empty());
-    if (over_budget)
-      read = {};
-    else if (!claim.exhausted)
-      bytes += read_bytes + read.messages.size() * metadata;
-
-    key_error = std::exchange(read.key_error, std::nullopt);
-    if (old != from_lake.end() && !in_lake && !key_error) key_error = old->second.error();
+    claim_reader.read_part(response.parts[i % count], read);
     places[i % count] = {all->messages.size(), read.messages.size()};
     move_messages(read, *all);
   }
+
   for (std::size_t i = 0; i < count; ++i)
     response.parts[i].messages = std::span(all->messages).subspan(places[i].first, places[i].second);
   response.read = all;
-  response.charge = responses.charge(std::max<std::uint64_t>(bytes, recent.bytes()));
+  response.charge = responses.charge(std::max<std::uint64_t>(claim_reader.bytes, recent.bytes()));
   return response;
 }
 
-// Leaves the apply thread first, which must not decompress, decrypt or render.
+// Reads the claimed messages from the lake, memory or the log. It first moves off the apply thread, because
+// decompressing, decrypting and rendering there would delay all writes.
 Task<PopResponse> PopFlow::read_messages(const PopCall& pop, Uuid lease_id, PopOutcome& outcome) {
   if (pop.client.post)
     co_await resume_on(pop.client);
   else
     co_await defer_to(*context_.threads.readers);
+
   ColdLake::Claimed from_lake;
   if (context_.lake != nullptr && std::ranges::any_of(outcome.claims, &machine::PopClaim::cold)) {
     from_lake = co_await context_.lake->read_claims(pop.group, outcome.claims,
                                                     context_.settings.responses->allowance());
     if (!from_lake.empty()) co_await resume_on(*context_.threads.readers);
   }
+
   const RecentMessages::Copy recent = recent_.copy(outcome.claims);
   const std::size_t missing = outcome.claims.size() - recent.claims();
   claims_.from_memory += recent.claims();
@@ -357,21 +448,27 @@ void PopFlow::on_appended(std::span<const qlog::MessageToWrite> records) {
 Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& pop, PopCommand& body,
                                                                  PopOutcome& outcome) {
   count_claims(pop, outcome);
-  // More may be ready than this pop took.
+  // More partitions may be ready than this pop has claimed, so pass the wake-up on to the next pop of the
+  // group.
   if (waiters_.has_parked(pop.name, pop.group)) wake_ready(pop.name, pop.group, 1);
+
   PopResponse response = co_await read_messages(pop, body.lease_id, outcome);
   if (std::ranges::any_of(response.parts, is_exhausted)) {
     const auto acked = co_await dead_letter_exhausted(pop, body, response);
     std::erase_if(response.parts, is_exhausted);
-    // Its partition stays leased, so another attempt gets to the other queues.
+    // If dead-lettering failed, the partition stays leased. A pop by namespace or task can therefore claim
+    // again and reach its other queues; any other pop reports the error.
     if (response.parts.empty() && !acked && !body.labels) co_return acked.error();
     if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
   }
-  // With commit_on_delivery too, the messages are only leased until the command below.
+
+  // Release the messages if the client has gone. That is possible even with commit_on_delivery, because until
+  // the command below they are only leased.
   if (pop.client.cancelled.stop_requested()) {
     release(pop.name.tenant, pop.group, body.lease_id, response);
     response.parts.clear();
   }
+
   machine::ReleaseCommand trim = trim_claims(body, response);
   if (trim.pids.empty() && trim.truncated.empty() && trim.settled.empty()) co_return response;
 
@@ -381,23 +478,28 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   if (!trimmed) co_return trimmed.error();
   if (std::ranges::all_of(response.parts, &PopPart::over_budget))
     co_return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
+
   if (const auto* released = std::get_if<machine::ReleaseOutcome>(&trimmed->body)) {
     // These leases expired during the read, and another consumer may hold the messages now.
     for (const Pid lost : released->lost)
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
+
   UnreadParts unread = remove_unread(response, body, submitter_.unreadable_queues());
   if (!response.parts.empty() || !unread.error) co_return response;
   if (unread.other_queues_first && may_claim(pop)) co_return std::nullopt;
   co_return *std::move(unread.error);
 }
 
-// One ack per message, because several dead letters together may exceed the entry limit. If an ack fails, the
-// lease expires and the next pop tries again. The planner may hold the partition instead (OnExhausted).
+// Turns the messages that have used up their deliveries into dead letters. Each gets an ack of its own,
+// because several dead letters together may exceed the entry limit. If an ack fails, the lease expires and
+// the next pop tries again. Depending on the queue's OnExhausted option, the planner holds the partition
+// instead.
 Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, const PopCommand& body,
                                                          const PopResponse& response) {
   for (const PopPart& part : response.parts) {
     if (!is_exhausted(part)) continue;
+
     machine::AckCommand ack;
     ack.group = pop.group;
     machine::AckItem& item = ack.items.emplace_back();
@@ -412,11 +514,13 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
                                    body.delivery_limit)
                      : fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
     item.dlq_id = make_uuid_v7(context_.clock.wall_us(), context_.random);
+
     machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(ack)};
     auto failure = failure_of(co_await run_ack(submitter_, command));
     if (!failure) continue;
 
-    // Pops pass the limits of memory, so the client must learn what did not.
+    // Memory limits do not refuse pops, so explain to the client that it was the dead letter that was
+    // refused.
     if (failure->code == ErrorCode::memory_pressure || failure->code == ErrorCode::memory_quota_exceeded)
       failure->error.insert(0, "the next message has used up its retries, and cannot become a dead letter: ");
     submitter_.unreadable_queues().record(body, part.claim.pid, *failure);
@@ -425,19 +529,20 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
   co_return {};
 }
 
-// For a pop that could not claim. If it was woken, the messages may still be there, so the next pop of its
-// group is woken. The pause keeps a brief fault from failing them all.
+// Call it for a pop whose claim has failed. If that pop had been woken, the messages may still be there, so
+// the next pop of its group is woken. The delay keeps a brief fault from failing all parked pops in turn.
 void PopFlow::pass_wake_on(const PopCall& pop) {
   if (pop.ticket == 0 || !pop.in_line) return;
   context_.threads.timers->post_after(
       kWakeStepUs, [this, name = pop.name, group = pop.group] { waiters_.wake_oldest(name, group, 1); });
 }
 
-// Wakes a pop for each partition that is ready or soon will be; a pop that is too early sets an exact timer.
-// Entries that are not applied yet wake pops themselves.
+// Wakes one pop for each partition that is ready or soon will be. A pop that is woken too early parks again
+// with an exact timer. Only applied state is counted, because later entries cause wake-ups of their own.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
   const ReadyPartitions ready = ready_partitions(reader_.store(), name, group, log_time_us(), count_max);
-  // The oldest paced pop claims only if it may, and otherwise sets its timer again.
+  // In a paced line, wake the oldest pop even if nothing is ready. It claims only if the limits allow that,
+  // and otherwise sets its timer again.
   waiters_.wake_oldest(name, group, std::max<std::size_t>(ready.count, ready.paced ? 1 : 0));
   if (ready.next_us && !ready.paced) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
 }
@@ -466,6 +571,7 @@ void PopFlow::wake_pinned(std::span<const WakeUp> wake_ups) {
 
 bool PopFlow::wake_for(std::span<const Pending> batch) {
   if (waiters_.waiting() == 0) return false;
+
   std::map<std::pair<std::string_view, std::string_view>, std::size_t> partitions;  // by tenant and queue
   for (const Pending& pending : batch) {
     const machine::PushCommand* push = machine::client_push_of(pending.command);
@@ -477,6 +583,7 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
       ++last->second;
     }
   }
+
   bool submitted = false;
   for (const auto& [queue, count] : partitions) {
     const QueueName name{std::string(queue.first), std::string(queue.second)};
@@ -494,11 +601,13 @@ void ExpiryStats::record(const std::string& tenant, const std::string& queue, co
   const std::tuple key{tenant, queue, group};
   const MutexLock lock(mutex_);
   if (counts_.size() >= kGroupsMax && !counts_.contains(key)) return;
+
   Counts& counts = counts_[key];
   ++counts.all;
   if (claim.expiries < 2) return;
   ++counts.repeated;
-  // Only at powers of two: a group may be stuck on millions of partitions.
+
+  // Log only when the count is a power of two, because a group may be stuck on millions of partitions.
   if (!std::has_single_bit(counts.repeated)) return;
   log_.warn("lease_expired_repeatedly", {{"tenant", tenant},
                                          {"queue", queue},

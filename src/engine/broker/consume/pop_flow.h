@@ -1,4 +1,25 @@
 // Runs a pop: claims messages, waits if there are none, reads them, and releases what was not delivered.
+//
+//     watch -> claim -+-> claims: read the messages -> shorten the leases to what was read -> respond
+//       ^             +-> none:   park (pop_waiters.h) -+-> the deadline is near: respond empty
+//       +------------- a wake-up or the recheck time ---+
+//
+// Only the planner decides what a pop gets. A claim is a command, which leases ranges of offsets in an entry.
+// The messages are read afterwards, from memory, the log or the lake. What cannot be read, does not fit the
+// response budget or has lost its client is released again, so that it does not wait for the lease to expire.
+//
+// A long poll must not sleep while its group has a message to claim, yet waking every pop for every entry
+// would cost a command each. So an applied entry wakes only about as many pops of a group as it has ready
+// partitions, and these rules keep the wake-up from being lost:
+// - A pop watches for wake-ups before it claims, so one that arrives during the claim ends its wait at once.
+// - A pop that has claimed wakes the next pop of its group if more partitions are ready.
+// - A woken pop whose claim fails, or that leaves without claiming, passes the wake-up on. Otherwise the
+//   message would wait for the next entry while the other pops of the group sleep.
+// - No entry is written when a lease or a delay ends. The planner therefore tells an empty pop when to try
+//   again, and an entry that starts a lease or delay sets a timer for the pops that are already parked.
+//
+// A wake-up too many is harmless: the pop claims nothing and parks again. A group with a rate or concurrency
+// limit is called paced here; see docs/internals/pacing.md.
 #pragma once
 
 #include <atomic>
@@ -28,7 +49,7 @@ class ExpiryStats {
  public:
   explicit ExpiryStats(Logger log) : log_(std::move(log)) {}
 
-  // `claim` replaced an expired lease.
+  // Counts one expired lease, which `claim` has replaced.
   void record(const std::string& tenant, const std::string& queue, const std::string& group,
               const machine::PopClaim& claim);
   std::vector<Health::ExpiredLeases> list() const;
@@ -47,7 +68,7 @@ class ExpiryStats {
 // Thread-safe.
 class PopFlow {
  public:
-  // The references outlive it. `log_time_offset_us` returns log time minus wall time.
+  // The referenced objects must outlive the PopFlow. `log_time_offset_us` returns log time minus wall time.
   PopFlow(const Submitter& submitter, const query::Reader& reader,
           std::function<std::int64_t()> log_time_offset_us)
       : submitter_(submitter),
@@ -69,7 +90,7 @@ class PopFlow {
   void wake(const QueueName& name);
   // Retries the pops in the queue's lines at the given log time.
   void wake_at(const QueueName& name, std::int64_t timestamp_us);
-  // Retries the pinned pops that an entry concerns. It has nothing to do unless has_pinned().
+  // Retries the pinned pops that an entry concerns. The caller may skip this unless has_pinned() is true.
   void wake_pinned(std::span<const WakeUp> wake_ups);
   bool has_pinned() const { return waiters_.has_pinned(); }
   // Keeps the messages of an applied entry in memory, if this node is serving pops.
@@ -84,7 +105,7 @@ class PopFlow {
 
  private:
   Task<RequestResult<PopResponse>> claim_and_deliver(PopCall& pop, machine::Command& command, bool wait);
-  // These two return nullopt if the pop should claim again.
+  // wait_for_messages() and deliver() return nullopt if the pop should claim again.
   Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, const machine::PopCommand& body,
                                                      std::uint64_t wakes_before,
                                                      const machine::PopOutcome& outcome);
@@ -100,6 +121,9 @@ class PopFlow {
                                                   const PopResponse& response);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
   bool may_claim(const PopCall& pop) const { return context_.clock.mono_us() < pop.stop_claiming_at; }
+  bool should_give_up(const PopCall& pop) const;
+  bool may_claim_after(const PopCall& pop, PopWake why) const;
+  bool should_park(const PopCall& pop, const machine::PopOutcome& outcome) const;
   std::int64_t mono_at(std::int64_t timestamp_us, std::int64_t margin_us) const;
   void pass_wake_on(const PopCall& pop);
   void wake_ready(const QueueName& name, const std::string& group, std::size_t count_max);
@@ -110,7 +134,7 @@ class PopFlow {
   const std::function<std::int64_t()> log_time_offset_us_;
   PopWaiters waiters_{*context_.threads.timers};
   RecentMessages recent_{context_.settings.recent_bytes_max, *context_.threads.timers};
-  std::atomic<std::int64_t> last_pop_mono_us_{INT64_MIN};  // when it ended
+  std::atomic<std::int64_t> last_pop_mono_us_{INT64_MIN};  // when the last pop ended
   struct {
     std::atomic<std::uint64_t> cold, from_memory, from_log;
   } claims_;

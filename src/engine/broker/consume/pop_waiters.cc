@@ -5,7 +5,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kWakeNow = INT64_MIN;  // as PopCall::wake_at
+constexpr std::int64_t kWakeNow = INT64_MIN;  // the PopCall::wake_at of a pop that must retry at once
 
 }  // namespace
 
@@ -62,7 +62,8 @@ void PopWaiters::join_line(Queue& queue, PopCall& pop) {
   line.insert(pop.ticket);
   if (!pop.paced || line.size() == 1) return;
 
-  // Only the oldest keeps a recheck time. The next one may have set one while this one was claiming.
+  // In a paced line, only the oldest pop keeps a recheck time. If `pop` returns as the oldest, the pop behind
+  // it may have set one while `pop` was claiming, and loses it now.
   const bool is_oldest = *line.begin() == pop.ticket;
   PopCall& follower = is_oldest ? *parked_.at(*std::next(line.begin())) : pop;
   if (follower.paced) set_timeout(follower, follower.stop_claiming_at);
@@ -75,7 +76,8 @@ void PopWaiters::set_timeout(PopCall& pop, std::int64_t mono_us) {
   timeouts_.emplace(pop.parked_until, pop.ticket);
 }
 
-// Timers cannot be cancelled, so one for each pop would wake a thread for each in vain.
+// Sets a timer for the earliest timeout, unless an earlier timer is pending. Timers cannot be cancelled, so a
+// timer for each pop would wake a thread even for the pops that have long been served.
 void PopWaiters::set_timer() {
   if (timeouts_.empty()) return;
   const std::int64_t at = timeouts_.begin()->first;
@@ -88,16 +90,19 @@ void PopWaiters::on_timer(std::int64_t mono_us) {
   const std::int64_t now_us = std::max(mono_us, timers_.clock().mono_us());
   MutexLock lock(mutex_);
   timers_set_.erase(mono_us);
+
   Woken due;
   for (auto at = timeouts_.begin(); at != timeouts_.end() && at->first <= now_us; at = timeouts_.erase(at))
     due.push_back(at->second);
   set_timer();
+
   Resumer resume = wake(due, PopWake::timer);
   lock.unlock();
   resume();
 }
 
-// The result is empty if the pop has been woken already.
+// Removes a pop from the parked ones, and returns the function that resumes it. The result is empty if the
+// pop has been woken already.
 Completer<PopWake> PopWaiters::unpark(std::uint64_t ticket) {
   const auto parked = parked_.extract(ticket);
   if (parked.empty()) return {};
@@ -170,6 +175,7 @@ bool PopWaiters::wake_oldest(const QueueName& name, const std::string& group, st
   if (queue == queues_.end() || count == 0) return false;
   const auto found = queue->second.groups.find(group);
   if (found == queue->second.groups.end()) return false;
+
   Woken oldest(std::min(count, found->second.size()));
   std::copy_n(found->second.begin(), oldest.size(), oldest.begin());
   Resumer resume = wake(oldest, PopWake::retry);

@@ -1,11 +1,22 @@
-// The registry of long-polling pops.
+// The registry of long-polling pops. pop_flow.h says when they are woken.
 //
 // A pop that can take any partition waits in the line of its queue and group, of which the oldest is woken
 // first. A pop that is pinned to a partition waits outside the lines, and only for that partition and its own
 // group (wake_ups.h).
 //
-// A claim takes time, and a wake-up may arrive after the planner has found nothing but before the pop has
-// parked. So a pop calls watch() before each claim, and park() ends at once if a wake-up has come since.
+// A claim takes time, so a wake-up may arrive after the planner has found nothing but before the pop has
+// parked. That wake-up finds no pop to wake, and the pop would sleep beside a message until its deadline:
+//
+//     pop      watch() = 7    claim: nothing                              park(7): the count is 8, retry
+//     apply                                     push, count_wake(): 8
+//
+// So every wake-up of a queue is counted, whether or not a pop is parked. A pop reads the count with watch()
+// before each claim, and park() ends at once if the count has changed. Apply counts after it has changed the
+// store, and park() compares the count and joins the line under the same mutex. An entry is therefore seen
+// by the claim, or is noticed by park(), or finds the pop in its line.
+//
+// A pinned pop gets the same guarantee without the count. watch() puts it into an index by partition, where
+// a wake-up marks it (PopCall::wake_at) even while it is not parked.
 #pragma once
 
 #include <boost/intrusive/set.hpp>
@@ -32,29 +43,31 @@ enum class PopWake : std::uint8_t {
   retry,  // there may be messages
   timer,
   interrupted,  // by its client or by release_all()
-  refused,      // the same, before it was parked
+  refused,      // like `interrupted`, but before the pop was parked
 };
 
-// It unlinks itself if a replica that stops destroys a pop without leave().
+// Links a pinned pop into the index. The hook unlinks itself on destruction, because a replica that stops may
+// destroy a pop without calling leave().
 using IndexHook =
     boost::intrusive::set_member_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
 
-// A pop in progress. `in_line` and `paced` change only while it is not parked, and the fields after them
-// under PopWaiters' mutex.
+// A pop in progress. `in_line` and `paced` change only while the pop is not parked. The fields after them are
+// guarded by the mutex of PopWaiters.
 struct PopCall {
   const QueueName name;
   const std::string group;
   const std::optional<PartitionKey> pinned;  // its only partition
   const std::int64_t stop_claiming_at;       // monotonic µs
   const PopClient client;
-  // It waits in its group's line, of which the oldest is woken first. A pinned pop does so only while a limit
-  // of the whole group stops it.
+  // Whether the pop waits in its group's line. A pinned pop does so only while a limit of the whole group
+  // keeps it from claiming.
   bool in_line = !pinned;
-  bool paced = false;             // its group has a limit, so it keeps its ticket
+  bool paced = false;             // its group has a limit, so it keeps its place in the line
   Completer<PopWake> resume{};    // set while it is parked
-  std::uint64_t ticket = 0;       // of the last time that it was parked; 0 if it never was
+  std::uint64_t ticket = 0;       // its place in the line when it last parked; 0 if it never has
   std::int64_t parked_until = 0;  // monotonic µs
-  // Of a pinned pop: the earliest wake-up since watch(), in monotonic µs, and its place in the index.
+  // Only for a pinned pop: the time of the earliest wake-up since watch(), in monotonic µs, and its link in
+  // the index.
   std::int64_t wake_at = INT64_MAX;
   IndexHook index_hook{};
 };
@@ -76,16 +89,17 @@ class PopWaiters {
 
   struct Line {
     std::string group;
-    bool paced = false;  // its oldest pop is
+    bool paced = false;  // whether the oldest pop of the line is paced
   };
   // Counts a wake-up of the queue, and returns its lines.
   SmallVector<Line, 2> count_wake(const QueueName& name);
-  // Wakes the `count` oldest pops of the group's line. Returns true if there was one.
+  // Wakes the `count` oldest pops of the group's line. Returns true if any pop was woken.
   bool wake_oldest(const QueueName& name, const std::string& group, std::size_t count);
   bool has_lines(const QueueName& name) const;
-  bool has_parked(const QueueName& name, const std::string& group) const;  // in its line
+  // Returns whether the group's line has a pop.
+  bool has_parked(const QueueName& name, const std::string& group) const;
 
-  // Whether wake_pinned() may have anything to do.
+  // Returns whether any pinned pop is watching for wake-ups.
   bool has_pinned() const;
   // Wakes the pinned pops that `wake_up` covers and that are in no line: at `mono_us`, or else now.
   void wake_pinned(const WakeUp& wake_up, std::optional<std::int64_t> mono_us);
@@ -93,7 +107,8 @@ class PopWaiters {
   // parked() counts parked pops by queue; waiting() counts all registered pops.
   std::vector<ParkedPops> parked() const;
   std::size_t waiting() const;
-  // Returns true if the caller must schedule the wake-up at `mono_us`, false if it is not needed.
+  // Notes that the queue is to be woken at `mono_us`. Returns true if the caller must set a timer for that,
+  // and false if one is set already or the queue has no pops.
   bool arm_wake(const QueueName& name, std::int64_t mono_us);
   void disarm_wake(const QueueName& name, std::int64_t mono_us);
   // Interrupts all parked pops, and prevents further parking.
@@ -104,8 +119,8 @@ class PopWaiters {
   struct Queue {
     std::uint64_t wakes = 0;
     std::size_t pops = 0;
-    std::map<std::string, Tickets> groups;  // none is empty
-    std::size_t parked = 0;                 // in a line or not
+    std::map<std::string, Tickets> groups;  // the line of each group; an empty line is removed
+    std::size_t parked = 0;                 // parked pops, including pinned pops outside the lines
     std::set<std::int64_t> armed;
   };
   struct PinnedKey {
@@ -129,7 +144,7 @@ class PopWaiters {
   void set_timer() REQUIRES(mutex_);
   void on_timer(std::int64_t mono_us);
   Completer<PopWake> unpark(std::uint64_t ticket) REQUIRES(mutex_);
-  // Unparks the pops. Call the result once the mutex is released: it resumes them.
+  // Unparks the pops. The result resumes them, and must be called after the mutex has been released.
   [[nodiscard]] Resumer wake(const Woken& tickets, PopWake why) REQUIRES(mutex_);
 
   Executor& timers_;

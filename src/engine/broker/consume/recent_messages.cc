@@ -13,12 +13,14 @@ constexpr std::uint64_t kRecentBlockBytesMax = 256 << 10;
 // An append is indexed at its first offset and at each multiple of this, so that a claim that starts inside
 // it finds it in a few steps back.
 constexpr std::uint64_t kRecentKeyStride = 16;
-// The index takes this part of the memory, which is a key for every 128 bytes.
+// The index takes 1/16 of the memory, which gives one key for every 128 bytes.
 constexpr std::uint64_t kRecentIndexShare = 16;
-// A position has 56 bits, which last for 64 PiB. After that nothing is found.
+// The low bits of a key are a part of the hash. That leaves 56 bits for the position, which last for 64 PiB
+// of appends. After that, lookups find nothing and pops read the log.
 constexpr unsigned kRecentTagBits = 8;
 
-// Two consecutive offsets share a set.
+// Hashes a message's place so that two consecutive offsets fall into the same set of the index, and so into
+// one cache line.
 std::uint64_t recent_hash(Pid pid, std::uint64_t offset) {
   const std::uint64_t mixed = (pid.value * 0xD6E8'FEB8'6659'FD93ULL + offset / 2) * 0x9E37'79B9'7F4A'7C15ULL;
   return mixed ^ mixed >> 32 ^ offset % 2;
@@ -41,17 +43,20 @@ void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
   const MutexLock lock(mutex_);
   index_.resize(bytes_max_ / kRecentIndexShare / sizeof(Set));
   if (index_.empty()) return;
+
   for (const qlog::MessageToWrite& record : records)
     prefetch_bytes(&index_[set_of(recent_hash(record.pid, record.base_offset))], 1);
+
   for (const qlog::MessageToWrite& record : records) {
     if (sizeof(Append) + record.payload.size() > block_bytes_) continue;
     if (!form_allows(AppendIds{record.hashes}.form(), RecordUse::cache)) continue;
-    Append append{record.pid,
-                  record.base_offset,
-                  record.created_at,
-                  record.count,
-                  static_cast<std::uint32_t>(record.payload.size()),
-                  0};
+
+    Append append{.pid = record.pid,
+                  .base_offset = record.base_offset,
+                  .created_at = record.created_at,
+                  .count = record.count,
+                  .stored_bytes = static_cast<std::uint32_t>(record.payload.size()),
+                  .decompressed_bytes = 0};
     if (record.compressed) {
       const auto size = qlog::decompressed_size(record.payload);
       if (!size || *size > kCopyBytesMax) continue;
@@ -67,11 +72,13 @@ void RecentMessages::insert(const Append& append, BytesView stored, std::int64_t
     blocks_.push_back(used_bytes() + block_bytes_ > bytes_max_ ? take_oldest() : Block{});
     blocks_.back().records.reserve(block_bytes_);
   }
+
   Block& block = blocks_.back();
   const std::uint64_t position =
       (first_block_ + blocks_.size() - 1) * kRecentBlockBytesMax + block.records.size();
   block.records.append(reinterpret_cast<const char*>(&append), sizeof append).append(stored);
   block.written_mono_us = now_us;
+
   const std::uint64_t end = append.base_offset + append.count;
   for (std::uint64_t offset = append.base_offset; offset < end;
        offset += kRecentKeyStride - offset % kRecentKeyStride) {
@@ -182,6 +189,7 @@ RecentMessages::Copy RecentMessages::copy(std::span<const machine::PopClaim> cla
   std::size_t bytes = 0;
   MutexLock lock(mutex_);
   if (blocks_.empty()) return out;
+
   prefetch(claims);
   for (const machine::PopClaim& claim : claims) {
     const auto found = find_claim(claim, kCopyBytesMax - bytes, out.parts_);
@@ -189,13 +197,15 @@ RecentMessages::Copy RecentMessages::copy(std::span<const machine::PopClaim> cla
     out.claims_ += found ? 1U : 0U;
   }
   if (out.claims_ == 0) return out;
+
   out.buffer_ = std::make_shared<Bytes>();
-  out.buffer_->reserve(bytes);  // so that appending does not move it
+  out.buffer_->reserve(bytes);  // the parts point into the buffer, so it must not reallocate
   for (Copy::Part& part : out.parts_) {
     const std::size_t at = out.buffer_->size();
     part.frames = BytesView(out.buffer_->append(part.frames)).substr(at);
   }
   lock.unlock();
+
   if (!out.decompress()) out = {};
   return out;
 }

@@ -31,13 +31,14 @@ class RecentMessages {
   // The appends of some of a pop's claims. It shares no memory with the ring. Not thread-safe.
   class Copy {
    public:
-    std::size_t claims() const { return claims_; }  // how many it has
+    std::size_t claims() const { return claims_; }  // the number of claims that were copied
     std::size_t bytes() const { return buffer_ ? buffer_->size() : 0; }
     // Adds the messages `first`..`last` of a claim to the empty `out`, like Reader::range(). Their views
-    // point into buffer(). Returns false, and leaves `out` empty, if it lacks the claim or cannot decode it.
+    // point into buffer(). Returns false, and leaves `out` empty, if the claim was not copied or cannot be
+    // decoded.
     bool read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max,
               query::Messages& out) const;
-    std::shared_ptr<const Bytes> buffer() const { return buffer_; }  // null if it has no claim
+    std::shared_ptr<const Bytes> buffer() const { return buffer_; }  // null if no claim was copied
 
    private:
     friend RecentMessages;
@@ -54,16 +55,17 @@ class RecentMessages {
     };
     bool decompress();
 
-    std::vector<Part> parts_;  // those of a claim are adjacent and in order
+    std::vector<Part> parts_;  // the parts of one claim are adjacent and in offset order
     std::shared_ptr<Bytes> buffer_;
     std::size_t claims_ = 0;
   };
 
-  // `bytes_max` includes the index; 0 keeps nothing. `timers` must be stopped before this is destroyed.
+  // `bytes_max` includes the index; with 0, nothing is kept. `timers` must be stopped before this is
+  // destroyed.
   RecentMessages(std::uint64_t bytes_max, Executor& timers);
 
-  // Copies the records of an applied entry, except those above 256 KiB or an eighth of `bytes_max`, and
-  // stored batches: Kafka's consumers do not read them from here.
+  // Copies the message records of an applied entry into the ring. It skips records above 256 KiB or an eighth
+  // of `bytes_max`, and stored Kafka batches, because Kafka's consumers do not read from the ring.
   void add(std::span<const qlog::MessageToWrite> records);
   // Copies each claim whose messages are all here, as far as kCopyBytesMax allows.
   Copy copy(std::span<const machine::PopClaim> claims) const;
@@ -99,7 +101,8 @@ class RecentMessages {
   Executor& timers_;
   mutable Mutex mutex_;
   std::deque<Block> blocks_ GUARDED_BY(mutex_);  // oldest first
-  // The number of the oldest. A position is a block's number and an offset.
+  // The number of the oldest block. The position of a record consists of its block's number and its offset in
+  // that block.
   std::uint64_t first_block_ GUARDED_BY(mutex_) = 1;
   std::vector<Set> index_ GUARDED_BY(mutex_);  // empty while there are no blocks
   bool expiry_scheduled_ GUARDED_BY(mutex_) = false;

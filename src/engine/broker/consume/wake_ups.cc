@@ -5,12 +5,14 @@
 namespace queen::broker {
 namespace {
 
-// Visits effects. Those that it ignores cannot give a pop or a fetch of a partition a message.
+// Turns effects into wake-ups. The effects that it ignores cannot make a message available to a pinned pop or
+// a fetch.
 class WakeUpFinder {
  public:
   WakeUpFinder(const store::View& view, WakeUps& out) : view_(view), out_(out) {}
 
-  // The options of a queue include its pauses, delays and limits.
+  // A change of a queue's options wakes all of its readers, because the options include pauses, delays and
+  // limits.
   void operator()(const machine::QueueUpsert& effect) { add_queue(effect.tenant, effect.queue, {}); }
   void operator()(const machine::QueueDelete& effect) { add_queue(effect.tenant, effect.queue, {}); }
   void operator()(const machine::GroupUpsert& effect) {
@@ -20,15 +22,16 @@ class WakeUpFinder {
     add_queue(effect.tenant, effect.queue, effect.group);
   }
 
-  // If the message is delayed, the woken pop learns until when.
+  // An append wakes readers at once, even if its messages are delayed. The planner then tells the woken pop
+  // when to try again.
   void operator()(const machine::Append& append) { add_if_unread(append.pid, kNothingRead, {}); }
 
   void operator()(const machine::CursorDelete& cursor) {
     add_if_unread(cursor.pid, kNothingRead, {.group = cursor.group});
   }
 
-  // Acks, releases, seeks and redrives all set the cursor. So does a lease, whose expiry has no effect of its
-  // own and is therefore announced here.
+  // Acks, releases, seeks, redrives and claims all set the cursor. No effect is written when a lease expires,
+  // so the wake-up for a leased cursor is scheduled now, for the time of the expiry.
   void operator()(const machine::CursorSet& cursor) {
     const store::CursorRow& row = cursor.row;
     const WakeUp wake_up{.group = cursor.group.view(),
@@ -45,7 +48,8 @@ class WakeUpFinder {
     out_.push_back({.queue = store::queue_hash(tenant, queue), .group = group});
   }
 
-  // Completes `wake_up` with the partition, and adds it if that has messages after `committed`.
+  // Fills in the partition of `wake_up`, and adds it to the result if the partition has messages after offset
+  // `committed`.
   void add_if_unread(Pid pid, std::int64_t committed, WakeUp wake_up) {
     const auto partition = view_.partition(pid);
     const store::Queue* queue = partition ? view_.queue(partition->queue) : nullptr;

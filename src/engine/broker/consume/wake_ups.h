@@ -5,7 +5,8 @@
 //
 // The index uses names, not pids. A reader may wait for a partition that its first push will create, or that
 // is deleted and created again with another pid. The names are hashed so that waiting copies none of them.
-// That is safe, because a wake-up only makes a reader look again: a collision costs one read in vain.
+// That is safe, because a wake-up only makes a reader look again: a collision costs one read that finds
+// nothing.
 //
 // Every replica applies every entry, so this works alike on a follower and across a change of the leader.
 #pragma once
@@ -28,14 +29,15 @@ struct PartitionKey {
   auto operator<=>(const PartitionKey&) const = default;
 };
 
-// Says that readers may find something new.
+// Tells the readers of a partition, or of a whole queue, that they may find new messages.
 struct WakeUp {
   std::uint64_t queue = 0;
   std::optional<std::uint64_t> partition{};  // empty for all of the queue
   std::optional<std::string_view> group{};   // empty for all groups, and for fetches
   std::optional<std::int64_t> at_us{};       // log time; empty for now
 
-  // The keys that it covers are adjacent, and this is the lowest.
+  // Returns the lowest key that this wake-up covers. The others follow it directly in the order of
+  // PartitionKey.
   PartitionKey first_key() const { return {.queue = queue, .partition = partition.value_or(0)}; }
   bool covers(const PartitionKey& key) const {
     return key.queue == queue && (!partition || key.partition == *partition);

@@ -14,8 +14,9 @@ bool commits_staged(const machine::Command& command) {
   return step != nullptr && step->commit_bytes > 0;
 }
 
-// A command keeps its permit until it is planned. A commit only then takes its memory, which no request
-// body accounts for, so it keeps the permit until its response.
+// Attaches an admission permit to a command. Most commands release it when they are planned. The commit of a
+// Kafka transaction takes its memory only when it is planned, and no request body accounts for that memory,
+// so it keeps the permit until its response.
 void give_permit(Pending& pending, Admission::Permit permit) {
   if (!commits_staged(pending.command)) {
     pending.permit = std::move(permit);
@@ -71,12 +72,15 @@ void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Execu
   checkpointer_.on_volume_full([this] { disk_limit_.volume_full(); });
   checkpointer_.limit_memory([this] { return memory_.checkpoint_budget_bytes(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
+
   const EntryIndex next{recovered.last.value + 1};
   if (cluster_)
     return sequencer_.start(next, cluster_->replicator_factory(*recovered.raft, executors, stages));
+
+  // Boot has replayed the entries after the checkpoint, so tell the checkpointer which logs they touched.
   for (const auto& [log, tail] : context_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
-  // The tails are ordered by log, so the last of them need not be the last entry.
+  // The loop above went by log, not by index, so the index that it reported last need not be the highest.
   checkpointer_.applied(recovered.last, {}, 0);
   sequencer_.start(next, replica::local_replicator());
 }
@@ -88,19 +92,22 @@ void Pipeline::submit_to_leader(Pending&& pending) {
 
 void Pipeline::admit_to(Pending&& pending, void (Pipeline::*next)(Pending&&)) {
   const bool growing = pending.command.grows();
-  // In a cluster the leader decides, because every member stores what it accepts.
+  // In a cluster, only the leader's sequencer checks the disk limit, because a follower has to store whatever
+  // the leader accepts.
   if (growing && !cluster_ && disk_limit_.reached())
     return pending.done(
         RequestError{ErrorCode::storage_full,
                      disk_limit_.error_text("disk usage of the data directory is above the high watermark")});
   if (memory_.refuses_growth() && grows_memory(pending.command))
     return pending.done(RequestError{ErrorCode::memory_pressure, memory_.error_text()});
+
   if (!growing && !commits_staged(pending.command)) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   if (auto permit = admission_.try_enter(bytes)) {
     give_permit(pending, std::move(*permit));
     return (this->*next)(std::move(pending));
   }
+
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
       give_permit(pending, std::move(*permit));
@@ -147,13 +154,16 @@ ReplicaGauges Pipeline::gauges() const {
   ReplicaGauges out;
   const auto logs = context_.logs.stats();
   const auto map = context_.checkpoint.usage();
-  // Read from the last stage to the first, so that no stage appears to be ahead of the one before it.
+
+  // Read the indexes from the last stage of the pipeline to the first, so that `durable` never appears to be
+  // ahead of `applied`, nor `applied` ahead of `committed`.
   out.durable = checkpointer_.durable().value;
   out.applied = sequencer_.applied().value;
   out.committed = sequencer_.replicator().committed().value;
   out.log_index =
       cluster_ ? cluster_->replication().status().last.value : sequencer_.replicator().next_index().value - 1;
   out.inflight = sequencer_.in_flight();
+
   out.log_files = logs.files;
   out.log_bytes = logs.bytes;
   out.map_used_pct = map.map_bytes == 0 ? 0 : map.used_bytes * 100 / map.map_bytes;
@@ -163,13 +173,16 @@ ReplicaGauges Pipeline::gauges() const {
   out.disk_free_bytes = disk_limit_.free_bytes();
   out.syncs = logs.syncs;
   out.sync_us = logs.sync_us;
+
   out.stall_us = sequencer_.applier().stall_us();
   out.plan_step_us = sequencer_.plan_steps().longest_us();
   out.apply_step_us = sequencer_.apply_steps().longest_us();
+
   out.memory_pressure = memory_.reached();
   out.memory_used_bytes = memory_.used_bytes();
   out.memory_limit_bytes = context_.settings.memory.limit_bytes;
   out.tenant_limit_bytes = context_.settings.memory.tenant_bytes_max;
+
   const IdIndex::Stats ids = ids_.stats();
   out.dedup_row_bytes = append_row_bytes(context_.store);
   out.dedup_filter_bytes = ids.filter_bytes;

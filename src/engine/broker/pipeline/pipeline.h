@@ -26,11 +26,11 @@ class Pipeline {
   // Accepts commands from now on, continuing the log where recovery ended. For `stages`, see ReplicaThreads.
   void start(const OpenedStorage& recovered, Executors& executors, Executors& stages);
 
-  // Submits a command. One that grows the data must pass both limits (else `storage_full` or
-  // `memory_pressure`) and wait for admission (else `overloaded`).
-  // In a cluster it goes to the leader.
+  // Submits a command, in a cluster to the leader. A command that grows the data fails with `storage_full` or
+  // `memory_pressure` if the disk or memory limit is reached, and with `overloaded` if it waits too long for
+  // admission.
   void submit(Pending&& pending) { admit_to(std::move(pending), &Pipeline::submit_to_leader); }
-  // submit() for coroutines.
+  // Returns the interface through which coroutines call submit().
   const Submitter& submitter() const { return submitter_; }
 
   // Fails the commands that wait for admission, and all later ones.
@@ -40,7 +40,7 @@ class Pipeline {
   // After stop(): writes a last checkpoint and closes the logs. Blocks. Errors are logged.
   void close();
 
-  // Everything but `waiting_pops`.
+  // Returns the replica's gauges, except for `waiting_pops`, which the pipeline does not know.
   ReplicaGauges gauges() const;
   // Returns log time minus this node's wall time.
   std::int64_t log_time_offset_us() const;

@@ -21,7 +21,7 @@ class MessageIds {
     const std::int64_t fraction = (wall_us % 1000 + 1000) % 1000 * 4096 / 1000;  // of a millisecond, 12 bits
     next_.bytes[6] = static_cast<std::uint8_t>(0x70 | fraction >> 8);
     next_.bytes[7] = static_cast<std::uint8_t>(fraction & 0xFF);
-    next_.bytes[8] &= 0x9F;  // headroom for the increments
+    next_.bytes[8] &= 0x9F;  // clears a high random bit, so that the increments cannot overflow
   }
   Uuid next() {
     const Uuid id = next_;
@@ -55,6 +55,7 @@ class PushEncoder {
       out.places.push_back({batch, layouts_[batch].items, item.message_id ? *item.message_id : ids.next()});
       measure(i, layouts_[batch]);
     }
+
     SharedBuffer buffer(bytes_);
     auto& batches = out.command.batches;
     batches.reserve(layouts_.size());
@@ -95,7 +96,7 @@ class PushEncoder {
     const bool encrypted =
         new_queue ? options_.encryptor != nullptr && options_.encryptor->should_encrypt(item.queue)
                   : layouts_.back().encrypted;
-    layouts_.push_back({&item, new_queue, encrypted});
+    layouts_.push_back({.first = &item, .new_queue = new_queue, .encrypted = encrypted});
     bytes_ += item.partition.size() + (new_queue ? item.queue.size() : 0);
   }
 
@@ -112,7 +113,8 @@ class PushEncoder {
     bytes_ += bytes + machine::kHashBytes;
   }
 
-  // Leaves out the message id. Without a transactionId, the frame refers to id_text_.
+  // Returns the frame of an item, without its message id. If the item has no transactionId, the frame points
+  // to `id_text_`, where write() puts the message id as text.
   qlog::MessageFrame frame_of(std::size_t index, const Layout& layout) const {
     const PushItem& item = items_[index];
     qlog::MessageFrame frame;
@@ -133,6 +135,7 @@ class PushEncoder {
     batch.encrypted = layout.encrypted;
     if (machine::partition_number(batch.partition)) batch.times.emplace();
     batch.frame_ends.reserve(layout.items);
+
     layout.hashes = buffer.rest().data();
     batch.hashes = buffer.take(layout.items * machine::kHashBytes);
     layout.frames = buffer.rest().data();
@@ -145,6 +148,7 @@ class PushEncoder {
     if (!items_[index].transaction_id) id_text_ = place.id.text();
     qlog::MessageFrame frame = frame_of(index, layout);
     frame.message_id = place.id;
+
     const std::size_t begin = place.index == 0 ? 0 : batch.frame_ends.back();
     const std::size_t bytes = qlog::write_frame({layout.frames + begin, layout.frame_bytes - begin}, frame);
     batch.frame_ends.push_back(static_cast<std::uint32_t>(begin + bytes));
@@ -155,8 +159,9 @@ class PushEncoder {
 
   const std::span<const PushItem> items_;
   const EncodeOptions& options_;
-  SmallVector<std::uint32_t, 2>
-      slots_;                       // a hash table by name, of 1 + the index of a batch; at most half full
+  // A hash table from queue and partition to 1 + the index of the batch. A free slot is 0, and at least half
+  // of the slots are free.
+  SmallVector<std::uint32_t, 2> slots_;
   SmallVector<Layout, 1> layouts_;  // by batch
   std::vector<Bytes> envelopes_;    // by item; empty if no batch is encrypted
   std::size_t bytes_ = 0;           // of the buffer
@@ -167,6 +172,7 @@ void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions
   std::size_t room = 0;
   for (const machine::PushBatch& batch : batches)
     if (qlog::PayloadCompressor::attempts(batch.frames, options.zstd_level)) room += batch.frames.size();
+
   SharedBuffer buffer(room);
   for (machine::PushBatch& batch : batches) {
     const auto size = options.compressors.compress_into(buffer.rest(), batch.frames, options.zstd_level);
@@ -175,7 +181,9 @@ void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions
                                           .settled = true,
                                           .raw_bytes = static_cast<std::uint32_t>(batch.frames.size())};
   }
-  // An entry is charged with the compressed size, so it must not keep the raw frames.
+
+  // If anything was compressed, move the results to a buffer of their own. An entry is charged with the
+  // compressed size, so it must not keep the buffer with the raw frames alive.
   if (buffer.rest().size() < room) repack_for_entry(batches);
 }
 
@@ -194,11 +202,13 @@ machine::PushCommand encode_stored_batch(const BatchToStore& given, const Encode
                                        static_cast<std::uint32_t>(given.batch.count));
   const std::size_t bytes = qlog::stored_batch_bytes(given.batch, options.producer_sub);
   SharedBuffer buffer(given.queue.size() + given.partition.size() + ids.size() + bytes);
+
   machine::PushCommand out{.batches = {}, .batch_bytes_max = options.batch_bytes_max};
   machine::PushBatch& batch = out.batches.emplace_back();
   batch.queue = buffer.copy(given.queue);
   batch.partition = buffer.copy(given.partition);
   batch.hashes = buffer.copy({ids.data(), ids.size()});
+
   qlog::write_stored_batch(buffer.rest(), given.batch, options.producer_sub, given.records_bytes,
                            given.time_ms_max);
   batch.frames = buffer.take(bytes);

@@ -16,7 +16,7 @@ namespace queen::broker {
 // Serves one request. It reads the store, so the caller must not hold the store lock.
 class PayloadEncryptor {
  public:
-  // The arguments outlive it. `cipher` is null on a node without a key.
+  // The arguments must outlive the encryptor. `cipher` is null on a node without a key.
   PayloadEncryptor(const crypto::PayloadCipher* cipher, const query::StateReads& state,
                    std::string_view tenant)
       : keys_(cipher, state), state_(state), tenant_(tenant) {}
@@ -68,7 +68,8 @@ struct EncodedPush {
   machine::PushCommand command;
   PushPlaces places;  // aligned with the items
 };
-// The batches share their buffers and borrow nothing from `items`.
+// Encodes `items` as one batch for each partition. The batches share their buffers, and borrow nothing from
+// `items`.
 EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& options);
 
 // A valid Kafka record batch that is stored as it is. The views point into the request.
@@ -78,10 +79,12 @@ struct BatchToStore {
   std::size_t records_bytes = 0;  // after decompression; below 256 MiB
   std::int64_t time_ms_max = 0;   // of its records
 };
-// Returns it as the push of a ProduceBatch. It is never encrypted, and borrows nothing.
+// Returns `given` as the push command of a ProduceBatch. The batch is never encrypted, and the result borrows
+// nothing from it.
 machine::PushCommand encode_stored_batch(const BatchToStore& given, const EncodeOptions& options);
 
-// Moves what a log entry keeps of the batches into a buffer of its own, so that it keeps nothing else alive.
+// Moves the hashes and stored payloads of `batches` into a buffer of their own. A log entry keeps these
+// bytes, and would otherwise keep the whole buffer of the push alive.
 void repack_for_entry(std::span<machine::PushBatch> batches);
 
 }  // namespace queen::broker

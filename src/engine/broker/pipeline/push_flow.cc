@@ -27,12 +27,14 @@ std::span<machine::PushBatch> first_slice(std::span<machine::PushBatch> batches,
   return batches.first(count);
 }
 
-// Returns the first batches whose queues have few enough groups in total, and at least one.
+// Returns the leading batches whose queues have at most `fan_out_max` consumer groups in total, counted once
+// for each batch. The result has at least one batch.
 std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std::string_view tenant,
                                             std::span<machine::PushBatch> batches, std::size_t fan_out_max) {
   if (batches.size() < 2) return batches;
   const auto view = store.read();
   if (view->rows(store::Keyspace::groups) * batches.size() <= fan_out_max) return batches;
+
   std::size_t fan_out = 0, count = 0;
   for (; count < batches.size(); ++count) {
     if (const store::Queue* queue = view->find_queue(tenant, batches[count].queue))
@@ -51,6 +53,7 @@ std::optional<machine::Command> take_slice(machine::Command& command, std::size_
   const auto widest = first_slice(std::span(push.batches).subspan(done), bounds);
   const auto batches = limit_fan_out(store, command.tenant, widest, bounds.push_slice_fan_out);
   if (batches.size() == push.batches.size()) return std::nullopt;
+
   repack_for_entry(batches);
   machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},
                             push.batch_bytes_max};
@@ -78,8 +81,9 @@ PushResponse push_response(std::span<const machine::PushBatchOutcome> batches) {
   return response;
 }
 
-// Sets the id of the first duplicate's original, and those of the following ones in the same append, so that
-// it is decompressed once for all of them. They are sorted by offset. Returns how many it has set.
+// Sets the message id of the first of `duplicates` to that of its original. Does the same for the following
+// duplicates whose originals are in the same append, so that the append is decompressed only once.
+// `duplicates` is sorted by offset. Returns how many of them it has handled.
 RequestResult<std::size_t> read_originals(const query::Reader& reader, const machine::PushBatchOutcome& batch,
                                           std::span<PushItemResponse* const> duplicates) {
   const std::uint64_t first = duplicates.front()->offset;
@@ -93,8 +97,10 @@ RequestResult<std::size_t> read_originals(const query::Reader& reader, const mac
     ++count;
   }
   if (count > 0) return count;
+
   const auto original = reader.id_of(batch.pid, batch.queue_id, first);
-  // Damage must not look like a message that retention removed.
+  // A read error fails the request. A response without the id would make damage look like a message that
+  // retention has removed.
   if (!original)
     return RequestError{
         ErrorCode::internal,
@@ -103,7 +109,8 @@ RequestResult<std::size_t> read_originals(const query::Reader& reader, const mac
   return std::size_t{1};
 }
 
-// Reads the log on the reader threads, and lets their other work run after each append.
+// Builds the response to a push with duplicates, whose original message ids it reads from the log. It runs on
+// the reader threads, and yields to their other work after each append.
 Task<RequestResult<PushResponse>> response_with_originals(
     const query::Reader& reader, Pool& readers, std::span<const machine::PushBatchOutcome> batches) {
   PushResponse response = push_response(batches);
@@ -112,6 +119,7 @@ Task<RequestResult<PushResponse>> response_with_originals(
     for (PushItemResponse& item : response.batches[i])
       if (item.status == PushItemResponse::Status::duplicate) duplicates.push_back(&item);
     std::ranges::sort(duplicates, {}, &PushItemResponse::offset);
+
     for (std::size_t done = 0; done < duplicates.size();) {
       co_await resume_on(readers);
       const auto count = read_originals(reader, batches[i], std::span(duplicates).subspan(done));
@@ -129,6 +137,7 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
   auto& push = std::get<machine::PushCommand>(command.body);
   if (auto error = machine::check_width(push, kPushWidthMax))
     co_return RequestError{ErrorCode::too_large, std::move(*error)};
+
   const std::size_t total = push.batches.size();
   decltype(machine::PushOutcome::batches) committed;
   do {
@@ -142,12 +151,14 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
                                          "{} ({}); retry with the same transactionIds",
                                          committed.size(), total, failure->code, failure->error)};
     }
+
     auto& outcomes = std::get<machine::PushOutcome>(result->body).batches;
     if (committed.empty())
       committed = std::move(outcomes);
     else
       std::ranges::move(outcomes, std::back_inserter(committed));
   } while (committed.size() < total);
+
   if (std::ranges::none_of(committed, has_duplicate)) co_return push_response(committed);
   co_return co_await response_with_originals(reader, *submitter.context().threads.readers, committed);
 }

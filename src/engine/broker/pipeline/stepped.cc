@@ -11,7 +11,8 @@ struct Progress {
   machine::StopsAt stops_at = machine::StopsAt::deadline;
 };
 
-// Prepares the next step of `command`, and adds `earlier` to `last`.
+// Prepares `command` for its next step, and adds the totals of the earlier steps to `last`, the outcome of
+// the step that has just run.
 Progress advance_steps(machine::Command& command, machine::Outcome& last, const machine::Outcome& earlier) {
   const auto advance = [&]<class Body>(Body& body) {
     Progress progress;
@@ -39,6 +40,7 @@ OutcomeTask run_steps(const Submitter& submitter, machine::Command command) {
   for (machine::Outcome earlier;;) {
     auto result = co_await submitter.run_step(command);
     if (failure_of(result)) co_return result;
+
     const Progress progress = advance_steps(command, *result, earlier);
     if (!progress.more) co_return result;
     if (progress.stops_at == machine::StopsAt::slice && clock.mono_us() >= slice_end_mono_us)
@@ -52,6 +54,7 @@ OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command com
   auto& step = std::get<machine::DeadLetterDeleteCommand>(command.body);
   const std::vector<Uuid> ids = std::move(step.ids);
   command.deadline_mono_us = 0;
+
   machine::DeadLetterDeleteOutcome total;
   std::span<const Uuid> left = ids;
   do {
@@ -62,6 +65,7 @@ OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command com
     total.removed += std::get<machine::DeadLetterDeleteOutcome>(result->body).removed;
     left = left.subspan(chunk.size());
   } while (!left.empty());
+
   co_return machine::Outcome{{}, {}, total};
 }
 
@@ -70,11 +74,14 @@ OutcomeTask unblock(const Submitter& submitter, machine::Command command) {
   while (true) {
     auto result = co_await submitter.run_step(command);
     if (failure_of(result)) co_return result;
+
     const auto& head = std::get<machine::UnblockOutcome>(result->body);
     if (!head.needs_message) co_return result;
     if (step.message)
       co_return RequestError{ErrorCode::conflict, "the partition was deleted during the request"};
-    // This node may not have applied the push yet.
+
+    // The planner wants the message. Wait for a barrier before reading it, because this node may not have
+    // applied the push that stored it yet.
     if (const auto passed = co_await submitter.barrier(command.deadline_mono_us); !passed)
       co_return passed.error();
     co_await resume_on(*submitter.context().threads.readers);
@@ -100,6 +107,7 @@ Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::
     co_await resume_on(*context.threads.admin_readers);
     queues = query::GroupReads(context.store, context.logs, context.clock).queues_of(tenant, deletion.group);
   }
+
   GroupDeleted deleted;
   for (const std::string& queue : queues) {
     machine::Command command{

@@ -10,12 +10,14 @@ namespace queen::broker {
 
 // Returns whether the command is a machine::SteppedCommand.
 bool has_steps(const machine::Command& command);
-// Submits the steps of such a command, as its own header describes them.
+// Submits a machine::SteppedCommand again and again until it has no more steps. The header of each such
+// command describes its steps.
 OutcomeTask run_steps(const Submitter& submitter, machine::Command command);
 
-// Splits the ids of a DeadLetterDeleteCommand, which may be more than fit in one entry.
+// Runs a DeadLetterDeleteCommand in several entries, because its ids may not fit in one.
 OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command command);
-// Reads the head message if it becomes a dead letter.
+// Runs an UnblockCommand. If the blocking message is to become a dead letter, reads that message and submits
+// the command again with it.
 OutcomeTask unblock(const Submitter& submitter, machine::Command command);
 
 Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::string tenant,

@@ -22,7 +22,8 @@ inline std::optional<RequestError> failure_of(const RequestResult<machine::Outco
   return std::nullopt;
 }
 
-// Job::wait() for a command. Of a failure it records only the code, because the text may name a queue.
+// Waits for a command through Job::wait(), and records a failure in `job`. Only the error code is recorded,
+// because the text may name a tenant's queue and the list of jobs is shared by all tenants.
 inline OutcomeTask submit_for(Job& job, OutcomeTask command) {
   auto result = co_await job.wait(std::move(command));
   if (const auto failure = failure_of(result))

@@ -7,22 +7,26 @@
 namespace queen::broker {
 namespace {
 
-// While the log is read, more rows may be evicted and other pops may claim, which requires another read.
+// The most times that a command is submitted again. While the log is read, more rows may be evicted and other
+// pops may claim, so that the planner asks for another read.
 constexpr int kEvictedRoundsMax = 16;
-// A pop may pass many partitions whose history has expired or is lost.
+// The same limit for a pop that reads the lake or has had a failed read. It may pass over many partitions
+// whose history has expired or is lost.
 constexpr int kLakeRoundsMax = 4096;
 
-// The failed reads of a pop, which returns the first only if it claims nothing else.
+// The failed reads of one pop. The pop goes on to other partitions, and reports the first failure only if it
+// claims nothing.
 struct ReadFailures {
-  static constexpr int kOutagesMax = 3;  // each takes long
-  // Before a pop by namespace or task turns to its other queues.
+  static constexpr int kOutagesMax = 3;  // low, because a read from an unavailable lake takes long to fail
+  // After this many failed partitions, a pop by namespace or task turns to its other queues.
   static constexpr std::size_t kLostPartitionsMax = 3;
   UnreadableQueues& queues;
   std::vector<RequestError> all = {};
   int outages = 0;
   bool exhausted = false;
 
-  // An error names its partition, so one that repeats shows that the pop has been round the queue.
+  // Records a failed read of the lake. The text of an error names its partition, so a repeated text shows
+  // that the pop has tried every partition of the queue.
   void add_lake_failure(machine::PopCommand& pop, const RequestError& error) {
     const bool lost = error.code == ErrorCode::lake_range_lost;
     const bool repeated = std::ranges::count(all, error.error, &RequestError::error) > 0;
@@ -35,11 +39,17 @@ struct ReadFailures {
     exhausted = outages == kOutagesMax || repeated;
   }
 
-  // Returns whether the pop has other queues to try.
+  // Records a failed read of the log. Returns whether the pop has other queues to try.
   bool add_log_failure(machine::PopCommand& pop, Pid pid, const RequestError& error) {
     all.push_back(error);
     queues.record(pop, pid, error);
     return queues.serve_last(pop, pid);
+  }
+
+  // Returns whether a pop that ends with `outcome` must report its first failure, because it has claimed
+  // nothing. For other commands `outcome` is null, and `all` is empty.
+  bool must_report(const machine::PopOutcome* outcome) const {
+    return !all.empty() && outcome->claims.empty();
   }
 };
 
@@ -74,7 +84,8 @@ bool needs_lake(const ColdLake* lake, const EvictedRows& rows) {
          });
 }
 
-// Starts and ends on the readers. A failure of the lake only makes the pop pass over a partition.
+// Reads the evicted rows that a pop needs. Starts and ends on the reader threads. A failure of the lake only
+// makes the pop pass over a partition.
 Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::PopCommand& pop,
                                        const machine::PopOutcome& asked, EvictedRows& rows,
                                        ReadFailures& failures) {
@@ -95,7 +106,8 @@ Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::P
   co_return RequestResult<void>();
 }
 
-// The same for any other command. `ack` is null unless the rows are those of an ack.
+// Reads the evicted rows for any command but a pop, also on the reader threads. `ack` is null unless the rows
+// are those of an ack.
 Task<RequestResult<void>> read_evicted_rows(const ReplicaContext& context, machine::AckCommand* ack,
                                             EvictedRows& rows) {
   if (ack != nullptr)
@@ -122,6 +134,16 @@ machine::AckCommand* ack_of(machine::Command& command, const EvictedRows& rows) 
   return nullptr;
 }
 
+// The result of a command for which the planner still asks for rows after the last round.
+RequestResult<machine::Outcome> refusal_after_last_round(machine::Command& command) {
+  const std::string what = acks_of(command).empty() ? "partitions" : "partition";
+  return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});
+}
+
+bool caller_gives_up(const std::function<bool()>& give_up) {
+  return give_up && give_up();
+}
+
 }  // namespace
 
 OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give_up) const {
@@ -134,13 +156,11 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
 
     std::vector<EvictedRows> evicted = evicted_rows_of(command, *result);
     const auto* pop = std::get_if<machine::PopOutcome>(&result->body);
-    const bool ends = evicted.empty() || (give_up && give_up()) || failures.exhausted;
-    if ((ends || round == rounds_max) && !failures.all.empty() && pop->claims.empty())
-      co_return failures.all.front();
-    if (ends) co_return result;
-    if (round == rounds_max) {
-      const std::string what = acks_of(command).empty() ? "partitions" : "partition";
-      co_return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});
+    const bool ends = evicted.empty() || caller_gives_up(give_up) || failures.exhausted;
+    if (ends || round == rounds_max) {
+      if (failures.must_report(pop)) co_return failures.all.front();
+      if (ends) co_return result;
+      co_return refusal_after_last_round(command);
     }
 
     co_await resume_on(*context_.threads.readers);
@@ -157,7 +177,7 @@ OutcomeTask Submitter::run(machine::Command& command, std::function<bool()> give
     auto& body = std::get<machine::PopCommand>(command.body);
     const auto read = co_await read_for_pop(context_, body, *pop, evicted.front(), failures);
     if (!read) co_return read.error();
-    if (failures.all.size() > failed_before && give_up && give_up()) co_return failures.all.back();
+    if (failures.all.size() > failed_before && caller_gives_up(give_up)) co_return failures.all.back();
   }
 }
 

@@ -21,6 +21,7 @@ void UnreadableQueues::record(const machine::PopCommand& pop, Pid pid, const Req
   if (!pop.labels) return;
   const auto partition = store::named_partition(context_.store.read(), pid);
   if (!partition) return;
+
   Entry entry{.failure = {.queue = partition->queue,
                           .group = pop.group,
                           .partition = partition->partition,

@@ -1,7 +1,8 @@
 // The queues that pops by namespace or task have lately failed to read on this node.
 //
-// Such a pop serves the other queues instead, so its client may never see the error. The operator sees it
-// here, through the advice, and in the log. None of it is replicated or stored.
+// Such a pop serves the other queues instead, so its client may never see the error. The operator learns of
+// the error from this list, which the advice reads, and from the log. The list is neither replicated nor
+// stored.
 #pragma once
 
 #include <cstdint>
@@ -21,11 +22,12 @@ namespace queen::broker {
 class UnreadableQueues {
  public:
   static constexpr std::int64_t kListedUs = kMinuteUs;
-  // A read of a bucket that is away can take all the time that a pop has, so the next pops start elsewhere.
+  // For this long after the lake of a queue was unavailable, pops serve their other queues first. A read from
+  // an unavailable bucket can use up all the time that a pop has.
   static constexpr std::int64_t kOutageUs = 10 * kSecondUs;
   static constexpr std::size_t kPerTenantMax = 256;  // pairs of a queue and a group; others are not listed
 
-  // `context` outlives it.
+  // `context` must outlive this object.
   explicit UnreadableQueues(const ReplicaContext& context) : context_(context) {}
 
   // Records that `pop` could not read the partition. Does nothing for a pop of one queue.
@@ -33,7 +35,7 @@ class UnreadableQueues {
   // Makes the next attempt of `pop` serve the partition's queue after all others. Returns false if that
   // changes nothing.
   bool serve_last(machine::PopCommand& pop, Pid pid) const;
-  // Does that for the queues whose lake has just been unavailable.
+  // Makes `pop` serve last the queues whose lake was unavailable within the last kOutageUs.
   void avoid_outages(const std::string& tenant, machine::PopCommand& pop) const;
 
   // Returns the latest failure of each queue and group, ordered by queue.
