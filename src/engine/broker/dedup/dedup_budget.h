@@ -14,8 +14,9 @@ struct DedupBudget {
   // The buffer in which a run is sorted.
   std::uint64_t sort_bytes() const { return total / 16; }
   std::uint64_t filter_bytes_max() const { return total / 2; }
-  // Append rows get a quarter of what is left after the filter has doubled once more. The planner's index of
-  // them needs about as much again, and so do a checkpoint of them and the heap that is freed but not reused.
+  // Returns the memory for append rows: a quarter of what the sort buffer and a filter of twice the current
+  // size leave. The other three quarters are for the planner's index of the rows, for a checkpoint of them,
+  // and for heap memory that is freed but not reused yet.
   std::uint64_t row_bytes(std::uint64_t filter_bytes) const {
     return (total - sort_bytes() - std::min(2 * filter_bytes, filter_bytes_max())) / 4;
   }

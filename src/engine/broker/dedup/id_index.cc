@@ -45,11 +45,14 @@ Status confirm_in_log(qlog::QueueLogs& logs, const machine::IdLookup& lookup,
   const auto first =
       logs.offset_for_timestamp(log, lookup.pid, offsets.front(), offsets.back() + 1, lookup.since_us);
   if (!first) return first.error();
+
   for (const std::uint64_t offset : offsets) {
     if (offset < *first) continue;
     const auto read = logs.hashes_at(log, lookup.pid, offset);
     if (!read && read.error().code != Errc::corrupt) return read.error();
-    // For a damaged record the key has to do. Reading the original then reports the damage to the client.
+
+    // If the record is damaged, the matching key alone counts as a duplicate. The push then reads the
+    // original for its message id, and reports the damage to the client.
     answer.created_at = std::numeric_limits<std::int64_t>::max();
     if (read) {
       const auto& append = *read;
@@ -78,9 +81,11 @@ void IdIndex::publish_runs() {
 Status IdIndex::extend(std::int64_t until) {
   if (until <= chain_.until_us()) return {};
   if (Status status = chain_.extend(until); !status) return status;
+
   Status status = checked(add_to_filter(*chain_.runs().back()));
   if (!status) {
     const MutexLock lock(mutex_);
+    // The filter may lack keys of the new run. An unbuilt filter rules out nothing, which is safe.
     filters_ = {};
     filter_bytes_.reset();
   }
@@ -116,13 +121,15 @@ Status IdIndex::fit_filter() {
   const std::uint64_t bytes =
       std::min(keys * kBytesPerKeyBuilt, DedupBudget{context_.settings.dedup.bytes_max}.filter_bytes_max());
   if (!filter_bytes_) return rebuild_filter(bytes);
+
   const bool crowded = filter_keys_ * kBytesPerKeyMin > *filter_bytes_;
   const bool can_improve = bytes > *filter_bytes_ || filter_keys_ > keys + keys / 4;
   const bool oversized = *filter_bytes_ > keys * kBytesPerKeyMax;
   return (crowded && can_improve) || oversized ? rebuild_filter(bytes) : Status();
 }
 
-// Each shard, old or new, has all of its keys, so an error leaves the filter correct.
+// Rebuilds the filter one shard at a time. Every shard, rebuilt or not, has all of its keys, so an error
+// leaves the filter correct.
 Status IdIndex::rebuild_filter(std::uint64_t bytes) {
   for (std::uint64_t shard = 0; shard < std::tuple_size_v<Filters>; ++shard) {
     if (cancelled_) return Error{Errc::busy, "this node is stopping"};
@@ -136,12 +143,14 @@ Status IdIndex::rebuild_filter(std::uint64_t bytes) {
     const MutexLock lock(mutex_);
     std::swap(filters_[shard], filter);
   }
+
   filter_bytes_ = bytes;
   filter_keys_ = entries_of(chain_.runs());
   return {};
 }
 
-// Takes the result of reading runs.
+// Returns `status`, the result of reading runs. If it reports damage, marks the index so that maintain()
+// discards it.
 Status IdIndex::checked(Status status) {
   if (!status && status.error().code == Errc::corrupt && !damaged_.exchange(true))
     Logger(context_.log).warn("dedup_index_damaged", {{"reason", status.error().what}});
@@ -162,7 +171,7 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
     const MutexLock lock(mutex_);
     for (std::size_t i = 0; i < count; ++i)
       keys[i] = id_key(chain_.seed(), pid, hashes.substr((first + i) * kHashBytes, kHashBytes));
-    // In a loop of their own, the TLB misses of the prefetches overlap.
+    // The prefetches have a loop of their own, so that their TLB misses overlap.
     for (std::size_t i = 0; i < count; ++i) filters_[keys[i] >> kShardShift].prefetch(keys[i]);
     for (std::size_t i = 0; i < count; ++i)
       if (until_us_ < before_us || filters_[keys[i] >> kShardShift].may_contain(keys[i]))
@@ -178,11 +187,13 @@ Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdA
   lock.unlock();
   if (until < evicted_before)
     return Error{Errc::busy, "the deduplication index is being rebuilt from the logs; nothing was changed"};
+
   lookups_ += lookups.size();
   for (const machine::IdLookup& lookup : lookups) {
     const auto offsets =
         offsets_of(runs, id_key(chain_.seed(), lookup.pid, lookup.hash.view()), lookup.since_us);
     if (!offsets) return lookup_error(checked(offsets.error()).error());
+
     machine::IdAnswer answer{lookup.since_us, until, std::nullopt, 0};
     if (Status status = confirm_in_log(context_.logs, lookup, *offsets, answer); !status)
       return lookup_error(status.error());
@@ -191,7 +202,8 @@ Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdA
   return {};
 }
 
-// The cause names files of this node, which a client must not see.
+// Logs `cause` and returns an error for the client. `cause` names files of this node, which a client must not
+// see.
 Error IdIndex::lookup_error(const Error& cause) {
   if (const std::int64_t now_us = context_.clock.mono_us(); now_us >= warn_at_us_) {
     warn_at_us_ = now_us + kLookupWarnEveryUs;

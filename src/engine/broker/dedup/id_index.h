@@ -1,6 +1,25 @@
-// This node's index of the transaction ids whose append rows may be evicted: sorted runs on disk behind one
-// filter in memory. It is a cache of the logs, and is rebuilt from them if it is missing or damaged. See
-// docs/internals/deduplication.md.
+// This node's index of the transaction ids whose append rows may be evicted from memory.
+//
+// Deduplication must be exact, but a queue's window may hold more ids than fit in memory, and the planner
+// must not wait for the disk. So older ids are kept in sorted files (runs), behind a Bloom filter in memory:
+//
+//     log time  0 ---------------------------- evicted before ------ until_us() ------ now
+//     rows                                           |----------- in the store -----------|
+//     runs      |------ run ------|---- run ----|------- run -------|
+//
+// The planner calls select() for the ids of a push. Most are new, and the filter rules them out. For the
+// rest it undoes the command; a reader thread calls look_up(), and the command is planned again with the
+// answers. A run has only a 64-bit hash of each id, so a match is confirmed against the record in the log.
+//
+// No duplicate is missed, because:
+// - The runs cover log time from 0 without a gap. While they end before the evicted rows do, as on a node
+//   that has loaded a snapshot, select() rules out nothing and look_up() fails, so that the client retries.
+// - A run is published only after the filter has all of its keys. A filter that is not built yet, or could
+//   not be updated, rules out nothing.
+//
+// No id is reported that was never stored, because only appends that a checkpoint includes are indexed. A
+// run could otherwise describe an entry that a crash undoes. The index is a cache of the logs, and is rebuilt
+// from them if it is missing or damaged. See docs/internals/deduplication.md.
 #pragma once
 
 #include <array>
@@ -17,7 +36,7 @@ namespace queen::broker {
 // open(), extend() and maintain() block and must not run concurrently. The other methods are thread-safe.
 class IdIndex final : public machine::EvictedIdFilter {
  public:
-  // The references in `context` outlive it.
+  // The objects that `context` refers to must outlive the index.
   explicit IdIndex(const ReplicaContext& context) : context_(context), chain_(context, cancelled_) {}
 
   // Loads the runs. Until the first maintain(), the filter rules out nothing.
@@ -27,7 +46,7 @@ class IdIndex final : public machine::EvictedIdFilter {
   Status extend(std::int64_t until);
   // Discards a damaged index, merges and expires runs, and resizes the filter. Errors: as for extend().
   Status maintain();
-  // Makes the two calls above fail soon, now and later.
+  // Makes a running extend() or maintain() fail soon, and later calls too.
   void cancel() { cancelled_ = true; }
 
   // Every id that a queue needs and that was appended before this log time is in the index.
@@ -38,7 +57,7 @@ class IdIndex final : public machine::EvictedIdFilter {
   void select(Pid pid, BytesView hashes, std::int64_t before_us,
               std::vector<std::uint32_t>& out) const override;
   // Adds an exact answer for each lookup. Blocks on the disk. Errors: busy (the index does not cover the
-  // evicted rows yet), corrupt, unavailable. Their text is for clients; the cause is logged.
+  // evicted rows yet), corrupt, unavailable. The error texts are for clients; the cause is logged.
   Status look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers);
 
   struct Stats {
@@ -63,8 +82,9 @@ class IdIndex final : public machine::EvictedIdFilter {
   std::atomic<std::uint64_t> lookups_{0};
   std::atomic<std::int64_t> warn_at_us_{INT64_MIN};  // when the next failed lookup is logged
   RunChain chain_;
-  std::uint64_t filter_keys_ = 0;              // added since the filter was built, including expired ones
-  std::optional<std::uint64_t> filter_bytes_;  // as requested when it was built
+  std::uint64_t filter_keys_ = 0;  // keys in the filter, including those that have expired since
+  // The size that the filter was built for. Empty if the filter is not built.
+  std::optional<std::uint64_t> filter_bytes_;
 
   mutable Mutex mutex_;             // never held across I/O
   IdRuns runs_ GUARDED_BY(mutex_);  // the filters have all of their keys

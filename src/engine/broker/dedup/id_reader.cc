@@ -14,7 +14,8 @@ Status IdReader::read() {
   return evicted ? read_log(*evicted) : Status();
 }
 
-// Stops early at a partition whose next appends may be evicted.
+// Collects ids from the append rows of the next partitions. If it reaches a partition whose next appends may
+// be evicted, it stops and returns the range that must be read from the log.
 std::optional<IdReader::Evicted> IdReader::read_rows() {
   const auto view = context_.store.read();
   const std::int64_t evicted_before = machine::evicted_before_us(view);
@@ -23,14 +24,17 @@ std::optional<IdReader::Evicted> IdReader::read_rows() {
     done_ = !pid;
     if (done_) break;
     if (*pid != pid_) move_to(*pid);
+
     const auto partition = view->partition(pid_);
     if (!partition) continue;
     const LogId queue{view->queue(partition->queue)->hash};
     const auto since_us = needed_since_us(*partition, queue);
     if (!since_us) continue;
+
     offset_ = std::max(offset_, partition->txns_start);
     if (offset_ < partition->rows_start && evicted_before > *since_us)
       return Evicted{queue, *since_us, static_cast<std::uint64_t>(partition->rows_start)};
+
     offset_ = store::first_offset_since(view, pid_, *partition, std::max(offset_, partition->rows_start),
                                         *since_us);
     if (!read_appends(view, queue)) break;
@@ -66,6 +70,7 @@ Status IdReader::read_log(const Evicted& evicted) {
   const auto appends =
       context_.logs.locate(log, pid_, *first, context_.settings.bounds.reads.located_appends);
   if (!appends) return appends.error();
+
   offset_ =
       static_cast<std::int64_t>(appends->empty() ? evicted.end : std::min(evicted.end, appends->back().end));
   for (const qlog::AppendInfo& append : *appends) {
@@ -74,6 +79,7 @@ Status IdReader::read_log(const Evicted& evicted) {
       move_to(Pid{pid_.value + 1});
       break;
     }
+
     const auto record = context_.logs.hashes_at(log, pid_, append.base_offset);
     if (!record && record.error().code != Errc::corrupt) return record.error();
     if (!record && context_.settings.raft && context_.settings.raft->peers.size() > 1)

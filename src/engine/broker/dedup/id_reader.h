@@ -14,8 +14,8 @@ namespace queen::broker {
 // without the store lock.
 class IdReader {
  public:
-  // Reads the ids of the run's interval that a queue needs. All of them must have been applied. The arguments
-  // outlive it.
+  // Reads the ids that were appended in the run's interval of log time and that a queue still needs. All
+  // appends of that interval must have been applied. The arguments must outlive the reader.
   IdReader(const ReplicaContext& context, const RunInfo& run)
       : context_(context), run_(run), cutoffs_(id_cutoffs(context)) {}
 
@@ -45,7 +45,7 @@ class IdReader {
   const RunInfo& run_;
   const IdCutoffs cutoffs_;
   Pid pid_;
-  std::int64_t offset_ = 0;  // the next one in pid_
+  std::int64_t offset_ = 0;  // the next offset to read in pid_
   std::vector<IdEntry> entries_;
   bool done_ = false;
 };

@@ -19,11 +19,13 @@ constexpr std::size_t kPageChecksumAt = kRunPageBytes - sizeof(std::uint64_t);
 constexpr std::size_t kRunTailBytes = 12;  // the footer's length and checksum
 constexpr std::size_t kFooterBytesMax = 1 << 20;
 constexpr std::size_t kRunBufferBytes = 64 * kRunPageBytes;
-// A single sync of a large run would delay the syncs of the logs.
+// A run is synced after every so many bytes, because a single sync of a large run would delay the syncs of
+// the logs.
 constexpr std::uint64_t kRunSyncBytes = 32 * kRunBufferBytes;
-// Interpolation fails if many entries have one key. Bisection then takes over.
+// A search switches to bisection after this many steps of interpolation, which makes no progress if many
+// entries have the same key.
 constexpr int kInterpolationsMax = 6;
-// 32 KiB of memory per run. In a run of 1 GiB, that is one fence per 64 pages.
+// The fences of a run take at most 32 KiB of memory. A run of 1 GiB has one fence for every 64 pages.
 constexpr std::uint64_t kFencesMax = 4096;
 
 // Returns the number of pages from one fence to the next.
@@ -31,7 +33,8 @@ std::uint64_t fence_stride(std::uint64_t pages) {
   return std::bit_ceil((pages + kFencesMax - 1) / kFencesMax);
 }
 
-// The salt exposes a page of another run, as a lost or misdirected write leaves it.
+// The checksum depends on the run's salt and the page number. It therefore detects an intact page of another
+// run or position, which a lost or misdirected write can leave behind.
 std::uint64_t page_checksum(const RunInfo& info, std::uint64_t page, const char* bytes) {
   return xxh3_64({bytes, kPageChecksumAt}, info.salt + page);
 }
@@ -73,10 +76,12 @@ Result<Bytes> read_footer(disk::File& file, const std::string& path, std::uint64
   if (size < kRunTailBytes) return run_damage(path, "the file is truncated");
   const auto tail = read_exactly(file, path, size - kRunTailBytes, kRunTailBytes);
   if (!tail) return tail.error();
+
   ByteReader reader(*tail);
   const auto length = reader.le<std::uint32_t>();
   if (length > std::min<std::uint64_t>(kFooterBytesMax, size - kRunTailBytes))
     return run_damage(path, "the footer is too long");
+
   auto footer = read_exactly(file, path, size - kRunTailBytes - length, length);
   if (footer && xxh3_64(*footer) != reader.le<std::uint64_t>())
     return run_damage(path, "the footer has a wrong checksum");
@@ -104,11 +109,13 @@ Result<std::shared_ptr<const IdRun>> IdRun::open(disk::Disk& disk, const std::st
   if (!footer) return footer.error();
   auto info = decode_footer(*footer);
   if (!info) return run_damage(path, "the footer is invalid or of another version");
+
   IdRun run;
   run.path_ = path;
   run.file_ = std::move(*file);
   run.info_ = std::move(*info);
   for (const auto& [tag, count] : run.info_.counts) run.entries_ += count;
+
   run.pages_ = (*size - kRunTailBytes - footer->size()) / kRunPageBytes;
   if (run.pages_ != (run.entries_ + kEntriesPerPage - 1) / kEntriesPerPage)
     return run_damage(path, "the size does not match the number of entries");
@@ -140,6 +147,7 @@ Status IdRun::read_pages(std::uint64_t first, std::uint64_t count, std::vector<I
   if (count == 0) return {};
   const auto bytes = read_exactly(*file_, path_, first * kRunPageBytes, count * kRunPageBytes);
   if (!bytes) return bytes.error();
+
   out.reserve(count * kEntriesPerPage);
   const std::uint64_t stride = fence_stride(pages_);
   for (std::uint64_t page = first; page < first + count; ++page) {
@@ -148,6 +156,7 @@ Status IdRun::read_pages(std::uint64_t first, std::uint64_t count, std::vector<I
       return run_damage(path_, fmt::format("page {} has a wrong checksum", page));
     if (page % stride == 0 && info_.fences[page / stride] != load_le<std::uint64_t>(at))
       return run_damage(path_, fmt::format("page {} does not start with its fence key", page));
+
     const auto entries = std::min<std::uint64_t>(kEntriesPerPage, entries_ - page * kEntriesPerPage);
     for (std::uint64_t i = 0; i < entries; ++i, at += kRunEntryBytes)
       out.push_back({load_le<std::uint64_t>(at), load_le<std::uint64_t>(at + sizeof(std::uint64_t))});
@@ -177,6 +186,7 @@ void RunCursor::seek(std::uint64_t key) {
         std::min(low + static_cast<std::uint64_t>(share * static_cast<double>(high - low)), high - 1);
     load(page, 1);
     if (!status_) return;
+
     if (entries_.back().key < key) {
       low = page + 1;
       low_key = entries_.back().key;
@@ -187,6 +197,7 @@ void RunCursor::seek(std::uint64_t key) {
       high_key = entries_.front().key;
     }
   }
+
   if (next_page_ != low + 1) load(low, 1);
   next_ =
       static_cast<std::size_t>(std::ranges::lower_bound(entries_, key, {}, &IdEntry::key) - entries_.begin());

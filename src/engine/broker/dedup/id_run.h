@@ -39,7 +39,8 @@ class IdFilter {
   std::vector<Block> blocks_;
 };
 
-// The low bits of a queue id. Tells how long an entry is needed.
+// The low bits of a queue id. An entry's tag selects the deduplication window that decides how long the entry
+// is kept.
 using QueueTag = std::uint16_t;
 
 struct IdEntry {
@@ -53,10 +54,10 @@ struct IdEntry {
 };
 
 struct RunInfo {
-  std::uint64_t seed = 0;                         // of the keys
+  std::uint64_t seed = 0;                         // the seed of the hash that gives the keys
   std::int64_t from_us = 0, until_us = 0;         // covers the appends created in [from_us, until_us)
-  std::uint64_t salt = 0;                         // of the page checksums; differs between files
-  std::map<QueueTag, std::uint64_t> counts = {};  // of entries
+  std::uint64_t salt = 0;                         // the seed of the page checksums; differs between files
+  std::map<QueueTag, std::uint64_t> counts = {};  // the number of entries with each tag
   // The first keys of evenly spaced pages, where searches start.
   std::vector<std::uint64_t> fences = {};
 };
@@ -74,7 +75,8 @@ class IdRun {
  private:
   friend class RunCursor;
   IdRun() = default;
-  // The first page that ends at or above a key is in [low, high], and the key is in [low_key, high_key].
+  // The state of a search for a key. The first page whose last key is at least that key is in [low, high],
+  // and the key is in [low_key, high_key].
   struct PageRange {
     std::uint64_t low, high, low_key, high_key;
   };
@@ -90,7 +92,7 @@ class IdRun {
 // Shared between the index and the lookups that are in progress.
 using IdRuns = std::vector<std::shared_ptr<const IdRun>>;
 
-// Reads a run in ascending order. `run` outlives it.
+// Reads a run in ascending order. `run` must outlive the cursor.
 class RunCursor {
  public:
   // Starts at the first entry whose key is at least `key`. Usually reads one page to find it.
@@ -132,7 +134,7 @@ class RunWriter {
   void write_buffer();
 
   RunInfo info_;
-  Result<std::unique_ptr<disk::File>> file_;  // or the first error
+  Result<std::unique_ptr<disk::File>> file_;  // holds the first error instead of the file once a write fails
   std::vector<std::uint64_t> counts_;         // by tag
   Bytes buffer_;
   std::uint64_t entries_ = 0, written_bytes_ = 0;

@@ -41,6 +41,7 @@ std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutof
     if (needed_entries(*runs[i], cutoffs) * 2 < runs[i]->entries()) return {i, 1};
     if (i > 0 && runs[i - 1]->entries() + runs[i]->entries() == 0) return {i - 1, 2};
   }
+
   std::size_t first = runs.size();
   std::uint64_t newer = 0;
   for (std::size_t i = runs.size(); i-- > 0;) {
@@ -68,6 +69,7 @@ Status merge_entries(std::vector<MergeInput>& inputs, const IdCutoffs* cutoffs, 
       inputs.erase(ended);
       continue;
     }
+
     MergeInput& lowest =
         *std::ranges::min_element(inputs, {}, [](const auto& one) { return one.cursor.entry().key; });
     const IdEntry& entry = lowest.cursor.entry();
@@ -96,6 +98,7 @@ void RunChain::open() {
     // A run from beyond the applied state belongs to a history that this directory no longer has.
     if (run && (*run)->info().until_us <= applied_us + 1) found.push_back(std::move(*run));
   }
+
   std::ranges::sort(found, {},
                     [](const auto& run) { return std::pair(run->info().from_us, -run->info().until_us); });
   seed_ = found.empty() ? context_.random.next() : found.front()->info().seed;
@@ -104,13 +107,15 @@ void RunChain::open() {
   remove_unused_files();
 }
 
-// An external merge sort: the ids are sorted in parts that fit in memory.
+// This is an external merge sort: the ids are sorted in parts that fit in memory, and the parts are merged
+// into one run.
 Status RunChain::extend(std::int64_t until) {
-  const RunInfo info{seed_, until_us(), until};
+  const RunInfo info{.seed = seed_, .from_us = until_us(), .until_us = until};
   SortBuffer entries;
   const std::size_t entries_max =
       DedupBudget{context_.settings.dedup.bytes_max}.sort_bytes() / sizeof(IdEntry) + 1;
   IdRuns parts;
+
   Status status = context_.disk.make_dirs(directory_);
   for (IdReader reader(context_, info); status && !reader.done();) {
     status = cancelled_ ? indexing_cancelled() : reader.read();
@@ -120,6 +125,7 @@ Status RunChain::extend(std::int64_t until) {
     }
   }
   if (status) status = spill(entries, info, parts);
+
   RunResult run = !status ? status.error() : parts.size() == 1 ? parts.front() : merge(parts, nullptr);
   if (run) run = publish(**run);
   if (run) runs_.push_back(*run);
@@ -134,6 +140,7 @@ Status RunChain::spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts) 
     for (const auto& part : std::exchange(parts, {*merged}))
       ignore(context_.disk.remove_file(part->path()), "remove_unused_files() tries again");
   }
+
   std::ranges::sort(entries, {}, &IdEntry::key);
   const auto part = write(info, [&](RunWriter& writer) {
     for (const IdEntry& entry : entries) writer.add(entry);
@@ -151,6 +158,7 @@ Status RunChain::compact() {
   for (;;) {
     const auto [first, count] = next_merge(runs_, cutoffs, context_.settings.bounds.merged_entries);
     if (count == 0) return {};
+
     auto merged = merge(std::span(runs_).subspan(first, count), &cutoffs);
     if (merged) merged = publish(**merged);
     if (merged) {
@@ -163,7 +171,8 @@ Status RunChain::compact() {
   }
 }
 
-// Keeps all entries if `cutoffs` is null.
+// Merges `inputs` into a temporary run, without the entries that `cutoffs` no longer needs. If `cutoffs` is
+// null, all entries are kept.
 RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
   return write({seed_, inputs.front()->info().from_us, inputs.back()->info().until_us},
                [&](RunWriter& writer) -> Status {
@@ -175,7 +184,7 @@ RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
                });
 }
 
-// Writes a temporary file.
+// Writes a run with the entries that `fill` adds to a temporary file, and opens it.
 RunChain::RunResult RunChain::write(RunInfo info, const std::function<Status(RunWriter&)>& fill) {
   const std::string path = fmt::format("{}/{}.tmp", directory_, temporaries_++);
   // The names repeat after a restart, so the salt also depends on the time.
@@ -187,7 +196,8 @@ RunChain::RunResult RunChain::write(RunInfo info, const std::function<Status(Run
   return IdRun::open(context_.disk, path);
 }
 
-// The new name is durable before the runs that it replaces are removed.
+// Gives a temporary run its final name. The directory is synced, so that the name is durable before the
+// caller removes the runs that this one replaces.
 RunChain::RunResult RunChain::publish(const IdRun& temporary) {
   const std::string path =
       fmt::format("{}/{}-{}.ids", directory_, temporary.info().from_us, temporary.info().until_us);
@@ -211,7 +221,8 @@ void RunChain::remove_unused_files() {
 }
 
 IdCutoffs id_cutoffs(const ReplicaContext& context) {
-  // The time is read first, so that a window that grows during the scan cannot look older than it is.
+  // The time is read before the queues. Otherwise a later time could be combined with the old value of a
+  // window that is enlarged during the scan, and the cutoff would drop ids that are still needed.
   const std::int64_t now_us = machine::safe_time_us(context.store.read());
   IdCutoffs out;
   query::each_row(

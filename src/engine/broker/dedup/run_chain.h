@@ -1,5 +1,5 @@
-// The files of the id index: runs that cover log time from 0 without a gap. Similar sizes are merged, as in a
-// size-tiered LSM tree, so the number of runs grows with the logarithm of the ids.
+// The files of the id index: runs that cover log time from 0 without a gap. Runs of similar size are merged,
+// as in a size-tiered LSM tree, so the number of runs grows with the logarithm of the ids.
 #pragma once
 
 #include <atomic>
@@ -15,10 +15,11 @@
 
 namespace queen::broker {
 
-// For each tag, the log time from which a queue with that tag needs its ids. A missing tag needs none.
+// For each tag, the log time from which a queue with that tag needs its ids. No ids are needed for a tag that
+// is missing.
 using IdCutoffs = std::map<QueueTag, std::int64_t>;
-// Ids are kept for the deduplication window, and at least as long as rows are without a budget. Takes the
-// store's read lock.
+// Returns the cutoffs of all queues. Ids are kept for the queue's deduplication window, and at least for
+// QUEEN_RAFT_TXN_WINDOW_MIN_S. Takes the store's read lock.
 IdCutoffs id_cutoffs(const ReplicaContext& context);
 
 // Returns the key of a 16-byte transaction id hash. The seed keeps clients from choosing keys.
@@ -28,10 +29,11 @@ std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash);
 // valid and covers what it did before.
 class RunChain {
  public:
-  // Both outlive it. Once `cancelled` is set, calls fail soon.
+  // Both arguments must outlive the chain. Once `cancelled` is set, calls fail soon.
   RunChain(const ReplicaContext& context, const std::atomic<bool>& cancelled);
 
-  // Loads the longest valid chain that the applied state confirms, and removes all other files.
+  // Loads the longest chain of valid runs that does not reach beyond the applied state, and removes all other
+  // files.
   void open();
   // Adds a run for the appends from until_us() to `until`. A checkpoint must include all of them.
   Status extend(std::int64_t until);
@@ -46,7 +48,8 @@ class RunChain {
  private:
   using RunResult = Result<std::shared_ptr<const IdRun>>;
   using Inputs = std::span<const std::shared_ptr<const IdRun>>;
-  // Not one allocation: after freeing a buffer, glibc lets every thread keep twice its size (mallopt(3)).
+  // A deque avoids one large allocation. After a large buffer is freed, glibc lets every thread keep twice
+  // that much free memory instead of returning it (see mallopt(3)).
   using SortBuffer = std::deque<IdEntry>;
 
   RunResult write(RunInfo info, const std::function<Status(RunWriter&)>& fill);

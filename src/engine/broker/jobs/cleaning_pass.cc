@@ -9,7 +9,7 @@ using CleanStep = machine::CleanCommand::Step;
 
 namespace {
 
-// Returns what a block takes besides its records.
+// Returns the bytes that a block takes besides its records.
 std::int64_t block_framing_bytes() {
   query::BlockWriter writer(Pid{});
   const query::Survivor record{};
@@ -47,15 +47,18 @@ void CleaningPass::accept(const machine::CleanOutcome& outcome) {
 Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys_max) {
   std::optional<machine::CleanCommand> none;
   if (!out_) return std::optional(command(CleanStep::begin));
+
   if (mapped_ < job_.mapped_end) {
     if (Status mapped = map_keys(keys_max); !mapped) return mapped.error();
     return none;
   }
+
   if (taken_ == input_.survivors.size()) {
     if (loaded_ >= job_.end) return write(CleanStep::finish);
     if (Status loaded = load(); !loaded) return loaded.error();
     charge_input();
   }
+
   const std::size_t bytes_max =
       std::min(context_.settings.cleaner.block_bytes, context_.settings.entry_bytes_max / 2);
   for (; taken_ < input_.survivors.size(); ++taken_) {
@@ -70,8 +73,9 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys
   return none;
 }
 
-// The key is inside the payload. Keeping a record that cannot be decrypted would let it outlive its
-// tombstone, so even an encryption key that is recorded as lost stops the pass.
+// Finds the hash of a record's key, and whether the record is a tombstone. The key is inside the payload, so
+// a record that cannot be decrypted fails the pass, even if its encryption key is recorded as lost. Keeping
+// such a record would let it outlive its tombstone.
 Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame) const {
   Bytes buffer;
   BytesView payload = frame.payload;
@@ -86,6 +90,7 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
                    "cleanup.policy and remove the records with DeleteRecords"};
     payload = buffer = **std::move(plaintext);
   }
+
   const MessageContent content = MessageContent::of(payload);
   Parsed out{std::nullopt, content.key && content.is_null()};
   if (content.key)
@@ -95,7 +100,8 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
   return out;
 }
 
-// Returns at least one message, and no gap. Whole appends are read, since each is decoded in full.
+// Reads consecutive messages from offset `from` on, and at least one. Whole appends are read, because each
+// append is decoded in full anyway.
 Result<qlog::ReadBatch> CleaningPass::read_log(std::int64_t from, std::int64_t end) const {
   const auto first = static_cast<std::uint64_t>(from);
   auto batch =
@@ -136,10 +142,12 @@ Status CleaningPass::load() {
     loaded_ = input_.survivors.back().offset + 1;
     return {};
   }
+
   loaded_ = std::max(loaded_, job_.partition.log_start);
   if (loaded_ == job_.end) return {};
   auto batch = read_log(loaded_, job_.end);
   if (!batch) return batch.error();
+
   const std::int64_t from = loaded_;
   for (const qlog::ReadMessage& message : batch->messages)
     input_.survivors.push_back({loaded_++, message.created_at, 0, message.frame});
@@ -174,8 +182,8 @@ Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
   return {};
 }
 
-// Call it once for each record of the old base, in order. As in the log, a record is over a limit if the
-// later ones alone meet it.
+// Returns whether retention removes a record of the old base. Call it once for each such record, in order. As
+// in the log, a record is over a limit of count or size if the later records alone reach that limit.
 bool CleaningPass::has_expired(const query::Survivor& record) {
   const machine::CleaningPolicy& policy = job_.policy;
   --later_records_;
@@ -185,7 +193,8 @@ bool CleaningPass::has_expired(const query::Survivor& record) {
          (policy.retention_bytes > 0 && later_bytes_ >= policy.retention_bytes);
 }
 
-// Dates a tombstone that comes from the log.
+// Returns whether the record goes into the new base. A tombstone that comes from the log gets the current
+// time in `tombstone_at`, from which its lifetime counts.
 Result<bool> CleaningPass::survives(query::Survivor& record) {
   const bool from_base = record.offset < job_.partition.log_start;
   if (from_base && (has_expired(record) || old_.hides(record.offset, record.created_at))) {
@@ -195,6 +204,7 @@ Result<bool> CleaningPass::survives(query::Survivor& record) {
   if (job_.policy.compacts && record.tombstone_at != 0 &&
       record.tombstone_at + job_.policy.tombstone_us <= job_.now_us)
     return false;
+
   if (from_base && newest_.empty()) return true;
   const auto parsed = parse(record.frame);
   if (!parsed) return parsed.error();
@@ -211,6 +221,7 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::write(CleanStep step)
   out.block = smaller ? *std::move(smaller) : std::move(block);
   out.pass = out_->chain();
   if (step != CleanStep::finish) return std::optional(std::move(out));
+
   const auto oldest = reader_.timestamp(job_.pid, job_.queue_id, job_.end);
   if (!oldest) return oldest.error();
   if (!*oldest) return Error{Errc::corrupt, "the index of the log lacks a record"};

@@ -21,7 +21,9 @@ struct CleaningJob {
   std::optional<store::BaseRow> base;
   machine::CleaningPolicy policy;
   std::int64_t now_us = 0;  // log time
-  // The records below `end` leave the log. Those below `mapped_end`, which may be one more, supersede others.
+  // The pass moves the records below `end` out of the log. The keys of the records below `mapped_end`
+  // supersede older records. `mapped_end` may be `end` + 1, because the last record stays in the log but its
+  // key counts.
   std::int64_t end = 0, mapped_end = 0;
   std::int64_t before_us = 0;  // see machine::CleaningLimit
 };
@@ -29,17 +31,18 @@ struct CleaningJob {
 // Its methods read the log, and must not be called with the store lock.
 class CleaningPass {
  public:
-  // The references outlive it. The records that it keeps between steps count in the tenant's `memory`.
+  // The referenced objects must outlive the pass. The records that it keeps between steps count in the
+  // tenant's `memory`.
   CleaningPass(const ReplicaContext& context, const query::Reader& reader, HeldMemory& memory,
                CleaningJob job);
   CleaningPass(const CleaningPass&) = delete;
   ~CleaningPass() { account_->cleaner_bytes -= charged_; }
 
-  // Does about one block's worth of work, and returns the command that is due, if one is. accept() must
-  // follow a command. The range ends early if the map reaches `keys_max`. Errors: corrupt, unavailable (also
-  // if a record's encryption key is missing).
+  // Does about one block's worth of work, and returns a command if one must be submitted now. The outcome of
+  // that command must be passed to accept() before the next step. The range ends early if the map reaches
+  // `keys_max`. Errors: corrupt, unavailable (also if a record's encryption key is missing).
   Result<std::optional<machine::CleanCommand>> step(std::size_t keys_max);
-  // Takes the outcome of a command that was done.
+  // Call it with the outcome of the command that step() returned, if the planner carried the command out.
   void accept(const machine::CleanOutcome& outcome);
   // Returns a command of this pass without a block.
   machine::CleanCommand command(machine::CleanCommand::Step step) const;
@@ -74,13 +77,14 @@ class CleaningPass {
   std::int64_t charged_ = 0;
   const store::BaseRow old_;  // empty if there was no base
   const LogId log_;
-  std::array<unsigned char, 16> secret_{};  // so that a producer cannot choose keys with the same hash
+  std::array<unsigned char, 16> secret_{};  // random, so that producers cannot choose colliding keys
   boost::unordered_flat_map<Hash128, std::int64_t, PrefixHash> newest_;
   std::int64_t mapped_ = 0, loaded_ = 0;  // the next offsets to map and to load
   query::Block input_;
-  std::size_t taken_ = 0;                     // of its survivors
-  std::int64_t later_records_, later_bytes_;  // that the partition has after those taken from the base
-  std::optional<query::BlockWriter> out_;     // once the pass has begun
+  std::size_t taken_ = 0;  // the records of `input_` that have been handled
+  // The records and bytes that the partition has after the last record that was taken from the old base.
+  std::int64_t later_records_, later_bytes_;
+  std::optional<query::BlockWriter> out_;  // writes the new base; empty until `begin` is done
   qlog::PayloadCompressor compressor_;
   machine::CleanedRange range_;
   std::uint64_t removed_ = 0;

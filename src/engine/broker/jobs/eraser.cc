@@ -14,18 +14,20 @@ namespace queen::broker {
 namespace {
 
 constexpr std::int64_t kPurgePollUs = 250'000;
-// A purge seals every log and copies the store. While erasures keep coming, the rest between two purges
-// doubles up to this, and each covers more of them.
+// A purge seals every log and copies the store, which is expensive. While erasures keep coming, the pause
+// between two purges doubles up to this limit, so that each purge covers more erasures.
 constexpr std::int64_t kPurgeRestMaxUs = 600 * kSecondUs;
 
-// A replica that has left has its files until its node has deleted them.
+// Returns whether only current members have files of this Raft group. A replica that has left the group keeps
+// its files, with the erased bytes, until its node has deleted them.
 bool only_members_have_files(const ReplicaContext& context) {
   if (!context.settings.only_members_have_files) return true;
   const EntryIndex membership = replica::checkpoint_membership(context.store.read()).index;
   return context.settings.only_members_have_files(membership);
 }
 
-// Files are removed without a sync, also by an earlier process, so a power loss could bring them back.
+// Syncs every directory from which files with erased bytes may have been removed. Files are removed without a
+// sync, also by an earlier process, so a power loss could otherwise bring them back.
 Status sync_removals(disk::Disk& disk, const std::string& directory) {
   std::vector<std::string> paths{directory + "/qlog", directory + "/cut",
                                  replica::snapshots_directory(directory)};
@@ -38,7 +40,8 @@ Status sync_removals(disk::Disk& disk, const std::string& directory) {
   return {};
 }
 
-// The cuts of a node in doubt may have the only intact copies of acknowledged records.
+// Returns whether `cut/` must be kept. While this node is in doubt (replica/raft/consensus/doubt.h), the
+// copies there may be the only intact ones of acknowledged records.
 bool may_need_cuts(disk::Disk& disk, const std::string& directory) {
   const auto state = replica::load_state(disk, directory);
   return !state || (*state && (*state)->hard.doubt.term != 0);
@@ -46,7 +49,8 @@ bool may_need_cuts(disk::Disk& disk, const std::string& directory) {
 
 }  // namespace
 
-// Returns the index of the last erasure, having loaded `purged_`, or 0 if there is nothing to do.
+// Returns the entry index of the last erasure, or 0 if nothing was erased or the replica has stopped. If the
+// result is not 0, `purged_` has been loaded from the marker.
 std::uint64_t Eraser::erased_index() {
   const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
   if (erased == 0 || !reclaimer_.should_continue()) return 0;
@@ -64,9 +68,11 @@ Task<void> Eraser::purge(Job& job) {
     co_await job.rest(std::max(kSecondUs, next_us - context_.clock.mono_us()));
     const std::uint64_t index = erased_index();
     if (index <= purged_.value_or(0)) continue;
+
     const std::int64_t began_us = context_.clock.mono_us();
     const bool rested = began_us - next_us > kPurgeRestMaxUs;
     rest_us = rested ? kSecondUs : std::clamp(2 * rest_us, kSecondUs, kPurgeRestMaxUs);
+
     Logger log = context_.log.with_field({"index", index});
     log.info("file_purge_started");
     const Status done = co_await purge_files(job, index);
@@ -77,6 +83,7 @@ Task<void> Eraser::purge(Job& job) {
       log.error("file_purge_failed", {{"reason", done.error().what}, {"retry_ms", rest_us / 1000}});
       job.fail(done.error().what);
     }
+
     next_us = context_.clock.mono_us() + rest_us;
   }
 }
@@ -95,6 +102,7 @@ Task<Status> Eraser::purge_files(Job& job, std::uint64_t index) {
     }
     co_await job.rest(kPurgePollUs);
   }
+
   while (may_need_cuts(context_.disk, context_.settings.directory)) co_await job.rest(kPurgePollUs);
   Status done = co_await job.wait(rewrite_store());
   if (done) done = replica::clear_tree(context_.disk, context_.settings.directory + "/cut");
@@ -115,7 +123,8 @@ Task<Status> Eraser::rewrite_store() {
   co_return context_.checkpoint.rewrite();
 }
 
-// A snapshot or backup that is in progress has links to the old files.
+// Waits until the snapshots and backups that exist now have been removed, because they have hard links to the
+// files from before the purge.
 Task<Status> Eraser::wait_for_snapshots(Job& job) {
   const std::string directory = replica::snapshots_directory(context_.settings.directory);
   const auto snapshots = context_.disk.list(directory);
@@ -126,15 +135,18 @@ Task<Status> Eraser::wait_for_snapshots(Job& job) {
   co_return Status();
 }
 
-// After a snapshot or a restore, the node's report is withdrawn until it has purged the files that it got.
+// Keeps this node's replicated report equal to its marker. After a snapshot or a restore there is no marker,
+// so the report goes back to 0 until the node has purged the files that it received.
 Task<void> Eraser::report(Job& job) {
   while (true) {
     co_await job.rest(kSecondUs);
     if (erased_index() == 0) continue;
+
     std::uint64_t count = 0;
     query::each_row(context_.store, store::kErasures, store::kErasures.prefix(store::ErasureStage::running),
                     [&count] { ++count; });
     running_ = count;
+
     replica::Replicator& replicator = pipeline_.sequencer().replicator();
     const auto status = replicator.cluster() ? replicator.cluster()->status() : replica::ClusterStatus();
     std::vector<machine::Command> commands;
@@ -146,9 +158,12 @@ Task<void> Eraser::report(Job& job) {
     update(query::purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
       update(query::purged_directory_flag(self->id.value), self->directory_id);
-      // No index may be stored without a directory, or beside that of a successor.
+      // An index must never count for another directory than the one that was purged. So the first report
+      // stores the directory before the index, and a node with a new directory replaces the old index before
+      // the directory.
       if (reads_.index_in(query::purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
     }
+
     if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
       const auto result = co_await submit_for(job, pipeline_.submitter().run_step(std::move(command)));
@@ -164,13 +179,14 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
                 if (row.index <= *purged_) running.emplace_back(std::move(key), std::move(row));
                 return true;
               });
+
   std::vector<machine::Command> commands;
   for (const auto& [key, row] : running) {
     machine::ErasureProgressCommand progress{key.queue, row.partition, row.before, {}, row.index};
     if (row.files_purged) {
       const auto view = context_.store.read();
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
-      progress.lake.state = store::LakeErasureState::kept;  // the sink was retired meanwhile
+      progress.lake.state = store::LakeErasureState::kept;  // no sink mirrors the queue any more
     } else if (!only_members_have_files(context_) ||
                !reads_.nodes_behind(row.index, query::ErasureReads::InCluster{pipeline_.cluster() != nullptr})
                     .empty()) {

@@ -1,5 +1,26 @@
-// Removes the bytes of erased entities from this node's files, and reports that. On the leader it also notes
-// in each erasure when all members have done so. See docs/internals/erasure.md.
+// Removes the bytes of erased entities from this node's files, and finds out when all members have done so.
+//
+// An erasure deletes rows and messages in the replicated state, but their bytes remain on each node's disk:
+// in log files, in free pages of the checkpoint file, in the copies under `cut/`, and in snapshots. Every
+// node has to purge its own files, and an erasure may be reported as complete only when all have.
+//
+// Three entry indexes track that:
+//
+//     erased_through          a replicated flag: the entry that completed the latest erasure in the state
+//     store/PURGED            a file of this node: its files have nothing that was erased up to this index
+//     purged_through/<node>   a replicated flag: the node's report of the index in its file
+//
+// While the file is behind `erased_through`, purge() rewrites the logs, waits for a checkpoint that includes
+// the erasure, copies the checkpoint file row by row, empties `cut/`, and waits for the snapshots that have
+// links to the old files. It then syncs the directories, and writes the file last. After a crash at any
+// earlier point the index is still the old one, and the purge is repeated.
+//
+// report() copies the index from the file to the node's flag. On the leader it also marks an erasure as
+// purged once the flags of all members have reached the erasure's index.
+//
+// A node that gets its files from a snapshot or a backup may get erased bytes back. Neither contains
+// `store/PURGED`, so that node withdraws its report and purges again. A report also names the data directory
+// that it is for, so a node with a new directory does not inherit it. See docs/internals/erasure.md.
 #pragma once
 
 #include "broker/jobs/reclaimer.h"
@@ -8,10 +29,10 @@
 
 namespace queen::broker {
 
-// Its jobs run on the lane of the reclaimer.
+// Both jobs must run on the same executor as the jobs of the Reclaimer.
 class Eraser {
  public:
-  // The references outlive it.
+  // The referenced objects must outlive the Eraser.
   Eraser(const ReplicaContext& context, Pipeline& pipeline, Reclaimer& reclaimer)
       : context_(context),
         pipeline_(pipeline),
@@ -21,7 +42,7 @@ class Eraser {
   // The two jobs. Each costs one lookup a second until something is erased.
   Task<void> purge(Job& job);
   Task<void> report(Job& job);
-  // The erasures that were not completed at the last poll. Thread-safe.
+  // Returns the number of erasures that were not completed when report() last looked. Thread-safe.
   std::uint64_t running() const { return running_; }
 
  private:
@@ -30,7 +51,8 @@ class Eraser {
   Task<Status> rewrite_store();
   Task<Status> wait_for_snapshots(Job& job);
   std::vector<machine::Command> progress_of_erasures() const;
-  // It is among the files that a snapshot replaces, and in no snapshot or backup.
+  // The marker is in `store/`, which the installation of a snapshot replaces. No snapshot or backup contains
+  // a marker.
   std::string marker_path() const { return context_.settings.directory + "/store/PURGED"; }
 
   const ReplicaContext& context_;

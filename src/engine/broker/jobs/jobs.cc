@@ -17,7 +17,8 @@ Task<void> repeat(std::int64_t interval_us, std::function<void()> work, Job& job
   }
 }
 
-// Retention, the log cleaner and the sink write on an idle replica too, which must not slow them down.
+// Returns whether an effect comes from retention, the log cleaner or the sink. These write on an idle replica
+// too, and must not count as the client writes for which the pacer slows jobs down.
 bool is_background_write(const machine::Effect& effect) {
   const auto* put = std::get_if<machine::KvPut>(&effect);
   return std::holds_alternative<machine::PartitionStartSet>(effect) ||
@@ -34,6 +35,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   Executor &punctual = *context_.threads.timers, &brief = *context_.threads.log_scrub,
            &scans = *context_.threads.retention, &files = *context_.threads.reclamation,
            &stats = *context_.threads.metrics;
+
   const auto memory = [this] { pipeline_.memory().check(); };
   const auto disk = [this] {
     pipeline_.disk_limit().check();
@@ -41,6 +43,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   };
   memory();
   disk();
+
   const Sweep keys{context_, submit_, machine::KvSweepCommand{settings.kv_sweep_limit}, settings.kv_sweep_us};
   const Sweep garbage{context_, submit_, machine::GarbageCommand{}};
   const Sweep traces{context_, submit_,
@@ -49,7 +52,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
                          [this](const Error& damage) { abort_on_corruption(context_.store, damage); }};
   const RedriveRunner redrives(submit_, context_.store, context_.random, settings.bounds);
 
-  // None of these may wait for the disk.
+  // The jobs on `punctual` must run on time, so none of them may wait for the disk.
   jobs_.add("timers", on_the_leader, punctual, Pace::none, &TimerFiring::run, &timers_);
   jobs_.add("memory-usage", on_every_node, punctual, Pace::none, repeat, settings.disk_check_us, memory);
   jobs_.add("kv-expiry", on_the_leader, punctual, Pace::reclaim, &Sweep::run, keys);
@@ -58,14 +61,14 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   if (settings.cipher != nullptr)
     jobs_.add("encryption-key", on_the_leader, punctual, Pace::none, &ReplicaJobs::record_key, this);
 
-  // These wait for the disk, but only in short steps.
+  // The following jobs wait for the disk, but only in short steps.
   jobs_.add("disk-usage", on_every_node, brief, Pace::none, repeat, settings.disk_check_us, disk);
   jobs_.add("log-scrub", on_every_node, brief, Pace::normal, scrub_logs, std::ref(context_.logs),
             settings.scrub_bytes_per_second, context_.log);
   jobs_.add("store-scrub", on_every_node, *context_.threads.checkpoint, Pace::normal, &StoreScrub::run,
             scrub);
 
-  // A step of these may take long.
+  // A step of the following jobs may take long.
   jobs_.add("retention", on_the_leader, scans, Pace::reclaim, &RetentionScanner::run, &retention_);
   jobs_.add("log-cleaner", on_the_leader, scans, Pace::reclaim, &LogCleaner::run, &cleaner_);
   jobs_.add("redrives", on_the_leader, scans, Pace::normal, &RedriveRunner::run, redrives);
@@ -75,7 +78,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
   jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Reclaimer::seal, &reclaimer_);
   jobs_.add("log-compaction", on_every_node, files, Pace::reclaim, &Reclaimer::reclaim, &reclaimer_);
-  // If this fell behind the pushes, the append rows would outgrow their budget.
+  // The id index is not paced: if it fell behind the pushes, the append rows would outgrow their budget.
   jobs_.add("dedup-index", on_every_node, *context_.threads.dedup, Pace::none, &RowEvictor::run, &evictor_);
 
   if (metrics == nullptr || settings.metrics.flush_us == 0) return;
@@ -94,7 +97,8 @@ ReplicaJobs::ReplicaJobs(const ReplicaContext& context, Pipeline& pipeline, Subm
                  context.settings.reclamation,
                  {[this] { return !jobs_.stopped() && pipeline_.sequencer().stopped_cause().empty(); },
                   [this](const Error& cause) { pipeline_.sequencer().poison(cause); },
-                  // One failed write also counts as reaching the disk limit, until the next check.
+                  // A single failed write sets reached() until the next check, so the measured usage is
+                  // required to be high as well.
                   [&disk = pipeline.disk_limit()] {
                     return disk.reached() && disk.used_pct() >= disk.thresholds().low_pct;
                   },
@@ -161,8 +165,9 @@ std::optional<std::string> ReplicaJobs::hold_warning() const {
   return jobs_.leading() ? retention_.holds().warning(context_.logs.stats().bytes) : std::nullopt;
 }
 
-// Records the key before its first use, so that a node that joins later with a wrong key cannot be the
-// first. If this fails, the first request that needs the key tries again and reports the error.
+// Records this node's encryption key as the one in use before any request needs it, so that a node that joins
+// later with a wrong key cannot record its key first. If this fails, the first request that needs the key
+// tries again and reports the error.
 Task<void> ReplicaJobs::record_key(Job& job) {
   const query::EncryptionKeys keys(context_.settings.cipher, state_);
   const auto done =

@@ -25,20 +25,21 @@ struct Sweep {
   Task<void> run(Job& job) const;
 };
 
-// Removes the dead letters that are beyond their queue's bounds. It looks for them as often as retention
-// does.
+// Removes the dead letters that are beyond their queue's bounds. It looks for them once per retention
+// interval.
 Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job);
 
 // Thread-safe, except where noted.
 class ReplicaJobs {
  public:
-  // The references outlive it. `submit` takes the commands of the leader's jobs.
+  // The referenced objects must outlive this one. `submit` takes the commands of the leader's jobs.
   ReplicaJobs(const ReplicaContext& context, Pipeline& pipeline, Submit submit);
 
   // Call it once, after Pipeline::start(). Without `metrics`, no history or sample is made.
   void start(ReplicaMetrics* metrics);
-  // Stops all jobs, and then their threads, apart from that of checkpoints. A copy in progress is abandoned.
-  // Blocks. It must precede the last checkpoint, which lists the log files.
+  // Stops all jobs, and then their threads, except for the checkpoint thread. A rewrite of a log file that is
+  // in progress is abandoned. Blocks. Call it before the last checkpoint, because that checkpoint lists the
+  // log files and reclamation changes them.
   void stop();
 
   // Call both for each entry, on the apply thread.
@@ -46,7 +47,7 @@ class ReplicaJobs {
   void after_apply(const machine::Applied& applied);
 
   Jobs& runner() { return jobs_; }
-  // Adds what the jobs have found, with its warnings.
+  // Adds the status, the findings and the warnings of the jobs to `out`.
   void describe(Health& out) const;
   // Returns null on a follower, and on a new leader until its first scan has ended.
   std::shared_ptr<const StateSample> sample() const { return jobs_.leading() ? sampler_.latest() : nullptr; }
@@ -59,7 +60,7 @@ class ReplicaJobs {
   Pipeline& pipeline_;
   const Submit submit_;
   const query::StateReads state_{context_.store};
-  Pacer own_pacer_{context_.clock};  // unless the settings have one
+  Pacer own_pacer_{context_.clock};  // used unless Settings::pacer is set
   Jobs jobs_;
   ReleaseTracker releases_{context_.writer_store, context_.logs.layout(),
                            context_.settings.bounds.tracked_releases};

@@ -14,9 +14,11 @@ using CleanerStep = machine::CleanCommand::Step;
 
 // A search for due partitions is followed by a pause of this many times its processor time.
 constexpr std::int64_t kCleanerRestFactor = 50;
-constexpr std::int64_t kCleanerRetryIntervals = 30;  // after an error
+// After an error, a partition is not tried again for this many search intervals.
+constexpr std::int64_t kCleanerRetryIntervals = 30;
 
-// A pass rewrites the whole base, so it waits until retention would remove a quarter of it.
+// Returns whether retention calls for a pass. A pass rewrites the whole base, so it is due only when
+// retention would remove a quarter of the base.
 bool needs_expiry(const CleaningJob& job, const store::BaseRow& base) {
   const store::BlockChain& blocks = base.blocks;
   const machine::CleaningPolicy& policy = job.policy;
@@ -31,17 +33,20 @@ bool needs_expiry(const CleaningJob& job, const store::BaseRow& base) {
                  blocks.first_bytes);
 }
 
-// Each pass dates some tombstones, so without the second condition each would cause another, for ever.
+// Returns whether the base has tombstones whose lifetime has ended, and was last cleaned at least half a
+// lifetime ago. Each pass starts the lifetime of some tombstones, so without the second condition every pass
+// would cause another one, for ever.
 bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) {
   return job.policy.compacts && base.blocks.tombstones_at != 0 &&
          base.blocks.tombstones_at + job.policy.tombstone_us <= job.now_us &&
          base.cleaned_at + job.policy.tombstone_us / 2 <= job.now_us;
 }
 
-// A pass writes above the disk limit too, since it may be what frees space. Its size is not known in
-// advance, so it gives up before the volume is full. Of the other nodes, the leader knows only whether they
-// are above the limit. They have the same logs, so when they passed a limit of 85%, more than 15% of
-// the logs' size was free.
+// Checks that the next block of a pass fits on the disks. A pass continues above the disk limit, because it
+// may be what frees space, but its size is not known in advance, so it gives up before a volume is full.
+//
+// Of the other nodes, the leader knows only whether they are above the limit. They have the same logs, so
+// when they passed a limit of 85%, they still had room for at least 15% of the logs' size at that time.
 Status check_room_for_block(const ReplicaContext& context, std::optional<std::uint64_t> full_at_bytes,
                             std::uint64_t block_bytes) {
   constexpr std::uint64_t kReserveDivisor = 50, kReserveBytesMax = 1ULL << 30;
@@ -50,6 +55,7 @@ Status check_room_for_block(const ReplicaContext& context, std::optional<std::ui
     return Error{
         Errc::full,
         "a pass could fill the volumes of a majority, which are above the high watermark; add disk space"};
+
   const auto volume = context.disk.volume(context.settings.directory);
   if (!volume) return {};
   const std::uint64_t reserve = std::min(volume->total_bytes / kReserveDivisor, kReserveBytesMax);
@@ -66,10 +72,12 @@ Task<void> LogCleaner::run(Job& job) {
   for (std::int64_t search_at_us = context_.clock.mono_us() + settings.interval_us, step_at_us = 0;;) {
     const bool idle = term.passes.empty() && term.waiting.empty();
     co_await job.rest_until(idle ? search_at_us : step_at_us);
+
     if (!majority_lacks_space_())
       term.full_at_bytes.reset();
     else if (!term.full_at_bytes)
       term.full_at_bytes = context_.logs.bytes_on_disk();
+
     if (context_.clock.mono_us() >= search_at_us) {
       const std::int64_t cpu_us = context_.clock.thread_cpu_us();
       find_due(term);
@@ -77,8 +85,10 @@ Task<void> LogCleaner::run(Job& job) {
           context_.clock.mono_us() +
           std::max(settings.interval_us, kCleanerRestFactor * (context_.clock.thread_cpu_us() - cpu_us));
     }
+
     if (term.passes.size() < context_.settings.bounds.cleaner_passes) begin_pass(job, term);
     if (term.passes.empty()) continue;
+
     const std::int64_t began_us = context_.clock.mono_us();
     const std::uint64_t written = written_;
     const bool goes_on = co_await advance(job, term, term.passes.front());
@@ -91,11 +101,13 @@ Task<void> LogCleaner::run(Job& job) {
   }
 }
 
-// A tenant's list is renewed only when it is empty, so that every partition gets its turn.
+// Searches for the partitions that are due. A tenant's list is replaced only when it is empty, so that the
+// partitions at its end get their turn.
 void LogCleaner::find_due(Term& term) {
   if (machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion) return;
   std::erase_if(term.failed_until,
                 [this](const auto& one) { return one.second <= context_.clock.mono_us(); });
+
   std::map<std::string, std::deque<Pid>> found;
   std::uint64_t count = 0;
   std::pair<store::QueueId, machine::CleaningPolicy> cached;
@@ -106,44 +118,50 @@ void LogCleaner::find_due(Term& term) {
     ++count;
     if (!term.failed_until.contains(pid)) found[queue.tenant].push_back(pid);
   };
+
   std::vector<store::QueueKey> topics;
   query::each_row(context_.store, store::kTopics, {},
                   [&](store::QueueKey name, const store::TopicRow& topic) {
-                    // visit() also considers the options of the queue.
+                    // This considers only the topic's config. visit() also considers the options of the
+                    // queue.
                     if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
                   });
   for (const store::QueueKey& topic : topics)
     query::each_partition(
         context_.store, topic.tenant, topic.queue,
         [&](const store::View& view, Pid pid, const store::Partition&) { visit(view, pid, true); });
-  // Topics that are no longer compacted keep their bases.
+
+  // A topic that is no longer compacted keeps its bases, which may still need a pass for retention.
   query::each_row(context_.store, store::kBases, {},
                   [&](const store::View& view, const store::PidKey& key) { visit(view, key.pid, false); });
+
   term.waiting.merge(found);
   due_ = count;
 }
 
-// Returns the partition if it seems due. Its range may still be too long, because limits by time need the
-// log's index.
+// Returns a job for the partition if the store shows that it is due. The job's range may still be too long:
+// prepare() applies the limits by time, which need the log's index.
 std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
                                                const machine::CleaningPolicy& policy) const {
   const store::Partition partition = view.partition(pid).value();
   const store::Queue& queue = *view.queue(partition.queue);
   if (partition.log_start > partition.last_offset) return std::nullopt;
-  CleaningJob job{pid,
-                  {},
-                  queue.hash,
-                  partition,
-                  store::kBases.get(view, pid),
-                  policy,
-                  query::log_time_us(view, context_.clock),
-                  partition.log_start,
-                  partition.log_start};
+
+  CleaningJob job{.pid = pid,
+                  .tenant = {},
+                  .queue_id = queue.hash,
+                  .partition = partition,
+                  .base = store::kBases.get(view, pid),
+                  .policy = policy,
+                  .now_us = query::log_time_us(view, context_.clock),
+                  .end = partition.log_start,
+                  .mapped_end = partition.log_start};
   if (policy.compacts) {
     job.end = partition.last_offset;
     job.mapped_end = job.end + 1;
   }
   if (!is_due(job)) return std::nullopt;
+
   if (policy.compacts) {
     const machine::CleaningLimit limit = machine::cleaning_limit(view, pid, policy, job.now_us);
     const bool held =
@@ -159,25 +177,29 @@ std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
 bool LogCleaner::is_due(const CleaningJob& job) const {
   const store::BaseRow base = job.base.value_or(store::BaseRow());
   const store::BlockChain& blocks = base.blocks;
-  if (base.pass.pid.value != 0) return true;  // it may have been abandoned
+  if (base.pass.pid.value != 0) return true;  // an unfinished pass may have been abandoned
   if (blocks.records > 0 && (base.hides(blocks.first_offset, blocks.oldest_at) || needs_expiry(job, base) ||
                              has_expired_tombstones(job, base)))
     return true;
+
   const store::Partition& partition = job.partition;
   const std::int64_t mapped = job.mapped_end - partition.log_start;
   if (mapped == 0 || job.mapped_end <= base.cleaned_end || blocks.records + mapped < 2) return false;
-  // A pass starts ahead of the deadline, to end by then, and the next search may be too late for that.
+
+  // max.compaction.lag.ms is a deadline for the end of a pass. The pass therefore starts early enough to
+  // finish by then, allowing for the wait until the next search.
   const machine::CleaningPolicy& policy = job.policy;
   const std::int64_t age_us = job.now_us - partition.oldest_live_at.value_or(job.now_us);
   const std::int64_t ahead_us =
       std::min(policy.lag_us_max / 2, kMinuteUs) + context_.settings.cleaner.interval_us;
   if (age_us >= policy.lag_us_max - ahead_us) return true;
+
   const double dirty = static_cast<double>(partition.retained_bytes) * static_cast<double>(mapped) /
                        static_cast<double>(partition.last_offset + 1 - partition.log_start);
-  return dirty * 1e6 >=
-             static_cast<double>(policy.dirty_ppm_min) * (dirty + static_cast<double>(blocks.bytes)) &&
-         (dirty >= static_cast<double>(context_.settings.cleaner.dirty_bytes_min) ||
-          age_us >= policy.segment_us);
+  const double total = dirty + static_cast<double>(blocks.bytes);
+  const bool reaches_ratio = dirty * 1e6 >= static_cast<double>(policy.dirty_ppm_min) * total;
+  const bool is_large = dirty >= static_cast<double>(context_.settings.cleaner.dirty_bytes_min);
+  return reaches_ratio && (is_large || age_us >= policy.segment_us);
 }
 
 // Returns nullopt if the partition is not due.
@@ -187,6 +209,7 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
       const store::Queue* queue = query::queue_of_partition(view, pid))
     job = examine(view, pid, machine::cleaning_policy(view, *queue));
   if (!job) return job;
+
   if (job->mapped_end > job->partition.log_start && job->partition.last_created_at >= job->before_us) {
     const auto held =
         reader_.first_in_log(pid, job->queue_id, job->partition.log_start, job->mapped_end, job->before_us);
@@ -195,8 +218,10 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
     job->end = std::min(job->end, *held);
     if (!is_due(*job)) return std::optional<CleaningJob>();
   }
-  // The old base stays until the new one is complete, and a full volume would fail the writes of clients too.
-  // An abandoned pass must be replaced in any case.
+
+  // Check that there is disk space for a second base: the old one stays until the new one is complete, and a
+  // full volume would fail the writes of clients too. The check is skipped if there is an abandoned pass,
+  // because only a new pass frees its blocks.
   const std::int64_t raw_bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
   const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), context_.logs.bytes_on_disk());
   if (const auto volume = context_.disk.volume(context_.settings.directory);
@@ -206,17 +231,20 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   return job;
 }
 
-// Tries the next partition of the next tenant that has no pass.
+// Begins a pass for the next waiting partition of the next tenant that has no pass in progress, if that
+// partition is still due.
 void LogCleaner::begin_pass(Job& job, Term& term) {
   auto next = term.waiting.upper_bound(term.last_tenant);
   for (std::size_t left = term.waiting.size(); left > 0; --left, ++next) {
     if (next == term.waiting.end()) next = term.waiting.begin();
     const auto is_its = [&](const CleaningPass& pass) { return pass.job().tenant == next->first; };
     if (std::ranges::any_of(term.passes, is_its)) continue;
+
     const Pid pid = next->second.front();
     term.last_tenant = next->first;
     next->second.pop_front();
     if (next->second.empty()) term.waiting.erase(next);
+
     auto prepared = term.failed_until.contains(pid) ? std::optional<CleaningJob>() : prepare(pid);
     if (!prepared) return fail(job, term, pid, prepared.error());
     if (*prepared) term.passes.emplace_back(context_, reader_, memory_, **std::move(prepared));
@@ -224,18 +252,21 @@ void LogCleaner::begin_pass(Job& job, Term& term) {
   }
 }
 
-// Returns false when the pass has ended.
+// Takes one step of the pass, and submits the command that results. Returns false when the pass has ended.
 Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
-  // A pass gets what the others leave of the memory, but always an eighth.
+  // The passes share one limit on the keys in their maps. A pass may use what the others leave, and always an
+  // eighth of the limit.
   const std::size_t keys_max = context_.settings.cleaner.keys_max;
   std::size_t others = 0;
   for (const CleaningPass& other : term.passes) others += &other == &pass ? 0 : other.keys();
+
   auto command = pass.step(std::max(keys_max - std::min(keys_max, others), keys_max / 8 + 1));
   if (command && !*command) co_return true;
   if (command && !(*command)->block.empty())
     if (const Status room = check_room_for_block(context_, term.full_at_bytes, (*command)->block.size());
         !room)
       command = room.error();
+
   if (command) {
     const CleanerStep step = (*command)->step;
     const std::int64_t bytes =
@@ -252,7 +283,9 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
     if (!outcome)
       term.failed_until[pass.job().pid] = context_.clock.mono_us() + context_.settings.cleaner.interval_us;
   }
-  // A read also fails if its records have been removed. The discard is then not done either.
+
+  // The pass cannot go on, so discard its blocks. A read also fails if the records were removed meanwhile.
+  // The planner then ignores the discard too, and the failure is not reported.
   const auto discarded = co_await send(job, pass.command(CleanerStep::discard));
   if (!command && discarded && discarded->done) fail(job, term, pass.job().pid, command.error());
   co_return false;

@@ -1,5 +1,23 @@
-// Compacts topics: finds the partitions that are due, and runs their passes. It removes records; the
-// Reclaimer then frees their files. See docs/internals/compaction.md.
+// Compacts Kafka topics: finds the partitions that are due, and runs their passes (cleaning_pass.h).
+//
+// Compaction keeps the last record of each key. The log cannot drop single records, because pops need
+// consecutive offsets, and repair needs log records that are identical on all nodes. So the leader copies
+// the survivors into a base, a chain of blocks that is written through Raft, and then moves `log_start`:
+//
+//     before    base: a0 b2 | log: a3 c4 a5 b6 c7
+//     after     base: a5 b6 | log: c7                 (key and offset; the last record stays in the log)
+//
+// A pass is a series of commands. `begin` starts a new chain, each `write` adds a block to it, and
+// `finish` replaces the old base and moves `log_start` in one entry. The Reclaimer then frees the files.
+//
+// The pass reads without a lock while clients write, and its leader may be deposed. That is safe, because:
+// - Readers see nothing of a pass before `finish`. An abandoned pass leaves only unused blocks, which the
+//   next `begin` drops.
+// - Every command names the `log_start` and the base that it expects, and does nothing if either has changed.
+//   A pass that a deletion of records has overtaken could otherwise bring the deleted records back.
+// - `finish` checks again that no sink and no group that takes leases still needs the records in the log.
+//
+// See docs/internals/compaction.md.
 #pragma once
 
 #include <deque>
@@ -16,7 +34,7 @@ namespace queen::broker {
 // block, so a large partition delays only its own tenant's.
 class LogCleaner {
  public:
-  // The references outlive it. For `majority_lacks_space`, see replica::Replicator.
+  // The referenced objects must outlive the cleaner. For `majority_lacks_space`, see replica::Replicator.
   LogCleaner(const ReplicaContext& context, HeldMemory& memory, Submit submit,
              std::function<bool()> majority_lacks_space)
       : context_(context),
@@ -31,13 +49,17 @@ class LogCleaner {
   CleanerStatus status() const { return {passes_, removed_, written_, due_}; }
 
  private:
-  // What the cleaner knows during one term.
+  // The state of the cleaner while this node leads. A new leader starts with an empty one.
   struct Term {
-    std::map<std::string, std::deque<Pid>> waiting;  // by tenant; no list is empty
-    std::string last_tenant;                         // whose pass began last
+    // The due partitions of each tenant. An empty list is removed.
+    std::map<std::string, std::deque<Pid>> waiting;
+    std::string last_tenant;  // the tenant whose pass began last
     std::list<CleaningPass> passes;
-    std::map<Pid, std::int64_t> failed_until;    // monotonic
-    std::optional<std::uint64_t> full_at_bytes;  // the size of the logs when a majority passed the limit
+    // The monotonic time before which a partition whose pass has failed is not tried again.
+    std::map<Pid, std::int64_t> failed_until;
+    // The size of the logs when a majority of the voters reached the disk limit. Empty while they are below
+    // it.
+    std::optional<std::uint64_t> full_at_bytes;
   };
 
   void find_due(Term& term);

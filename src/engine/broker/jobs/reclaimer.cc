@@ -21,7 +21,8 @@ constexpr std::int64_t kIdlePassUs = 5'000'000;
 constexpr std::int64_t kReclaimPassUs = 1'000'000;
 constexpr std::int64_t kSegmentMsMin = 60'000;  // bounds the number of files
 
-// From the configs of Kafka topics. A shared log gets the lowest limits of its topics.
+// Returns the age and size at which log files are sealed, from segment.ms and segment.bytes of the Kafka
+// topics. A log that several topics share gets the lowest of their limits.
 qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout& layout) {
   qlog::SealLimits limits;
   query::each_row(store, store::kTopics, {}, [&](const store::QueueKey& name, const store::TopicRow& topic) {
@@ -36,8 +37,9 @@ qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout
   return limits;
 }
 
-// Returns the messages that leases keep in the log. The time is that of the applied entries: by this node's
-// clock, a lease may have expired that the leader has renewed.
+// Returns the messages that leases keep in the log. Expiry is judged by the time of the applied entries and
+// not by this node's clock, because the leader may have renewed a lease in an entry that this node has not
+// applied yet.
 std::vector<machine::LeasedRange> ranges_pinned_by_leases(const store::View& view, Pid pid) {
   std::vector<machine::LeasedRange> ranges;
   view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
@@ -72,6 +74,7 @@ std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const st
     const auto partition = owner ? partition_of(view, owner->pid) : std::nullopt;
     return partition ? std::optional(Partition{.log = partition->log}) : std::nullopt;
   }
+
   INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
   const LogId queue{view.queue(row->queue)->hash};
   const bool has_pins =
@@ -81,8 +84,9 @@ std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const st
                    .has_pins = has_pins};
 }
 
-// A message moves between the two tables, in both directions and with the same key, so they must be read
-// in one view.
+// Returns the lowest key from `from` on of a dead letter or a redriven message of the partition. A message
+// moves between these two tables in both directions and keeps its key, so both must be read in one view, or
+// it could be missed in both.
 std::optional<Bytes> Reclaimer::next_pin(const store::View& view, Pid pid, BytesView from) const {
   std::optional<Bytes> lowest;
   for (const auto keyspace : {store::Keyspace::dlq_by_pos, store::Keyspace::redriven})
@@ -93,7 +97,8 @@ std::optional<Bytes> Reclaimer::next_pin(const store::View& view, Pid pid, Bytes
   return lowest;
 }
 
-// The positions are ordered by group, so this visits the range in each group.
+// The keys of dead letters are ordered by group and then by offset, so the range of offsets is searched once
+// for each group.
 std::vector<std::uint64_t> Reclaimer::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
   const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
   std::vector<std::uint64_t> offsets;
@@ -150,16 +155,19 @@ Task<void> Reclaimer::reclaim(Job& job) {
   while (true) {
     co_await job.rest(kReclaimPassUs);
     if (!should_continue()) co_return;
+
     const auto report = reclamation_->reclaim_pass();
     if (const auto bytes = std::exchange(refused_copy_bytes_, std::nullopt))
       job.fail(fmt::format(
           "rewriting a log file needs {} bytes of disk; add disk space, or shorten retention", *bytes));
+
     if (!purged_) {
       const std::int64_t now_us = query::log_time_us(store_.read(), clock_);
       const auto done = reclamation_->purge_pass(now_us);
       if (!done) co_return stop_node(job, done.error());
       purged_ = *done;
     }
+
     if (report.unlinked + report.rewritten > 0)
       log_.info("reclaimed", {{"unlinked", report.unlinked},
                               {"rewritten", report.rewritten},

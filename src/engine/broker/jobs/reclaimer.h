@@ -15,14 +15,14 @@ namespace queen::broker {
 
 // Propagates failures between the reclaimer and its replica.
 struct ReclamationFailure {
-  std::function<bool()>
-      replica_is_healthy;                // thread-safe; false once it has failed or stops, which ends a pass
+  // Returns false once the replica has failed or is stopping, which ends a pass. Thread-safe.
+  std::function<bool()> replica_is_healthy;
   std::function<void(Error)> stop_node;  // called on the reclamation thread if a seal fails
   std::function<bool()> disk_is_full = [] { return false; };                          // thread-safe
   std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };  // see DiskLimit
 };
 
-// Everything runs on the one lane of its jobs.
+// Not thread-safe: all methods run on the one executor of its jobs.
 class Reclaimer final : public qlog::ReclamationHost {
  public:
   // The references must outlive it.
@@ -34,7 +34,8 @@ class Reclaimer final : public qlog::ReclamationHost {
   // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
   // that is the index of the last checkpoint. Call it before the jobs start.
   void set_floor(std::function<EntryIndex()> floor) { floor_ = std::move(floor); }
-  // Without a tracker, every file is scanned again and again. `releases` must outlive this.
+  // Lets reclamation scan only the files in which records have died. Without a tracker, it scans every file
+  // periodically. `releases` must outlive this object.
   void set_releases(ReleaseTracker& releases) { releases_ = &releases; }
   // See LogReclamation::begin_purge().
   void begin_purge(EntryIndex index) {
@@ -42,13 +43,15 @@ class Reclaimer final : public qlog::ReclamationHost {
     purged_ = false;
   }
   bool purged() const { return purged_; }
-  // The two jobs: an idle pass every 5 s, and a reclaim pass every second.
+  // The two jobs. Every 5 s, seal() seals the log files that have reached their age or size. Every second,
+  // reclaim() removes and rewrites the files that have dead records.
   Task<void> seal(Job& job);
   Task<void> reclaim(Job& job);
 
   // ReclamationHost.
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override;
-  // A dead letter pins its message.
+  // Returns the offsets in [from, end) that must stay in the log, because a dead letter, a redriven message
+  // or a lease refers to them.
   std::vector<std::uint64_t> pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) override;
   ReleaseTracker::Releases take_releases() override { return releases_ ? releases_->take() : std::nullopt; }
   EntryIndex recovery_floor() override { return floor_(); }
@@ -73,7 +76,8 @@ class Reclaimer final : public qlog::ReclamationHost {
   Logger log_;
   std::unique_ptr<qlog::LogReclamation> reclamation_;
   bool purged_ = true;
-  std::optional<std::uint64_t> refused_copy_bytes_;  // during the current pass
+  // The size of a rewrite for which the current pass found no disk space.
+  std::optional<std::uint64_t> refused_copy_bytes_;
 };
 
 }  // namespace queen::broker

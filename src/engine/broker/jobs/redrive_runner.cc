@@ -7,14 +7,18 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kRedrivePollUs = 250'000;  // for new redrives, and after a failed step
-constexpr std::int64_t kRedrivePauseUs = 2'000;   // before each step; leaves most of the pipeline to clients
-// A push may have to wait for a step's work, and for its sync. So steps are small where commands are fast,
-// and rare where they are slow: each has the dead letters of this many times the duration of the one before.
+// The pause between two searches for new redrives, and after a failed step.
+constexpr std::int64_t kRedrivePollUs = 250'000;
+constexpr std::int64_t kRedrivePauseUs = 2'000;  // before each step; leaves most of the pipeline to clients
+// A push may have to wait for the planning and the sync of a step. So steps are small where commands are
+// fast, and rare where they are slow: a step takes the dead letters that the redrive's rate allows in
+// kStepIntervalFactor times the duration of the previous step.
 constexpr std::int64_t kStepIntervalFactor = 15, kStepIntervalUsMin = 10 * kMsUs;
-// A selection scans all dead letters of the queue, so it is made to last.
+// Selecting scans all dead letters of the queue, so one selection takes enough of them for this many seconds
+// at the redrive's rate.
 constexpr std::size_t kSelectionSeconds = 60;
-// A scan holds up other tenants and retention, so its tenant waits this many times as long for the next one.
+// A scan holds up other tenants and retention, so a tenant waits this many times the duration of its scan
+// before its next scan.
 constexpr std::int64_t kScanRestFactor = 4;
 
 static_assert(kDefaultBounds.redrive_step <= machine::RedriveStepCommand::kStep);
@@ -27,16 +31,19 @@ Task<void> RedriveRunner::run(Job& job) {
   for (std::int64_t wait_us = kRedrivePollUs;;) {
     co_await job.rest(wait_us);
     refresh(clock);
+
     std::int64_t next_us = clock.mono_us() + kRedrivePollUs;
     for (auto& entry : redrives_) {
       Redrive& redrive = entry.second;
       if (redrive.due_mono_us <= clock.mono_us()) {
         auto command = next_step(clock, entry.first, redrive);
         if (!command) continue;
+
         co_await job.rest(kRedrivePauseUs);
         const std::int64_t sent_us = clock.mono_us();
         const auto result = co_await submit_for(job, submit_(*std::move(command)));
         redrive.step_took_us = clock.mono_us() - sent_us;
+
         const auto* step = result ? std::get_if<machine::RedriveStepOutcome>(&result->body) : nullptr;
         if (step != nullptr) redrive.taken += step->taken;
         redrive.due_mono_us = clock.mono_us() + (step != nullptr ? step->wait_us : kRedrivePollUs);
@@ -63,6 +70,7 @@ std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Byt
   query::RedriveSelection& selection = redrive.selection;
   if (redrive.taken == selection.oldest.size()) {
     if (next_scan_mono_us_.contains(name.tenant)) return std::nullopt;
+
     const std::int64_t began_us = clock.mono_us();
     auto row = store::kRedrives.get(store_.read(), name);
     if (!row) return std::nullopt;
@@ -72,14 +80,17 @@ std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Byt
                                   std::min(row->rate * kSelectionSeconds, bounds_.redrive_selection.get()));
     redrive.taken = 0;
     redrive.rate = row->rate;
+
     const std::int64_t now_us = clock.mono_us();
     next_scan_mono_us_[name.tenant] = now_us + kScanRestFactor * (now_us - began_us);
   }
+
   const auto left = std::span(selection.oldest).subspan(redrive.taken);
   const std::int64_t interval_us = std::max(kStepIntervalFactor * redrive.step_took_us, kStepIntervalUsMin);
   const auto count = std::clamp(static_cast<std::size_t>(redrive.rate * interval_us / kSecondUs),
                                 std::size_t{1}, bounds_.redrive_step.get());
   const auto ids = left.first(std::min(left.size(), count));
+
   machine::RedriveStepCommand step{std::move(name.queue), name.id, std::vector<Uuid>(ids.begin(), ids.end()),
                                    selection.later + left.size() - ids.size(), selection.skipped};
   return machine::Command{std::move(name.tenant), make_uuid_v7(clock.wall_us(), random_), std::move(step)};

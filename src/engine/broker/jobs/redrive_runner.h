@@ -1,5 +1,5 @@
 // Advances the running redrives. A redriven dead letter is deleted, so a new leader needs no position: it
-// selects the oldest that still match.
+// selects the oldest dead letters that still match the redrive's filter.
 #pragma once
 
 #include <map>
@@ -13,7 +13,7 @@ namespace queen::broker {
 // Redrives take turns, with one step in flight.
 class RedriveRunner {
  public:
-  // The references outlive it.
+  // The referenced objects must outlive the runner.
   RedriveRunner(Submit submit, const store::SharedStore& store, Random& random, const Bounds& bounds)
       : submit_(std::move(submit)), store_(store), random_(random), bounds_(bounds) {}
   Task<void> run(Job& job);
@@ -21,7 +21,7 @@ class RedriveRunner {
  private:
   struct Redrive {
     query::RedriveSelection selection;
-    std::size_t taken = 0;  // of selection.oldest
+    std::size_t taken = 0;  // how many dead letters of selection.oldest are done
     std::int64_t rate = 0;  // per second
     std::int64_t due_mono_us = 0, step_took_us = 0;
   };
@@ -34,7 +34,7 @@ class RedriveRunner {
   Random& random_;
   const Bounds& bounds_;
   std::map<Bytes, Redrive> redrives_;                      // by key in `redrives`
-  std::map<std::string, std::int64_t> next_scan_mono_us_;  // of the tenants that must wait
+  std::map<std::string, std::int64_t> next_scan_mono_us_;  // by tenant: when it may scan again
 };
 
 }  // namespace queen::broker

@@ -18,6 +18,7 @@ void ReleaseTracker::before_apply(const machine::Entry& entry) {
     add(pid, Release::kWholeLog);
     return true;
   };
+
   for (const machine::Effect& effect : entry.effects) {
     if (const auto* start = std::get_if<machine::PartitionStartSet>(&effect)) {
       if (start->txns_start > 0) add(start->pid, static_cast<std::uint64_t>(start->txns_start));

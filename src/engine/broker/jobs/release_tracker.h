@@ -1,5 +1,5 @@
 // Tells reclamation which records the applied entries have made dead, so that it scans only files that may
-// have one.
+// contain such records.
 #pragma once
 
 #include <cstddef>
@@ -20,7 +20,8 @@ class ReleaseTracker {
   using Release = qlog::ReclamationHost::Release;
   using Releases = std::optional<std::vector<Release>>;  // nullopt = any record may have died
 
-  // `store` outlives it. More than `releases_max` become nullopt.
+  // `store` must outlive the tracker. If more than `releases_max` releases accumulate, take() returns nullopt
+  // instead of a list.
   ReleaseTracker(const store::Store& store, qlog::Layout layout,
                  std::size_t releases_max = kDefaultBounds.tracked_releases)
       : store_(store), layout_(layout), releases_max_(releases_max) {}

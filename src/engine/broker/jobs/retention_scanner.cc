@@ -18,7 +18,8 @@ using machine::Cutoffs;
 
 static_assert(kDefaultBounds.retention_moves <= machine::RetentionCommand::kMovesMax);
 
-// A healthy sink holds messages over a limit until its window closes, which is not worth reporting.
+// A hold on messages over a limit is reported only when they are this old. A healthy sink holds such messages
+// until its window closes, which is not worth reporting.
 constexpr std::int64_t kLimitsHoldReportedUs = 10 * kMinuteUs;
 
 // Returns whether a sink that mirrors the queue has a `hold:` row (docs/formats/bucket.md).
@@ -42,7 +43,9 @@ struct RetentionScanner::Policy {
   machine::RetentionLimits limits;
   machine::LimitsHold limits_hold;
 
-  // Such a partition stays due, because no push may follow the sink's commit.
+  // Returns whether the partition is over a limit of count or size only because a sink holds its messages.
+  // Such a partition stays due, because only a push would make it due again, and none may follow the sink's
+  // commit.
   bool held_over_limit(const store::Partition& partition) const {
     return limits.exceeded_by(partition) && partition.oldest_live_at >= limits_hold.from_us;
   }
@@ -67,7 +70,8 @@ struct RetentionScanner::Candidate {
 struct RetentionScanner::Held {
   std::string tenant, queue, sink;
   Candidate candidate;
-  std::optional<std::uint64_t> bytes = {};  // of one that is over a limit, which then has no candidate
+  // Set for a partition that is held over a limit of count or size. `candidate` is then unused.
+  std::optional<std::uint64_t> bytes = {};
 };
 
 RetentionScanner::RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches,
@@ -91,14 +95,17 @@ Task<void> RetentionScanner::run(Job& job) {
   schedule_.emplace(store_, settings_);
   proposals_.clear();
   backlog_.clear();
-  // The second call discards the totals of an earlier term.
+  // The first call publishes the totals that an earlier term of leadership was counting, and the second
+  // replaces them with empty ones.
   holds_.end_round();
   holds_.end_round();
+
   bool in_round = false;
   std::int64_t round_at_us = clock_.mono_us() + settings_.interval_us;
   for (std::int64_t scan_at_us = round_at_us, catch_up_at_us = INT64_MAX;;) {
     co_await job.rest_until(std::min(scan_at_us, catch_up_at_us));
     if (stopped_()) co_return;
+
     if (catch_up_at_us < scan_at_us) {
       const auto some =
           std::span(backlog_).first(std::min(backlog_.size(), bounds_.retention_partitions.get()));
@@ -111,6 +118,7 @@ Task<void> RetentionScanner::run(Job& job) {
         schedule_->begin_round(log_time_us(), breaches_.take());
         if (backlog_.empty()) ++settled_rounds_;
       }
+
       const std::vector<Pid> due = schedule_->next_due(log_time_us(), bounds_.retention_partitions);
       const std::vector<Held> held = co_await visit(job, due);
       for (const Held& one : held) count_held(one);
@@ -120,12 +128,14 @@ Task<void> RetentionScanner::run(Job& job) {
       scan_at_us = in_round ? now_us + std::ssize(due) * kSecondUs / settings_.partitions_per_s
                             : std::max(round_at_us, now_us);
     }
+
     while (!proposals_.empty()) co_await send(job);
     if (!backlog_.empty()) catch_up_at_us = std::min(catch_up_at_us, clock_.mono_us() + kCatchUpUs);
   }
 }
 
-// Releases the store lock between batches. No snapshot is needed, because the planner checks each proposal.
+// Examines the partitions, proposes removals, and returns the partitions that are held for a sink. The
+// store's lock is released between batches. No snapshot is needed, because the planner checks each proposal.
 Task<std::vector<RetentionScanner::Held>> RetentionScanner::visit(Job& job, std::span<const Pid> pids) {
   std::vector<Candidate> candidates;
   std::vector<Held> held;
@@ -156,6 +166,7 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& v
   if (const auto found = cache.find(id); found != cache.end()) return &found->second;
   const store::Queue& queue = *view.queue(id);
   if (!queue.row) return nullptr;
+
   Policy& policy = cache[id];
   policy.now_us = log_time_us();
   const auto end = sink_end_us(view, queue.tenant, queue.name, *queue.row, policy.now_us);
@@ -163,19 +174,22 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& v
   policy.without_hold = machine::cutoffs_without_hold(*queue.row, policy.now_us, settings_.txn_window_min_us);
   policy.sink = queue.row->retention_sink_hold;
   if (end) policy.sink_progress = machine::SinkProgress{policy.sink, *end};
+
   if (policy.cutoffs.furthest() != Cutoffs::kNever && sink_asks_for_hold(view, queue)) {
     const machine::LimitsHold hold = machine::limits_hold(view, queue, policy.now_us);
     policy.cutoffs.all = std::min(policy.cutoffs.all, hold.from_us);
     policy.cutoffs.completed = std::min(policy.cutoffs.completed, hold.from_us);
     if (policy.sink.empty()) policy.sink = hold.sink;
   }
+
   if (policy.cutoffs.completed != Cutoffs::kNever) policy.groups = machine::registered_groups(view, queue);
   policy.limits = machine::RetentionLimits(*queue.row);
   if (policy.limits.any()) policy.limits_hold = machine::limits_hold(view, queue, policy.now_us);
   return &policy;
 }
 
-// Usually reads only the partition row and its first append row.
+// Returns a candidate if the partition seems to have something to remove. Usually reads only the partition
+// row and its first append row.
 std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
@@ -185,6 +199,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
   out.row = partition;
   out.cutoffs = cutoffs;
   out.cutoffs.rows = std::min(cutoffs.rows, store::counted_from_us(view, pid, partition));
+
   if (settings_.cleanup_us > 0)
     out.remove = machine::partition_dead(view, pid, partition, policy.now_us, settings_.cleanup_us);
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
@@ -193,18 +208,22 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
       out.completion = machine::completion_of(view, pid, partition.log_start, policy.groups);
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
+
   out.held_over_limit = policy.held_over_limit(partition);
   if (policy.limits.exceeded_by(partition) && !out.held_over_limit) {
     out.log = true;
     out.limits = policy.limits;
     out.limits_held_from_us = policy.limits_hold.from_us;
   }
+
   const auto first_row = view.next_append(pid, partition.rows_start);
   out.rows = settings_.rows_window && first_row && first_row->created_at < out.cutoffs.rows;
-  // Evicted rows are old enough, unless they were evicted to save memory; make_proposal() checks.
+  // The transaction ids of evicted rows have usually expired, unless the rows were evicted early to save
+  // memory. make_proposal() checks their times in the log's index.
   const bool old_list =
       partition.rows_start > partition.txns_start || (first_row && first_row->created_at < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
+
   if (!out.log && !out.txns && !out.rows && !out.remove) return std::nullopt;
   out.sink_progress = policy.sink_progress;
   out.queue_id = view.queue(partition.queue)->hash;
@@ -212,7 +231,8 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
   return out;
 }
 
-// Cheap if the queue has no hold or its sink is up to date.
+// Returns the partition if it has messages that only a sink's hold keeps. This is cheap if the queue has no
+// hold or its sink is up to date.
 std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
@@ -230,10 +250,12 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store
                 {},
                 static_cast<std::uint64_t>((1 - kept) * static_cast<double>(partition.retained_bytes))};
   }
+
   if (policy.sink.empty() || !partition.oldest_live_at) return std::nullopt;
   const bool due = partition.log_start <= partition.last_offset &&
                    *partition.oldest_live_at < policy.without_hold.furthest();
   if (!due) return std::nullopt;
+
   Held out{.tenant = queue.tenant, .queue = queue.name, .sink = policy.sink, .candidate = {}};
   Candidate& at = out.candidate;
   at.pid = pid;
@@ -246,10 +268,12 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store
   return out;
 }
 
-// Timestamps increase with offsets, so a binary search finds the first message that has not expired.
+// Adds an estimate of the held bytes to the current round. Timestamps increase with offsets, so a binary
+// search finds the first message that has not expired.
 void RetentionScanner::count_held(const Held& held) {
   if (held.bytes) return holds_.add(held.tenant, held.queue, held.sink, *held.bytes);
   const Candidate& at = held.candidate;
+
   std::int64_t low = at.row.log_start, high = at.row.last_offset + 1;
   while (low < high) {
     const std::int64_t middle = low + (high - low) / 2;
@@ -262,20 +286,23 @@ void RetentionScanner::count_held(const Held& held) {
       high = std::min(middle, append.base);
     }
   }
+
   const auto messages = static_cast<double>(at.row.last_offset + 1 - at.row.log_start);
   const double share = static_cast<double>(low - at.row.log_start) / messages;
   holds_.add(held.tenant, held.queue, held.sink,
              static_cast<std::uint64_t>(share * static_cast<double>(at.retained_bytes)));
 }
 
-// Each append that is removed may cost a read of the log, so other jobs get their turn in between.
+// Turns candidates into proposals. Each append that is removed may cost a read of the log, so this yields to
+// other jobs after a bounded number of appends.
 Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidates) {
-  std::size_t appends = 0;  // an upper bound
+  std::size_t appends = 0;  // at least the appends that were handled since the last yield
   for (const Candidate& candidate : candidates) {
     if (appends >= bounds_.retention_turn_appends) {
       appends = 0;
       co_await job.rest(0);
     }
+
     auto proposal = make_proposal(candidate);
     if (!proposal) {
       log_.warn("retention_lookup_failed",
@@ -283,6 +310,7 @@ Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& can
       job.fail(proposal.error().what);
       continue;
     }
+
     const machine::RetentionMove& move = proposal->move;
     if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0) {
       if (!candidate.held_over_limit)
@@ -301,6 +329,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   move.pid = at.pid;
   move.remove = at.remove;
   if (at.remove) return out;
+
   move.sink_progress = at.sink_progress;
   move.log_start_from = move.log_start = at.row.log_start;
   if (at.log) {
@@ -314,6 +343,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     move.oldest_live_at = log->next_timestamp;
     out.more = log->more;
   }
+
   if (at.txns) {
     const auto txns = walk(at, at.row.txns_start, [&](Append& append) -> Result<bool> {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
@@ -324,6 +354,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
     out.hashes_at = txns->next_timestamp;
     out.more = out.more || txns->more;
   }
+
   if (at.rows) {
     const auto rows = walk(at, at.row.rows_start, [&](Append& append) -> Result<bool> {
       return append.created_at < at.cutoffs.rows;
@@ -336,7 +367,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   return out;
 }
 
-// Passes the messages that have expired or are beyond a limit.
+// Walks over the messages that have expired or are beyond a limit of count or size.
 Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& at) const {
   std::int64_t bytes_kept = at.retained_bytes;
   auto out = walk(at, at.row.log_start, [&](Append& append) -> Result<bool> {
@@ -350,7 +381,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& 
            (append.created_at < at.limits_held_from_us &&
             at.limits.reached_by(at.row.last_offset - append.end, bytes_kept));
   });
-  // The count may end inside the first append that stays.
+
+  // retentionMessages is exact, so the new start may lie inside the first append that the walk has kept.
   const std::int64_t first_kept = at.row.last_offset + 1 - at.limits.messages;
   if (out && !out->more && at.limits.messages > 0 && first_kept > out->start && out->next_timestamp &&
       *out->next_timestamp < at.limits_held_from_us) {
@@ -378,6 +410,7 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
     }
   }
   if (out.size() == max_count) return out;
+
   const auto view = store_.read();
   std::int64_t next = std::max(from, at.row.rows_start);
   store::each_append(view, at.pid, next, [&](const store::AppendView& row) {
@@ -388,13 +421,15 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   return out;
 }
 
-// Advances over whole appends and stops at the first that is not due. Most walks are short, and each further
-// append may be in another file's index, so it looks up few at first.
+// Advances from offset `from` over whole appends, and stops at the first that is not due. Most walks are
+// short, and each further append may be in the index of another file, so the first lookups ask for few
+// appends.
 Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::int64_t from,
                                                       FunctionRef<Result<bool>(Append&)> due) const {
   constexpr std::size_t kGrowth = 16;
   Walk out;
   out.start = from;
+
   for (std::size_t count = 1;;
        count = std::min(count * kGrowth, bounds_.retention_appends + 1 - out.appends.size())) {
     auto appends = appends_from(at, out.start, count);
@@ -415,8 +450,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::
   }
 }
 
-// Returns what the partition is charged for consecutive `appends`. Each evicted one costs a read of the log,
-// unless they are all that the partition has.
+// Returns what the partition is charged for consecutive `appends`. Each evicted append costs a read of the
+// log, unless `appends` covers the whole partition, whose total is known.
 Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<const Append> appends) const {
   if (!appends.empty() && appends.front().base <= at.row.log_start &&
       appends.back().end == at.row.last_offset)
@@ -440,11 +475,13 @@ Task<void> RetentionScanner::send(Job& job) {
   command.txn_window_min_us = settings_.txn_window_min_us;
   command.cleanup_us = settings_.cleanup_us;
   command.rows_window = settings_.rows_window;
+
   while (!proposals_.empty() && command.moves.size() < bounds_.retention_moves) {
     if (proposals_.front().more) unfinished.push_back(proposals_.front().move.pid);
     command.moves.push_back(std::move(proposals_.front().move));
     proposals_.pop_front();
   }
+
   const auto result =
       co_await submit_for(job, submit_(internal_command(std::move(command), clock_, random_)));
   if (failure_of(result)) co_return;

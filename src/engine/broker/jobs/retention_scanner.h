@@ -62,8 +62,8 @@ class RetentionScanner {
  public:
   static constexpr std::int64_t kCatchUpUs = 40'000;
 
-  // The references outlive it. The scan ends once `stopped` returns true. `clock_lead_us` returns log time
-  // minus wall time.
+  // The referenced objects must outlive the scanner. The scan ends once `stopped` returns true.
+  // `clock_lead_us` returns log time minus wall time.
   RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches, qlog::QueueLogs& logs,
                    Clock& clock, Random& random, RetentionSettings settings, const Bounds& bounds,
                    Submit submit, std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us,
@@ -76,7 +76,7 @@ class RetentionScanner {
   Task<void> run(Job& job);
   // Counts the rounds that started with no backlog from the previous round. Thread-safe.
   std::uint64_t settled_rounds() const { return settled_rounds_.load(std::memory_order_relaxed); }
-  // Counts the visits of partitions. Call it on the lane.
+  // Returns how many partitions have been visited. Call it on the executor of the job.
   std::uint64_t visits() const { return visits_; }
 
  private:
@@ -86,12 +86,12 @@ class RetentionScanner {
   struct Append {
     std::int64_t base = 0, end = 0;  // end inclusive
     std::int64_t created_at = 0;
-    std::uint32_t bytes = 0;  // uncompressed, unless its row is evicted: then as the log stores it
+    std::uint32_t bytes = 0;  // before compression; if `evicted`, the size in the log instead
     bool evicted = false;
   };
   struct Walk {
     std::int64_t start = 0, timestamp = 0;  // the new start offset, and the time of the last append below it
-    std::vector<Append> appends;            // that it has passed
+    std::vector<Append> appends;            // the appends below the new start
     std::optional<std::int64_t> next_timestamp;
     bool more = false;  // more is due than fits in one step
   };

@@ -46,6 +46,7 @@ void RetentionSchedule::begin_round(std::int64_t now_us, LimitBreaches::Taken br
     unseen_ = {};
     latest_us_ = 0;
   }
+
   const auto make_due = [this](Pid pid, const auto&...) {
     if (pid < unseen_) set(pid, 0);
     return pid < unseen_;
@@ -75,6 +76,7 @@ std::vector<Pid> RetentionSchedule::next_due(std::int64_t now_us, std::size_t co
     next_ = Pid{pid.value + 1};
     return due.size() < count;
   };
+
   const std::uint32_t now = schedule_seconds(now_us);
   for (auto block = blocks_.lower_bound(next_.value / kBlockPids); block != blocks_.end(); ++block) {
     if (block->second.earliest > now) continue;
@@ -88,6 +90,7 @@ std::vector<Pid> RetentionSchedule::next_due(std::int64_t now_us, std::size_t co
     }
     block->second.earliest = earliest;
   }
+
   const auto take_new = [&](Pid pid, const store::Partition&) {
     set(pid, 0);
     unseen_ = Pid{pid.value + 1};
@@ -104,12 +107,14 @@ void RetentionSchedule::postpone(const store::View& view, Pid pid, std::int64_t 
   if (pid >= unseen_) return;
   const auto partition = view.partition(pid);
   if (!partition) return erase(pid);
+
   auto queue = queues_.find(partition->queue);
   if (queue == queues_.end()) {
     const auto lifetimes = lifetimes_of(view, partition->queue);
     if (!lifetimes) return;
     queue = queues_.emplace(partition->queue, *lifetimes).first;
   }
+
   latest_us_ = std::max(latest_us_, now_us);
   set(pid, expiry_us(view, pid, *partition, queue->second, now_us, hashes_at));
 }
@@ -125,15 +130,17 @@ std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(cons
   return out;
 }
 
-// Where the partition has nothing, the next push counts as happening now; one that is being committed expires
-// later by that delay at most. Hashes, and then the partition itself, can expire only after a removal, which
-// is followed by a visit.
+// Returns the earliest time at which anything in the partition can expire. If the partition has no messages
+// or rows, the next push is assumed to happen now; a push that is already being committed is then removed
+// late by at most the duration of its commit. Hashes, and then the partition itself, can expire only after
+// messages were removed, and every removal is followed by another visit.
 std::int64_t RetentionSchedule::expiry_us(const store::View& view, Pid pid, const store::Partition& partition,
                                           const Lifetimes& lifetimes, std::int64_t now_us,
                                           std::optional<std::int64_t> hashes_at) const {
   const auto first_row = view.next_append(pid, partition.rows_start);
   const std::int64_t rows_at = first_row ? first_row->created_at : now_us;
   if (partition.txns_start >= partition.rows_start) hashes_at = rows_at;
+
   std::int64_t due_us = now_us + kWaitUsMax;
   if (lifetimes.messages_us)
     due_us = std::min(due_us, partition.oldest_live_at.value_or(now_us) + *lifetimes.messages_us);

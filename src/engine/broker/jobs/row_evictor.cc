@@ -11,7 +11,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::uint64_t kPressureDivisor = 8;  // of the budget, under memory pressure
+constexpr std::uint64_t kPressureDivisor = 8;  // the budget is divided by this under memory pressure
 constexpr std::int64_t kMaintainEveryUs = 10 * kSecondUs;
 constexpr std::int64_t kHeldRetryUs = 5 * kSecondUs;
 constexpr std::int64_t kIndexRetryUs = kSecondUs;
@@ -21,23 +21,28 @@ constexpr std::int64_t kIndexRetryUs = kSecondUs;
 Task<void> RowEvictor::run(Job& job) {
   for (std::int64_t rest_us = 0;;) {
     co_await job.rest(std::exchange(rest_us, kIndexRetryUs));
-    // The space that is left is for acks and deletions, and no push needs the index now.
+    // Write no index while the disk limit is reached. The remaining space is for acks and deletions, and
+    // pushes, which need the index, are refused anyway.
     if (host_.storage_full()) continue;
-    // New rows would cause another attempt to evict the held ones, but under pressure none are added.
+    // Rows that could not be evicted are normally tried again when new rows fill the budget. Under memory
+    // pressure no rows are added, so they are counted again after a while.
     if (host_.memory_pressure() && context_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
+
     advance_marks();
     const auto over_budget = update_index();
     if (!over_budget && over_budget.error().code != Errc::busy) {
       Logger(context_.log).warn("dedup_indexing_failed", {{"reason", over_budget.error().what}});
       job.fail(over_budget.error().what);
     }
+
     bool done = over_budget.has_value();
     if (done && *over_budget && host_.leading()) done = co_await evict(job);
     if (done) rest_us = context_.settings.dedup.check_us;
   }
 }
 
-// Only checkpointed appends are indexed, so that a restart never finds runs from beyond its applied state.
+// Advances `durable_us_`, the time up to which appends may be indexed. Only appends that a checkpoint
+// includes are indexed, so that a restart never finds runs from beyond its applied state.
 void RowEvictor::advance_marks() {
   const bool below_half = counted_bytes() < budget() / 2;
   const auto view = context_.store.read();
@@ -48,22 +53,27 @@ void RowEvictor::advance_marks() {
   next_mark_ = now;
 }
 
-// Returns whether rows should be evicted.
+// Extends and maintains the id index as needed. Returns whether rows should be evicted now.
 Result<bool> RowEvictor::update_index() {
   const std::int64_t evicted_before = machine::evicted_before_us(context_.store.read());
-  // Followers start before the budget is reached, so that they read rows and not the logs.
+  // Indexing starts at seven eighths of the budget, so that followers can read the ids from their rows before
+  // the leader evicts those, and need not read the logs.
   const bool due = counted_bytes() > budget() - budget() / 8 && context_.settings.retention.rows_window;
-  // This is how a follower notices an eviction.
+  // If the rows are no longer near the budget, the leader has evicted the older half, and the next half
+  // begins now. A follower has no other notice of an eviction.
   if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
+
   const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;
   if (index_.until_us() < needed_us && index_.until_us() < durable_us_) {
     if (Status status = index_.extend(durable_us_); !status) return status.error();
     maintain_at_us_ = 0;
   }
+
   if (index_.damaged() || context_.clock.mono_us() >= maintain_at_us_) {
     maintain_at_us_ = context_.clock.mono_us() + kMaintainEveryUs;
     if (Status status = index_.maintain(); !status) return status.error();
   }
+
   return due && counted_bytes() > budget() && index_.until_us() >= older_half_us_;
 }
 
@@ -78,11 +88,13 @@ std::uint64_t RowEvictor::counted_bytes() {
   return bytes - held_bytes_;
 }
 
-// Small steps keep the latency of other commands low. Large ones are for when those do not keep up with
-// pushes, but each can take tens of megabytes. Returns false if a step failed.
+// Evicts the older half of the rows, in steps. Returns false if a step failed. Small steps keep the latency
+// of other commands low. Large steps can take tens of megabytes each, and are used only while small ones do
+// not keep up with the pushes.
 Task<bool> RowEvictor::evict(Job& job) {
   static_assert(kDefaultBounds.evicted_rows_behind <= machine::EvictRowsCommand::kRowsMax);
   const Bounds& bounds = context_.settings.bounds;
+
   bool held = false;
   for (machine::EvictRowsCommand step{older_half_us_, 0, 0};;) {
     const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
@@ -95,6 +107,7 @@ Task<bool> RowEvictor::evict(Job& job) {
     if (!out->resume_from) break;
     step = {step.before_us, 0, *out->resume_from};
   }
+
   const std::uint64_t bytes = append_row_bytes(context_.store);
   held_bytes_ = held ? bytes - std::min(bytes, budget() / 2) : 0;
   held_at_us_ = context_.clock.mono_us();

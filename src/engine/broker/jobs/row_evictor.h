@@ -1,5 +1,5 @@
-// Keeps the append rows within their budget. Every replica indexes the ids in its rows as they approach it,
-// and the leader then evicts the older half of the rows.
+// Keeps the append rows within their memory budget. When the rows approach the budget, every replica adds
+// their ids to its id index. When they exceed it, the leader evicts the older half of the rows.
 #pragma once
 
 #include <functional>
@@ -18,7 +18,7 @@ class RowEvictor {
     std::function<EntryIndex()> durable;  // the last checkpoint
     std::function<bool()> memory_pressure, storage_full;
   };
-  // The references outlive it.
+  // The referenced objects must outlive the evictor.
   RowEvictor(const ReplicaContext& context, IdIndex& index, Host host)
       : context_(context), index_(index), host_(std::move(host)) {}
 
@@ -40,12 +40,12 @@ class RowEvictor {
   const ReplicaContext context_;
   IdIndex& index_;
   const Host host_;
-  Mark next_mark_;                   // waits for a checkpoint
+  Mark next_mark_;                   // becomes `durable_us_` once a checkpoint includes it
   std::int64_t durable_us_ = 0;      // the time of the last mark that a checkpoint includes
   std::int64_t older_half_us_ = 0;   // the rows created before this time are evicted next; 0 = now
   bool was_due_ = false;             // the rows were near their budget at the last check
   std::uint64_t held_bytes_ = 0;     // rows that could not be evicted, which the budget does not count
-  std::int64_t held_at_us_ = 0;      // monotonic; when they were found
+  std::int64_t held_at_us_ = 0;      // monotonic; when `held_bytes_` was measured
   std::int64_t maintain_at_us_ = 0;  // monotonic
 };
 

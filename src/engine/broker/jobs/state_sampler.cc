@@ -15,7 +15,8 @@
 namespace queen::broker {
 namespace {
 
-// Fewer than other scans visit, because a timer or a row of stream state may be large.
+// Scans of timers and stream state visit fewer rows per step than other scans, because these rows may be
+// large.
 constexpr std::size_t kLargeRowsPerStep = 64;
 
 void add_queue_series(const store::SharedStore& store, const store::QueueKey& name,
@@ -23,6 +24,7 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
   const auto& [tenant, queue] = name;
   ++sample.queue_count;
   sample.partitions += counts.partitions;
+
   const store::QueueCounters stored = query::counters_of(store.read(), tenant, queue);
   sample.queues.add({tenant, queue, {}, counts.retained, stored.retained_bytes});
   if (stored.dead_letters > 0) sample.dead_letters.add({tenant, queue, {}, stored.dead_letters});
@@ -31,6 +33,7 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
     sample.removed_dead_letters.add({tenant, queue, {}, stored.removed_dead_letters});
   if (const auto pauses = query::StateReads(store).pauses(tenant, queue); pauses && !pauses->empty())
     sample.pauses.add({tenant, queue, {}, std::ssize(*pauses)});
+
   for (const auto& [group, backlog] : counts.groups) {
     const std::int64_t age_us = counts.counted_at - backlog.oldest_at.value_or(counts.counted_at);
     sample.groups.add({tenant, queue, group, backlog.messages, 0, std::max<std::int64_t>(0, age_us)});
@@ -42,6 +45,7 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
       if (limit == query::Limit::hold)
         sample.holds.add({tenant, queue, group, static_cast<std::int64_t>(backlog.partitions)});
     }
+
   if (const auto size = query::bounded_size(store.read(), tenant, queue))
     sample.sizes.add({tenant, queue, {}, size->messages, size->max_size});
 }
@@ -55,6 +59,7 @@ Task<void> sample_queues(const ReplicaContext& context, IdleCounts& idle, StateS
     std::optional<store::QueueKey> name;
     more = queues.step([&name](store::QueueKey key) { name = std::move(key); });
     if (!name) break;
+
     auto counts = idle.find(*name);
     if (!counts) {
       query::QueueCounter counter(context.store, reader, context.clock, name->tenant, name->queue);
@@ -62,6 +67,7 @@ Task<void> sample_queues(const ReplicaContext& context, IdleCounts& idle, StateS
         if (slice.spent()) co_await slice.rest();
       idle.keep(*name, *counts);
     }
+
     counts->counted_at = context.clock.wall_us();
     add_queue_series(context.store, *name, *counts, sample);
     if (slice.spent()) co_await slice.rest();
@@ -75,6 +81,7 @@ Task<void> sample_streams(const ReplicaContext& context, StateSample& sample, Ti
     ++stream.count;
     stream.bytes += std::ssize(row.encoded_key) + std::ssize(row.value);
   };
+
   query::RowScan queries(context.store, store::kStreamsQueries, {}, 1);
   for (bool more = true; more;) {
     std::optional<Uuid> id;
@@ -83,6 +90,7 @@ Task<void> sample_streams(const ReplicaContext& context, StateSample& sample, Ti
       stream = {.tenant = key.tenant, .name = row.name};
     });
     if (!id) break;
+
     query::RowScan rows(context.store, store::kStreamsState, store::kStreamsState.prefix(*id),
                         kLargeRowsPerStep);
     for (bool more_rows = true; more_rows;) {
@@ -108,8 +116,8 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
   if (queue.count > 0) sample.timers.add(queue);
 
   const std::int64_t now_us = query::log_time_us(context.store.read(), context.clock);
-  // By tenant and queue. Empty unless the queue is nearly full: then its timers wait for room, and are not
-  // late.
+  // The number of due timers of each queue that is nearly full, by tenant and queue. Such timers wait for
+  // room, and do not count as late. The value is empty for other queues.
   std::map<std::pair<std::string, std::string>, std::optional<std::int64_t>> waiting;
   const auto add_due = [&](const store::View& view, const store::TimerDueKey& timer) {
     const std::int64_t late_us = now_us - timer.due;
@@ -126,6 +134,7 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
     sample.timers_late_us = std::max(sample.timers_late_us, late_us);
     return true;
   };
+
   query::RowScan due(context.store, store::kTimersDue, {});
   while (due.step(add_due))
     if (slice.spent()) co_await slice.rest();
@@ -135,7 +144,8 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
 
 }  // namespace
 
-// The sink and the proxy write keys on an idle replica too, and no series of a queue depends on a key.
+// An entry that only writes KV keys leaves the cache valid, because no count of a queue depends on a key. The
+// sink and the proxy write keys on an idle replica too.
 void IdleCounts::before_apply(const machine::Entry& entry) {
   changing_ = !std::ranges::all_of(entry.effects, [](const machine::Effect& effect) {
     return std::holds_alternative<machine::KvPut>(effect) ||
@@ -149,7 +159,8 @@ std::optional<query::QueueCounts> IdleCounts::find(const store::QueueKey& name) 
   return found != counts_.end() ? std::optional(found->second) : std::nullopt;
 }
 
-// Time alone changes which limit a backlog waits for. A small queue is not worth the memory.
+// The counts of a queue with paced groups are not cached, because the limit that a backlog waits for changes
+// with time alone. Those of a small queue are not worth the memory.
 void IdleCounts::keep(const store::QueueKey& name, const query::QueueCounts& counts) {
   constexpr std::int64_t kSmallPartitionsMax = 256;
   if (counts.flows.empty() && counts.partitions > kSmallPartitionsMax)

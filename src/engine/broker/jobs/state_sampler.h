@@ -15,7 +15,7 @@
 
 namespace queen::broker {
 
-// The part of a pass that runs without a rest.
+// Limits how long a pass of the sampler runs before it pauses.
 class TimeSlice {
  public:
   explicit TimeSlice(Job& job) : job_(job) {}
@@ -29,8 +29,8 @@ class TimeSlice {
   std::int64_t began_us_ = job_.clock().mono_us();
 };
 
-// The counts of large queues, until an entry may have changed any queue, so that an idle replica does not
-// scan them again.
+// Caches the counts of large queues, so that an idle replica does not scan them again. Any entry that may
+// change a queue empties the cache.
 class IdleCounts {
  public:
   // Call both for each entry, on the apply thread.
@@ -39,7 +39,8 @@ class IdleCounts {
     if (changing_) stale_ = true;
   }
 
-  // These belong to the sampler's thread. Call keep() with what was counted after find() had nothing.
+  // Call find() and keep() only on the sampler's thread. If find() returns nullopt, count the queue and pass
+  // the result to keep().
   std::optional<query::QueueCounts> find(const store::QueueKey& name);
   void keep(const store::QueueKey& name, const query::QueueCounts& counts);
 

@@ -23,6 +23,7 @@ Task<void> Sweep::run(Job& job) const {
     const auto first = store::kKvExpiry.first(view, {});
     return first && first->expires_at <= machine::safe_time_us(view);
   };
+
   for (std::int64_t rest_us = interval_us;;) {
     co_await job.rest(rest_us);
     const auto outcome =
@@ -31,8 +32,8 @@ Task<void> Sweep::run(Job& job) const {
   }
 }
 
-// The queues take turns. A round ends on time, so that a steady flow of dead letters in one does not hide
-// others.
+// The queues that are due take turns, one command each. Once every queue has had a turn, a round ends after
+// one interval, so that a steady flow of dead letters into one queue does not delay the search for others.
 Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job) {
   const std::int64_t interval_us = context.settings.retention.interval_us;
   std::deque<store::QueueKey> due;
@@ -42,11 +43,13 @@ Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit
         !machine::excess_dead_letters(view, *queue, query::log_time_us(view, context.clock), 1).empty())
       due.push_back(std::move(name));
   };
+
   while (true) {
     if (due.empty()) co_await job.rest(interval_us);
     due.clear();
     for (query::RowScan queues(context.store, store::kQueues, {}); queues.step(add_if_due);)
       co_await job.rest(0);
+
     const std::int64_t ends_us = context.clock.mono_us() + interval_us;
     for (std::int64_t first_turns = std::ssize(due); !due.empty(); due.pop_front(), --first_turns) {
       if (first_turns <= 0 && context.clock.mono_us() >= ends_us) break;

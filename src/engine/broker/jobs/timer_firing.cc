@@ -48,14 +48,18 @@ Task<void> TimerFiring::run(Job& job) {
   if (settings_.tick_us == 0) co_return;
   job_ = &job;
   hold_ = Hold::none;
+
   const query::EncryptionKeys keys(deps_.cipher, deps_.state);
-  // Any start may be from a disk snapshot. The wait is short, so that timers do not depend on the bucket.
+  // The node may have been started from an old copy of its disk, so timers of mirrored queues first wait for
+  // the sink to repeat later erasures. The wait is short, so that timers do not depend on the bucket.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
   WaitingTimers waiting;
-  // A step without progress read timers that have since been rescheduled; wait for the next tick.
+  // After a step that made progress, the next one follows at once. A step without progress read timers that
+  // have since been rescheduled, so the next one waits for a tick.
   for (bool progressed = true;;) {
     if (!std::exchange(progressed, false)) co_await job.rest(settings_.tick_us);
     if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(query::kTimersFireSwitch)) continue;
+
     const bool starting = deps_.clock.mono_us() < erasures_until_us;
     waiting.scheduled(scheduled_us_.exchange(store::kNever));
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
@@ -68,11 +72,13 @@ Task<void> TimerFiring::run(Job& job) {
     }
 
     if (due.tenants.empty()) {
-      constexpr std::int64_t kRestPerHeldTimerUs = 2;  // because every step reads them again
+      // Every search reads the held timers again, so the pause grows with their number.
+      constexpr std::int64_t kRestPerHeldTimerUs = 2;
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
       if (!starting) note_hold(due);
       continue;
     }
+
     std::vector<OutcomeTask> step;
     step.reserve(due.tenants.size());
     for (auto& [tenant, fire] : due.tenants)
@@ -102,6 +108,7 @@ bool TimerFiring::record(Job& job, const RequestResult<machine::Outcome>& respon
     retry_at_ = deps_.clock.mono_us() + settings_.transient_backoff_us;
     return false;
   }
+
   last_error_ = ErrorCode::none;
   if (outcome->dead_lettered > 0) deps_.log.warn("timers_dead_lettered", {{"count", outcome->dead_lettered}});
   return outcome->fired + outcome->duplicates + outcome->failed + outcome->dead_lettered > 0;
@@ -131,6 +138,7 @@ class Step {
     if (count_ > 0 && weight_ + weight > bytes_max_) return false;
     weight_ += weight;
     ++count_;
+
     machine::TimerFireCommand& fire = command_of(name.tenant);
     OpenBatch& batch = batch_of(fire, name, row.partition);
     auto& frame_ends = fire.push.batches[batch.index].frame_ends;
@@ -141,6 +149,7 @@ class Step {
     if (row.encrypted) times.reset();
     if (times) times->add(MessageContent::of(message).timestamp_ms);
     frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
+
     auto& timer = fire.timers.emplace_back();
     timer.queue = std::move(name.queue);
     timer.key = std::move(name.timer);
@@ -187,7 +196,7 @@ class Step {
       machine::PushBatch& batch = batches.emplace_back();
       batch.queue = name.queue;
       batch.partition = partition;
-      batch.encrypted = true;  // until a timer is not
+      batch.encrypted = true;  // add() clears this for the first plaintext timer
       batch.times.emplace();
     }
     return at->second;
@@ -217,7 +226,8 @@ class Step {
 // Fills one step: first from each waiting queue that has room again, then from all other queues.
 struct DueSearch {
   using QueueName = WaitingTimers::QueueName;
-  // Decided once for a queue, so that its timers stay in order if the wait ends during the scan.
+  // What a search has decided about a queue. It decides once, so that the queue's timers stay in order even
+  // if its hold ends during the search.
   struct QueueState {
     bool is_held = false;
     std::int64_t room = 0;
@@ -234,7 +244,7 @@ struct DueSearch {
   bool lacks_key = false;
 
   DueTimers run() {
-    // The clock may have been set back.
+    // Never resume after `now_us`, because the clock may have been set back.
     waiting.others_from_us = waiting.queues.empty() ? 0 : std::min(waiting.others_from_us, now_us);
     for (auto at = waiting.queues.begin(); at != waiting.queues.end() && !step.full();) {
       const bool has_room = state_of(rows.read(), at->first).room > 0;
@@ -254,8 +264,9 @@ struct DueSearch {
                          .encrypts = queue != nullptr && queue->row && queue->row->encryption_enabled};
   }
 
-  // Takes the due timers of `only`, or if that is null, of the queues that do not wait. Advances `from_us` to
-  // the first of them, which may yet fail to fire. Returns whether there is one.
+  // Adds to the step the due timers of the queue `only` or, if that is null, of all queues that are not in
+  // `waiting`. Advances `from_us` to the first such timer and no further, because that timer may yet fail to
+  // fire. Returns whether there is such a timer.
   bool scan(std::int64_t& from_us, const QueueName* only) {
     bool found = false;
     query::RowScan timers(rows, store::kTimersDue, {});
@@ -266,6 +277,7 @@ struct DueSearch {
       QueueName queue{std::move(due.tenant), std::move(due.queue)};
       if (only != nullptr ? queue != *only : waiting.queues.contains(queue)) return true;
       found = true;
+
       QueueState& state = state_of(view, queue);
       if (state.is_held) {
         ++held;
@@ -275,6 +287,7 @@ struct DueSearch {
         waiting.queues.try_emplace(queue, from_us);
         return only == nullptr;
       }
+
       store::TimerKey name{std::move(queue.first), std::move(queue.second), std::move(due.timer)};
       auto row = store::kTimers.get(view, name);
       INVARIANT(row.has_value(), "a timers_due row has no timer");

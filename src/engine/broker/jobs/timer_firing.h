@@ -24,25 +24,28 @@ struct DueTimers {
   };
   std::vector<TenantTimers> tenants;  // one command per tenant, ordered by earliest timer
   std::int64_t held = 0;              // due timers that were passed over
-  bool lacks_key = false;             // some of them because they must be encrypted
+  bool lacks_key = false;             // some were passed over for lack of an encryption key
 };
 
 // Where the searches for due timers resume, so that those of a full queue are not read again in every step.
 // Times are log times.
 struct WaitingTimers {
   using QueueName = std::pair<std::string, std::string>;  // tenant and queue
-  std::map<QueueName, std::int64_t> queues;  // that have been full; none has a timer due before its time
-  std::int64_t others_from_us = 0;           // no other queue has a timer due before this
+  // The queues that have been full, each with a time before which it has no due timer.
+  std::map<QueueName, std::int64_t> queues;
+  std::int64_t others_from_us = 0;  // no other queue has a timer due before this
 
-  // Must be told the earliest due time of the timers that have been scheduled since the last search.
+  // Call it before each search, with the earliest due time of the timers that were scheduled since the last
+  // search.
   void scheduled(std::int64_t due_us);
 };
 
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings`, `bounds` and
-// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock. It passes over the
-// queues that may_lack_erasures() with `restored_at`, because the timer of an erased entity would be
-// delivered. A queue with a maxSize gets as many timers as it has room for. A plaintext timer of a queue that
-// has since been encrypted is encrypted with `cipher`; if that is null, the rest of its queue is passed over.
+// `entry_bytes_max`; the first timer is included whatever its size. Takes the store's read lock. It passes
+// over the queues for which may_lack_erasures() holds at `restored_at`, because a restored backup may have
+// timers of entities that were erased later. A queue with a maxSize gets as many timers as it has room for. A
+// plaintext timer of a queue that has since been encrypted is encrypted with `cipher`; if `cipher` is null,
+// that timer and the later ones of its queue are passed over.
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
                      WaitingTimers* waiting = nullptr, const Bounds& bounds = kDefaultBounds,
@@ -51,8 +54,8 @@ DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const
 // Returns a timer's raw payload as JSON: `{"_raw_b64":"…"}`.
 std::string raw_message(BytesView payload);
 
-// Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order.
-// All references must outlive it.
+// Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order. The
+// referenced objects must outlive this one.
 class TimerFiring {
  public:
   struct Dependencies {
