@@ -43,9 +43,9 @@ class AdminService {
 
   virtual const Metrics& metrics() const = 0;
   virtual Health health() = 0;  // include broker/health.h to call it
-  // The accounts of memory, for those who show them or keep state for a tenant.
+  // The tenants' memory accounts, for modules that report them or that keep state for a tenant.
   virtual HeldMemory& held_memory() = 0;
-  // For the background work of other modules, and the lane for those of its jobs that scan the store.
+  // jobs() runs the background work of other modules. Jobs that scan the store belong on scan_lane().
   virtual Jobs& jobs() = 0;
   virtual Executor& scan_lane() = 0;
   virtual SnapshotSource* snapshots() { return nullptr; }  // for backups; null if it has no data directory

@@ -10,58 +10,64 @@
 namespace queen::broker {
 
 struct Bounds {
-  // Commands in a planning step. The others wait for the next one.
+  // The most commands in one planning step. The others wait for the next step.
   Bound<std::size_t> batch_commands{4'096, AtLeast{1}};
-  // Rows that a planning step reads and writes. It begins no further command.
+  // Once a planning step has read and written this many rows, it begins no further command.
   Bound<std::uint64_t> batch_work{32'768, AtLeast{1}};
-  // Partitions in a slice of a push. The next slice is another command, which may fail alone.
+  // The most partitions in one slice of a push. Each slice is a command of its own, which may fail alone.
   Bound<std::size_t> push_slice_partitions{2'048, AtLeast{1}};
-  // Queues in such a slice. Likewise.
+  // The most queues in one slice of a push.
   Bound<std::size_t> push_slice_queues{128, AtLeast{1}};
-  // Groups of its partitions in total, unless it has only one partition. Likewise.
+  // The most consumer groups in one slice of a push, summed over its partitions. A slice of one partition may
+  // have more.
   Bound<std::size_t> push_slice_fan_out{12'500, AtLeast{1}};
-  // Waiting pops of a group that are woken at a time. Each one that claims messages wakes another.
+  // The most waiting pops of a group that are woken at a time. Each pop that claims messages wakes another.
   Bound<std::size_t> woken_pops{8, AtLeast{1}};
 
   query::Bounds reads{};
-  // Partitions whose history has expired that a pop passes in one round. Another round follows.
+  // The most partitions with expired history that a pop skips in one round. Another round follows.
   Bound<int> expired_partitions{256, AtLeast{1}};
 
-  // Partitions in a step of retention. Another step follows.
+  // The most partitions that one step of retention visits. Another step follows.
   Bound<std::size_t> retention_partitions{2'048, AtLeast{1}};
-  // Appends that such a step removes from one partition. The partition joins the backlog.
+  // The most appends that one step of retention removes from a partition. A partition with more joins the
+  // retention backlog.
   Bound<std::size_t> retention_appends{1'000, AtLeast{1}};
-  // Partitions in that backlog. A further one waits for the next round.
+  // The most partitions in the retention backlog. Further partitions wait for the next round.
   Bound<std::size_t> retention_backlog{8'192, AtLeast{1}};
-  // Appends that retention measures in one turn. It then lets other jobs run.
+  // Retention lets other jobs run after it has measured this many appends.
   Bound<std::size_t> retention_turn_appends{4'096, AtLeast{1}};
-  // Partitions in a retention command. Another command follows.
+  // The most partitions in one retention command. Another command follows.
   Bound<std::size_t> retention_moves{1'024, AtLeast{1}};
-  // Releases of log space that wait for reclamation. With more, it assumes that any record may have died.
+  // The most releases of log space that wait for reclamation. With more, reclamation assumes that any record
+  // may have died.
   Bound<std::size_t> tracked_releases{16'384, AtLeast{1}};
 
-  // Append rows and partitions in a step of eviction. Another step follows.
+  // The most append rows and partitions in one step of eviction. Another step follows.
   Bound<std::uint32_t> evicted_rows{2'048, AtLeast{1}};
-  // The same, while eviction is behind.
+  // Replaces `evicted_rows` while eviction does not keep up with the pushes.
   Bound<std::uint32_t> evicted_rows_behind{16'384, AtLeast{1}};
-  // Ids that are read for their index under the store's lock, plus the rest of an append. Then it is retaken.
+  // The id index releases the store's lock after it has read this many ids and the rest of their append.
   Bound<std::size_t> indexed_ids{1'024, AtLeast{1}};
-  // Files of a run of that index that are open while it is sorted. They are then merged into one.
+  // The most temporary files that are open while a run of the id index is sorted. At this number they are
+  // merged into one.
   Bound<std::size_t> run_parts{16, AtLeast{2}};
-  // Entries in a merge of runs, which delays eviction and needs disk space: 1 GiB. Older runs stay apart.
+  // The most entries in one merge of the id index's runs, which is 1 GiB. A merge delays eviction and needs
+  // disk space, so older runs stay unmerged.
   Bound<std::uint64_t> merged_entries{64 << 20, AtLeast{1}};
 
-  // Dead letters that one scan selects for a redrive, at 16 bytes each. It scans again when they are done.
+  // The most dead letters that one scan selects for a redrive, at 16 bytes each. The redrive scans again when
+  // they are done.
   Bound<std::size_t> redrive_selection{32'768, AtLeast{1}};
-  // Dead letters in a step of a redrive. Another step follows.
+  // The most dead letters in one step of a redrive. Another step follows.
   Bound<std::size_t> redrive_step{100, AtLeast{1}};
-  // Bytes of timers that fire in a step, unless there is only one. Another step follows.
+  // The most bytes of timers that fire in one step, unless it has only one timer. Another step follows.
   Bound<std::uint64_t> timer_fire_bytes{4 << 20, AtLeast{1}};
-  // Passes of the log cleaner in progress. Further tenants wait.
+  // The most passes of the log cleaner in progress at a time. Further tenants wait.
   Bound<std::size_t> cleaner_passes{4, AtLeast{1}};
-  // Messages that a pass reads at a time, plus the rest of an append. It then reads again.
+  // A pass of the log cleaner reads this many messages at a time, plus the rest of their append.
   Bound<std::uint32_t> cleaner_read_messages{65'536, AtLeast{1}};
-  // Rows in a step of the store's scrub, which holds the lock for about 50 µs. Another step follows.
+  // The most rows in one step of the store's scrub, which holds the store's lock for about 50 µs.
   Bound<std::uint64_t> scrub_rows{256, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

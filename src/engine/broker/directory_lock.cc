@@ -20,6 +20,7 @@ Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& direct
   const auto failed = [&](const Error& error) {
     return Error{Errc::invalid, fmt::format("{}: {}", directory, error.what)};
   };
+
   const auto existed = disk.exists(directory);
   if (!existed) return failed(existed.error());
   if (auto created = disk.make_dirs(directory + "/store"); !created)
@@ -30,8 +31,10 @@ Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& direct
     if (auto synced = disk.sync_dir(disk::parent_directory(directory)); !synced)
       return failed(synced.error());
   }
+
   if (auto restored = check_no_unfinished_restore(disk, directory); !restored)
     return Error{Errc::invalid, restored.error().what};
+
   auto lock = disk.lock(directory + "/LOCK");
   if (lock) return std::move(*lock);
   if (lock.error().code != Errc::busy) return failed(lock.error());

@@ -12,11 +12,11 @@ namespace queen::broker {
 
 // A restore builds the data directory in this subdirectory of it, and removes the subdirectory last.
 inline constexpr std::string_view kRestoreStagingName = "restore.unfinished";
-// Errors: corrupt (`directory` has that subdirectory), unavailable.
+// Checks that `directory` has no kRestoreStagingName in it. Errors: corrupt (it has), unavailable.
 Status check_no_unfinished_restore(disk::Disk& disk, const std::string& directory);
 
-// Creates the directory durably if it does not exist, and locks it. Errors: invalid (never corrupt, because
-// no remedy for damage may follow).
+// Creates the directory durably if it does not exist, and locks it. Errors: invalid. It is never corrupt,
+// which would show the operator the remedy for damage.
 Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk);
 
 }  // namespace queen::broker

@@ -35,7 +35,7 @@ struct Health {
   std::int64_t apply_lag_us = 0;  // while this node is behind the leader, the age of its last applied entry
   std::int64_t data_through_us = 0;  // on a cluster node, the log time of its last applied entry
   struct Claims {
-    std::uint64_t cold = 0;  // whose first message's append row had been evicted
+    std::uint64_t cold = 0;  // claims whose first message's append row had been evicted
     std::uint64_t from_memory = 0, from_log = 0;
   };
   Claims claims;
@@ -49,7 +49,7 @@ struct Health {
   struct ExpiredLeases {
     std::string tenant, queue, group;
     std::uint64_t count = 0;
-    std::uint64_t repeated = 0;  // those whose first message had expired before
+    std::uint64_t repeated = 0;  // leases whose first message had been in an expired lease before
   };
   std::vector<ExpiredLeases> expired_leases;
   std::vector<RetentionHold> retention_holds;  // as of the last retention round

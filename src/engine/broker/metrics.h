@@ -73,7 +73,7 @@ struct OpCounts {
 // Gauges that are sampled every few seconds. The values are stored in files, so only append.
 enum class Gauge : std::uint8_t {
   cpu_user,    // percent of one core, times 100
-  cpu_system,  // likewise
+  cpu_system,  // percent of one core, times 100
   rss_bytes,
   virtual_bytes,
   waiting_pops,  // in flight or parked
@@ -145,7 +145,8 @@ struct ReplicaGauges {
   std::uint64_t map_used_pct = 0;
   std::uint64_t waiting_pops = 0;
   bool storage_full = false;
-  double disk_used_pct = 0, disk_high_pct = 0;  // of the volume, as last measured; writes stop at the second
+  // The usage of the volume as last measured, and the usage at which writes that add data are refused.
+  double disk_used_pct = 0, disk_high_pct = 0;
   std::uint64_t disk_free_bytes = 0;
   std::optional<std::int64_t> sample_age_us;         // since the pass of Metrics::state() began
   std::uint64_t syncs = 0, sync_us = 0;              // of the logs, since startup

@@ -46,11 +46,11 @@ class QueryService {
  public:
   virtual ~QueryService() = default;
 
-  // Decrypted messages by offset, and offsets by time, from the lake, the base and the log. They read the
-  // disk on the calling thread: call them through post(). If they wait for the lake, they continue there.
-  // The arguments are borrowed until the task ends. Errors: internal (the log cannot be read); for read(),
-  // encryption_key_missing if all entries are of one queue; lake_unavailable or lake_range_lost, for read()
-  // only if every entry has that error.
+  // read() returns decrypted messages by offset, and offsets() returns offsets by time, from the lake, the
+  // base and the log. Both read the disk on the calling thread, so call them through post(). After waiting
+  // for the lake they continue on the threads of post(). The arguments are borrowed until the task ends.
+  // Errors: internal (the log cannot be read); for read(), encryption_key_missing if all entries are of one
+  // queue; lake_unavailable or lake_range_lost, for read() only if every entry has that error.
   virtual Task<RequestResult<query::FetchResults>> read(const std::string& tenant,
                                                         std::span<const query::FetchEntry> entries,
                                                         const query::FetchLimits& limits) = 0;

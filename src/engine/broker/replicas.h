@@ -22,7 +22,8 @@ class ByGroup {
       : tenants_(std::move(tenants)), slots_(tenants_.count()) {}
 
   const TenantGroups& tenants() const { return tenants_; }
-  // These two return null if this node does not serve the group, which is possible only with placement.
+  // find() and of_tenant() return null if this node does not serve the group, which is possible only with
+  // placement.
   std::shared_ptr<T> find(std::size_t group) const {
     const SharedLock lock(mutex_);
     const std::shared_ptr<Slot>& slot = slots_.at(group);

@@ -21,6 +21,7 @@ void read_memory_settings(config::Reader& in, std::uint64_t memory_bytes, Settin
       in.percent(memory.low_pct, "QUEEN_MEMORY_LOW_PCT",
                  "Anonymous memory, as a share of the limit, below which writes are accepted again.");
   if (memory.low_pct > memory.high_pct) in.reject(low, "must not exceed {}={}", high.name, high.value);
+
   in.integer(memory.tenant_bytes_max, "QUEEN_TENANT_MEMORY_MB",
              {0, 1LL << 30, kMiBAsBytes, std::max(memory.limit_bytes / 8, config::kBudgetBytesMin)},
              "Memory for the rows, consumers and in-memory queues of each tenant but the default one, above "
@@ -29,17 +30,20 @@ void read_memory_settings(config::Reader& in, std::uint64_t memory_bytes, Settin
   in.integer(memory.consumer_bytes_max, "QUEEN_CONSUMER_MEMORY_MB", {1, 1 << 20, kMiBAsBytes},
              "Memory for the members of Kafka groups, share sessions and the list of consumers. One tenant "
              "may use up to three eighths of it.");
+
   out.dedup.bytes_max = 0;
   in.integer(out.dedup.bytes_max, "QUEEN_DEDUP_MEMORY_MB",
              {0, 1LL << 30, kMiBAsBytes, std::min(DedupSettings::kBytesDefault, memory.limit_bytes / 4)},
              "Memory for deduplication. Older transaction ids are looked up on disk. 0 = 384, or a quarter "
              "of the memory limit if that is less.");
+
   std::uint64_t response_bytes = out.responses->bytes_max();
   config::fit_budget(response_bytes, memory.limit_bytes / 16);
   in.integer(
       response_bytes, "QUEEN_RESPONSE_BUDGET_MB", {1, 1 << 20, kMiBAsBytes},
       "Memory for responses that clients have not received yet. As it fills, responses get fewer messages.");
   out.responses = std::make_shared<ResponseBudget>(response_bytes);
+
   config::fit_budget(out.recent_bytes_max, memory.limit_bytes / 32);
   in.integer(out.recent_bytes_max, "QUEEN_RECENT_MESSAGES_MB", {0, 1024, kMiBAsBytes},
              "Memory for the newest messages, which pops then need not read from the log. 0 = off.");
@@ -58,6 +62,7 @@ void read_planner_settings(config::Reader& in, std::size_t groups, Settings& out
   in.integer(out.command_queue_depth, "QUEEN_RAFT_COMMAND_QUEUE_DEPTH", {1, 1 << 24, "commands"},
              "Maximum commands queued for planning. Further requests wait until their deadline; above twice "
              "this number they get 429.");
+
   // The default is large enough to keep the planning pipeline full.
   out.admit_bytes_max = std::max<std::uint64_t>(128 << 20, (out.pipeline + 2) * out.batch_bytes_max);
   config::fit_budget(out.admit_bytes_max, out.memory.limit_bytes / 16 / groups);
@@ -66,6 +71,7 @@ void read_planner_settings(config::Reader& in, std::size_t groups, Settings& out
              "at least QUEEN_RAFT_PIPELINE + 2 batches.");
   in.integer(out.admit_hold_us, "QUEEN_RAFT_ADMIT_HOLD_MS", {0, 60'000, kMsAsUs},
              "How long a write waits for admission, with 25% jitter, before it gets 429.");
+
   in.choice(
       out.wall_clock, "QUEEN_RAFT_CLOCK", {"a clock", {{"monotonic", false}, {"wall", true}}},
       "Source of log timestamps. With monotonic they keep advancing in real time when the wall clock jumps.");
@@ -78,6 +84,7 @@ void read_store_settings(config::Reader& in, Settings& out) {
              "the next one waits four times its duration, up to ten intervals.");
   in.integer(out.durable_every_bytes, "QUEEN_RAFT_DURABLE_EVERY_BYTES", {1, INT64_MAX, "bytes"},
              "Take a checkpoint early after this many log bytes.");
+
   in.boolean(out.store_verify, "QUEEN_STORE_VERIFY",
              "Run an extra verification of all store rows at startup and log a report.");
   in.boolean(out.store_verify_reads, "QUEEN_STORE_VERIFY_READS",
@@ -86,6 +93,7 @@ void read_store_settings(config::Reader& in, Settings& out) {
              "Interval between scrubs of all rows in the checkpoint file and in memory. 0 = off.");
   in.integer(out.scrub_rows_per_s, "QUEEN_STORE_SCRUB_ROWS_PER_S", {1, 1'000'000, "rows"},
              "Rows verified per second during a scrub.");
+
   const Setting& high = in.percent(out.disk_high_pct, "QUEEN_RAFT_DISK_HIGH_PCT",
                                    "Disk usage at which writes that need space are rejected with 507.");
   out.disk_low_pct = std::min(out.disk_low_pct, out.disk_high_pct);
@@ -102,6 +110,7 @@ void read_log_settings(config::Reader& in, Settings& out) {
              "Size at which a log file is sealed and a new one is started.");
   in.integer(out.zstd_level, "QUEEN_RAFT_QLOG_ZSTD_LEVEL", {0, 19},
              "zstd level of message payloads in the log; 0 stores them raw.");
+
   in.integer(out.logs.layout_if_new.shards, "QUEEN_QLOG_SHARDS", {0, 4096, "logs"},
              "Number of logs shared by all queues; 0 = one log per queue. Fixed when the data directory is "
              "created.");
@@ -112,12 +121,14 @@ void read_log_settings(config::Reader& in, Settings& out) {
             {"a layout", {{"stub", false}, {"copies", true}}},
             "How an entry that spans logs is stored. stub: in full in one log, with stubs in the others. "
             "copies: in full in every log.");
+
   in.integer(out.fsync_threads, "QUEEN_QLOG_FSYNC_THREADS", {1, 1024, "threads"},
              "Threads that fsync logs in parallel during a group commit.");
   in.integer(out.logs.prealloc_bytes, "QUEEN_RAFT_QLOG_PREALLOC_KB", {0, 1 << 20, {"KiB", 1 << 10}},
              "Space zero-filled ahead in a busy log, so that fsync need not update the file size. 0 = off.");
   in.integer(out.logs.fd_cache, "QUEEN_RAFT_QLOG_FD_CACHE", {0, 1 << 20, "files"},
              "Log files kept open for reading; 0 = none.");
+
   in.integer(out.reclamation.seal_age_us, "QUEEN_QLOG_SEAL_AGE_S", {0, 1 << 30, kSecondsAsUs},
              "Seal a log file when its oldest data reaches this age, so that it can be reclaimed. 0 = never "
              "seal by age.");
@@ -141,11 +152,13 @@ void read_retention_settings(config::Reader& in, Settings& out) {
   in.boolean(out.retention.rows_window, "QUEEN_RAFT_ROWS_WINDOW",
              "Evict a message's row from memory after the deduplication window. If off, the row is kept as "
              "long as the message, regardless of QUEEN_DEDUP_MEMORY_MB.");
+
   in.integer(out.retention.cleanup_us, "PARTITION_CLEANUP_DAYS", {1, 36'500, {"days", kDayUs}},
              "Delete an empty partition after this long without a write.");
   bool cleanup = true;
   in.boolean(cleanup, "QUEEN_PARTITION_CLEANUP_ENABLED", "Delete idle, empty partitions.");
   if (!cleanup) out.retention.cleanup_us = 0;
+
   in.integer(out.cleaner.bytes_per_second, "QUEEN_LOG_CLEANER_MB_PER_S", {1, 1 << 20, {"MiB/s", 1 << 20}},
              "Rate at which the surviving records of compacted topics are rewritten, in each Raft group.");
   in.integer(out.traces.retention_us, "QUEEN_RAFT_TRACE_RETENTION_S", {1, 1'000'000'000, kSecondsAsUs},
@@ -191,7 +204,7 @@ void read_metrics_settings(config::Reader& in, MetricsSettings& out) {
 
 Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size_t groups) {
   Settings out;
-  // A server has these; a broker that a tool opens does not.
+  // These defaults apply only to a server. A broker that a tool opens keeps the defaults of Settings.
   out.directory = "/var/lib/queen/raft";
   out.reserve_bytes = 64 << 20;
   out.metrics.flush_us = kMinuteUs;
@@ -200,6 +213,7 @@ Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size
   const Setting& directory =
       in.text(out.directory, "QUEEN_RAFT_DIR", "Data directory of this node; locked while in use.");
   if (out.directory.empty()) in.reject(directory, "is empty: it must name the data directory");
+
   read_memory_settings(in, memory_bytes, out);
   read_planner_settings(in, groups, out);
   read_store_settings(in, out);
@@ -210,6 +224,7 @@ Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size
         std::min(out.cleaner.keys_max, limit / 16 / groups / CleanerSettings::kBytesPerKey);
   read_timer_settings(in, out.timers);
   read_metrics_settings(in, out.metrics);
+
   in.section("Cluster");
   in.integer(out.ready_lag_us, "QUEEN_RAFT_READY_LAG_MS", {0, 86'400'000, kMsAsUs},
              "/health reports 503 on a node that is behind by more than both this and 1,000 entries.");

@@ -44,11 +44,13 @@ struct RetentionSettings {
 };
 
 struct CleanerSettings {
-  static constexpr std::uint64_t kBytesPerKey = 96;   // at most, in the map of a pass while its table grows
+  // The most bytes that a key takes in the map of a pass, which is while the map's table grows.
+  static constexpr std::uint64_t kBytesPerKey = 96;
   std::int64_t interval_us = 1'000'000;               // between searches for partitions that are due
-  std::size_t keys_max = (128 << 20) / kBytesPerKey;  // in the maps of all passes
+  std::size_t keys_max = (128 << 20) / kBytesPerKey;  // the total of keys in the maps of all passes
   std::size_t block_bytes = 256 << 10;
-  std::int64_t dirty_bytes_min = 1 << 20;      // less waits for segment.ms or max.compaction.lag.ms
+  // A partition with fewer uncleaned bytes waits for segment.ms or max.compaction.lag.ms.
+  std::int64_t dirty_bytes_min = 1 << 20;
   std::int64_t bytes_per_second = 32LL << 20;  // of blocks written, before compression
 };
 
@@ -123,14 +125,16 @@ struct Settings {
   MetricsSettings metrics;
   qlog::ReclamationSettings reclamation;      // its clock is filled in by open()
   std::optional<replica::RaftSettings> raft;  // set on a cluster node
-  // On a cluster node, how far behind the leader it may be and still be ready. Exceeding one is allowed.
+  // How far behind the leader a cluster node may be and still be ready. It is unready only if it exceeds both
+  // limits.
   std::uint64_t ready_lag_entries = 1000;
   std::int64_t ready_lag_us = 2'000'000;
   std::int64_t ready_quorum_us = 5'000'000;  // longest time without a majority; 0 = not checked
   // Tenants that now belong to another Raft group. open() fails if one has data in this directory.
   std::vector<std::string> moved_tenants;
-  // With placement, returns whether it is known that only the members of the membership with this index have
-  // files of the group. Erasures wait for that. Thread-safe; may be empty.
+  // With placement, takes the entry index of a membership, and returns true if it is known that no node
+  // outside that membership has files of the group. An erasure is not complete until then. Thread-safe; may
+  // be empty.
   std::function<bool(EntryIndex)> only_members_have_files;
   // Runs before an entry is applied, and can make it fail. For tests; may be empty.
   std::function<Status(const machine::Entry&)> apply_fault;

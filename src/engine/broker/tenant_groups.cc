@@ -59,7 +59,8 @@ Error other_group_count(const std::string& directory, std::size_t found, std::si
                       directory, found, wanted)};
 }
 
-// No node has all groups, so none could check that a tenant which moves has no data.
+// The error for any change of the assignment if placement is or was on. With placement no node has all
+// groups, so none could check that a tenant which would move has no data.
 Error other_placement(const std::string& directory, const TenantGroups& found) {
   std::string pins;
   for (const auto& [tenant, group] : found.pins())
@@ -95,7 +96,8 @@ Status check_no_other_groups(disk::Disk& disk, const std::string& directory) {
   return {};
 }
 
-// The directories come first, so that a missing one can later only mean that it was lost.
+// The directories of the groups are created before groups.json, so that a missing directory can later only
+// mean that it was lost.
 Status create_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups) {
   for (const char* name : {"/qlog", "/raft"}) {
     const auto used = disk.exists(directory + name);
@@ -104,6 +106,7 @@ Status create_groups(disk::Disk& disk, const std::string& directory, const Tenan
       return groups.placed() ? other_placement(directory, TenantGroups())
                              : other_group_count(directory, 1, groups.count());
   }
+
   for (const std::string& path : fixed_directories(directory, groups))
     if (auto made = disk.make_dirs(path); !made) return made;
   for (const std::string& parent : {directory + "/groups", directory})
@@ -141,8 +144,10 @@ Result<std::optional<TenantGroups>> load_tenant_groups(disk::Disk& disk, const s
     return std::optional<TenantGroups>();
   }
   if (!text && text.error().code != Errc::invalid) return text.error();
+
   auto groups = text ? decode_groups(*text) : std::nullopt;
   if (!groups) return groups_damaged(groups_file(directory), "is damaged or was written by a newer build");
+
   for (const std::string& path : fixed_directories(directory, *groups)) {
     const auto found = disk.exists(path);
     if (!found) return found.error();
@@ -161,11 +166,13 @@ Result<TenantGroups> claim_groups(disk::Disk& disk, const std::string& directory
   if (!lock) return lock.error();
   const auto recorded = load_tenant_groups(disk, directory);
   if (!recorded) return recorded.error();
+
   if (*recorded && ((*recorded)->placed() || groups.placed()) && **recorded != groups)
     return other_placement(directory, **recorded);
   if (*recorded && (*recorded)->count() != groups.count())
     return other_group_count(directory, (*recorded)->count(), groups.count());
   if (*recorded) return **recorded;
+
   if (groups.count() == 1) return groups;
   if (auto created = create_groups(disk, directory, groups); !created) return std::move(created).error();
   return groups;

@@ -27,10 +27,10 @@ class TenantGroups {
   std::size_t replicas() const { return replicas_; }
   bool placed() const { return replicas_ != 0; }
   std::size_t group_of(std::string_view tenant) const;
-  // Returns the data directory of a group within the node's. Without placement, that of group 0 is the
-  // node's.
+  // Returns the data directory of a group, given the node's `directory`. Without placement, group 0 uses the
+  // node's directory itself.
   std::string directory_of(const std::string& directory, std::size_t group) const;
-  // The pins that differ from the hash.
+  // The tenants that are pinned to another group than their hash selects.
   using Pins = std::map<std::string, std::size_t, std::less<>>;
   const Pins& pins() const { return pins_; }
   // Returns a hash of the assignment, which is 0 only for one group.
@@ -49,8 +49,8 @@ Result<std::optional<TenantGroups>> load_tenant_groups(disk::Disk& disk, const s
 Status save_tenant_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups);
 
 // Call it before any broker is opened. Prepares a new directory for `groups`, and returns the assignment that
-// the directory was last used with, which has the same count. Errors: invalid (it has another), corrupt,
-// unavailable.
+// the directory was last used with, which has the same count. Errors: invalid (the directory was created with
+// another count or placement), corrupt, unavailable.
 Result<TenantGroups> claim_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups);
 
 // Returns the tenants that `before` assigns to `group` and `after` does not. Both have the same count.

@@ -20,7 +20,8 @@ struct PopPart {
   machine::PopClaim claim;
   std::span<const query::Message> messages;  // in PopResponse::read
   bool over_budget = false;                  // has no messages, because they do not fit the response budget
-  std::optional<RequestError> key_error{};   // as in Messages, or why the lake could not be read
+  // Why the messages could not be decrypted (see Messages::key_error), or why the lake could not be read.
+  std::optional<RequestError> key_error{};
 };
 struct PopResponse {
   std::vector<PopPart> parts;

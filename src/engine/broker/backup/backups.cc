@@ -19,9 +19,11 @@ std::unique_ptr<Attachment> Backups::attach(std::size_t group, SnapshotSource& s
   return std::make_unique<Source>(*this, group);
 }
 
-// Waits for the backups that are being created or removed, because they use the replica's directory.
+// Removes the backups of a replica that is closing. It waits for those that are being created or removed,
+// because they use the replica's directory.
 Task<void> Backups::detach(std::size_t group) {
   constexpr std::int64_t kPollUs = 20'000;
+
   co_await resume_on(*parts_.executor);
   sources_.erase(group);
   while (true) {
@@ -48,11 +50,13 @@ Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
         fmt::format("{} backups of this node are in progress, which is the limit; one whose "
                     "client has gone is released after QUEEN_BACKUP_IDLE_MS ({})",
                     kOpenMax, parts_.idle_us / 1000)};
+
   const auto backup = std::make_shared<Backup>();
   backup->first_group = first_group;
   backup->number = parts_.random.next();
   backup->id = fmt::format("{:016x}", backup->number);
   open_.emplace(backup->id, backup);
+
   BackupManifest manifest{parts_.executor->clock().wall_us(), parts_.tenants, {}, first_group};
   const std::size_t end = parts_.tenants.placed() ? first_group + 1 : parts_.tenants.count();
   for (std::size_t group = first_group; group < end; ++group) {
@@ -64,6 +68,7 @@ Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
     }
     manifest.groups.push_back(std::move(*snapshot));
   }
+
   parts_.log.info("backup_created",
                   {{"id", backup->id}, {"files", manifest.file_count()}, {"bytes", manifest.bytes()}});
   backup->readable = true;
@@ -77,12 +82,14 @@ Task<RequestResult<GroupSnapshot>> Backups::snapshot_group(Backup& backup, std::
   if (!sources_.contains(group))
     co_return RequestError{ErrorCode::retry,
                            fmt::format("this node is closing its replica of group {}", group)};
+
   const auto directory =
       replica::outgoing_directory(parts_.tenants.directory_of(parts_.directory, group), backup.number);
   replica::ChunkedFiles& files = backup.groups.emplace_back(parts_.disk, directory);
   if (auto made = parts_.disk.make_dirs(directory); !made) co_return snapshot_error(made.error());
   auto snapshot = co_await return_to(*parts_.executor, sources_.at(group)->create(directory));
   if (!snapshot) co_return snapshot;
+
   const auto add = [&files](const replica::TreeEntry& entry) { return files.add(entry); };
   const Status listed = co_await completion<Status>(
       [&](auto done) { replica::walk_tree(parts_.disk, *parts_.executor, directory, add, std::move(done)); });
@@ -106,6 +113,7 @@ Task<RequestResult<Bytes>> Backups::read(std::string id, std::uint64_t chunk_num
   co_await resume_on(*parts_.executor);
   const auto backup = find(id);
   if (!backup) co_return backup.error();
+
   std::uint64_t first = 0;
   for (const replica::ChunkedFiles& files : (*backup)->groups) {
     if (chunk_number - first >= files.chunk_count()) {

@@ -1,6 +1,6 @@
-// The backups that clients are downloading from this node. A backup is one snapshot of each Raft group, or
-// with placement of one. Its files are hard links, so they stay readable while reclamation replaces or
-// removes the originals.
+// The backups that clients are downloading from this node. A backup has one snapshot of each Raft group or,
+// with placement, the snapshot of a single group. Its files are hard links, so they stay readable while
+// reclamation replaces or removes the originals.
 #pragma once
 
 #include <map>
@@ -33,8 +33,8 @@ class Backups {
   explicit Backups(Parts parts) : parts_(std::move(parts)) {}
   ~Backups() { stop(); }
 
-  // Releasing the result ends the backups of the group. Unless it was released, stop the source after stop()
-  // and before the destructor.
+  // Offers the group's snapshots for backups. Releasing the result ends the backups of the group. If the
+  // result is not released, `source` must be stopped after stop() and before this object is destroyed.
   std::unique_ptr<Attachment> attach(std::size_t group, SnapshotSource& source);
 
   struct Created {
@@ -59,7 +59,7 @@ class Backups {
     std::size_t first_group = 0;
     std::uint64_t number = 0;  // random; names the directories
     std::string id;
-    std::vector<replica::ChunkedFiles> groups;  // those whose creation has begun
+    std::vector<replica::ChunkedFiles> groups;  // the files of each group whose snapshot has begun
     bool readable = false;                      // false while it is created or removed
     std::int64_t last_read_us = 0;
   };

@@ -46,7 +46,7 @@ struct ListedPin {
 };
 BOOST_DESCRIBE_STRUCT(ListedPin, (), (tenant, group))
 
-// The part that every format has.
+// The field that every format of the manifest has, so that a newer format can be recognised.
 struct BackupFormat {
   static constexpr bool kAllRequired = true;
   std::uint64_t format = 0;
@@ -75,13 +75,15 @@ Error corrupt_backup(std::string_view why) {
 }
 
 Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, GroupSnapshot& out) {
-  if (in.data_version > machine::kDataVersion)  // its files may have other names
+  // Check the version before the paths, because the files of a newer version may have other names.
+  if (in.data_version > machine::kDataVersion)
     return newer_backup("data version", in.data_version, machine::kDataVersion);
   if (in.data_version < machine::kDataVersionMin)
     return corrupt_backup(
         fmt::format("has data version {} and this build reads none below {}: restore it with release 0.1, "
                     "and back it up again",
                     in.data_version, machine::kDataVersionMin));
+
   out = {EntryIndex{in.index}, in.term, in.data_version, {}};
   for (const auto& [path, bytes] : in.files) {
     if (!is_backup_path(path))
@@ -92,8 +94,34 @@ Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, Gr
     total_bytes += bytes;
     out.files.push_back({path, bytes});
   }
+
   if (out.files.empty() || out.files.back().path != kSnapshotStoreFile)
     return corrupt_backup(fmt::format("has no {}", kSnapshotStoreFile));
+  return {};
+}
+
+// Reads the fields that say which group of a cluster with placement this part of the backup has.
+Status read_placed_part(std::string_view text, std::size_t listed_groups, BackupManifest& out) {
+  const auto part = wire::from_json<PlacedPart>(text, "the manifest");
+  if (!part) return part.error();
+
+  const bool valid_replicas = part->replicas == 3 || part->replicas == 5;
+  const bool valid_count = part->group_count >= 2 && part->group_count <= TenantGroups::kGroupsMax;
+  if (!valid_replicas || !valid_count || part->group >= part->group_count || listed_groups != 1)
+    return corrupt_backup("has invalid replicas, groupCount, group or groups");
+
+  out.tenants = TenantGroups(part->group_count, part->replicas);
+  out.first_group = part->group;
+  return {};
+}
+
+Status read_tenant_pins(const std::vector<ListedPin>& pins, TenantGroups& out) {
+  for (const ListedPin& pin : pins) {
+    const auto tenant = Uuid::parse(pin.tenant);
+    if (!tenant || pin.group >= out.count())
+      return corrupt_backup("has a pin without a valid tenant and group");
+    out.pin(tenant->str(), pin.group);
+  }
   return {};
 }
 
@@ -127,6 +155,7 @@ std::string encode_backup_manifest(const BackupManifest& manifest) {
     out.groups.push_back({group.index.value, group.term, group.data_version});
     for (const auto& [path, bytes] : group.files) out.groups.back().files.push_back({path, bytes});
   }
+
   const TenantGroups& tenants = manifest.tenants;
   if (!tenants.placed()) return wire::to_json(out);
   out.format = kPlacedBackupFormat;
@@ -138,33 +167,25 @@ Result<BackupManifest> decode_backup_manifest(std::string_view text) {
   if (const auto head = wire::from_json<BackupFormat>(text, "the manifest");
       head && head->format > kPlacedBackupFormat)
     return newer_backup("format", head->format, kPlacedBackupFormat);
+
   const auto in = wire::from_json<BackupDocument>(text, "the manifest");
   if (!in) return in.error();
   const auto started = parse_iso_micros_strict(in->started_at);
   if (in->format == 0 || !started) return corrupt_backup("has an invalid format or startedAt");
   if (in->groups.empty() || in->groups.size() > TenantGroups::kGroupsMax)
     return corrupt_backup("has no groups or too many");
-  BackupManifest out{*started, TenantGroups(in->groups.size()), {}};
+
+  BackupManifest out{.started_us = *started, .tenants = TenantGroups(in->groups.size()), .groups = {}};
   if (in->format == kPlacedBackupFormat) {
-    const auto part = wire::from_json<PlacedPart>(text, "the manifest");
-    if (!part) return part.error();
-    if ((part->replicas != 3 && part->replicas != 5) || part->group_count < 2 ||
-        part->group_count > TenantGroups::kGroupsMax || part->group >= part->group_count ||
-        in->groups.size() != 1)
-      return corrupt_backup("has invalid replicas, groupCount, group or groups");
-    out.tenants = TenantGroups(part->group_count, part->replicas);
-    out.first_group = part->group;
+    if (auto read = read_placed_part(text, in->groups.size(), out); !read) return read.error();
   }
+
   std::uint64_t total_bytes = 0;
   for (const ListedGroup& group : in->groups)
     if (auto read = read_group_snapshot(group, total_bytes, out.groups.emplace_back()); !read)
       return read.error();
-  for (const ListedPin& pin : in->pins) {
-    const auto tenant = Uuid::parse(pin.tenant);
-    if (!tenant || pin.group >= out.tenants.count())
-      return corrupt_backup("has a pin without a valid tenant and group");
-    out.tenants.pin(tenant->str(), pin.group);
-  }
+
+  if (auto read = read_tenant_pins(in->pins, out.tenants); !read) return read.error();
   return out;
 }
 

@@ -17,7 +17,7 @@ namespace queen::broker {
 struct GroupSnapshot {
   EntryIndex index;  // the last entry that it includes; 0 if the node never wrote one
   std::uint64_t term = 0;
-  std::uint64_t data_version = 0;            // no entry or row is newer
+  std::uint64_t data_version = 0;            // no entry or row of the snapshot has a newer version
   std::vector<replica::SnapshotFile> files;  // by ascending path
 };
 
@@ -30,13 +30,14 @@ struct BackupManifest {
 
   std::size_t end_group() const { return first_group + groups.size(); }
   bool has_last_group() const { return end_group() == tenants.count(); }
-  // Adds the groups of the next part. Errors: corrupt (it is another part, or that of another cluster).
+  // Adds the groups of the next part. Errors: corrupt (`part` is not the next one, or belongs to another
+  // cluster).
   Status append(const BackupManifest& part);
   std::uint64_t file_count() const;
   std::uint64_t bytes() const;
 };
 
-// `manifest` is that of one part.
+// `manifest` must describe a single part of a backup, not several that were appended.
 std::string encode_backup_manifest(const BackupManifest& manifest);
 // Safe on untrusted input: the result lists only the paths that a snapshot can have, each once. Errors:
 // corrupt (malformed), invalid (a newer format or data version).

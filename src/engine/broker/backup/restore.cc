@@ -1,5 +1,6 @@
-// The new owner is recorded by one more log entry, so the store is still derived from the log alone. For a
-// cluster it is a membership entry of a new term. For one node it is a blank entry of term 0.
+// A restore records the directory's new owner by appending one more log entry, so the store is still derived
+// from the log alone. For a cluster that is a membership entry of a new term. For a single node it is a blank
+// entry of term 0.
 #include "broker/backup/restore.h"
 
 #include <fmt/format.h>
@@ -42,6 +43,7 @@ class GroupRestore {
     if (!raft_address)
       return Error{Errc::invalid,
                    fmt::format("the port of {} is too high for Raft group {}", peer.raft_address, group)};
+
     const auto terms = machine::applied_terms(*storage_.store);
     if (!terms) return terms.error();
     const std::uint64_t term = terms->empty() ? 1 : terms->back().term + 1;
@@ -57,7 +59,8 @@ class GroupRestore {
     Status done = append_last(*replica::make_membership_entry(membership, term, now_us()));
     if (done) done = parts_.disk.make_dirs(settings_.directory + "/raft");
     if (done) done = replica::save_state(parts_.disk, settings_.directory, state);
-    // Raft never reads the earlier entries, some of which may have term 0. New members load a snapshot.
+    // Mark the log as purged up to the new entry, so that Raft never reads the earlier entries, some of which
+    // may have term 0. New members load a snapshot instead.
     return done ? replica::save_purged(parts_.disk, settings_.directory, index) : done;
   }
 
@@ -71,6 +74,7 @@ class GroupRestore {
     const auto written = storage_.logs->write_group({&record, 1});
     if (!written) return written.error();
     if (auto synced = storage_.logs->sync(*written); !synced) return synced;
+
     const auto decoded = machine::decode_entry(entry.entry);
     if (!decoded) return decoded.error();
     if (auto applied = machine::apply_entry(*storage_.store, entry.index, entry.term, *decoded); !applied)

@@ -16,13 +16,15 @@ SnapshotSource::~SnapshotSource() = default;
 Task<RequestResult<GroupSnapshot>> SnapshotSource::create(std::string directory) {
   const auto passed = co_await pipeline_.submitter().barrier();
   if (!passed) co_return passed.error();
+
   co_await resume_on(*context_.threads.apply);
   if (auto cause = pipeline_.sequencer().stopped_cause(); !cause.empty())
     co_return RequestError{ErrorCode::retry, std::move(cause)};
-  pipeline_.checkpointer().begin();  // the next periodic one may be far away
+  pipeline_.checkpointer().begin();  // the next periodic checkpoint may be far away
   const auto position = co_await completion<Result<replica::SnapshotStorage::Position>>(
       [&](auto done) { storage_->create(directory, pipeline_.sequencer().applied(), std::move(done)); });
   if (!position) co_return snapshot_error(position.error());
+
   const std::uint64_t version = machine::detail::data_version(context_.store.read());
   co_return GroupSnapshot{position->index, position->term, version, {}};
 }

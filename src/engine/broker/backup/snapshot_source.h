@@ -19,7 +19,7 @@ struct ReplicaContext;
 // Thread-safe.
 class SnapshotSource {
  public:
-  // The references outlive it.
+  // The referenced objects must outlive the source.
   SnapshotSource(const ReplicaContext& context, Pipeline& pipeline);
   ~SnapshotSource();
 

@@ -62,7 +62,8 @@ std::shared_ptr<std::atomic<std::int64_t>> ephemeral_account(Broker& broker, con
 struct BatchReservation {
   BatchReservation(Executor& executor, Admission::Permit granted)
       : timers(executor), permit(std::move(granted)) {}
-  // Releasing the permit continues the next pop, which would recurse if it ran on this stack.
+  // The permit is released in a task of its own. Releasing it resumes the next waiting pop, and doing that on
+  // this stack could recurse once for each waiting pop.
   ~BatchReservation() {
     timers.post([held = std::move(permit)]() mutable { held = {}; });
   }
@@ -110,6 +111,7 @@ std::optional<RequestError> error_of(const CallResult& result) {
     case ephemeral::Delivery::no_owner:
       return RequestError{ErrorCode::ephemeral_unavailable, "no member of the cluster is serving; retry"};
   }
+
   if (!result.error) return std::nullopt;
   if (result.error == ephemeral::CapacityError::queue_full)
     return RequestError{ErrorCode::queue_full, "the queue is at its maxBytes or maxLength"};
@@ -132,6 +134,7 @@ EphemeralQueues::EphemeralQueues(Broker& broker, const Options& options, Executo
       large_batches_({.bytes_max = ephemeral::Batch::kBytesMax}, timers, random,
                      log.with_target("ephemeral")) {
   if (broker.cluster() == nullptr) return;
+
   const ephemeral::ClusterOptions cluster{options.node_id, options.member_ttl_ms * kMsUs, random.next()};
   router_ =
       std::make_shared<ephemeral::Router>(cluster, engine_, std::make_unique<EphemeralPeers>(broker), timers);
@@ -144,7 +147,8 @@ EphemeralQueues::EphemeralQueues(Broker& broker, const Options& options, Executo
                           });
 }
 
-// No other node would look for messages on a node that is not part of the cluster.
+// Returns an error if this node has no leader and a problem that keeps it out of the cluster. No other node
+// would look for messages that were pushed here.
 std::optional<RequestError> EphemeralQueues::check_member() const {
   if (broker_.cluster()->replication().leader().id.value != 0) return std::nullopt;
   replica::ClusterStatus status = broker_.cluster()->replication().status();
@@ -179,6 +183,7 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
     if (auto error = error_of(result)) co_return *error;
     if (!result.batch.messages.empty())
       co_return Popped{std::move(result.batch.messages), std::move(reservation)};
+
     reservation = nullptr;
     const bool had_reserved = std::exchange(request.reserved_bytes, 0) > 0;
     if (result.batch.nothing_available()) {
@@ -186,7 +191,8 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
       break;
     }
 
-    // A reserved pop wakes the next waiter of its group, which would recurse if it continued on this stack.
+    // Continue in a new task. A pop with a reservation wakes the next waiter of its group, and on this stack
+    // that could recurse once for each waiter.
     if (request.wait_until_us) co_await resume_on(timers_);
     reservation = co_await reserve(result.batch.bytes_to_reserve);
     if (reservation)
@@ -211,6 +217,7 @@ Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, epheme
       cancel.emplace(stop, [this, id] { router_->cancel_pop(id); });
     });
   }
+
   auto popped = co_await completion<ephemeral::PopResult>([&](auto done) {
     if (!request.wait_until_us) return void(engine_.pop(std::move(request), max, std::move(done)));
     // The engine drops the callback of a cancelled pop, but its client may still wait for a response.
@@ -250,7 +257,7 @@ UniqueFunction<void()> EphemeralQueues::releaser(const ephemeral::PopRequest& re
   ephemeral::AckCall call{request.name, request.group, {}};
   for (const ephemeral::Message& message : messages)
     call.acks.push_back({message.id, ephemeral::Status::retry});
-  // A response may outlive this object.
+  // The function holds copies of the engine and router handles, because a response may outlive this object.
   return [engine = engine_, router = router_, call = std::move(call)]() mutable {
     if (router) return router->ack(std::move(call), [](const CallResult&) {});
     execute_ack(engine, call);

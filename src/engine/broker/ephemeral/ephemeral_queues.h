@@ -62,12 +62,15 @@ class EphemeralQueues {
   UniqueFunction<void()> releaser(const ephemeral::PopRequest& request,
                                   const std::vector<ephemeral::Message>& messages);
 
-  // Makes a change on every node that serves ephemeral queues. After an error some may have made it.
+  // Makes a change on every node that serves ephemeral queues. After an error, some nodes may have made the
+  // change.
   Task<ephemeral::CallResult> change(ephemeral::QueueCall call);
-  // Applies a committed declaration. A node that it cannot reach finds it when the queue is next used.
+  // Applies a committed declaration. A node that cannot be reached reads the declaration from its store when
+  // the queue is next used.
   Task<void> apply_declaration(ephemeral::QueueName name, store::EphemeralRow row);
 
-  // Like the engine's, but these include declared queues that are not in memory yet. They read the store.
+  // Like Engine::queues() and Engine::depth(), but these two also read the store, and include declared queues
+  // that are not in memory yet.
   std::vector<ephemeral::QueueView> queues(const std::string& tenant);
   std::optional<ephemeral::DepthView> depth(const ephemeral::QueueName& name, std::string_view group);
 
@@ -88,7 +91,7 @@ class EphemeralQueues {
   const std::shared_ptr<ResponseBudget> responses_;
   ephemeral::Engine engine_;
   std::shared_ptr<ephemeral::Router> router_;  // null on a single node
-  Admission large_batches_;                    // those that are being fetched and rendered
+  Admission large_batches_;                    // bounds the large batches that are being fetched and rendered
   std::atomic<bool> stopping_{false};
 };
 

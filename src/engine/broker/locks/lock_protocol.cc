@@ -56,7 +56,8 @@ LockPermit permit_of(std::uint32_t slot, const KvFound& row) {
           row.updated_at, row.expires_at};
 }
 
-// Returns the row's value; the first renewal adds the time of acquisition as `since`.
+// Returns the value that a renewal writes: the row's current value, to which the first renewal adds the time
+// of acquisition as `since`.
 std::string renewed_value(const KvFound& row) {
   const SlotValue parsed = value_of(row);
   if (parsed.since || !parsed.is_object) return row.value;
@@ -120,6 +121,7 @@ Task<LockResult> acquire_slot(LockBatch::Request& kv, const LockOp& lock, std::u
 Task<LockResult> acquire_any_slot(LockBatch::Request& kv, const LockOp& lock, Random& random) {
   KvOp get_slots = slot_op(KvKind::get_many, lock, 0);
   for (std::uint32_t slot = 0; slot < lock.limit; ++slot) get_slots.keys.push_back(lock_key(lock.name, slot));
+
   for (std::uint32_t tries = 1;; ++tries) {
     const KvOpOutcome read = co_await run_in_batch(kv, get_slots);
     // A slot that a truncated read leaves out counts as held.
@@ -127,12 +129,14 @@ Task<LockResult> acquire_any_slot(LockBatch::Request& kv, const LockOp& lock, Ra
     for (std::uint32_t slot = 0; slot < lock.limit; ++slot) slots.emplace_back(std::in_place)->slot = slot;
     for (const std::string& missing : read.missing) slots.at(*slot_of(missing)).reset();
     for (const KvFound& row : read.rows) slots.at(*slot_of(row.key)) = permit_of(*slot_of(row.key), row);
+
     LockResult refusal{.reason = read.missing.empty() ? "held" : "contended"};
     for (const auto& permit : slots) {
       if (permit && has_same_owner(lock, *permit)) co_return already_held(*permit);
       if (permit) refusal.holders.push_back(*permit);
     }
     if (read.missing.empty()) co_return refusal;
+
     const std::uint32_t free_slot = *slot_of(read.missing[random.next() % read.missing.size()]);
     LockResult result = co_await acquire_slot(kv, lock, free_slot);
     if (result.success) co_return result;
@@ -146,6 +150,7 @@ Task<LockResult> renew_lock(LockBatch::Request& kv, const LockOp& lock) {
     const bool owned = read.row && (read.row->version == lock.token ||
                                     has_same_owner(lock, permit_of(lock.slot, *read.row)));
     if (!owned) co_return refused("lost", lock.slot, read.row);
+
     KvOp put = slot_op(KvKind::put, lock, lock.slot);
     put.value = renewed_value(*read.row);
     put.expect = read.row->version;
@@ -200,7 +205,8 @@ LockBatch::LockBatch(std::vector<LockOp> ops, Random& random)
           [this, i](LockResult result) { results_[i] = std::move(result); });
 }
 
-// Reads go first, so that the writes share a command.
+// While any operation waits for a read, only the reads are sent. The writes that follow them can then share
+// one command.
 std::optional<machine::KvCommand> LockBatch::next_command() {
   const bool writes =
       std::ranges::none_of(requests_, [](const Request& one) { return one.done && !one.writes; });
@@ -213,7 +219,8 @@ std::optional<machine::KvCommand> LockBatch::next_command() {
   }
   if (sent_.empty()) return std::nullopt;
 
-  // Clients decide how many locks they acquire. The other operations add no row.
+  // A command that acquires a lock is subject to the limits of a client's write, because clients decide how
+  // many locks there are. Renewals and releases add no row, so they are marked as the broker's own writes.
   command.by_broker = writes && std::ranges::count(command.ops, KvKind::put_if_absent, &KvOp::kind) == 0;
   return command;
 }

@@ -14,8 +14,8 @@ namespace queen::broker {
 namespace {
 
 constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // far above any valid file
-constexpr std::uint64_t kQueueFilesMin =
-    8;  // the row limit spans this many files, as only whole files are pruned
+// The rows up to the row limit are spread over at least this many files, because only whole files are pruned.
+constexpr std::uint64_t kQueueFilesMin = 8;
 constexpr std::string_view kNames[] = {"node", "queue", "group"};
 
 constexpr BytesView kMagic = "QNFIGURE";
@@ -79,20 +79,24 @@ void HistoryFiles::open() {
   const auto names = disk_.list(directory_);
   if (!names) return;  // no history, or it is unreadable
   for (const auto& entry : *names) {
-    // kind-hour-serial.rows
+    // A file is named <kind>-<hour>-<serial>.rows.
     std::string_view name = entry.name;
     constexpr std::string_view kEnd = ".rows";
     if (!name.ends_with(kEnd)) continue;
     name.remove_suffix(kEnd.size());
+
     const std::size_t first = name.find('-'), second = name.rfind('-');
     if (first == second) continue;
     const auto* kind = std::ranges::find(kNames, name.substr(0, first));
     const auto hour = to_number<std::int64_t>(name.substr(first + 1, second - first - 1));
     const auto serial = to_number<std::uint32_t>(name.substr(second + 1));
     if (kind == std::end(kNames) || !serial || !hour || *hour < 0 || *hour > 1'000'000'000) continue;
-    parts_.push_back(
-        {static_cast<Kind>(kind - kNames), *hour * kHourUs, *serial, 0, 0, directory_ + "/" + entry.name});
+    parts_.push_back({.kind = static_cast<Kind>(kind - kNames),
+                      .hour_us = *hour * kHourUs,
+                      .serial = *serial,
+                      .path = directory_ + "/" + entry.name});
   }
+
   for (Part& part : parts_) {
     const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);
     if (!bytes) continue;
@@ -120,6 +124,7 @@ Status HistoryFiles::write(Kind kind, std::int64_t hour_us, BytesView records, s
   const bool full = to.file && parts_[to.part].rows >= limits_.queue_rows_max / kQueueFilesMin;
   if (!to.file || parts_[to.part].hour_us != hour_us || (kind != Kind::node && full))
     if (Status status = begin_file(kind, hour_us); !status) return status;
+
   Part& part = parts_[to.part];
   if (Status status = to.file->pwrite(part.bytes, records); !status) {
     // If the partial write cannot be truncated, continue in a new file.
@@ -135,15 +140,18 @@ Status HistoryFiles::write(Kind kind, std::int64_t hour_us, BytesView records, s
 Status HistoryFiles::begin_file(Kind kind, std::int64_t hour_us) {
   writer(kind).file.reset();
   if (Status status = disk_.make_dirs(directory_); !status) return status;
-  Part part{kind, hour_us, 1, 0, kHistoryHeaderBytes, {}};
+
+  Part part{.kind = kind, .hour_us = hour_us, .serial = 1, .bytes = kHistoryHeaderBytes, .path = {}};
   for (const Part& other : parts_)
     if (other.kind == kind && other.hour_us == hour_us) part.serial = std::max(part.serial, other.serial + 1);
   part.path = fmt::format("{}/{}-{}-{}.rows", directory_, kNames[static_cast<std::size_t>(kind)],
                           hour_us / kHourUs, part.serial);
+
   auto file = disk_.open(part.path, disk::Open::create);
   if (!file) return file.error();
   if (Status status = (*file)->truncate(0); !status) return status;
   if (Status status = (*file)->pwrite(0, history_file_header()); !status) return status;
+
   parts_.push_back(std::move(part));
   writer(kind).file = std::move(*file);
   writer(kind).part = parts_.size() - 1;
@@ -191,6 +199,7 @@ void HistoryFiles::erase_tenant(std::string_view tenant) {
     if (part.kind == Kind::node) continue;
     const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);
     if (!bytes || bytes->find(tenant) == Bytes::npos) continue;
+
     Bytes kept = history_file_header();
     part.rows = 0;
     const auto keep = [&](const auto& row) {
@@ -199,6 +208,7 @@ void HistoryFiles::erase_tenant(std::string_view tenant) {
       ++part.rows;
     };
     read_history(*bytes, {nullptr, keep, keep});
+
     part.bytes = kept.size();
     if (writer(part.kind).part == i) writer(part.kind).file.reset();
     if (!disk::replace_file(disk_, part.path, kept)) remove(i);

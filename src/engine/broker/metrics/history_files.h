@@ -36,7 +36,7 @@ bool read_history(BytesView bytes, const HistoryVisitor& visitor);
 class HistoryFiles {
  public:
   enum class Kind : std::uint8_t { node, queue, group };
-  // Those of the queue files also apply, separately, to the group files.
+  // `queue_hours` and `queue_rows_max` apply to the queue files and, separately, to the group files.
   struct Limits {
     std::int64_t node_hours, queue_hours;
     std::uint64_t queue_rows_max;
@@ -51,7 +51,8 @@ class HistoryFiles {
   bool append(Kind kind, std::int64_t from_us, BytesView records, std::uint64_t rows);
   // Removes expired files, then the oldest queue and group files until the row limit is met.
   void prune(std::int64_t now_us);
-  // Rewrites the files that have rows of the tenant without them. A file that cannot be rewritten is removed.
+  // Removes the tenant's rows by rewriting the files that have any. A file that cannot be rewritten is
+  // removed.
   void erase_tenant(std::string_view tenant);
   // Visits every row of the files that overlap the time range.
   void read(Kind kind, std::int64_t from_us, std::int64_t to_us, const HistoryVisitor& visitor) const;

@@ -16,7 +16,7 @@ bool within(std::int64_t us, std::int64_t from_us, std::int64_t to_us) {
   return minute_of(us) >= from_us && minute_of(us) <= to_us;
 }
 
-// Percent of a core, times 100.
+// Returns the processor use in hundredths of a percent of one core.
 std::uint64_t cpu_share(std::int64_t used_us, std::int64_t passed_us) {
   if (passed_us <= 0 || used_us <= 0) return 0;
   return static_cast<std::uint64_t>(used_us * 10'000 / passed_us);
@@ -42,11 +42,13 @@ Task<void> ReplicaMetrics::write_history(Job& job) {
     written_until_us_ = std::max(written_until_us_, files_.newest_us());
     files_.prune(parts_.clock.wall_us());
   }
+
   for (std::int64_t flush_at_us = parts_.clock.mono_us() + next_flush_in_us();;) {
     queues_.expect(parts_.store.read()->rows(store::Keyspace::queues));
     co_await job.rest(std::min(settings_.sample_us(), flush_at_us - parts_.clock.mono_us()));
     sample_gauges();
     if (parts_.clock.mono_us() < flush_at_us) continue;
+
     if (!flush()) job.fail("the history could not be written; the log says why");
     // If the timer fired slightly early, do not start a tiny extra period.
     const std::int64_t in_us = next_flush_in_us();
@@ -164,8 +166,9 @@ std::vector<QueueOpsRow> ReplicaMetrics::with_parked(std::vector<QueueOpsRow> ro
     else
       rows.push_back({0, std::move(parked.tenant), std::move(parked.queue), {}, parked.count});
   }
-  // A period can run into the next minute. Readers take a row from a minute before its queue was created for
-  // that of a deleted queue.
+
+  // Date each row no earlier than the minute in which its queue was created. A period can run into the next
+  // minute, and readers would attribute a row from before that minute to a deleted queue of the same name.
   const std::int64_t now = parts_.clock.wall_us();
   for (QueueOpsRow& row : rows)
     row.from_us =
@@ -190,9 +193,11 @@ bool ReplicaMetrics::flush() {
     loop_before_ += node.loop;
     last_rows_ = queues;
   }
+
   Bytes records;
   append_history_row(records, node);
   if (files_.append(HistoryFiles::Kind::node, node.from_us, records, 1)) written_until_us_ = now;
+
   if (!parts_.storage_full()) {
     records.clear();
     for (const QueueOpsRow& row : queues) append_history_row(records, row);
@@ -204,6 +209,7 @@ bool ReplicaMetrics::flush() {
       files_.append(HistoryFiles::Kind::group, groups[0].lag.at_us, records, groups.size());
   }
   files_.prune(now);
+
   // Snap to the period boundary if the timer fired close to it.
   const std::int64_t near = (now + settings_.flush_us / 10) / settings_.flush_us * settings_.flush_us;
   period_from_us_ = std::abs(now - near) < settings_.flush_us / 10 ? near : now;
@@ -251,7 +257,7 @@ std::vector<QueueOpsRow> ReplicaMetrics::queue_rows(const std::string& tenant, s
 
 std::vector<LagPoint> ReplicaMetrics::lag_history(const LagQuery& query) const {
   std::vector<LagPoint> out;
-  // Earlier rows are of a deleted queue.
+  // Rows from before the queue was created belong to a deleted queue of the same name.
   const std::int64_t from_us =
       std::max(query.from_us, created_at(query.tenant, query.queue).value_or(INT64_MAX));
   const auto add = [&](const GroupLagRow& row) {
@@ -298,6 +304,7 @@ OpCountersPtr QueueCounterTable::of(std::string_view tenant, std::string_view qu
     const auto found = shard.counters.find(name);
     if (found != shard.counters.end()) return found->second;
   }
+
   const MutexLock lock(shard.mutex);
   const auto found = shard.counters.find(name);
   if (found != shard.counters.end()) return found->second;

@@ -45,12 +45,13 @@ using OpCountersPtr = std::shared_ptr<OpCounters>;  // shared by the table and r
 // Thread-safe. Looking up a known queue takes only a shared lock.
 class QueueCounterTable {
  public:
-  // Further queues count only in the replica's totals. Rejected requests can name any number of queues that
-  // do not exist, and whose rows are therefore charged to no tenant, so the table has only kSpareQueues for
-  // those.
+  // The table holds at most kQueuesMax queues; requests to further queues count only in the replica's totals.
+  // Rejected requests can name any number of queues that do not exist, and no tenant is charged for their
+  // counters, so the table has room for only kSpareQueues of those.
   static constexpr std::size_t kQueuesMax = 100'000, kSpareQueues = 8192;
 
-  // Sets the number of queues that exist. The factor allows for uneven shards.
+  // Sizes the table for the number of queues that exist. That number is doubled, because the shards fill
+  // unevenly.
   void expect(std::size_t queues) { capacity_ = std::min(2 * queues + kSpareQueues, kQueuesMax); }
   // Returns the queue's counters, creating them if needed, or null if the table is full.
   OpCountersPtr of(std::string_view tenant, std::string_view queue);
@@ -101,7 +102,7 @@ class ReplicaMetrics final : public Metrics {
     const store::SharedStore& store;
     disk::Disk& disk;
     Clock& clock;
-    Executor& files;  // the lane of write_history()
+    Executor& files;  // the executor on which write_history() runs
     std::function<ReplicaGauges()> gauges;
     std::function<std::vector<ParkedPops>()> parked;
     std::function<bool()> storage_full;  // if true, queue rows are not written
@@ -109,7 +110,8 @@ class ReplicaMetrics final : public Metrics {
   };
   ReplicaMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
 
-  // The two jobs. One samples the gauges and writes the rows; the other reports how late its lane is.
+  // The two jobs. write_history() samples the gauges and writes the rows. measure_lag() records how late the
+  // timers of its executor fire.
   Task<void> write_history(Job& job);
   Task<void> measure_lag(Job& job);
   // Writes the current period's rows. Call it after both jobs have stopped. Idempotent.

@@ -80,11 +80,13 @@ void AckContext::count(const RequestResult<machine::Outcome>& response) const {
     if (!transaction) node->add(call, 1);
     return;
   }
+
   const auto* whole = std::get_if<machine::TransactionOutcome>(&response->body);
   if (whole != nullptr && !whole->reason.empty()) return;  // rolled back
   node->add(call, 1);
   for (const CounterHandle& handle : queues)
     if (handle.queue) handle.queue->add(call, 1);
+
   if (whole != nullptr) {
     count_items(whole->acks);
     count_pushes(whole->push);
@@ -108,6 +110,7 @@ void AckContext::count_items(std::span<const machine::AckOutcome> acks) const {
       sum.dead += item.dlq ? 1 : 0;
     }
   }
+
   for (std::size_t i = 0; i < sums.size(); ++i) {
     queues[i].add(Op::ack_success, sums[i].success);
     queues[i].add(Op::ack_failed, sums[i].failed);
@@ -149,13 +152,16 @@ std::optional<Op> removal_cause(const store::View& view, Pid pid, const store::P
                                 std::int64_t now_us) {
   const auto& row = view.queue(partition.queue)->row;
   if (!row) return Op::removed_by_age;
-  // A hold only delays the removal.
+
+  // A sink's hold is ignored here, because it only delays a removal and does not change the rule that causes
+  // it.
   const machine::Cutoffs cutoffs = machine::cutoffs_without_hold(*row, now_us, 0);
   const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
   if (timestamp >= cutoffs.furthest()) return std::nullopt;
   if (timestamp < cutoffs.all) return Op::removed_by_age;
   if (timestamp >= cutoffs.wait) return Op::removed_completed;
   if (timestamp >= cutoffs.completed) return Op::removed_by_wait;
+
   const auto completion = machine::completion_of(view, pid, partition.log_start, {});
   const bool completed = machine::completed(completion, partition.log_start, timestamp);
   return completed ? Op::removed_completed : Op::removed_by_wait;
@@ -197,6 +203,7 @@ void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& q
                                const RequestResult<PopResponse>& response) {
   queue.add(Op::pop_requests, 1);
   if (!response) return count_error(*queue.node, response.error().code);
+
   const std::int64_t now = clock_.wall_us();
   std::uint64_t messages = 0;
   for (const PopPart& part : response->parts) {
@@ -229,6 +236,7 @@ RequestMetrics::Count<machine::Outcome> RequestMetrics::ack(const machine::Comma
 void RequestMetrics::produced(std::string_view tenant, const RequestResult<machine::Outcome>& result) {
   if (!result || !result->ok())
     return count_error(metrics_.node(), result ? result->code : result.error().code);
+
   const auto* step = std::get_if<machine::ProducerOutcome>(&result->body);
   const auto is_full = [](const machine::KafkaOutcome& batch) {
     return batch.code == machine::KafkaCode::not_enough_replicas;
@@ -236,6 +244,7 @@ void RequestMetrics::produced(std::string_view tenant, const RequestResult<machi
   if (step == nullptr &&
       std::ranges::any_of(std::get<machine::ProduceOutcome>(result->body).batches, is_full))
     metrics_.node().add(Op::queue_full, 1);
+
   const auto& appended =
       step != nullptr ? step->appended : std::get<machine::ProduceOutcome>(result->body).appended;
   const Op call = step != nullptr ? Op::transactions : Op::push_requests;
@@ -259,7 +268,8 @@ void RequestMetrics::other(const machine::Outcome& outcome) {
   }
 }
 
-// All messages of a step are attributed to the rule that removes the first.
+// Counts the messages that a new partition start removes. All of them are attributed to the retention rule
+// that removes the first.
 void RequestMetrics::count_removal(const machine::PartitionStartSet& start, std::int64_t now_us) {
   const auto view = store_.read();
   const auto row = view->partition(start.pid);

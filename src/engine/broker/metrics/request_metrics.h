@@ -7,7 +7,8 @@
 
 namespace queen::broker {
 
-// Thread-safe. Call it before submitting a command, and pass the result to the returned function.
+// Thread-safe. Call push(), pop() or ack() before submitting the command, and pass the command's result to
+// the function that it returns.
 class RequestMetrics {
  public:
   template <class T>

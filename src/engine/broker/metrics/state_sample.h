@@ -49,16 +49,16 @@ struct StateSample {
 
   std::size_t series_max;
   TopSeries queues{series_max};          // retained messages and bytes
-  TopSeries dead_letters{series_max};    // of the queues that have any
-  TopSeries pauses{series_max};          // likewise
+  TopSeries dead_letters{series_max};    // dead letters, of the queues that have any
+  TopSeries pauses{series_max};          // pauses, of the queues that have any
   TopSeries groups{series_max};          // unacknowledged messages, and the age of the oldest
-  TopSeries limited{series_max};         // those that wait for a limit, of the groups that have any
-  TopSeries holds{series_max};           // held partitions, likewise
-  TopSeries sizes{series_max};           // the backlog of the queues that have a maxSize, which is in `bytes`
+  TopSeries limited{series_max};         // messages that wait for a limit, by group and limit
+  TopSeries holds{series_max};           // held partitions, of the groups that have any
+  TopSeries sizes{series_max};           // of queues with a maxSize: the backlog, and in `bytes` the maxSize
   TopSeries waiting_timers{series_max};  // due timers of queues that are nearly full
   TopSeries timers{series_max};          // pending timers per queue
   TopSeries streams{series_max};         // rows and bytes of state per query
-  // Of the queues that have any; see store::QueueCounters.
+  // Dropped messages and removed dead letters, of the queues that have any; see store::QueueCounters.
   TopSeries dropped{series_max}, removed_dead_letters{series_max};
   std::uint64_t queue_count = 0, partitions = 0;
   std::uint64_t timers_due = 0;

@@ -12,6 +12,7 @@ TimeBuckets TimeBuckets::between(std::int64_t from_us, std::int64_t to_us, Lengt
   };
   constexpr std::array kWidths = {Width{60, 1}, Width{360, 5}, Width{1440, 15}, Width{10'080, 60}};
   constexpr std::int64_t kWidest = 360;
+
   double range_minutes = static_cast<double>(to_us - from_us) / static_cast<double>(kMinuteUs);
   if (length == Length::whole_minutes) range_minutes = std::round(range_minutes);
   for (const Width& width : kWidths)

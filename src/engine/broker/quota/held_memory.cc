@@ -22,7 +22,8 @@ std::optional<HeldLimit> HeldCharge::set(std::size_t bytes, HeldNeed need) {
   return std::nullopt;
 }
 
-// Like groups and cursors, a charge may use half as much again as the tenant's limit.
+// A required charge may take the account to one and a half times the tenant's limit, as the rows of groups
+// and cursors may, so that a full tenant can still consume.
 std::optional<HeldLimit> HeldMemory::add(HeldAccount& account, std::int64_t bytes, HeldNeed need) {
   const std::int64_t weight = need == HeldNeed::optional ? 2 : 1;
   if (weight * (account.consumer_bytes + bytes) > kSmallBytes) {
@@ -31,10 +32,12 @@ std::optional<HeldLimit> HeldMemory::add(HeldAccount& account, std::int64_t byte
     if (limit > 0 && without_cache(account) + bytes > limit + (need == HeldNeed::required ? limit / 2 : 0))
       return HeldLimit::account;
   }
+
   const MutexLock lock(mutex_);
   const std::int64_t free = consumer_bytes_max() - consumer_bytes_ - bytes;
   if (weight * (account.consumer_bytes + bytes) > std::max(free - consumer_bytes_max() / 4, free / 32))
     return HeldLimit::share;
+
   account.consumer_bytes += bytes;
   consumer_bytes_ += bytes;
   return std::nullopt;

@@ -16,6 +16,7 @@ void read_quota_settings(config::Reader& in, QuotaSettings& out) {
   const auto& read_burst = in.integer(out.kv_reads.burst, "QUEEN_KV_READ_BURST", {1, 1'000'000'000, "calls"},
                                       "Burst size for QUEEN_KV_READ_RATE.");
   out.kv_reads.limits_default_tenant = read_rate.is_set() || read_burst.is_set();
+
   const auto& write_rate =
       in.integer(out.kv_writes.per_second, "QUEEN_KV_WRITE_RATE", {1, 1'000'000'000, "calls/s"},
                  "Rate limit for KV writes and timer scheduling per tenant and node; excess requests get "
@@ -23,6 +24,7 @@ void read_quota_settings(config::Reader& in, QuotaSettings& out) {
   const auto& write_burst = in.integer(out.kv_writes.burst, "QUEEN_KV_WRITE_BURST",
                                        {1, 1'000'000'000, "calls"}, "Burst size for QUEEN_KV_WRITE_RATE.");
   out.kv_writes.limits_default_tenant = write_rate.is_set() || write_burst.is_set();
+
   in.integer(out.tenants_max, "QUEEN_KV_MAX_TENANTS", {1, 1'000'000'000, "tenants"},
              "Maximum tenants tracked by the rate limiter. Additional tenants get 503.");
   in.integer(out.kv_quota_hot_percent, "QUEEN_KV_QUOTA_HOT_PERCENT", {1, 100, "%"},

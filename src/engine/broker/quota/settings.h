@@ -20,7 +20,8 @@ struct QuotaSettings {
   Rate ephemeral_messages{5000, 10'000};
   std::size_t tenants_max = 10'000;  // tenants whose rates and quotas are tracked
   bool kv_require_grant = false;     // QUEEN_KV_REQUIRE_GRANT
-  // Percentages of a quota: a tenant is unblocked below the first, and recounted more often above the second.
+  // Percentages of a quota. A blocked tenant is unblocked below `kv_quota_release_percent`, and a tenant's
+  // usage is counted more often above `kv_quota_hot_percent`.
   std::int64_t kv_quota_release_percent = 90, kv_quota_hot_percent = 80;
   bool ephemeral_require_grant = false;
 };

@@ -11,8 +11,9 @@ TenantFootprint measure_footprint(const query::StateReads& state, const std::str
                                   NameDetail detail) {
   const store::SharedStore& rows = state.rows();
   TenantFootprint out;
-  // Timers and open Kafka transactions come before queues, so that one which ends during the scan is not
-  // missed by both.
+  // Timers and open Kafka transactions are scanned before the queues. If a timer fires or a transaction
+  // commits during the scan, its messages are then found in the queue; in the other order both scans could
+  // miss them.
   out.bytes = rows.read()->memory_of(tenant);
   query::each_row(rows, store::kTimers, store::kTimers.prefix(tenant),
                   [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
@@ -26,10 +27,12 @@ TenantFootprint measure_footprint(const query::StateReads& state, const std::str
       for (const store::StagedAppend& append : staged.appends)
         out.names[staged.topic].insert(append.partition);
     });
+
   query::each_queue(rows, tenant, [&](const store::View& view, const store::QueueKey& name) {
     out.bytes += std::max<std::int64_t>(query::counters_of(view, tenant, name.queue).retained_bytes, 0);
     if (detail != NameDetail::none) out.names.try_emplace(name.queue);
   });
+
   if (detail != NameDetail::partitions) return out;
   for (auto& named : out.names) {
     query::each_partition(rows, tenant, named.first,

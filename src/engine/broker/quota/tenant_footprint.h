@@ -13,8 +13,8 @@ namespace queen::broker {
 using PartitionsByQueue = std::map<std::string, std::set<std::string, std::less<>>, std::less<>>;
 
 struct TenantFootprint {
-  std::int64_t bytes = 0;   // of retained messages before compression, and of its account of memory
-  PartitionsByQueue names;  // includes those that pending timers will create
+  std::int64_t bytes = 0;   // its retained messages before compression, plus the memory of its rows
+  PartitionsByQueue names;  // includes the partitions that pending timers will create
 };
 enum class NameDetail : std::uint8_t { none, queues, partitions };
 
@@ -22,7 +22,8 @@ enum class NameDetail : std::uint8_t { none, queues, partitions };
 TenantFootprint measure_footprint(const query::StateReads& state, const std::string& tenant,
                                   NameDetail detail);
 
-// Both are thread-safe. The default group, kQueueMode, counts as existing if its queue does.
+// has_group() and streams_query_source() are thread-safe. The default group, kQueueMode, counts as existing
+// if its queue does.
 bool has_group(const query::StateReads& state, std::string_view tenant, std::string_view queue,
                std::string_view group);
 // Returns the source queue of the streams query with this name, if there is one.

@@ -111,6 +111,7 @@ TenantLimiter::Switches TenantLimiter::switches() {
   if (state_->switches_epoch == epoch && clock_.mono_us() - state_->switches_read_at < kCacheTtlUs)
     return state_->switches;
   lock.unlock();
+
   const Switches read{sources_.on(query::kKvSwitch), sources_.on(query::kTimersScheduleSwitch),
                       sources_.on(query::kTimersFireSwitch), sources_.on(query::kEphemeralSwitch)};
   lock.lock();
@@ -134,17 +135,20 @@ std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, stor
     }
     quotas.epoch = state_->epoch;
   }
+
   if (!known) {
     quotas.kv = sources_.quota(store::QuotaKind::kv, tenant);
     quotas.ephemeral = sources_.quota(store::QuotaKind::ephemeral, tenant);
     quotas.read_at = clock_.mono_us();
   }
+
   const bool of_kv = kind == store::QuotaKind::kv;
   const auto& row = of_kv ? quotas.kv : quotas.ephemeral;
   const bool needed = of_kv ? settings_.kv_require_grant : settings_.ephemeral_require_grant;
   // A disabled row denies access even if no grant is required.
   if (tenant != kDefaultTenant && !(row ? row->enabled : !needed))
     return Denied{Denied::forbidden, "feature_gated", "this tenant has no grant for this feature", 0};
+
   const MutexLock lock(state_->mutex);
   auto at = state_->tenants.find(tenant);
   if (at == state_->tenants.end()) {
@@ -160,6 +164,7 @@ std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, stor
 std::optional<Denied> TenantLimiter::check_kv_rate(const std::string& tenant, bool writes,
                                                    std::string_view feature) {
   if (auto denied = check_grant(tenant, store::QuotaKind::kv, feature)) return denied;
+
   const MutexLock lock(state_->mutex);
   Tenant& entry = state_->tenants.at(tenant);
   const store::QuotaRow none;
@@ -167,6 +172,7 @@ std::optional<Denied> TenantLimiter::check_kv_rate(const std::string& tenant, bo
   const auto rate = writes ? rate_of(row.max_writes_per_s, settings_.kv_writes)
                            : rate_of(row.max_reads_per_s, settings_.kv_reads);
   if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
+
   auto& bucket = writes ? entry.kv_writes : entry.kv_reads;
   const auto wait = bucket.take(clock_.mono_us(), 1, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
@@ -185,6 +191,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, con
     const bool rows_unknown = (row.max_rows > 0 || row.max_bytes > 0) && !entry.rows.counted();
     if (rows_unknown || (row.max_timers > 0 && !entry.timers.counted()))
       return tl::unexpected(unavailable(feature, "the tenant's usage has not been counted yet; retry"));
+
     const std::int64_t release = settings_.kv_quota_release_percent;
     // Do not short-circuit: fits() also updates the blocked state.
     const bool rows = entry.rows.fits(adds.rows, row.max_rows, release);
@@ -200,6 +207,7 @@ TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, con
                  0});
     }
   }
+
   entry.rows.take(adds.rows);
   entry.bytes.take(adds.bytes);
   entry.timers.take(adds.timers);
@@ -260,11 +268,13 @@ std::optional<Denied> TenantLimiter::ephemeral(const std::string& tenant, std::i
   if (!switches().ephemeral) return switched_off("ephemeral");
   if (auto denied = check_grant(tenant, store::QuotaKind::ephemeral, "ephemeral")) return denied;
   if (messages == 0) return std::nullopt;
+
   const MutexLock lock(state_->mutex);
   Tenant& entry = state_->tenants.at(tenant);
   const auto rate = rate_of(entry.quotas.ephemeral ? entry.quotas.ephemeral->max_msgs_per_s : 0,
                             settings_.ephemeral_messages);
   if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
+
   const auto wait = entry.messages.take(clock_.mono_us(), messages, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
   return Denied{Denied::rate_limited, "rate_limited",
@@ -316,19 +326,22 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
     tenant.counting = true;
     for (QuotaUsage* one : {&tenant.rows, &tenant.bytes, &tenant.timers}) one->begin_count();
   }
+
   const bool of_kv = row.max_rows > 0 || row.max_bytes > 0;
   const auto what = row.max_timers == 0 ? UsageKind::kv : of_kv ? UsageKind::both : UsageKind::timers;
   const std::int64_t began = clock_.mono_us();
   const TenantUsage use = sources_.use(name, what);
+
   const MutexLock lock(state_->mutex);
   Tenant& tenant = state_->tenants.at(name);
   const std::int64_t release = settings_.kv_quota_release_percent;
-  tenant.quotas.kv = row;  // used below; does not extend the cache's lifetime
+  tenant.quotas.kv = row;  // for hot() below; the cached quotas still expire as before
   if (what != UsageKind::timers) {
     tenant.rows.end_count(use.kv_rows, row.max_rows, release);
     tenant.bytes.end_count(use.kv_bytes, row.max_bytes, release);
   }
   if (what != UsageKind::kv) tenant.timers.end_count(use.timers, row.max_timers, release);
+
   const std::int64_t now = clock_.mono_us();
   const std::int64_t every = tenant.hot(settings_.kv_quota_hot_percent) ? kCountHotUs : kCountEveryUs;
   tenant.counting = false;

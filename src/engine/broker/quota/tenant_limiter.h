@@ -79,7 +79,7 @@ struct Denied {
   Kind kind = forbidden;
   std::string error;  // feature_gated, rate_limited, kv_disabled, kv_quota_exceeded …
   std::string detail;
-  std::int64_t retry_after_s = 0;  // 0: the header is not sent
+  std::int64_t retry_after_s = 0;  // for the Retry-After header; 0 = the header is not sent
 };
 
 // The most that a request can add to a tenant's usage: a row for each put, putIfAbsent and incr, value bytes,
@@ -107,7 +107,7 @@ class TenantLimiter {
   };
   static Sources sources_of(const query::StateReads& state);
 
-  // `settings` and `clock` outlive it.
+  // `settings` and `clock` must outlive the limiter.
   TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings);
 
   // The quota charged to a request. On destruction it stays spent until the next count; call refund() if the
@@ -124,7 +124,7 @@ class TenantLimiter {
 
    private:
     void settle(bool spent);
-    std::shared_ptr<State> state_;  // null: settled
+    std::shared_ptr<State> state_;  // null once the charge is settled
     std::string tenant_;
     UsageDelta taken_;
   };
@@ -163,7 +163,8 @@ class TenantLimiter {
   static constexpr std::int64_t kTickUs = 1'000'000;
   // Returns whether any tenant has a limit that needs counting. Scans the quotas.
   bool has_usage_limits() const;
-  // Recount the usage of all tenants that are due, or of one. They scan the store: use AdminService::post().
+  // count_due() counts the usage of all tenants that are due, and count_now() that of one tenant. Both scan
+  // the store, so call them through AdminService::post().
   void count_due();
   void count_now(const std::string& tenant);
 

@@ -18,6 +18,7 @@ class TokenBucket {
     const auto capacity = static_cast<double>(burst);
     const auto rate = static_cast<double>(per_second);
     refill(now_us, per_second, burst);
+
     const double needed = std::min(static_cast<double>(count), capacity);
     constexpr double kRounding = 1e-6;  // floating-point tolerance
     if (tokens_ + kRounding < needed)

@@ -25,6 +25,7 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
     out.error = "UNKNOWN_TOPIC_OR_PARTITION";
     return out;
   }
+
   std::uint64_t after = 0;  // pids start at 1
   if (!entry.after.empty()) {
     after = to_number<std::uint64_t>(entry.after.substr(1)).value_or(0);
@@ -33,6 +34,7 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
       return out;
     }
   }
+
   const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row) {
     if (out.partitions.size() == entry.limit) return false;
     after = pid.value;
@@ -41,6 +43,7 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
                               static_cast<std::uint64_t>(row.log_start), row.last_write_at, row.created_at});
     return true;
   };
+
   query::PartitionScan scan(store_, tenant, entry.queue);
   scan.start_at(Pid{after + 1});
   scan.skip_older_than(entry.since_us);
@@ -92,7 +95,7 @@ void Queries::wake(std::span<const WakeUp> wake_ups) {
   std::vector<WaitId> ids;
   MutexLock lock(mutex_);
   for (const WakeUp& wake_up : wake_ups) {
-    if (wake_up.group) continue;  // a fetch has no cursor
+    if (wake_up.group) continue;  // concerns a group's cursor, and fetches have none
     auto at = waits_by_partition_.lower_bound({wake_up.first_key(), 0});
     for (; at != waits_by_partition_.end() && wake_up.covers(at->first); at = waits_by_partition_.erase(at))
       ids.push_back(at->second);

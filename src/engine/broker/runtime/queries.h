@@ -16,7 +16,7 @@ namespace queen::broker {
 
 class Queries final : public QueryService {
  public:
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   Queries(const Submitter& submitter, const query::Reader& reader, query::History& history)
       : submitter_(submitter), reader_(reader), history_(history) {}
 
@@ -42,7 +42,7 @@ class Queries final : public QueryService {
     submitter_.context().threads.readers->post(std::move(work));
   }
 
-  // Run the on_partition_append() callbacks that an entry concerns, or all.
+  // wake() runs the on_partition_append() callbacks that `wake_ups` cover, and wake_all() runs all of them.
   void wake(std::span<const WakeUp> wake_ups);
   void wake_all();
   bool has_waits() const;

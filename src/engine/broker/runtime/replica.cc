@@ -27,7 +27,8 @@ namespace queen::broker {
 namespace {
 
 constexpr std::uint64_t kMapsWarnPct = 70;
-constexpr std::int64_t kClockLeadWarnUs = 1'000'000;  // less is ordinary clock adjustment
+// Log time may be this far ahead of the wall clock without a warning, as after ordinary clock adjustments.
+constexpr std::int64_t kClockLeadWarnUs = 1'000'000;
 
 // What Broker::open() creates before the replica.
 struct ReplicaResources {
@@ -35,7 +36,7 @@ struct ReplicaResources {
   std::unique_ptr<Pool> fsync_pool;
   OpenedStorage storage;
   ReplicaThreads threads;
-  std::optional<SharedThreads> stages;  // unless the executors are injected
+  std::optional<SharedThreads> stages;  // empty if the executors are injected
 };
 
 class Replica final : public Broker, WriteService, AdminService {
@@ -93,10 +94,13 @@ class Replica final : public Broker, WriteService, AdminService {
     if (stopped_.exchange(true)) return;
     pops_.release_parked();
     pipeline_.sequencer().replicator().wait_for_draining_peers();
-    jobs_.runner().stop();  // first, so that none fails for lack of admission
+
+    // Stop the jobs before admission closes, so that no job reports a failed command.
+    jobs_.runner().stop();
     pipeline_.close_admission();
     jobs_.stop();
     context_.threads.search->stop();
+
     pipeline_.stop();
     metrics_.finish();
     pipeline_.close();
@@ -165,8 +169,8 @@ class Replica final : public Broker, WriteService, AdminService {
     co_return result;
   }
 
-  // A commit makes two copies of its transaction, which must fit in the memory that the memory limit keeps
-  // free.
+  // Returns the size limit of a Kafka transaction. Its commit makes two copies of it, which must fit in the
+  // memory that is still free when the memory limit is reached.
   std::uint64_t transaction_bytes_max() const {
     const std::uint64_t memory = context_.settings.memory.limit_bytes;
     return std::min<std::uint64_t>(context_.settings.entry_bytes_max, memory > 0 ? memory / 16 : UINT64_MAX);
@@ -183,10 +187,12 @@ class Replica final : public Broker, WriteService, AdminService {
         if (const auto row = query::TopicReads(queries_.state(), tenant).transactor(body->transactional_id))
           body->commit_bytes = row->staged.bytes;
     }
+
     auto result = co_await submitter_.run_once(std::move(command));
     counts_.produced(tenant, result);
     co_return result;
   }
+
   OutcomeTask unblock_counted(machine::Command command) {
     auto result = co_await unblock(submitter_, command);
     if (failure_of(result) || !std::get<machine::UnblockOutcome>(result->body).dlq_id) co_return result;
@@ -194,6 +200,7 @@ class Replica final : public Broker, WriteService, AdminService {
         .add(Op::dead_letters, 1);
     co_return result;
   }
+
   OutcomeTask refuse_size(std::uint64_t bytes) const {
     co_return RequestError{ErrorCode::bad_request,
                            fmt::format("the request ({} bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES ({})",
@@ -225,7 +232,8 @@ class Replica final : public Broker, WriteService, AdminService {
     for (const auto& [tenant, queue] : applied.queues) pops_.wake({tenant, queue});
     for (const auto& [tenant, queue, at] : applied.later) pops_.wake_at({tenant, queue}, at);
 
-    // A reader that starts to wait after this check reads the new state first.
+    // Skip the search for wake-ups if no pinned pop or fetch is waiting. A reader that starts to wait after
+    // this check reads the state that includes this entry, so it misses nothing.
     if (!pops_.has_pinned() && !queries_.has_waits()) return;
     const WakeUps wake_ups = wake_ups_of(context_.store.read(), entry.effects);
     pops_.wake_pinned({wake_ups.data(), wake_ups.size()});
@@ -269,6 +277,7 @@ OutcomeTask Replica::submit(machine::Command command) {
     return delete_dead_letters(submitter_, std::move(command));
   if (has_steps(command)) return run_steps(submitter_, std::move(command));
   if (holds_alternative<UnblockCommand>(body)) return unblock_counted(std::move(command));
+
   const std::uint64_t bytes = holds_alternative<PushCommand>(body) ? 0 : estimated_bytes(command);
   if (bytes > context_.settings.entry_bytes_max) return refuse_size(bytes);
   return submit_counted(std::move(command));
@@ -283,6 +292,7 @@ Health Replica::health() {
   out.term = sequencer.replicator().term();
   out.applied = sequencer.applied().value;
   out.commit = sequencer.replicator().committed().value;
+
   out.claims = pops_.claims();
   out.recent_message_bytes = pops_.recent_bytes();
   out.expired_leases = pops_.expired_leases();
@@ -291,6 +301,7 @@ Health Replica::health() {
   out.skipped = sequencer.applier().skipped();
   out.clock_lead_us = sequencer.clock_lead_us();
   if (owned_.stages) out.stage_cpu_us = owned_.stages->cpu_us();
+
   if (const ClusterReplica* cluster = pipeline_.cluster()) cluster->describe(out);
   add_warnings(out);
   return out;
@@ -303,6 +314,7 @@ void Replica::add_warnings(Health& out) {
     out.warnings.emplace_back(
         "damaged", fmt::format("log files with records that cannot be read and have not been repaired: {}",
                                out.damaged.size()));
+
   if (const MemoryLimit& memory = pipeline_.memory(); memory.reached())
     out.warnings.emplace_back("memory", memory.error_text());
   if (const std::int64_t stall_us = pipeline_.sequencer().applier().stall_us();
@@ -311,6 +323,7 @@ void Replica::add_warnings(Health& out) {
         "write_stall", fmt::format("writes have waited {} s for a checkpoint to free memory; check the "
                                    "disk, or raise the memory limit",
                                    stall_us / 1'000'000));
+
   if (const auto usage = context_.checkpoint.usage(); usage.nearly_full())
     out.warnings.emplace_back("map", fmt::format("the store's file uses {} of the {} bytes of its map",
                                                  usage.used_bytes, usage.map_bytes));
@@ -319,6 +332,7 @@ void Replica::add_warnings(Health& out) {
     out.warnings.emplace_back(
         "map", fmt::format("{} index files of the logs are mapped, and vm.max_map_count is {}", logs.maps,
                            logs.maps_limit));
+
   if (auto missing =
           query::EncryptionKeys(context_.settings.cipher, query::StateReads(context_.store)).missing())
     out.warnings.emplace_back("encryption_key", std::move(missing->error));
@@ -339,6 +353,7 @@ Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk
   auto pool = executors.pool("queen-fsync", static_cast<std::size_t>(settings.fsync_threads));
   auto storage = open_directory(settings, disk, *pool, clock, progress, log, &random);
   if (!storage) return std::move(storage).error();
+
   std::optional<SharedThreads> shared;
   Executors& stages = settings.executors != nullptr ? executors : shared.emplace("queen-pipe", clock);
   ReplicaResources resources{std::move(settings), std::move(pool), std::move(*storage),
