@@ -358,28 +358,36 @@ Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value) {
   return fenced_put("kv intent", key, std::move(value), intent_version_, &intent_version_);
 }
 
+// Returns the window's manifest, with the objects that a redo keeps but without those that are yet to be
+// built.
+Manifest CommitSequence::manifest_before_upload(const UploadAction& action, const Upload& upload) {
+  const SinkContext& sink = context_.sink;
+  const WindowFormat& format = upload.spec.format;
+  Manifest manifest = begin_manifest(*action.plan, format, sink.unit.sink, context_.path,
+                                     lake::writer_string(format.kind, sink.version));
+  if (!action.redo) return manifest;
+
+  add_earlier_attempt(manifest, action, upload.kept);
+  const std::uint64_t erased = forget_erased(context_, manifest, redo_lost_);
+  redo_records_ -= std::min(redo_records_, erased);
+  return manifest;
+}
+
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
   WindowFormat& format = upload.spec.format;
-  // The intent need not say this: a redo has the same pointer, and it keeps the stored objects unless it has
-  // the same records too.
+  // The intent need not record `message_columns`, because a redo derives the same value. It has the same
+  // pointer, and either the same records or the stored objects of the first attempt.
   format.message_columns =
       pointer_.message_columns || needs_message_columns(*action.plan) ||
       std::ranges::any_of(upload.kept, [](const auto& kept) { return kept.second.message_columns; });
-  const SinkContext& sink = context_.sink;
-  Manifest manifest = begin_manifest(*action.plan, format, sink.unit.sink, context_.path,
-                                     lake::writer_string(format.kind, sink.version));
-  if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
-  if (action.redo) redo_records_ -= std::min(redo_records_, forget_erased(context_, manifest, redo_lost_));
-  // An object is exempt from the memory budget only if it occupies one of the node's shared slots, and what
-  // decoding has added to it never is.
-  const std::uint64_t exempt_bytes = upload.reserved_slot ? 0
-                                     : upload.decoder     ? action.plan->weight
-                                                          : UINT64_MAX;
-  const bool merged = format.layout == Layout::merged;
-  // The next owner may keep a stored object, so it is only ever overwritten with the bytes that it should
-  // have.
+  Manifest manifest = manifest_before_upload(action, upload);
+
+  // The next owner may put any stored object into its manifest, so an object is overwritten only by an
+  // attempt that writes the bytes which the intent calls for. Any other attempt ends the run instead.
   const IfExists if_exists =
       !action.redo || repeats_objects(action) ? IfExists::overwrite_as_owner : IfExists::end_run;
+  const std::uint64_t exempt_bytes = upload.exempt_bytes(*action.plan);
+  const bool merged = format.layout == Layout::merged;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();

@@ -82,7 +82,15 @@ class CommitSequence {
     std::map<std::string, StoredObject> kept;
     bool reserved_slot = false;
     std::optional<ValueDecoder> decoder;
+
+    // How many bytes of a built object are not charged to the memory budget. An object is exempt only if it
+    // occupies one of the node's shared slots. What decoding has added to its records is never exempt.
+    std::uint64_t exempt_bytes(const WindowPlan& plan) const {
+      if (reserved_slot) return 0;
+      return decoder ? plan.weight : UINT64_MAX;
+    }
   };
+
   bool repeats_objects(const UploadAction& action) const;
   Task<std::optional<RunStop>> wait_for_earlier_attempts(const UploadAction& action);
   Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
@@ -92,6 +100,7 @@ class CommitSequence {
                                           std::uint64_t* version = nullptr,
                                           std::optional<machine::KvOp> also = std::nullopt);
   Task<void> delay_at_boundary(const UploadAction& action);
+  Manifest manifest_before_upload(const UploadAction& action, const Upload& upload);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
   Task<std::optional<RunStop>> store_intent(std::string value);

@@ -131,6 +131,16 @@ std::int64_t LossCheck::search_from(const Candidate& candidate) const {
   return std::max(candidate.range.ts_min, candidate.after_checkpoint ? checkpoint_end_ : 0);
 }
 
+bool LossCheck::may_have_candidate(const LiveFile& file, const Candidates& open) const {
+  return std::ranges::any_of(open, [&](const auto& entry) {
+    const Candidate& candidate = entry.second;
+    const bool sought = !candidate.in_file && candidate.range.from <= candidate.range.to;
+    const bool overlaps = file.max_ts >= search_from(candidate) && file.min_ts <= candidate.range.ts_max;
+    const bool other_partition = file.object.run && file.object.run->partition != entry.first;
+    return sought && overlaps && !other_partition;
+  });
+}
+
 // The objects of these windows may have been merged or have expired, so files are chosen by time. Leaves the
 // candidates open if it cannot finish. A lost range does not end the search: the records after it may have
 // been merged into an earlier page, or have expired.
@@ -145,12 +155,7 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
     const auto page = co_await read_file_page(context_, lease_, entry->key);
     if (!page) co_return page.error();
     for (auto file = page->files.rbegin(); file != page->files.rend(); ++file) {
-      const auto may_have = [&](const auto& one) {
-        return !one.second.in_file && one.second.range.from <= one.second.range.to &&
-               file->max_ts >= search_from(one.second) && file->min_ts <= one.second.range.ts_max &&
-               (!file->object.run || file->object.run->partition == one.first);
-      };
-      if (std::ranges::none_of(open, may_have)) continue;
+      if (!may_have_candidate(*file, open)) continue;
       if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
       if (!file->object.run && ++files_read > kWindowsSearchedMax) co_return std::nullopt;
       const auto read = co_await read_own_rows(file->object.key);
@@ -159,6 +164,14 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
     }
     apply(page->lost, open, abandoned_.empty() ? Source::lost : Source::maybe_abandoned_lost);
   }
+
+  settle_after_inventory(inventory, open, out);
+  co_return std::nullopt;
+}
+
+// Classifies all open candidates once the whole inventory has been searched. Offsets that are in no file are
+// lost only if the inventory would still have their file. Otherwise their fate is unknown.
+void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& open, Losses& out) {
   for (const auto& [partition, candidate] : std::exchange(open, {})) {
     if (candidate.range.from > candidate.range.to || candidate.range.ts_max < inventory.expired_before)
       continue;
@@ -170,7 +183,6 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
       out.unknown.push_back(candidate.range);
     }
   }
-  co_return std::nullopt;
 }
 
 void LossCheck::settle(const Candidate& candidate, Losses& out) {
@@ -187,22 +199,22 @@ void LossCheck::settle(const Candidate& candidate, Losses& out) {
   for (OffsetRange& lost : subtract({range}, candidate.counted)) out.lost.push_back(std::move(lost));
 }
 
-Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed,
-                                                                    std::string inventory) {
-  Candidates open;
-  for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
-  Losses out;
-  Inventory root;
-  if (!inventory.empty()) {
-    const Attempt load = [&]() -> Task<std::optional<RunStop>> {
-      auto read = co_await read_inventory(context_, lease_, inventory);
-      if (!read) co_return std::move(read.error());
-      root = std::move(*read);
-      co_return std::nullopt;
-    };
-    auto stop = co_await with_retries(newest_k_, load);
-    if (stop && stop->state != QueueState::failed) co_return tl::unexpected(std::move(*stop));
-  }
+// Leaves `root` empty if the inventory is unreadable, so that the search uses the manifests instead.
+Task<std::optional<RunStop>> LossCheck::load_inventory(const std::string& key, Inventory& root) {
+  const Attempt load = [&]() -> Task<std::optional<RunStop>> {
+    auto read = co_await read_inventory(context_, lease_, key);
+    if (!read) co_return std::move(read.error());
+    root = std::move(*read);
+    co_return std::nullopt;
+  };
+  auto stop = co_await with_retries(newest_k_, load);
+  if (stop && stop->state != QueueState::failed) co_return stop;
+  co_return std::nullopt;
+}
+
+// Reads windows, newest first, and moves each candidate from `open` to `out` once its search has ended. The
+// windows that `root` stands for are searched together, as the last step.
+Task<std::optional<RunStop>> LossCheck::search_windows(const Inventory& root, Candidates& open, Losses& out) {
   std::string key = newest_key_;
   std::int64_t end = newest_end_;  // window k ends at or before it
   for (std::uint64_t k = newest_k_;; --k) {
@@ -219,7 +231,7 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
       return summarized ? search_inventory(root, open, out) : search_window(k, key, open);
     };
     auto stop = co_await with_retries(k, search);
-    if (stop && stop->state != QueueState::failed) co_return tl::unexpected(std::move(*stop));
+    if (stop && stop->state != QueueState::failed) co_return stop;
     // An expired or archived window must not stop the queue: the search ends above it.
     if (stop && !summarized) floor_k_ = k;
     if (stop || summarized) break;
@@ -227,6 +239,22 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
     end = manifest.bounds.t_start;
     key = previous_manifest_key(manifest, key);
   }
+  co_return std::nullopt;
+}
+
+Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed,
+                                                                    std::string inventory) {
+  Candidates open;
+  for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
+
+  Losses out;
+  Inventory root;
+  std::optional<RunStop> stop;
+  if (!inventory.empty()) stop = co_await load_inventory(inventory, root);
+  if (!stop) stop = co_await search_windows(root, open, out);
+  if (stop) co_return tl::unexpected(std::move(*stop));
+
+  // The search for the candidates that are still open has ended early, at a limit or an unreadable object.
   for (const auto& [partition, candidate] : open) {
     if (candidate.after_checkpoint || candidate.found) {
       settle(candidate, out);

@@ -51,7 +51,11 @@ class LossCheck {
   using Attempt = std::function<Task<std::optional<RunStop>>()>;
   Task<std::optional<RunStop>> with_retries(std::uint64_t k, const Attempt& read);
   Task<std::optional<RunStop>> search_inventory(const Inventory& inventory, Candidates& open, Losses& out);
+  Task<std::optional<RunStop>> search_windows(const Inventory& root, Candidates& open, Losses& out);
+  Task<std::optional<RunStop>> load_inventory(const std::string& key, Inventory& root);
   std::int64_t search_from(const Candidate& candidate) const;
+  bool may_have_candidate(const LiveFile& file, const Candidates& open) const;
+  void settle_after_inventory(const Inventory& inventory, Candidates& open, Losses& out);
   void limit_caches(std::uint64_t bytes_max);
   void settle(const Candidate& candidate, Losses& out);
 

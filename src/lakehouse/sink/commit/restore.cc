@@ -412,6 +412,39 @@ Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& l
   co_return co_await continue_lake(context, lease, stored, request);
 }
 
+// Decides where the queue begins and under which prefix a redo writes, and completes the baseline.
+Task<std::optional<RunStop>> load_start_and_baseline(QueueContext& context, Lease& lease, const Rows& rows,
+                                                     Restored& out) {
+  auto stop = co_await resolve_start(context, lease, rows, out);
+  if (stop) co_return stop;
+  resolve_redo_path(context, out.point);
+
+  const bool may_have_pages = out.baseline && out.baseline->size() >= kBaselinePageEntries;
+  if (!may_have_pages) co_return std::nullopt;
+  co_return co_await load_baseline_pages(context, lease, *out.baseline);
+}
+
+// Reads the newest usable checkpoint, and checks that the bucket is neither ahead of the KV documents nor
+// behind them. `unexplained_k` is the first window that neither the pointer nor the intent accounts for.
+Task<std::optional<RunStop>> examine_bucket(QueueContext& context, Lease& lease, std::uint64_t unexplained_k,
+                                            Restored& out) {
+  const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
+  // A queue that does not exist starts a run every few seconds, so its runs do not repeat the checks until
+  // its window number changes.
+  const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
+  if (committed_k > 0 || !checked)
+    co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
+
+  if (committed_k > 0 || (out.point.start && out.baseline))
+    out.point.checkpoint = co_await read_checkpoint(context, lease, out);
+  if (checked) co_return std::nullopt;
+
+  const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
+  auto stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
+  if (stop || committed_k == 0) co_return stop;
+  co_return co_await check_bucket_not_behind(context, lease, *out.point.committed);
+}
+
 }  // namespace
 
 std::string baseline_pages_prefix(const QueueContext& context) {
@@ -475,23 +508,12 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
     if (failure) co_return tl::unexpected(std::move(*failure));
     co_return co_await restore(context, lease);
   }
-  auto stop = co_await resolve_start(context, lease, *rows, out);
-  if (!stop) resolve_redo_path(context, out.point);
-  if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)
-    stop = co_await load_baseline_pages(context, lease, *out.baseline);
-  if (stop) co_return tl::unexpected(std::move(*stop));
-  // A queue that does not exist starts a run every few seconds.
-  const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
-  if (committed_k > 0 || !checked)
-    co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
-  if (committed_k > 0 || (out.point.start && out.baseline))
-    out.point.checkpoint = co_await read_checkpoint(context, lease, out);
-  const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
-  if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
-  if (!checked && !stop && committed_k > 0)
-    stop = co_await check_bucket_not_behind(context, lease, *out.point.committed);
+
+  auto stop = co_await load_start_and_baseline(context, lease, *rows, out);
+  if (!stop) stop = co_await examine_bucket(context, lease, unexplained_k, out);
   if (stop) co_return tl::unexpected(std::move(*stop));
   context.absent_manifest_k = unexplained_k;
+
   // The lake is this queue's only store of old messages, so it must not skip any.
   if (committed_k == 0 && !out.point.start && context.sink.calls.reads_beyond_retention(context.queue))
     out.start = StartFrom::earliest;

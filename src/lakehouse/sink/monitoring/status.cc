@@ -226,6 +226,60 @@ void StatusBoard::health_forget(const std::string& queue) {
   lags_.erase(queue);
 }
 
+HealthStatus StatusBoard::stale_health(const std::string& queue, std::int64_t stale_us) const {
+  return {
+      .ok = false, .queues = lags_.size(), .queue = queue, .stale_us = stale_us, .limit_us = stale_us_max_};
+}
+
+// Shows the last failed request to the bucket if it is newer than the error that the queue's task reported.
+void StatusBoard::add_attempt_error(QueueRow& row) const {
+  const auto attempt = attempt_errors_.find(row.key_segment);
+  if (attempt == attempt_errors_.end()) return;
+  if (!row.last_error || row.last_error->at_us < attempt->second.at_us) row.last_error = attempt->second;
+}
+
+void StatusBoard::add_queue_health(Snapshot& snapshot, std::int64_t now_us) const {
+  HealthStatus& health = snapshot.health;
+  for (const auto& [name, lag] : lags_)
+    if (health.ok && lag.stale_us(now_us) > stale_us_max_) health = stale_health(name, lag.stale_us(now_us));
+
+  for (auto& [name, row] : snapshot.queues) {
+    if (!row.missing_files.empty()) {
+      row.healthy = false;
+      if (std::exchange(health.ok, false)) health.queue = name;
+    }
+
+    const auto lag = lags_.find(name);
+    if (lag == lags_.end()) continue;
+    const std::int64_t stale_us = lag->second.stale_us(now_us);
+    const bool stale = stale_us > stale_us_max_;
+    row.healthy = !row.failing && !stale && row.missing_files.empty();
+    if (row.failing && health.ok) health = stale_health(name, stale_us);
+
+    // No run measures the lag of a queue that has failed or is stuck before its first commit, so such a queue
+    // shows how stale it is instead.
+    if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
+  }
+}
+
+void StatusBoard::add_losses(Snapshot& snapshot) const {
+  // A deleted queue has no row on the board. Its losses must stay visible, so the snapshot gets one for it.
+  QueueRow deleted;
+  deleted.state = QueueState::missing;
+  const auto row_of = [&](const std::string& queue) -> QueueRow& {
+    return snapshot.queues.try_emplace(queue, deleted).first->second;
+  };
+
+  for (const auto& [key, loss] : unknown_losses_) {
+    if (snapshot.health.ok) snapshot.health.queue = loss.queue;
+    snapshot.health.ok = false;
+    row_of(loss.queue).healthy = false;
+  }
+  for (const auto& [queue, records] : loss_counts_.unacknowledged()) row_of(queue).records_lost = records;
+  for (const auto& [queue, records] : skipped_counts_.unacknowledged())
+    row_of(queue).unacknowledged_skipped = records;
+}
+
 StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   const MutexLock lock(mutex_);
   Snapshot out{.queues = queues_,
@@ -233,41 +287,13 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
                .assignment = assignment_,
                .health = {.queues = lags_.size(), .limit_us = stale_us_max_},
                .unknown_losses = unknown_losses_};
-  for (const auto& [name, lag] : lags_)
-    if (out.health.ok && lag.stale_us(now_us) > stale_us_max_)
-      out.health = {false, lags_.size(), name, lag.stale_us(now_us), stale_us_max_};
-  if (yielding_ && failures_.first != 0) out.bucket = {false, failures_.error, bucket_.checked_at_us};
-  for (auto& [name, row] : out.queues) {
-    const auto attempt = attempt_errors_.find(row.key_segment);
-    if (attempt != attempt_errors_.end() &&
-        (!row.last_error || row.last_error->at_us < attempt->second.at_us))
-      row.last_error = attempt->second;
-    if (!row.missing_files.empty()) {
-      row.healthy = false;
-      if (std::exchange(out.health.ok, false)) out.health.queue = name;
-    }
-    const auto lag = lags_.find(name);
-    if (lag == lags_.end()) continue;
-    const std::int64_t stale_us = lag->second.stale_us(now_us);
-    const bool stale = stale_us > stale_us_max_;
-    row.healthy = !row.failing && !stale && row.missing_files.empty();
-    if (row.failing && out.health.ok) out.health = {false, lags_.size(), name, stale_us, stale_us_max_};
-    // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
-    if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
-  }
+  if (yielding_ && failures_.first != 0)
+    out.bucket = {.reachable = false, .error = failures_.error, .checked_at_us = bucket_.checked_at_us};
+
+  for (auto& [name, row] : out.queues) add_attempt_error(row);
+  add_queue_health(out, now_us);
   add_kv_failures(out);
-  // A deleted queue loses its row, but its losses must stay visible.
-  QueueRow deleted;
-  deleted.state = QueueState::missing;
-  for (const auto& [key, loss] : unknown_losses_) {
-    if (out.health.ok) out.health.queue = loss.queue;
-    out.health.ok = false;
-    out.queues.try_emplace(loss.queue, deleted).first->second.healthy = false;
-  }
-  for (const auto& [queue, records] : loss_counts_.unacknowledged())
-    out.queues.try_emplace(queue, deleted).first->second.records_lost = records;
-  for (const auto& [queue, records] : skipped_counts_.unacknowledged())
-    out.queues.try_emplace(queue, deleted).first->second.unacknowledged_skipped = records;
+  add_losses(out);
   return out;
 }
 

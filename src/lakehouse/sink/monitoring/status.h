@@ -176,7 +176,12 @@ class StatusBoard {
 
   // Returns null unless calls have failed for kKvFailingUs.
   const KvFailures* lasting_kv_failures() const REQUIRES(mutex_);
+  // The steps of snapshot(). `snapshot.health` names the first unhealthy queue that they find.
+  HealthStatus stale_health(const std::string& queue, std::int64_t stale_us) const REQUIRES(mutex_);
+  void add_attempt_error(QueueRow& row) const REQUIRES(mutex_);
+  void add_queue_health(Snapshot& snapshot, std::int64_t now_us) const REQUIRES(mutex_);
   void add_kv_failures(Snapshot& snapshot) const REQUIRES(mutex_);
+  void add_losses(Snapshot& snapshot) const REQUIRES(mutex_);
 
   const std::int64_t stale_us_max_;
   mutable Mutex mutex_;

@@ -81,13 +81,8 @@ Task<RunStop> QueueRun::run() {
   std::optional<RunStop> stop = co_await start();
   while (!stop) {
     if (lease_.lost()) co_return lost_lease();
-    if (engine_->missing()) {
-      // No later run can count these records again.
-      if (tombstones_.keys.empty()) context_.skipped_before = context_.row.records_skipped;
-      co_return RunStop{.state = QueueState::missing,
-                        .why = "the queue does not exist",
-                        .idle = tombstones_.keys.empty() && maintainer_.idle(sequence_.pointer())};
-    }
+    if (engine_->missing()) co_return end_for_missing_queue();
+
     // The records of a deleted queue cannot be read again, so they are committed before a stop.
     if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) begin_drain();
     if (engine_->draining() && engine_->committed_in_drain()) {
@@ -104,22 +99,51 @@ Task<RunStop> QueueRun::run() {
       // Before publish(): the status must not show a starting point that is not stored.
       stop = co_await record_start();
       if (stop) break;
-      stop = co_await verify_lost();
-      if (!stop) stop = co_await sequence_.count_lost(*engine_);
-      if (!stop) stop = co_await record_baseline();
-      if (!stop) stop = co_await end_continuation();
-      if (!stop) co_await delete_tombstones();
-      if (!stop) co_await delete_early_removals();
-      // A redo may yet find that the bucket is ahead, and then nothing must have been written.
-      if (!stop && !engine_->redo())
-        stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
-      if (!stop) stop = co_await maintain();
-      if (!stop && !engine_->redo()) glue_.follow(sequence_.pointer());
+      stop = co_await account_for_removed_records();
+      if (!stop) stop = co_await update_table();
     }
+
     publish();
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};
   }
   co_return std::move(*stop);
+}
+
+RunStop QueueRun::end_for_missing_queue() {
+  // Once the tombstones are gone, no later run can count the skipped records of the deleted queue again.
+  const bool has_tombstones = !tombstones_.keys.empty();
+  if (!has_tombstones) context_.skipped_before = context_.row.records_skipped;
+
+  return {.state = QueueState::missing,
+          .why = "the queue does not exist",
+          .idle = !has_tombstones && maintainer_.idle(sequence_.pointer())};
+}
+
+// Finds and counts the records that left the log before they were mirrored, and then deletes the KV rows that
+// were kept as evidence of them.
+Task<std::optional<RunStop>> QueueRun::account_for_removed_records() {
+  auto stop = co_await verify_lost();
+  if (!stop) stop = co_await sequence_.count_lost(*engine_);
+  if (!stop) stop = co_await record_baseline();
+  if (!stop) stop = co_await end_continuation();
+  if (stop) co_return stop;
+
+  co_await delete_tombstones();
+  co_await delete_early_removals();
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> QueueRun::update_table() {
+  // A pending redo may yet find that the bucket is ahead of this log. The table and its entry in Glue then
+  // belong to another data directory, so neither is written before the redo has committed.
+  std::optional<RunStop> stop;
+  if (!engine_->redo())
+    stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
+  if (!stop) stop = co_await maintain();
+  if (stop) co_return stop;
+
+  if (!engine_->redo()) glue_.follow(sequence_.pointer());
+  co_return std::nullopt;
 }
 
 // The window has no intent, so the next run reads its records again.
@@ -155,58 +179,84 @@ Task<void> QueueRun::watch(Signal& end) {
 
 Task<std::optional<RunStop>> QueueRun::start() {
   context_.set_state(QueueState::restoring);
-  // A log from a backup may have records that were erased since, and those must not reach a lake again.
+  auto stop = co_await wait_for_missing_erasures();
+  if (stop) co_return stop;
+  auto restored = co_await restore(context_, lease_);
+  if (!restored) co_return std::move(restored.error());
+  stop = co_await wait_for_derived_erasures();
+  if (stop) co_return stop;
+
+  sequence_.restored(*restored);
+  if (restored->maintenance) {
+    stop = co_await sequence_.commit_maintenance(*restored->maintenance, CommitSequence::Redo::yes);
+    if (stop) co_return stop;
+    restored->point.committed = sequence_.pointer();
+  }
+
+  stop = co_await restore_skipped(*restored);
+  if (stop) co_return stop;
+  loss_check_.restored(*restored);
+  baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
+  early_removals_left_ = restored->baseline.has_value();
+
+  std::optional<Committed> last = restored->point.committed;
+  co_await create_engine(*restored);
+  stop = co_await find_given_up();
+  if (!stop && engine_->redo()) stop = co_await prepare_redo();
+  if (stop) co_return stop;
+
+  if (last && !lease_.lost()) co_await warn_if_alignment_changed(context_, std::move(*last));
+  publish();
+  co_return std::nullopt;
+}
+
+// A log from a backup may have records that were erased since, and those must not reach a lake again. So the
+// run waits until sync_erasures() has repeated the erasures that the bucket records.
+Task<std::optional<RunStop>> QueueRun::wait_for_missing_erasures() {
   const query::ErasureReads* erasures = context_.sink.calls.erasures();
   while (erasures != nullptr && erasures->may_lack_erasures(context_.sink.tenant, context_.queue)) {
     if (auto stop = interrupted(context_, lease_)) co_return stop;
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   }
-  auto restored = co_await restore(context_, lease_);
-  if (!restored) co_return std::move(restored.error());
-  // The bucket has responded, so the erasures that may cover these messages are about to be repeated. The
-  // wait is limited, because shipping must not depend on LIST.
+  co_return std::nullopt;
+}
+
+// Messages that the broker has made from restored timers, dead letters or staged records may be covered by an
+// erasure that is yet to be repeated. The bucket has just responded, so sync_erasures() should do that soon.
+// The wait is limited, because sync_erasures() needs LIST, and mirroring must not depend on that.
+Task<std::optional<RunStop>> QueueRun::wait_for_derived_erasures() {
+  const query::ErasureReads* erasures = context_.sink.calls.erasures();
   const std::int64_t wait_until_us = context_.now_us() + kErasuresWaitUs;
   while (erasures != nullptr && context_.now_us() < wait_until_us &&
          erasures->has_derived_messages(context_.sink.tenant, context_.queue)) {
     if (auto stop = interrupted(context_, lease_)) co_return stop;
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   }
-  sequence_.restored(*restored);
-  if (restored->maintenance) {
-    auto unfinished =
-        co_await sequence_.commit_maintenance(*restored->maintenance, CommitSequence::Redo::yes);
-    if (unfinished) co_return unfinished;
-    restored->point.committed = sequence_.pointer();
-  }
-  auto stop = co_await restore_skipped(*restored);
-  if (stop) co_return stop;
-  loss_check_.restored(*restored);
-  baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
-  early_removals_left_ = restored->baseline.has_value();
-  const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
-  const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
+  co_return std::nullopt;
+}
+
+// Moves `restored.point` into the new engine.
+Task<void> QueueRun::create_engine(Restored& restored) {
+  RestorePoint& point = restored.point;
+  const std::uint64_t committed_k = point.committed ? point.committed->k : 0;
+  const std::uint64_t checkpoint_k = point.checkpoint ? point.checkpoint->k : 0;
   std::size_t positions = 0;
-  if (const auto& checkpoint = restored->point.checkpoint) {
+  if (const auto& checkpoint = point.checkpoint) {
     positions = checkpoint->positions.size() + checkpoint->changes.size();
     for (const CheckpointPart& part : checkpoint->parts) positions += part.count;
   }
-  std::optional<Committed> last = restored->point.committed;
-  std::unique_ptr<WindowEngine> engine;  // watch() reads engine_ meanwhile
+
+  // The builder thread must not assign `engine_`, because watch() reads it on the sink's executor.
+  std::unique_ptr<WindowEngine> engine;
   co_await context_.sink.run_for_partitions(positions, [&] {
-    engine = std::make_unique<WindowEngine>(engine_settings(context_, restored->start),
-                                            std::move(restored->point));
+    engine = std::make_unique<WindowEngine>(engine_settings(context_, restored.start), std::move(point));
   });
   engine_ = std::move(engine);
+
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
                                        {"checkpoint_k", checkpoint_k},
                                        {"positions", positions}});
-  stop = co_await find_given_up();
-  if (!stop && engine_->redo()) stop = co_await prepare_redo();
-  if (stop) co_return stop;
-  if (last && !lease_.lost()) co_await warn_if_alignment_changed(context_, std::move(*last));
-  publish();
-  co_return std::nullopt;
 }
 
 Task<std::optional<RunStop>> QueueRun::restore_skipped(const Restored& restored) {
@@ -260,25 +310,45 @@ Task<std::optional<RunStop>> QueueRun::prepare_redo() {
   co_return std::nullopt;
 }
 
+// Returns the log time, in µs, before which no later window has a record.
+std::int64_t QueueRun::complete_through() const {
+  const std::int64_t read_through = engine_->missing() ? last_safe_time_ - context_.sink.node.safe_guard_us
+                                                       : engine_->complete_through().value_or(0);
+  return std::max(sequence_.pointer().t_end, read_through);
+}
+
+// Between two windows, starts a pass of maintenance if one is due, and commits what a pass has prepared.
 Task<std::optional<RunStop>> QueueRun::maintain() {
   if (!engine_->between_windows() || last_safe_time_ == 0 || context_.interrupt.any()) co_return std::nullopt;
+
   const Committed& pointer = sequence_.pointer();
-  const auto complete_through = [&] {
-    return std::max(pointer.t_end, engine_->missing() ? last_safe_time_ - context_.sink.node.safe_guard_us
-                                                      : engine_->complete_through().value_or(0));
-  };
   if (pointer.k == 0) co_await erase_from_empty_lake(context_, complete_through());
   if (maintainer_.due(pointer))
-    maintainer_.start({pointer, complete_through(), last_safe_time_, engine_->missing()});
-  // The run of a deleted queue ends after this step.
+    maintainer_.start({.pointer = pointer,
+                       .complete_through = complete_through(),
+                       .now = last_safe_time_,
+                       .queue_missing = engine_->missing()});
+
+  // The run of a deleted queue ends after this step, so it cannot leave the pass in the background.
   if (engine_->missing()) {
     if (context_.sink.unit.maintenance) context_.sink.board.health_forget(context_.queue);
     co_await maintainer_.wait();
   }
+
   if (!maintainer_.has_window()) co_return std::nullopt;
+  co_return co_await commit_maintenance();
+}
+
+// Commits the maintainer's window, or leaves it for a later step if it needs a checkpoint that cannot be
+// written yet.
+Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
+  const Committed& pointer = sequence_.pointer();
   const MaintenanceIntent intent = maintainer_.window(pointer, complete_through());
-  // Once records have left the lake, only a checkpoint shows the next owner that they were mirrored.
-  if (intent.operation == Operation::expire && engine_->rereading()) co_return std::nullopt;
+
+  // Once records have left the lake, only a checkpoint shows the next owner that they were mirrored. So one
+  // is written first. An expiry waits while the engine is still rereading committed records.
+  const bool expires = intent.operation == Operation::expire;
+  if (expires && engine_->rereading()) co_return std::nullopt;
   const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
   std::optional<Checkpoint> positions;
   if (removes && !sequence_.checkpointed()) co_await run_long([&] { positions = engine_->checkpoint(); });
@@ -286,10 +356,10 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
     auto ended = co_await write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
-  // There is none while a loss waits for its window.
-  if (intent.operation == Operation::expire && !sequence_.checkpointed() && !engine_->missing())
-    co_return std::nullopt;
-  // Before the intent, after which the window cannot be abandoned.
+  // The engine offers no checkpoint while it knows of a loss that no window has reported yet.
+  if (expires && !sequence_.checkpointed() && !engine_->missing()) co_return std::nullopt;
+
+  // The bucket is checked before the intent is stored, because from then on the window must be committed.
   auto stop =
       co_await check_before_commit(context_, lease_, pointer, std::span(&maintainer_.first_upload(), 1));
   if (!stop) stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);

@@ -30,13 +30,17 @@ class QueueRun {
   Task<void> finish() { return maintainer_.stop(); }
 
  private:
+  // Starting a run.
   Task<std::optional<RunStop>> start();
-  // For calls of the engine that visit its partitions. No read may be in flight.
-  Task<void> run_long(std::function<void()> work) {
-    return context_.sink.run_for_partitions(context_.row.partitions, std::move(work));
-  }
+  Task<std::optional<RunStop>> wait_for_missing_erasures();
+  Task<std::optional<RunStop>> wait_for_derived_erasures();
+  Task<void> create_engine(Restored& restored);
+  Task<std::optional<RunStop>> restore_skipped(const Restored& restored);
+  Task<std::optional<RunStop>> find_given_up();
+  Task<std::optional<RunStop>> prepare_redo();
+
+  // Performing the engine's actions.
   Task<std::optional<RunStop>> step();
-  Task<std::optional<RunStop>> maintain();
   Task<std::optional<RunStop>> perform(Action action);
   Task<std::optional<RunStop>> perform_intent(IntentAction action);
   Task<std::optional<RunStop>> perform_upload(UploadAction action);
@@ -44,27 +48,44 @@ class QueueRun {
   Task<std::optional<RunStop>> perform_checkpoint(Checkpoint checkpoint);
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
   Task<void> discover(ChangedRequest request);
+  Task<CallOutcome<ChangedPage>> read_page(ChangedRequest request);
   Task<void> seek(SeekAction action);
   Task<std::optional<FetchedEntry>> probe(FetchRequest request);
   Task<AsyncSemaphore::Permit> acquire_read_permit();
   Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
   Task<void> fetch(FetchAction action);
-  Task<std::optional<RunStop>> restore_skipped(const Restored& restored);
-  Task<std::optional<RunStop>> find_given_up();
-  Task<std::optional<RunStop>> prepare_redo();
-  Task<std::optional<RunStop>> end_continuation();
+
+  // Recording, after each step, which records are skipped or lost.
   Task<std::optional<RunStop>> record_start();
+  Task<std::optional<RunStop>> account_for_removed_records();
   Task<std::optional<RunStop>> verify_lost();
   Task<std::optional<RunStop>> record_baseline();
-  Task<CallOutcome<ChangedPage>> read_page(ChangedRequest request);
+  Task<std::optional<RunStop>> end_continuation();
   Task<void> delete_tombstones();
   Task<void> delete_early_removals();
+
+  // Updating the table after each step.
+  Task<std::optional<RunStop>> update_table();
+  Task<std::optional<RunStop>> maintain();
+  Task<std::optional<RunStop>> commit_maintenance();
+  std::int64_t complete_through() const;
+
+  // Ending a run.
+  RunStop end_for_missing_queue();
   Task<void> free_records();
-  Task<void> finish_drain();
   void begin_drain();
+  Task<void> finish_drain();
+
+  // Updating the queue's status.
   void publish();
   void update_safe_time(std::int64_t safe_time);
   void report_lag();
+
+  // Runs a call of the engine that visits all its partitions, on a builder thread if they are many. No read
+  // may be in flight, because its completion would use the engine at the same time.
+  Task<void> run_long(std::function<void()> work) {
+    return context_.sink.run_for_partitions(context_.row.partitions, std::move(work));
+  }
 
   QueueContext& context_;
   Lease& lease_;
